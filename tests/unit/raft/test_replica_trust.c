@@ -1,5 +1,5 @@
-/* Whom a replica believes. Here a test writes frames by hand that no correct node sends: of leaders that were deposed, of
- * nodes that lie, of strangers. Clusters whose nodes are all correct are in test_replica.c. */
+/* Tests which frames a replica trusts. The tests build frames that no correct node sends: from deposed leaders, from
+ * faulty nodes and from non-members. test_replica.c covers clusters in which all nodes are correct. */
 #include "base/check.h"
 #include "raft/peers/message.h"
 #include "raft/replica/entry.h"
@@ -21,7 +21,8 @@ static struct blob *entry_of(const struct command *command, int64_t time_ms)
     return entry_take(&writer);
 }
 
-/* The frame is node `from`'s, which says that it leads `term`; `data`: of its last entry, the others do nothing. */
+/* Delivers `n` entries from node `from`, which claims to lead `term`. `data` is the payload of the last entry. The
+ * other entries have no effect. */
 static enum lapse_code lead_with(struct fixture_node *node, uint64_t from, uint64_t term, uint64_t index,
                                  uint64_t index_term, uint32_t n, struct blob *data)
 {
@@ -48,14 +49,14 @@ static enum lapse_code lead_with(struct fixture_node *node, uint64_t from, uint6
     return result.code;
 }
 
-/* Entries of `term`, the first behind `index`, as node `from` would send them when it leads that term. */
+/* Delivers `n` entries of `term` that follow `index`, as node `from` would send them as the leader of that term. */
 static enum lapse_code lead_by_hand(struct fixture_node *node, uint64_t from, uint64_t term, uint64_t index,
                                     uint64_t index_term, uint32_t n)
 {
     return lead_with(node, from, term, index, index_term, n, NULL);
 }
 
-/* The last answer on its way to `to`. */
+/* Returns the last append result in flight to `to`. */
 static struct message last_result(struct fixture *fixture, uint64_t to)
 {
     struct message message, last = {0};
@@ -104,7 +105,7 @@ Test(replica, entries_of_a_deposed_leader_are_refused_with_nothing_acknowledged)
     fixture_free(fixture);
 }
 
-/* --- What no correct node says costs its link, never the node that hears it --- */
+/* --- An invalid frame closes the link, but never stops the receiver ----------------------------------------------- */
 
 Test(replica, a_leader_that_contradicts_what_is_committed_is_refused)
 {
@@ -168,9 +169,9 @@ Test(replica, nonsense_from_a_peer_is_refused)
     fixture_free(fixture);
 }
 
-/* --- Strangers, and those who lie about terms and time --- */
+/* --- Non-members, and false claims about terms and time ----------------------------------------------------------- */
 
-/* Three members that run, and node 4, which is not a member and doesn't run. */
+/* Returns a cluster of three running members. Node 4 is not a member and is not running. */
 static struct fixture *three_of_four(void)
 {
     struct fixture *fixture = fixture_new(4, 3);
@@ -237,7 +238,7 @@ Test(replica, a_node_that_is_no_member_can_neither_depose_nor_stop_the_leader)
     fixture_free(fixture);
 }
 
-/* The envelope is part of each frame: a harmless type says what time it is, and who leads. */
+/* Every frame has an envelope, so even a harmless frame type carries a time and a leadership claim. */
 Test(replica, nothing_that_a_stranger_says_is_believed)
 {
     struct fixture *fixture = three_of_four();
@@ -342,7 +343,7 @@ Test(replica, who_was_removed_is_not_heard_nor_whom_it_has_named)
     fixture_free(fixture);
 }
 
-/* A setting goes on naming nodes that were removed since. */
+/* A setting may still name nodes that have since been removed. */
 Test(replica, the_operator_s_word_ends_when_a_member_that_it_names_can_tell_of_the_others)
 {
     struct fixture *fixture = with_snapshots(4, 3);
@@ -401,7 +402,7 @@ Test(replica, a_node_that_is_no_member_can_not_write)
     fixture_free(fixture);
 }
 
-/* In the name of the cluster or of an operator: the leader alone asks the nodes' clocks. */
+/* A follower cannot set the time as the cluster or as an operator. Only the leader checks the nodes' clocks. */
 Test(replica, a_follower_can_not_say_what_time_it_is)
 {
     struct fixture *fixture = three();

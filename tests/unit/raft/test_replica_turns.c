@@ -1,4 +1,4 @@
-/* Nodes take turns with their snapshots, and no node waits for ever. */
+/* Tests that nodes write their snapshots one at a time, and that no node waits indefinitely. */
 #include "store/state/internal.h"
 #include "tests/unit/raft/replica_fixture.h"
 #include "tests/unit/unit.h"
@@ -16,8 +16,8 @@ static void commit_entries(struct fixture *fixture, uint32_t n)
     }
 }
 
-/* Three nodes whose snapshots are due with the next entry, and are written only when the test says so. Node 3 leads: it
- * applies that entry first, and its id says that it is last. */
+/* Returns three nodes whose snapshots are due at the next entry and are held until the test releases them. Node 3 is
+ * the leader, so it applies that entry first, but its ID gives it the last turn. */
 static struct fixture *nearly_due(int64_t way_ms)
 {
     struct fixture *fixture = fixture_new(3, 3);
@@ -29,8 +29,7 @@ static struct fixture *nearly_due(int64_t way_ms)
         expect(lapse_is_ok(replica_transfer(fixture_leader(fixture)->replica, leader->id, NULL)));
     fixture_run(fixture, 100);
     fixture->way_us = way_ms * 1000;
-    for (uint32_t i = 0; way_ms > 0 && i < 3 * 25;
-         i++) { /* until all have measured it, and forgotten the shorter one */
+    for (uint32_t i = 0; way_ms > 0 && i < 3 * 25; i++) { /* Until all have replaced the shorter latency. */
         replica_tick(fixture->nodes[i % 3].replica);
         fixture_run(fixture, 334);
     }
@@ -40,7 +39,7 @@ static struct fixture *nearly_due(int64_t way_ms)
     return fixture;
 }
 
-/* A bit for each node that is writing, from node 1 on. */
+/* Runs for `ms` and returns a bit mask of the nodes that are writing a snapshot. Bit 0 is node 1. */
 static uint32_t writers_after(struct fixture *fixture, int64_t ms)
 {
     uint32_t writers = 0;

@@ -1,4 +1,4 @@
-/* How fast a leader goes on: slices of deadlines by their duration, and pauses under pressure. */
+/* Tests the leader's pacing: sizing slices of deadlines by their duration, and pausing under pressure. */
 
 #include "base/limits.h"
 #include "raft/time/throttle.h"
@@ -13,7 +13,8 @@ static struct throttle fresh(void)
     return throttle;
 }
 
-/* Each slice takes `each_us` a deadline; others write all the time, or nobody does. */
+/* Returns the slice size after it has settled, when each deadline takes `each_us`. With `busy`, clients write
+ * continuously. */
 static uint32_t settled_slice(int64_t each_us, bool busy)
 {
     struct throttle throttle = fresh();

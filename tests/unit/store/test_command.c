@@ -45,7 +45,7 @@ static struct buf encode(const struct command *command)
     return bytes;
 }
 
-/* The bytes are equal again, so nothing was lost or added. */
+/* Checks that decoding and encoding the command again gives the same bytes, so that nothing is lost or added. */
 static void survives(const struct command *command)
 {
     struct command decoded;
@@ -188,7 +188,7 @@ Test(command, a_command_takes_so_many_receipts_and_no_more)
         result = receipts_add(&bytes, &receipt);
     expect_eq(result.code, LAPSE_RESOURCE_EXHAUSTED);
     expect_eq(n - 1, LIMIT_RECEIPTS_PER_COMMAND);
-    /* With batches of instances their bytes count: all accepted receipts must fit in a command. */
+    /* For batches of instances, the size in bytes is the limit: all accepted receipts must fit in one command. */
     static struct random_id others[16];
     memset(others, 'r', sizeof others);
     receipt.others = slice_of(others, sizeof others);

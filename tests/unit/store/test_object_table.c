@@ -9,7 +9,7 @@
 #include "tests/unit/unit.h"
 
 #define NAMES 40
-#define KINDS 3 /* of objects, in the random test */
+#define KINDS 3 /* Object kinds in the random test. */
 
 /* --- the model ---------------------------------------------------------------------------------------------------- */
 
@@ -78,7 +78,7 @@ static void expect_sorted(enum object_kind kind)
         expect_lt(slice_compare(object_at(&table, kind, i - 1)->name, object_at(&table, kind, i)->name), 0);
 }
 
-/* By time, then kind, then name from the last on. */
+/* Orders by time, then by kind, then by name in descending order. */
 static bool earlier(const struct object *a, const struct object *b)
 {
     if (a->due_ms != b->due_ms)
@@ -108,8 +108,7 @@ static void expect_model(void)
     expect_due();
 }
 
-/* --- a table made anew
- * ------------------------------------------------------------------------------------------------ */
+/* --- rebuilding a table ------------------------------------------------------------------------------------------- */
 
 static void write_all(struct held_object **held, uint32_t n, struct object_table *to, struct store_digest *to_sum)
 {
@@ -132,7 +131,7 @@ Test(object_table, it_agrees_with_a_naive_one_whatever_is_done)
         enum object_kind kind = (enum object_kind)(1 + roll(KINDS));
         uint32_t i = roll(NAMES);
         const struct object *due = object_next_due(&table);
-        if (roll(8) == 0 && due != NULL) { /* as the clock does it: what is due goes */
+        if (roll(8) == 0 && due != NULL) { /* Pick the object that is due next, as the timers do. */
             kind = due->kind;
             char text[16] = {0};
             memcpy(text, due->name.data, due->name.len);
@@ -177,7 +176,7 @@ Test(object_table, each_member_is_in_the_digest)
     struct object others[] = {base, base, base, base};
     struct store_digest first = {0};
     others[0].kind = OBJECT_POLICY;
-    others[1].name = slice_str("abc"), others[1].value = slice_str("d"); /* the same bytes, cut elsewhere */
+    others[1].name = slice_str("abc"), others[1].value = slice_str("d"); /* The same bytes, split differently. */
     others[2].value = slice_str("ce");
     others[3].due_ms = 6;
     (void)object_put(&table, &first, &base);
@@ -191,7 +190,7 @@ Test(object_table, each_member_is_in_the_digest)
     object_table_free(&table);
 }
 
-/* The sanitizer sees what is freed too early or never. */
+/* The sanitizer detects early frees and leaks. */
 Test(object_table, a_view_keeps_what_it_has_seen_while_the_table_changes)
 {
     char name[16];

@@ -80,7 +80,7 @@ Test(store, G3_past_its_deadline_a_grant_is_over_whether_advanced_or_not)
     store_free(store);
 }
 
-/* The cluster was down, and records later what happened meanwhile. */
+/* The cluster was down, and later records what happened in the meantime. */
 Test(store, access_ends_at_its_deadline_however_late_that_is_recorded)
 {
     struct store *store = fixture_store(NULL);
@@ -156,7 +156,7 @@ Test(store, a_repeated_request_id_gets_the_first_outcome)
     request.key = fixture_key(1);
     struct store_outcome first = fixture_must(store, request, T0);
     fixture_must(store, fixture_request(2), T0 + 5);
-    /* Another attempt chose another id. */
+    /* The retry uses a different grant ID. */
     request.request.grant = fixture_id(3);
     struct store_outcome again = fixture_must(store, request, T0 + 10);
     expect(again.repeated);
@@ -288,7 +288,7 @@ Test(store, a_child_has_no_more_than_its_parent)
     store_free(store);
 }
 
-/* Only the parent's holder can show the parent's identity. */
+/* Only the parent's subject can present the parent's identity. */
 Test(store, what_is_passed_on_is_bound_to_whom_it_is_for)
 {
     struct store *store = fixture_store(NULL);
@@ -395,7 +395,7 @@ Test(store, G8_a_full_store_refuses_requests_and_still_ends_grants)
     store_free(store);
 }
 
-/* Each has a different justification of the greatest length. */
+/* Returns a request with a unique justification of maximum length. */
 static struct command large_request(uint64_t i, const char *requester, char text[LIMIT_JUSTIFICATION + 1])
 {
     struct command request = fixture_request(i);
@@ -657,7 +657,7 @@ Test(store, a_check_finds_the_grant_with_the_latest_deadline_that_allows)
 /* Grants 1 (of another resource, ended last), 2 (other actions) and 3 have ended. Grant 3 would have allowed. */
 Test(store, a_refusal_names_the_grant_that_would_have_allowed_and_has_just_ended)
 {
-    for (int many = 0; many <= 1; many++) { /* also from the side of the resource */
+    for (int many = 0; many <= 1; many++) { /* Also covers the lookup by resource. */
         struct store *store = fixture_store(NULL);
         uint64_t number, n = many ? 100 : 4;
         for (uint64_t i = 1; i <= n; i++) {
@@ -709,7 +709,7 @@ Test(store, what_nobody_could_approve_is_refused_at_once)
     roles.set_roles.member = slice_str("user:app1");
     fixture_must(store, roles, T0);
     struct command request = fixture_request(1);
-    fixture_must(store, request, T0); /* app2 can */
+    fixture_must(store, request, T0); /* app2 can approve it. */
     request = fixture_request(2);
     request.request.terms.subject = slice_str("user:app2");
     struct store_outcome outcome = fixture_apply(store, request, T0);

@@ -1,4 +1,4 @@
-/* What a revocation waits for, and what remains when it is over. */
+/* Tests what a revocation waits for, and what is retained after it completes. */
 #include <stdio.h>
 
 #include "base/check.h"
@@ -32,7 +32,7 @@ Test(store_barriers, a_revocation_waits_for_the_points_in_its_scope_and_no_other
     points_finish(store);
 }
 
-/* Others than the one who completes the task lose access, too. */
+/* Subjects other than the one that completes the task also lose access. */
 Test(store_barriers, points_confirm_the_end_of_what_was_derived)
 {
     struct store *store = fixture_store(NULL);
@@ -313,7 +313,7 @@ Test(store_barriers, open_barriers_are_walked_from_the_oldest)
         after = barrier.id;
     }
     expect_not(store_barrier_next_open(store, after, &barrier));
-    /* Behind one that is done since, too. */
+    /* This also works after a barrier that has completed in the meantime. */
     expect(store_barrier_next_open(store, ids[1], &barrier) && barrier.id == ids[2]);
     expect_eq(store_barriers_open(store), 3);
     points_finish(store);
@@ -436,7 +436,7 @@ Test(store_barriers, G8_bounded_a_revocation_beyond_the_open_barriers_takes_effe
     points_finish(store);
 }
 
-/* One place is kept for what a restore registers. */
+/* One slot is reserved for the point that a restore registers. */
 #define POINTS_MAX (LIMIT_POINTS - 1)
 
 /* With the greatest number of points, 32 open barriers wait for as many receipts as are allowed. */

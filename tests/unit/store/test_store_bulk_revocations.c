@@ -1,5 +1,5 @@
-/* BulkRevoke: which grants a bulk revocation selects, that they count as ended at once, and that slices, order and
- * restores agree. */
+/* Tests BulkRevoke: which grants it selects, that they count as ended immediately, and that slices, order and restores
+ * are consistent. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -9,13 +9,13 @@
 #include "tests/unit/store/store_fixture.h"
 #include "tests/unit/unit.h"
 
-#define MANY 5000u /* more than one command ends */
+#define MANY 5000u /* More than one command can revoke. */
 
 /* What a store has reported, in a form in which two stores can be compared. */
 struct telling {
     uint64_t hash, n_events, n_revoked, n_cancelled;
-    uint64_t began, ended; /* revisions of the latest */
-    uint64_t grants;       /* as BULK_REVOCATION_COMPLETED says */
+    uint64_t began, ended; /* Revisions of the latest bulk revocation. */
+    uint64_t grants;       /* From BULK_REVOCATION_COMPLETED. */
 };
 
 static void on_event(void *arg, const struct store_event *event)
@@ -75,7 +75,7 @@ static void approve(struct store *store, uint64_t number)
     fixture_must(store, fixture_about(COMMAND_APPROVE, number, "user:app1"), T0);
 }
 
-/* `n` active grants of user:dev1 from number `first` on. */
+/* Activates `n` grants of user:dev1, numbered from `first`. */
 static void activate(struct store *store, uint64_t first, uint32_t n)
 {
     for (uint64_t i = first; i < first + n; i++) {
@@ -400,7 +400,7 @@ Test(store_bulk_revocations, offboardings_go_through_when_others_have_reached_th
     struct store_outcome outcome = fixture_apply(store, offboard("user:dev1"), T0);
     expect_eq(outcome.error.code, LAPSE_RESOURCE_EXHAUSTED);
     expect_not_null(strstr(outcome.error.message, "lock the subject meanwhile"), "%s", outcome.error.message);
-    fixture_must(store, offboard("user:dev2"), T0); /* A person with few grants needs no place in the queue. */
+    fixture_must(store, offboard("user:dev2"), T0); /* A person with few grants needs no queue slot. */
     struct store *copy = copy_of(store);
     advance_to_end(copy, &telling);
     fixture_must(copy, offboard("user:dev1"), T0);

@@ -7,12 +7,12 @@
 #include "tests/unit/store/store_fixture.h"
 #include "tests/unit/unit.h"
 
-#define GRANTS 40000u /* by number, from 1 on */
-#define BURST 6000u   /* requested now and then: more of one subject than one command ends */
+#define GRANTS 40000u /* Numbered from 1. */
+#define BURST 6000u   /* Size of an occasional burst for one subject, which is more than one command can revoke. */
 #define BULK_REVOCATIONS 64u
 
 struct naive_bulk_revocation {
-    uint64_t id; /* 0: over */
+    uint64_t id; /* 0 once it has completed. */
     bool takes[GRANTS + 1];
 };
 
@@ -22,7 +22,7 @@ struct world {
     int64_t now_ms;
     uint32_t n; /* grants requested so far */
     struct naive_bulk_revocation *bulk_revocations;
-    uint32_t n_bulk_revocations, n_multiple; /* that needed more than one command */
+    uint32_t n_bulk_revocations, n_multiple; /* n_multiple counts those that needed several commands. */
     uint64_t hash, twin_hash;
     uint64_t seed;
 };
@@ -35,7 +35,7 @@ static const char *const words[] = {"A", "B", "C", ""};
 static const char *const bindings[] = {"spiffe://a/ci/x", "spiffe://a/ci/y", ""};
 static const char *const teams[] = {"blue", "red", ""};
 static const char *const label_texts[] = {"team=blue", "team=red", "team=", "tier=blue"};
-/* Under names that aren't the grants' own, too. */
+/* Includes names that differ from those in the grants. */
 static const char *const people[] = {"user:dev1", "user:dev1", "user:req2", "user:req1"};
 
 /* Ended grants are removed soon, from the middle of any list. */
@@ -53,7 +53,7 @@ static uint32_t number_of(struct grant_id id)
     return (uint32_t)id.bytes[14] << 8 | id.bytes[15];
 }
 
-/* Whether some running bulk revocation selects it directly. */
+/* Returns true if a running bulk revocation selects the grant directly. */
 static bool is_taken(const struct world *world, uint32_t number)
 {
     for (uint32_t i = 0; i < world->n_bulk_revocations; i++)
@@ -69,7 +69,7 @@ static bool is_live(const struct world *world, const struct grant *grant)
     return world->now_ms < (grant->state == GRANT_PENDING ? grant->pending_until_ms : grant->deadline_ms);
 }
 
-/* Whether commands must see it as live: the grant itself and all its ancestors. */
+/* Returns true if commands must treat the grant as live, which requires it and all its ancestors to be live. */
 static bool counts_as_live(const struct world *world, uint32_t number)
 {
     struct grant grant;
@@ -219,7 +219,7 @@ static void bulk_revocation(struct world *world)
     world->n_multiple += bulk_revocation->id != 0;
 }
 
-/* An operator may revoke exactly what is decided and counts as live. */
+/* Tries to change a random grant. An operator may revoke exactly the grants that are decided and count as live. */
 static void poke(struct world *world)
 {
     struct grant grant;
@@ -229,8 +229,7 @@ static void poke(struct world *world)
     if (!store_get(world->store, fixture_id(number), &grant))
         return;
     if (grant.state == GRANT_PENDING && chance(world, 50)) {
-        /* What was requested long ago may come under no bulk revocation by its late approver. Its parent may forbid
-         * it. */
+        /* A late approval must not put an old request under a bulk revocation. The parent may forbid the approval. */
         command = fixture_about(COMMAND_APPROVE, number, approvers[fixture_pick(&world->random, 2)]);
         expect(apply(world, &command) != LAPSE_OK || live);
         return;

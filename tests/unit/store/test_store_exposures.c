@@ -874,8 +874,8 @@ Test(store_exposures, E7_a_lock_and_an_offboarding_cover_the_grants_for_which_th
     }
 }
 
-/* Has a point that guards everything. Grant 2 extends grant 1 of AGENT, 3 is derived from 1, and 4 from 2. Grant 5 has
- * the same terms as grant 1, and is unrelated. */
+/* Returns a store with a point that guards everything. Grant 2 extends grant 1 of AGENT, 3 is derived from 1, and 4
+ * from 2. Grant 5 has the same parameters as grant 1, and is unrelated. */
 static struct store *store_with_extension(void)
 {
     struct store *store = tasks_store((struct task_budget){.time_ms = HOUR_MS}, false);

@@ -1,5 +1,5 @@
-/* Feature levels in the store, with the next release's (tests/next/next_levels.c): a level is raised once, and older
- * members can't follow. */
+/* Tests feature levels in the store, using the next release's levels (tests/next/next_levels.c). A level is raised
+ * once, and older members cannot apply it. */
 
 #include "base/check.h"
 #include "proto/command/levels.h"
@@ -114,7 +114,7 @@ Test(store_levels, a_command_needs_the_level_of_its_type_and_of_its_fields)
     expect_eq(level_with_field(DISK_COMMAND_DOMAINS_REVISION, 1000), NEXT_LEVEL);
 }
 
-/* A node that knows no more than the first level gets a snapshot of the next one. */
+/* A node receives a snapshot with a higher level than it supports. */
 Test(store_levels, a_snapshot_of_an_unknown_level_is_newer_and_not_damaged)
 {
     struct lapse_error error;
@@ -128,7 +128,7 @@ Test(store_levels, a_snapshot_of_an_unknown_level_is_newer_and_not_damaged)
     store_free(store);
 }
 
-/* --- what the cluster knows of itself ----------------------------------------------------------------------------- */
+/* --- cluster settings --------------------------------------------------------------------------------------------- */
 
 Test(store_levels, that_nodes_are_far_from_each_other_is_known_for_good)
 {
@@ -144,7 +144,7 @@ Test(store_levels, that_nodes_are_far_from_each_other_is_known_for_good)
     expect(store_has_far_nodes(store));
     struct store_digest after = store_digest(store);
     expect_neq(memcmp(&before, &after, sizeof before), 0);
-    fixture_must(store, far, T0); /* by a leader that did not hear what became of the first one */
+    fixture_must(store, far, T0); /* A retry by a leader that did not learn the first result. */
     struct store_digest again = store_digest(store);
     expect_eq(memcmp(&again, &after, sizeof again), 0);
     struct buf bytes = fixture_snapshot(store, 100);
@@ -177,7 +177,7 @@ Test(store_levels, operators_say_where_the_leader_should_be_until_the_next_epoch
                  T0 + 6);
     expect_eq(store_preference(restored).n_nodes, 0);
 
-    /* A node twice, node 0, and a time of the caller's. */
+    /* A duplicate node, node 0, and a time supplied by the caller. */
     const struct slice wrong[] = {slice_str("\n\2\10\3\n\2\10\3"), slice_of("\n\0", 2), slice_str("\n\2\10\3\20\1")};
     for (size_t i = 0; i < ARRAY_LEN(wrong); i++) {
         prefer.prefer_leader.preference = wrong[i];

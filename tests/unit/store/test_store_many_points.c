@@ -1,4 +1,4 @@
-/* Many points: the lists that spare commands a walk through all of them, and receipts in batches. */
+/* Tests many points: the indexes that spare commands a scan of all points, and batched receipts. */
 #include <stdio.h>
 
 #include "base/check.h"
@@ -58,7 +58,7 @@ static struct store *restored(struct store *store)
     return copy;
 }
 
-/* --- who guards a resource ---------------------------------------------------------------------------------------- */
+/* --- points that guard a resource --------------------------------------------------------------------------------- */
 
 struct walk {
     const struct store *store;
@@ -102,7 +102,7 @@ Test(many_points, G5_the_barrier_has_the_points_that_a_walk_through_all_would_fi
         struct point point;
         expect(store_points_over(store, walk.resource, is_next, &walk));
         expect_not(next_in_scope(&walk, &point), "%s: a point is overlooked", resources[i]);
-        if (i == 0) /* no grant is for everything */
+        if (i == 0) /* No grant covers all resources. */
             continue;
         points_activate_on(store, i, resources[i]);
         expect_eq(points_barrier(store, points_revoke(store, i)).points, walk.n, "%s", resources[i]);
@@ -150,7 +150,7 @@ static void count_receipts(void *arg, const struct store_event *event)
     evidence->enforced = event->type == STORE_EVENT_BARRIER_COMPLETED;
 }
 
-/* One receipt for `n` points, which come in no order. */
+/* Records one receipt for `n` points, in shuffled order. */
 static void confirm(struct store *store, uint64_t barrier, uint32_t first, uint32_t n, struct evidence *evidence)
 {
     struct random_id instances[POINTS];

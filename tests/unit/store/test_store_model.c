@@ -14,19 +14,19 @@ static const char *const resources[] = {"a", "a/b", "a/*", "*", "a/b/c", "a/b/*"
 static const char *const members[] = {"user:p0", "user:p1", "user:p*", "user:p4", "user:p5", "user:p2", "us*"};
 
 struct world {
-    bool governed; /* gets a policy at some time */
-    bool logs_in;  /* gets an issuer at some time */
+    bool governed; /* A policy is applied during the run. */
+    bool logs_in;  /* An issuer is added during the run. */
     struct fixture_random random;
     const struct store_options *options;
     struct store *store;
     struct model *model;
     uint32_t n_ids;
     int64_t now_ms;
-    uint64_t last_revision; /* of events */
+    uint64_t last_revision; /* Revision of the last event. */
     uint32_t n_events;
 };
 
-/* Worlds with room, and worlds that are always full. */
+/* Options for a store with spare capacity, and for one that is always full. */
 static const struct store_options worlds[] = {
     {.live_grants_max = 100, .ended_grants_max = 80, .ended_retention_ms = 8000, .request_ids_max = 100},
     {.live_grants_max = 25, .ended_grants_max = 12, .ended_retention_ms = 8000, .request_ids_max = 30},
@@ -52,19 +52,19 @@ static bool chance(struct world *world, uint32_t percent)
     return fixture_pick(&world->random, 100) < percent;
 }
 
-/* A grant that is there, most of the time. */
+/* Picks a grant that exists, or occasionally returns NULL. */
 static const struct model_grant *random_grant(struct world *world)
 {
     for (int attempt = 0; attempt < 20 && world->model->n_grants > 0; attempt++) {
         const struct model_grant *grant = &world->model->grants[fixture_pick(&world->random, world->model->n_grants)];
-        /* Live ones rather than ended ones. */
+        /* Prefer live grants. */
         if (grant->present && (grant->state <= GRANT_ACTIVE || attempt > 3))
             return grant;
     }
     return NULL;
 }
 
-/* Mostly none, so that many children fit below their parents. */
+/* Usually sets no binding, so that many children are valid under their parents. */
 static void random_binding(struct world *world, struct grant_binding *binding)
 {
     static const char *const names[] = {"spiffe://x/a", "spiffe://x/b"};
@@ -117,7 +117,7 @@ static struct command random_request(struct world *world)
     return command;
 }
 
-/* Another one for what a grant is for. */
+/* Returns a request that extends a random grant. */
 static struct command random_extension(struct world *world)
 {
     struct command command = {.type = COMMAND_REQUEST, .request.grant = fixture_id(++world->n_ids)};
@@ -160,7 +160,7 @@ static struct command random_roles(struct world *world)
     return command;
 }
 
-/* model_rule in the form of a policy. */
+/* Returns the command that applies model_rule as a policy. */
 static struct command the_policy(void)
 {
     static struct policy_rule rules[MODEL_RULES - 1];
@@ -274,7 +274,6 @@ static void compare_all(struct world *world)
     expect_eq(store_next_due_ms(world->store), model_next_due(world->model));
 }
 
-/* The content of a command as the model sees it: a hash of its parts, made without the store's encoder. */
 /* Hashes the encoding of the command without the fields that may differ between attempts. */
 static uint64_t content_of(const struct command *command)
 {
@@ -310,7 +309,7 @@ static void step(struct world *world, struct command *command, uint64_t seed, ui
     expect(outcome.error.code == LAPSE_OK || outcome.n_events == 0);
 }
 
-/* Snapshot and restore must give an equal store that continues equally, so the run continues with it. */
+/* Replaces the store with a restore of its snapshot, which must be identical and behave identically. */
 static void swap_for_restored(struct world *world)
 {
     struct lapse_error error = {0};

@@ -1,5 +1,5 @@
-/* G9: an event that ends access names the points that must confirm it, so that a story is complete without earlier
- * records. */
+/* Tests G9: an event that ends access names the points that must confirm it, so that a timeline is complete without
+ * earlier records. */
 
 #include "base/check.h"
 #include "proto/grant/lock.h"
@@ -39,7 +39,7 @@ Test(store_named_barriers, a_revocation_says_how_many_points_confirm_it_and_that
     points_finish(store);
 }
 
-/* The child's holder may read the child's records only. */
+/* The child's subject may read only the child's records. */
 Test(store_named_barriers, a_whole_family_names_the_same_one_in_each_event)
 {
     struct store *store = fixture_store(NULL);
@@ -73,7 +73,7 @@ Test(store_named_barriers, an_end_that_nobody_confirms_names_none)
     points_finish(store);
 }
 
-/* Only when the last grant has ended is it known whom it concerns. */
+/* The affected points are known only after the last grant has ended. */
 Test(store_named_barriers, a_revocation_of_many_counts_its_points_at_its_end)
 {
     struct store *store = fixture_store(NULL);

@@ -1,4 +1,5 @@
-/* Catalogs and offers: who may say what is served, who is shown what, and when something is known not to exist. */
+/* Tests catalogs and offers: which principals may publish a catalog, what each caller can see, and when a resource is
+ * known not to exist. */
 #include <stdio.h>
 #include <time.h>
 
@@ -14,7 +15,7 @@
 #define PROXY "spiffe://a/proxy"
 #define OTHER "spiffe://a/other"
 
-/* `actions`: a space between each. */
+/* Returns a SET_CATALOG command. `actions` is a space-separated list. */
 static struct command catalog(const char *principal, const char *point, const char *resource, const char *actions)
 {
     struct catalog catalog = {slice_str(point), {{slice_str(resource)}}, 1, true};
@@ -57,7 +58,7 @@ static void add_line(void *arg, const struct offer *offer)
 
 static uint32_t n_pages;
 
-/* Valid until the next call. */
+/* Returns the caller's offers as a string that is valid until the next call. */
 static const char *list(const struct store *store, const char *caller)
 {
     static char text[64 * 1024];
@@ -71,7 +72,7 @@ static const char *list(const struct store *store, const char *caller)
     return text;
 }
 
-/* "missing: MESSAGE", or the message alone. */
+/* Returns the lookup's message, with the prefix "missing: " if the offer does not exist. */
 static const char *find_as(const struct store *store, const char *caller, const char *resource, const char *actions,
                            bool connects)
 {
@@ -115,7 +116,7 @@ Test(store_offers, a_point_speaks_for_its_own_id_and_scope_only)
 Test(store_offers, a_catalog_outlives_restarts_and_snapshots_but_not_its_role_or_its_id)
 {
     struct store *store = store_with_proxy(NULL, 0, "db/prod/*");
-    /* The restart falls on the moment at which its id is looked at. */
+    /* The restart coincides with the check of the point's ID. */
     fixture_must(store, points_end(1, POINT_END_LEFT), T0 + LIMIT_POINT_OWNED_MS - 1);
     catch_up_to(store, T0 + LIMIT_POINT_OWNED_MS + 1);
     struct store *restored = restored_from(store);
@@ -140,7 +141,7 @@ Test(store_offers, each_sees_what_they_have_or_may_ask_for_and_learns_nothing_of
     rule.requesters.items[0] = slice_str("user:req1");
     struct slice read = slice_str("read");
     rule.actions = (struct policy_patterns){&read, 1};
-    rule.login_within_ms = 60000; /* which they can mend, so it hides nothing */
+    rule.login_within_ms = 60000; /* The user can satisfy this, so it hides no offer. */
     governed_step(&rule, 1, "");
     struct store *store = store_with_proxy(&rule, 1, "db/*");
     start(store, PROXY, "secret", 2, "db/secret/merger");
@@ -216,7 +217,7 @@ Test(store_offers, a_request_is_missing_only_where_all_who_may_guard_it_have_tol
     }
 }
 
-/* As `lapse cluster plan` and the tutorial set it up. */
+/* Uses the setup of `lapse cluster plan` and the tutorial. */
 Test(store_offers, a_mistyped_name_that_nobody_may_guard_is_missing)
 {
     struct policy_rule starter = policy_starter.rules[0];
@@ -245,7 +246,7 @@ Test(store_offers, catalogs_with_request_keys_leave_a_snapshot_that_can_be_resto
     points_finish(store);
 }
 
-/* A stolen proxy gives one resource as many actions as it can, and anybody may choose a page token. */
+/* A compromised proxy gives one resource as many actions as it can, and any caller can choose a page token. */
 Test(store_offers, a_resource_with_thousands_of_actions_does_not_hold_up_the_node)
 {
     struct store *store = store_with_proxy(NULL, 0, ORDERS);

@@ -1,5 +1,5 @@
-/* Enforcement points in the store: who may register, what sessions they may have, and that snapshots keep
- * everything. */
+/* Tests enforcement points in the store: which principals may register, which sessions they may have, and that
+ * snapshots preserve all of it. */
 #include <pthread.h>
 #include <stdio.h>
 
@@ -88,7 +88,7 @@ Test(store_points, a_new_instance_fences_the_older_one)
     expect_eq(log.point.revision, outcome.revision);
     expect(store_point_get(store, fixture_random_id(1), &point) && point.fenced);
     expect(store_point_get(store, fixture_random_id(2), &point) && !point.fenced);
-    /* The one that is fenced already is not fenced again. */
+    /* An instance that is already fenced is not fenced again. */
     points_told(store, fixture_register("edge-1", 3, SCOPE), T0, &log);
     expect_eq(log.n, 2);
     points_finish(store);
@@ -210,7 +210,7 @@ Test(store_points, a_scoped_enforcer_uses_only_grants_that_it_guards)
 
 /* --- sessions ----------------------------------------------------------------------------------------------------- */
 
-/* A point that was cut off tells it later. */
+/* A point that was disconnected reports the end later. */
 Test(store_points, a_session_ended_when_its_point_says_within_reason)
 {
     struct store *store = fixture_store(NULL);
@@ -276,7 +276,7 @@ Test(store_points, sessions_are_listed_in_the_same_order_wherever_one_goes_on)
     points_activate(store, 1);
     for (uint64_t point = 1; point <= 3; point++)
         fixture_must(store, fixture_register(point == 1 ? "b" : point == 2 ? "a" : "c", point, SCOPE), T0);
-    for (uint64_t i = 0; i < 2000; i++) /* in no order, and none at the second point */
+    for (uint64_t i = 0; i < 2000; i++) /* In shuffled order, and none at the second point. */
         fixture_must(store, points_session(COMMAND_REPORT_SESSION_START, 1 + i * 7919 % 2000, i % 4 == 0 ? 1 : 3, 1),
                      T0);
     struct buf bytes = fixture_snapshot(store, 1000);
@@ -332,7 +332,7 @@ Test(store_points, a_session_that_goes_on_under_another_grant_is_told_under_both
     points_activate(store, 2);
     points_told(store, points_session(COMMAND_REPORT_SESSION_START, 5, 1, 1), T0 + 1, &log);
     struct command moves = points_session(COMMAND_REPORT_SESSION_START, 5, 1, 2);
-    moves.report_session_start.started_ms = T0 + 20; /* the point was cut off, and tells it later */
+    moves.report_session_start.started_ms = T0 + 20; /* Reported late, after a disconnect. */
     points_told(store, moves, T0 + 50, &log);
     expect_eq(log.n, 2);
     expect_eq(log.types[0], STORE_EVENT_SESSION_ENDED);
@@ -428,8 +428,8 @@ static struct store_outcome begin_at(struct store *store, uint64_t point, uint64
     return fixture_apply(store, command, T0 + 1);
 }
 
-/* A point may have its share of the sessions, and all points together no more than there are. Each principal gets half
- * of the places that are left, so it takes 20 of them to fill the store. */
+/* Each point is limited to its share of the sessions, and all points to the global limit. Each principal gets half of
+ * the remaining slots, so 20 principals are needed to fill the store. */
 Test(store_points, G8_bounded_sessions_are_refused_beyond_their_limits, .timeout = 300)
 {
     struct store *store = fixture_store(NULL);
@@ -466,7 +466,7 @@ Test(store_points, G8_bounded_sessions_are_refused_beyond_their_limits, .timeout
 
 /* --- snapshots ---------------------------------------------------------------------------------------------------- */
 
-/* Points, barriers and sessions in each of their states. */
+/* Returns a store with points, barriers and sessions in each of their states. */
 static struct store *store_of_everything(void)
 {
     struct store *store = fixture_store(NULL);
@@ -476,7 +476,8 @@ static struct store *store_of_everything(void)
     fixture_must(store, fixture_register("edge-1", 2, SCOPE), T0);
     fixture_must(store, fixture_register("edge-2", 3, "db/prod/orders web/*"), T0);
     fixture_must(store, fixture_register("edge-3", 4, SCOPE), T0);
-    /* Two whose revisions are a bit apart, one of them in no barrier: a receipt can be damaged into the other's. */
+    /* Register two points whose revisions differ in one bit, one of them in no barrier. A bit flip can then turn one's
+     * receipt into the other's. */
     while (store_revision(store) % 2 == 0)
         fixture_must(store, points_bind("user:x", ROLE_AUDITOR, ""), T0);
     fixture_must(store, fixture_register("edge-4", 5, SCOPE), T0);
@@ -558,7 +559,7 @@ static void *read_on_thread(void *arg)
     return &bytes;
 }
 
-/* With a thread sanitizer this also shows that owner and reader don't touch the same memory. */
+/* With a thread sanitizer, this also shows that the owner and the reader have no data race. */
 Test(store_points, a_view_of_points_is_read_on_another_thread_while_the_owner_applies)
 {
     struct store *store = store_of_everything();

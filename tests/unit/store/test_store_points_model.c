@@ -1,7 +1,6 @@
-/* Compares random commands about points, barriers and sessions with the rules written once more, as plainly as
- * possible: arrays, where every question looks at everything. Scopes are sets of paths here, so that they overlap when
- * they have a bit in common. Snapshots are taken and restored all along, and the run continues with them; a second
- * store that is never restored must agree. */
+/* Compares random commands about points, barriers and sessions with a simple reference model, in which every query
+ * scans whole arrays. Scopes are bit sets of paths here, and overlap if they share a bit. The run repeatedly continues
+ * with a restored snapshot. A second store that is never restored must agree. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -43,10 +42,10 @@ struct m_barrier {
     uint32_t grant;
     bool in_scope[INSTANCES];
     int level[INSTANCES];
-    uint64_t done_place; /* in which order it was done; 0: open */
+    uint64_t done_place; /* Order of completion, or 0 while open. */
     int64_t done_ms;
     bool gone;
-    bool has_failed; /* when it completed */
+    bool has_failed; /* At completion. */
 };
 
 struct m_session {
@@ -237,8 +236,7 @@ static void m_revoke(struct world *world, uint32_t grant)
     barrier->done_ms = world->now_ms;
 }
 
-/* With each command a few of those without points leave, and a few of the others, in the order in which they were done.
- */
+/* Each command evicts a few barriers without points and a few of the others, in order of completion. */
 static void m_evict(struct world *world, bool empty)
 {
     for (int n = 0; n < EVICTED_PER_COMMAND; n++) {
@@ -352,7 +350,7 @@ static void do_grant(struct world *world)
     apply(world, &command, LAPSE_OK);
 }
 
-/* One of the last grants. */
+/* Picks one of the most recent grants. */
 static uint32_t some_grant(struct world *world)
 {
     uint32_t among = world->n_grants < 20 ? world->n_grants : 20;
@@ -386,7 +384,7 @@ static void do_register(struct world *world)
     apply(world, &command, expected);
 }
 
-/* Picks a registered instance, if the random number finds one. */
+/* Picks a random instance, preferably a registered one. */
 static uint32_t some_instance(struct world *world)
 {
     uint32_t instance = pick(world, INSTANCES);

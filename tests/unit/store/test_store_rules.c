@@ -1,4 +1,5 @@
-/* Tests every state with every command, by a table of its own: only what the diagram in grant.h allows may succeed. */
+/* Tests every command in every state against an independent table. Only the transitions in the diagram in grant.h may
+ * succeed. */
 
 #include "base/check.h"
 #include "store/lookup/rules.h"
@@ -8,7 +9,7 @@
 
 #define STATES (GRANT_TIMED_OUT + 1)
 
-/* A store whose grant 1 is in the wanted state. */
+/* Returns a store whose grant 1 is in `state`. */
 static struct store *store_in(enum grant_state state)
 {
     struct store *store = fixture_store(NULL);
@@ -39,8 +40,8 @@ static struct store *store_in(enum grant_state state)
 
 static const struct {
     enum command_type command;
-    const char *by;              /* who may */
-    enum grant_state to[STATES]; /* by present state; 0: refused */
+    const char *by;              /* An authorized caller. */
+    enum grant_state to[STATES]; /* Indexed by the current state; 0 means rejected. */
 } expected[] = {
     {COMMAND_APPROVE, "user:app2", {[GRANT_PENDING] = GRANT_ACTIVE}},
     {COMMAND_DENY, "user:app2", {[GRANT_PENDING] = GRANT_DENIED}},
@@ -74,7 +75,7 @@ Test(store_rules, each_command_changes_exactly_the_states_it_may)
         }
 }
 
-/* Everybody who may not send the command, in a state in which it would be right. */
+/* Tries every unauthorized caller, in a state in which the command would otherwise succeed. */
 Test(store_rules, each_command_refuses_everybody_else)
 {
     static const char *const everybody[] = {"user:req1", "user:req2", "user:app1", "user:app2",
@@ -169,7 +170,7 @@ Test(store_rules, the_cluster_commands_take_no_principal)
     store_free(store);
 }
 
-/* The answers of commands when there is nothing left to decide: the state, for everybody with the right role. */
+/* If nothing is left to decide, the error reports the grant's state to every caller with the required role. */
 Test(store_rules, an_approver_is_told_the_state_before_what_they_are_to_the_grant)
 {
     static const enum command_type commands[] = {COMMAND_APPROVE, COMMAND_DENY};
@@ -179,7 +180,7 @@ Test(store_rules, an_approver_is_told_the_state_before_what_they_are_to_the_gran
     bind.set_roles.member = slice_str("user:req1");
     fixture_must(store, bind, T0);
     for (size_t i = 0; i < ARRAY_LEN(commands); i++) {
-        static const char *const told[] = {"user:app1" /* approved it */, "user:app2", "user:req1" /* asked for it */};
+        static const char *const told[] = {"user:app1" /* approved it */, "user:app2", "user:req1" /* requested it */};
         static const char *const not_told[] = {"user:ep", "user:ops", "user:dev1"};
         for (size_t k = 0; k < ARRAY_LEN(told); k++) {
             struct store_outcome outcome = fixture_apply(store, fixture_about(commands[i], 1, told[k]), T0);

@@ -1,4 +1,5 @@
-/* One client must not take all places: logins, sessions and requests have shares, and a point's id has an owner. */
+/* Tests that one client cannot occupy all slots. Logins, sessions and requests have quotas, and a point's ID has an
+ * owner. */
 #include <stdio.h>
 
 #include "base/check.h"
@@ -32,7 +33,7 @@ static void put_issuer(struct store *store, const char *name)
     buf_free(&value);
 }
 
-/* With a key of its own. */
+/* Logs the subject in with a key that is unique to `number`. */
 static enum lapse_code log_in(struct store *store, const char *issuer, const char *subject, uint32_t number)
 {
     struct buf value;
@@ -52,7 +53,7 @@ static enum lapse_code log_in(struct store *store, const char *issuer, const cha
     return code;
 }
 
-/* The greatest number of service accounts in one namespace. */
+/* Logs in service accounts of one namespace until a login fails. Returns how many succeeded. */
 static uint32_t fill(struct store *store, const char *namespace, uint32_t first)
 {
     char subject[80];
@@ -78,7 +79,7 @@ Test(shares, one_namespace_fills_only_its_own_places_for_logins)
         .principal = slice_str("user:ops"),
         .log_out = {.subject = slice_str("spiffe://example.org/k8s/shop/sa7"), .reason = slice_str("made up")}};
     expect_eq(log_in(store, "kubernetes", "spiffe://example.org/k8s/shop/web", 1000002), LAPSE_RESOURCE_EXHAUSTED);
-    for (int i = 0; i < 6; i++) { /* two logins elsewhere have made the share smaller */
+    for (int i = 0; i < 6; i++) { /* Two logins elsewhere have reduced the share. */
         char subject[80];
         struct command another = end;
         (void)snprintf(subject, sizeof subject, "spiffe://example.org/k8s/shop/sa%d", i);
@@ -158,7 +159,7 @@ Test(shares, of_too_many_ids_without_an_instance_the_one_registered_longest_ago_
     points_finish(store);
 }
 
-/* A certificate for a whole fleet of agents is one principal's. */
+/* A fleet of agents that shares one certificate is a single principal. */
 Test(shares, a_fleets_ids_stay_its_own_however_many_points_it_has)
 {
     struct store *store = fixture_store(NULL);

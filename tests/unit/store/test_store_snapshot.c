@@ -6,7 +6,7 @@
 #include "tests/unit/store/store_fixture.h"
 #include "tests/unit/unit.h"
 
-/* A few of everything. */
+/* Returns a small store with a few items of every kind. */
 static struct store *small_store(void)
 {
     struct store *store = fixture_store(NULL);
@@ -65,7 +65,7 @@ Test(store_snapshot, an_empty_store_has_a_snapshot_too)
     store_free(restored);
 }
 
-/* Changes every byte and cuts the snapshot everywhere. */
+/* Corrupts every byte, and truncates the snapshot at every length. */
 Test(store_snapshot, a_damaged_snapshot_is_refused_or_gives_the_same_store)
 {
     struct lapse_error error;
@@ -78,7 +78,7 @@ Test(store_snapshot, a_damaged_snapshot_is_refused_or_gives_the_same_store)
             bytes.data[at] = flip < 8 ? before ^ (uint8_t)(1 << flip) : flip == 8 ? (uint8_t)~before : 0;
             struct store *restored = fixture_restore(buf_slice(&bytes), 4096, NULL, &error);
             if (restored == NULL) {
-                /* Or of a later feature level, if that is the number that changed. */
+                /* FAILED_PRECONDITION occurs if the changed byte raised the feature level. */
                 expect(error.code == LAPSE_DATA_LOSS || error.code == LAPSE_FAILED_PRECONDITION);
                 refused++;
             } else {
@@ -158,7 +158,8 @@ Test(store_snapshot, a_read_that_does_not_fit_can_be_done_again)
     store_free(store);
 }
 
-/* A store that keeps changing: requests, approvals, ends, leaves; strings come and go, slots are used again. */
+/* Applies `n` random changes, which request, approve, end and evict grants. Strings are added and freed, and slots are
+ * reused. */
 static void churn(struct store *store, struct fixture_random *random, uint64_t *next, int64_t *now_ms, uint32_t n)
 {
     char text[40];

@@ -1,12 +1,11 @@
-/* A store that was restored from a snapshot must continue like one that never was, with the same answers, events, chain
+/* A store that was restored from a snapshot must behave like one that never was, with the same results, events, chain
  * heads and digests for all commands. Governance matters most, since most of its data is derived from objects.
  *
- * Random commands of all kinds go to a store and to its twin. Now and then the twin is frozen. Its snapshot is read
- * some commands later, while the store has gone on. The restored store gets the commands that it has missed, and
- * replaces the twin.
+ * Random commands of all types are applied to a store and its twin. Occasionally the twin is frozen, and its snapshot
+ * is read several commands later. The restored store receives the commands that it missed, and replaces the twin.
  *
- * The world is small, so that commands collide: few names (some of them of the same person), few resources, and times
- * of some milliseconds. */
+ * The value space is small so that commands conflict: few names (some for the same person), few resources, and
+ * durations of a few milliseconds. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -21,7 +20,7 @@
 
 #define MISSED_MAX 400u
 #define KINDS (COMMAND_LAST + 1)
-#define BURST 2300u /* more than one command ends */
+#define BURST 2300u /* More than one command can revoke. */
 
 struct missed {
     struct buf bytes;
@@ -32,7 +31,7 @@ struct world {
     struct store *store, *twin;
     struct random_commands commands;
     uint64_t seed;
-    struct store_view *view; /* of the twin */
+    struct store_view *view; /* Frozen view of the twin. */
     struct missed missed[MISSED_MAX];
     uint32_t n_missed, read_at;
     struct chain_head head, twin_head;
@@ -89,7 +88,7 @@ static bool is_a_callers(enum command_type type)
            type != COMMAND_SET_WEBHOOK_CURSOR && type != COMMAND_ALLOW_DISTANT_NODES;
 }
 
-/* The effect that a command would have, asked before it is applied. Asking must change nothing. */
+/* Predicts the effect of a command before it is applied. The prediction must not change the store. */
 static bool ask(struct world *world, const struct command *command, struct store_outcome *foreseen)
 {
     struct store_digest before = store_digest(world->store);
@@ -108,8 +107,8 @@ static void compare_foreseen(const struct world *world, const struct command *co
     unsigned long long seed = world->seed;
     if (!is_a_callers(command->type))
         return;
-    /* A point's batch without a use has no event, and still says how far its record is whole. A catalog has none,
-     * and an exposure report may change only its version. */
+    /* Some commands change state without an event. An empty use batch advances the point's completeness mark, a catalog
+     * has no event, and an exposure report may change only its version. */
     bool is_silent = (command->type == COMMAND_RECORD_USE || command->type == COMMAND_SET_CATALOG ||
                       command->type == COMMAND_REPORT_EXPOSURES) &&
                      outcome->error.code == LAPSE_OK && !outcome->repeated;
@@ -215,8 +214,8 @@ static void lift(struct world *world, enum lock_kind kind, const char *target)
     (void)apply(world, &command);
 }
 
-/* So many requests of one person that a bulk revocation needs several commands, and others wait behind it: often of a
- * policy that no longer allows them. */
+/* Creates enough requests for one person that a bulk revocation needs several commands and others queue behind it. That
+ * bulk revocation is often triggered by a policy that no longer allows the grants. */
 static void burst(struct world *world)
 {
     struct command roles = {
@@ -240,7 +239,7 @@ static void burst(struct world *world)
     }
 }
 
-/* More people than may lose their role at once: a hold opens, for the random commands to decide. */
+/* Removes a role from more users than the limit allows, which opens a hold for the random commands to resolve. */
 static void move_many(struct world *world)
 {
     struct command roles = {.type = COMMAND_SET_ROLES,

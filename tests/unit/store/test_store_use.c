@@ -1,4 +1,4 @@
-/* The record of use in the store: what a batch changes, who may send which, and how much. */
+/* Tests use records in the store: the effect of a batch, which principals may send which batches, and rate limits. */
 #include <stdio.h>
 
 #include "proto/model.h"
@@ -127,7 +127,7 @@ Test(store_use, the_use_of_a_grant_that_is_not_kept_any_more_counts_as_lost)
     store_free(store);
 }
 
-/* How many batches of one grant a greedy point gets through in ten seconds. */
+/* Returns how many batches for one grant the store accepts from a greedy point in ten seconds. */
 static uint32_t flood(struct store *store)
 {
     uint32_t n = 0;
@@ -150,7 +150,7 @@ Test(store_use, a_point_earns_its_records_and_earns_fewer_among_many)
     }
     expect_eq(flood(few), (10000 + LIMIT_USE_ADVANCE_MS) / (2 * LIMIT_USE_RECORD_MS));
     expect_eq(flood(many), (10000 + LIMIT_USE_ADVANCE_MS) / (2 * 200));
-    /* Its last batch needn't wait, and there is only one. */
+    /* A point's final batch is not rate-limited, but only one is accepted. */
     struct use_batch last = {.sequence = 1000, .last = true};
     fixture_must(many, fixture_record_use(1, last, 0, (struct grant_use){0}), T0);
     expect(point_of(many, 1).use_complete);

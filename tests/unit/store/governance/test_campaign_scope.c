@@ -1,4 +1,5 @@
-/* Whom a campaign reviews: a prefix only if the campaign covers everybody whom the prefix may mean. */
+/* Tests which members a campaign reviews. A prefix is reviewed only if the campaign covers every name that it can
+ * match. */
 
 #include "base/check.h"
 #include "proto/policy/eligibility.h"
@@ -23,10 +24,10 @@ Test(store_campaigns, a_prefix_is_taken_by_what_takes_all_it_may_mean)
         {"user:dev", "user:dev*", false},
         {"user:dev2*", "user:dev1*", false},
         {"spiffe://example.org/host/*", "user:dev*", false},
-        {"user:*", "user*", false}, /* "users:..." as well */
+        {"user:*", "user*", false}, /* also matches "users:..." */
         {"user:*", "user:dev1*", true},
         {"user:dev*", "user:dev1*", true},
-        {"user:*", "spiffe://example.org/*", false}, /* hosts as well */
+        {"user:*", "spiffe://example.org/*", false}, /* also matches hosts */
         {"user:dev*", "user:dev*", true},
         {"user:dev*", "user:dev1", true},
     };

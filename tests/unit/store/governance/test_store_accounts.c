@@ -1,4 +1,4 @@
-/* Accounts: whatever a provider calls people, each account belongs to one person here. The rules:
+/* Tests accounts. Each account belongs to one person in Lapse, whatever name the provider uses. See
  * docs/design/identity.md#accounts. */
 #include <stdio.h>
 
@@ -13,7 +13,7 @@
 #include "tests/unit/store/points_fixture.h"
 #include "tests/unit/unit.h"
 
-/* A person with the id `id` at the issuer, whose name is `name` today. */
+/* Returns a login command for the user with the ID `id` at the issuer, whose current name is `name`. */
 static struct command called(enum command_type type, const char *id, const char *name, uint8_t number)
 {
     struct login login = login_of(name, number, NULL);
@@ -132,7 +132,7 @@ static struct command approve_role(const char *member)
     return give_roles(member, ROLE_APPROVER);
 }
 
-/* Access that was prepared for somebody who has never logged in, or for everybody. */
+/* Access that is prepared for a user who has never logged in, or for all users. */
 static const struct {
     struct command (*prepare)(const char *whom);
     const char *whom;
@@ -164,7 +164,7 @@ Test(accounts, a_name_for_which_something_is_here_goes_to_nobody_by_itself)
     }
 }
 
-/* Approvers read a name, and people choose their own. */
+/* Approvers rely on names, but users choose their own. */
 Test(accounts, a_name_that_looks_like_another_is_nobodys_by_itself)
 {
     static const char *const alike[] = {"user:d\u0435v1", "user:dev1\uFE0F", "user:\uFF44ev1", "user:web-\u03BFps"};
@@ -218,7 +218,7 @@ Test(accounts, who_holds_the_persons_certificate_binds_the_account_that_logs_in_
     points_finish(store);
 }
 
-/* The issuer identifies people by another claim. */
+/* Returns a login command for an issuer that identifies users by a claim other than `sub`. */
 static struct command known_by(enum command_type type, const char *id, const char *sub, uint8_t number)
 {
     struct login login = login_of("user:dev1", number, NULL);
@@ -449,9 +449,9 @@ Test(accounts, nobody_removes_the_one_that_they_are_logged_in_by)
     points_finish(store);
 }
 
-/* ---- how many */
+/* ---- limits */
 
-/* Each of their requests looks at all of them, on all nodes. */
+/* Each request of a person scans all of that person's accounts, on every node. */
 Test(accounts, nobody_has_more_than_a_few)
 {
     struct store *store = store_with_issuer();

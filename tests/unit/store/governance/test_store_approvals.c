@@ -1,5 +1,5 @@
-/* Approvals: steps, quorum, who may approve, automatic and held requests, delegation. All of it is state, so it must be
- * in the digest, in views and snapshots, and be found by its index. */
+/* Tests approvals: steps, quorum, permitted approvers, automatic and manual approval, and delegation. All of this is
+ * state, so it must be included in the digest, views, snapshots and indexes. */
 #include <stdio.h>
 
 #include "base/check.h"
@@ -37,7 +37,7 @@ static struct grant get(const struct store *store, uint64_t number)
     return grant;
 }
 
-/* Needs two of a1, a2 and a3, then one of b1 and b2. */
+/* Returns a rule that needs two of a1, a2 and a3, then one of b1 and b2. */
 static struct policy_rule two_steps(void)
 {
     struct policy_rule rule = governed_rule("two-steps", "db/*");
@@ -132,7 +132,7 @@ Test(store_approvals, self_approval_lets_the_requester_but_not_another_subject)
     taken(approve(store, 1, "user:req1"));
     refused(approve(store, 1, "user:req1"), LAPSE_PERMISSION_DENIED, "has approved it already");
     taken(approve(store, 1, "user:a1"));
-    /* A subject who is the requester may, too. */
+    /* A requester who is also the subject may approve too. */
     struct command request = fixture_request(2);
     request.request.terms.subject = slice_str("user:req1");
     fixture_must(store, request, store_time_ms(store));
@@ -324,7 +324,7 @@ Test(store_approvals, no_more_generations_than_every_rule_above_allows)
     child.request.grant = fixture_id(4);
     child.request.terms.parent = fixture_id(3);
     refused(fixture_apply(store, child, T0), LAPSE_PERMISSION_DENIED, "lets no more be derived");
-    /* A rule that allows none. */
+    /* This rule allows no delegation. */
     fixture_must(store, fixture_request(5), T0);
     refused(fixture_apply(store, child_of(6, 5), T0), LAPSE_PERMISSION_DENIED, "lets no more be derived");
     store_free(store);
@@ -363,7 +363,7 @@ Test(store_approvals, an_automatic_child_ends_with_its_parent_and_not_after_it)
     store_free(store);
 }
 
-/* --- what is kept of them ----------------------------------------------------------------------------------------- */
+/* --- storage of approvals ----------------------------------------------------------------------------------------- */
 
 static bool count_visit(void *arg, const struct grant *grant)
 {
@@ -411,7 +411,7 @@ Test(store_approvals, every_approver_finds_what_they_approved)
     fixture_must(store, bulk_revocation, store_time_ms(store));
     for (uint64_t i = 1; i <= 40; i++)
         expect_eq(fixture_state(store, i), i % 2 != 0 ? GRANT_PENDING : i % 4 == 0 ? GRANT_REVOKED : GRANT_CANCELLED);
-    /* Their places in the lists are removed with them. */
+    /* Their list entries are removed with them. */
     fixture_must(store, fixture_advance(1000), store_time_ms(store) + LIMIT_ENDED_RETENTION_MS);
     expect_eq(listed_for(store, "user:a1"), 20);
     expect_eq(listed_for(store, "user:a2"), 0);
@@ -499,7 +499,7 @@ static struct approval_order order_of(const struct store *store, const char *app
     return order;
 }
 
-/* Bulk revocations walk along these lists, and must end the same grants in the same order on every node. */
+/* Bulk revocations traverse these lists, and must end the same grants in the same order on every node. */
 Test(store_approvals, a_restored_store_lists_approvals_in_the_order_in_which_they_came)
 {
     struct store *store = store_of(two_steps());

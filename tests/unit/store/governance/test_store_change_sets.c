@@ -58,7 +58,7 @@ static struct command domain(const char *name, bool own)
     return command;
 }
 
-/* A policy with one automatic rule, which says `on_change: end`. */
+/* Returns a command that applies a policy with one automatic rule and revoke_disallowed. */
 static struct command ending_policy(const char *name, const char *resources)
 {
     struct policy_rule rule = governed_rule("all", resources);
@@ -110,7 +110,7 @@ Test(store_change_sets, a_refused_item_takes_those_before_it_back)
     expect_eq(store_own_domains(store)->len, 0);
     struct command request = fixture_request(1);
     request.request.terms.resource = slice_str("web/shop");
-    fixture_must(store, request, T0); /* the old policy decides */
+    fixture_must(store, request, T0); /* The old policy still applies. */
     fixture_must(store, fixture_about(COMMAND_APPROVE, 1, "user:app1"), T0);
     store_free(store);
 }

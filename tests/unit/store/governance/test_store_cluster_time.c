@@ -1,5 +1,5 @@
-/* A cluster clock that is wrong: in doubt nothing is allowed; when it is ahead, it runs slower, and durations stay the
- * same. */
+/* Tests a wrong cluster clock. While the time is unverified, no access is allowed. A clock that is ahead runs slower,
+ * and durations are preserved. */
 
 #include "base/check.h"
 #include "store/cluster/cluster_time.h"
@@ -44,7 +44,7 @@ Test(store_cluster_time, that_is_ahead_runs_slower_and_a_duration_lasts_as_long_
     fixture_must(store, saying(T0 - 3600000, "user:ops"), T0);
     expect_eq(store_cluster_time(store)->slow_until_ms, T0 + 3600000);
     expect_eq(store_time_ms(store), T0, "it never goes back");
-    /* An hour at half speed, or the time until it is right and the rest at full speed. */
+    /* Cluster time runs at half speed until it is correct, and at full speed afterwards. */
     expect_eq(cluster_time_after(store, T0, 1800000), T0 + 900000);
     expect_eq(cluster_time_after(store, T0, 3 * 3600000), T0 + 2 * 3600000);
     expect_eq(cluster_time_after(store, T0 + 3600000, 1800000), T0 + 3600000 + 1800000);
@@ -65,7 +65,7 @@ Test(store_cluster_time, that_was_slowed_by_mistake_keeps_pace_again)
     store_free(store);
 }
 
-/* No node could ever read what was written then. */
+/* No node could read the data that would be written at such a time. */
 Test(store_cluster_time, is_never_set_so_late_that_grants_would_end_beyond_all_time)
 {
     struct store *store = in_doubt();

@@ -1,5 +1,5 @@
-/* Own domains: they are added only while no name contains them, and commands whose names were made with another list
- * are refused. */
+/* Tests local domains. A domain can be added only while no name contains it. A command whose names were built with a
+ * different list of domains is rejected. */
 #include <stdio.h>
 
 #include "base/check.h"

@@ -1,4 +1,5 @@
-/* What probes report: by whom, how often, and that nobody's report stands in the way of another's. */
+/* Tests probe reports: which principals may send them, how often, and that one prober's report never blocks
+ * another's. */
 #include <stdio.h>
 
 #include "base/check.h"
@@ -94,7 +95,7 @@ Test(store_doors, only_a_prober_reports)
     store_free(store);
 }
 
-/* Whoever can choose a name, or the groups they are in, can't make themselves believed. */
+/* Users who can choose their name or their groups must not be able to become probers. */
 Test(store_doors, a_prober_is_named_whole)
 {
     struct store *store = store_with_probers();
@@ -124,7 +125,7 @@ Test(store_doors, one_prober_leaves_room_for_the_others)
     }
     refused(store, report("user:probe1", "one-more"), T0, LAPSE_RESOURCE_EXHAUSTED, "the limit");
     fixture_must(store, report("user:probe2", "one-more"), T0);
-    /* A day later they are forgotten. */
+    /* The reports are discarded after a day. */
     fixture_must(store, fixture_advance(LIMIT_DOORS), T0 + LIMIT_DOOR_KEPT_MS);
     expect_null(store_object_at(store, OBJECT_PROBE_REPORT, 0));
     fixture_must(store, report("user:probe1", "one-more"), T0 + LIMIT_DOOR_KEPT_MS);

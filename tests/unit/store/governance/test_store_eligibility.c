@@ -1,5 +1,5 @@
-/* Eligibility and campaigns: who may put, certify and end them, which ones a request finds, and that they end in
- * time. */
+/* Tests eligibilities and campaigns: which principals may create, certify and remove them, which ones match a request,
+ * and that they expire on time. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <time.h>
@@ -26,7 +26,7 @@ static struct command about(enum command_type type, const char *name)
     return fixture_named(type, "user:ops", name);
 }
 
-/* Bytes that are valid until the next call. */
+/* Encodes the eligibility. The bytes are valid until the next call. */
 static struct slice encoded(const struct eligibility *eligibility)
 {
     static struct buf bytes;
@@ -88,7 +88,7 @@ static struct command start(const char *name, int64_t due_ms)
     return start_of(&campaign);
 }
 
-/* What is kept, or NULL. Valid until the next apply. */
+/* Returns the stored eligibility, or NULL. It is valid until the next command is applied. */
 static const struct eligibility *kept(const struct store *store, const char *name)
 {
     static struct eligibility e;
@@ -111,7 +111,7 @@ static const struct campaign *kept_campaign(const struct store *store, const cha
     return &c;
 }
 
-/* The last event of each kind, its object's bytes copied. */
+/* The number of events of each type, and a copy of the last event's object. */
 struct told {
     uint32_t n[STORE_EVENT_LAST + 1];
     uint8_t bytes[LIMIT_OBJECT_BYTES];
@@ -672,7 +672,8 @@ Test(store_campaigns, many_lapse_in_slices_and_a_restored_store_goes_on_the_same
     store_free(store);
 }
 
-/* An eligibility that is put, certified or removed between two slices neither lapses nor hides another one. */
+/* An eligibility that is put, certified or removed between two slices must neither expire nor cause another one to be
+ * skipped. */
 Test(store_campaigns, changes_between_its_slices_skip_nothing)
 {
     struct store *store = fixture_store(NULL);
@@ -699,7 +700,7 @@ Test(store_campaigns, changes_between_its_slices_skip_nothing)
     store_free(store);
 }
 
-/* Compares random changes with a list that is searched from end to end, with restores in between. */
+/* Compares the index with a linear search after random changes, with restores in between. */
 Test(store_eligibility, the_index_finds_what_a_look_through_all_finds)
 {
     static const char *const members[] = {"user:dev1",
@@ -763,7 +764,7 @@ static int64_t microseconds(void)
     return now.tv_sec * 1000000 + now.tv_nsec / 1000;
 }
 
-/* Advances until nothing is due, and measures the slowest command. */
+/* Advances until nothing is due. Returns the duration of the slowest command in microseconds. */
 static int64_t advance_all(struct store *store, int64_t time_ms)
 {
     int64_t worst = 0;
@@ -776,7 +777,7 @@ static int64_t advance_all(struct store *store, int64_t time_ms)
     return worst;
 }
 
-/* LAPSE_MEASURE=1 prints figures, with as many as there may be. */
+/* With LAPSE_MEASURE=1, uses the maximum number of eligibilities and prints timings. */
 Test(store_eligibility, all_of_them_may_end_at_one_moment, .timeout = 600)
 {
     uint32_t n = getenv("LAPSE_MEASURE") != NULL ? LIMIT_ELIGIBILITIES : 3000;

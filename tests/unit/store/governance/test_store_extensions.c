@@ -1,4 +1,4 @@
-/* Extensions: what they take over, how long they can prolong an access, and which grants end together. */
+/* Tests extensions: what they inherit, how long they can prolong access, and which grants end together. */
 
 #include "proto/grant/terms.h"
 #include "store/limits.h"
@@ -7,7 +7,7 @@
 
 #define SECONDS(n) (T0 + (n)*1000)
 
-/* An extension by the grant's requester, for the grant's own duration. */
+/* Returns an extension request by the grant's requester, for the grant's original duration. */
 static struct command extending(uint64_t old, uint64_t number)
 {
     struct command command = {
@@ -30,14 +30,14 @@ static void expect_refused(struct store *store, struct command command, int64_t 
     expect_not_null(strstr(outcome.error.message, says), "%s", outcome.error.message);
 }
 
-/* Grant 1 is for a minute from T0. */
+/* Activates grant 1 for one minute from T0. */
 static void give_first(struct store *store)
 {
     fixture_must(store, fixture_request(1), T0);
     approve(store, 1, T0);
 }
 
-/* Grants 1 to `last`, each extends the one before it, at T0. */
+/* Activates grants 1 to `last` at T0. Each extends the previous one. */
 static void give(struct store *store, uint64_t last)
 {
     give_first(store);
@@ -47,7 +47,7 @@ static void give(struct store *store, uint64_t last)
     }
 }
 
-/* Requests of user:req1 are allowed at once. */
+/* Returns a store that approves the requests of user:req1 automatically, within these limits. */
 static struct store *limited_store(struct policy_limits limits, int64_t max_duration_ms)
 {
     struct store *store = fixture_store(NULL);
@@ -60,7 +60,7 @@ static struct store *limited_store(struct policy_limits limits, int64_t max_dura
     return store;
 }
 
-/* --- what it is --------------------------------------------------------------------------------------------------- */
+/* --- basics ------------------------------------------------------------------------------------------------------- */
 
 Test(store_extensions, an_extension_is_for_the_same_and_ends_so_much_later)
 {
@@ -238,7 +238,7 @@ Test(store_extensions, so_many_are_active_together_and_end_together)
     store_free(store);
 }
 
-/* --- how it ends -------------------------------------------------------------------------------------------------- */
+/* --- ending extended access --------------------------------------------------------------------------------------- */
 
 Test(store_extensions, whoever_revokes_one_grant_of_an_access_ends_it)
 {

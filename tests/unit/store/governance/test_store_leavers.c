@@ -1,4 +1,5 @@
-/* What follows in the store when a SCIM sender disables somebody, enables them, or takes them out of a group. */
+/* Tests the effects in the store when a SCIM client disables a user, enables the user, or removes the user from a
+ * group. */
 #include <stdio.h>
 
 #include "base/check.h"
@@ -18,7 +19,7 @@
 #define DAY_MS (24LL * HOUR_MS)
 #define DEV1 "user:dev1"
 
-/* Writes a message, which is valid for the next few commands. */
+/* Encodes a message. The bytes are valid for the next few commands. */
 #define VALUE(write, ...)                                                                                              \
     __extension__({                                                                                                    \
         struct buf bytes_;                                                                                             \
@@ -35,7 +36,7 @@ static struct command by_operator(enum command_type type, const char *name)
     return fixture_named(type, "user:ops", name);
 }
 
-/* Without an issuer it rotates. */
+/* Returns a command that creates a SCIM client, or rotates its token if `issuer` is NULL. */
 static struct command put_sender(const char *name, const char *issuer, uint8_t token)
 {
     struct command command = by_operator(COMMAND_PUT_SCIM_CLIENT, NULL);
@@ -71,7 +72,7 @@ static struct command put(const struct store *store, struct scim_resource resour
         .put_scim_resource = {.resource = VALUE(scim_resource_write, &resource), .expected_revision = was.revision}};
 }
 
-/* The sender's user with this number is so from now on. At the issuer a person's id is their name. */
+/* Creates or replaces the SCIM user `number`. At the issuer, a person's ID is their name. */
 static void say(struct store *store, unsigned number, const char *external_id, bool active)
 {
     const struct slice name = name_of("Users", number);
@@ -116,7 +117,7 @@ static void register_proxy(struct store *store)
     fixture_must(store, command, T0);
 }
 
-/* Does all that is due within this time. */
+/* Advances time by `ms` and runs all timers that become due. */
 static void pass(struct store *store, int64_t ms)
 {
     int64_t until_ms = store_time_ms(store) + ms;
@@ -140,7 +141,7 @@ static bool is_disabled(const struct store *store, const char *name)
     return leavers_is_disabled(store, slice_str(name));
 }
 
-/* People p1, p2, ... have logged in, and the sender disables them all. */
+/* Logs in the users p`first` to p`last`, and disables each through the SCIM client. */
 static void disable_many(struct store *store, unsigned first, unsigned last)
 {
     for (unsigned i = first; i <= last; i++) {
@@ -161,7 +162,8 @@ static void activate(struct store *store, uint64_t number, const char *requester
     expect_eq(fixture_state(store, number), GRANT_ACTIVE);
 }
 
-/* dev1 is logged in with key 1, may request and approve, has the certificate of user:spare, and is the sender's user 1. */
+/* Returns a store in which dev1 is logged in with key 1, may request and approve, owns the certificate of user:spare,
+ * and is SCIM user 1. */
 static struct store *store_with_dev1(void)
 {
     struct store *store = store_with_sender();
@@ -225,7 +227,7 @@ Test(store_leavers, a_deactivation_covers_a_dead_point_that_may_have_a_session_u
     fixture_must(store, proxy, T0);
     activate(store, 1, "user:req1", "user:spare");
     fixture_must(store, points_end(7, POINT_END_LEASE_EXPIRED), T0 + 5);
-    for (int again = 0; again < 2; again++) { /* the second time no grant is left */
+    for (int again = 0; again < 2; again++) { /* The second time, no grant is left. */
         say(store, 1, DEV1, false);
         pass(store, 1);
         expect_eq(points_barrier(store, leaver_of(store, DEV1).barrier).outcome, OUTCOME_NOT_ENDED);
@@ -268,7 +270,7 @@ Test(store_leavers, roles_and_eligibility_go_after_the_operators_time)
     pass(store, 1);
     expect_eq(store_roles_bound(store, slice_str(DEV1)) | store_roles_bound(store, slice_str("user:spare")), 0);
     expect(store_object_at(store, OBJECT_ELIGIBILITY, 0) == NULL && is_disabled(store, DEV1));
-    /* The name may be given to the next person, whom the old account doesn't concern. */
+    /* The name can be given to another person, who is not affected by the old account. */
     fixture_must(store, by_operator(COMMAND_RELEASE_NAME, DEV1), T0);
     expect_refused(store, log_in(DEV1, 3, NULL), LAPSE_PERMISSION_DENIED, "is disabled");
     say(store, 1, DEV1, true);
@@ -317,7 +319,7 @@ Test(store_leavers, accounts_match_by_external_id_and_never_by_name)
                                           slice_str(DEV1), true};
     fixture_must(store, put(store, foreign), T0);
     expect(!is_disabled(store, DEV1), "a sender speaks for its own issuer only");
-    say(store, 2, DEV1, false); /* the mapping is mended */
+    say(store, 2, DEV1, false); /* The mapping is now correct. */
     expect(is_disabled(store, DEV1));
     points_finish(store);
 }
@@ -447,7 +449,7 @@ Test(store_leavers, past_the_operators_number_the_rest_waits_for_a_word)
 
     uint64_t barrier = fixture_must(store, by_operator(COMMAND_CONFIRM_HOLD, "leavers:hr"), T0).revision;
     fixture_must(store, fixture_advance(100), T0);
-    disable_many(store, 31, 31); /* the operator has not seen this one */
+    disable_many(store, 31, 31); /* Added after the operator's confirmation. */
     struct buf halfway = fixture_snapshot(store, 1000);
     store_free(store);
     store = fixture_restore(buf_slice(&halfway), 1000, NULL, &error);
@@ -472,7 +474,7 @@ Test(store_leavers, a_dismissed_hold_stays_dismissed_and_the_number_is_that_of_a
     disable_many(store, 2, 3);
     fixture_must(store, by_operator(COMMAND_DISMISS_HOLD, "leavers:hr"), T0);
     pass(store, 1000);
-    say(store, 3, "user:p3", false); /* authentik sends everything each hour */
+    say(store, 3, "user:p3", false); /* authentik resends all users every hour. */
     expect_eq(leaver_of(store, "user:p3").state, 0);
     disable_many(store, 4, 5);
     expect_eq(leaver_of(store, "user:p4").state, LEAVER_DISABLED);
@@ -485,7 +487,7 @@ Test(store_leavers, the_last_operator_is_disabled_only_when_there_is_another_one
     struct store *store = store_with_dev1();
     fixture_must(store, give_roles(DEV1, ROLE_OPERATOR), T0);
     fixture_must(store, give_roles("user:ops", 0), T0);
-    say(store, 1, DEV1, false); /* both operators' names are theirs */
+    say(store, 1, DEV1, false); /* Both operator names belong to this person. */
     pass(store, 60000);
     expect(leaver_of(store, DEV1).state == LEAVER_LAST_OPERATOR && store_operators_spared(store) == 1);
     struct command another = give_roles("user:dev2", ROLE_OPERATOR);
@@ -554,7 +556,7 @@ Test(store_leavers, leaving_a_group_takes_it_at_once_and_joining_gives_nothing)
     set_member(store, 1, 1, false);
     set_member(store, 1, 1, true);
     expect_eq(store_roles_of_login(store, slice_str(DEV1), key(1)) & ROLE_AUDITOR, 0);
-    /* A rule that denies something to the group still holds, until the issuer has spoken. */
+    /* A deny rule for the group still applies until the issuer reports the user's groups again. */
     struct groups groups = groups_of_caller(store, slice_str(DEV1), key(1), &room).groups;
     expect(groups.n == 1 && groups.past == 1);
     groups = groups_of(store, slice_str(DEV1), &room);
@@ -621,7 +623,7 @@ Test(store_leavers, who_leaves_a_renamed_group_loses_it_under_the_name_that_thei
     points_finish(store);
 }
 
-/* Another sender's places are filled in directly: by commands it would take minutes. */
+/* Fills the table directly with another SCIM client's objects, because commands would take minutes. */
 static void fill(struct store *store, enum object_kind kind, uint32_t n)
 {
     char name[SCIM_NAME_SIZE];

@@ -1,5 +1,5 @@
-/* Locks and offboarding: what is denied at once, what a locked principal may still do, and what one step of offboarding
- * ends. The rules: docs/design/governance.md#locks. */
+/* Tests locks and offboarding: what is denied immediately, what a locked principal may still do, and what one
+ * offboarding command revokes. See docs/design/governance.md#locks. */
 #include <stdio.h>
 
 #include "base/check.h"
@@ -8,7 +8,7 @@
 #include "tests/unit/store/points_fixture.h"
 #include "tests/unit/unit.h"
 
-/* Values and names are valid for the next few commands. */
+/* Returns a copy of the data that is valid for the next few commands. */
 static struct slice keep(const void *data, size_t len)
 {
     static uint8_t bytes[16][2048];
@@ -194,7 +194,7 @@ Test(locks, a_locked_enforcer_reports_nothing)
     points_finish(store);
 }
 
-/* How it ends */
+/* Expiry and removal of locks */
 
 Test(locks, so_long_from_now_is_counted_by_the_cluster)
 {
@@ -279,7 +279,7 @@ Test(locks, locking_again_replaces_the_lock_and_its_end)
     points_finish(store);
 }
 
-/* Who may */
+/* Permissions */
 
 Test(locks, nobody_locks_themselves_under_any_name)
 {
@@ -423,8 +423,8 @@ static uint32_t count_of(const struct points_log *log, enum store_event_type typ
     return n;
 }
 
-/* user:req1 is about to leave. It has an active grant of its own, one for somebody else, a request, and two role
- * bindings beside the prefix that covers it. */
+/* Returns a store in which user:req1 is about to leave. The user has an active grant, a grant for another user, a
+ * pending request, and two role bindings in addition to the matching prefix. */
 static struct store *before_offboarding(void)
 {
     struct store *store = fixture_store(NULL);
@@ -488,7 +488,7 @@ Test(offboarding, waits_for_all_points_in_one_barrier)
     points_finish(store);
 }
 
-/* At its size */
+/* Many locks */
 
 static bool any_denies(const struct store *store, const struct grant_query *query, int64_t now_ms)
 {

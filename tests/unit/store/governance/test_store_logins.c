@@ -1,4 +1,4 @@
-/* Logins: who owns a key, in which groups they are, and what remains when a login ends. The rules:
+/* Tests logins: the owner of a key, the owner's groups, and what remains when a login ends. See
  * docs/design/identity.md#logins. */
 #include <stdio.h>
 
@@ -170,7 +170,7 @@ Test(logins, a_workloads_token_belongs_to_the_first_key_that_shows_it)
     points_finish(store);
 }
 
-/* A workload's login: the login lasts one hour, its token ten. */
+/* Returns a workload's login, which lasts one hour. Its token lasts ten hours. */
 static struct command show_token(uint8_t number, bool new_key)
 {
     struct login login = login_of("spiffe://example.org/ci/build", number, NULL);
@@ -295,7 +295,7 @@ Test(logins, what_takes_a_person_refuses_a_group)
     points_finish(store);
 }
 
-/* One name each. */
+/* Returns a list with the single pattern `text`, which is stored in `name`. */
 static struct policy_patterns only(struct slice *name, const char *text)
 {
     *name = slice_str(text);
@@ -426,7 +426,7 @@ Test(logins, an_operators_offline_certificate_is_known_while_they_have_the_role_
     points_finish(store);
 }
 
-/* --- what isn't known ---------------------------------------------------------------------------------------------- */
+/* --- unknown users and groups ------------------------------------------------------------------------------------- */
 
 static struct command put_rules(struct policy_rule *rules, uint32_t n)
 {
@@ -440,7 +440,7 @@ static struct command put_rules(struct policy_rule *rules, uint32_t n)
     return command;
 }
 
-/* Contractors get nothing, members of vip need two approvers, all others one. */
+/* Returns a policy that denies contractors, and requires two approvers for members of vip and one for all others. */
 static struct command put_policy_with_exceptions(void)
 {
     struct slice names[3];
@@ -467,7 +467,7 @@ static struct grant grant_of(const struct store *store, uint64_t number)
     return grant;
 }
 
-/* An operator decides who owns a name with waiting access. */
+/* Logs a user in for the first time. An operator binds the account first, because access is waiting for that name. */
 static void first_login(struct store *store, const char *person, uint8_t number, const char *group, int64_t time_ms)
 {
     const struct account account = {.issuer = slice_str("corp"), .id = slice_str(person), .person = slice_str(person)};
@@ -605,7 +605,7 @@ Test(unknown_groups, the_last_known_groups_deny_after_the_logout_too)
     fixture_must(store, log_in("user:dev1", 1, "group:contractors"), T0);
     fixture_must(store, log_out("user:ops", "user:dev1"), T0);
     expect_refused(store, fixture_request(1), LAPSE_PERMISSION_DENIED, "rule no denies");
-    /* The same with a certificate of their own; an operator who has never logged in is in no group. */
+    /* The same applies with the user's own certificate. An operator who has never logged in has no groups. */
     fixture_must(store, give_roles("user:dev1", ROLE_REQUESTER), T0);
     struct command own = fixture_request(2);
     own.principal = own.request.terms.subject = slice_str("user:dev1");
@@ -655,7 +655,7 @@ Test(unknown_groups, another_account_doesnt_hide_the_groups_of_the_first)
     points_finish(store);
 }
 
-/* A thief isn't at the place where the owner has just authenticated. */
+/* A stolen certificate must not benefit from its owner's recent authentication. */
 Test(unknown_groups, a_certificate_has_nothing_of_its_owners_login)
 {
     struct store *store = store_with_issuer();

@@ -1,4 +1,5 @@
-/* Movers: a grant ends with its basis, unless one cause hits too many. The rules: docs/design/identity.md#movers. */
+/* Tests movers. A grant is revoked when it loses its basis, unless one cause affects too many users. See
+ * docs/design/identity.md#movers. */
 #include <stdio.h>
 
 #include "proto/command/levels.h"
@@ -25,7 +26,7 @@ static void teardown(void)
 
 TestSuite(movers, .fini = teardown);
 
-/* Applies the command, and then all that is due. */
+/* Applies the command, then runs all timers that are due. */
 static struct store_outcome does(struct command command)
 {
     struct store_outcome outcome = fixture_must(store, command, now_ms);
@@ -39,7 +40,7 @@ static void moves(uint32_t person, uint32_t groups)
     does(company_groups(COMMAND_RENEW_LOGIN, person, groups));
 }
 
-/* Each of the people has one grant, whose number is theirs plus one. */
+/* Creates the company. Unless `resource` is NULL, user i gets grant i + 1 on it. */
 static void begin(uint32_t people, uint32_t groups, const char *resource)
 {
     store = company(MOST, people, groups);
@@ -186,7 +187,7 @@ Test(movers, groups_go_with_their_account_but_unknown_ones_are_not_left)
     begin(2, DBA, "db/x");
     does(company_named(COMMAND_REMOVE_ACCOUNT, "corp user:p0"));
     expect_revoked(1, "user:p0 is no longer in group:dba");
-    /* As `lapse account move` does it. */
+    /* The same steps as `lapse account move`. */
     does(put_account("user:ops", &(struct account){.issuer = S("corp"), .id = S("new"), .person = S("user:p1")}));
     does(company_named(COMMAND_REMOVE_ACCOUNT, "corp user:p1"));
     expect_eq(fixture_state(store, 2), GRANT_ACTIVE);
@@ -196,7 +197,7 @@ Test(movers, groups_go_with_their_account_but_unknown_ones_are_not_left)
     expect_revoked(2, "user:p1 is no longer in group:dba");
 }
 
-/* As `lapse issuer remove --accounts` does it. */
+/* The same steps as `lapse issuer remove --accounts`. */
 Test(movers, a_removed_issuer_takes_its_groups_along_and_is_held_like_a_mistyped_claim)
 {
     begin(4, DBA, "db/x");
@@ -206,7 +207,7 @@ Test(movers, a_removed_issuer_takes_its_groups_along_and_is_held_like_a_mistyped
         does(company_named(COMMAND_REMOVE_ACCOUNT, account));
     }
     does(company_named(COMMAND_REMOVE_ISSUER, "corp"));
-    does(give_roles("user:x*", ROLE_REQUESTER)); /* all grants are looked at */
+    does(give_roles("user:x*", ROLE_REQUESTER)); /* Triggers a check of all grants. */
     expect(active() == 4 - MOST && held("no-groups") == 4 - MOST);
     does(company_named(COMMAND_CONFIRM_HOLD, "no-groups"));
     expect_eq(active(), 0);
@@ -216,7 +217,7 @@ Test(movers, a_logout_takes_no_basis)
 {
     begin(1, DBA, "db/x");
     does(log_out("user:ops", "user:p0"));
-    does(give_roles("user:x*", ROLE_REQUESTER)); /* all grants are looked at */
+    does(give_roles("user:x*", ROLE_REQUESTER)); /* Triggers a check of all grants. */
     expect_eq(active(), 1);
 }
 
@@ -262,7 +263,7 @@ Test(movers, a_grant_for_somebody_else_needs_the_basis_of_both)
     expect_revoked(2, "user:p3 is no longer in group:dba");
 }
 
-/* --- the brake ---------------------------------------------------------------------------------------------------- */
+/* --- holds -------------------------------------------------------------------------------------------------------- */
 
 Test(movers, a_mistyped_claim_ends_only_the_first_few_and_what_is_put_right_stays)
 {
@@ -320,7 +321,7 @@ Test(movers, a_confirmation_ends_what_is_still_lost_under_one_barrier)
     confirm.principal = S("user:app1");
     expect_refused(store, confirm, LAPSE_PERMISSION_DENIED, "operator");
     confirm.principal = S("user:ops");
-    fixture_must(store, give_roles("user:p3", ROLE_REQUESTER), now_ms); /* no round has seen it yet */
+    fixture_must(store, give_roles("user:p3", ROLE_REQUESTER), now_ms); /* No check has run since this change. */
     expect(store_barrier_get(store, does(confirm).revision, &barrier));
     expect(barrier.done && barrier.grants == 3 && held("roles") == 0);
     expect_revoked(1, "user:p0 no longer has the role requester");
@@ -357,7 +358,7 @@ Test(movers, a_dismissal_spares_this_loss_and_not_the_next)
     begin(4, DBA, "db/x");
     does(give_roles("user:p*", 0));
     does(company_named(COMMAND_DISMISS_HOLD, "roles"));
-    does(give_roles("user:x*", ROLE_REQUESTER)); /* all grants are looked at */
+    does(give_roles("user:x*", ROLE_REQUESTER)); /* Triggers a check of all grants. */
     expect(active() == 4 && held("roles") == 0);
     does(give_roles("user:p0", ROLE_REQUESTER));
     does(give_roles("user:p0", 0));
@@ -426,7 +427,7 @@ Test(movers, what_a_broker_has_requested_for_many_is_held)
     expect(holds_find(store, S("by:user:p0"), &before));
     now_ms += LIMIT_MOVERS_WINDOW_MS;
     moves(1, ENG);
-    does(give_roles("user:x*", ROLE_REQUESTER)); /* all grants are looked at */
+    does(give_roles("user:x*", ROLE_REQUESTER)); /* Triggers a check of all grants. */
     expect(holds_find(store, S("by:user:p0"), &after) && after.revision == before.revision && after.people == 4);
     now_ms += 1;
     does(company_named(COMMAND_CONFIRM_HOLD, "by:user:p0"));
@@ -499,7 +500,7 @@ Test(movers, more_groups_than_a_login_has_room_for_keep_no_grant)
     expect_revoked(1, "user:p0 is no longer in group:dba");
 }
 
-/* Otherwise its alert would go on, and it would hold the next mover of its cause, too. */
+/* Otherwise its alert would keep firing, and it would also hold the next mover with the same cause. */
 Test(movers, a_hold_ends_when_its_grants_are_ended_in_another_way)
 {
     begin(4, DBA, "db/x");
@@ -520,7 +521,7 @@ static uint32_t slices_of_a_round(uint32_t count)
     return slices;
 }
 
-/* The leader makes ADVANCE smaller until it takes about a millisecond. */
+/* The leader shrinks ADVANCE until it takes about a millisecond. */
 Test(movers, a_slice_is_as_small_as_the_leader_wants_and_many_rules_make_it_smaller)
 {
     enum { GRANTS = 600, RULES = 100 };
@@ -540,7 +541,7 @@ Test(movers, a_slice_is_as_small_as_the_leader_wants_and_many_rules_make_it_smal
     }
     for (uint32_t i = 0; i < 8; i++)
         does(fixture_applying(&(struct policy){.name = S(names[i]), .rules = rules, .n_rules = RULES}));
-    /* Another group keeps the grants, so all rules are asked about each. */
+    /* Another group keeps the grants allowed, so all rules are evaluated for each grant. */
     fixture_must(store, company_groups(COMMAND_RENEW_LOGIN, 0, OPS), now_ms);
     expect(slices_of_a_round(LIMIT_ADVANCE_BATCH) >= 4);
     expect_eq(active(), GRANTS);
@@ -562,7 +563,7 @@ Test(movers, many_eligibilities_make_a_slice_smaller)
     expect_eq(active(), 0);
 }
 
-/* A slice looks at LIMIT_BULK_REVOCATION_JUDGED grants, and a restored store goes on in the middle. */
+/* A slice checks LIMIT_BULK_REVOCATION_JUDGED grants, and a restored store resumes midway. */
 Test(movers, one_mover_with_many_grants_is_not_held_and_they_end_in_slices)
 {
     enum { GRANTS = 2500 };

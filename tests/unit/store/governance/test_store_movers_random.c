@@ -1,11 +1,11 @@
-/* An oracle for movers. People change groups, and operators change roles, eligibility and the policy at random. A model
- * that knows nothing of bases and rounds says for each grant whether anything allows it.
+/* Tests movers against an oracle. At random, users change groups and operators change roles, eligibilities and the
+ * policy. A model without bases or rounds decides for each grant whether any rule allows it. The invariants are:
+ * - At each revocation, the grant is neither allowed nor exempt.
+ * - When nothing is due, each live grant is allowed, exempt, in an open hold, or was in a dismissed hold.
+ * - When nothing is due, no hold lists a user whose grants are all allowed.
  *
- *   at each revocation    nothing allows the grant, and it is not exempt
- *   when nothing is due   a live grant is allowed, exempt, in an open hold, or was in a dismissed one
- *                         and a hold lists nobody whose grants are all allowed
- *
- * The store is often replaced by one restored from its snapshot, also in the middle of its work; a twin never is. */
+ * The store is often replaced by a restore of its snapshot, also while it has pending work. Its twin is never
+ * restored. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -23,7 +23,7 @@ static const char *const resources[RULES] = {"db/x", "web/x", "log/x", "team/x"}
 struct world {
     struct store *store, *twin;
     struct fixture_random random;
-    bool forgets; /* the deliberate break: the store forgets that it has work */
+    bool forgets; /* Deliberate fault: the store discards its pending work. */
     const char *fault;
     uint32_t revoked, holds;
 
@@ -123,7 +123,7 @@ static void request(struct world *world, uint32_t person)
     expect(grant->rule == LOG || grant->live == is_allowed(world, grant), "the model is wrong about a request");
 }
 
-/* Toggles an eligibility, whose name is its member's without the kind. */
+/* Adds or removes an eligibility. Its name is the member's name without the kind prefix. */
 static void toggle(struct world *world, bool *is_there, const char *member)
 {
     const char *name = strchr(member, ':') + 1;

@@ -46,7 +46,7 @@ static struct command bulk_revoke(struct store_filter filter)
         .type = COMMAND_REVOKE_MATCHING, .principal = S("user:ops"), .revoke_matching.filter = filter};
 }
 
-/* FIRST has an account at the issuer and the other name SECOND. */
+/* Returns a store in which FIRST has an account at the issuer and the alias SECOND. */
 static struct store *store_with_person(void)
 {
     struct store *store = tasks_store(budget, false);

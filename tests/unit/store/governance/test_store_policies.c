@@ -1,5 +1,4 @@
-/* Policies in the store: applying and removing them, their effect on requests, what their limits count, and what ends
- * when they change. */
+/* Tests policies in the store: applying and removing them, and their effect on requests. */
 #include <stdio.h>
 
 #include "proto/policy/limits.h"
@@ -151,7 +150,7 @@ Test(store_policies, a_policy_comes_without_what_is_the_stores)
     store_free(store);
 }
 
-/* Policy `i` of 256, each of `n_rules` rules that are for other resources. */
+/* Returns policy `i` of 256, with `n_rules` rules for distinct resources. */
 static struct policy numbered(uint32_t i, uint32_t n_rules)
 {
     static char name[16], names[32][16], resources[32][32];
@@ -196,7 +195,7 @@ Test(store_policies, there_is_a_greatest_number_of_policies_and_of_rules)
     store_free(store);
 }
 
-/* The largest policy that can be stored, with the longest reason in addition in the event of its removal. */
+/* Uses the largest policy that can be stored, and adds the longest reason to its removal event. */
 Test(store_policies, the_largest_policy_comes_goes_and_survives_a_restore)
 {
     static char text[32][LIMIT_RULE_PATTERNS][LIMIT_RESOURCE + 1], names[32][8], description[LIMIT_REASON + 1];
@@ -220,7 +219,7 @@ Test(store_policies, the_largest_policy_comes_goes_and_survives_a_restore)
     }
     policy.n_rules = 2;
     policy.description = policy.source = rules[0].description = S(description);
-    /* Grows the policy until the store's own members don't fit any more. */
+    /* Grow the policy until the fields that the store adds no longer fit. */
     for (size_t n = 200; outcome.error.code == LAPSE_OK; n++) {
         rules[1].description = slice_of(description, n);
         outcome = fixture_apply(store, fixture_applying(&policy), T0);
@@ -278,7 +277,7 @@ Test(store_policies, an_object_that_was_never_applied_is_refused_by_a_restore)
     store_free(store);
 }
 
-/* --- what a request becomes --------------------------------------------------------------------------------------- */
+/* --- effect on requests ------------------------------------------------------------------------------------------- */
 
 Test(store_policies, a_grant_records_what_its_rule_made_of_it)
 {
@@ -400,7 +399,7 @@ Test(store_policies, with_the_last_policy_removed_the_built_in_rule_holds_again)
     store_free(store);
 }
 
-/* --- the same everywhere ------------------------------------------------------------------------------------------ */
+/* --- determinism -------------------------------------------------------------------------------------------------- */
 
 static struct command random_request(struct fixture_random *random, uint64_t number)
 {
@@ -473,7 +472,7 @@ Test(store_policies, the_same_requests_are_decided_alike_by_a_restored_store)
         }
         expect(fixture_same_digest(store, restored), "%lu", (unsigned long)i);
     }
-    /* Each kind of answer came up. */
+    /* Every kind of result must have occurred. */
     expect(codes[LAPSE_OK] > 100 && codes[LAPSE_PERMISSION_DENIED] > 100 && codes[LAPSE_FAILED_PRECONDITION] > 20 &&
                codes[LAPSE_RESOURCE_EXHAUSTED] > 20,
            "%u %u %u %u", codes[LAPSE_OK], codes[LAPSE_PERMISSION_DENIED], codes[LAPSE_FAILED_PRECONDITION],

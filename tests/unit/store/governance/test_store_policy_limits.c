@@ -48,7 +48,7 @@ Test(store_policy_limits, concurrency_counts_live_grants_and_open_requests_of_on
     fixture_must(store, fixture_about(COMMAND_DENY, 2, "user:app1"), T0);
     expect_taken(request_for(store, 3, "user:dev1", "c", T0));
     expect_past_limit(request_for(store, 5, "user:dev1", "c", T0 + 59999), "at most 2");
-    /* The grant is past its deadline, whether ADVANCE has come or not. */
+    /* The grant is past its deadline, whether or not ADVANCE has run. */
     expect_taken(request_for(store, 5, "user:dev1", "c", T0 + 60000));
     store_free(store);
 }
@@ -91,7 +91,7 @@ Test(store_policy_limits, different_resources_are_counted_in_a_window)
     expect_taken(request_for(store, 3, "user:dev1", "a", T0 + 2));
     expect_past_limit(request_for(store, 4, "user:dev1", "c", T0 + 3), "at most 2 different resources");
     expect_taken(request_for(store, 4, "user:dev1", "b", T0 + 4));
-    /* b is left, "a" was last asked for at 2. */
+    /* "b" is still in the window, and "a" was last requested at T0 + 2. */
     expect_past_limit(request_for(store, 5, "user:dev1", "c", T0 + MINUTES(10) + 1), "at most 2 different");
     expect_taken(request_for(store, 5, "user:dev1", "c", T0 + MINUTES(10) + 2));
     store_free(store);
@@ -171,7 +171,7 @@ Test(store_policy_limits, a_subject_with_too_many_grants_in_memory_is_past_every
     struct policy policy = fixture_open_policy(&rule);
     rule.automatic = true; /* one requester cannot have so many pending requests */
     fixture_must(store, fixture_applying(&policy), T0);
-    for (uint32_t i = 1; i <= LIMIT_POLICY_LOOKS + 1; i++) /* with a limit each of them would look at all before it */
+    for (uint32_t i = 1; i <= LIMIT_POLICY_LOOKS + 1; i++) /* With a limit, each request would scan all earlier ones. */
         expect_taken(request_for(store, i, "user:dev1", "a", T0));
     rule.limits.concurrent = UINT32_MAX;
     fixture_must(store, fixture_applying(&policy), T0);
@@ -180,7 +180,7 @@ Test(store_policy_limits, a_subject_with_too_many_grants_in_memory_is_past_every
     store_free(store);
 }
 
-/* --- the end of what is no longer allowed ------------------------------------------------------------------------- */
+/* --- revoking grants that are no longer allowed ------------------------------------------------------------------- */
 
 Test(store_policy_limits, a_version_may_end_what_it_does_not_allow_any_more)
 {
@@ -188,7 +188,7 @@ Test(store_policy_limits, a_version_may_end_what_it_does_not_allow_any_more)
     struct policy_rule rule;
     struct policy policy = fixture_open_policy(&rule);
     struct heard heard = {0};
-    fixture_must(store, fixture_request(1), T0); /* before there was a policy */
+    fixture_must(store, fixture_request(1), T0); /* Requested before any policy exists. */
     fixture_must(store, fixture_applying(&policy), T0);
     expect_taken(request_for(store, 2, "user:dev1", "db/prod/x", T0));
     expect_taken(request_for(store, 3, "user:dev1", "db/test/x", T0));
@@ -231,7 +231,7 @@ Test(store_policy_limits, a_policy_applied_anew_ends_what_its_removed_version_ha
     store_free(store);
 }
 
-/* So many grants that they end in slices. Odd ones are for db/prod. */
+/* Enough grants that they are revoked in slices. Those with odd numbers are for db/prod. */
 #define MANY 6000u
 
 static struct store *store_in_the_middle(struct policy *policy, struct policy_rule *rule)

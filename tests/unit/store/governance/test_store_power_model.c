@@ -1,10 +1,9 @@
-/* Power under random commands, in a world of few people where years go by. After each command:
+/* Tests admin roles with random commands, few users and years of simulated time. After each command:
+ * - Some principal is an operator by its own name, and remains one even if no command follows for years.
+ * - A principal has a role only through an unexpired binding or an active grant for exactly that role.
+ * - No temporary operator has assigned a standing admin role, or removed one from an operator.
  *
- *   - somebody can get in as an operator by their own name, and still can when nobody does anything for years;
- *   - nobody has a role but by a binding whose term isn't over, or by an active grant for exactly that role;
- *   - a temporary operator has given nobody standing power, and taken it from no operator.
- *
- * The model knows the rules by these three sentences only. A failure prints the seed and the step. */
+ * The model consists of these three invariants only. A failure prints the seed and the step. */
 #include <stdlib.h>
 
 #include "proto/policy/policy.h"
@@ -24,7 +23,7 @@ struct world {
     struct store *store;
     int64_t now_ms;
     uint64_t n_grants;
-    uint32_t by_temporary, last_refused, kept; /* how often the run got there */
+    uint32_t by_temporary, last_refused, kept; /* Coverage counters. */
 };
 
 #define ONE_OF(world, items) (items)[fixture_pick(&(world)->random, ARRAY_LEN(items))]
@@ -68,7 +67,7 @@ static struct command some_command(struct world *world)
     }
 }
 
-/* Mostly an operator. */
+/* Picks a random caller, usually an operator. */
 static const char *some_caller(struct world *world)
 {
     const char *caller = ONE_OF(world, people);

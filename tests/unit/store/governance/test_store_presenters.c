@@ -1,4 +1,5 @@
-/* A door asks for whom it has seen; previews; uses that last. */
+/* Tests requests that an enforcement point makes for a subject that it has identified, access previews, and
+ * long-running uses. */
 #include "base/check.h"
 #include "tests/unit/store/governance/power_fixture.h"
 #include "tests/unit/store/governance/tasks_fixture.h"
@@ -6,8 +7,8 @@
 
 #define DOOR "user:door"
 
-/* The door guards mcp/files and db. Everybody gets "read" and all below "query/orders" at once, "drop" after one of two
- * approvers, and "deploy" only in the group ci, to which "read" is denied. */
+/* Returns a store with a point that guards mcp/files and db. "read" and everything below "query/orders" are approved
+ * automatically. "drop" needs one of two approvers. "deploy" is only for the group ci, which is denied "read". */
 static struct store *store_with_door(void)
 {
     struct slice ci = slice_str("group:ci");
@@ -51,7 +52,7 @@ static struct command drop(uint64_t number)
     return command;
 }
 
-/* Grant `number`, whose token is key(number). */
+/* Creates grant `number` with the token key(number). */
 static void give_token(struct store *store, uint8_t number, const char *requester, const char *subject)
 {
     struct command command = through(requester, number, subject, "mcp/files/*");
@@ -75,7 +76,7 @@ static bool is(struct grant_id id, uint64_t number)
     return grant_id_compare(id, fixture_id(number)) == 0;
 }
 
-/* Its availability is 0 if the caller is told nothing. */
+/* Returns an access preview. Its availability is 0 if nothing is disclosed to the caller. */
 static struct access_preview preview_by(const struct store *store, struct store_previewer who, const char *resource)
 {
     static struct lapse_error error;
@@ -181,7 +182,7 @@ Test(presenters, a_token_speaks_for_who_has_requested_it_for_themselves_while_it
     command.request.terms.subject = slice_str(AGENT);
     fixture_must(store, command, T0);
 
-    /* req1 has the other token, and must not become the agent by it. */
+    /* req1 holds the other token, and must not be able to act as the agent with it. */
     struct store_previewer who = door_sees(AGENT);
     who.presenter.token_sha256 = command.request.presented_token = key(8);
     expect_eq(preview_by(store, who, "mcp/files/read").availability, AVAILABILITY_REFUSED);

@@ -26,7 +26,8 @@ static bool is_allowed(const struct store *store, const char *spiffe_id)
 
 #define IDENTITY "spiffe://example.org/ci/deploy"
 
-/* Grant 1 matches every member of a filter; 2 allows the same, but matches others; 3 is 1's parent. */
+/* Returns a store with three grants. Grant 1 matches every field of a filter. Grant 2 allows the same access but has
+ * other field values. Grant 3 is the parent of grant 1. */
 static struct store *two_that_overlap(void)
 {
     struct store *store = fixture_store(NULL);
@@ -154,12 +155,13 @@ Test(provenance, a_filter_that_says_nothing_or_nonsense_is_refused)
     store_free(store);
 }
 
-/* A policy that ends what it no longer allows */
+/* A policy that revokes the grants that it no longer allows */
 
 #define MANY 7500u /* more than one command examines */
 #define FEW 999u   /* one command examines them all */
 
-/* Grants of up to a minute under a rule that will allow half of that; every third is short enough. */
+/* Returns a store with `n` grants of up to a minute. The rule will later allow 30 s, which only every third grant
+ * satisfies. */
 static struct store *before_the_change(uint32_t n)
 {
     struct policy_rule rule = governed_rule("all", "db/*");

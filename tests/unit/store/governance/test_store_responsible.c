@@ -1,4 +1,5 @@
-/* Who answers for a workload's grant, what they may do, and what their leaving ends; claims that stay with grants. */
+/* Tests the person responsible for a workload's grant: what that person may do, and what is revoked when the person
+ * leaves. Also tests the claims that are stored with grants. */
 #include "base/check.h"
 #include "proto/command/levels.h"
 #include "proto/grant/lock.h"
@@ -18,7 +19,8 @@
 #define PATTERNS(...)                                                                                                  \
     ((struct policy_patterns){(struct slice[]){__VA_ARGS__}, ARRAY_LEN(((struct slice[]){__VA_ARGS__}))})
 
-/* Each rule has the resources below its name. `branch`: what the rule "main" asks for. */
+/* Returns a policy in which each rule covers the resources below its name. The rule "main" requires the claim
+ * `branch`. */
 static struct command policy_for_branch(const char *branch)
 {
     struct policy_rule rules[] = {
@@ -55,7 +57,7 @@ static struct store *store_with_agents(void)
     return store;
 }
 
-/* The agent logs in with this key; `claims` have a space between each. */
+/* Logs the agent in with the key `number`. `claims` is a space-separated list. */
 static void agent_logs_in(struct store *store, uint8_t number, const char *responsible, const char *claims)
 {
     struct login login = login_of(AGENT, number, NULL);
@@ -66,7 +68,7 @@ static void agent_logs_in(struct store *store, uint8_t number, const char *respo
     fixture_must(store, word_of_issuer(COMMAND_LOG_IN, login), T0);
 }
 
-/* For the agent. `login`: the number of the requester's key; 0: a certificate. */
+/* Returns a request for the agent. `login` is the number of the requester's key, or 0 for a certificate. */
 static struct command ask(uint64_t number, const char *requester, uint8_t login, const char *resource,
                           const char *named)
 {
@@ -116,7 +118,7 @@ Test(store_responsible, the_login_the_request_the_requester_or_the_rule_names_th
     expect_responsible(store, ask(5, P3, 0, "own/x", ""), P2, RESPONSIBLE_BY_POLICY);
     expect_responsible(store, ask(6, P0, 0, "own/x", ""), P0, RESPONSIBLE_BY_REQUESTER);
     expect_responsible(store, ask(7, AGENT, 0, "db/x", ""), "", RESPONSIBLE_BY_NONE);   /* as before an upgrade */
-    expect_responsible(store, company_request(8, 3, "dba/x"), "", RESPONSIBLE_BY_NONE); /* a person's own */
+    expect_responsible(store, company_request(8, 3, "dba/x"), "", RESPONSIBLE_BY_NONE); /* a person's own grant */
     points_finish(store);
 }
 
@@ -213,7 +215,7 @@ Test(store_responsible, they_do_not_review_their_agents_emergency)
     points_finish(store);
 }
 
-/* With it their name would become another one, and their offboarding would miss the grant. */
+/* Otherwise the person's name would change, and offboarding would miss the grant. */
 Test(store_responsible, their_domain_does_not_become_an_own_one_meanwhile)
 {
     struct store *store = store_with_agents();
@@ -228,7 +230,7 @@ Test(store_responsible, their_domain_does_not_become_an_own_one_meanwhile)
     points_finish(store);
 }
 
-/* The store is restored first: it has to know again who answers for something. */
+/* The store is restored first, so it must rebuild its record of the responsible persons. */
 Test(store_responsible, G5_offboarding_disabling_and_a_lock_end_their_agents_access_under_one_barrier)
 {
     for (int way = 0; way < 3; way++) {
@@ -280,7 +282,7 @@ Test(store_responsible, a_rule_asks_for_what_the_login_said_and_the_grant_keeps_
     fixture_must(store, ask(1, AGENT, 50, "main/x", ""), T0);
     fixture_must(store, ask(2, AGENT, 51, "main/x", ""), T0);
 
-    /* The logins are gone, and a new version of the policy judges the grants by what they have kept. */
+    /* After the logout, a new version of the policy evaluates the grants by their stored claims. */
     fixture_must(store, log_out("user:ops", AGENT), T0);
     fixture_must(store, policy_for_branch("ref=trunk"), T0);
     fixture_must(store, fixture_advance(100), T0);

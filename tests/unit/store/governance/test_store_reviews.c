@@ -1,5 +1,5 @@
-/* Break-glass: access comes at once and is short, and somebody else must review it in time, or requester and subject
- * are barred. */
+/* Tests break-glass access, which is immediate and short. Another person must review it in time, or the requester and
+ * the subject are barred. */
 #include <stdio.h>
 
 #include "base/check.h"
@@ -19,7 +19,7 @@ static void refused(struct store_outcome outcome, enum lapse_code code, const ch
     expect_not_null(strstr(outcome.error.message, says), "\"%s\" lacks \"%s\"", outcome.error.message, says);
 }
 
-/* Break-glass without approvers, reviewed by user:b*, beside a rule for everything else. */
+/* Returns a store with a break-glass rule that user:b* reviews, and a normal rule for all other requests. */
 static struct store *glass_store(bool automatic)
 {
     struct policy_rule rules[] = {governed_rule("glass", "db/*"), governed_rule("normal", "db/*")};
@@ -37,7 +37,7 @@ static struct command glass(uint64_t number)
     return command;
 }
 
-/* The requests come from so many requesters that none of them exceeds its limit. */
+/* Returns a break-glass request. Requesters vary with `number`, so that none exceeds its limit. */
 static struct command glass_of_many(uint64_t number)
 {
     static char who[32];
@@ -232,7 +232,8 @@ Test(store_reviews, an_overdue_review_bars_requester_and_subject_until_it_is_clo
     expect_eq(told.types[0], STORE_EVENT_REVIEW_OVERDUE);
     expect(review_of(store, 1).overdue);
     int64_t now = T0 + WITHIN;
-    /* The requester for anybody, the subject by anybody; also by break-glass, also under other names. */
+    /* The requester is barred for any subject, and the subject for any requester. This includes break-glass and other
+     * names. */
     struct command requests[] = {fixture_request(3), fixture_request(4), glass(5), fixture_request(6)};
     requests[0].request.terms.subject = slice_str("user:dev2");
     requests[1].principal = slice_str("user:req2");
@@ -360,7 +361,7 @@ Test(store_reviews, a_close_without_verdict_or_comment_is_refused)
     store_free(store);
 }
 
-/* Strict: fields that are empty, out of order, unknown or cut are refused. */
+/* Decoding is strict: empty, misordered, unknown and truncated fields are rejected. */
 Test(store_reviews, bytes_that_no_store_wrote_are_no_review)
 {
     struct store *store = glass_store(false);
@@ -371,7 +372,7 @@ Test(store_reviews, bytes_that_no_store_wrote_are_no_review)
     buf_init(&bytes, REVIEW_BYTES_MAX);
     review_encode(&review, &bytes);
     expect_null(review_decode(buf_slice(&bytes), &decoded));
-    /* Whole, it has its names and times; cut within the required ones it has not. */
+    /* A prefix that ends within the required names and times must be rejected. */
     for (size_t len = 0; len < 100; len++)
         expect_not_null(review_decode(slice_of(bytes.data, len), &decoded), "cut at %zu", len);
     lapse_result result = buf_append(&bytes, "\x0a\x00", 2);

@@ -1,4 +1,5 @@
-/* Roles by grants: how one gets them and how not, when they end, and that nobody makes them last. */
+/* Tests roles that are obtained through grants: how they are obtained, when they end, and that they cannot be made
+ * permanent. */
 #include "base/check.h"
 #include "proto/policy/eligibility.h"
 #include "proto/policy/review.h"

@@ -1,4 +1,4 @@
-/* Standing roles with power: their owner, their end, campaigns, and the last way in. */
+/* Tests standing admin roles: their owner, their expiry, campaigns, and protection of the last operator. */
 #include "base/check.h"
 #include "proto/model.h"
 #include "tests/unit/store/governance/power_fixture.h"
@@ -157,8 +157,8 @@ Test(role_expiries, in_a_campaign_they_are_certified_by_somebody_else_or_lapse)
     expect_eq(campaign.items, 4);
     must(give_term("user:app1", 0, -90 * DAY_MS));
     must(give_term("user:second", 0, -90 * DAY_MS));
-    must(give_term("user:ops", 0, -90 * DAY_MS)); /* an earlier end, but no certification */
-    must(give_roles("user:app2", ROLE_APPROVER)); /* nor is this */
+    must(give_term("user:ops", 0, -90 * DAY_MS)); /* An earlier expiry is not a certification. */
+    must(give_roles("user:app2", ROLE_APPROVER)); /* Nor is this. */
     expect_eq(advance(T0 + 1).n, 0, "a campaign on other resources leaves them alone");
     expect_eq(power_at(store, "user:app2", T0 + DAY_MS), 0, "without any ADVANCE");
     const struct seen seen = advance(T0 + DAY_MS);

@@ -1,4 +1,5 @@
-/* Standing access: who may report it, when a finding was first seen, and that nobody floods log or store. */
+/* Tests standing access: which principals may report it, when a finding was first seen, and that reports cannot flood
+ * the log or the store. */
 #include <stdio.h>
 
 #include "base/check.h"
@@ -12,13 +13,13 @@
 #define HOUR_MS (3600LL * 1000)
 
 struct report {
-    const char *by, *database, *problem, *account; /* NULL: the usual ones */
-    uint32_t first, n;                             /* the findings' accounts, by their numbers */
+    const char *by, *database, *problem, *account; /* NULL selects the default. */
+    uint32_t first, n;                             /* Range of account numbers in the findings. */
     bool gone;
     int64_t first_seen_ms;
 };
 
-/* Valid until the next one. */
+/* Returns the command for a report. It is valid until the next call. */
 static struct command command_of(struct report report)
 {
     static uint8_t room[LIMIT_OBJECT_BYTES];

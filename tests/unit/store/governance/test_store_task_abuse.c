@@ -1,4 +1,4 @@
-/* What a greedy agent or a stranger may try with tasks. */
+/* Tests attempts to abuse tasks by a greedy AI agent or an unrelated principal. */
 #include <stdio.h>
 
 #include "proto/policy/limits.h"
@@ -82,7 +82,7 @@ Test(store_task_abuse, an_operator_who_was_made_a_helper_still_revokes_from_outs
     points_finish(store);
 }
 
-/* Grant 1 of AGENT is from before its rule had a budget. */
+/* Returns a store in which AGENT obtained grant 1 before its rule had a budget. */
 static struct store *with_grant_from_outside(void)
 {
     struct store *store = tasks_store(wide, false);
@@ -132,7 +132,7 @@ Test(store_task_abuse, one_requester_leaves_room_for_the_helpers_of_others)
     for (uint32_t i = 1; i <= LIMIT_TASKS_FEW; i++)
         fixture_must(store, task_ask(i, "user:req1", OTHER, "mcp/work/a"), T0);
     fixture_must(store, task_ask(100, "user:req2", AGENT, "mcp/work/a"), T0);
-    for (uint32_t i = 0; i < LIMIT_TASK_MEMBERS / 2; i++) { /* a short cut for 256 tasks with 256 helpers each */
+    for (uint32_t i = 0; i < LIMIT_TASK_MEMBERS / 2; i++) { /* A shortcut for 256 tasks with 256 helpers each. */
         (void)snprintf(name, sizeof name, "spiffe://a/x%06u", i);
         tasks_put_member(store, fixture_id(LIMIT_TASKS_FEW), slice_str(name), true);
     }

@@ -1,4 +1,5 @@
-/* What a task does after something was refused in it: it records that, and holds what may get around it. */
+/* Tests a task after a refusal. The task records the refusal, and requests that could bypass it need manual
+ * approval. */
 #include <stdio.h>
 
 #include "proto/grant/lock.h"

@@ -1,4 +1,5 @@
-/* Tasks: which grants belong to one, that they share its budget, that nobody gets a fresh one, and how they end. */
+/* Tests tasks: which grants belong to one, that they share its budget, that the budget cannot be reset, and how tasks
+ * end. */
 #include <stdio.h>
 
 #include "proto/policy/limits.h"
@@ -9,7 +10,7 @@
 
 static const struct task_budget wide = {.time_ms = 10 * MINUTE_MS, .helpers = LIMIT_TASK_HELPERS};
 
-/* Task 1 of AGENT has begun, with a grant on all of mcp/work. */
+/* Returns a store in which AGENT has started task 1 with a grant on all of mcp/work. */
 static struct store *working(struct task_budget budget)
 {
     struct store *store = tasks_store(budget, false);
@@ -30,7 +31,7 @@ static void log_agent_in(struct store *store, uint8_t number, int64_t time_ms)
     fixture_must(store, word_of_issuer(COMMAND_LOG_IN, login), time_ms);
 }
 
-/* --- who belongs to it -------------------------------------------------------------------------------------------- */
+/* --- membership --------------------------------------------------------------------------------------------------- */
 
 Test(store_tasks, a_rule_with_a_budget_begins_one_and_the_text_task_decides_nothing)
 {
@@ -246,7 +247,7 @@ Test(store_tasks, after_its_pause_the_next_one_begins_by_itself_and_later_nothin
     points_finish(store);
 }
 
-/* --- the end ------------------------------------------------------------------------------------------------------ */
+/* --- ending a task ------------------------------------------------------------------------------------------------ */
 
 Test(store_tasks, G5_one_command_ends_the_most_grants_that_it_can_have_under_one_barrier)
 {

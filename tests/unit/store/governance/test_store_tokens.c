@@ -1,4 +1,5 @@
-/* Bearer tokens: who may set one, that it gives access to its own grant only, and that it ends with the grant. */
+/* Tests bearer tokens: which principals may set one, that it gives access only to its own grant, and that it ends with
+ * the grant. */
 #include <stdio.h>
 
 #include "base/check.h"
@@ -9,7 +10,7 @@
 #include "tests/unit/store/store_fixture.h"
 #include "tests/unit/unit.h"
 
-/* Replaces the SHA-256 of a token. */
+/* A substitute for the SHA-256 of a token. */
 struct hash {
     uint8_t bytes[32];
 };
@@ -21,7 +22,7 @@ static struct hash hash_of(uint64_t number)
     return hash;
 }
 
-/* Bytes that are valid for the next eight calls. */
+/* Returns the hash of token `number`. The bytes are valid for the next eight calls. */
 static struct slice token(uint64_t number)
 {
     static struct hash hashes[8];
@@ -287,7 +288,7 @@ Test(store_tokens, a_parents_end_kills_a_childs)
     store_free(store);
 }
 
-/* Policies set these; the command carries them through here. */
+/* A policy normally sets the token rule. Here, the command sets it directly. */
 static struct store *store_with_rule(enum token_rule rule, bool bound)
 {
     struct store *store = fixture_store(NULL);
@@ -339,7 +340,7 @@ Test(store_tokens, a_restored_store_finds_them)
 
 /* --- under rules -------------------------------------------------------------------------------------------------- */
 
-/* A child of grant 1 for its own subject. */
+/* Returns a request for a child of grant 1 with the same subject. */
 static struct command child_request(uint64_t number)
 {
     struct command child = fixture_request(number);
@@ -348,7 +349,8 @@ static struct command child_request(uint64_t number)
     return child;
 }
 
-/* Grant 1 and its child 2, under a rule with `parent`'s word about tokens and then one with `child`'s. */
+/* Returns a store with grant 1, created under the token rule `parent`, and its child 2, created under the token rule
+ * `child`. */
 static struct store *store_with_child(enum token_rule parent, enum token_rule child)
 {
     struct policy_rule rule = governed_rule("all", "*");
@@ -429,7 +431,8 @@ Test(store_tokens, who_is_locked_sets_none_whether_requester_or_subject)
 
 /* --- forged snapshots --------------------------------------------------------------------------------------------- */
 
-/* Two grants, of which 2 is pending if `state` says so; with the tokens 7 and `other`, past all checks. */
+/* Bypasses all checks to give grant 1 the token 7, and grant 2, which is in `state`, the token `other`. The snapshot
+ * must be rejected. */
 static void expect_no_restore(enum grant_state state, uint64_t other, const char *why)
 {
     struct store *store = store_with_grant();
