@@ -158,7 +158,7 @@ static lapse_result copy_settings(struct link *link, const struct lapse_client_o
 {
     if (options->certificate == NULL || options->key == NULL || options->ca_file == NULL)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "a certificate, its key and the authorities are needed, as PEM files");
+                          "a certificate, its key and a CA certificate are required, as PEM files");
     link->certificate = mem_strdup(options->certificate);
     link->key = mem_strdup(options->key);
     link->authorities = mem_strdup(options->ca_file);

@@ -2,7 +2,7 @@
  * It acts as a requester, an approver and an enforcer, with the certificates that `lapsed --dev` creates.
  *
  *   cc grants.c $(pkg-config --cflags --libs lapse) -o grants
- *   LAPSE_ENDPOINTS=... LAPSE_AUTHORITIES=... ./grants PKI-DIRECTORY */
+ *   LAPSE_ENDPOINTS=... LAPSE_CA_FILE=... ./grants PKI-DIRECTORY */
 #include <err.h>
 #include <inttypes.h>
 #include <lapse.h>
@@ -28,7 +28,7 @@ static struct lapse_client *connect_as(const char *directory, const char *user)
     const struct lapse_client_options options = {.endpoints = getenv("LAPSE_ENDPOINTS"),
                                                  .certificate = certificate,
                                                  .key = key,
-                                                 .ca_file = getenv("LAPSE_AUTHORITIES")};
+                                                 .ca_file = getenv("LAPSE_CA_FILE")};
     struct lapse_client *client;
     require_ok(lapse_client_new(&options, &client, &error));
     return client;

@@ -124,7 +124,7 @@ class Access(unittest.TestCase):
             self.assertEqual((grant.requester, grant.requested_via, grant.actions), (agent.subject, principal("proxy1"), ["call"]))
             self.assertTrue(grant.justification.startswith("to say hello <U+202E>ää"), grant.justification)
             self.assertEqual({tuple(call["arguments"]) for call in server.events("began", tag=agent.user)}, {("tag",)})
-        self.assertRegex(cluster.lapse(agent.user, "get", grant.id).stdout, f"through +{principal('proxy1')}")
+        self.assertRegex(cluster.lapse(agent.user, "get", grant.id).stdout, f"via +{principal('proxy1')}")
 
     def test_a_call_waits_for_its_approver_and_is_made_once(self):
         agent = new_agent("old")
