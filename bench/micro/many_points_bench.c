@@ -129,7 +129,8 @@ static void commit_command(struct command command)
 /* Commits a proposal of the leader, after verifying its claims about points. */
 static void propose(void *arg, const struct command *command)
 {
-    struct slice receipts = command->record_receipts.receipts;
+    struct slice receipts =
+        command->type == COMMAND_RECORD_RECEIPTS ? command->record_receipts.receipts : (struct slice){0};
     struct receipt receipt = {0};
     (void)arg;
     while (receipt_next_instance(&receipt) || receipts_next(&receipts, &receipt)) {

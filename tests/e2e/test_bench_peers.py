@@ -261,7 +261,7 @@ class Manual(unittest.TestCase):
         said = subprocess.run([BUILD / "bench/lapse-bench", "--help"], stdout=subprocess.PIPE, text=True, check=True).stdout
         manual = (ROOT / "docs/man/lapse-bench.1").read_text()
         scenarios = re.findall(r"^  (\w+)  ", said.partition("Flags of scenarios")[0], re.M)
-        flags = set(re.findall(r"--([a-z][a-z-]*)", said)) - {"lapsed", "raft-election-timeout-ms"}
+        flags = set(re.findall(r"--([a-z][a-z-]*)", said)) - {"lapsed", "raft-election-timeout-ms", "log-level"}  # Examples for --node-flag.
         self.assertIn("revocation", scenarios)
         self.assertIn("subscribers", flags)
         self.assertEqual([name for name in scenarios if f".It Cm {name}\n" not in manual], [])

@@ -188,7 +188,7 @@ class Node(Programs, unittest.TestCase):
 
 class Outage(ProgramsCase, unittest.TestCase):
     command = Python.command
-    point_settings = "lease-ms = 2000\nend-when-stale = no"
+    point_settings = "lease-ms = 2000\nterminate-when-stale = no"
 
     def test_G6_a_connection_survives_a_loss_of_quorum_if_the_agent_keeps_it(self):
         _, client = self.let_in()
