@@ -207,7 +207,7 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
 
     def test_who_has_left_is_named_and_first_seen_survives_restarts(self):
         self.sql("CREATE ROLE p_gone LOGIN; CREATE ROLE p_held LOGIN; CREATE ROLE p_cleaned; CREATE ROLE p_stays LOGIN; CREATE ROLE held LOGIN")
-        self.provisioner("user = p_${name}\nstanding-every-ms = 200\n")
+        self.provisioner("user = p_${name}\nstanding-interval-ms = 200\n")
         self.lists([])
         for name in ("gone", "cleaned"):
             cluster.call("operator", "Locks", "Offboard", subject=f"user:{name}", reason="has left")
