@@ -53,7 +53,7 @@ const struct yaml_key policy_case_keys[] = {
     {"policy", NULL, YAML_TEXT, CASE(policy)},
     {"passes_on", NULL, YAML_FLAG, CASE(passes_on)},
     {"extends", NULL, YAML_DURATION, CASE(extends_ms)},
-    {"eligible", NULL, YAML_FLAG, CASE(look_up_eligibility)},
+    {"eligible", NULL, YAML_FLAG, CASE(eligible)},
     {"history", NULL, YAML_KEYS, .keys = history_keys},
     END};
 const struct yaml_key policy_test_keys[] = {
