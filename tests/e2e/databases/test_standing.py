@@ -170,7 +170,7 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
                     GRANT pg_read_all_data TO eve GRANTED BY lapse_provisioner; GRANT lapse_provisioner TO dev1; GRANT DELETE ON orders TO lapse_provisioner;
                     ALTER ROLE orders_write LOGIN; ALTER ROLE app BYPASSRLS""")
         self.lists({"membership eve is a member of pg_read_all_data", "privilege lapse_provisioner DELETE on table public.orders", "superuser app has BYPASSRLS",
-                    'right "PUBLIC" SELECT on table public.orders', "superuser e<U+001B>[2J<U+202E><b> has CREATEROLE", "login dev1 may log in",
+                    'privilege "PUBLIC" SELECT on table public.orders', "superuser e<U+001B>[2J<U+202E><b> has CREATEROLE", "login dev1 may log in",
                     "login orders_write is a role of Lapse, and may log in with a password", "membership orders_write is a member of orders_read",
                     "membership dev1 is a member of lapse_provisioner",
                     *(f"membership dev1 is a member of {role} through lapse_provisioner" for role in ("orders_read", "orders_write", "pg_signal_backend", "pg_read_all_stats"))})
@@ -281,7 +281,7 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
         cluster.call("operator", "Locks", "Offboard", subject="user:quit", reason="has left")
         self.lists(FOUND | {"leaver quit is the account of user:quit, who is offboarded"})
         eventually("the metric has them", lambda: 'kind="leaver",expected="no"} 1' in self.metrics())
-        self.assertIn("standing access: left: quit: is the account of", harness.run(harness.LAPSE, "proxy", "--check", "--config", file, check=False).stdout)
+        self.assertIn("standing access: leaver: quit: is the account of", harness.run(harness.LAPSE, "proxy", "--check", "--config", file, check=False).stdout)
 
 
 @unittest.skipUnless(is_installed(), "MariaDB is not installed: install the package mariadb-server")
