@@ -29,7 +29,7 @@ busy_options = get_option('b_sanitize') == 'none' ? [] : ['optimization=1']
 # This release and no other: raft/consensus/ relies on what no release promises. Also in debian/control and scripts/lib.sh.
 raft_dep = dependency('raft')
 if raft_dep.version() != '0.22.1'
-  error('libraft ' + raft_dep.version() + ' is installed, and Lapse was tested with 0.22.1 only: run scripts/setup, or see docs/libraft.md')
+  error('libraft ' + raft_dep.version() + ' is installed, and Lapse was tested with 0.22.1 only: run scripts/setup, or see docs/internals/libraft.md')
 endif
 uv_dep = dependency('libuv')
 ssl_dep = dependency('openssl', version: '>= 3.0')

@@ -116,7 +116,7 @@ static void print_help(void)
     fputs("\nThe nodes are processes of this machine on loopback, and write their logs to $TMPDIR (or /tmp) with "
           "fsync: what\n"
           "is measured includes that disk. Percentiles are by nearest rank. How each scenario measures: "
-          "docs/benchmark.md\n"
+          "docs/guides/benchmark.md\n"
           "\n"
           "Examples:\n"
           "  lapse-bench report\n"

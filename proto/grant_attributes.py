@@ -2,7 +2,7 @@
 """Generates the lists of a grant's attributes: grant_attributes.py DESCRIPTORS OUTPUT.h
 
 An attribute is an optional string or uint32 that the requester sets and that the cluster stores and returns. It is a field
-of lapse.disk.v1.GrantTerms whose comment ends with a marker (docs/add-a-field.md):
+of lapse.disk.v1.GrantTerms whose comment ends with a marker (docs/internals/add-a-field.md):
 
     // The ticket that this request refers to.
     // +attribute max=LIMIT_TICKET level=1

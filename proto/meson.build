@@ -47,7 +47,7 @@ model_protos = ['lapse/disk/v1/command.proto', 'lapse/disk/v1/snapshot.proto', '
 model_descriptors = custom_target('model descriptors',
   input: files(model_protos), output: 'model.binpb',
   command: [protoc, '-I', proto_root, '--include_imports', '--descriptor_set_out=@OUTPUT@', model_protos])
-# The attributes of a grant are marked by comments in the schema (docs/add-a-field.md).
+# The attributes of a grant are marked by comments in the schema (docs/internals/add-a-field.md).
 attribute_protos = model_protos + ['lapse/v1/grants.proto']
 attribute_descriptors = custom_target('attribute descriptors',
   input: files(attribute_protos), output: 'attributes.binpb',

@@ -3,7 +3,7 @@
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 
-# This release and no other: docs/libraft.md.
+# This release and no other: docs/internals/libraft.md.
 libraft_version=0.22.1
 
 # The optional features of meson_options.txt. scripts/quickstart disables them in build/, so other scripts enable them explicitly.

@@ -1,4 +1,4 @@
-/* Limits that only store/ uses. docs/limits.md lists all limits. */
+/* Limits that only store/ uses. docs/reference/limits.md lists all limits. */
 #ifndef LAPSE_STORE_LIMITS_H
 #define LAPSE_STORE_LIMITS_H
 

@@ -280,7 +280,8 @@ uint32_t store_roles_of(const struct store *store, struct slice principal);
  * no groups. */
 #define LOGIN_HAS_ENDED "this login has ended: log in again (lapse login)"
 #define TOKEN_IS_SPENT                                                                                                 \
-    "this token has been used for another key: keep the key beside the token (docs/login.md), or have a new token "    \
+    "this token has been used for another key: keep the key beside the token (docs/guides/single-sign-on.md), or "     \
+    "have a new token "                                                                                                \
     "issued"
 uint32_t store_roles_of_login(const struct store *store, struct slice principal, struct slice key);
 /* Works like store_roles_of_login() at `now_ms`, which may be later than the last command. Sets `*until_ms` to the

@@ -5,7 +5,7 @@
 #include "base/check.h"
 #include "bench/lapse/cluster_internal.h"
 
-/* The interval that docs/watch.md recommends to subscribers that decide access. */
+/* The interval that docs/reference/watch.md recommends to subscribers that decide access. */
 #define PROGRESS_MS 1000
 
 struct system_subscriber {

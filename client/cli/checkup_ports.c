@@ -87,7 +87,7 @@ void checkup_login_port(struct checkup *checkup, const char *address)
         checkup_say(checkup, CHECKUP_FAILED, "Start that node, or correct login.endpoints in lapsed.conf.",
                     "sends people to %s, which is closed", closed);
     else if (json_array_size(json_object_get(answer, "issuers")) == 0)
-        checkup_say(checkup, CHECKUP_WARNING, "Connect your single sign-on: docs/login.md",
+        checkup_say(checkup, CHECKUP_WARNING, "Connect your single sign-on: docs/guides/single-sign-on.md",
                     "answers, but nobody can log in: there is no issuer");
     else
         checkup_say(checkup, CHECKUP_OK, NULL, "answers, with a certificate of %s",
@@ -99,7 +99,8 @@ void checkup_login_port(struct checkup *checkup, const char *address)
 /* Tests the issuer from each node, because a node may not reach the provider or may have a different secret. */
 static void try_issuer(struct checkup *checkup, const struct lapse_issuer *issuer)
 {
-    static const char remedy[] = "Each node must reach the provider, and have its secret: docs/login.md";
+    static const char remedy[] =
+        "Each node must reach the provider, and have its secret: docs/guides/single-sign-on.md";
     const struct lapse_try_issuer_args args = {.issuer = *issuer};
     size_t asked = 0, faults = 0;
     checkup_about(checkup, "issuer", "%s", issuer->name);
@@ -118,7 +119,7 @@ static void try_issuer(struct checkup *checkup, const struct lapse_issuer *issue
         lapse_issuer_trial_free(&trial);
     }
     if (faults == 0 && asked == 0)
-        checkup_say(checkup, CHECKUP_FAILED, "Set listen.login in lapsed.conf: docs/login.md",
+        checkup_say(checkup, CHECKUP_FAILED, "Set listen.login in lapsed.conf: docs/guides/single-sign-on.md",
                     "no node has a login port");
     else if (faults == 0)
         checkup_say(checkup, CHECKUP_OK, NULL, "answers each node that has a login port");
@@ -286,7 +287,7 @@ static const struct yaml_at *first_of(const struct yaml_at *map, const char *key
 
 void checkup_scrape_targets(struct checkup *checkup, const char *file)
 {
-    static const char remedy[] = "Compare the file with the example: docs/OPERATIONS.md#what-to-watch";
+    static const char remedy[] = "Compare the file with the example: docs/operations/overview.md#what-to-watch";
     struct yaml_tree *tree = NULL;
     struct lapse_error error;
     size_t nodes = 0;

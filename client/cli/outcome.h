@@ -1,4 +1,4 @@
-/* Derives the exit code of every command that ends access from `lapse_barrier.outcome` (docs/revocations.md).
+/* Derives the exit code of every command that ends access from `lapse_barrier.outcome` (docs/concepts/revocations.md).
  *
  *   outcome_begin --> the call --> outcome_retries --> outcome_await --> the command's output --> outcome_finish
  *                        ^--------------'

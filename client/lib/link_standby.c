@@ -1,4 +1,4 @@
-/* The standby connection, with which the link leaves a frozen or partitioned node quickly (docs/failover.md).
+/* The standby connection, with which the link leaves a frozen or partitioned node quickly (docs/concepts/failover.md).
  *
  * A guard keeps one if its node requests it. Any other client opens one when a handshake or a call is slow; a watch is
  * such a call. The standby connection becomes the current one in three cases:

@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-// A proxy that lets in whom Lapse allows, and cuts them off when their access ends: docs/programs.md.
+// A proxy that lets in whom Lapse allows, and cuts them off when their access ends: docs/guides/custom-proxies.md.
 //
 //     tcp_proxy.mjs PORT TARGET-HOST TARGET-PORT RESOURCE CERTIFICATE KEY AUTHORITIES
 //

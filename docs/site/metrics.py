@@ -2,7 +2,7 @@
 
 import re
 
-ABOUT = """What to watch, and the alerts: [Operating Lapse](OPERATIONS.md#what-to-watch). A node shows its metrics at port 7402, path `/metrics`; an enforcement
+ABOUT = """What to watch, and the alerts: [Operating Lapse](operations/overview.md#what-to-watch). A node shows its metrics at port 7402, path `/metrics`; an enforcement
 point, and the prober, where `listen` in its section `[metrics]` says."""
 TABLE = "node/shared/metrics.h"  # to which docs/README.md links: it has most of them
 NAMED = re.compile(r'(?:(\w+), )?"((?:lapse|grpc|process)_\w+)",\s*(?:\d+,\s*)?(?:"(counter|gauge|histogram)",\s*)?((?:"(?:[^"\\]|\\.)*"\s*)+)')

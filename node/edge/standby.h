@@ -1,4 +1,4 @@
-/* Serves Cluster.Standby: sends failover hints to clients whose primary node is silent (docs/failover.md).
+/* Serves Cluster.Standby: sends failover hints to clients whose primary node is silent (docs/concepts/failover.md).
  *
  * All functions run on the edge's loop. */
 #ifndef LAPSE_NODE_EDGE_STANDBY_H

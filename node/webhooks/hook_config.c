@@ -230,7 +230,7 @@ static const char *fault_of(const struct hook_options *hook)
         return NULL;
     return hook->kind == HOOK_CAEP ? "kind = caep tells REVOKED, EXPIRED, COMPLETED, EXHAUSTED and LOCKED"
                                    : "kind = slack and teams tell of requests, grants, locks and reviews; see "
-                                     "docs/webhooks.md";
+                                     "docs/guides/webhooks.md";
 }
 
 static lapse_result finish_options(const char *file, struct hook_options *hook, struct lapse_error *error)

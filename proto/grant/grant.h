@@ -120,7 +120,7 @@ struct grant {
     struct slice actions[LIMIT_ACTIONS]; /* Sorted and unique. */
     uint32_t n_actions;
     struct slice justification;
-    /* The attributes, such as `ticket` and `task`: optional values that the requester sets (docs/add-a-field.md). */
+    /* The attributes, such as `ticket` and `task`: optional values that the requester sets (docs/internals/add-a-field.md). */
 #define STRING_MEMBER(name, ...) struct slice name;
 #define NUMBER_MEMBER(name, ...) uint32_t name;
     GRANT_STRINGS(STRING_MEMBER)

@@ -2,7 +2,7 @@
  *
  *   validated input -> event -> raft_step -> effects:  1 vote   2 entries   3 messages   4 configuration
  *
- * docs/libraft.md describes memory ownership. libraft owns messages, and the addresses in them, until the next step. It
+ * docs/internals/libraft.md describes memory ownership. libraft owns messages, and the addresses in them, until the next step. It
  * tracks only the terms of entries and never reads their batch, so a batch is a one-byte placeholder and the payloads
  * stay in the tail's blobs. */
 #include "raft/consensus/consensus.h"

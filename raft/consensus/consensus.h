@@ -4,7 +4,7 @@
  *   event --> consensus_*() --> raft_step --> effects: vote, persist, send
  *
  * The caller must carry out the effects in this order. The packaged libraft 0.22.1 is built without assertions.
- * docs/libraft.md lists the behavior that Lapse relies on and explains how to adopt another release. The wrapper adds
+ * docs/internals/libraft.md lists the behavior that Lapse relies on and explains how to adopt another release. The wrapper adds
  * three things:
  * - It validates all input that libraft would only assert on, because frames come from the network.
  * - It stores the entries (raft/consensus/tail.h), because libraft tracks only their terms.

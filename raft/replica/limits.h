@@ -1,4 +1,4 @@
-/* Limits that only raft/replica/ uses. docs/limits.md lists all limits. */
+/* Limits that only raft/replica/ uses. docs/reference/limits.md lists all limits. */
 #ifndef LAPSE_RAFT_REPLICA_LIMITS_H
 #define LAPSE_RAFT_REPLICA_LIMITS_H
 

@@ -1,4 +1,4 @@
-/* Detects members that do not respond to the leader, so that their clients can move (docs/failover.md).
+/* Detects members that do not respond to the leader, so that their clients can move (docs/concepts/failover.md).
  *
  * A member is silent if it has not responded to a frame, although a majority has responded to one that was sent a
  * timeout later. The leader's own clock is not compared with the frame, so a leader that is paused or partitioned finds

@@ -87,7 +87,7 @@ static lapse_result check_running(struct apply *apply, int64_t ahead_ms)
     if (ahead_ms < -TOLERANCE_MS)
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                           "cluster time is %lld s behind that, and can't be set forward while enforcement points count "
-                          "on it: see \"Wrong clocks\" in OPERATIONS.md",
+                          "on it: see \"Wrong clocks\" in docs/operations/clocks.md",
                           (long long)(-ahead_ms / 1000));
     if (ahead_ms <= TOLERANCE_MS)
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION, "cluster time is right already");

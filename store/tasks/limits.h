@@ -1,4 +1,4 @@
-/* Limits of store/tasks/. docs/limits.md lists all limits. */
+/* Limits of store/tasks/. docs/reference/limits.md lists all limits. */
 #ifndef LAPSE_STORE_TASKS_LIMITS_H
 #define LAPSE_STORE_TASKS_LIMITS_H
 

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Clients learn the cluster's membership, and a removed node loses its power over them (docs/membership.md)."""
+"""Clients learn the cluster's membership, and a removed node loses its power over them (docs/concepts/node-discovery.md)."""
 
 import datetime
 import json

@@ -64,7 +64,7 @@ class DocumentsTest(unittest.TestCase):
         self.assertEqual(status.count("does not run"), 3)
 
     def test_using(self):
-        reader = Reader(self, "docs/using.md")
+        reader = Reader(self, "docs/guides/request-access.md")
         point, orders = reader.point(), ("user:dev1", "db/prod/orders", "read")
 
         pki = reader.dir / "cluster" / "pki"
@@ -114,7 +114,7 @@ class DocumentsTest(unittest.TestCase):
         reader.is_through()
 
     def test_console(self):
-        reader, port = Reader(self, "docs/console.md"), free_ports(1)[0]
+        reader, port = Reader(self, "docs/guides/console.md"), free_ports(1)[0]
         browser = reader.work / "browser"
         browser.write_text(f'#!/bin/sh\necho "$1" >{reader.work}/opened\n')
         browser.chmod(0o700)
@@ -127,7 +127,7 @@ class DocumentsTest(unittest.TestCase):
         reader.is_through()
 
     def test_OPERATIONS(self):
-        reader = Reader(self, "docs/OPERATIONS.md")
+        reader = Reader(self, "docs/operations/overview.md")
         reader.grant("dev1", "db/prod/orders")
         check = "lapse check user:dev1@corp.example db/prod/orders connect"
         reader.shell("proxy1", check, code=2)
@@ -147,7 +147,7 @@ class DocumentsTest(unittest.TestCase):
         reader.is_through()
 
     def test_locks(self):
-        reader = Reader(self, "docs/locks.md")
+        reader = Reader(self, "docs/guides/locks.md")
         point, orders = reader.point(), ("user:dev1", "db/prod/orders")
         reader.grant("dev1", orders[1])
         reader.grant("dev2", "db/prod/stock")
@@ -189,7 +189,7 @@ class DocumentsTest(unittest.TestCase):
         reader.is_through()
 
     def test_enforcement(self):
-        reader = Reader(self, "docs/enforcement.md")
+        reader = Reader(self, "docs/guides/enforcement.md")
         reader.shell("operator", f"lapse pki issue proxy/edge1 --dir {reader.dir}/cluster/pki --name edge1")
         reader.does("lapse cluster roles set")
         reader.point("edge1", "web/*", "edge1")
@@ -209,7 +209,7 @@ class DocumentsTest(unittest.TestCase):
         reader.is_through()
 
     def test_policies(self):
-        reader = Reader(self, "docs/policies.md")
+        reader = Reader(self, "docs/guides/policies.md")
         reader.shell("dev1", "git init -q . && git -c user.name=dev1 -c user.email=dev1@corp.example commit -q --allow-empty -m policies")
         request = "lapse request --resource db/prod/orders --action read --duration 15m --reason 'a slow query' --output id"
         self.assertIn("lapse policy show starter", reader.shell("dev1", request.replace("15m", "4h"), code=5))
@@ -236,7 +236,7 @@ class DocumentsTest(unittest.TestCase):
         reader.is_through()
 
     def test_audit(self):
-        reader = Reader(self, "docs/audit.md")
+        reader = Reader(self, "docs/guides/audit.md")
         reader.values["GRANT"] = grant = reader.grant("dev1", "db/prod/orders")
         reader.shell("operator", f"lapse revoke {grant} --reason 'found it'")
         for _ in range(3):
@@ -271,7 +271,7 @@ class DocumentsTest(unittest.TestCase):
         reader.is_through()
 
     def test_recertification(self):
-        reader = Reader(self, "docs/recertification.md")
+        reader = Reader(self, "docs/guides/recertification.md")
         reader.grant("dev1", "db/prod/orders", action="read")  # so the name is known
         reader.does("lapse eligibility put orders-dev1")
         listed = json.loads(reader.shell("operator", "lapse eligibility list --output json").splitlines()[0])
@@ -289,7 +289,7 @@ class DocumentsTest(unittest.TestCase):
         reader.is_through()
 
     def test_json(self):
-        reader = Reader(self, "docs/json.md")
+        reader = Reader(self, "docs/reference/json-api.md")
         for name in ("dev1.pem", "dev1.key", "ca.pem"):
             shutil.copy(reader.dir / "cluster" / "pki" / name, reader.work)
 
@@ -334,7 +334,7 @@ class DocumentsTest(unittest.TestCase):
         reader.is_through()
 
     def test_probe(self):
-        reader = Reader(self, "docs/probe.md", nodes=3)
+        reader = Reader(self, "docs/guides/probe.md", nodes=3)
         pki = reader.dir / "cluster" / "pki"
         (reader.work / "pki").symlink_to(pki)
         web = Web(reader.dir, reader.endpoints, [pki / name for name in ("proxy1.pem", "proxy1.key", "ca.pem")], self.addCleanup)
@@ -394,7 +394,7 @@ class DocumentsTest(unittest.TestCase):
             self.assertIn(f"127.0.0.1:{peer}", status)
 
     def test_lifecycle_power(self):
-        reader = Reader(self, "docs/lifecycle.md")
+        reader = Reader(self, "docs/guides/lifecycle.md")
         reader.commands = [command for block in re.findall(r"```sh\n(.*?)```", (ROOT / reader.path).read_text().split("## Lapse's own power\n")[1].split("\n## ")[0], re.S)
                            for command in documents.commands(block)]
         reader.does("cat >roles.yaml")
@@ -415,9 +415,9 @@ class DocumentsTest(unittest.TestCase):
 
     def test_every_document_with_commands_has_a_story(self):
         told = set(re.findall(r'Reader\(self, "([^"]+)"', pathlib.Path(__file__).read_text()))
-        told |= {"docs/databases.md", "docs/login.md", "docs/as-files.md"}  # test_tutorial.py, test_login_tutorial.py, test_apply.py
+        told |= {"docs/guides/databases.md", "docs/guides/single-sign-on.md", "docs/guides/access-as-files.md"}  # test_tutorial.py, test_login_tutorial.py, test_apply.py
         told.add("CHANGELOG.md")  # test_migration.py
-        has = {str(path.relative_to(ROOT)) for path in [*ROOT.glob("*.md"), *ROOT.glob("docs/*.md")]
+        has = {str(path.relative_to(ROOT)) for path in [*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md")]
                if any(re.search(r"^lapse ", block, re.M) for block in documents.blocks(str(path.relative_to(ROOT)), "sh"))}
         self.assertEqual(has, told)
 

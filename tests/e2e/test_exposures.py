@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Exposures in the CLI: the list, attestations, exit codes, the evidence and the report (docs/revocations.md)."""
+"""Exposures in the CLI: the list, attestations, exit codes, the evidence and the report (docs/concepts/revocations.md)."""
 
 import json
 import subprocess

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""The image of scripts/image under podman, by the commands of docs/INSTALL.md, with a real cluster, PostgreSQL and nginx.
+"""The image of scripts/image under podman, by the commands of docs/getting-started/install.md, with a real cluster, PostgreSQL and nginx.
 
 As root, by tests/machines/test_packages.sh. LAPSE_IMAGE is the image's file."""
 
@@ -53,7 +53,7 @@ class Image(unittest.TestCase):
         (cls.dir / "containers.conf").write_text('[containers]\ndefault_ulimits = ["nofile=4096:4096", "nproc=4096:4096"]\n[engine]\nruntime = "runc"\n')
         os.environ.update(CONTAINERS_STORAGE_CONF=str(cls.dir / "storage.conf"), CONTAINERS_CONF=str(cls.dir / "containers.conf"))
         cls.addClassCleanup(run, "podman", "volume", "rm", "--all")
-        load, cls.options, *cls.commands = re.search(r"(?s)## Sidecars.*?```bash\n(.*?)```", (ROOT / "docs/INSTALL.md").read_text())[1].splitlines()
+        load, cls.options, *cls.commands = re.search(r"(?s)## Sidecars.*?```bash\n(.*?)```", (ROOT / "docs/getting-started/install.md").read_text())[1].splitlines()
         cls.image = run("bash", "-euc", f"{load}; echo $IMAGE", cwd=pathlib.Path(os.environ["LAPSE_IMAGE"]).parent).stdout.strip()
 
     def sidecar(self, name, changes, places=(), options=("", ""), owner=USER):

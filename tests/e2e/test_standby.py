@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Clients leave a silent node through their standby connections (docs/failover.md)."""
+"""Clients leave a silent node through their standby connections (docs/concepts/failover.md)."""
 
 import contextlib
 import signal

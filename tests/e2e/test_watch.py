@@ -41,7 +41,7 @@ def covers(pattern, path):
 
 
 class Subscriber:
-    """Decides access from a watch, as docs/watch.md describes."""
+    """Decides access from a watch, as docs/reference/watch.md describes."""
 
     def __init__(self, cluster, user, scope):
         self.stream = open_watch(cluster, user, scope=scope, snapshot=True, progress_ms=100)

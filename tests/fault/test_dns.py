@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Nodes, enforcement points and commands while DNS is slow or silent, with the C library's own resolver (docs/dns.md)."""
+"""Nodes, enforcement points and commands while DNS is slow or silent, with the C library's own resolver (docs/operations/dns.md)."""
 
 import http.server
 import json

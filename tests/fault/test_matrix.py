@@ -2,7 +2,7 @@
 """The failure matrix: every kind of client against a leader or a follower that is killed, frozen or partitioned, and against slow DNS.
 
 All clients start once. Before each fault, they are forced onto the node that will fail. During the fault, each client must continue or report an
-error within TIMEOUT_S. docs/testing.md describes the cells.
+error within TIMEOUT_S. docs/internals/testing.md describes the cells.
 
 Usage: test_matrix.py [FAULT...]    for example "frozen leader"; the default is all faults
 """

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""docs/errors.md has each code, exit code and reason, and each message that is logged as a warning or an error. And none that isn't there any more.
+"""docs/reference/errors.md has each code, exit code and reason, and each message that is logged as a warning or an error. And none that isn't there any more.
 Each reason has its words for people, too."""
 
 import pathlib
@@ -8,7 +8,7 @@ import sys
 
 ROOT = pathlib.Path(sys.argv[1] if len(sys.argv) > 1 else __file__).resolve()
 ROOT = ROOT if ROOT.is_dir() else ROOT.parents[2]
-PAGE = "docs/errors.md"
+PAGE = "docs/reference/errors.md"
 TEXT = r'((?:"(?:[^"\\]|\\.)*"\s*)+)'
 LOGGED = [re.compile(call + TEXT) for call in (
     r"\blog_(?:warn|error)\(\s*", r"\blog_access\(LOG_(?:WARN|ERROR),\s*", r"\bpam_syslog\(\w+, LOG_WARNING,\s*",

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """Each guarantee of docs/guarantees.md names the tests that show it, and each of them exists in the file that is named.
-docs/libraft.md names all tests of libraft, and no others."""
+docs/internals/libraft.md names all tests of libraft, and no others."""
 
 import pathlib
 import re
@@ -33,8 +33,8 @@ found = (ROOT / PAGE).read_text(encoding="utf-8")
 wrong = list(faults(found))
 if len(re.findall(r"^## G\d", found, flags=re.M)) != 10:
     wrong.append(f"{PAGE} must have a section for each of G1 to G10")
-libraft = set(re.findall(r"`(\w+)` \|$", (ROOT / "docs/libraft.md").read_text(encoding="utf-8"), flags=re.M))
+libraft = set(re.findall(r"`(\w+)` \|$", (ROOT / "docs/internals/libraft.md").read_text(encoding="utf-8"), flags=re.M))
 tested = set(re.findall(r"Test\(libraft, (\w+)", (ROOT / "tests/unit/raft/test_libraft.c").read_text(encoding="utf-8")))
-wrong += [f"docs/libraft.md and tests/unit/raft/test_libraft.c: {name} is only in one of them" for name in sorted(libraft ^ tested)]
+wrong += [f"docs/internals/libraft.md and tests/unit/raft/test_libraft.c: {name} is only in one of them" for name in sorted(libraft ^ tested)]
 print("\n".join(wrong) or "each guarantee's tests exist")
 sys.exit(1 if wrong else 0)

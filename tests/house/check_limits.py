@@ -1,15 +1,15 @@
 #!/usr/bin/python3
 """Usage: check_limits.py [--write]
 
-Checks that every LIMIT_ macro has its own comment and that docs/limits.md matches the headers.
-With --write, regenerates docs/limits.md."""
+Checks that every LIMIT_ macro has its own comment and that docs/reference/limits.md matches the headers.
+With --write, regenerates docs/reference/limits.md."""
 
 import pathlib
 import re
 import sys
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-PAGE = ROOT / "docs/limits.md"
+PAGE = ROOT / "docs/reference/limits.md"
 DIRECTORIES = "base", "net", "proto", "store", "raft", "node", "client", "bench"
 LIMIT = re.compile(r"^(?:/\*((?:(?!\*/).)*)\*/\n)?#define (LIMIT_\w+) +([^\n]*)", re.M | re.S)
 INTRODUCTION = """# Limits
@@ -44,10 +44,10 @@ def main():
     if sys.argv[1:] == ["--write"]:
         PAGE.write_text(page, encoding="utf-8")
     elif PAGE.read_text(encoding="utf-8") != page:
-        errors.append("docs/limits.md does not match the headers; run tests/house/check_limits.py --write")
+        errors.append("docs/reference/limits.md does not match the headers; run tests/house/check_limits.py --write")
     if errors:
         sys.exit("\n".join(errors))
-    print("docs/limits.md matches the headers")
+    print("docs/reference/limits.md matches the headers")
 
 
 if __name__ == "__main__":

@@ -39,7 +39,7 @@ def texts():
         code = re.sub(r"^\s*(//|/?\*).*", "", path.read_text(encoding="utf-8"), flags=re.M)
         yield path, re.sub(r"\$\{[^{}]*\}", "%s", code).replace("<code>", "`").replace("'lapse ", "`lapse ").replace("'", "`")
     yield ROOT / "dist/monitoring/lapse-alerts.yml", (ROOT / "dist/monitoring/lapse-alerts.yml").read_text(encoding="utf-8")
-    for path in [ROOT / "README.md", *sorted(ROOT.glob("docs/*.md")), *sorted(ROOT.glob("docs/operations/*.md"))]:
+    for path in [ROOT / "README.md", *sorted(set(ROOT.glob("docs/**/*.md")) - set(ROOT.glob("docs/design/*.md")))]:
         yield path, "\n".join(re.findall(r"`lapsed? [^`\n]*`", path.read_text(encoding="utf-8")))  # other tests run their blocks
 
 

@@ -78,7 +78,7 @@ machines_add_packages() {
   say "adding the packages that Lapse needs"
   mkdir -p "$disk" "$work/image/changes" "$work/image/overlay"
   mount -t overlay lapse-machine -o "lowerdir=$debian,upperdir=$work/image/changes,workdir=$work/image/overlay" "$disk"
-  printed_commands "$root/docs/INSTALL.md" | grep backports.list | chroot "$disk" bash
+  printed_commands "$root/docs/getting-started/install.md" | grep backports.list | chroot "$disk" bash
   DEBIAN_FRONTEND=noninteractive chroot "$disk" bash -euc '
     apt-get update
     [ "$1" = fresh ] || apt-get satisfy --yes "$2"

@@ -2,7 +2,7 @@
 # Usage: tests/machines/test_packages.sh [--repository | --image] [DIR]
 #
 # Installs the packages of DIR (build-packages, where scripts/package puts them) on a fresh Debian 12, and does all that
-# docs/tutorial.md says, by its commands as they are printed. Then upgrades, removes and purges them. The machine is a container:
+# docs/getting-started/tutorial.md says, by its commands as they are printed. Then upgrades, removes and purges them. The machine is a container:
 # tests/machines/machines.sh. As root; it takes some minutes. Before that it tests the image under podman, and the apt repository; with an
 # option, only that one.
 set -euo pipefail
@@ -38,7 +38,7 @@ say "what the documents name is in the packages"
 for package in "$work"/packages/*.deb; do
   dpkg-deb --fsys-tarfile "$package" | tar -t
 done | sed 's/^\.//; s/\/$//' | sort -u >"$work/files"
-absent=$(cd "$root" && grep -rhoE '/usr/share/(doc/)?lapse[a-z./-]*[a-z]' docs/*.md docs/operations docs/man dist | sort -u | comm -23 - "$work/files")
+absent=$(cd "$root" && grep -rhoE '/usr/share/(doc/)?lapse[a-z./-]*[a-z]' docs/{getting-started,concepts,guides,operations,reference,man} dist | sort -u | comm -23 - "$work/files")
 [ -z "$absent" ] || die "no package has $absent"
 
 say "starting a machine"
@@ -77,7 +77,7 @@ refused apt 'BADSIG' sed -i 's/^Label: Lapse/Label: Other/' InRelease
 refused apt 'is not signed' sh -c "sed '1,3d; /BEGIN PGP SIGNATURE/,\$d' InRelease >Release && rm InRelease"
 refused forged 'NO_PUBKEY' true
 END
-runbook docs/INSTALL.md "The packages" | on_machine web1 >"$work/printed" 2>&1 || die "$(tail "$work/printed")"
+runbook docs/getting-started/install.md "The packages" | on_machine web1 >"$work/printed" 2>&1 || die "$(tail "$work/printed")"
 on_machine web1 <<<'lapsed --version'
 [ -z "$only" ] || exit 0
 
@@ -88,8 +88,8 @@ mkdir -p -m 750 /etc/sudoers.d
 echo 'dev1 ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/dev1
 END
 
-say "docs/tutorial.md"
-printed_commands "$root/docs/tutorial.md" | on_machine web1 | tee "$work/printed"
+say "docs/getting-started/tutorial.md"
+printed_commands "$root/docs/getting-started/tutorial.md" | on_machine web1 | tee "$work/printed"
 # What nginx answers before the approval, after it, and after the revocation.
 [ "$(grep -oE 'NO_GRANT|^the reports' "$work/printed" | tr '\n' ' ')" = "NO_GRANT the reports NO_GRANT " ] ||
   die "nginx doesn't let dev1 in from the approval to the revocation, and only then"
@@ -209,11 +209,11 @@ systemctl start lapse-mcp@tickets
 systemctl stop lapse-mcp@tickets
 END
 
-say "lapse-bench measures this cluster: docs/benchmark.md"
+say "lapse-bench measures this cluster: docs/guides/benchmark.md"
 {
   echo 'apt-get install -q --yes ./lapse-bench_*.deb'
   echo 'export LAPSE_PROFILE=operator'
-  runbook docs/benchmark.md "On a running cluster" | sed 's/--endpoints [^ ]*/--endpoints localhost:7400/'
+  runbook docs/guides/benchmark.md "On a running cluster" | sed 's/--endpoints [^ ]*/--endpoints localhost:7400/'
   echo 'apt-get purge -q --yes lapse-bench'
 } | on_machine web1 | tee "$work/printed"
 grep "told to the last watcher" "$work/printed"

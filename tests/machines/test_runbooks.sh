@@ -66,7 +66,7 @@ END
 
 dev1_gets_access() {
   {
-    runbook docs/tutorial.md PostgreSQL 4 | sed "s/--duration 15m/--duration 1h/"
+    runbook docs/getting-started/tutorial.md PostgreSQL 4 | sed "s/--duration 15m/--duration 1h/"
     echo 'echo "$GRANT" >grant'
   } | on_machine db1
   dev1_works
@@ -77,8 +77,8 @@ find_a_revocation() {
   local grant machine steps
   say "tutorial.md: Find the revocation"
   grant=$(on_machine db1 <<<'cat grant')
-  mapfile -t steps < <(runbook docs/tutorial.md "4. Find the revocation")
-  on_machine db1 <<<"GRANT=$grant; $(runbook docs/tutorial.md PostgreSQL 5)"
+  mapfile -t steps < <(runbook docs/getting-started/tutorial.md "4. Find the revocation")
+  on_machine db1 <<<"GRANT=$grant; $(runbook docs/getting-started/tutorial.md PostgreSQL 5)"
   on_machine lapse2 <<<"${steps[0]}; ${steps[1]}"
   for machine in lapse1 lapse2 lapse3 db1; do
     on_machine "$machine" <<<"GRANT=$grant; ${steps[2]}" || true # not all have written of it
@@ -109,13 +109,13 @@ mkdir "$work/admin/disk/root/today"
 cp "$new"/lapse_*.deb "$work/admin/disk/root/today"
 say "install.md: Do it"
 runbook docs/operations/install.md "Do it" | sed 's,\./lapse_,./today/lapse_,; s/--backup .* --packages/--packages/' | in_plan
-follow people.md "Add somebody"
+follow users.md "Add somebody"
 printed '^user:oncall +approver,operator'
 follow backup.md "Do it"
 follow backup.md "See that it worked"
 
 say "a database with a proxy, and dev1 in it"
-runbook docs/databases.md "With a cluster of three nodes" | in_plan
+runbook docs/guides/databases.md "With a cluster of three nodes" | in_plan
 nodes=lapse1.example.org:7400,lapse2.example.org:7400,lapse3.example.org:7400
 in_plan <<END
 lapse profile add oncall --cert pki/oncall.pem --key pki/oncall.key --ca pki/ca.pem --endpoints $nodes
@@ -184,7 +184,7 @@ done
 while_revoking follow replace-node.md "Add nodes"
 in_plan <<<'lapse cluster status --voters 5'
 
-follow people.md "Let somebody go"
+follow users.md "Let somebody go"
 on_machine db1 <<'END' || die "dev1 still works in the database"
 cd /
 sessions=$(runuser -u postgres -- psql -XAtc "SELECT count(*) FROM pg_stat_activity WHERE application_name LIKE 'lapse:%'")

@@ -1,4 +1,4 @@
-/* lapse export, diff and apply: manage roles, eligibility, policies, issuers and domains as files (docs/as-files.md).
+/* lapse export, diff and apply: manage roles, eligibility, policies, issuers and domains as files (docs/guides/access-as-files.md).
  *
  * diff and apply share their code, so that a diff predicts what apply would do. diff finishes with a dry run. */
 #include <dirent.h>

@@ -171,7 +171,7 @@ EXAMPLES(issuer_apply_examples) = {
     {"the company's single sign-on", "lapse issuer apply corp.yaml", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_issuer_apply = {
     "issuer apply", "FILE", 1, 1, "let people or workloads log in through an OpenID provider",
-    "FILE has the provider's address and says which of its tokens to accept: see docs/login.md. An issuer with the same name is replaced; existing logins stay valid.\n\nEach node of --endpoints with a login port tries the provider first: its metadata, its keys, and whether it knows the cluster as a client. Needs the role operator.",
+    "FILE has the provider's address and says which of its tokens to accept: see docs/guides/single-sign-on.md. An issuer with the same name is replaced; existing logins stay valid.\n\nEach node of --endpoints with a login port tries the provider first: its metadata, its keys, and whether it knows the cluster as a client. Needs the role operator.",
     issuer_apply_flags, issuer_apply_examples, cmd_issuer_apply, true};
 
 EXAMPLES(issuer_list_examples) = {

@@ -1,4 +1,4 @@
-/* Roles, eligibility, policies, issuers and domains as YAML files in a folder (docs/as-files.md).
+/* Roles, eligibility, policies, issuers and domains as YAML files in a folder (docs/guides/access-as-files.md).
  *
  *   files --> folder_read() --> folder_name() --> entries, sorted <-- folder_add() <-- a cluster's lists
  *     ^                                              |

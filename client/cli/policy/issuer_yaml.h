@@ -1,4 +1,4 @@
-/* Reads issuers from YAML files (docs/login.md), one in each file. Faults are reported with line and column, as for
+/* Reads issuers from YAML files (docs/guides/single-sign-on.md), one in each file. Faults are reported with line and column, as for
  * policies (policy_yaml.h).
  *
  * A pattern for claims or groups is a literal string, or a prefix followed by an asterisk. The cluster stores it as a

@@ -1,4 +1,4 @@
-/* Limits that only client/enforce/common/ uses. docs/limits.md lists all limits. */
+/* Limits that only client/enforce/common/ uses. docs/reference/limits.md lists all limits. */
 #ifndef LAPSE_CLIENT_ENFORCE_COMMON_LIMITS_H
 #define LAPSE_CLIENT_ENFORCE_COMMON_LIMITS_H
 

@@ -1,4 +1,4 @@
-/* Names the location of an enforcement point's work on this host (docs/revocations.md). */
+/* Names the location of an enforcement point's work on this host (docs/concepts/revocations.md). */
 #ifndef LAPSE_CLIENT_ENFORCE_COMMON_LOCATION_H
 #define LAPSE_CLIENT_ENFORCE_COMMON_LOCATION_H
 

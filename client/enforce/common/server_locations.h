@@ -1,4 +1,4 @@
-/* Builds the locations of an enforcement point whose work runs on database servers (docs/revocations.md). */
+/* Builds the locations of an enforcement point whose work runs on database servers (docs/concepts/revocations.md). */
 #ifndef LAPSE_CLIENT_ENFORCE_COMMON_SERVER_LOCATIONS_H
 #define LAPSE_CLIENT_ENFORCE_COMMON_SERVER_LOCATIONS_H
 

@@ -1,4 +1,4 @@
-/* Limits that only node/identity/scim/ uses. docs/limits.md lists all limits. */
+/* Limits that only node/identity/scim/ uses. docs/reference/limits.md lists all limits. */
 #ifndef LAPSE_NODE_IDENTITY_SCIM_LIMITS_H
 #define LAPSE_NODE_IDENTITY_SCIM_LIMITS_H
 

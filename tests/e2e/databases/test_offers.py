@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""From docs/using.md to a SELECT; what `lapse connect` lists and shells complete; and that nobody is asked for what doesn't exist. With a real proxy and server."""
+"""From docs/guides/request-access.md to a SELECT; what `lapse connect` lists and shells complete; and that nobody is asked for what doesn't exist. With a real proxy and server."""
 
 import json
 import pathlib
@@ -65,7 +65,7 @@ class Offers(unittest.TestCase):
         return self.cluster.grants("operator", "List", filter={"states": [1]}).grants
 
     def test_three_commands_lead_from_the_login_to_a_select(self):
-        shown = documents.block("docs/using.md", "lapse login")
+        shown = documents.block("docs/guides/request-access.md", "lapse login")
         login, listing, connect = [shlex.split(command)[1:] for command in re.findall(r"^dev1 +\$ (.*)", shown, flags=re.M)]
         with Issuer() as issuer:
             self.cluster.apply_issuer(issuer)

@@ -68,7 +68,7 @@ class BehindTheProxy(Finds, ProxyCase):
 
 
 class Gate:
-    """A program in front of a database that asks the agent, and ends connections as docs/programs.md says: the client's, and no statement."""
+    """A program in front of a database that asks the agent, and ends connections as docs/guides/custom-proxies.md says: the client's, and no statement."""
 
     def __init__(self, agent_port, target):
         self.agent_port, self.target, self.program, self.open = agent_port, target, None, {}

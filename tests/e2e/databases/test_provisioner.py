@@ -66,7 +66,7 @@ class OnPostgresql(unittest.TestCase):
         cls.cluster = cls.enterClassContext(Cluster(nodes=1, settings=LONG_LEASES))
         cls.server = cls.enterClassContext(Postgres({"max_prepared_transactions": 5}, TRUST + "host replication all 127.0.0.1/32 trust\n"))
         cls.server.sql("CREATE DATABASE orders")
-        cls.server.sql(ACCOUNTS + documents.block("docs/databases.md", "CREATE ROLE lapse_provisioner"))
+        cls.server.sql(ACCOUNTS + documents.block("docs/guides/databases.md", "CREATE ROLE lapse_provisioner"))
 
     def setUp(self):
         self.grants = []
@@ -257,7 +257,7 @@ role.write = orders_write
     def test_G5_only_a_successor_with_the_same_resource_server_and_role_resolves_an_absence(self):
         other = self.enterContext(Postgres())
         other.sql("CREATE DATABASE orders")
-        other.sql(ACCOUNTS + documents.block("docs/databases.md", "CREATE ROLE lapse_provisioner"))
+        other.sql(ACCOUNTS + documents.block("docs/guides/databases.md", "CREATE ROLE lapse_provisioner"))
         self.provisioner = self.start_provisioner("moved").wait_settled()
         grants, original = {changed: self.grant() for changed in ("scope", "role", "server")}, self.provisioner.path.read_text()
 

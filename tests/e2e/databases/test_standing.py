@@ -123,14 +123,14 @@ class OnPostgresql(WithAPoint):
         self.resource, (self.metrics_port,) = f"db/prod/{self._testMethodName[-40:].strip('_')}", free_ports(1)
         self.sql("CREATE ROLE orders_read; CREATE ROLE orders_write; GRANT orders_read TO orders_write; CREATE ROLE dev1 LOGIN; CREATE ROLE app LOGIN;"
                  "CREATE TABLE orders (id int, state text); GRANT SELECT ON orders TO orders_read, app; GRANT CONNECT ON DATABASE orders TO app;"
-                 + documents.block("docs/databases.md", "CREATE ROLE lapse_provisioner"))
+                 + documents.block("docs/guides/databases.md", "CREATE ROLE lapse_provisioner"))
         self.addCleanup(self.sql, """DROP SCHEMA public CASCADE; CREATE SCHEMA public; DO $$ DECLARE name text; BEGIN
             FOR name IN SELECT rolname FROM pg_roles WHERE oid >= 16384 LOOP EXECUTE format('DROP OWNED BY %I; DROP ROLE %1$I', name); END LOOP; END $$""")
 
     def provisioner(self, more=""):
         self.start(Provisioner(cluster, self.resource[8:], f"""[metrics]\nlisten = 127.0.0.1:{self.metrics_port}
 [database orders]\nkind = postgresql\nresource = {self.resource}\nserver = {self.server.conninfo("lapse_provisioner", "orders")}
-role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{documents.block("docs/lifecycle.md", "expected-superusers")}{more}"""))
+role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{documents.block("docs/guides/lifecycle.md", "expected-superusers")}{more}"""))
         self.point.wait_settled()
 
     def has_role(self):
@@ -160,7 +160,7 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
         self.assertEqual((entry["state"], entry["found"], [gone["account"] for gone in entry["gone"]]), ("COMPLETE", len(FOUND) - 1, ["boss"]))
         for form in ("text", "html"):
             self.assertIn("is a member of pg_read_all_data through analysts", report("--format", form))
-        for command in documents.commands(documents.block("docs/lifecycle.md", "STANDING_SCANNED")):
+        for command in documents.commands(documents.block("docs/guides/lifecycle.md", "STANDING_SCANNED")):
             self.assertIn(self.resource, cluster.said("auditor", *command.split()[1:]))
         self.assertIn("pg_read_all_data", cluster.said("auditor", "audit", "query", "--type", "STANDING_SCANNED", "--resource", self.resource, "--output", "json"))
 
@@ -273,7 +273,7 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
         file = cluster.dir / "proxy.conf"
         file.write_text(f"""[cluster]\nendpoints = {cluster.nodes[0].endpoint}\ncertificate = {certificate}\nkey = {key}\nca-file = {authorities}
 [point]\nid = proxy\n[metrics]\nlisten = 127.0.0.1:{self.metrics_port}\n[proxy]\nlisten = 127.0.0.1:{free_ports(1)[0]}
-[database orders]\nresource = {self.resource}\nserver = unix:{self.server.socket}\nrole.read = orders_read\n{documents.block("docs/lifecycle.md", "expected-superusers")}""")
+[database orders]\nresource = {self.resource}\nserver = unix:{self.server.socket}\nrole.read = orders_read\n{documents.block("docs/guides/lifecycle.md", "expected-superusers")}""")
         self.start(Process("proxy", cluster.dir, harness.LAPSE, "proxy", "--config", file))
         eventually("it decides", lambda: "deciding" in self.point.log())
         self.lists([])

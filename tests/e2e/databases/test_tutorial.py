@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""The tutorial's part about PostgreSQL, word by word, with Debian's server: up to a revoked psql. Then what docs/databases.md says of other clients and of records.
+"""The tutorial's part about PostgreSQL, word by word, with Debian's server: up to a revoked psql. Then what docs/guides/databases.md says of other clients and of records.
 
 Runs in a machine of its own as far as the page goes: with private /etc, /run, /var/log, /var/lib/postgresql and /usr/local/bin, its own network and processes.
 Nothing of it is seen outside, and it ends with the test. That takes root."""
@@ -19,7 +19,7 @@ import documents  # noqa: E402
 from harness import BUILD, ROOT, eventually, run  # noqa: E402
 from reader import Reader  # noqa: E402
 
-TUTORIAL, SECTION, PAGE = "docs/tutorial.md", "### PostgreSQL", "docs/databases.md"
+TUTORIAL, SECTION, PAGE = "docs/getting-started/tutorial.md", "### PostgreSQL", "docs/guides/databases.md"
 # What is different from the tutorial's machine: no packages, no systemd, and the cluster of scripts/dev-cluster.
 HERE = {"apt-get install --yes ./lapse-agent_*.deb postgresql": "useradd --system lapse-proxy", "example.org": "dev.lapse",
         "systemctl enable --now lapse-proxy": "runuser -u lapse-proxy -- lapse proxy --config /etc/lapse/proxy.conf"}

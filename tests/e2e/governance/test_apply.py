@@ -17,7 +17,7 @@ import documents
 from harness import DOMAIN, LAPSE, LONG_LEASES, ROOT, Cluster, eventually, grpc, principal, refused, rounds, run
 from point import Point
 
-PAGE = "docs/as-files.md"
+PAGE = "docs/guides/access-as-files.md"
 ACTIVE, REVOKED = 3, 5
 POLICY = "policy: %s\non_change: end\nrules:\n  - {name: all, requesters: [user:dev*], resources: [%s], approval: {automatic: true}}\n"
 

@@ -504,11 +504,11 @@ rules:
         self.assertIn("its token was shown with a new key", self.cluster.said("operator", "locks"))
 
     def test_tokens_of_github_and_kubernetes_get_exactly_their_identity(self):
-        """By the issuers of docs/login.md."""
+        """By the issuers of docs/guides/single-sign-on.md."""
         github, kubernetes = (self.enterContext(Issuer()) for _ in range(2))
         for issuer, name in (github, "github"), (kubernetes, "kubernetes"):
             issuer.name, file = name, self.cluster.dir / f"{name}.yaml"
-            file.write_text(re.sub("url: .*", f"url: {issuer.url}", documents.block("docs/login.md", f"issuer: {name}")))
+            file.write_text(re.sub("url: .*", f"url: {issuer.url}", documents.block("docs/guides/single-sign-on.md", f"issuer: {name}")))
             self.cluster.said("operator", "issuer", "apply", file)
         self.cluster.said("operator", "cluster", "roles", "set", f"spiffe://{DOMAIN}/k8s/*", "requester", "--yes")
 

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""docs/login.md, word by word, with a provider of the tests' own: from an authority to the first login, and what to do when something happens."""
+"""docs/guides/single-sign-on.md, word by word, with a provider of the tests' own: from an authority to the first login, and what to do when something happens."""
 
 import pathlib
 import sys
@@ -12,7 +12,7 @@ from harness import ROOT, free_ports, run
 from login_cluster import BROWSER, Issuer, alone
 from reader import DEV_CLUSTER, Reader
 
-PAGE = "docs/login.md"
+PAGE = "docs/guides/single-sign-on.md"
 
 
 class Tutorial(unittest.TestCase):

@@ -95,7 +95,7 @@ class Movers(unittest.TestCase):
 
     def follow(self, block):
         """That block of the document's commands."""
-        commands = documents.blocks("docs/lifecycle.md", "sh", heading="## Movers")
+        commands = documents.blocks("docs/guides/lifecycle.md", "sh", heading="## Movers")
         self.assertEqual(len(commands), 3)
         return run("bash", "-euc", commands[block], env=self.cluster.environment("operator")).stdout
 

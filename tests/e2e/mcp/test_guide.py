@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""The first section of docs/agents.md, typed into one shell. Only the directory and the ports are others here, and the short run takes the
+"""The first section of docs/guides/ai-agents.md, typed into one shell. Only the directory and the ports are others here, and the short run takes the
 packages from the build directory. Whether the server still runs, the process table says."""
 
 import contextlib
@@ -16,7 +16,7 @@ import documents
 from harness import BUILD, IS_LONG, PATIENCE_S, ROOT, eventually, free_ports
 from reader import ports_in_a_row
 
-GUIDE, HEADING = "docs/agents.md", "## From nothing to a stopped agent"
+GUIDE, HEADING = "docs/guides/ai-agents.md", "## From nothing to a stopped agent"
 COMMANDS = [command for block in documents.blocks(GUIDE, "bash", HEADING) for command in documents.commands(block)]
 INSTALL, = [command for command in COMMANDS if command.startswith("npm install")]
 FETCHED = peers.fetch("mcp-guide", re.findall(r"@\S+", INSTALL))

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Tasks under the policy of docs/agents.md, with a real cluster, gateway and server. Whether a tool has run, the server says."""
+"""Tasks under the policy of docs/guides/ai-agents.md, with a real cluster, gateway and server. Whether a tool has run, the server says."""
 
 import concurrent.futures
 import contextlib
@@ -22,7 +22,7 @@ def setUpModule():
     stack = contextlib.ExitStack()
     unittest.addModuleCleanup(stack.close)
     cluster = stack.enter_context(Cluster(settings=LONG_LEASES))
-    policy, = documents.blocks("docs/agents.md", "yaml", "## Tasks")
+    policy, = documents.blocks("docs/guides/ai-agents.md", "yaml", "## Tasks")
     policy += "  - {name: helpers, requesters: [spiffe://example.org/helper/*], resources: [mcp/db/*], actions: [connect], approval: {automatic: true}, in_task: true}\n"
     (cluster.dir / "tasks.yaml").write_text(policy)
     cluster.lapse("operator", "policy", "apply", cluster.dir / "tasks.yaml")

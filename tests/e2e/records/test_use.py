@@ -130,7 +130,7 @@ class Use(unittest.TestCase):
 
     def documented(self, words, grant=""):
         """What the block of the guide with these words prints."""
-        commands = documents.commands(documents.block("docs/lifecycle.md", words))
+        commands = documents.commands(documents.block("docs/guides/lifecycle.md", words))
         return "".join(self.cluster.said("auditor", *shlex.split(command.replace("$GRANT", grant))[1:]) for command in commands)
 
     def review(self, below, *flags):

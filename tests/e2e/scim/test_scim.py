@@ -196,7 +196,7 @@ class Scim(unittest.TestCase):
 
     def test_the_guide_holds_too_many_and_finds_a_wrong_mapping(self):
         self.cluster.apply_issuer(self.issuer, issuer="company", person={"name": "preferred_username"})
-        commands = [shlex.split(command)[1:] for block in documents.blocks("docs/lifecycle.md", "sh", "## Leavers") for command in documents.commands(block)]
+        commands = [shlex.split(command)[1:] for block in documents.blocks("docs/guides/lifecycle.md", "sh", "## Leavers") for command in documents.commands(block)]
         add, check, leavers, receipts, limits, holds, show, confirm, enable, rotate, remove = commands
         entra = Entra(self.cluster.scim_ports[0], self.operator(*add, node=self.cluster.nodes[0]).strip(), ssl.create_default_context(cafile=self.cluster.pki.dir / "ca.pem"))
         for name in "dev1", "dev2":

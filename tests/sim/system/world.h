@@ -1,5 +1,5 @@
 /* The whole-system simulation: the product's nodes, clients and guards on the runtime of runtime/, and a model of the
- * resources that they protect. docs/testing.md describes what is real and what is modelled.
+ * resources that they protect. docs/internals/testing.md describes what is real and what is modelled.
  *
  *   workload.c ---requests grants---> +-----------+ <---revokes, locks--- commands.c
  *                                     | cluster.c |                           | result

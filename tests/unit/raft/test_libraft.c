@@ -1,5 +1,5 @@
 /* Tests the undocumented libraft behaviour that raft/consensus/ relies on, and the libraft bugs that it works around.
- * docs/libraft.md lists the places. A libraft release that fails one of these tests requires a change there.
+ * docs/internals/libraft.md lists the places. A libraft release that fails one of these tests requires a change there.
  *
  * This file provides libraft's allocator, so that a test can detect leaked blocks and blocks freed by the wrong
  * owner. */

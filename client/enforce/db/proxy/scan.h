@@ -1,4 +1,4 @@
-/* Scans the servers of one database for the work of other proxies (docs/revocations.md).
+/* Scans the servers of one database for the work of other proxies (docs/concepts/revocations.md).
  *
  *   LISTING: record the roles' backends --> TERMINATING: those that are not this proxy's, and prepared transactions --> DONE
  *
