@@ -2,8 +2,8 @@
 
 import re
 
-ABOUT = """What to watch, and the alerts: [Operating Lapse](operations/overview.md#what-to-watch). A node shows its metrics at port 7402, path `/metrics`; an enforcement
-point, and the prober, where `listen` in its section `[metrics]` says."""
+ABOUT = """[Set up monitoring](operations/monitoring.md) explains how to collect these metrics. A node serves them at `/metrics` on port 7402. An enforcement
+point or a probe serves them at the `listen` address in its `[metrics]` section."""
 TABLE = "node/shared/metrics.h"  # to which docs/README.md links: it has most of them
 NAMED = re.compile(r'(?:(\w+), )?"((?:lapse|grpc|process)_\w+)",\s*(?:\d+,\s*)?(?:"(counter|gauge|histogram)",\s*)?((?:"(?:[^"\\]|\\.)*"\s*)+)')
 PROGRAMS = (("Nodes", "node"), ("Enforcement points and the prober", "client"), ("All programs", "base"))

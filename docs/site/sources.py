@@ -117,7 +117,7 @@ class Sources:
             self.write(f"proto/lapse/v1/{name}.md", text)
         self.folder("proto/lapse/v1", "The API", api.ABOUT, [(name, title(text)) for name, text in sorted(schemas.items())])
         runbooks = sorted((self.root / "docs/operations").glob("*.md"))
-        self.folder("docs/operations", "Runbooks", "For a root shell, step by step.", [(path.stem, title(path.read_text())) for path in runbooks])
+        self.folder("docs/operations", "Operations", "All pages about operating a cluster. [Operate a cluster](overview.md) groups them by task.", [(path.stem, title(path.read_text())) for path in runbooks])
 
 
 if __name__ == "__main__":

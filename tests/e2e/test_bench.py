@@ -87,7 +87,7 @@ class BenchTest(unittest.TestCase):
         return done
 
     def report(self):
-        """What it wrote, by the schema of docs/guides/benchmark.md."""
+        """What it wrote, by the schema of docs/reference/benchmark-reports.md."""
         report = json.loads(self.report_path.read_text())
         self.assertEqual(report["schema"], "lapse-bench/1")
         self.assertEqual(set(report), {"schema", "scenario", "time", "benchmark", "system", "machine", "settings", "partial", "samples", "values",
@@ -313,7 +313,7 @@ class BenchTest(unittest.TestCase):
         return report
 
     def test_what_the_document_says_is_enough_to_measure_a_running_cluster(self):
-        setup, teardown = documents.block("docs/guides/benchmark.md", "lapse-bench setup"), documents.block("docs/guides/benchmark.md", "lapse-bench teardown")
+        setup, teardown = (documents.block("docs/guides/benchmark.md", f"lapse-bench {step}", heading="## Measure a running cluster") for step in ("setup", "teardown"))
         with Cluster(starter=True) as cluster:
             endpoints = ",".join(node.endpoint for node in cluster.nodes)
             setup, teardown = (re.sub(r"--endpoints \S+", f"--endpoints {endpoints}", text) for text in (setup, teardown))
@@ -578,12 +578,12 @@ class BenchTest(unittest.TestCase):
     # --- the documentation
 
     def the_schema_is_documented(self, report):
-        page = (ROOT / "docs/guides/benchmark.md").read_text()
+        page, guide = ((ROOT / name).read_text() for name in ("docs/reference/benchmark-reports.md", "docs/guides/benchmark.md"))
         self.assertIn("lapse-bench/1", page)
         for key in [*report, *PERCENTILES, "distribution", "points", "moments"]:
             self.assertIn(key, page)
         for scenario in known_scenarios():
-            self.assertIn(scenario, page)
+            self.assertIn(scenario, guide)
 
 
 # One case each, so that they can run side by side.

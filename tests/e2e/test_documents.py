@@ -126,23 +126,34 @@ class DocumentsTest(unittest.TestCase):
         self.assertIn(f"http://127.0.0.1:{port}/#login=", pathlib.Path(opened.removeprefix("file://")).read_text())
         reader.is_through()
 
-    def test_OPERATIONS(self):
-        reader = Reader(self, "docs/operations/overview.md")
+    def test_user_names(self):
+        reader = Reader(self, "docs/operations/users.md")
         reader.grant("dev1", "db/prod/orders")
         check = "lapse check user:dev1@corp.example db/prod/orders connect"
         reader.shell("proxy1", check, code=2)
         reader.does("lapse cluster domains add corp.example")
         reader.shell("proxy1", check)
         self.assertIn("corp.example", reader.does("lapse cluster domains list"))
+        reader.is_through()
+
+    def test_troubleshooting(self):
+        reader = Reader(self, "docs/operations/troubleshooting.md")
         reader.values["GRANT"] = reader.grant("dev1", "db/prod/stock")
         revision = json.loads(reader.does("lapse revoke"))["revision"]
         path = reader.dir / "cluster" / "node1.log"
         log = eventually("a thread of its own has written the line", lambda: "INC-4711" in (log := path.read_text()) and log)
         self.assertRegex(log, f"changed request_id=INC-4711 principal=user:operator method=Grants/Revoke code=OK ms=.* revision={revision} ")
+        reader.is_through()
+
+    def test_backup_and_upgrade(self):
+        reader = Reader(self, "docs/operations/backup.md")
+        reader.grant("dev1", "db/prod/orders")
+        reader.shell("operator", f"lapse revoke {reader.grant('dev1', 'db/prod/stock')} --reason 'no longer needed'")
         reader.does("lapse cluster backup lapse.backup")
         self.assertIn("1 in force", harness.run(harness.LAPSED, *reader.take("lapsed inspect").split()[1:], cwd=reader.work).stdout)
         reader.does("lapse audit export", "auditor")
         self.assertIn("db/prod/orders", (reader.work / "since.jsonl").read_text())
+        reader.commands.append(next(documents.commands(documents.block("docs/operations/upgrade.md", "--dry-run"))))
         self.assertIn("feature level 1", reader.does("lapse cluster upgrade"))
         reader.is_through()
 

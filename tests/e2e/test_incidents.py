@@ -30,7 +30,7 @@ class OnCall(Reader):
 
     def __init__(self, test):
         super().__init__(test, PAGE, nodes=3)
-        commands = [command.replace("example.org", "dev.lapse") for block in documents.blocks(PAGE, "bash") for command in documents.commands(block)]
+        commands = [command.replace("example.org", "dev.lapse") for block in documents.blocks(PAGE, "bash", "# Incidents") for command in documents.commands(block)]
         self.commands = [command for command in commands if not command.startswith(("ssh ", "for node in "))]
         (self.work / "pki").symlink_to(self.dir / "cluster" / "pki")  # the nodes and the point read ca.pem there
 
@@ -119,7 +119,7 @@ class Incidents(unittest.TestCase):
                 node.kill()
             node = cluster.nodes[0]
             cluster.nodes = [node]
-            begin = next(documents.commands(documents.block(PAGE, "lapsed recover --data-dir /var/lib/lapse --yes"))).replace("/var/lib/lapse", str(node.dir))
+            begin = next(documents.commands(documents.block(PAGE, "lapsed recover --data-dir /var/lib/lapse --yes", heading="# Incidents"))).replace("/var/lib/lapse", str(node.dir))
             run(LAPSED, *begin.partition(" lapsed ")[2].split())
             self.assertIn(spiffe_id("operator"), begin)
             node.start()

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""What an operator does when a node's disk is gone: out with the old id, in with a new one (docs/operations/overview.md)."""
+"""What an operator does when a node's disk is gone: out with the old id, in with a new one (docs/operations/replace-node.md)."""
 
 import os
 import shutil

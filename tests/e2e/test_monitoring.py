@@ -151,7 +151,7 @@ termination = sessions
 [local]
 listen = unix:{cluster.dir}/local.sock
 state = {cluster.dir}/sessions
-""" + block("docs/operations/overview.md", "[metrics]").replace("0.0.0.0:7483", f"127.0.0.1:{metrics_port}"))
+""" + block("docs/operations/monitoring.md", "[metrics]", heading="## Collect metrics").replace("0.0.0.0:7483", f"127.0.0.1:{metrics_port}"))
     return Process("agent", cluster.dir, LAPSE, "agent", "--config", config)
 
 

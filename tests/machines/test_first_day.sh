@@ -35,7 +35,7 @@ commands_before() {
   root=$old runbook docs/login.md "Set it up"
   root=$old runbook docs/databases.md "With a cluster of three nodes"
   root=$old runbook docs/tutorial.md PostgreSQL 1 2 | grep -v '^apt-get'
-  runbook $page "Let people in" 2 3 4 | sed 0,/'lapse login'/{/'lapse login'/d}
+  runbook $page "Give users access" 2 3 4 | sed 0,/'lapse login'/{/'lapse login'/d}
 }
 
 fresh() {
@@ -83,16 +83,16 @@ as_person() {
 first_select() {
   local asking grant=
   say "install.md: Let people in"
-  runbook $page "Let people in" 1 | sed 's/login.corp.example/admin.example.net/' | on_machine admin
-  runbook $page "Let people in" 2 | on_machine laptop >"$work/log" 2>&1 || die "$(tail -n 5 "$work/log")"
+  runbook $page "Give users access" 1 | sed 's/login.corp.example/admin.example.net/' | on_machine admin
+  runbook $page "Give users access" 2 | on_machine laptop >"$work/log" 2>&1 || die "$(tail -n 5 "$work/log")"
   : >"$work/dev1"
-  runbook $page "Let people in" 3 | as_person dev1 >"$work/dev1" 2>&1 &
+  runbook $page "Give users access" 3 | as_person dev1 >"$work/dev1" 2>&1 &
   asking=$!
   until grant=$(grep -oE -m 1 '\b[0-9A-Z]{26}\b' "$work/dev1" | head -n 1) && [ -n "$grant" ]; do
     kill -0 $asking 2>/dev/null || die "dev1 could not ask: $(cat "$work/dev1")"
     sleep 0.2
   done
-  { echo "GRANT=$grant"; runbook $page "Let people in" 4; } | as_person oncall
+  { echo "GRANT=$grant"; runbook $page "Give users access" 4; } | as_person oncall
   wait $asking || die "dev1 has no answer: $(cat "$work/dev1")"
   grep '4711 | new' "$work/dev1"
 }
@@ -117,9 +117,9 @@ node_pids() {
 round_straight() {
   local began n pids typed="a passphrase for tests"
   company_before_lapse
-  say "install.md: Do it"
+  say "install.md: Install the nodes"
   began=$SECONDS
-  runbook $page "Do it" >"$work/admin/disk/root/commands"
+  runbook $page "Install the nodes" >"$work/admin/disk/root/commands"
   # Typed when it is asked for, as apt would swallow it before.
   : >"$work/terminal"
   # shellcheck disable=SC2094
@@ -135,7 +135,7 @@ round_straight() {
   [ "$(cat "$work/over")" = 0 ] || die "the commands have failed: $(tail -n 5 "$work/terminal")"
   ! grep -q "$typed" "$work/terminal" || die "the terminal shows the passphrase"
   first_select
-  n=$({ runbook $page "Do it"; runbook $page "Let people in"; } | count_commands)
+  n=$({ runbook $page "Install the nodes"; runbook $page "Give users access"; } | count_commands)
   figures="$n commands, $(((SECONDS - began) / 60)) min $(((SECONDS - began) % 60)) s"
   figures+="; without a plan: $(commands_before | count_commands) commands"
   say "$figures"
@@ -191,10 +191,10 @@ END
   # And apt, between unpacking and configuring.
   echo 'post-invoke=if [ $DPKG_HOOK_ACTION = unpack ] && mkdir /root/apt-killed; then echo dpkg --configure >/root/interrupted; pkill -KILL apt-get; fi' \
     >"$work/lapse1/disk/etc/dpkg/dpkg.cfg.d/interrupt"
-  say "install.md: Do it, with interruptions"
-  runbook $page "Do it" 1 2 | on_machine admin >"$work/log" 2>&1 || die "$(tail -n 5 "$work/log")"
+  say "install.md: Install the nodes, with interruptions"
+  runbook $page "Install the nodes" 1 2 | on_machine admin >"$work/log" 2>&1 || die "$(tail -n 5 "$work/log")"
   : >"$work/kills"
-  until { echo 'cd; . ./.bashrc'; echo "$(runbook $page "Do it" 3) $steps"; } | in_plan >"$work/printed" 2>&1; do
+  until { echo 'cd; . ./.bashrc'; echo "$(runbook $page "Install the nodes" 3) $steps"; } | in_plan >"$work/printed" 2>&1; do
     (cd "$work" && grep -H '' ./*/disk/root/interrupted) | sed 's,^\./,killed on ,; s,/disk/root/interrupted:,: ,' >"$work/kills.new"
     grep -vxFf "$work/kills" "$work/kills.new" || die "it has failed by itself: $(tail -n 20 "$work/printed")"
     mv "$work/kills.new" "$work/kills"
@@ -218,7 +218,7 @@ install -D -o deploy -m 600 .ssh/authorized_keys /home/deploy/.ssh/authorized_ke
 rm .ssh/authorized_keys
 echo 'deploy ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/deploy
 END
-  runbook $page "Do it" 1 | on_machine admin >"$work/log" 2>&1
+  runbook $page "Install the nodes" 1 | on_machine admin >"$work/log" 2>&1
   say "the company's authority"
   on_machine admin <<'END'
 openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=company -keyout company.key -out company-ca.pem 2>/dev/null
@@ -239,7 +239,7 @@ round_adopted() {
   say "three nodes by hand, and nothing else: $(root=$old runbook $page "Do it" | count_commands) commands, $((SECONDS - began)) s"
   pids=$(node_pids)
   on_machine admin <<<'apt-get install --yes openssl' >"$work/log" 2>&1
-  runbook $page "A cluster that was installed by hand" | in_plan
+  runbook $page "Adopt a manually installed cluster" | in_plan
   [ "$(node_pids)" = "$pids" ] || die "a node was restarted"
   in_plan <<<'./run.sh renew node2; ssh lapse2 cat /etc/lapse/node.pem | cmp - pki/node2.pem; ! ssh lapse2 cat /etc/lapse/node.key | cmp -s - pki/node2.key'
 }

@@ -45,7 +45,7 @@ say "a cluster of three"
 machines_start admin backup lapse1 lapse2 lapse3
 # Small, so that it can be filled.
 on_machine lapse1 <<<'install -d /var/lib/lapse; mount -t tmpfs -o size=400m tmpfs /var/lib/lapse'
-runbook docs/operations/install.md "Do it" | sed 's/--backup .* --packages/--packages/' | admin >"$work/log"
+runbook docs/operations/install.md "Install the nodes" | sed 's/--backup .* --packages/--packages/' | admin >"$work/log"
 admin <<'END'
 for user in dev1 oncall; do
   lapse pki issue user/$user
@@ -113,9 +113,9 @@ machine_kill lapse2
 machine_kill lapse3
 runbook $incidents "A majority is gone" | admin | tee "$work/printed"
 [ "$(grep -c unreachable "$work/printed")" = 2 ] || die "it doesn't show which nodes are gone"
-runbook $restore "From a node that is left" | admin
+runbook $restore "Restore from a surviving node" | admin
 until_true ready lapse1
-runbook $restore "Look, and open it" | admin
+runbook $restore "Review and open the cluster" | admin
 resolve_exposures
 ! may || die "a grant has survived that may have been revoked"
 # Somebody has disabled their nodes while they had no network.
@@ -126,16 +126,16 @@ ask
 until_true may
 
 say "All nodes are lost: from a backup"
-runbook docs/operations/backup.md "Do it" | admin
-runbook docs/operations/backup.md "See that it worked" | admin | tee "$work/printed"
+runbook docs/operations/backup.md "Schedule nightly backups" | admin
+runbook docs/operations/backup.md "Verify the backups" | admin | tee "$work/printed"
 grep -q '^grants .* 1 in force' "$work/printed" || die "the backup lacks dev1's grant"
 for node in lapse1 lapse2 lapse3; do on_machine "$node" <<<'systemctl stop lapsed'; done
 machine_wipe lapse1
 machine_wipe lapse2
-runbook $restore "New machines" | sed 's/ node3//' | admin
-runbook $restore "From a backup" | admin
+runbook $restore "Prepare replacement machines" | sed 's/ node3//' | admin
+runbook $restore "Restore from a backup" | admin
 until_true ready lapse1
-runbook $restore "Look, and open it" | admin
+runbook $restore "Review and open the cluster" | admin
 resolve_exposures
 runbook $restore "Add the other nodes" | admin
 ask

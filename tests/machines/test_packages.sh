@@ -213,7 +213,7 @@ say "lapse-bench measures this cluster: docs/guides/benchmark.md"
 {
   echo 'apt-get install -q --yes ./lapse-bench_*.deb'
   echo 'export LAPSE_PROFILE=operator'
-  runbook docs/guides/benchmark.md "On a running cluster" | sed 's/--endpoints [^ ]*/--endpoints localhost:7400/'
+  runbook docs/guides/benchmark.md "Measure a running cluster" | sed 's/--endpoints [^ ]*/--endpoints localhost:7400/'
   echo 'apt-get purge -q --yes lapse-bench'
 } | on_machine web1 | tee "$work/printed"
 grep "told to the last watcher" "$work/printed"

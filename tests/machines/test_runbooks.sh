@@ -90,7 +90,7 @@ find_a_revocation() {
 }
 
 move_to_other_addresses() {
-  local node names="Other addresses, the same names"
+  local node names="Change IP addresses"
   say "move.md: $names"
   for node in lapse1 lapse2 lapse3; do
     runbook docs/operations/move.md "$names" 1 | sed "s/lapse1/$node/" | in_plan
@@ -107,12 +107,12 @@ machine_gets_database db1
 # The plan is made by today's command, whatever the machines get; backup and database come later.
 mkdir "$work/admin/disk/root/today"
 cp "$new"/lapse_*.deb "$work/admin/disk/root/today"
-say "install.md: Do it"
-runbook docs/operations/install.md "Do it" | sed 's,\./lapse_,./today/lapse_,; s/--backup .* --packages/--packages/' | in_plan
-follow users.md "Add somebody"
+say "install.md: Install the nodes"
+runbook docs/operations/install.md "Install the nodes" | sed 's,\./lapse_,./today/lapse_,; s/--backup .* --packages/--packages/' | in_plan
+follow users.md "Add a user"
 printed '^user:oncall +approver,operator'
-follow backup.md "Do it"
-follow backup.md "See that it worked"
+follow backup.md "Schedule nightly backups"
+follow backup.md "Verify the backups"
 
 say "a database with a proxy, and dev1 in it"
 runbook docs/guides/databases.md "With a cluster of three nodes" | in_plan
@@ -134,17 +134,17 @@ mkdir "$work/admin/disk/root/prod/new"
 for package in lapse lapse-server lapse-agent; do
   as_next_release "$new/$package"_[0-9]*.deb "$work/admin/disk/root/prod/new"
 done
-while_revoking follow upgrade.md "The programs" 1 3
+while_revoking follow upgrade.md "Upgrade the packages" 1 3
 printed '^3 .* voter +(self|connected)'
 for node in lapse1 lapse2 lapse3; do
   on_machine "$node" <<<"dpkg-query -W lapse-server | grep next"
 done
-follow upgrade.md "The programs" 2
+follow upgrade.md "Upgrade the packages" 2
 dev1_works
-follow upgrade.md "The feature level"
+follow upgrade.md "Raise the feature level"
 
 while_revoking follow certificates.md "Renew certificates"
-follow certificates.md "Replace the authority" 1 2
+follow certificates.md "Replace the CA" 1 2
 while_revoking follow certificates.md "Renew certificates"
 in_plan <<'END'
 for who in dev1 oncall; do
@@ -152,7 +152,7 @@ for who in dev1 oncall; do
   lapse pki issue user/$who
 done
 END
-while_revoking follow certificates.md "Replace the authority" 4
+while_revoking follow certificates.md "Replace the CA" 4
 on_machine backup <<<'systemctl start lapse-backup' || die "there is no backup any more"
 in_plan <<'END' || die "the old authority still counts"
 lapse whoami --profile oncall
@@ -165,16 +165,16 @@ exit 1
 END
 
 while_revoking move_to_other_addresses
-while_revoking follow move.md "Other names"
+while_revoking follow move.md "Change host names"
 printed '^3 +lapse3.example.net.* voter +(self|connected)'
 
 say "lapse2 is lost"
 machine_kill lapse2
 machines_start lapse4 lapse5 lapse6
 in_plan <<<'lapse cluster plan --out . --packages new' >/dev/null
-runbook docs/operations/replace-node.md "Do it" | sed 's/lapse2.example.org/lapse2.example.net/' >"$work/replace" # it has moved
+runbook docs/operations/replace-node.md "Replace a node" | sed 's/lapse2.example.org/lapse2.example.net/' >"$work/replace" # it has moved
 while_revoking eval 'in_plan <"$work/replace"'
-follow replace-node.md "See that it worked"
+follow replace-node.md "Verify the replacement"
 for file in lapse1:/etc/lapse/authorities.pem lapse4:/etc/lapse/authorities.pem db1:/etc/lapse/ca.pem backup:/etc/lapse/ca.pem; do
   in_plan <<END || die "$file does not revoke the certificates of the replaced node"
 scp $file ../installed.pem
@@ -184,7 +184,7 @@ done
 while_revoking follow replace-node.md "Add nodes"
 in_plan <<<'lapse cluster status --voters 5'
 
-follow users.md "Let somebody go"
+follow users.md "Remove a user"
 on_machine db1 <<'END' || die "dev1 still works in the database"
 cd /
 sessions=$(runuser -u postgres -- psql -XAtc "SELECT count(*) FROM pg_stat_activity WHERE application_name LIKE 'lapse:%'")

@@ -104,21 +104,21 @@ class Renewal(unittest.TestCase):
             cluster.said("operator", "cluster", "roles", "set", f"spiffe://{DOMAIN}/workload/backup", "operator")
             old, logins = cluster.certificates("ca.pem")
 
-            cluster.follow("## Replace the authority", 1, 2)
+            cluster.follow("## Replace the CA", 1, 2)
             new = cluster.certificates("ca.pem")[0]
             self.wait_given(cluster, new, old, logins)
             cluster.follow("## Renew certificates")
             self.wait_given(cluster, new, old, logins)
-            cluster.follow("## Replace the authority", 3)
+            cluster.follow("## Replace the CA", 3)
             self.wait_given(cluster, new, logins)
 
-            cluster.follow("## Replace the authority of logins")
+            cluster.follow("## Replace the login CA")
             fresh = cluster.certificates("login-ca.pem")[0]
-            cluster.follow("## Replace the authority", 2)
+            cluster.follow("## Replace the CA", 2)
             self.wait_given(cluster, new, logins, fresh)
             cluster.follow("## Renew certificates", 1)
             self.wait_given(cluster, new, logins, fresh)
-            cluster.follow("## Replace the authority", 3)
+            cluster.follow("## Replace the CA", 3)
             self.wait_given(cluster, new, fresh)
 
             for path in cluster.pki.files("oncall")[:2]:
