@@ -3,7 +3,7 @@
 
 Makes one report of a session of scripts/bench-peers: DIR/report.md, DIR/report.json and plots in DIR/plots.
 
-A session is DIR/session.json and one JSON report of lapse-bench a run ("lapse-bench/1", docs/guides/benchmark.md). What is
+A session is DIR/session.json and one JSON report of lapse-bench a run ("lapse-bench/1", docs/reference/benchmark-reports.md). What is
 compared was measured in the same round: each ratio is taken within a round, and the report has their median over the
 rounds, because identical work drifts from hour to hour on most machines.
 """
@@ -261,7 +261,7 @@ def head(report):
              f"{machine.get('cores', '?')} cores of {machine.get('processor', '?')}, {machine.get('kernel', '?')}, data on "
              f"{machine.get('file_system', '?')}. A figure is the median over the rounds [least..greatest]; `*` marks "
              "partial runs. Ratios were taken within each round; below 1 Lapse is ahead where less is better, above 1 "
-             "where more is (throughput, checks). docs/guides/benchmark.md says what is measured and what can't be compared.", ""]
+             "where more is (throughput, checks). docs/reference/benchmark-peers.md says what is measured and what can't be compared.", ""]
     if report["brief"]:
         lines += ["**A short form, for function: its figures mean nothing.**", ""]
     return lines

@@ -189,7 +189,7 @@ static void check_certificates(struct checkup *checkup)
     }
     checkup_about(checkup, "certificate", "CA");
     report_expiry(checkup, "the first of them", authority_ms,
-                  "Replace it: docs/operations/certificates.md#replace-the-authority");
+                  "Replace it: docs/operations/certificates.md#replace-the-ca");
     for (size_t i = 0; i < status->n_certificates; i++) {
         checkup_about(checkup, "certificate", "%s", status->certificates[i].name);
         report_expiry(checkup, "the offline one", status->certificates[i].expires_ms, renew);

@@ -287,7 +287,7 @@ static const struct yaml_at *first_of(const struct yaml_at *map, const char *key
 
 void checkup_scrape_targets(struct checkup *checkup, const char *file)
 {
-    static const char remedy[] = "Compare the file with the example: docs/operations/overview.md#what-to-watch";
+    static const char remedy[] = "Compare the file with the example: docs/operations/monitoring.md";
     struct yaml_tree *tree = NULL;
     struct lapse_error error;
     size_t nodes = 0;

@@ -15,7 +15,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: No node has a quorum. Grants cannot be issued, and checks fail.
-          runbook: docs/operations/overview.md#lapseclusterdown
+          runbook: docs/operations/alerts.md#lapseclusterdown
 
       - alert: LapseNodeDown
         expr: up{job="lapse-nodes"} < 1
@@ -23,7 +23,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Prometheus cannot scrape this node.
-          runbook: docs/operations/overview.md#lapsenodedown
+          runbook: docs/operations/alerts.md#lapsenodedown
 
       - alert: LapseNodeNotReady
         expr: lapse_ready < 1
@@ -31,7 +31,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: This node cannot reach a quorum.
-          runbook: docs/operations/overview.md#lapsenodenotready
+          runbook: docs/operations/alerts.md#lapsenodenotready
 
       - alert: LapseNodeLeaseLost
         expr: lapse_ready == 1 and lapse_node_lease_held < 1
@@ -39,7 +39,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: This node cannot renew leases, so its enforcement points deny all access.
-          runbook: docs/operations/overview.md#lapsenodeleaselost
+          runbook: docs/operations/alerts.md#lapsenodeleaselost
 
       # Of three nodes that are up, each has two peers.
       - alert: LapsePeerUnreachable
@@ -48,49 +48,49 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: This node has no connection to another node that is up.
-          runbook: docs/operations/overview.md#lapsepeerunreachable
+          runbook: docs/operations/alerts.md#lapsepeerunreachable
 
       - alert: LapseFrequentElections
         expr: max by (cluster) (increase(lapse_raft_elections_total[1h])) >= 5
         labels: {severity: warning}
         annotations:
           summary: The cluster has held at least 5 elections in the last hour.
-          runbook: docs/operations/overview.md#lapsefrequentelections
+          runbook: docs/operations/alerts.md#lapsefrequentelections
 
       - alert: LapsePeerConnectionsDropped
         expr: increase(lapse_raft_false_leader_suspicions_total[1h]) >= 1
         labels: {severity: warning}
         annotations:
           summary: This node suspected a leader that was still running. Peer connections may have been dropped.
-          runbook: docs/operations/overview.md#lapsepeerconnectionsdropped
+          runbook: docs/operations/alerts.md#lapsepeerconnectionsdropped
 
       - alert: LapseCoreSlow
         expr: increase(lapse_core_loop_seconds_count[10m]) - ignoring (le) increase(lapse_core_loop_seconds_bucket{le="0.01"}[10m]) >= 50
         labels: {severity: warning}
         annotations:
           summary: The core loop of this node often takes longer than 10 ms.
-          runbook: docs/operations/overview.md#lapsecoreslow
+          runbook: docs/operations/alerts.md#lapsecoreslow
 
       - alert: LapseConnectionsRefused
         expr: increase(lapse_connections_refused_total[10m]) >= 10
         labels: {severity: warning}
         annotations:
           summary: This node is rejecting client connections.
-          runbook: docs/operations/overview.md#lapseconnectionsrefused
+          runbook: docs/operations/alerts.md#lapseconnectionsrefused
 
       - alert: LapseWatchersLagging
         expr: increase(lapse_watch_resyncs_total[1h]) >= 10
         labels: {severity: warning}
         annotations:
           summary: Watchers repeatedly fall behind and must resynchronize.
-          runbook: docs/operations/overview.md#lapsewatcherslagging
+          runbook: docs/operations/alerts.md#lapsewatcherslagging
 
       - alert: LapseWebhookEventsDropped
         expr: increase(lapse_webhook_dropped_total[1h]) >= 1
         labels: {severity: warning}
         annotations:
           summary: A webhook event was dropped after all retries failed.
-          runbook: docs/operations/overview.md#lapsewebhookeventsdropped
+          runbook: docs/operations/alerts.md#lapsewebhookeventsdropped
 
   # Enforcement of revocations
   - name: lapse-revocations
@@ -103,7 +103,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: An enforcement point has not confirmed a revocation for more than 30 seconds.
-          runbook: docs/operations/overview.md#lapserevocationopen
+          runbook: docs/operations/alerts.md#lapserevocationopen
 
       # The delay lets a point restart and resolve its own exposure. A node without a quorum has a stale count.
       - alert: LapseExposureOpen
@@ -112,14 +112,14 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Access may still be usable although no grant allows it.
-          runbook: docs/operations/overview.md#lapseexposureopen
+          runbook: docs/operations/alerts.md#lapseexposureopen
 
       - alert: LapsePointLeaseExpired
         expr: sum by (cluster) (increase(lapse_receipts_lease_expired_total[15m])) >= 1
         labels: {severity: warning}
         annotations:
           summary: The lease of an enforcement point expired before the point confirmed a revocation.
-          runbook: docs/operations/overview.md#lapsepointleaseexpired
+          runbook: docs/operations/alerts.md#lapsepointleaseexpired
 
       - alert: LapsePointDown
         expr: up{job="lapse-points"} < 1
@@ -127,7 +127,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Prometheus cannot scrape this enforcement point.
-          runbook: docs/operations/overview.md#lapsepointdown
+          runbook: docs/operations/alerts.md#lapsepointdown
 
       - alert: LapsePointDenyingAll
         expr: lapse_guard_ready < 1
@@ -135,14 +135,14 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: This enforcement point denies all access.
-          runbook: docs/operations/overview.md#lapsepointdenyingall
+          runbook: docs/operations/alerts.md#lapsepointdenyingall
 
       - alert: LapsePointHistoryMismatch
         expr: lapse_guard_history_mismatch >= 1
         labels: {severity: critical}
         annotations:
           summary: This enforcement point denies all access because the cluster's history differs from the history that the point stored.
-          runbook: docs/operations/overview.md#lapsepointhistorymismatch
+          runbook: docs/operations/alerts.md#lapsepointhistorymismatch
 
   # MCP gateways
   - name: lapse-mcp
@@ -152,14 +152,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: AI agents repeatedly call tools without a grant.
-          runbook: docs/operations/overview.md#lapsetoolcallsrefused
+          runbook: docs/operations/alerts.md#lapsetoolcallsrefused
 
       - alert: LapseGatewayMessagesRefused
         expr: increase(lapse_mcp_messages_refused_total[10m]) >= 100
         labels: {severity: warning}
         annotations:
           summary: This MCP gateway is rejecting messages that are unknown or exceed a limit.
-          runbook: docs/operations/overview.md#lapsegatewaymessagesrefused
+          runbook: docs/operations/alerts.md#lapsegatewaymessagesrefused
 
       # The threshold is 80% of either limit.
       - alert: LapseGatewayFull
@@ -168,7 +168,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: This MCP gateway is close to its limit of sessions or tool calls.
-          runbook: docs/operations/overview.md#lapsegatewayfull
+          runbook: docs/operations/alerts.md#lapsegatewayfull
 
   # Results of `lapse probe`
   - name: lapse-probes
@@ -178,28 +178,28 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: This probe target allowed access after the grant was revoked or had expired.
-          runbook: docs/operations/overview.md#lapseaccessafterrevocation
+          runbook: docs/operations/alerts.md#lapseaccessafterrevocation
 
       - alert: LapseAccessWithoutGrant
         expr: increase(lapse_probe_bypasses_total[1h]) >= 1
         labels: {severity: critical}
         annotations:
           summary: This probe target allows access without a grant.
-          runbook: docs/operations/overview.md#lapseaccesswithoutgrant
+          runbook: docs/operations/alerts.md#lapseaccesswithoutgrant
 
       - alert: LapseStatementNotTerminated
         expr: increase(lapse_probe_leftovers_total[1h]) >= 1
         labels: {severity: critical}
         annotations:
           summary: A statement was still running at this database after its grant was revoked or had expired.
-          runbook: docs/operations/overview.md#lapsestatementnotterminated
+          runbook: docs/operations/alerts.md#lapsestatementnotterminated
 
       - alert: LapseProbeInconclusive
         expr: increase(lapse_probe_inconclusive_total[1h]) >= 10
         labels: {severity: warning}
         annotations:
           summary: The probe repeatedly failed to determine whether this target enforces revocations.
-          runbook: docs/operations/overview.md#lapseprobeinconclusive
+          runbook: docs/operations/alerts.md#lapseprobeinconclusive
 
       # The second part fires when Prometheus can't scrape the prober.
       - alert: LapseProbeStale
@@ -208,7 +208,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: No probe of this target has completed for 15 minutes.
-          runbook: docs/operations/overview.md#lapseprobestale
+          runbook: docs/operations/alerts.md#lapseprobestale
 
   # Standing access outside Lapse
   - name: lapse-standing
@@ -219,7 +219,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A user who is offboarded, locked or disabled in Lapse still has an account at this database.
-          runbook: docs/operations/overview.md#lapseleaverhasaccount
+          runbook: docs/operations/alerts.md#lapseleaverhasaccount
 
       - alert: LapseStandingScanIncomplete
         expr: lapse_standing_scan_complete < 1
@@ -227,7 +227,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The scan for standing access at this database is incomplete or was not reported.
-          runbook: docs/operations/overview.md#lapsestandingscanincomplete
+          runbook: docs/operations/alerts.md#lapsestandingscanincomplete
 
   # Disk, memory and clocks
   - name: lapse-machines
@@ -237,35 +237,35 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Log writes to this node's disk are not completing.
-          runbook: docs/operations/overview.md#lapsediskstalled
+          runbook: docs/operations/alerts.md#lapsediskstalled
 
       - alert: LapseDiskSlow
         expr: increase(lapse_log_sync_seconds_count[10m]) - ignoring (le) increase(lapse_log_sync_seconds_bucket{le="0.1"}[10m]) >= 50
         labels: {severity: warning}
         annotations:
           summary: This node's disk is slow. Each write waits for the disks of a majority of nodes.
-          runbook: docs/operations/overview.md#lapsediskslow
+          runbook: docs/operations/alerts.md#lapsediskslow
 
       - alert: LapseDiskLow
         expr: lapse_disk_low >= 1
         labels: {severity: warning}
         annotations:
           summary: This node's disk is nearly full. If most nodes are affected, the cluster rejects new grants.
-          runbook: docs/operations/overview.md#lapsedisklow
+          runbook: docs/operations/alerts.md#lapsedisklow
 
       - alert: LapseDisksFull
         expr: max by (cluster) (lapse_disks_full) >= 1
         labels: {severity: critical}
         annotations:
           summary: The disks of most nodes are nearly full, so the cluster rejects new grants.
-          runbook: docs/operations/overview.md#lapsedisksfull
+          runbook: docs/operations/alerts.md#lapsedisksfull
 
       - alert: LapseMemoryPressure
         expr: lapse_memory_pressure >= 1
         labels: {severity: critical}
         annotations:
           summary: This node is low on memory, so the cluster rejects some or all new grants.
-          runbook: docs/operations/overview.md#lapsememorypressure
+          runbook: docs/operations/alerts.md#lapsememorypressure
 
       - alert: LapseTimeUnverified
         expr: max by (cluster) (lapse_cluster_time_unverified) >= 1
@@ -273,7 +273,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Cluster time is unverified. All access is denied until the clocks are corrected.
-          runbook: docs/operations/overview.md#lapsetimeunverified
+          runbook: docs/operations/alerts.md#lapsetimeunverified
 
       - alert: LapseClusterTimeOffset
         expr: abs(lapse_cluster_time_ahead_seconds) > 5
@@ -281,21 +281,21 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Cluster time differs from this machine's clock by more than 5 seconds.
-          runbook: docs/operations/overview.md#lapseclustertimeoffset
+          runbook: docs/operations/alerts.md#lapseclustertimeoffset
 
       - alert: LapseClockSkew
         expr: increase(lapse_clock_faults_total[1h]) >= 1
         labels: {severity: warning}
         annotations:
           summary: The wall clocks of the nodes differ by more than the limit.
-          runbook: docs/operations/overview.md#lapseclockskew
+          runbook: docs/operations/alerts.md#lapseclockskew
 
       - alert: LapseMachinePaused
         expr: increase({__name__=~"lapse(_guard)?_machine_paused_seconds_total"}[1h]) > 0
         labels: {severity: warning}
         annotations:
           summary: A hypervisor paused this machine.
-          runbook: docs/operations/overview.md#lapsemachinepaused
+          runbook: docs/operations/alerts.md#lapsemachinepaused
 
   # Certificates, backups and pending operator actions
   - name: lapse-upkeep
@@ -306,7 +306,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A node certificate expires in less than 30 days.
-          runbook: docs/operations/overview.md#lapsecertificateexpiring
+          runbook: docs/operations/alerts.md#lapsecertificateexpiring
 
       - alert: LapsePointCertificateExpiring
         expr: lapse_guard_certificate_remaining_seconds < 2592000
@@ -314,7 +314,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: This enforcement point's certificate expires in less than 30 days.
-          runbook: docs/operations/overview.md#lapsepointcertificateexpiring
+          runbook: docs/operations/alerts.md#lapsepointcertificateexpiring
 
       - alert: LapseLastOperatorDisabled
         expr: max by (cluster) (lapse_scim_last_operator_accounts) > 0
@@ -322,7 +322,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The identity provider has disabled the last operator, who still has access.
-          runbook: docs/operations/overview.md#lapselastoperatordisabled
+          runbook: docs/operations/alerts.md#lapselastoperatordisabled
 
       - alert: LapseCACertificateExpiring
         expr: min by (cluster) (lapse_ca_certificate_remaining_seconds) < 2592000
@@ -330,7 +330,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A CA certificate expires in less than 30 days. All certificates that it signed then become invalid.
-          runbook: docs/operations/overview.md#lapsecacertificateexpiring
+          runbook: docs/operations/alerts.md#lapsecacertificateexpiring
 
       - alert: LapseChangeHeld
         expr: max by (cluster) (lapse_holds) > 0
@@ -338,7 +338,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A change that would revoke the access of many users awaits an operator's confirmation. The users still have access.
-          runbook: docs/operations/overview.md#lapsechangeheld
+          runbook: docs/operations/alerts.md#lapsechangeheld
 
       - alert: LapseBackupOld
         expr: time() - max by (cluster) (lapse_last_backup_timestamp_seconds) > 90000
@@ -346,7 +346,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: There is no confirmed backup from the last 25 hours.
-          runbook: docs/operations/overview.md#lapsebackupold
+          runbook: docs/operations/alerts.md#lapsebackupold
 
   # Policies and admin roles
   - name: lapse-admin-roles
@@ -357,7 +357,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: No policy is in force, so a single approver can grant any access for up to 30 days.
-          runbook: docs/operations/overview.md#lapsenopolicy
+          runbook: docs/operations/alerts.md#lapsenopolicy
 
       - alert: LapseRolesExpiring
         expr: max by (cluster) (lapse_admin_roles_expiring) > 0
@@ -365,7 +365,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Approver, operator or auditor roles expire within 21 days unless they are certified.
-          runbook: docs/operations/overview.md#lapserolesexpiring
+          runbook: docs/operations/alerts.md#lapserolesexpiring
 
       - alert: LapseLastOperatorExpired
         expr: max by (cluster) (lapse_admin_roles_overdue) > 0
@@ -373,7 +373,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: An operator's role has expired, and is retained only to prevent a lockout.
-          runbook: docs/operations/overview.md#lapselastoperatorexpired
+          runbook: docs/operations/alerts.md#lapselastoperatorexpired
 
   # Completeness and integrity of the audit log
   - name: lapse-audit
@@ -384,14 +384,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: This node's audit database is more than 5000 revisions behind.
-          runbook: docs/operations/overview.md#lapseauditlagging
+          runbook: docs/operations/alerts.md#lapseauditlagging
 
       - alert: LapseAuditFull
         expr: lapse_audit_full >= 1
         labels: {severity: critical}
         annotations:
           summary: The disk of this node's audit database is full. If most nodes are affected, the cluster rejects new grants.
-          runbook: docs/operations/overview.md#lapseauditfull
+          runbook: docs/operations/alerts.md#lapseauditfull
 
       # These three fire until the node is restarted: the database may be verified before the first scrape,
       # and increase() would miss that change.
@@ -400,18 +400,18 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: This node's audit database was modified or damaged.
-          runbook: docs/operations/overview.md#lapseauditcorrupt
+          runbook: docs/operations/alerts.md#lapseauditcorrupt
 
       - alert: LapseAuditDisputed
         expr: lapse_audit_disputes_total > 0
         labels: {severity: critical}
         annotations:
           summary: Two nodes have signed different audit records. One of the databases was modified.
-          runbook: docs/operations/overview.md#lapseauditdisputed
+          runbook: docs/operations/alerts.md#lapseauditdisputed
 
       - alert: LapseHistoryLost
         expr: lapse_audit_rollbacks_total > 0
         labels: {severity: critical}
         annotations:
           summary: The cluster was rolled back to an older state.
-          runbook: docs/operations/overview.md#lapsehistorylost
+          runbook: docs/operations/alerts.md#lapsehistorylost

@@ -20,7 +20,7 @@ scrape_configs:
       - targets: [probe1.example.org:7483]
         labels: {cluster: production}
 
-  # Every agent, proxy, provisioner and MCP gateway. `listen` and `allow` of [metrics]: see docs/operations/overview.md.
+  # Every agent, proxy, provisioner and MCP gateway. `listen` and `allow` of [metrics]: see docs/operations/monitoring.md.
   - job_name: lapse-points
     static_configs:
       - targets: [web1.example.org:7483, db1.example.org:7483]
