@@ -35,7 +35,7 @@ def commands(text):
     whole = ""
     for line in text.splitlines():
         whole += line
-        here = re.match(r"[^\n]*<<'(\w+)'(\n|$)", whole)  # goes on until a line that is this word alone
+        here = re.match(r"[^\n]*<<'?(\w+)'?(\n|$)", whole)  # goes on until a line that is this word alone
         if here and line != here[1]:
             whole += "\n"
             continue

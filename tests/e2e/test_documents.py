@@ -63,6 +63,57 @@ class DocumentsTest(unittest.TestCase):
         status = harness.run(DEV_CLUSTER, "status", work / "cluster", env=env | {"LAPSE_TIMEOUT": "100ms"}, check=False).stdout
         self.assertEqual(status.count("does not run"), 3)
 
+    def test_tutorial(self):
+        reader = Reader(self, "docs/getting-started/tutorial.md", nodes=3)
+        cluster, (agent, service, proxy) = reader.dir / "cluster", free_ports(3)
+        ports = {"7400": 0, "7402": 2, "7410": 10, "7420": 20}
+        ports = {shown: int(reader.env["LAPSE_PORT"]) + offset for shown, offset in ports.items()} | {"7480": agent, "8000": service, "8443": proxy}
+        reader.commands = [re.sub(rf"\b({'|'.join(ports)})\b", lambda port: str(ports[port[0]]), command) for command in reader.commands]
+        for name in "scripts", "docs":
+            (reader.work / name).symlink_to(ROOT / name)
+        # Each command runs in a new shell, so the test supplies the variables and the function of the first two commands.
+        self.assertIn('DIR="$PWD/run/quickstart"', reader.take("export PATH="))
+        reader.values |= {"DIR": str(cluster), "no_proxy": "127.0.0.1", "LAPSE_AGENT": f"http://127.0.0.1:{agent}",
+                          "BASH_FUNC_lapse_as%%": reader.take("lapse_as()").removeprefix("lapse_as")}
+
+        def start_job(start):
+            self.assertTrue(reader.commands[0].endswith(" &"), reader.commands[0])
+            reader.commands[0] = reader.commands[0].removesuffix(" &")
+            return reader.begins(start)
+
+        def count_connections():
+            return len(harness.run("ss", "-Htn", "state", "established", f"sport = :{service}").stdout.splitlines())
+        self.assertIn("leader", reader.does("lapse_as operator cluster status").lower())
+        reader.does("cat")
+        reader.does("mkdir")
+        start_job("lapse agent")
+        points = reader.take("lapse_as operator points")
+        eventually("the agent registers", lambda: re.search(r"^tutorial ", reader.shell("operator", points, code=None), re.M))
+        start_job("/usr/bin/python3 docs/examples/order_feed.py")
+        reader.does("lapse pki issue")
+        start_job("/usr/bin/python3 docs/examples/tcp_proxy.py")
+        reader.does("cat")
+        download = reader.take("curl") + " --max-time 2"
+        denied = eventually("the proxy closes the connection", lambda: re.search(r"(?s).*curl: \((52|55|56)\).*", reader.shell("dev1", download, code=None)))
+        self.assertNotIn("order 4711", denied[0])
+
+        reader.values["GRANT"] = reader.shell("operator", reader.take("GRANT=") + "; echo $GRANT").split()[-1]
+        reader.does("lapse_as oncall approve")
+        eventually("the proxy admits dev1", lambda: "order 4711" in reader.shell("dev1", download, code=None))
+        curl_output, feed = start_job("curl"), cluster / "feed.txt"
+        eventually("only the download is open", lambda: feed.exists() and "order 4711" in feed.read_text() and count_connections() == 1)
+        reader.does("lapse_as operator revoke")
+        self.assertEqual(count_connections(), 0)
+        eventually("curl reports an error", lambda: "curl: (" in curl_output())
+
+        metrics, logs = reader.take("curl"), reader.take("grep")
+        eventually("the metric counts the revocation", lambda: re.search(r"^lapse_grants_revoked_total 1$", reader.shell("operator", metrics), re.M))
+        same_revision = r"(?s)node\d\.log:[^\n]*Grants/Revoke[^\n]* revision=(\d+)\b.*tutorial\.log:[^\n]* revision=\1\b"
+        eventually("a node and the agent log the same revision", lambda: re.search(same_revision, reader.shell("operator", logs, code=None)))
+        self.assertIn("tutorial: ENFORCED", reader.does("lapse_as auditor evidence"))
+        reader.does("scripts/dev-cluster stop")
+        reader.is_through()
+
     def test_using(self):
         reader = Reader(self, "docs/guides/request-access.md")
         point, orders = reader.point(), ("user:dev1", "db/prod/orders", "read")

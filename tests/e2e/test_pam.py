@@ -424,7 +424,7 @@ Defaults:sys pam_service=lapse-test-account
 
         self.assertLessEqual({"sudo", "sudo-i", "su", "su-l"}, set(lead_to_root()))
         self.assertLessEqual({"sudo", "sudo-i", "su", "su-l"}, named())
-        sshd, sudo, *others = documents.commands("\n".join(text for text in documents.blocks("docs/getting-started/tutorial.md", "bash", "### ssh and sudo") if "/etc/pam.d/" in text))
+        sshd, sudo, *others = documents.commands("\n".join(text for text in documents.blocks("docs/guides/tutorial-ssh.md", "bash", "## Protect ssh and sudo") if "/etc/pam.d/" in text))
         ours = lambda command: command.replace("pam_lapse.so", f"{MODULE} socket={self.agent.socket}")  # noqa: E731
         for command in sshd, sudo:
             harness.run("bash", "-c", ours(command))

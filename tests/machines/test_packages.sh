@@ -2,7 +2,7 @@
 # Usage: tests/machines/test_packages.sh [--repository | --image] [DIR]
 #
 # Installs the packages of DIR (build-packages, where scripts/package puts them) on a fresh Debian 12, and does all that
-# docs/getting-started/tutorial.md says, by its commands as they are printed. Then upgrades, removes and purges them. The machine is a container:
+# docs/guides/tutorial-*.md says, by its commands as they are printed. Then upgrades, removes and purges them. The machine is a container:
 # tests/machines/machines.sh. As root; it takes some minutes. Before that it tests the image under podman, and the apt repository; with an
 # option, only that one.
 set -euo pipefail
@@ -77,7 +77,7 @@ refused apt 'BADSIG' sed -i 's/^Label: Lapse/Label: Other/' InRelease
 refused apt 'is not signed' sh -c "sed '1,3d; /BEGIN PGP SIGNATURE/,\$d' InRelease >Release && rm InRelease"
 refused forged 'NO_PUBKEY' true
 END
-runbook docs/getting-started/install.md "The packages" | on_machine web1 >"$work/printed" 2>&1 || die "$(tail "$work/printed")"
+runbook docs/getting-started/install.md "Install from the repository" | on_machine web1 >"$work/printed" 2>&1 || die "$(tail "$work/printed")"
 on_machine web1 <<<'lapsed --version'
 [ -z "$only" ] || exit 0
 
@@ -88,8 +88,8 @@ mkdir -p -m 750 /etc/sudoers.d
 echo 'dev1 ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/dev1
 END
 
-say "docs/getting-started/tutorial.md"
-printed_commands "$root/docs/getting-started/tutorial.md" | on_machine web1 | tee "$work/printed"
+say "docs/guides/tutorial-*.md"
+printed_commands <(cat "$root"/docs/guides/tutorial-{node,postgresql,nginx,ssh}.md) | on_machine web1 | tee "$work/printed"
 # What nginx answers before the approval, after it, and after the revocation.
 [ "$(grep -oE 'NO_GRANT|^the reports' "$work/printed" | tr '\n' ' ')" = "NO_GRANT the reports NO_GRANT " ] ||
   die "nginx doesn't let dev1 in from the approval to the revocation, and only then"

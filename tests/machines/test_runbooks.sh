@@ -66,7 +66,7 @@ END
 
 dev1_gets_access() {
   {
-    runbook docs/getting-started/tutorial.md PostgreSQL 4 | sed "s/--duration 15m/--duration 1h/"
+    runbook docs/guides/tutorial-postgresql.md "Protect the database" 4 | sed "s/--duration 15m/--duration 1h/"
     echo 'echo "$GRANT" >grant'
   } | on_machine db1
   dev1_works
@@ -75,10 +75,10 @@ dev1_gets_access() {
 # Revokes dev1's grant, and looks for that where the tutorial says.
 find_a_revocation() {
   local grant machine steps
-  say "tutorial.md: Find the revocation"
+  say "tutorial-postgresql.md: Find the revocation"
   grant=$(on_machine db1 <<<'cat grant')
-  mapfile -t steps < <(runbook docs/getting-started/tutorial.md "4. Find the revocation")
-  on_machine db1 <<<"GRANT=$grant; $(runbook docs/getting-started/tutorial.md PostgreSQL 5)"
+  mapfile -t steps < <(runbook docs/guides/tutorial-postgresql.md "Find the revocation")
+  on_machine db1 <<<"GRANT=$grant; $(runbook docs/guides/tutorial-postgresql.md "Protect the database" 5)"
   on_machine lapse2 <<<"${steps[0]}; ${steps[1]}"
   for machine in lapse1 lapse2 lapse3 db1; do
     on_machine "$machine" <<<"GRANT=$grant; ${steps[2]}" || true # not all have written of it

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Usage: tests/machines/test_shells.sh [DIR]
 #
-# ssh and sudo with pam_lapse on a machine with systemd and its logins (pam_systemd), set up as docs/getting-started/tutorial.md says, from the
+# ssh and sudo with pam_lapse on a machine with systemd and its logins (pam_systemd), set up as docs/guides/tutorial-ssh.md says, from the
 # packages of DIR (build-packages, where scripts/package puts them): whether a revocation ends all that a session has started, and
 # whether systemd minds. The machine is a container: tests/machines/machines.sh. As root; it takes a minute or two.
 set -euo pipefail
@@ -17,7 +17,7 @@ machines_begin "${1:-$root/build-packages}"
 say "starting a machine"
 machines_start web1
 
-say "a node, then ssh and sudo, as docs/getting-started/tutorial.md says"
+say "a node, then ssh and sudo, as docs/guides/tutorial-ssh.md says"
 on_machine web1 <<'END'
 apt-get install -q --yes libpam-systemd sudo ./lapse_*.deb ./lapse-server_*.deb >installed
 useradd --create-home --shell /bin/bash dev1
@@ -44,7 +44,7 @@ marked() { pgrep -fc '^sh -c .* marker$' || true; }
 until_marked() { until [ "$(marked)" = "$1" ]; do sleep 0.1; done; }
 SH
 END
-{ runbook docs/getting-started/tutorial.md "2. Start a node"; runbook docs/getting-started/tutorial.md "ssh and sudo" 1 2; } | on_machine web1 >"$work/printed"
+{ runbook docs/guides/tutorial-node.md "Start a node"; runbook docs/guides/tutorial-ssh.md "Protect ssh and sudo" 1 2; } | on_machine web1 >"$work/printed"
 
 say "a revocation ends all that a login has started, by sudo, too"
 on_machine web1 <<'END'

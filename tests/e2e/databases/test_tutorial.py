@@ -19,7 +19,7 @@ import documents  # noqa: E402
 from harness import BUILD, ROOT, eventually, run  # noqa: E402
 from reader import Reader  # noqa: E402
 
-TUTORIAL, SECTION, PAGE = "docs/getting-started/tutorial.md", "### PostgreSQL", "docs/guides/databases.md"
+TUTORIAL, SECTION, PAGE = "docs/guides/tutorial-postgresql.md", "## Protect the database", "docs/guides/databases.md"
 # What is different from the tutorial's machine: no packages, no systemd, and the cluster of scripts/dev-cluster.
 HERE = {"apt-get install --yes ./lapse-agent_*.deb postgresql": "useradd --system lapse-proxy", "example.org": "dev.lapse",
         "systemctl enable --now lapse-proxy": "runuser -u lapse-proxy -- lapse proxy --config /etc/lapse/proxy.conf"}
