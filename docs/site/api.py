@@ -1,4 +1,4 @@
-"""The reference of the API, from lapse/v1/*.proto and their comments."""
+"""Generates the API reference from lapse/v1/*.proto and their comments."""
 
 import pathlib
 import re
@@ -7,9 +7,9 @@ import tempfile
 
 from google.protobuf import descriptor_pb2
 
-ABOUT = """gRPC over mutual TLS, on port 7400 of any node. The files are in `/usr/share/lapse/proto` once `liblapse-dev` is installed, and nodes serve reflection. Without gRPC: [The API as JSON](../../../docs/json.md).
-What errors mean: [Errors](../../../docs/errors.md)."""
-MESSAGES, ENUMS, SERVICES = 4, 5, 6  # numbers of fields in FileDescriptorProto, by which comments are found
+ABOUT = """Every node serves the gRPC API over mutual TLS on port 7400, and supports server reflection. The package `liblapse-dev` installs the `.proto` files in `/usr/share/lapse/proto`.
+Clients without gRPC can use the [JSON API](../../../docs/reference/json-api.md). The [error reference](../../../docs/reference/errors.md) explains the status codes."""
+MESSAGES, ENUMS, SERVICES = 4, 5, 6  # Field numbers in FileDescriptorProto, which identify the locations of comments.
 NUMBERS = {kind: name[5:].lower() for name, kind in descriptor_pb2.FieldDescriptorProto.Type.items()}
 
 
@@ -27,7 +27,7 @@ class Page:
         self.comments = {tuple(place.path): place.leading_comments + place.trailing_comments for place in file.source_code_info.location}
 
     def comment(self, *path):
-        """As Markdown: a line that was broken at 120 columns is whole again."""
+        """Returns the comment at `path` as Markdown, with its wrapped lines joined."""
         text = self.comments.get(path, "").strip()
         return re.sub(r"([<>*_|])", r"\\\1", re.sub(r"\n(?! ?\n)\s*", " ", text))
 
@@ -47,7 +47,7 @@ class Page:
         yield f"## {message.name}\n\n{self.comment(MESSAGES, i)}"
         rows = [f"| {field.number} | `{field.name}` | {self.type(field)} | {self.comment(MESSAGES, i, 2, j)} |" for j, field in enumerate(message.field)]
         if rows:
-            yield "\n".join(["| | field | type | |", "|---|---|---|---|", *rows])
+            yield "\n".join(["| Number | Field | Type | Description |", "|---|---|---|---|", *rows])
 
     def type(self, field):
         many = "list of " if field.label == field.LABEL_REPEATED else ""
@@ -56,7 +56,7 @@ class Page:
     def enum(self, i, enum):
         yield f"## {enum.name}\n\n{self.comment(ENUMS, i)}"
         rows = [f"| {value.number} | `{value.name}` | {self.comment(ENUMS, i, 2, j)} |" for j, value in enumerate(enum.value)]
-        yield "\n".join(["| | | |", "|---|---|---|", *rows])
+        yield "\n".join(["| Number | Value | Description |", "|---|---|---|", *rows])
 
     def text(self):
         name = pathlib.Path(self.file.name).stem
@@ -72,12 +72,12 @@ class Page:
 
 
 def pages(folder):
-    """{"grants.proto": its page in Markdown, ...}"""
+    """Returns a dictionary that maps the name of each .proto file to its Markdown page."""
     files = descriptors(folder)
     homes = {thing.name: pathlib.Path(file.name).name for file in files for thing in [*file.message_type, *file.enum_type]}
-    made = {}
+    markdown = {}
     for file in files:
         page = Page(file, homes)
         page.head = re.match(r"(//.*\n)*", (folder / file.name).read_text())[0]
-        made[pathlib.Path(file.name).name] = page.text()
-    return made
+        markdown[pathlib.Path(file.name).name] = page.text()
+    return markdown

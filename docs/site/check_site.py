@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Usage: check_site.py DIR
 
-Each link within the site leads to a page and an anchor that exist, and no page loads anything from elsewhere."""
+Checks that every internal link refers to an existing page and anchor, and that no page loads external resources."""
 
 import html.parser
 import pathlib
@@ -25,7 +25,7 @@ class Page(html.parser.HTMLParser):
 
 def faults(pages):
     for page in pages.values():
-        yield from (f"loads {place}" for place in page.loads if urllib.parse.urlsplit(place).netloc)
+        yield from (f"{page.path}: loads the external resource {url}" for url in page.loads if urllib.parse.urlsplit(url).netloc)
         for link in page.links:
             parts = urllib.parse.urlsplit(link)
             if parts.scheme or parts.netloc:
@@ -33,10 +33,10 @@ def faults(pages):
             target = (page.path.parent / urllib.parse.unquote(parts.path)).resolve() if parts.path else page.path
             known = pages.get(target)
             if not target.is_file() or (known and urllib.parse.unquote(parts.fragment) not in known.anchors):
-                yield f"{page.path}: {link} leads nowhere"
+                yield f"{page.path}: broken link {link}"
 
 
 site = pathlib.Path(sys.argv[1]).resolve()
 wrong = sorted(set(faults({path: Page(path) for path in site.rglob("*.html")})))
-print("\n".join(wrong) or "all links within the site lead somewhere")
+print("\n".join(wrong) or "all internal links are valid")
 sys.exit(1 if wrong else 0)

@@ -1,4 +1,4 @@
-"""How Sphinx makes pages of what docs/site/sources.py has put together. Sphinx, since the search of its pages needs no server."""
+"""Configures Sphinx for the pages that docs/site/sources.py assembles. The site uses Sphinx because its search needs no server."""
 
 project = "Lapse"
 extensions = ["myst_parser", "sphinx_copybutton"]
@@ -9,9 +9,9 @@ html_title = "Lapse"
 html_static_path = ["_static"]
 html_css_files = ["pages.css"]
 html_copy_source = False
-smartquotes = False  # it would make one dash of the two before a flag
+smartquotes = False  # Smart quotes would convert the two hyphens of a flag into a dash.
 html_show_sphinx = False
 html_show_copyright = False
 myst_enable_extensions = ["colon_fence"]
 myst_heading_anchors = 4
-highlight_language = "none"  # for blocks that name none: screens, diagrams
+highlight_language = "none"  # The default for code blocks without a language, such as output and diagrams.

@@ -1,4 +1,4 @@
-"""The reference of the metrics, from where the source names them: "lapse_revision", maybe its type, and its help."""
+"""Generates the metrics reference from the name, type and help string of each metric in the source code."""
 
 import re
 
@@ -12,7 +12,7 @@ PROGRAMS = (("Nodes", "node"), ("Enforcement points and the prober", "client"), 
 def rows(folder):
     found = {}
     for path in sorted([*folder.rglob("*.c"), *folder.rglob("*.h")]):
-        code = re.sub(r"\s*\\\n\s*", " ", path.read_text(encoding="utf-8"))  # tables are macros
+        code = re.sub(r"\s*\\\n\s*", " ", path.read_text(encoding="utf-8"))  # Joins the continuation lines of the macros that declare metrics.
         for kind, name, explicit, text in NAMED.findall(code):
             words = "".join(re.findall(r'"((?:[^"\\]|\\.)*)"', text)).replace("|", "\\|")
             if " " in words:
@@ -24,5 +24,5 @@ def page(root):
     parts = ["# Metrics", ABOUT]
     for heading, folder in PROGRAMS:
         table = rows(root / folder)
-        parts += [f"## {heading}", "\n".join(["| metric | type | |", "|---|---|---|", *table])] if table else []
+        parts += [f"## {heading}", "\n".join(["| Metric | Type | Description |", "|---|---|---|", *table])] if table else []
     return "\n\n".join(parts) + "\n"

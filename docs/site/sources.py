@@ -1,8 +1,8 @@
 #!/usr/bin/python3
 """Usage: sources.py SOURCE MANUAL OUT
 
-Puts the pages of the site together, for Sphinx: the Markdown files as they are, the manual pages, and the API from the comments of the schemas.
-README.md is the first page, and the lists in docs/README.md are the menu. MANUAL is the generated lapse.1."""
+Assembles the input for Sphinx in OUT from the Markdown files, the manual pages, and the generated API and metrics references.
+README.md becomes the home page, and the lists in docs/README.md become the menu. MANUAL is the generated lapse.1."""
 
 import html
 import os
@@ -33,7 +33,7 @@ def manual_name(manual):
 
 
 def manual_page(path):
-    """Its sections become Markdown's, so that the menu has them. The rest stays HTML, which refers to sections by mandoc's names."""
+    """Converts a manual page. Its headings become Markdown, so that they appear in the menu. The body remains HTML with mandoc's anchors."""
     body = subprocess.run(["mandoc", "-T", "html", "-O", f"fragment,man=%N.%S.html;{DEBIAN}", path.name], cwd=path.parent,
                           check=True, capture_output=True, text=True).stdout
     body = re.sub(r"</?section.*?>", "", re.search(r'<div class="manual-text">(.*)</div>', body, re.S)[1])
@@ -61,7 +61,7 @@ class Sources:
         path.write_text(text)
 
     def link(self, page, target):
-        """Where the site has what the Markdown file `page` links to."""
+        """Rewrites the link `target` in the Markdown file `page` to its location on the site."""
         name, _, anchor = target.partition("#")
         path = (page.parent / name).resolve()
         if not name or re.match(r"\w+:", target):
@@ -74,7 +74,7 @@ class Sources:
             name += ".md"
         elif path.is_dir():
             name = name.rstrip("/") + "/index.md"
-        elif path.is_file() and path not in self.markdown_files:  # offered as a file
+        elif path.is_file() and path not in self.markdown_files:  # Other files become downloads.
             copy = self.out / path.relative_to(self.root)
             copy.parent.mkdir(parents=True, exist_ok=True)
             shutil.copy(path, copy)
@@ -84,7 +84,7 @@ class Sources:
         return re.sub(r"(?<=\]\()([^)\s]+)(?=\))", lambda found: self.link(page, found[1]), page.read_text())
 
     def folder(self, name, heading, about, pages):
-        """A page that lists the others of its folder."""
+        """Writes an index page that lists the pages of a folder."""
         entries = "\n".join(f"- [{text}]({page}.md)" for page, text in pages)
         self.write(f"{name}/index.md", f"# {heading}\n\n{about}\n\n{entries}\n\n" + toctree(heading, [page for page, _ in pages]))
 
@@ -97,7 +97,7 @@ class Sources:
             menu += toctree(heading, [f"{words} <{os.path.normpath(f'docs/{page}')}>" for words, page in links])
         return menu
 
-    def put_together(self):
+    def assemble(self):
         for page in self.markdown_files:
             self.write(page.relative_to(self.root), self.markdown(page))
         readme = self.out / "README.md"
@@ -110,15 +110,15 @@ class Sources:
         manuals = sorted([self.generated_manual, *(self.root / "docs/man").iterdir()], key=lambda path: path.name)
         for path in manuals:
             self.write(f"docs/man/{path.name}.md", manual_page(path))
-        self.folder("docs/man", "Manual pages", "Also on each machine: `man lapsed.conf`.", [(path.name, manual_name(path)) for path in manuals])
+        self.folder("docs/man", "Manual pages", "The packages also install these pages, so you can read them with `man`, for example `man lapsed.conf`.", [(path.name, manual_name(path)) for path in manuals])
         self.write("docs/metrics.md", metrics.page(self.root))
         schemas = api.pages(self.root / "proto")
         for name, text in schemas.items():
             self.write(f"proto/lapse/v1/{name}.md", text)
-        self.folder("proto/lapse/v1", "The API", api.ABOUT, [(name, title(text)) for name, text in sorted(schemas.items())])
+        self.folder("proto/lapse/v1", "gRPC API", api.ABOUT, [(name, title(text)) for name, text in sorted(schemas.items())])
         runbooks = sorted((self.root / "docs/operations").glob("*.md"))
         self.folder("docs/operations", "Operations", "All pages about operating a cluster. [Operate a cluster](overview.md) groups them by task.", [(path.stem, title(path.read_text())) for path in runbooks])
 
 
 if __name__ == "__main__":
-    Sources(*(pathlib.Path(argument).resolve() for argument in sys.argv[1:])).put_together()
+    Sources(*(pathlib.Path(argument).resolve() for argument in sys.argv[1:])).assemble()

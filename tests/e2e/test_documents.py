@@ -97,7 +97,7 @@ class DocumentsTest(unittest.TestCase):
         denied = eventually("the proxy closes the connection", lambda: re.search(r"(?s).*curl: \((52|55|56)\).*", reader.shell("dev1", download, code=None)))
         self.assertNotIn("order 4711", denied[0])
 
-        reader.values["GRANT"] = reader.shell("operator", reader.take("GRANT=") + "; echo $GRANT").split()[-1]
+        reader.values["GRANT"] = re.search(r"\b[0-9A-Z]{26}\b", reader.shell("operator", reader.take("GRANT=") + "; echo $GRANT"))[0]
         reader.does("lapse_as oncall approve")
         eventually("the proxy admits dev1", lambda: "order 4711" in reader.shell("dev1", download, code=None))
         curl_output, feed = start_job("curl"), cluster / "feed.txt"
