@@ -116,8 +116,6 @@ class Sources:
         for name, text in schemas.items():
             self.write(f"proto/lapse/v1/{name}.md", text)
         self.folder("proto/lapse/v1", "gRPC API", api.ABOUT, [(name, title(text)) for name, text in sorted(schemas.items())])
-        runbooks = sorted((self.root / "docs/operations").glob("*.md"))
-        self.folder("docs/operations", "Operations", "All pages about operating a cluster. [Operate a cluster](overview.md) groups them by task.", [(path.stem, title(path.read_text())) for path in runbooks])
 
 
 if __name__ == "__main__":
