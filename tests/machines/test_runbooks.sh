@@ -115,7 +115,7 @@ follow backup.md "Schedule nightly backups"
 follow backup.md "Verify the backups"
 
 say "a database with a proxy, and dev1 in it"
-runbook docs/guides/databases.md "With a cluster of three nodes" | in_plan
+runbook docs/guides/databases.md "Deploy the proxy with a cluster plan" | in_plan
 nodes=lapse1.example.org:7400,lapse2.example.org:7400,lapse3.example.org:7400
 in_plan <<END
 lapse profile add oncall --cert pki/oncall.pem --key pki/oncall.key --ca pki/ca.pem --endpoints $nodes

@@ -127,7 +127,7 @@ class Responsible(unittest.TestCase):
         self.assertIn("says who is responsible", self.agent("five", code=1, actor=["dev1", "dev2"]).said)
 
     def test_the_guides_policies_decide_as_it_says_and_a_change_shows_whom_it_would_hit(self):
-        guide = (ROOT / "docs/guides/ai-agents.md").read_text().split("## Who answers for it")[1]
+        guide = (ROOT / "docs/guides/ai-agents.md").read_text().split("## Assign a responsible person")[1]
         files = [self.cluster.dir / f"guide-{i}.yaml" for i in range(4)]
         orders, deploy = {"resource": "mcp/db/query"}, {"resource": "mcp/deploy/web"}
         said = lambda *claims: deploy | {"login": {"claims": ["repository=shop/web", *claims]}}

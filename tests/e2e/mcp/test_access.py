@@ -13,7 +13,7 @@ from peers import CLIENTS, Agents, McpError, Server, text_of
 from gateway import Gateway
 from harness import DOMAIN, LONG_LEASES, ROOT, Cluster, eventually, messages, principal, refused
 
-GUIDE = (ROOT / "docs/guides/ai-agents.md").read_text().partition("## What an agent may call")[2]
+GUIDE = (ROOT / "docs/guides/ai-agents.md").read_text().partition("## Control access to tools")[2]
 # The guide's policy and settings, and a few rules more.
 POLICY = re.search(r"```yaml\n(.*?)```", GUIDE, re.S)[1] + """
   - {name: counted, requesters: [spiffe://example.org/agent/*], resources: [mcp/db/slow], max_uses: 2, approval: {automatic: true}}

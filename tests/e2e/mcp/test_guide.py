@@ -16,7 +16,7 @@ import documents
 from harness import BUILD, IS_LONG, PATIENCE_S, ROOT, eventually, free_ports
 from reader import ports_in_a_row
 
-GUIDE, HEADING = "docs/guides/ai-agents.md", "## From nothing to a stopped agent"
+GUIDE, HEADING = "docs/guides/ai-agents.md", "## Quick start"
 COMMANDS = [command for block in documents.blocks(GUIDE, "bash", HEADING) for command in documents.commands(block)]
 INSTALL, = [command for command in COMMANDS if command.startswith("npm install")]
 FETCHED = peers.fetch("mcp-guide", re.findall(r"@\S+", INSTALL))
