@@ -1,4 +1,4 @@
-# A service whose pods log in by themselves, with the token of their service account (docs/guides/single-sign-on.md, "CI jobs and Kubernetes").
+# A service whose pods log in by themselves, with the token of their service account (docs/guides/single-sign-on.md, "Log in from CI jobs and Kubernetes").
 #
 # A token belongs to the first key that shows it. So the key lies in an emptyDir: that outlives each container of the pod, which starts again
 # with the same token. The container "login" logs in before the others start, and again whenever the platform has renewed the token.

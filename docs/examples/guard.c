@@ -1,5 +1,5 @@
-/* An enforcement point in a program: keeps the grants of a scope in memory, waits until it may decide, and decides
- * once.
+/* Embeds an enforcement point in a program. It caches the grants of a scope, waits until the guard is ready, and
+ * performs one access check.
  *
  *   cc guard.c $(pkg-config --cflags --libs lapse) -pthread -o guard
  *   LAPSE_ENDPOINTS=... LAPSE_CERTIFICATE=... LAPSE_KEY=... LAPSE_CA_FILE=... ./guard SCOPE SUBJECT RESOURCE ACTION
@@ -55,7 +55,7 @@ int main(int argc, char **argv)
     lapse_result ready = lapse_guard_wait_ready(guard, 10000, &error);
     if (lapse_is_ok(ready))
         permitted = decide(guard, argv + 2);
-    /* It says goodbye, so that no revocation has to wait for it. */
+    /* Closing the guard deregisters it, so that revocations do not wait for its lease to expire. */
     lapse_guard_close(guard);
     return lapse_is_ok(ready) ? (permitted ? 0 : 2) : fail(&error);
 }

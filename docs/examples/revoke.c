@@ -1,4 +1,4 @@
-/* Revokes a grant and says when and at which revision. Blocking calls are all it takes.
+/* Revokes a grant with a blocking call, and prints its new state and the revision of the change.
  *
  *   cc revoke.c $(pkg-config --cflags --libs lapse) -o revoke
  *   LAPSE_ENDPOINTS=... LAPSE_CERTIFICATE=... LAPSE_KEY=... LAPSE_CA_FILE=... ./revoke GRANT-ID REASON */

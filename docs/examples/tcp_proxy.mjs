@@ -1,21 +1,21 @@
 #!/usr/bin/env node
-// A proxy that lets in whom Lapse allows, and cuts them off when their access ends: docs/guides/custom-proxies.md.
+// A TCP proxy that checks each connection with Lapse, and closes it when its grant expires or is revoked. See docs/guides/custom-proxies.md.
 //
-//     tcp_proxy.mjs PORT TARGET-HOST TARGET-PORT RESOURCE CERTIFICATE KEY AUTHORITIES
+//     tcp_proxy.mjs PORT TARGET-HOST TARGET-PORT RESOURCE CERTIFICATE KEY CA-FILE
 //
-// Clients connect with TLS; their certificates say who they are. The agent listens at LAPSE_AGENT.
+// Clients authenticate with TLS certificates. The environment variable LAPSE_AGENT contains the agent's URL.
 import { readFileSync } from "node:fs";
 import net from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import tls from "node:tls";
 
-const [port, host, targetPort, resource, certificate, key, authorities] = process.argv.slice(2);
+const [port, host, targetPort, resource, certificate, key, caFile] = process.argv.slice(2);
 const agent = process.env.LAPSE_AGENT ?? "http://127.0.0.1:7480";
-const connections = new Map(); // by name: the sockets of client and target
-let program = {}; // {program: the id that the agent knows us by}, while its stream is open
+const connections = new Map(); // Maps a connection's name to its client and target sockets.
+let program = {}; // Contains {program: ID of this run} while the event stream is open.
 
 const closed = (socket) => new Promise((resolve) => socket.on("close", resolve));
-// At once: what the kernel has still to send is dropped, too.
+// Resets both sockets, which also discards the data in the kernel's send buffers.
 const cut = (name) => connections.get(name)?.forEach((side) => side.resetAndDestroy());
 
 async function ask(path, question) {
@@ -50,27 +50,27 @@ async function serve(client, name) {
   await Promise.all([closed(client), closed(target)]);
 }
 
-const files = { cert: readFileSync(certificate), key: readFileSync(key), ca: readFileSync(authorities) };
+const files = { cert: readFileSync(certificate), key: readFileSync(key), ca: readFileSync(caFile) };
 const server = tls.createServer({ ...files, requestCert: true });
 server.on("connection", (socket) => {
   const name = `${socket.remoteAddress}:${socket.remotePort}`;
-  connections.set(name, [socket]); // before the question: access may end before the answer is here
+  connections.set(name, [socket]); // Record the connection first, because a close event can precede the response to the check.
   socket.on("error", () => {}).on("close", () => connections.delete(name));
 });
 server.on("secureConnection", async (client) => {
   const name = `${client.remoteAddress}:${client.remotePort}`;
   await serve(client.on("error", () => {}), name).catch(console.error);
   client.destroy();
-  await ask("/v1/connections", { ended: name }).catch(console.error); // only now: the revocation waits for this
+  await ask("/v1/connections", { ended: name }).catch(console.error); // Report only after both sockets are closed, because a revocation waits for this.
 });
-// Before the stream, which says that no earlier run goes on: then the port was free.
+// Bind the port before opening the stream. A new stream confirms that the previous run has exited, and a free port proves it.
 await new Promise((resolve) => server.listen(port, "127.0.0.1", resolve));
 
 for (;;) {
   await followAgent().catch((error) => console.error("the agent is away:", error.message));
   program = {};
-  // Nobody would tell us when their access ends; and a new stream says that there are none. Others may try meanwhile: without
-  // a stream nobody is let in.
+  // Close the existing connections, because a new stream confirms that none are open. The agent denies new connections
+  // until the stream is reopened.
   const before = [...connections.keys()];
   for (; before.some((name) => connections.has(name)); await sleep(100)) before.forEach((name) => cut(name));
   await sleep(1000);

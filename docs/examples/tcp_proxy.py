@@ -1,15 +1,15 @@
 #!/usr/bin/python3
-"""A proxy that lets in whom Lapse allows, and cuts them off when their access ends: docs/guides/custom-proxies.md.
+"""A TCP proxy that checks each connection with Lapse, and closes it when its grant expires or is revoked. See docs/guides/custom-proxies.md.
 
-    tcp_proxy.py PORT TARGET-HOST TARGET-PORT RESOURCE CERTIFICATE KEY AUTHORITIES
+    tcp_proxy.py PORT TARGET-HOST TARGET-PORT RESOURCE CERTIFICATE KEY CA-FILE
 
-Clients connect with TLS; their certificates say who they are. The agent listens at LAPSE_AGENT."""
+Clients authenticate with TLS certificates. The environment variable LAPSE_AGENT contains the agent's URL."""
 import asyncio, json, os, socket, ssl, struct, sys, urllib.request
 
-PORT, HOST, TARGET_PORT, RESOURCE, CERTIFICATE, KEY, AUTHORITIES = sys.argv[1:]
+PORT, HOST, TARGET_PORT, RESOURCE, CERTIFICATE, KEY, CA_FILE = sys.argv[1:]
 AGENT = os.environ.get("LAPSE_AGENT", "http://127.0.0.1:7480")
-program = {}      # {"program": the id that the agent knows us by}, while its stream is open
-connections = {}  # by name: the sides of client and target
+program = {}      # Contains {"program": ID of this run} while the event stream is open.
+connections = {}  # Maps a connection's name to its client and target streams.
 
 async def ask(path, question):
     body = json.dumps(program | question).encode()
@@ -17,7 +17,7 @@ async def ask(path, question):
     return json.load(await asyncio.to_thread(urllib.request.urlopen, request, timeout=10))
 
 def cut(name):
-    for side in connections.get(name, []):  # at once: what the kernel has still to send is dropped, too
+    for side in connections.get(name, []):  # SO_LINGER with a zero timeout discards the data in the kernel's send buffer.
         side.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
         side.transport.abort()
 
@@ -33,8 +33,8 @@ async def follow_agent():
         except OSError as error:
             print("the agent is away:", error, file=sys.stderr)
         program.clear()
-        before = list(connections)  # nobody would tell us when their access ends; and a new stream says that there are none
-        while any(name in connections for name in before):  # others may try meanwhile: without a stream nobody is let in
+        before = list(connections)  # Close the existing connections, because a new stream confirms that none are open.
+        while any(name in connections for name in before):  # The agent denies new connections until the stream is reopened.
             [cut(name) for name in before]
             await asyncio.sleep(0.1)
         await asyncio.sleep(1)
@@ -49,7 +49,7 @@ async def pass_on(reader, writer):
 
 async def serve(reader, writer):
     name = "{}:{}".format(*writer.get_extra_info("peername"))
-    sides = connections[name] = [writer]  # before the question: access may end before the answer is here
+    sides = connections[name] = [writer]  # Record the connection first, because a close event can precede the response to the check.
     try:
         who = ssl.DER_cert_to_PEM_cert(writer.get_extra_info("ssl_object").getpeercert(True))
         question = {"connection": name, "certificate": who, "resource": RESOURCE, "action": "connect"}
@@ -61,13 +61,13 @@ async def serve(reader, writer):
         writer.close()
         await asyncio.gather(*(side.wait_closed() for side in sides), return_exceptions=True)
         del connections[name]
-        await ask("/v1/connections", {"ended": name})  # only now: the revocation waits for this
+        await ask("/v1/connections", {"ended": name})  # Report only after both sockets are closed, because a revocation waits for this.
 
 async def main():
-    tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=AUTHORITIES)
+    tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=CA_FILE)
     tls.load_cert_chain(CERTIFICATE, KEY)
     tls.verify_mode = ssl.CERT_REQUIRED
-    # Before the stream, which says that no earlier run goes on: then the port was free.
+    # Bind the port before opening the stream. A new stream confirms that the previous run has exited, and a free port proves it.
     server = await asyncio.start_server(serve, "127.0.0.1", PORT, ssl=tls)
     await asyncio.gather(server.serve_forever(), follow_agent())
 

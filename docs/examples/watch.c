@@ -1,10 +1,10 @@
-/* Prints the grants and locks of a resource, then each change, for as many events as asked. The client reconnects by itself;
- * after on_resync what was printed before no longer counts.
+/* Prints the grants and locks of a resource, followed by the next EVENTS changes. The client reconnects
+ * automatically. After on_resync, the earlier output is obsolete.
  *
  *   cc watch.c $(pkg-config --cflags --libs lapse) -pthread -o watch
  *   LAPSE_ENDPOINTS=... LAPSE_CERTIFICATE=... LAPSE_KEY=... LAPSE_CA_FILE=... ./watch 'db/prod/' EVENTS
  *
- * with an asterisk behind the last slash. */
+ * Append an asterisk to the resource in this command to watch everything below db/prod. */
 #include <inttypes.h>
 #include <lapse.h>
 #include <semaphore.h>
@@ -104,7 +104,7 @@ int main(int argc, char **argv)
     }
     sem_wait(&w.done);
     lapse_watch_stop(watch);
-    lapse_client_free(client); /* after this no callback uses `w` any more */
+    lapse_client_free(client); /* No callback uses `w` after this call returns. */
     sem_destroy(&w.done);
     return w.code;
 }

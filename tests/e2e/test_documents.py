@@ -457,7 +457,7 @@ class DocumentsTest(unittest.TestCase):
 
     def test_lifecycle_power(self):
         reader = Reader(self, "docs/guides/lifecycle.md")
-        reader.commands = [command for block in re.findall(r"```sh\n(.*?)```", (ROOT / reader.path).read_text().split("## Lapse's own power\n")[1].split("\n## ")[0], re.S)
+        reader.commands = [command for block in re.findall(r"```sh\n(.*?)```", (ROOT / reader.path).read_text().split("## Administrative roles\n")[1].split("\n## ")[0], re.S)
                            for command in documents.commands(block)]
         reader.does("cat >roles.yaml")
         reader.does("lapse policy apply")
