@@ -26,7 +26,7 @@ static bool decide(struct lapse_guard *guard, char **words)
     const struct lapse_guard_query query = {.subject = words[0], .resource = words[1], .action = words[2]};
     struct lapse_guard_decision decision;
     if (lapse_guard_check(guard, &query, &decision))
-        printf("permitted by %s, for %" PRId64 " ms without asking again\n", decision.grant, decision.valid_for_ms);
+        printf("permitted by %s, for %" PRId64 " ms without another check\n", decision.grant, decision.valid_for_ms);
     else
         printf("denied: %s\n", decision.verdict);
     return decision.permit;

@@ -67,7 +67,7 @@ server.on("secureConnection", async (client) => {
 await new Promise((resolve) => server.listen(port, "127.0.0.1", resolve));
 
 for (;;) {
-  await followAgent().catch((error) => console.error("the agent is away:", error.message));
+  await followAgent().catch((error) => console.error("lost the connection to the agent:", error.message));
   program = {};
   // Close the existing connections, because a new stream confirms that none are open. The agent denies new connections
   // until the stream is reopened.

@@ -31,7 +31,7 @@ async def follow_agent():
                         event = json.loads(line[6:])
                         program.update(event) if "program" in event else cut(event["connection"])
         except OSError as error:
-            print("the agent is away:", error, file=sys.stderr)
+            print("lost the connection to the agent:", error, file=sys.stderr)
         program.clear()
         before = list(connections)  # Close the existing connections, because a new stream confirms that none are open.
         while any(name in connections for name in before):  # The agent denies new connections until the stream is reopened.

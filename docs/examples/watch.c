@@ -36,7 +36,7 @@ static void on_event(void *arg, uint64_t epoch, const struct lapse_watch_event *
 static void on_resync(void *arg, const char *reason)
 {
     (void)arg;
-    printf("forget what was above: %s\n", reason);
+    printf("resynchronizing, discard the output above: %s\n", reason);
 }
 
 static void on_snapshot_grant(void *arg, const struct lapse_grant *grant)
