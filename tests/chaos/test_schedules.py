@@ -53,7 +53,7 @@ def change_scope_with_open_session(run, visit):
     """A successor with another scope does not resolve the exposure of its predecessor's roles."""
     provisioner = run.deployment.provisioner
     access = visit.connect(visit.grant(provisioner))
-    settled = provisioner.program.log().count("is dealt with")
+    settled = provisioner.program.log().count("left by earlier processes")
     with run.faults.change_scope():
         provisioner.program.wait_settled(settled + 1)
         visit.revoke(access)

@@ -27,7 +27,7 @@ lease-ms = {lease_ms}
 
     def wait_settled(self, times=1):
         """It has compared the servers with the cluster, once for each time it was started."""
-        eventually("the provisioner has looked at the servers", lambda: self.log().count("is dealt with") >= times)
+        eventually("the provisioner has looked at the servers", lambda: self.log().count("left by earlier processes") >= times)
         return self
 
     def check(self, standing=False):

@@ -334,12 +334,12 @@ action.* = write
     def test_a_renewed_certificate_is_used_without_a_restart(self):
         certificate, key, _ = self.cluster.pki.files("proxy1")
         serial = lambda: ssl._ssl._test_decode_cert(str(certificate))["serialNumber"]
-        before, said = serial(), self.agent.log().count("read anew")
+        before, said = serial(), self.agent.log().count("certificate reloaded")
         for file in (certificate, key):
             file.rename(f"{file}.old")
         self.cluster.pki.issue("proxy1", harness.USERS["proxy1"])
         self.assertNotEqual(serial(), before)
-        eventually("it is read anew", lambda: self.agent.log().count("read anew") > said)
+        eventually("it is read anew", lambda: self.agent.log().count("certificate reloaded") > said)
         grant = self.grant("web/renewed")
         self.assertEqual(self.through(self.nginx_port, "/renewed")[0], 200)
         self.revoke(grant, **WAITED)
@@ -432,7 +432,7 @@ action.* = write
         elsewhere = self.cluster.request_active(resource="db/prod/orders")
         answer = self.check("db/prod/orders", revision=elsewhere.revision)
         self.assertEqual((answer["permit"], answer["reason"]), (False, "OUT_OF_SCOPE"), "there is a grant, but the agent guards web/*")
-        self.assertIn("add it to `scope`", answer["detail"])
+        self.assertIn("add it to point.scope", answer["detail"])
 
     def test_a_client_is_known_by_its_certificate(self):
         def fetch_as(name, path):

@@ -355,7 +355,7 @@ action = read
         agent = Process("unable", self.dir, "setpriv", "--bounding-set", "-net_admin", LAPSE, "agent", "--config", config).start()
         self.addCleanup(agent.stop)
         eventually("it decides", lambda: fetch(port, "/readyz")[0] == 200)
-        self.assertIn("connections stay open when access ends", agent.log())
+        self.assertIn("the agent cannot close client connections", agent.log())
         self.assertIn("CAP_NET_ADMIN is missing", agent.log())
 
 

@@ -407,7 +407,7 @@ class DocumentsTest(unittest.TestCase):
             self.assertIn(there, file)
             file = file.replace(there, here)
         reader.shell("operator", file)
-        self.assertRegex(reader.does("lapse probe"), documents.block(reader.path, "reports: right").strip().replace("2 ms", r"\d+ ms").replace("5 ms", r"\d+ ms"))
+        self.assertRegex(reader.does("lapse probe"), documents.block(reader.path, "reports: OK").strip().replace("2 ms", r"\d+ ms").replace("5 ms", r"\d+ ms"))
         self.assertIn("web1", reader.does("lapse barrier", code=7))  # which ends nothing that is open
         said = reader.does("revision()")
         print(said, flush=True)
@@ -416,7 +416,7 @@ class DocumentsTest(unittest.TestCase):
         head = (reader.work / "probe.conf").read_text().partition("[target")[0]
         for doors in documents.block(reader.path, "[target stock]"), documents.block("docs/man/lapse-probe.5", "[target orders]").partition("[target")[2]:
             (reader.work / "others.conf").write_text(head + ("" if doors.startswith("[") else "[target") + doors)
-            self.assertIn("is right", reader.shell("operator", "lapse probe --config others.conf --check-config"))
+            self.assertIn("is valid", reader.shell("operator", "lapse probe --config others.conf --check-config"))
         reader.is_through()
 
     def test_three_nodes_by_the_manual_pages(self):

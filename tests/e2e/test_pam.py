@@ -450,7 +450,7 @@ Defaults:sys pam_service=lapse-test-account
         try:
             code, said = self.sudo("id", "-u")
             self.assertNotEqual(code, 0)
-            self.assertIn("can't be found out", said)
+            self.assertIn("the access check failed", said)
         finally:
             self.agent.start()
         self.assertEqual(self.sudo("id", "-u"), (0, "0\n"))
@@ -661,9 +661,9 @@ Defaults:sys pam_service=lapse-test-account
             self.assertEqual(self.running(word), 1)
             return self.receipts(grant)["host1", FAILED]
 
-        self.assertRegex(check("cgroup"), "were left running when it was closed, among them .*(sh|sleep)")
+        self.assertRegex(check("cgroup"), "kept running after the session was closed, including .*(sh|sleep)")
         with self.agent_of(*WITHOUT_CGROUPS):
-            self.assertIn("left running can't be found", check("reaper"))
+            self.assertIn("left running, because it had no cgroup of its own", check("reaper"))
 
     def test_what_the_systemd_of_who_is_logged_in_has_started_is_named(self):
         """The client does what pam_systemd would: it goes to a cgroup that is made for the login. The user's services have one beside that."""
@@ -690,7 +690,7 @@ time.sleep(1000)
             with self.assertRaises(grpc.RpcError):
                 self.revoke(grant)
             self.assertEqual((is_alive(process.pid), is_alive(service)), (False, True))
-            self.assertIn(f"own systemd has started {service} (sleep)", self.receipts(grant)["host1", FAILED])
+            self.assertIn(f"process {service} (sleep), started by the user's systemd", self.receipts(grant)["host1", FAILED])
         finally:
             os.kill(service, signal.SIGKILL)
         eventually("no session is known", lambda: not list(self.agent.state.glob("*.json")))
@@ -725,7 +725,7 @@ time.sleep(1000)
             session.process.wait(harness.PATIENCE_S)
             with self.assertRaises(grpc.RpcError):
                 self.revoke(grant)
-            self.assertIn("left running can't be found", self.receipts(grant)["host1", FAILED])
+            self.assertIn("left running, because it had no cgroup of its own", self.receipts(grant)["host1", FAILED])
 
     def test_sessions_end_without_cgroups(self):
         with self.agent_of(*WITHOUT_CGROUPS):
@@ -792,9 +792,9 @@ time.sleep(1000)
                 with self.assertRaises(grpc.RpcError):
                     self.revoke(grant)
                 self.assertTrue(session.alive())
-                self.assertIn("was let in and has opened no session", self.receipts(grant)["host1", FAILED])
+                self.assertIn("was allowed but opened no PAM session", self.receipts(grant)["host1", FAILED])
         done = harness.run(LAPSE, "agent", "--config", self.agent.dir / "agent.conf", "--check", check=False)
-        self.assertIn("lapse-test-account: what it lets in goes on", done.stdout)
+        self.assertIn("lapse-test-account: its sessions are not terminated", done.stdout)
 
     def test_processes_that_can_not_be_ended_are_told_as_failed(self):
         sessions = []
@@ -810,14 +810,14 @@ time.sleep(1000)
             # A busy machine may hold the agent up for so long that its guard gives the session up, without knowing why.
             return None if "was not terminated in time" in reason else reason
         with self.agent_of(*WITHOUT_CGROUPS, "setpriv", "--bounding-set", "-kill", "--inh-caps", "-kill"):
-            self.assertIn("could not be ended: Operation not permitted", eventually("the reason is told", told))
+            self.assertIn("could not be terminated: Operation not permitted", eventually("the reason is told", told))
         eventually("they are gone once the agent may end them", lambda: not any(session.alive() for session in sessions))
 
     def test_a_second_grant_keeps_the_session_open(self):
         first = self.grant(USER, "host/web1", "sudo", duration_ms=5000)
         session = self.sudo_session("continued")
         second = self.grant(USER, "host/web1", "sudo")
-        eventually("it has moved", lambda: "session goes on under another grant" in self.agent.log())
+        eventually("it has moved", lambda: "session continues under another grant" in self.agent.log())
         for grant, words in ((first, f"continues under grant {second.id}"), (second, f"moved from grant {first.id}")):
             evidence = lambda: harness.run(LAPSE, "evidence", grant.id, env=self.cluster.environment("auditor"), check=False).stdout
             eventually(f"the evidence says: {words}", lambda: words in evidence())
@@ -943,7 +943,7 @@ UseDNS no
         self.assertEqual(code, RIGHT, said)
         service.write_text("".join(line for line in lines.splitlines(True) if str(MODULE) not in line) + "account required pam_permit.so\nsession required pam_permit.so\n")
         code, said = self.probed("root", ssh)
-        self.assertEqual((code, "FAULT: it opens without a grant" in said), (FAULT, True), said)
+        self.assertEqual((code, "FAULT: the target is accessible without a grant" in said), (FAULT, True), said)
 
     def test_another_way_of_sudo_is_found_by_a_prober(self):
         other = pathlib.Path("/etc/pam.d/sudo-i")
@@ -954,7 +954,7 @@ UseDNS no
         self.assertEqual(code, RIGHT, said)
         other.write_text("".join(f"{kind} required pam_permit.so\n" for kind in ("auth", "account", "session")))
         code, said = self.probed(USER, sudo, **as_user)
-        self.assertEqual((code, "FAULT: login-shell opens without a grant" in said), (FAULT, True), said)
+        self.assertEqual((code, "FAULT: login-shell is accessible without a grant" in said), (FAULT, True), said)
 
     # --- The socket
 
@@ -977,7 +977,7 @@ UseDNS no
             (b"[]", "not a JSON object"),
             ({}, "op must be"),
             ({**check, "op": "nothing"}, "op must be"),
-            ({**check, "other": 1}, 'no member "other"'),
+            ({**check, "other": 1}, 'unknown field "other"'),
             ({**check, "address": "here"}, "IP address"),
             ({**check, "op": "session_begin"}, "end_processes"),
             ({**check, "op": "session_begin", "end_processes": "yes"}, "end_processes"),
@@ -985,7 +985,7 @@ UseDNS no
             ({"op": "session_end"}, "session"),
             ({"op": "session_end", "session": "0" * 32}, "no session"),
             (b'{"op": "check", "op": "session_end"}', "duplicate"),
-            (b"x" * 5000, "at most 4096 bytes"),
+            (b"x" * 5000, "the limit is 4096 bytes"),
         ):
             answer = self.agent.say(said)
             self.assertIn("error", answer, said)
@@ -1000,7 +1000,7 @@ UseDNS no
         self.assertTrue(first["permit"], first)
         second = self.agent.say({**begin, "end_processes": True})
         self.assertEqual((second["permit"], second["reason"]), (False, "SESSION_REFUSED"), second)
-        self.assertIn("has a session already", second["detail"])
+        self.assertIn("already has a session", second["detail"])
         self.assertEqual(self.agent.say({"op": "session_end", "session": first["session"]}), {"ended": True})
 
     def test_who_has_many_sessions_shuts_nobody_else_out(self):

@@ -96,12 +96,12 @@ class ProbeTest(unittest.TestCase):
             self.assertIn(word, said)
 
     def test_all_is_right(self):
-        self.finds(RIGHT, "reports: right", reports=self.web.door())
+        self.finds(RIGHT, "reports: OK", reports=self.web.door())
 
     def test_a_refusal_by_the_application_is_none_of_lapse(self):
         with BusyPoint(self.cluster, "busy", ["busy/*"]) as point:
             door = {"kind": "http", "resource": "busy/probe", "action": "read", "url": f"http://127.0.0.1:{point.server.server_port}/"}
-            self.finds(NOT_KNOWN, "it is closed, but it wasn't Lapse that refused: HTTP 403", busy=door)
+            self.finds(NOT_KNOWN, "access failed, but the error is not a denial by Lapse: HTTP 403", busy=door)
 
     def test_a_round_that_is_broken_off_says_nothing_about_its_door(self):
         prober = Prober(self.cluster, {"stopped": self.web.door(**{"access-ms": 60000})}, "stopped").start()
@@ -124,17 +124,17 @@ class ProbeTest(unittest.TestCase):
         self.assertGreater(min(count()), 0)
 
     def test_long_pauses_between_knocks_outlast_no_grant(self):
-        self.finds(RIGHT, "reports: right", reports=self.web.door(**{"pause-ms": 60000}))
+        self.finds(RIGHT, "reports: OK", reports=self.web.door(**{"pause-ms": 60000}))
 
     def test_two_in_a_row_are_both_in_the_audit_log(self):
         """A grant that isn't reported looks as if somebody else had the prober's certificate."""
         for _ in range(2):
-            self.finds(RIGHT, "twice: right", twice=self.web.door())
+            self.finds(RIGHT, "twice: OK", twice=self.web.door())
         records = self.cluster.said("auditor", "audit", "query", "--type", "PROBE_RESULT").splitlines()
         self.assertEqual(len([record for record in records if record.endswith("twice")]), 2, records)
 
     def test_a_cache_in_front_of_nginx_is_found(self):
-        self.finds(FAULT, "cached: FAULT: it still lets people in after their access has ended", cached=self.web.door(self.web.cache_port))
+        self.finds(FAULT, "cached: FAULT: the target allowed access after revocation or expiry", cached=self.web.door(self.web.cache_port))
 
     def test_a_new_fault_is_counted_and_in_the_audit_log_at_once(self):
         prober = Prober(self.cluster, {"daily": self.web.door(url=f"http://127.0.0.1:{self.web.cache_port}/reports/daily", resource="web/reports/daily")}, "daily").start()
@@ -142,24 +142,24 @@ class ProbeTest(unittest.TestCase):
 
         def recorded():
             records = self.cluster.said("auditor", "audit", "query", "--output", "json").splitlines()
-            return any("daily" in record and "after their access has ended" in record for record in records)
+            return any("daily" in record and "allowed access after revocation or expiry" in record for record in records)
         eventually("the cluster has its words", recorded)
         self.assertGreater(prober.metric("lapse_probe_violations_total", "daily"), 0)
-        self.assertIn("access doesn't end as it should", [line["message"] for line in prober.lines("error")])
+        self.assertIn("probe failed: the target does not enforce access correctly", [line["message"] for line in prober.lines("error")])
 
     def test_a_way_past_nginx_is_found(self):
         way = {"bypass.application": f"http://127.0.0.1:{self.web.application.server_port}/reports/probe"}
-        self.finds(FAULT, "reports: FAULT: application opens without a grant", reports=self.web.door(**way))
+        self.finds(FAULT, "reports: FAULT: application is accessible without a grant", reports=self.web.door(**way))
 
     def test_a_point_that_confirms_and_goes_on_is_found(self):
         with LyingPoint(self.cluster, "liar", ["api/*"]) as point:
             door = {"kind": "http", "resource": "api/probe", "action": "read", "url": f"http://127.0.0.1:{point.server.server_port}/"}
-            self.finds(FAULT, "api: FAULT: it still lets people in after their access has ended", api=door)
+            self.finds(FAULT, "api: FAULT: the target allowed access after revocation or expiry", api=door)
 
     def test_who_gets_no_answer_after_the_end_may_have_been_let_in(self):
         with SlowPoint(self.cluster, "slow", ["slow/*"]) as point:
             door = {"kind": "http", "resource": "slow/probe", "action": "read", "url": f"http://127.0.0.1:{point.server.server_port}/", "timeout-ms": 500}
-            self.finds(NOT_KNOWN, "it is closed, but it wasn't Lapse that refused: Timeout was reached", slow=door)
+            self.finds(NOT_KNOWN, "access failed, but the error is not a denial by Lapse: Timeout was reached", slow=door)
 
     def test_another_grant_of_the_prober_is_no_alarm(self):
         """`--once` in a pipeline, with the certificate of the prober that runs all day."""
@@ -172,7 +172,7 @@ class ProbeTest(unittest.TestCase):
         self.assertEqual(daily.lines("error"), [])
 
     def test_what_is_down_is_not_known_and_no_alarm(self):
-        self.finds(NOT_KNOWN, "doesn't open with a grant: HTTP 404", gone=self.web.door(url=f"http://127.0.0.1:{self.web.agent_port}/nothing"))
+        self.finds(NOT_KNOWN, "is not accessible with a grant: HTTP 404", gone=self.web.door(url=f"http://127.0.0.1:{self.web.agent_port}/nothing"))
         self.finds(NOT_KNOWN, "no rule of any policy", writes=self.web.door(action="write"))
 
     def test_what_a_killed_prober_has_left_alarms_nobody_and_the_next_one_ends_it(self):

@@ -303,11 +303,11 @@ class Probe(Client):
     def has_passed(self):
         """Waits for the result of the first test, and stops the probe. Returns False if the result is unknown, and fails on an alarm."""
         def results():
-            return [line for line in self.prober.lines("debug", "warn", "error") if line["message"].startswith(("access ", "whether access "))]
+            return [line for line in self.prober.lines("debug", "warn", "error") if line["message"].startswith(("probe passed", "probe failed", "probe inconclusive"))]
         result = eventually("the probe completes a test", results, pause_s=0.1)[0]
         self.prober.stop(signal.SIGKILL)
         assert result["level"] != "error", f"false alarm: {result}"
-        return result["message"] == "access has ended"
+        return result["message"] == "probe passed"
 
     def check(self, fault):
         self.machine.unpin_after_attempt(self.start)

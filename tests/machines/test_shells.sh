@@ -68,7 +68,7 @@ ask
 by_ssh in-session 0
 [ "$(marked)" = 1 ]
 ! revoke >said 2>&1 || exit 1
-grep 'left running when it was closed' said
+grep 'kept running after the session was closed' said
 pkill -KILL -f '^sh -c .* marker$'
 END
 
@@ -83,7 +83,7 @@ begin_service() {
 }
 begin_service
 ! revoke >said 2>&1 || exit 1
-grep 'own systemd has started' said
+grep "started by the user's systemd" said
 until [ "$(by_systemd)" = 0 ]; do sleep 0.1; done
 mkdir -p /etc/systemd/logind.conf.d
 printf '[Login]\nUserStopDelaySec=0\n' >/etc/systemd/logind.conf.d/lapse.conf

@@ -125,12 +125,15 @@ static void write_metrics(void *point, struct exposition *page)
     const struct agent *agent = CONTAINER_OF(point, struct agent, point);
     struct programs_status programs;
     programs_get_status(agent->programs, &programs);
-    exposition_number(page, "lapse_agent_programs", "gauge", "Programs that end their connections, with an open stream",
+    exposition_number(page, "lapse_agent_programs", "gauge",
+                      "Programs that terminate their own connections and have an open event stream",
                       programs.connected);
     exposition_number(page, "lapse_agent_programs_disconnected", "gauge",
-                      "Those without one: what they hold counts as open", programs.silent);
+                      "Registered programs without an open event stream; their connections count as open",
+                      programs.silent);
     exposition_number(page, "lapse_agent_connections_unconfirmed", "gauge",
-                      "Connections that programs have to end, and have not said that they did", programs.unconfirmed);
+                      "Connections that a program must terminate and has not yet confirmed as closed",
+                      programs.unconfirmed);
 }
 
 /* --- Startup ------------------------------------------------------------------------------------------------------ */
@@ -147,7 +150,8 @@ static lapse_result locate_connections(struct agent *agent, char name[POINT_LOCA
     const struct closer_ports *ports = &agent->config->ports;
     char detail[sizeof "net:18446744073709551615" + LIMIT_AGENT_PORTS * sizeof ",65535"];
     if (agent->config->point.state_directory[0] == '\0') {
-        log_warn("point.state-directory is not set, so the next agent cannot resolve this agent's exposures");
+        log_warn("point.state-directory is not set, so after a restart the agent cannot verify that its earlier "
+                 "connections are closed");
         return lapse_ok();
     }
     name_directory(agent, "connections");
@@ -312,7 +316,8 @@ lapse_result agent_run(const char *file, struct agent_config *config, bool accep
      * and registers as a point that does not terminate sessions. */
     const struct closer_ports *ports = &agent.config->ports;
     if (ports->n > 0 && !lapse_is_ok(closer_start(ports, &agent.closer, error)))
-        log_warn("connections stay open when access ends", LOG_STR("reason", error->message));
+        log_warn("the agent cannot close client connections when a grant is revoked or expires",
+                 LOG_STR("reason", error->message));
     lapse_result result = closer_renounce(error);
     if (lapse_is_ok(result))
         result = start_point(&agent, accept_new_history, error);
@@ -334,7 +339,7 @@ lapse_result agent_run(const char *file, struct agent_config *config, bool accep
     stop_agent(&agent);
     if (agent.closer_died)
         return lapse_fail(error, LAPSE_INTERNAL,
-                          "the process that closes connections has ended: start the agent again");
+                          "the helper process that closes connections has exited; restart the agent");
     return result;
 }
 

@@ -24,7 +24,7 @@ static int cmd_agent(struct cli *cli)
         return CLI_OK;
     }
     if (file == NULL)
-        return cli_usage_error(cli, "--config FILE is needed; --example prints one");
+        return cli_usage_error(cli, "--config FILE is required; --example prints a sample configuration");
     struct agent_config *config = mem_calloc(1, sizeof *config);
     lapse_result result = agent_config_load(file, config, &error);
     if (lapse_is_ok(result))

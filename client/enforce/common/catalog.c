@@ -12,7 +12,7 @@
 
 _Static_assert(LIMIT_PROXY_DATABASES <= LIMIT_CATALOG_ENTRIES && LIMIT_PROVISIONER_DATABASES <= LIMIT_CATALOG_ENTRIES &&
                    LIMIT_DATABASE_ROLES <= LIMIT_CATALOG_ACTIONS,
-               "a catalog holds all that a point serves");
+               "a catalog must have capacity for all databases and roles of a point");
 
 void point_catalog_add(struct point_catalog *catalog, const char *resource, const struct database_role *roles,
                        uint32_t n_roles)
@@ -42,7 +42,8 @@ static void handle_outcome(struct catalog_sender *sender)
     lapse_client_free(sender->client);
     sender->client = NULL;
     if (code != LAPSE_OK && code != sender->logged)
-        log_warn("the cluster doesn't know what this point serves", LOG_STR("error", sender->outcome.message));
+        log_warn("cannot publish this enforcement point's list of resources to the cluster",
+                 LOG_STR("error", sender->outcome.message));
     sender->logged = code;
     if (code == LAPSE_OK)
         return;

@@ -70,7 +70,7 @@ static lapse_result set_id(const struct setting *setting, const char *value, voi
     char host[256] = "", id[1024];
     const char *at = strstr(value, variable);
     if (at != NULL && gethostname(host, sizeof host - 1) != 0)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "this machine has no name: %s", strerror(errno));
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "cannot get this machine's host name: %s", strerror(errno));
     int before = at == NULL ? 0 : (int)(at - value);
     (void)snprintf(id, sizeof id, "%.*s%s%s", before, value, host, at == NULL ? value : at + sizeof variable - 1);
     lapse_result result = point_id_validate(slice_str(id), error);
@@ -83,42 +83,45 @@ static const char *const stale_words[] = {
 const struct setting point_settings[] = {
 #define MEMBER(name) SETTING_MEMBER(struct point_config, name)
     {"cluster", "endpoints", setting_text, MEMBER(endpoints), .example = "127.0.0.1:7400,127.0.0.1:7410,127.0.0.1:7420",
-     .help = "nodes, HOST:PORT with commas between"},
+     .help = "Comma-separated addresses of cluster nodes, as HOST:PORT"},
     {"cluster", "discover-endpoints", setting_switch, MEMBER(discover_endpoints), .fallback = "yes",
-     .help = "whether it also connects to the addresses that the cluster's members advertise"},
+     .help = "Whether to also connect to the addresses that the cluster's nodes advertise"},
     {"cluster", "certificate", setting_text, MEMBER(certificate), .example = "/etc/lapse/agent.pem",
-     .help = "the agent's certificate, PEM"},
-    {"cluster", "key", setting_text, MEMBER(key), .example = "/etc/lapse/agent.key", .help = "its private key, PEM"},
+     .help = "Client certificate file for connections to the cluster (PEM)"},
+    {"cluster", "key", setting_text, MEMBER(key), .example = "/etc/lapse/agent.key",
+     .help = "Private key file of the client certificate (PEM)"},
     {"cluster", "ca-file", setting_text, MEMBER(authorities), .example = "/etc/lapse/ca.pem",
-     .help = "the authorities to trust, PEM"},
+     .help = "File with the trusted CA certificates (PEM)"},
     {"point", "id", set_id, MEMBER(id), .example = "web-${hostname}",
-     .help = "of this enforcement point, unique in the cluster; ${hostname} stands for this machine's name"},
+     .help = "Unique ID of this enforcement point; ${hostname} expands to the machine's host name"},
     {"point", "lease-ms", setting_number, MEMBER(lease_ms), .fallback = "3000", .min = LIMIT_LEASE_MS_MIN,
-     .max = LIMIT_LEASE_MS_MAX, .help = "how long it decides without hearing from the cluster"},
+     .max = LIMIT_LEASE_MS_MAX,
+     .help = "How long this enforcement point may allow access after it loses contact with the cluster"},
     {"point", "max-pause-ms", setting_number, MEMBER(pause_ms), .fallback = "0", .min = 0, .max = LIMIT_POINT_PAUSE_MS,
-     .help = "for how long this machine may be stopped with all its clocks: live migration, snapshots with memory"},
+     .help = "Longest time for which this machine and its clocks may be paused, as in a live migration or VM snapshot"},
     {"point", "max-work-ms", set_max_work, MEMBER(max_work_ms), .fallback = "0", .max = LIMIT_MAX_WORK_MS_MAX,
      .accepted = "0, or a number from 1000 to 2592000000",
-     .help = "how long work can continue without this point, after which its exposures are attested; 0: the default"},
+     .help = "Longest time that work can outlive this point; after it, unverified work is recorded as finished (0: the "
+             "default)"},
     {"point", "terminate-when-stale", setting_word, MEMBER(end_when_stale), .fallback = "default", .words = stale_words,
-     .help = "whether existing sessions are terminated when the lease expires: yes, no or default"},
+     .help = "Whether existing sessions are terminated when the lease expires: yes, no or default"},
     {"point", "max-stale-ms", setting_number, MEMBER(max_stale_ms), .fallback = "0", .max = LIMIT_MAX_STALE_MS,
-     .help = "with terminate-when-stale = no, how long sessions continue after the lease has expired; 0: until their "
-             "deadlines"},
+     .help = "With terminate-when-stale = no, how long sessions continue after the lease expires (0: until their "
+             "grants expire)"},
     {"point", "grants-max", setting_number, MEMBER(grants_max), .fallback = "1000000", .min = 1, .max = 4000000,
-     .help = "grants in memory"},
+     .help = "Maximum number of grants in the in-memory cache"},
     {"point", "state-directory", setting_text, MEMBER(state_directory), .fallback = "",
      .example = "/var/lib/lapse-agent",
-     .help = "a directory that stores the cluster's history and membership across restarts"},
+     .help = "Directory that stores the last known cluster history and membership across restarts"},
     {"metrics", "listen", set_address, MEMBER(metrics), .fallback = "",
      .accepted = "ADDRESS:PORT, [IPV6-ADDRESS]:PORT or unix:/PATH", .example = "127.0.0.1:7482",
-     .help = "for Prometheus: /metrics, /healthz, /readyz"},
+     .help = "Listen address for /metrics (Prometheus), /healthz and /readyz"},
     {"metrics", "allow", set_readers, MEMBER(readers), .fallback = "", .example = "#192.0.2.10",
-     .help = "networks that may read them, beside this machine; with commas between"},
+     .help = "Comma-separated networks that may read the metrics, in addition to loopback"},
     {"log", "level", setting_word, MEMBER(log_level), .fallback = "info", .words = log_level_names, .live = true,
-     .help = "debug, info, warn or error"},
+     .help = "Log level: debug, info, warn or error"},
     {"log", "format", setting_word, MEMBER(log_format), .fallback = "text", .words = log_format_names, .live = true,
-     .help = "text or json"},
+     .help = "Log format: text or json"},
     {.key = NULL},
 #undef MEMBER
 };
@@ -137,8 +140,8 @@ lapse_result point_config_finish(const char *file, struct point_config *config, 
     if (config->metrics[0] == '\0' || (point_address_parse(config->metrics, &local) && local) || config->readers.n > 0)
         return lapse_ok();
     return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                      "%s: metrics.listen can be reached from elsewhere: set metrics.allow to the address of who reads "
-                      "them, or listen on 127.0.0.1",
+                      "%s: metrics.listen is not a loopback address, so metrics.allow is required; set it to the "
+                      "address of your monitoring system, or listen on 127.0.0.1",
                       file);
 }
 

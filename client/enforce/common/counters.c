@@ -16,7 +16,7 @@ static const char *const names[] = {
     "BEHIND",       "LOCKED",          "UNKNOWN_TOKEN", "BAD_TOKEN",   "FOREIGN_CALLER", "PUBLIC",
     "OUT_OF_SCOPE", "NO_REASON",       "PENDING",       "DENIED",      "REFUSED",        "SIGNER_REMOVED",
     "OTHER"};
-_Static_assert(ARRAY_LEN(names) <= COUNTERS_REASONS, "one counter for each reason");
+_Static_assert(ARRAY_LEN(names) <= COUNTERS_REASONS, "COUNTERS_REASONS must cover every reason");
 
 bool counters_count(struct counters *counters, const char *reason, int64_t took_us, int64_t now_us)
 {
@@ -37,12 +37,13 @@ bool counters_count(struct counters *counters, const char *reason, int64_t took_
 void counters_write(struct counters *counters, struct exposition *page)
 {
     char labels[40];
-    exposition_metric(page, "lapse_guard_decisions_total", "counter", "Decisions by reason");
+    exposition_metric(page, "lapse_guard_decisions_total", "counter", "Access decisions by reason");
     for (size_t i = 0; i < ARRAY_LEN(names); i++) {
         (void)snprintf(labels, sizeof labels, "reason=\"%s\"", names[i]);
         exposition_sample(page, "lapse_guard_decisions_total", labels,
                           (double)atomic_load_explicit(&counters->reasons[i].decisions, memory_order_relaxed));
     }
-    exposition_metric(page, "lapse_guard_decision_seconds", "histogram", "Time of a decision, without HTTP or gRPC");
+    exposition_metric(page, "lapse_guard_decision_seconds", "histogram",
+                      "Duration of an access decision, excluding HTTP or gRPC processing");
     exposition_histogram(page, "lapse_guard_decision_seconds", "", &counters->took, 1);
 }

@@ -22,10 +22,12 @@ lapse_result databases_get(const struct databases *databases, const char *name, 
     if (*item != NULL)
         return lapse_ok();
     if (*databases->n == databases->n_max)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "there are more than %u databases: run a second %s",
-                          databases->n_max, databases->program);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "too many databases; the limit is %u, so run a second %s for the others", databases->n_max,
+                          databases->program);
     if (*name == '\0' || strlen(name) > databases->name_max)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a database's name has 1 to %u bytes", databases->name_max);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a database name must be 1 to %u bytes long",
+                          databases->name_max);
     *item = (char *)databases->first + (*databases->n)++ * databases->size;
     settings_set_defaults(databases->table, *item);
     memcpy(*item, name, strlen(name) + 1);
@@ -47,9 +49,10 @@ lapse_result databases_add_role(struct database_role *roles, uint32_t *n, size_t
         return result;
     for (uint32_t i = 0; i < *n; i++)
         if (strcmp(roles[i].action, action) == 0)
-            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the action has a role already: %s", roles[i].name);
+            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the action is already mapped to the role %s",
+                              roles[i].name);
     if (*n == LIMIT_DATABASE_ROLES)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "there are more than %u roles", LIMIT_DATABASE_ROLES);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "too many roles; the limit is %u", LIMIT_DATABASE_ROLES);
     result = setting_take_text(value, roles[*n].name, name_max + 1, error);
     if (lapse_is_ok(result))
         CHECK(slice_to_cstr(slice_str(action), roles[(*n)++].action, sizeof roles->action)); /* validated above */

@@ -54,7 +54,8 @@ static lapse_result read_kept(struct kept *kept, const char *directory, const ch
     CHECK(snprintf(kept->path, PATH_SIZE, "%s/%s", directory, name) < PATH_SIZE);
     (void)snprintf(put_aside, sizeof put_aside, "%s.before-%lld", kept->path, (long long)(clock_wall_ms() / 1000));
     if (aside && rename(kept->path, put_aside) != 0 && errno != ENOENT)
-        return lapse_fail(error, LAPSE_UNAVAILABLE, "%s: can't be put aside: %s", kept->path, strerror(errno));
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot rename %s to a backup file: %s", kept->path,
+                          strerror(errno));
     int fd = open(kept->path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
     if (fd < 0 && errno == ENOENT)
         return lapse_ok();
@@ -63,7 +64,7 @@ static lapse_result read_kept(struct kept *kept, const char *directory, const ch
     if (fd >= 0)
         (void)close(fd);
     if (n < 0)
-        return lapse_fail(error, LAPSE_UNAVAILABLE, "%s: can't be read: %s", kept->path, strerror(cause));
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot read %s: %s", kept->path, strerror(cause));
     text[n] = '\0';
     return lapse_ok();
 }
@@ -88,7 +89,7 @@ static void *run_writer(void *arg)
         kept->changed = false;
         CHECK(pthread_mutex_unlock(&file->lock) == 0);
         if (!lapse_is_ok(replace_file(kept->path, slice_of(line, (size_t)len), &error)))
-            log_error("what this point knows of the cluster's history can't be kept", LOG_STR("error", error.message));
+            log_error("cannot save the cluster's history to the state directory", LOG_STR("error", error.message));
         CHECK(pthread_mutex_lock(&file->lock) == 0);
     }
     CHECK(pthread_mutex_unlock(&file->lock) == 0);
@@ -122,11 +123,14 @@ static lapse_result read_head(struct history_file *file, const char *text, struc
         return lapse_ok();
     lapse_result result = audit_line_parse(text, strlen(text), &line, &inner);
     if (!lapse_is_ok(result))
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s: no kept head: %s", path, inner.message);
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s does not contain a valid signed audit log head: %s",
+                          path, inner.message);
     buf_init(&bytes, sizeof file->head);
     if (line.kind != AUDIT_LINE_HEAD || !lapse_is_ok(codec_encode(&schema_signed_head, &line.head, &bytes))) {
-        result =
-            lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s: no kept head; --accept-new-history puts it aside", path);
+        result = lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                            "%s does not contain a valid signed audit log head; start with --accept-new-history to "
+                            "rename the file and continue",
+                            path);
     } else {
         memcpy(file->head, bytes.data, bytes.len);
         file->head_len = bytes.len;
@@ -142,7 +146,7 @@ void history_file_keep_head(struct history_file *file, struct lapse_bytes bytes)
     if (file == NULL)
         return;
     if (!lapse_is_ok(codec_decode(&schema_signed_head, slice_of(bytes.data, bytes.len), &head, NULL))) {
-        log_error("a malformed head of the audit log was not kept");
+        log_error("received a malformed signed audit log head; it was not saved");
         return;
     }
     schedule_write(file, &file->head_text, audit_head_line(&head));
@@ -181,7 +185,9 @@ static lapse_result read_known(struct history_file *file, const char *text, stru
                           file->known_text.path);
     if (!is_read || version != HISTORY_VERSION || known.epoch == 0)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                          "%s: not what was written there; --accept-new-history puts it aside", file->known_text.path);
+                          "%s is corrupt or has an unsupported format; start with --accept-new-history to rename the "
+                          "file and continue",
+                          file->known_text.path);
     file->known = known;
     return lapse_ok();
 }
@@ -207,12 +213,13 @@ lapse_result history_file_open(const char *directory, bool accept_new, struct hi
 {
     char text[TEXT_SIZE];
     if (*directory == '\0' && accept_new)
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                          "--accept-new-history: point.state-directory is not set, so nothing is kept");
+        return lapse_fail(
+            error, LAPSE_FAILED_PRECONDITION,
+            "--accept-new-history has no effect: point.state-directory is not set, so no history is stored");
     if (*directory == '\0')
         return lapse_ok();
     if (!own_directory_make(directory))
-        return lapse_fail(error, LAPSE_UNAVAILABLE, "point.state-directory: %s: can't be made: %s", directory,
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "point.state-directory: cannot create %s: %s", directory,
                           strerror(errno));
     struct history_file *file = mem_calloc(1, sizeof *file);
     lapse_result result = read_kept(&file->head_text, directory, HEAD_FILE_NAME, accept_new, text, error);

@@ -38,26 +38,34 @@ static lapse_result render_metrics(void *arg, struct buf *out)
         const char *name, *type, *help;
         double value;
     } rows[] = {
-        {"lapse_guard_ready", "gauge", "1 while the guard decides; 0: it denies everything",
+        {"lapse_guard_ready", "gauge", "1 if this enforcement point can check access; 0 if it denies all access",
          status.state == LAPSE_GUARD_DECIDING},
-        {"lapse_guard_state", "gauge", "1 starting, 2 deciding, 3 stale, 4 fenced, 5 failed", status.state},
+        {"lapse_guard_state", "gauge",
+         "State of this enforcement point: 1 starting, 2 deciding (normal), 3 stale (lease expired), 4 fenced, 5 "
+         "failed",
+         status.state},
         {"lapse_guard_history_mismatch", "gauge",
-         "1 while everything is denied since the cluster's history isn't the one that this point knows",
+         "1 if all access is denied because the cluster's history differs from the history that this point has "
+         "recorded",
          status.history_rejected},
-        {"lapse_guard_staleness_seconds", "gauge", "Since the cluster was last heard; -1: never",
-         to_seconds(status.staleness_ms)},
-        {"lapse_guard_lease_remaining_seconds", "gauge", "How long the guard may still decide",
+        {"lapse_guard_staleness_seconds", "gauge",
+         "Time since the last message from the cluster; -1 if there has been none", to_seconds(status.staleness_ms)},
+        {"lapse_guard_lease_remaining_seconds", "gauge", "Time until this enforcement point's lease expires",
          to_seconds(status.valid_for_ms)},
-        {"lapse_guard_revision", "gauge", "Revision of the cache", (double)status.revision},
+        {"lapse_guard_revision", "gauge", "Cluster revision that the grant cache has reached", (double)status.revision},
         {"lapse_guard_grants", "gauge", "Grants in the cache", (double)status.grants},
         {"lapse_guard_sessions", "gauge", "Open sessions", (double)status.sessions},
-        {"lapse_guard_resyncs_total", "counter", "Snapshots taken again", (double)status.resyncs},
-        {"lapse_guard_reconnects_total", "counter", "Connections to the cluster lost", (double)status.reconnects},
-        {"lapse_guard_registrations_total", "counter", "Instances registered", (double)status.registrations},
+        {"lapse_guard_resyncs_total", "counter", "Times that the grant cache was reloaded from a snapshot",
+         (double)status.resyncs},
+        {"lapse_guard_reconnects_total", "counter", "Times that the connection to the cluster was lost",
+         (double)status.reconnects},
+        {"lapse_guard_registrations_total", "counter", "Times that this enforcement point registered with the cluster",
+         (double)status.registrations},
         {"lapse_guard_certificate_remaining_seconds", "gauge",
-         "Until this point's certificate ends; 0: it is over, or can't be used", certificate_left_s(point->config)},
+         "Time until this enforcement point's certificate expires; 0 if it has expired or is unusable",
+         certificate_left_s(point->config)},
         {"lapse_guard_machine_paused_seconds_total", "counter",
-         "Time for which a hypervisor had paused this machine and its clock, as far as it was noticed",
+         "Total detected time for which a hypervisor paused this machine and its clock",
          (double)clock_paused_us() / 1e6},
     };
     struct exposition page = exposition_begin(out);
@@ -66,11 +74,12 @@ static lapse_result render_metrics(void *arg, struct buf *out)
         exposition_number(&page, rows[i].name, rows[i].type, rows[i].help, rows[i].value);
     if (point->callbacks.metrics != NULL)
         point->callbacks.metrics(point, &page);
-    exposition_metric(&page, "lapse_guard_session_termination_seconds", "histogram",
-                      "From when this point knew that access is over to when its session was ended");
+    exposition_metric(
+        &page, "lapse_guard_session_termination_seconds", "histogram",
+        "Time from detecting that a session's access is no longer valid to the termination of the session");
     exposition_histogram(&page, "lapse_guard_session_termination_seconds", "", &guard_ending_times, 10);
     exposition_metric(&page, "lapse_guard_confirmation_seconds", "histogram",
-                      "From when this point heard of a change to when it had confirmed it, ended sessions included");
+                      "Time from receiving a change to confirming it to the cluster, including session termination");
     exposition_histogram(&page, "lapse_guard_confirmation_seconds", "", &guard_confirming_times, 10);
     exposition_process(&page, lapse_version());
     return exposition_end(&page);

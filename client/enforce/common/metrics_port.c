@@ -28,17 +28,17 @@ static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, 
     buf_init(&page, LIMIT_METRICS_BYTES);
     if (strcmp(method, MHD_HTTP_METHOD_GET) != 0 && strcmp(method, MHD_HTTP_METHOD_HEAD) != 0) {
         status = MHD_HTTP_METHOD_NOT_ALLOWED;
-        strcpy(line, "only GET and HEAD");
+        strcpy(line, "method not allowed; use GET or HEAD");
     } else if (strcmp(url, "/metrics") == 0) {
         if (!lapse_is_ok(port->render(port->arg, &page))) {
             status = MHD_HTTP_INTERNAL_SERVER_ERROR;
-            strcpy(line, "the metrics are longer than their limit");
+            strcpy(line, "the metrics page exceeds its size limit");
         }
     } else if (strcmp(url, "/readyz") == 0) {
         status = port->is_ready(port->arg, line) ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE;
     } else if (strcmp(url, "/healthz") != 0) {
         status = MHD_HTTP_NOT_FOUND;
-        strcpy(line, "there are /metrics, /healthz and /readyz");
+        strcpy(line, "not found; the available paths are /metrics, /healthz and /readyz");
     }
     const char *type = page.len > 0 ? EXPOSITION_TYPE : HTTP1_TEXT;
     if (page.len == 0)

@@ -27,7 +27,7 @@ static void on_state(void *arg, enum lapse_guard_state state, const char *messag
     if (state == LAPSE_GUARD_DECIDING)
         log_info("deciding", LOG_STR("state", name), LOG_STR("message", message));
     else
-        log_warn("denying everything", LOG_STR("state", name), LOG_STR("message", message));
+        log_warn("denying all access", LOG_STR("state", name), LOG_STR("message", message));
     if (point->callbacks.guard.on_state != NULL)
         point->callbacks.guard.on_state(arg, state, message);
 }
@@ -102,9 +102,9 @@ static bool read_certificate(void *arg, bool again)
     struct lapse_error error;
     bool usable = lapse_is_ok(lapse_guard_reload(point->guard, &error));
     if (usable)
-        log_info("the certificate was read anew");
+        log_info("certificate reloaded");
     else if (!again)
-        log_error("the certificate can't be read anew; the one in use stays", LOG_STR("error", error.message));
+        log_error("cannot reload the certificate; the current one remains in use", LOG_STR("error", error.message));
     if (point->callbacks.renewed != NULL)
         point->callbacks.renewed(point);
     return usable;
@@ -123,10 +123,10 @@ static void on_signal(uv_signal_t *handle, int signal)
             log_info("configuration reloaded",
                      LOG_SLICE("changed", changed.len > 0 ? buf_slice(&changed) : slice_str("nothing")));
         else
-            log_error("configuration not reloaded; nothing has changed", LOG_STR("error", error.message));
+            log_error("cannot reload the configuration; the previous settings remain in effect",
+                      LOG_STR("error", error.message));
         if (held.len > 0)
-            log_warn("these settings have changed, too, but stay as they were until this program is restarted",
-                     LOG_SLICE("settings", buf_slice(&held)));
+            log_warn("some changed settings take effect only after a restart", LOG_SLICE("settings", buf_slice(&held)));
         notify_ready();
         buf_free(&changed);
         buf_free(&held);
@@ -157,7 +157,7 @@ static void on_timer(uv_timer_t *timer)
     struct lapse_guard_status status;
     int64_t paused_ms = clock_paused_news_ms();
     if (paused_ms > 0)
-        log_warn("this machine was paused, and its clock with it", LOG_I64("ms", paused_ms));
+        log_warn("detected that this machine and its clock were paused", LOG_I64("ms", paused_ms));
     notify_watchdog(); /* A hung process terminates no sessions, so systemd must detect it. */
     lapse_guard_get_status(point->guard, &status);
     if (status.state == LAPSE_GUARD_STARTING && status.message[0] != '\0' &&
@@ -223,11 +223,10 @@ lapse_result point_serve(struct point *point, struct lapse_error *error)
         return lapse_fail(
             error, LAPSE_FAILED_PRECONDITION,
             "an operator has locked the point \"%s\". Run \"lapse unlock point:%s\" before you start it again", id, id);
-    return lapse_fail(
-        error, LAPSE_FAILED_PRECONDITION,
-        "another process has registered as \"%s\", so this one may not decide any more; give each its own "
-        "point.id, for example %.20s-${hostname} in a file that several machines share",
-        id, id);
+    return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                      "another process has registered with the point ID \"%s\", so this process can no longer allow "
+                      "access; give each process its own point.id, for example %.20s-${hostname} in a shared file",
+                      id, id);
 }
 
 void point_end(struct point *point)

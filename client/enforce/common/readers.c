@@ -13,7 +13,8 @@ lapse_result agent_readers_parse(const char *text, struct agent_readers *readers
     do {
         size_t len = strcspn(text, ", ");
         if (parsed.n == LIMIT_METRICS_READERS)
-            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "there are more than %u networks", LIMIT_METRICS_READERS);
+            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "too many networks; the limit is %u",
+                              LIMIT_METRICS_READERS);
         /* A plain address is a network with a single host. */
         struct network *network = &parsed.networks[parsed.n++];
         if (!address_parse(slice_of(text, len), network) && !network_parse_strict(slice_of(text, len), network, &why))

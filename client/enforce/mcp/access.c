@@ -26,11 +26,11 @@
 static const struct setting access_settings[] = {
 #define MEMBER(name) SETTING_MEMBER(struct mcp_access_config, name)
     {"access", "requests", setting_switch, MEMBER(requests), .fallback = "yes", .live = true,
-     .help = "what an agent has no grant for is requested in its name"},
+     .help = "Whether the gateway requests a grant on behalf of an AI agent that has none"},
     {"access", "duration-ms", setting_number, MEMBER(duration_ms), .fallback = "900000", .min = 1000, .max = 86400000,
-     .live = true, .help = "of such a grant, unless its rule allows less"},
+     .live = true, .help = "Duration of a grant that the gateway requests, unless the policy rule sets a lower limit"},
     {"access", "wait-ms", setting_number, MEMBER(wait_ms), .fallback = "40000", .max = LIMIT_MCP_ACCESS_WAIT_MS,
-     .live = true, .help = "how long a call waits for an approver"},
+     .live = true, .help = "How long a tool call waits for approval"},
     {.key = NULL},
 #undef MEMBER
 };
@@ -83,12 +83,14 @@ lapse_result mcp_access_identify(struct mcp_access *access, struct mcp_agent *ag
     }
     if (is_undecided(decision.verdict))
         return lapse_fail(error, LAPSE_UNAVAILABLE,
-                          "the gateway can't check access now: %s (%s). Try again in a few seconds",
+                          "the gateway cannot check access now: %s (%s). Retry in a few seconds",
                           reason_text(decision.verdict), decision.verdict);
     if (strcmp(decision.verdict, "LOCKED") == 0)
-        return lapse_fail(error, LAPSE_PERMISSION_DENIED, "you, your login or this server is locked: ask an operator");
+        return lapse_fail(error, LAPSE_PERMISSION_DENIED,
+                          "your identity, your login or this server is locked; contact an operator");
     return lapse_fail(error, LAPSE_UNAUTHENTICATED,
-                      "show a certificate, or the token of an active grant on %s in the way it is bound: %s (%s)",
+                      "authentication failed: present a client certificate, or the token of an active grant on %s from "
+                      "the client that it is bound to: %s (%s)",
                       access->server, reason_text(decision.verdict), decision.verdict);
 }
 
@@ -202,7 +204,7 @@ static void answer(struct mcp_ask *ask)
 
 static void refuse_busy(struct mcp_ask *ask)
 {
-    mcp_ask_refuse(ask, "BUSY", "Too many calls wait for access at this gateway. Call again in a few seconds.");
+    mcp_ask_refuse(ask, "BUSY", "Too many calls are waiting for access at this gateway. Retry in a few seconds.");
     answer(ask);
 }
 
@@ -506,7 +508,7 @@ struct mcp_ask *mcp_access_ask(struct mcp_access *access, const struct mcp_quest
     if (!lapse_is_ok(mcp_target_of_call(&access->config.mappings, access->server, question->kind, question->params,
                                         &ask->target, &error))) {
         ask->target = (struct mcp_target){.resource = ""};
-        mcp_ask_refuse(ask, "BAD_VALUE", "It is not valid: %s.", error.message);
+        mcp_ask_refuse(ask, "BAD_VALUE", "The call is invalid: %s.", error.message);
     }
     return ask;
 }
@@ -541,7 +543,7 @@ lapse_result mcp_access_new(struct point *point, const char *server, const struc
     struct mcp_access *access = mem_calloc(1, sizeof *access);
     lapse_result result = lapse_client_new(&options, &access->client, error);
     if (lapse_is_ok(result) && !async_notify_init(&access->wake, &point->loop, on_wake))
-        result = lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "no file descriptor is left: raise the limit");
+        result = lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "out of file descriptors; raise the limit on open files");
     if (!lapse_is_ok(result)) {
         lapse_client_free(access->client);
         free(access);

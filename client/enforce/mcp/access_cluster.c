@@ -16,8 +16,8 @@
 #include "client/enforce/mcp/access_internal.h"
 #include "proto/grant/reasons.h"
 
-#define NO_DETOUR "Do not try to reach the same end in another way; tell your user."
-#define NO_REASON_GIVEN "(the agent gave no reason)"
+#define NO_DETOUR "Do not try to achieve the same result in another way; tell your user."
+#define NO_REASON_GIVEN "(the AI agent gave no reason)"
 
 /* --- Messages ----------------------------------------------------------------------------------------------------- */
 
@@ -38,12 +38,12 @@ void mcp_ask_refuse(struct mcp_ask *ask, const char *verdict, const char *format
 void mcp_ask_refuse_as_guard(struct mcp_ask *ask, const char *verdict)
 {
     if (strcmp(verdict, "LOCKED") == 0)
-        mcp_ask_refuse(ask, verdict, "You, your login or %.256s is locked. " NO_DETOUR, ask->target.resource);
+        mcp_ask_refuse(ask, verdict, "Your identity, your login or %.256s is locked. " NO_DETOUR, ask->target.resource);
     else if (strcmp(verdict, "UNKNOWN_TOKEN") == 0)
-        mcp_ask_refuse(ask, verdict, "Your token has ended. Stop working, and tell your user.");
+        mcp_ask_refuse(ask, verdict, "Your token is no longer valid. Stop working, and tell your user.");
     else if (strcmp(verdict, "STALE") == 0 || strcmp(verdict, "STARTING") == 0 || strcmp(verdict, "FAILED") == 0 ||
              strcmp(verdict, "FENCED") == 0)
-        mcp_ask_refuse(ask, verdict, "The gateway can't check access now: %s (%s). Call again in a few seconds.",
+        mcp_ask_refuse(ask, verdict, "The gateway cannot check access now: %s (%s). Retry in a few seconds.",
                        reason_text(verdict), verdict);
     else
         mcp_ask_refuse(ask, verdict, "You have no access to %.256s: %s (%s). Tell your user.", ask->target.resource,
@@ -57,7 +57,7 @@ static void refuse_as_cluster(struct mcp_ask *ask, const struct lapse_error *err
     if (code == LAPSE_UNAVAILABLE || code == LAPSE_DEADLINE_EXCEEDED || code == LAPSE_UNKNOWN ||
         code == LAPSE_CANCELLED)
         mcp_ask_refuse(ask, "CLUSTER_TIMEOUT",
-                       "The gateway could not ask for access in time. Call again in a few seconds.");
+                       "The gateway's access request to the cluster timed out. Retry in a few seconds.");
     else
         mcp_ask_refuse(ask, "REFUSED", "Access to %.256s is refused: %s. " NO_DETOUR, ask->target.resource,
                        error->message);
@@ -85,11 +85,10 @@ static void refuse_pending(struct mcp_ask *ask, const char *request, const struc
     char approvers[320];
     name_approvers(steps, n, approvers, sizeof approvers);
     (void)snprintf(ask->request, sizeof ask->request, "%s", request);
-    mcp_ask_refuse(
-        ask, "PENDING",
-        "Your request %s for %.256s waits for approval by %s. Tell your user: an approver runs `lapse approve "
-        "%s`. Then make the same call again; that makes no second request.",
-        request, ask->target.resource, approvers, request);
+    mcp_ask_refuse(ask, "PENDING",
+                   "Your request %s for %.256s is waiting for approval by %s. Tell your user that an approver must run "
+                   "`lapse approve %s`. Then retry the same call; this does not create a second request.",
+                   request, ask->target.resource, approvers, request);
 }
 
 static void refuse_terminal(struct mcp_ask *ask, const struct lapse_grant *grant)
@@ -99,7 +98,7 @@ static void refuse_terminal(struct mcp_ask *ask, const struct lapse_grant *grant
     if (grant->state == LAPSE_STATE_TIMED_OUT || grant->state == LAPSE_STATE_CANCELLED)
         mcp_ask_refuse(ask, "DENIED", "Your request %s for %.256s %s. Ask your user before you call again.", grant->id,
                        ask->target.resource,
-                       grant->state == LAPSE_STATE_TIMED_OUT ? "was not decided in time" : "was withdrawn");
+                       grant->state == LAPSE_STATE_TIMED_OUT ? "timed out without a decision" : "was withdrawn");
     else
         mcp_ask_refuse(ask, "DENIED", "Your %s %s for %.256s was %s%s%s%s%s. " NO_DETOUR, denied ? "request" : "grant",
                        grant->id, ask->target.resource, denied ? "denied" : "revoked",
@@ -135,7 +134,7 @@ lapse_result mcp_cluster_preview(struct mcp_ask *ask, const struct lapse_preview
     if (!lapse_is_ok(result) || (preview->n_previews > 0 && preview->n_previews <= n))
         return result;
     lapse_preview_free(preview);
-    return lapse_fail(error, LAPSE_UNKNOWN, "the node's answer doesn't fit the question");
+    return lapse_fail(error, LAPSE_UNKNOWN, "the node's response does not match the request");
 }
 
 /* Waits until the guard has reached the grant's revision. The guard may learn the cluster's newest revision only with
@@ -216,18 +215,18 @@ static bool refuse_if_incomplete(struct mcp_ask *ask, const struct lapse_access_
         (access_preview->binds_certificate && !agent->has_certificate) ||
         (access_preview->binds_network && agent->address[0] == '\0'))
         mcp_ask_refuse(ask, "BINDING_MISSING",
-                       "Access to %.256s is only for an agent that connects over the network with its own certificate. "
+                       "Access to %.256s requires an AI agent that connects over the network with its own certificate. "
                        "Tell your user.",
                        ask->target.resource);
     else if (no_reason || no_ticket)
-        mcp_ask_refuse(ask, "NO_REASON", "Access to %.256s has to be requested. Make the same call again with%s%s%s.",
+        mcp_ask_refuse(ask, "NO_REASON", "Access to %.256s must be requested. Retry the same call with%s%s%s.",
                        ask->target.resource,
                        no_reason ? " the argument \"" MCP_REASON_ARGUMENT
-                                   "\": one sentence for a person, which says why "
-                                   "you need it"
+                                   "\": one sentence that tells a human reviewer why you need access"
                                  : "",
                        no_reason && no_ticket ? "; and with" : "",
-                       no_ticket ? " the argument \"" MCP_TICKET_ARGUMENT "\": the ticket that you work on" : "");
+                       no_ticket ? " the argument \"" MCP_TICKET_ARGUMENT "\": the ticket that you are working on"
+                                 : "");
     return ask->answer.verdict != NULL;
 }
 
@@ -280,8 +279,8 @@ void mcp_cluster_find_grant(struct mcp_ask *ask)
         refuse_pending(ask, access_preview->grant_id, access_preview->steps, access_preview->n_steps);
     else if (!ask->requests || strlen(item.resource) > LIMIT_RESOURCE)
         mcp_ask_refuse(ask, "NO_GRANT",
-                       "You have no grant for \"%s\" on %.256s, and the gateway requests none for it. Tell your user: "
-                       "`lapse request` asks for one.",
+                       "You have no grant for \"%s\" on %.256s, and the gateway does not request one automatically. "
+                       "Tell your user to request it with `lapse request`.",
                        item.action, item.resource);
     else if (!refuse_if_denied(ask, access_preview) && !refuse_if_incomplete(ask, access_preview))
         request(ask, access_preview);

@@ -84,8 +84,8 @@ static void annotate_entry(const struct mcp_ask *ask, const struct mcp_listed *l
 {
     static const char *const notes[LAPSE_AVAILABILITY_GRANTED + 1] = {
         [LAPSE_AVAILABILITY_PARTIAL] = "Access depends on the arguments.",
-        [LAPSE_AVAILABILITY_NEEDS_APPROVAL] = "A person has to approve access before it can be used.",
-        [LAPSE_AVAILABILITY_PENDING] = "Your request for access waits for approval."};
+        [LAPSE_AVAILABILITY_NEEDS_APPROVAL] = "A person has to approve access before you can use this.",
+        [LAPSE_AVAILABILITY_PENDING] = "Your request for access is waiting for approval."};
     const char *note = notes[listed->availability];
     const char *was = json_string_value(json_object_get(listed->entry, "description"));
     if (note != NULL)
@@ -98,7 +98,7 @@ static void annotate_entry(const struct mcp_ask *ask, const struct mcp_listed *l
                  "Why you need this call, in one sentence. A person reads it if access has to be requested.",
                  listed->needs_reason);
     if (listed->needs_ticket)
-        add_argument(listed->entry, MCP_TICKET_ARGUMENT, "The ticket that you work on.", true);
+        add_argument(listed->entry, MCP_TICKET_ARGUMENT, "The ticket that you are working on.", true);
 }
 
 void mcp_list_finish(struct mcp_ask *ask)

@@ -24,13 +24,15 @@ struct advisory_probe {
 const char *advisory_of_user(uid_t user)
 {
     if (user == 0)
-        return "the agent runs as root on the server's machine";
-    return user == geteuid() ? "the agent and the server run as the same user" : NULL;
+        return "the AI agent runs as root on the MCP server's machine";
+    return user == geteuid() ? "the AI agent and the MCP server run as the same user" : NULL;
 }
 
 const char *advisory_of_settings(const struct mcp_config *config)
 {
-    return config->secret_file[0] == '\0' ? "the server wants no secret: whoever reaches it needs no grant" : NULL;
+    return config->secret_file[0] == '\0'
+               ? "server.secret-file is not set, so any client that can reach the MCP server needs no grant"
+               : NULL;
 }
 
 /* Only the status matters. */
@@ -79,19 +81,20 @@ static void on_probed(uv_work_t *work, int ignored)
     probe->due_ms = clock_boot_ms() + (has_response ? PROBE_INTERVAL_MS : PROBE_RETRY_MS);
     if (!has_response)
         return;
-    *probe->found =
-        probe->status == 401 || probe->status == 403 ? NULL : "the server answers without the gateway's secret";
+    *probe->found = probe->status == 401 || probe->status == 403
+                        ? NULL
+                        : "the MCP server accepts requests without the gateway's secret";
     if (*probe->found != NULL)
-        log_warn("agents can get past this gateway", LOG_STR("reason", *probe->found));
+        log_warn("AI agents can bypass this gateway", LOG_STR("reason", *probe->found));
     else
-        log_info("the server refuses requests without the gateway's secret");
+        log_info("verified that the MCP server rejects requests without the gateway's secret");
 }
 
 struct advisory_probe *advisory_probe_new(uv_loop_t *loop, const struct mcp_config *config, const char **found)
 {
     struct advisory_probe *probe = mem_alloc(sizeof *probe);
     *probe = (struct advisory_probe){.loop = loop, .config = config, .found = found};
-    *found = "it is not known yet whether the server needs the gateway's secret";
+    *found = "the gateway has not yet verified that the MCP server requires its secret";
     advisory_probe_look(probe);
     return probe;
 }

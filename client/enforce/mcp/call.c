@@ -36,7 +36,7 @@ json_t *mcp_call_cancellation(const struct mcp_call *call)
 {
     json_t *message = json_pack("{s:s, s:s, s:{s:I, s:s}}", "jsonrpc", "2.0", "method", "notifications/cancelled",
                                 "params", "requestId", call->number, "reason",
-                                call->access_ended ? "Lapse has stopped the call" : "the agent has cancelled it");
+                                call->access_ended ? "Lapse has stopped the call" : "the AI agent cancelled the call");
     CHECK(message != NULL);
     return message;
 }
@@ -243,8 +243,9 @@ static struct mcp_taken handle_request(struct mcp_session *session, const struct
     if ((!repeats && (share->calls >= core->options.calls_per_agent || core->n_calls >= LIMIT_MCP_CALLS)) ||
         share->bytes + message->weight > LIMIT_MCP_AGENT_BYTES) {
         core->messages_refused++;
-        return (struct mcp_taken){.answer = failure_new(message, "Too many calls are under way at the gateway, so this "
-                                                                 "one was not made. Wait until some have finished.")};
+        return (struct mcp_taken){.answer =
+                                      failure_new(message, "The call was not made, because too many calls are in "
+                                                           "progress at the gateway. Retry after some have finished.")};
     }
     if (repeats) {
         json_t *checked = json_object_get(call->request.params, "arguments"); /* These lack the AI agent's reason. */
@@ -323,7 +324,7 @@ struct mcp_taken mcp_session_take(struct mcp_session *session, const struct mcp_
     }
     lapse_result result = mcp_access_identify(core->options.access, &session->agent, &error);
     if (lapse_is_ok(result) && (session->gone || core->stopping))
-        result = lapse_fail(&error, LAPSE_UNAVAILABLE, "This session has ended. Connect again.");
+        result = lapse_fail(&error, LAPSE_UNAVAILABLE, "This session is closed. Please reconnect.");
     if (!lapse_is_ok(result))
         return (struct mcp_taken){.answer = message->form == MCP_REQUEST ? failure_new(message, error.message) : NULL};
     if (message->form == MCP_RESPONSE) {
@@ -331,9 +332,10 @@ struct mcp_taken mcp_session_take(struct mcp_session *session, const struct mcp_
     } else if (message->treatment == MCP_UNKNOWN) {
         core->messages_refused++;
         if (message->form == MCP_REQUEST)
-            return (struct mcp_taken){.answer = mcp_error_new(message->id, MCP_METHOD_NOT_FOUND,
-                                                              "the gateway can't check %s, so it refuses it",
-                                                              message->method)};
+            return (struct mcp_taken){
+                .answer = mcp_error_new(message->id, MCP_METHOD_NOT_FOUND,
+                                        "the gateway rejects the method %s, because it cannot check access for it",
+                                        message->method)};
     } else if (message->form == MCP_REQUEST) {
         return handle_request(session, &session->agent, message, route);
     } else if (!session->initialized) {

@@ -39,30 +39,31 @@ static lapse_result set_listen(const struct setting *setting, const char *value,
         return setting_refuse(setting, value, error);
     if (!tls && !local)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "tokens would cross the network in clear: write https://%s, or listen on 127.0.0.1", address);
+                          "tokens would be sent over the network unencrypted; use https://%s, or listen on 127.0.0.1",
+                          address);
     return setting_text(setting, value, config, error);
 }
 
 static const struct setting settings[] = {
 #define MEMBER(name) SETTING_MEMBER(struct mcp_config, name)
     {"server", "name", set_name, MEMBER(name), .fallback = "", .accepted = "letters, digits, - and _",
-     .help = "the server's name in resources: mcp/NAME/TOOL"},
+     .help = "Name of the MCP server in resource names: mcp/NAME/TOOL"},
     {"server", "url", set_url, MEMBER(url), .fallback = "",
-     .accepted = "an http or https URL without a user or password", .help = "where the server is"},
+     .accepted = "an http or https URL without a user or password", .help = "URL of the MCP server"},
     {"server", "ca-file", setting_text, MEMBER(authorities), .fallback = "",
-     .help = "the authorities of the server's certificate, PEM; otherwise the system's"},
+     .help = "CA certificates that verify the MCP server (PEM); by default, the system's trust store"},
     {"server", "secret-file", setting_text, MEMBER(secret_file), .fallback = "", .live = true,
-     .help = "a file with the secret that the server wants"},
+     .help = "File with the secret that the MCP server requires"},
     {"server", "secret-header", set_name, MEMBER(secret_header), .fallback = "Authorization", .live = true,
-     .accepted = "the name of a header", .help = "the header that carries the secret"},
+     .accepted = "an HTTP header name", .help = "HTTP header that carries the secret"},
     {"agents", "listen", set_listen, MEMBER(listen), .fallback = "",
-     .accepted = "https://ADDRESS:PORT, http://127.0.0.1:PORT or unix:/PATH", .help = "where agents connect"},
+     .accepted = "https://ADDRESS:PORT, http://127.0.0.1:PORT or unix:/PATH", .help = "Listen address for AI agents"},
     {"agents", "origins", setting_text, MEMBER(origins), .fallback = "", .live = true,
-     .help = "values of the header Origin that are accepted, with commas between"},
+     .help = "Comma-separated values that are accepted in the Origin header"},
     {"agents", "calls-max", setting_number, MEMBER(calls_max), .fallback = "512", .min = 1, .max = LIMIT_MCP_CALLS,
-     .help = "calls of one agent at the same time"},
+     .help = "Maximum number of concurrent calls per AI agent"},
     {"agents", "sessions-max", setting_number, MEMBER(sessions_max), .fallback = "128", .min = 1,
-     .max = LIMIT_MCP_SESSIONS, .help = "sessions of one agent"},
+     .max = LIMIT_MCP_SESSIONS, .help = "Maximum number of sessions per AI agent"},
     {.key = NULL},
 #undef MEMBER
 };
@@ -74,7 +75,8 @@ static lapse_result apply_flags(const struct mcp_source *source, struct mcp_conf
         bool own = settings_find(settings, flag->section, flag->key) != NULL;
         if (flag->value == NULL && source->file == NULL && strcmp(flag->section, "cluster") == 0)
             return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                              "--%s is needed, or a file of settings; --example prints one", flag->name);
+                              "--%s is required without a configuration file; --example prints a sample file",
+                              flag->name);
         if (flag->value != NULL &&
             !lapse_is_ok(settings_set(own ? settings : point_settings, flag->section, flag->key, flag->value,
                                       own ? (void *)config : &config->point, &inner)))
@@ -102,10 +104,12 @@ lapse_result mcp_config_load(const struct mcp_source *source, struct mcp_config 
     if (!lapse_is_ok(result))
         return result;
     if (config->name[0] == '\0')
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the server needs a name: give --name, or set server.name");
-    if ((config->url[0] == '\0') == (source->command == NULL))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "name the server in one way: by --to URL or server.url, or by -- COMMAND");
+                          "the MCP server needs a name; pass --name, or set server.name");
+    if ((config->url[0] == '\0') == (source->command == NULL))
+        return lapse_fail(
+            error, LAPSE_INVALID_ARGUMENT,
+            "specify the MCP server in exactly one way: as a URL (--to or server.url), or as a command (-- COMMAND)");
     if (config->url[0] != '\0' && config->listen[0] == '\0')
         (void)snprintf(config->listen, sizeof config->listen, "http://127.0.0.1:7490");
     if (config->point.id[0] != '\0')
@@ -142,31 +146,32 @@ lapse_result mcp_config_read_secret(const struct mcp_config *config, struct buf 
                       memchr(file.data, ' ', file.len) == NULL;
         if (!usable || !lapse_is_ok(buf_printf(line, "%s: %s%.*s%c", config->secret_header, bearer ? "Bearer " : "",
                                                (int)file.len, (const char *)file.data, '\0')))
-            result =
-                lapse_fail(&inner, LAPSE_INVALID_ARGUMENT, "%s must have one line, the secret", config->secret_file);
+            result = lapse_fail(&inner, LAPSE_INVALID_ARGUMENT, "%s must contain exactly one line with the secret",
+                                config->secret_file);
     }
     buf_wipe(&file);
     return lapse_is_ok(result) ? result
                                : lapse_fail(error, LAPSE_FAILED_PRECONDITION, "server.secret-file: %s", inner.message);
 }
 
-const char mcp_config_example[] = "# lapse mcp --config FILE; see lapse-mcp(5).\n"
-                                  "\n"
-                                  "[cluster]\n"
-                                  "endpoints = 127.0.0.1:7400,127.0.0.1:7410,127.0.0.1:7420\n"
-                                  "certificate = /etc/lapse/mcp.pem\n"
-                                  "key = /etc/lapse/mcp.key\n"
-                                  "ca-file = /etc/lapse/ca.pem\n"
-                                  "\n"
-                                  "[point]\n"
-                                  "id = mcp-tickets-${hostname}\n"
-                                  "\n"
-                                  "# Its tools are the resources mcp/tickets/TOOL.\n"
-                                  "[server]\n"
-                                  "name = tickets\n"
-                                  "url = http://127.0.0.1:3001/mcp\n"
-                                  "# Only the gateway knows the server's secret, so agents can't go around it.\n"
-                                  "#secret-file = /etc/lapse/tickets.secret\n"
-                                  "\n"
-                                  "[agents]\n"
-                                  "listen = https://0.0.0.0:7490\n";
+const char mcp_config_example[] =
+    "# lapse mcp --config FILE; see lapse-mcp(5).\n"
+    "\n"
+    "[cluster]\n"
+    "endpoints = 127.0.0.1:7400,127.0.0.1:7410,127.0.0.1:7420\n"
+    "certificate = /etc/lapse/mcp.pem\n"
+    "key = /etc/lapse/mcp.key\n"
+    "ca-file = /etc/lapse/ca.pem\n"
+    "\n"
+    "[point]\n"
+    "id = mcp-tickets-${hostname}\n"
+    "\n"
+    "# The server's tools become the resources mcp/tickets/TOOL.\n"
+    "[server]\n"
+    "name = tickets\n"
+    "url = http://127.0.0.1:3001/mcp\n"
+    "# Give the server's secret only to the gateway, so that AI agents cannot bypass it.\n"
+    "#secret-file = /etc/lapse/tickets.secret\n"
+    "\n"
+    "[agents]\n"
+    "listen = https://0.0.0.0:7490\n";

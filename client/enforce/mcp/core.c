@@ -238,16 +238,17 @@ void mcp_core_write_metrics(struct mcp_core *core, struct exposition *page)
                                          [LAPSE_TOOL_CALL_KILLED] = "outcome=\"killed\"",
                                          [LAPSE_TOOL_CALL_NOT_SENT] = "outcome=\"not_sent\"",
                                          [LAPSE_TOOL_CALL_CANCEL_REQUESTED] = "outcome=\"cancel_requested\""};
-    exposition_number(page, "lapse_mcp_sessions", "gauge", "Open sessions of agents", core->n_sessions);
-    exposition_number(page, "lapse_mcp_calls", "gauge", "Requests that wait, run, or may still run at the server",
-                      core->n_calls);
-    exposition_metric(page, "lapse_mcp_calls_total", "counter", "Calls that need a grant, by how they were over");
+    exposition_number(page, "lapse_mcp_sessions", "gauge", "Open sessions of AI agents", core->n_sessions);
+    exposition_number(page, "lapse_mcp_calls", "gauge",
+                      "Requests that are waiting, running, or possibly still running on the MCP server", core->n_calls);
+    exposition_metric(page, "lapse_mcp_calls_total", "counter", "Calls that require a grant, by outcome");
     exposition_sample(page, "lapse_mcp_calls_total", "outcome=\"refused\"", (double)core->calls_refused);
     for (size_t i = LAPSE_TOOL_CALL_COMPLETED; i < ARRAY_LEN(labels); i++)
         exposition_sample(page, "lapse_mcp_calls_total", labels[i], (double)core->verdicts[i]);
     exposition_number(page, "lapse_mcp_messages_refused_total", "counter",
-                      "Messages of agents with an unknown method, or past a limit", (double)core->messages_refused);
+                      "Messages from AI agents that were rejected for an unknown method or an exceeded limit",
+                      (double)core->messages_refused);
     exposition_number(page, "lapse_mcp_messages_dropped_total", "counter",
-                      "Messages of the server that were not passed on, such as late results",
+                      "Messages from the MCP server that were not forwarded, such as late results",
                       (double)core->messages_dropped);
 }

@@ -60,7 +60,7 @@ static void handle_response(struct mcp_call *call, json_t *answer)
     json_t *result = json_object_get(answer, "result"), *type = json_object_get(result, "resultType");
     if (string_equals(type, "task") || json_is_object(json_object_get(result, "task"))) {
         mcp_server_stopped(call, MCP_FATE_UNKNOWN,
-                           "it has turned the call into a task, which the gateway can't follow");
+                           "the server converted the call into an asynchronous task, which the gateway cannot track");
         return;
     }
     if (!mcp_call_may_pass(call)) {
@@ -89,8 +89,7 @@ static void handle_response(struct mcp_call *call, json_t *answer)
         return;
     }
     if (call->request.treatment == MCP_GREETING && result != NULL && !handle_greeting(call, result))
-        mcp_call_fail(call,
-                      "The server speaks a version of the protocol that the gateway doesn't know. Upgrade Lapse.");
+        mcp_call_fail(call, "The MCP server uses a protocol version that the gateway does not support. Upgrade Lapse.");
     mcp_call_answer(call, json_incref(answer));
     json_t *code = json_object_get(json_object_get(answer, "error"), "code");
     if (call->access != NULL && call->request.version != NULL &&
@@ -206,7 +205,8 @@ void mcp_server_message(struct mcp_session *session, struct mcp_call *call, stru
         if (!forward_message(session, call, message)) {
             session->core->messages_dropped++;
             /* Respond with an error, because the tool would otherwise wait forever. */
-            json_t *refusal = id == NULL ? NULL : mcp_error_new(id, MCP_REFUSED, "the gateway has not passed this on");
+            json_t *refusal =
+                id == NULL ? NULL : mcp_error_new(id, MCP_REFUSED, "the gateway did not forward this request");
             if (refusal != NULL && !session->gone)
                 mcp_session_send(session, NULL, refusal);
             json_decref(refusal);
@@ -228,7 +228,7 @@ void mcp_server_message(struct mcp_session *session, struct mcp_call *call, stru
 static void fail_unanswered(struct mcp_call *call, enum mcp_fate fate, const char *why)
 {
     char text[600];
-    (void)snprintf(text, sizeof text, "The gateway has no answer from the server: %.400s. %s", why,
+    (void)snprintf(text, sizeof text, "The gateway received no result from the MCP server: %.400s. %s", why,
                    fate == MCP_FATE_UNSENT ? "The call was not made." : "The call may have had an effect.");
     mcp_call_fail(call, text);
 }
@@ -260,7 +260,7 @@ void mcp_server_gone(struct mcp_session *session, enum mcp_fate fate, const char
         if (call->sent) {
             mcp_server_stopped(call, fate, why);
         } else {
-            mcp_call_fail(call, "The server has ended this session, so the call was not made. Connect again.");
+            mcp_call_fail(call, "The MCP server closed this session, so the call was not made. Please reconnect.");
             mcp_call_cancel(call, false);
         }
     }

@@ -116,7 +116,8 @@ static void on_stop(struct point *point, int signal)
 {
     struct gateway *gateway = gateway_of(point);
     uint32_t waiting = gateway->phase == SERVING && signal == SIGTERM ? http_front_drain(gateway->http_front) : 0;
-    log_info(waiting > 0 ? "no new calls; ends when the last one has finished" : "stopping", LOG_U64("calls", waiting));
+    log_info(waiting > 0 ? "rejecting new calls; exiting after the last call finishes" : "stopping",
+             LOG_U64("calls", waiting));
     if (waiting > 0)
         gateway->phase = DRAINING;
     else
@@ -193,8 +194,10 @@ static lapse_result reserve_instance_number(struct point_config *config, struct 
         }
         return lapse_ok();
     }
-    return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
-                      "%u gateways run with this point.id: end some, or choose another", LIMIT_MCP_SERVERS);
+    return lapse_fail(
+        error, LAPSE_RESOURCE_EXHAUSTED,
+        "%u gateways are already running with this point.id, which is the limit; stop some, or choose another point.id",
+        LIMIT_MCP_SERVERS);
 }
 
 static lapse_result start_point(struct gateway *gateway, bool accept_new_history, struct lapse_error *error)
@@ -216,7 +219,7 @@ static lapse_result start_point(struct gateway *gateway, bool accept_new_history
         return result;
     const char *advisory = has_url ? advisory_of_settings(gateway->config) : gateway->agent.advisory;
     if (advisory != NULL)
-        log_warn("agents can get past this gateway", LOG_STR("reason", advisory));
+        log_warn("AI agents can bypass this gateway", LOG_STR("reason", advisory));
     char below[LIMIT_RESOURCE + 1];
     (void)snprintf(below, sizeof below, "mcp/%s/*", gateway->config->name);
     const struct point_options options = {

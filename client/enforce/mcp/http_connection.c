@@ -220,7 +220,7 @@ static void on_data(struct stream *stream, struct slice bytes)
     connection->keep_alive = false;
     if (connection->state == HTTP_READING)
         http_respond(connection, 400, "", "text/plain",
-                     slice_str("invalid HTTP/1.1, or the request's head is too long\n"));
+                     slice_str("invalid HTTP/1.1 request, or the request headers are too long\n"));
     else if (connection->state != HTTP_CLOSING)
         http_connection_close(connection, false);
 }

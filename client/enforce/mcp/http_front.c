@@ -310,7 +310,7 @@ static lapse_result identify_agent(struct client *client, struct lapse_error *er
     if (agent->has_certificate) {
         if (peer->login && tls_time_ms() / 1000 > peer->login_certificate_end_s)
             return lapse_fail(error, LAPSE_UNAUTHENTICATED,
-                              "the certificate has expired: connect with the renewed one");
+                              "the certificate has expired; reconnect with a renewed certificate");
         memcpy(agent->subject, peer->principal, sizeof agent->subject);
         if (strncmp(peer->principal, "spiffe://", 9) == 0)
             memcpy(agent->spiffe_id, peer->principal, sizeof agent->spiffe_id);
@@ -331,7 +331,8 @@ static lapse_result identify_agent(struct client *client, struct lapse_error *er
         sha256_of(&token, 1, agent->token_sha256);
     } else if (authorization != NULL || !agent->has_certificate) {
         return lapse_fail(error, LAPSE_UNAUTHENTICATED,
-                          "show a client certificate, or a grant's token as \"Authorization: Bearer TOKEN\"");
+                          "authentication required: present a client certificate, or a grant's token as "
+                          "\"Authorization: Bearer TOKEN\"");
     }
     return mcp_access_identify(client->front->access, agent, error);
 }
@@ -357,20 +358,24 @@ static lapse_result admit_request(struct client *client, struct lapse_error *why
     size_t own = MIN(http->announced, (uint64_t)LIMIT_MCP_REQUEST_BYTES), held = own;
     /* A web page from another origin can make a browser present its certificate, and can reach loopback. */
     if (origin != NULL && !is_listed(client->front->config->origins, origin))
-        return lapse_fail(why, LAPSE_PERMISSION_DENIED, "this Origin is refused: see agents.origins");
+        return lapse_fail(why, LAPSE_PERMISSION_DENIED,
+                          "this Origin is not allowed; add it to agents.origins in the gateway's configuration");
     if (!slice_equal(target, slice_str("/mcp")) && !slice_starts_with(target, slice_str("/mcp?")))
-        return lapse_fail(why, LAPSE_NOT_FOUND, "the gateway's path is /mcp");
+        return lapse_fail(why, LAPSE_NOT_FOUND, "not found; the gateway's path is /mcp");
     lapse_result result = identify_agent(client, why);
     if (!lapse_is_ok(result))
         return result;
     if (!join_tenant(client))
-        return lapse_fail(why, LAPSE_RESOURCE_EXHAUSTED, "this agent has too many connections: close some");
+        return lapse_fail(why, LAPSE_RESOURCE_EXHAUSTED,
+                          "this AI agent has too many connections; close some and retry");
     if (own > LIMIT_MCP_HEAD_BYTES) {
         TAILQ_FOREACH (each, &client->tenant->clients, in_tenant)
             held += each->http.body.max;
     }
     if (held > LIMIT_MCP_AGENT_BYTES)
-        return lapse_fail(why, LAPSE_RESOURCE_EXHAUSTED, "this agent sends too much at once: send less");
+        return lapse_fail(
+            why, LAPSE_RESOURCE_EXHAUSTED,
+            "this AI agent has too much request data in flight; send fewer or smaller requests at a time");
     buf_init(&http->body, own);
     return lapse_ok();
 }
@@ -406,7 +411,7 @@ static json_t *build_headers(const struct http_connection *http, struct mcp_mess
     else if (named && (name == NULL ? is_new : !header_value_is(name, message->name)))
         wrong = "Mcp-Name";
     if (wrong != NULL)
-        return mcp_error_new(message->id, MCP_HEADER_MISMATCH, "the header %s is missing, or disagrees with the body",
+        return mcp_error_new(message->id, MCP_HEADER_MISMATCH, "the header %s is missing, or does not match the body",
                              wrong);
     if (strcmp(message->method, "initialize") == 0 && !is_new)
         return NULL;
@@ -437,14 +442,14 @@ static void handle_message(struct client *client, const struct mcp_message *mess
         id = NULL;
     struct conversation *conversation = client->greets ? NULL : conversation_find(client, id == NULL ? "" : id, is_new);
     if (asks && client->front->draining) {
-        refuse_request(client, 503, "the gateway is shutting down: try again");
+        refuse_request(client, 503, "the gateway is shutting down; please retry");
     } else if (id != NULL && conversation == NULL) {
-        refuse_request(client, 404, "there is no such session: begin with initialize");
+        refuse_request(client, 404, "session not found; start a new one with \"initialize\"");
     } else if (!asks && id == NULL) {
         /* Without a session, an ID could belong to any client of this AI agent. Servers ignore such messages too. */
         http_respond(&client->http, 202, "", NULL, slice_of(NULL, 0));
     } else if (conversation == NULL && (conversation = conversation_open(client, is_new, client->greets)) == NULL) {
-        refuse_request(client, 429, "this agent has too many sessions: end one with DELETE");
+        refuse_request(client, 429, "this AI agent has too many sessions; close one with DELETE");
     } else {
         struct mcp_taken taken = mcp_session_take(conversation->session, &client->agent, message, client);
         conversation->used_ms = clock_boot_ms();
@@ -471,9 +476,9 @@ static void serve_post(struct client *client)
         return;
     }
     if (http->too_long) {
-        refuse_with(
-            client, 413,
-            mcp_error_new(NULL, MCP_INVALID_REQUEST, "a message has at most %u bytes", LIMIT_MCP_REQUEST_BYTES));
+        refuse_with(client, 413,
+                    mcp_error_new(NULL, MCP_INVALID_REQUEST, "the message is too long; the limit is %u bytes",
+                                  LIMIT_MCP_REQUEST_BYTES));
         return;
     }
     json_t *refusal = mcp_message_parse(buf_slice(&http->body), &message);
@@ -506,14 +511,16 @@ static void on_request(struct http_connection *http)
     } else if (http->method == HTTP_POST) {
         serve_post(client);
     } else if ((http->method != HTTP_GET && http->method != HTTP_DELETE) || id == NULL || *id == '\0') {
-        refuse_request(client, 405, "POST a message; GET and DELETE need an Mcp-Session-Id");
+        refuse_request(
+            client, 405,
+            "method not allowed; send messages with POST, and use GET or DELETE only with an Mcp-Session-Id");
     } else if ((conversation = conversation_find(client, id, false)) == NULL) {
-        refuse_request(client, 404, "there is no such session: begin with initialize");
+        refuse_request(client, 404, "session not found; start a new one with \"initialize\"");
     } else if (http->method == HTTP_DELETE) {
         conversation_close(conversation);
         http_respond(http, 200, "", NULL, slice_of(NULL, 0));
     } else if (http_header(http, "last-event-id") != NULL) {
-        refuse_request(client, 400, "streams can't be resumed: a call whose stream has ended was cancelled");
+        refuse_request(client, 400, "streams cannot be resumed; a call is cancelled when its stream closes");
     } else {
         /* Replace the previous listener, which may have disconnected unnoticed. */
         if (conversation->listener != NULL)
@@ -699,7 +706,7 @@ lapse_result http_front_open(uv_loop_t *loop, const struct mcp_config *config, s
         return result;
     }
     log_info(
-        "listening for agents", LOG_STR("address", config->listen),
+        "listening for AI agents", LOG_STR("address", config->listen),
         LOG_U64("port", created->tls != NULL ? tls_listener_port(created->tls) : tcp_listener_port(created->plain)));
     *front = created;
     return lapse_ok();

@@ -399,19 +399,20 @@ static void report_loss(struct transfer *transfer)
         (void)snprintf(why, sizeof why, "Lapse has stopped the call");
     else if (transfer->status == 401 || transfer->status == 403)
         (void)snprintf(why, sizeof why,
-                       "it refuses the gateway with HTTP %ld; an operator must check server.secret-file",
+                       "the server rejected the gateway with HTTP %ld; an operator must check server.secret-file",
                        transfer->status);
     else if (transfer->code == CURLE_WRITE_ERROR)
-        (void)snprintf(why, sizeof why, "its answer is longer than %u bytes, or too many long ones come at once",
+        (void)snprintf(why, sizeof why,
+                       "the response is longer than %u bytes, or too many large responses arrived at once",
                        LIMIT_MCP_RESULT_BYTES);
     else if (transfer->code != CURLE_OK && transfer->code != CURLE_SEND_FAIL_REWIND)
         (void)snprintf(why, sizeof why, "%s", curl_easy_strerror(transfer->code));
     else if (transfer->status > 200)
-        (void)snprintf(why, sizeof why, "it answers with HTTP %ld", transfer->status);
+        (void)snprintf(why, sizeof why, "the server returned HTTP %ld", transfer->status);
     else
-        (void)snprintf(why, sizeof why, "its connection has ended without a valid result");
+        (void)snprintf(why, sizeof why, "the connection closed without a valid result");
     if (transfer->stop == STOP_NONE && !server->troubled)
-        log_warn("the MCP server has not answered a call", LOG_STR("error", why));
+        log_warn("a call to the MCP server failed without a result", LOG_STR("error", why));
     server->troubled |= transfer->stop == STOP_NONE;
     if (transfer->stop == STOP_NONE && transfer->in_session && !unsent)
         send_cancellation(transfer);
@@ -425,7 +426,7 @@ static void finish_transfer(struct transfer *transfer)
         report_loss(transfer);
     /* Some servers return 404 for a GET that they do not support. */
     if (transfer->status == 404 && transfer->in_session && transfer->kind == TRANSFER_CALL && link->session != NULL)
-        mcp_server_gone(link->session, MCP_FATE_UNKNOWN, "it has forgotten this session");
+        mcp_server_gone(link->session, MCP_FATE_UNKNOWN, "the server no longer recognizes this session");
     if (link->listening == transfer) {
         link->listening = transfer->status / 100 == 4 && transfer->status != 409
                               ? NULL

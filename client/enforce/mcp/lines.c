@@ -51,7 +51,7 @@ static bool read_some(struct lines *lines)
     ssize_t n = read(lines->fds[STDIN_FILENO], in->data + in->len, READ_BYTES);
     if (n <= 0) {
         if (n == 0 || (errno != EAGAIN && errno != EINTR))
-            finish_reading(lines, "it has closed its output");
+            finish_reading(lines, "the peer closed its output");
         return false;
     }
     size_t begin = 0, from = in->len;
@@ -67,7 +67,7 @@ static bool read_some(struct lines *lines)
     }
     buf_consume(in, begin);
     if (in->len > lines->line_max && !lines->closed)
-        finish_reading(lines, "it has sent a message that is too long");
+        finish_reading(lines, "the peer sent a message that is too long");
     else if (in->len == 0 && begin > READ_BYTES)
         buf_free(in), buf_init(in, lines->line_max + READ_BYTES);
     return !lines->closed && !lines->ended;

@@ -30,9 +30,9 @@ static int cmd_mcp(struct cli *cli)
         return CLI_OK;
     }
     if (cli->program != NULL && cli->program[0] == NULL)
-        return cli_usage_error(cli, "the server's command is missing behind --");
+        return cli_usage_error(cli, "the MCP server's command is missing after --");
     if (cli->program != NULL && !program_exists(cli->program[0]))
-        return cli_usage_error(cli, "there is no program \"%s\": give its whole path", cli->program[0]);
+        return cli_usage_error(cli, "program \"%s\" not found; specify its full path", cli->program[0]);
     /* A user's LAPSE_CERTIFICATE must not override the file's certificate. */
     for (size_t i = 0; i < ARRAY_LEN(flags); i++)
         if (source.file == NULL || strcmp(flags[i].section, "cluster") != 0)
@@ -46,7 +46,7 @@ static int cmd_mcp(struct cli *cli)
         result = mcp_config_read_secret(config, &secret, &error);
     buf_wipe(&secret);
     if (lapse_is_ok(result) && cli_given(cli, "check-config")) {
-        fputs("the settings are right\n", cli->out);
+        fputs("the configuration is valid\n", cli->out);
     } else if (lapse_is_ok(result)) {
         result = mcp_gateway_run(&source, config, cli_given(cli, "accept-new-history"), &error);
         misused = result.code == LAPSE_INVALID_ARGUMENT;

@@ -72,10 +72,10 @@ static lapse_result set_action(const struct setting *setting, const char *value,
 
 static const struct setting mapping_settings[] = {
     {NULL, "resource-suffix", set_below, SETTING_MEMBER(struct mcp_mapping, below), .fallback = "", .live = true,
-     .accepted = "segments with slashes between: each a word, ${ARGUMENT}, or as the last one ${ARGUMENT:path}",
-     .example = "${database}/${table}", .help = "what follows the tool's name in the resource"},
+     .accepted = "slash-separated segments, each a literal word or ${ARGUMENT}; the last one may be ${ARGUMENT:path}",
+     .example = "${database}/${table}", .help = "Segments that are appended to the tool's name in the resource name"},
     {NULL, "action", set_action, SETTING_MEMBER(struct mcp_mapping, action), .fallback = "call", .live = true,
-     .help = "the action that a call takes"},
+     .help = "Action that a call of this tool requires"},
     {.key = NULL},
 };
 
@@ -95,11 +95,11 @@ static lapse_result mapping_get(void *config, const char *name, uint32_t line, v
     (void)line;
     if (!is_name(slice_str(name)) || (found != NULL && strcmp(found->tool, name) != 0))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "a tool's name has 1 to %d of A-Z a-z 0-9 _ . -, and differs from others in more than case",
+                          "a tool name must consist of 1 to %d characters from A-Z a-z 0-9 _ . -, and must differ from "
+                          "other tool names in more than letter case",
                           MCP_NAME_MAX);
     if (found == NULL && mappings->n == MCP_MAPPINGS_MAX)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "more than %d tools have a section: leave some out",
-                          MCP_MAPPINGS_MAX);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "too many tool sections; the limit is %d", MCP_MAPPINGS_MAX);
     struct mcp_mapping *mapping = &mappings->items[found == NULL ? mappings->n++ : found - mappings->items];
     if (found == NULL) {
         settings_set_defaults(mapping_settings, mapping);
@@ -169,7 +169,8 @@ static lapse_result append_argument(struct mcp_target *target, json_t *arguments
             value = json_object_iter_value(at);
         else if (key_resembles(key, segment->text))
             return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                              "another argument could be taken for \"%.*s\"; spell the names as the tool's schema does",
+                              "another argument's name could be mistaken for \"%.*s\"; spell the names exactly as in "
+                              "the tool's schema",
                               len, name);
     }
     struct slice text = text_of(value);
@@ -179,9 +180,9 @@ static lapse_result append_argument(struct mcp_target *target, json_t *arguments
         return lapse_ok();
     return lapse_fail(
         error, LAPSE_INVALID_ARGUMENT,
-        "access depends on the argument \"%.*s\"; give it as %s, without backslashes or control characters", len, name,
+        "access depends on the argument \"%.*s\"; pass it as %s, without backslashes or control characters", len, name,
         segment->is_path ? "an absolute path that has no \".\", \"..\" or \"//\""
-                         : "one name or whole number that has no slash");
+                         : "an integer or a single name that has no slash");
 }
 
 /* Returns true if ".." appears as a segment. */
@@ -249,14 +250,16 @@ static lapse_result build_base_target(const struct mcp_mappings *mappings, const
     if (kind == MCP_RESOURCE && !append_uri(target, name))
         return lapse_fail(
             error, LAPSE_INVALID_ARGUMENT,
-            "the uri is missing or unclear; give one that has no \".\", \"..\", \"//\", %%2F or %%25 in its "
-            "path");
+            "the uri is missing or ambiguous; its path must not contain \".\", \"..\", \"//\", %%2F or %%25");
     if (kind != MCP_RESOURCE && (!is_name(name) || !append_segment(target, name, false)))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "a name has 1 to %d of A-Z a-z 0-9 _ . -; take one from the list", MCP_NAME_MAX);
+        return lapse_fail(
+            error, LAPSE_INVALID_ARGUMENT,
+            "a name must consist of 1 to %d characters from A-Z a-z 0-9 _ . -; use a name that the server lists",
+            MCP_NAME_MAX);
     *mapping = kind == MCP_TOOL ? mapping_find(mappings, (const char *)name.data) : NULL;
     if (*mapping != NULL && !slice_equal(name, slice_str((*mapping)->tool)))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the tool is called %s; spell it so", (*mapping)->tool);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the tool is called %s; use exactly that spelling",
+                          (*mapping)->tool);
     (void)snprintf(target->action, sizeof target->action, "%s", *mapping != NULL ? (*mapping)->action : actions[kind]);
     return lapse_ok();
 }
@@ -275,7 +278,8 @@ lapse_result mcp_target_of_call(const struct mcp_mappings *mappings, const char 
             result = append_argument(target, json_object_get(params, "arguments"), &segment, error);
         else if ((size_t)snprintf(target->resource + len, sizeof target->resource - len, "/%.*s", (int)segment.text.len,
                                   (const char *)segment.text.data) >= sizeof target->resource - len)
-            result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the arguments are too long; give shorter ones");
+            result = lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                                "the arguments are too long for a resource name; use shorter values");
     }
     return result;
 }

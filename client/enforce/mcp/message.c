@@ -171,7 +171,7 @@ static json_t *parse_name(struct mcp_message *message, const struct method *meth
         foreign = foreign_member(json_object_iter_value(at), " action content role model stopReason _meta ");
     if (foreign != NULL)
         return mcp_error_new(message->id, MCP_INVALID_PARAMS,
-                             "the gateway doesn't pass on \"%.64s\" in the params of %s: leave it out", foreign,
+                             "the gateway does not forward \"%.64s\" in the params of %s; remove it", foreign,
                              method->name);
     if ((arguments != NULL && !json_is_object(arguments)) || json_is_array(is_response))
         return mcp_error_new(message->id, MCP_INVALID_PARAMS, "arguments and inputResponses must be objects");
@@ -208,7 +208,7 @@ static json_t *classify_message(struct mcp_message *message)
     json_t *json = message->json, *id = json_object_get(json, "id");
     if (!json_is_object(json))
         return mcp_error_new(NULL, MCP_INVALID_REQUEST, "%s",
-                             json_is_array(json) ? "batches are refused: send one message at a time"
+                             json_is_array(json) ? "batches are not supported; send one message at a time"
                                                  : "a message must be a JSON object");
     if (id != NULL && !json_is_integer(id) && plain_string(id, LIMIT_MCP_ID) == NULL)
         return mcp_error_new(NULL, MCP_INVALID_REQUEST, "id must be an integer, or a string of at most %u bytes",
@@ -221,7 +221,7 @@ static json_t *classify_message(struct mcp_message *message)
     const char *foreign =
         foreign_member(json, is_response ? " jsonrpc id result error " : " jsonrpc id method params ");
     if (foreign != NULL)
-        return mcp_error_new(id, MCP_INVALID_REQUEST, "this message can't have the member \"%.64s\"", foreign);
+        return mcp_error_new(id, MCP_INVALID_REQUEST, "the field \"%.64s\" is not allowed in this message", foreign);
     if (is_response) {
         message->form = MCP_RESPONSE;
         if (id == NULL || json_object_size(json) != 3)

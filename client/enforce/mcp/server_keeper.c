@@ -76,7 +76,7 @@ int server_keeper_main(char *const *command)
     const struct job job = {command,
                             mmap(NULL, sizeof *job.page, PROT_READ | PROT_WRITE, MAP_SHARED, SERVER_KEEPER_PAGE_FD, 0)};
     if (job.page == MAP_FAILED || command[0] == NULL || fcntl(SERVER_KEEPER_RECORD_FD, F_SETFD, FD_CLOEXEC) != 0) {
-        fputs("lapse: only `lapse mcp` starts a keeper\n", stderr);
+        fputs("lapse: this internal supervisor command can only be started by `lapse mcp`\n", stderr);
         return EXIT_FAILURE;
     }
     (void)close(SERVER_KEEPER_PAGE_FD);
@@ -87,7 +87,7 @@ int server_keeper_main(char *const *command)
     if (getppid() != job.page->gateway)
         return EXIT_FAILURE;
     if (!kill_group_at_exit()) {
-        perror("lapse: can't tie the server to its keeper");
+        perror("lapse: cannot ensure that the MCP server exits with its supervisor");
         return EXIT_FAILURE;
     }
     job.page->all_dead = false;

@@ -111,11 +111,12 @@ static const char *verify_record(int fd)
         for (size_t i = 0; i < ARRAY_LEN(record.keepers); i++)
             if (record.keepers[i] > 1)
                 (void)kill(record.keepers[i], SIGCONT);
-        return "its keeper is still running";
+        return "its supervisor process is still running";
     }
     if (len == 0 || (len == (ssize_t)sizeof record && is_environment_gone(&record)))
         return NULL;
-    return "its keeper did not confirm the termination. Check that none of its processes is left, then delete the file";
+    return "its supervisor process did not confirm the termination. Check that none of the server's processes is left, "
+           "then delete the file";
 }
 
 static bool scan_file(const struct server_records *records, int directory, const char *name, bool is_verbose)

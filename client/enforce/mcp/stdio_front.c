@@ -53,7 +53,7 @@ static void on_line(void *arg, struct slice line)
 static void on_end(void *arg, const char *why)
 {
     struct stdio_front *front = arg;
-    log_info("the agent has gone", LOG_STR("reason", why));
+    log_info("the AI agent disconnected", LOG_STR("reason", why));
     front->ended(front->arg);
 }
 
@@ -65,8 +65,7 @@ lapse_result stdio_front_agent(struct mcp_agent *agent, struct lapse_error *erro
     *agent = (struct mcp_agent){.has_token = true};
     if (token == NULL || !lapse_is_ok(lapse_token_hash(token, agent->token_sha256, error)))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "the gateway doesn't know who the agent is: set LAPSE_TOKEN to the token of its grant, or "
-                          "give --listen");
+                          "cannot identify the AI agent; set LAPSE_TOKEN to the token of its grant, or pass --listen");
     /* A pipe belongs to the user who created it, and only root can change that. */
     if (!peer_user_find(STDIN_FILENO, &user))
         user = fstat(STDIN_FILENO, &input) == 0 ? input.st_uid : 0;
@@ -86,10 +85,9 @@ lapse_result stdio_front_open(uv_loop_t *loop, struct mcp_core *core, const stru
                                 LIMIT_MCP_REQUEST_BYTES, &callbacks, created);
     if (created->lines == NULL) {
         free(created);
-        return lapse_fail(
-            error, LAPSE_INVALID_ARGUMENT,
-            "standard input and output must be pipes or sockets: let an MCP client start this command, or "
-            "give --listen");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "standard input and output must be pipes or sockets; start this command from an MCP client, "
+                          "or pass --listen");
     }
     created->session = mcp_session_open(core, agent, &ops, created);
     CHECK(created->session != NULL);

@@ -108,16 +108,17 @@ static void retry_kill(struct link *link)
         if (keeper > 0)
             (void)kill(keeper, SIGCONT);
     } else {
-        log_error("processes of the MCP server have not ended in time", LOG_I64("keeper", link->process->handle.pid));
+        log_error("timed out waiting for the MCP server's processes to exit",
+                  LOG_I64("keeper", link->process->handle.pid));
     }
     link->is_overdue = true;
     link->due_ms = clock_boot_ms() + LIMIT_MCP_STOP_MS;
     for (struct request *request = TAILQ_FIRST(&link->requests); request != NULL;
          request = TAILQ_NEXT(request, entry)) {
         if (request->waiting != NULL)
-            request->unsent = "its previous process has not exited";
+            request->unsent = "the previous server process has not exited";
         else if (request->unsent == NULL)
-            mcp_server_stalled(request->call, "some of its processes may be alive");
+            mcp_server_stalled(request->call, "some of the server's processes may still be running");
     }
 }
 
@@ -158,17 +159,17 @@ static void on_exit_of_keeper(uv_process_t *handle, int64_t code, int signal)
     const bool all_dead = process->page->all_dead;
     char why[80];
     uv_close((uv_handle_t *)handle, on_process_closed);
-    (void)snprintf(why, sizeof why, "its process has ended with code %d", signal != 0 ? 128 + signal : (int)code);
+    (void)snprintf(why, sizeof why, "the server process exited with code %d", signal != 0 ? 128 + signal : (int)code);
     if (link->why == NULL) {
-        log_warn("the MCP server has ended by itself", LOG_STR("error", why));
+        log_warn("the MCP server exited unexpectedly", LOG_STR("error", why));
         /* Fail the waiting requests. Otherwise a server that cannot start would be restarted forever. */
         for (struct request *request = TAILQ_FIRST(&link->requests); request != NULL;
              request = TAILQ_NEXT(request, entry))
             if (request->waiting != NULL)
-                request->unsent = "its process has ended";
+                request->unsent = "the server process exited";
     }
     leave_process(link, all_dead ? MCP_FATE_DEAD : MCP_FATE_UNKNOWN,
-                  !all_dead           ? "some of its processes may be alive"
+                  !all_dead           ? "some of the server's processes may still be running"
                   : link->why != NULL ? link->why
                                       : why);
 }
@@ -281,7 +282,7 @@ static void write_request(struct link *link, struct request *request)
     json_t *message = request->waiting;
     update_keeper_deadline(link);
     if (!lines_send(link->lines, message, request)) {
-        request->unsent = "it doesn't read its input";
+        request->unsent = "the server is not reading its input";
         step_soon(link);
         return;
     }
@@ -316,7 +317,7 @@ static void step_link(uv_timer_t *timer)
         next = TAILQ_NEXT(request, entry);
         const bool waits = request->waiting != NULL && request->unsent == NULL;
         if (waits && link->state == LINK_NONE && !start_process(link))
-            request->unsent = "the gateway can't start another process";
+            request->unsent = "the gateway cannot start another server process";
         if (waits && link->state == LINK_RUNNING)
             write_request(link, request);
         if (request->unsent != NULL)
@@ -330,7 +331,7 @@ static void step_link(uv_timer_t *timer)
     } else if (link->session == NULL && link->state == LINK_NONE) {
         uv_close((uv_handle_t *)timer, on_link_closed);
     } else if (link->state == LINK_CANCELLING && clock_boot_ms() >= link->due_ms) {
-        kill_process(link, "the gateway has ended its processes, to stop another call");
+        kill_process(link, "the gateway killed the server's processes to stop another call");
     } else if (link->state == LINK_CANCELLING || link->state == LINK_KILLING) {
         const int64_t left_ms = link->due_ms - clock_boot_ms();
         CHECK(uv_timer_start(timer, step_link, left_ms > 0 ? (uint64_t)left_ms : 0, 0) == 0);
@@ -410,7 +411,7 @@ static void close_link(void *arg)
 {
     struct link *link = arg;
     link->session = NULL;
-    kill_process(link, "its session is over");
+    kill_process(link, "the session was closed");
     step_soon(link);
 }
 

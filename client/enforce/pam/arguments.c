@@ -45,7 +45,8 @@ static lapse_result parse_argument(const char *argument, struct pam_arguments *o
     if (equals == NULL || !slice_to_cstr(slice_of(argument, (size_t)(equals - argument)), key, sizeof key) ||
         settings_find(settings, NULL, key) == NULL)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "\"%s\"; accepted: socket=, subject=, resource=, action=, terminate_sessions=, timeout_ms=, "
+                          "unknown argument \"%s\"; accepted: socket=, subject=, resource=, action=, "
+                          "terminate_sessions=, timeout_ms=, "
                           "silent, debug",
                           argument);
     if (!lapse_is_ok(settings_set(settings, NULL, key, equals + 1, out, &inner)))
@@ -65,9 +66,9 @@ lapse_result pam_arguments_parse(int argc, const char **argv, struct pam_argumen
             return result;
     }
     if (parsed.subject == NULL || parsed.action == NULL)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "subject= and action= must be given");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "subject= and action= are required");
     if (parsed.socket[0] != '/')
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "socket=%s; accepted: a path from /", parsed.socket);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "socket=%s must be an absolute path", parsed.socket);
     *out = parsed;
     return lapse_ok();
 }
@@ -82,7 +83,7 @@ static const char *placeholder_value(char letter, const struct pam_attributes *a
     } all[] = {{'u', "the user", attributes->user},
                {'i', "the invoking user", attributes->invoker},
                {'r', "the remote host", attributes->remote_host},
-               {'h', "the host's name", attributes->host},
+               {'h', "the host name", attributes->host},
                {'s', "the service", attributes->service},
                {'t', "the terminal", attributes->terminal}};
     *name = NULL;
@@ -106,7 +107,7 @@ struct writing {
 
 static lapse_result fail_too_long(const struct writing *to)
 {
-    return lapse_fail(to->error, LAPSE_INVALID_ARGUMENT, "it is longer than %zu bytes", to->size - 1);
+    return lapse_fail(to->error, LAPSE_INVALID_ARGUMENT, "the expanded value is longer than %zu bytes", to->size - 1);
 }
 
 static lapse_result append_text(struct writing *to, struct slice text)
@@ -128,19 +129,19 @@ static lapse_result append_placeholder(struct writing *to, char letter)
                           "unknown placeholder %%%c: use one of %%u %%i %%r %%h %%s %%t %%%%",
                           letter == '\0' ? ' ' : letter);
     if (value == NULL || *value == '\0')
-        return lapse_fail(to->error, LAPSE_INVALID_ARGUMENT, "%s (%%%c) is not known", name, letter);
+        return lapse_fail(to->error, LAPSE_INVALID_ARGUMENT, "%s (%%%c) is not available", name, letter);
     /* Reject values that would allow path traversal. */
     struct slice text = slice_str(value);
     if (strchr(value, '/') != NULL || strcmp(value, ".") == 0 || strcmp(value, "..") == 0)
-        return lapse_fail(to->error, LAPSE_INVALID_ARGUMENT, "%s (%%%c) has a slash, or is a step in a path", name,
+        return lapse_fail(to->error, LAPSE_INVALID_ARGUMENT, "%s (%%%c) contains a slash, or is \".\" or \"..\"", name,
                           letter);
     if (to->kind == PAM_TEXT_RESOURCE)
         return resource_spell(text, to->out, to->size, &to->len) ? lapse_ok() : fail_too_long(to);
     if (to->kind == PAM_TEXT_SUBJECT && !lapse_is_ok(principal_validate(text, "", NULL)))
         return lapse_fail(
             to->error, LAPSE_INVALID_ARGUMENT,
-            "%s (%%%c) has a space, quote, backslash, asterisk or unprintable character. Have this machine "
-            "call people NAME or NAME@DOMAIN: \"winbind use default domain = yes\" in smb.conf does it",
+            "%s (%%%c) contains a space, quote, backslash, asterisk or unprintable character. Use user names of the "
+            "form NAME or NAME@DOMAIN, for example with \"winbind use default domain = yes\" in smb.conf",
             name, letter);
     return append_text(to, text);
 }
@@ -152,12 +153,11 @@ static lapse_result validate_text(enum pam_text kind, struct slice text, struct 
         /* On a machine whose user names are NAME@DOMAIN, the PAM line must not add a domain. */
         const uint8_t *at = text.len == 0 ? NULL : memchr(text.data, '@', text.len);
         if (at != NULL && memchr(at + 1, '@', (size_t)(text.data + text.len - at - 1)) != NULL)
-            return lapse_fail(
-                error, LAPSE_INVALID_ARGUMENT,
-                "\"%.*s\" has two domains. People are called NAME@DOMAIN on this machine already: leave the "
-                "domain out, as in subject=user:%%u",
-                text.len > 100 ? 100 : (int)text.len, (const char *)text.data);
-        return principal_validate(text, "it", error);
+            return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                              "\"%.*s\" has two domains. User names on this machine already have the form NAME@DOMAIN, "
+                              "so omit the domain, as in subject=user:%%u",
+                              text.len > 100 ? 100 : (int)text.len, (const char *)text.data);
+        return principal_validate(text, "the value", error);
     }
     case PAM_TEXT_RESOURCE:
         return resource_validate(text, false, error);

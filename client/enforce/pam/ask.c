@@ -26,12 +26,12 @@ static lapse_result connect_to(int fd, const struct pam_arguments *arguments, in
     const struct timespec pause = {.tv_nsec = RETRY_NS};
     struct sockaddr_un address = {.sun_family = AF_UNIX};
     if (strlen(arguments->socket) >= sizeof address.sun_path)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "socket=: the path has more than %zu bytes",
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "socket=: the path is longer than %zu bytes",
                           sizeof address.sun_path - 1);
     memcpy(address.sun_path, arguments->socket, strlen(arguments->socket) + 1);
     while (connect(fd, (struct sockaddr *)&address, sizeof address) != 0) {
         if ((errno != EAGAIN && errno != EINTR) || now_ms() >= until_ms)
-            return lapse_fail(error, LAPSE_UNAVAILABLE, "the agent can't be reached at %s: %s", arguments->socket,
+            return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot connect to the agent at %s: %s", arguments->socket,
                               strerror(errno));
         (void)nanosleep(&pause, NULL);
     }
@@ -40,7 +40,9 @@ static lapse_result connect_to(int fd, const struct pam_arguments *arguments, in
     struct ucred peer;
     socklen_t len = sizeof peer;
     if (getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &len) != 0 || peer.uid != 0)
-        return lapse_fail(error, LAPSE_UNAVAILABLE, "%s isn't served by root: not believed", arguments->socket);
+        return lapse_fail(error, LAPSE_UNAVAILABLE,
+                          "the socket %s is not trusted, because the process that listens on it does not run as root",
+                          arguments->socket);
     return lapse_ok();
 }
 
@@ -51,7 +53,7 @@ static lapse_result send_request(int fd, const json_t *question, struct lapse_er
     ssize_t sent = text == NULL ? -1 : send(fd, text, len, MSG_NOSIGNAL);
     free(text);
     if (sent != (ssize_t)len || len == 0)
-        return lapse_fail(error, LAPSE_UNAVAILABLE, "the agent did not take the question");
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot send the request to the agent");
     return lapse_ok();
 }
 
@@ -76,12 +78,14 @@ static lapse_result receive_response(int fd, int64_t until_ms, json_t **answer, 
     json_t *object = n <= 0 ? NULL : json_loadb(bytes, (size_t)n, JSON_REJECT_DUPLICATES, NULL);
     if (!json_is_object(object)) {
         json_decref(object);
-        return lapse_fail(error, LAPSE_UNAVAILABLE, n < 0 ? "the agent did not answer in time" : "the agent hung up");
+        return lapse_fail(error, LAPSE_UNAVAILABLE,
+                          n < 0 ? "timed out waiting for the agent's response"
+                                : "the agent closed the connection without a valid response");
     }
     const char *code = json_string_value(json_object_get(object, "error"));
     if (code != NULL) {
         const char *message = json_string_value(json_object_get(object, "message"));
-        (void)lapse_fail(error, LAPSE_FAILED_PRECONDITION, "the agent refuses: %s: %s", code,
+        (void)lapse_fail(error, LAPSE_FAILED_PRECONDITION, "the agent rejected the request: %s: %s", code,
                          message == NULL ? "" : message);
         json_decref(object);
         return lapse_failed(LAPSE_FAILED_PRECONDITION);
@@ -96,7 +100,7 @@ lapse_result pam_ask(const struct pam_arguments *arguments, const json_t *questi
     int64_t until_ms = now_ms() + arguments->timeout_ms;
     int fd = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     if (fd < 0)
-        return lapse_fail(error, LAPSE_UNAVAILABLE, "no socket: %s", strerror(errno));
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot create a socket: %s", strerror(errno));
     lapse_result result = connect_to(fd, arguments, until_ms, error);
     if (lapse_is_ok(result))
         result = send_request(fd, question, error);

@@ -160,7 +160,7 @@ static void explain_denial(pam_handle_t *pamh, const struct pam_arguments *argum
     if (arguments->silent)
         return;
     if (reason == NULL) {
-        (void)pam_info(pamh, "lapse: %s on %s is refused: it can't be found out whether there is a grant",
+        (void)pam_info(pamh, "lapse: %s on %s is refused: the access check failed; see the system log",
                        question->action, question->resource);
     } else if (strcmp(reason, "NO_GRANT") == 0) {
         (void)reason_advice(reason, &about, text);
@@ -186,7 +186,7 @@ static json_t *pack_request(const struct question *question, const char *op)
 static bool query_agent(pam_handle_t *pamh, const struct pam_arguments *arguments, const struct question *question,
                         json_t *object)
 {
-    struct lapse_error error = {.message = "no memory"};
+    struct lapse_error error = {.message = "out of memory"};
     json_t *answer = NULL;
     bool has_response = object != NULL && lapse_is_ok(pam_ask(arguments, object, &answer, &error));
     bool permit = has_response && json_is_true(json_object_get(answer, "permit"));
@@ -233,9 +233,8 @@ static bool prepare_request(pam_handle_t *pamh, int argc, const char **argv, str
         return true;
     pam_syslog(pamh, LOG_ERR, "denied: %s: %s", question->description, error.message);
     if (parsed && !arguments->silent)
-        (void)pam_info(pamh,
-                       "lapse: refused: no grant can be looked up for this name. If it is written DOMAIN\\NAME, try "
-                       "NAME or NAME@DOMAIN; the system's log says what the administrator can do");
+        (void)pam_info(pamh, "lapse: access refused: cannot look up a grant for this user name. If it has the form "
+                             "DOMAIN\\NAME, try NAME or NAME@DOMAIN; the system log has details for the administrator");
     return false;
 }
 
@@ -262,8 +261,7 @@ EXPORT int pam_sm_open_session(pam_handle_t *pamh, int flags, int argc, const ch
     if (!prepare_request(pamh, argc, argv, &arguments, &question))
         return PAM_PERM_DENIED;
     if (arguments.terminate_sessions && !orphans_adopt(true)) {
-        pam_syslog(pamh, LOG_ERR, "denied: this process can't become the reaper of its descendants: %s",
-                   strerror(errno));
+        pam_syslog(pamh, LOG_ERR, "denied: cannot make this process a child subreaper: %s", strerror(errno));
         return PAM_PERM_DENIED;
     }
     const struct memory *memory = load_state(pamh);
@@ -298,7 +296,7 @@ EXPORT int pam_sm_close_session(pam_handle_t *pamh, int flags, int argc, const c
     if (lapse_is_ok(result) && object != NULL)
         result = pam_ask(&arguments, object, &answer, &error);
     if (!lapse_is_ok(result))
-        pam_syslog(pamh, LOG_WARNING, "the session's end could not be told: %s", error.message);
+        pam_syslog(pamh, LOG_WARNING, "cannot report the closed session to the agent: %s", error.message);
     memory->session[0] = '\0';
     json_decref(answer);
     json_decref(object);
@@ -309,7 +307,7 @@ EXPORT int pam_sm_close_session(pam_handle_t *pamh, int flags, int argc, const c
 static const char *get_token(pam_handle_t *pamh)
 {
     const char *token = NULL;
-    if (pam_get_authtok(pamh, PAM_AUTHTOK, &token, "Token of your grant: ") != PAM_SUCCESS || token == NULL)
+    if (pam_get_authtok(pamh, PAM_AUTHTOK, &token, "Grant token: ") != PAM_SUCCESS || token == NULL)
         return NULL;
     return strncmp(token, TOKEN_PREFIX, sizeof TOKEN_PREFIX - 1) == 0 && strlen(token) == TOKEN_LENGTH ? token : NULL;
 }

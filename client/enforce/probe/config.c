@@ -16,7 +16,8 @@ static lapse_result add_bypass(void *config, const char *name, const char *value
     struct probe_door *door = config;
     struct probe_way *way = &door->never[door->n_never];
     if (door->n_never == LIMIT_PROBE_WAYS)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "there are more than %u ways", LIMIT_PROBE_WAYS);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "too many bypass.NAME settings; the limit is %u",
+                          LIMIT_PROBE_WAYS);
     lapse_result result = setting_take_text(name, way->name, sizeof way->name, error);
     if (lapse_is_ok(result))
         result = setting_take_text(value, way->target, sizeof way->target, error);
@@ -30,9 +31,9 @@ static lapse_result add_header(const struct setting *setting, const char *value,
     struct probe_door *door = config;
     (void)setting;
     if (door->n_headers == LIMIT_PROBE_HEADERS)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "there are more than %u headers", LIMIT_PROBE_HEADERS);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "too many headers; the limit is %u", LIMIT_PROBE_HEADERS);
     if (strchr(value, ':') == NULL)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "accepted: NAME: VALUE");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "invalid header; expected NAME: VALUE");
     return setting_take_text(value, door->headers[door->n_headers++], sizeof door->headers[0], error);
 }
 
@@ -89,7 +90,8 @@ static lapse_result get_target(void *arg, const char *name, uint32_t line, void 
     if (door < config->doors + config->n_doors)
         return lapse_ok();
     if (config->n_doors == LIMIT_PROBE_DOORS)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "there are more than %u doors: run a second prober",
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "too many targets; the limit is %u, so run a second prober for the others",
                           LIMIT_PROBE_DOORS);
     lapse_result result = point_id_validate(slice_str(name), error);
     if (!lapse_is_ok(result))
@@ -104,23 +106,25 @@ static lapse_result get_target(void *arg, const char *name, uint32_t line, void 
 static const char *missing_in(const struct probe_door *door)
 {
     static const char *const targets[] = {
-        "url must be set: what is asked for?", "server must be set: how is it reached?",
-        "server must be set: how is it reached?", "command must be set: which program repeats what it reads?",
-        "server must be set: as whom, and where, does ssh log in?"};
+        "url must be set to the URL that the probe requests",
+        "server must be set to the connection details of the database server",
+        "server must be set to the connection details of the database server",
+        "command must be set to a program that echoes its input through the protected service",
+        "server must be set to the user and host for the ssh login"};
 #ifndef LAPSE_MARIADB
     if (door->kind == PROBE_MARIADB)
         return "cannot use kind = mariadb: this program was built without MariaDB support. Rebuild it with "
                "scripts/build (-Dmariadb=enabled)";
 #endif
     if (*door->resource == '\0' || *door->action == '\0')
-        return "resource and action must be set: which grant opens it?";
+        return "resource and action must be set to the grant that the target requires";
     return door->kind < ARRAY_LEN(targets) && *door->target == '\0' ? targets[door->kind] : NULL;
 }
 
 static lapse_result validate_config(const char *file, const struct probe_config *config, struct lapse_error *error)
 {
     if (config->n_doors == 0)
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s: there is no section [target NAME]: nothing to do",
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s: no target is configured; add a [target NAME] section",
                           file);
     for (uint32_t i = 0; i < config->n_doors; i++) {
         const char *missing = missing_in(&config->doors[i]);
@@ -166,11 +170,11 @@ const char probe_config_example[] = "# lapse probe --config FILE; see lapse-prob
                                     "[metrics]\n"
                                     "listen = 127.0.0.1:7483\n"
                                     "\n"
-                                    "# This page has to open with a grant, and only with one.\n"
+                                    "# This page must be accessible with a grant, and denied without one.\n"
                                     "[target reports]\n"
                                     "kind = http\n"
                                     "resource = web/reports/probe\n"
                                     "action = read\n"
                                     "url = https://www.example.org/reports/probe\n"
-                                    "# Another way in, which must never open: the application's own port.\n"
+                                    "# A bypass route that must never be accessible: the application's own port.\n"
                                     "bypass.application = http://app1.example.org:8081/reports/probe\n";

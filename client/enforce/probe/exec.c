@@ -210,7 +210,7 @@ static void report_exit(struct visit *visit, struct door_answer *answer)
     const int n_said = last_of(&visit->said, &said), n_complaints = last_of(&visit->complaints, &complaints);
     (void)snprintf(told, sizeof told, "%.*s %.*s", n_said, said, n_complaints, complaints);
     if (!has_exited(visit, LINGER_MS))
-        door_answer(answer, DOOR_UNKNOWN, "no answer in time");
+        door_answer(answer, DOOR_UNKNOWN, "timed out waiting for a response");
     else if (visit->code == EX_NOPERM)
         door_answer(answer, DOOR_REFUSED, "%s", told);
     else
@@ -242,7 +242,7 @@ static struct visit *attempt_access(const struct probe_door *door, const char *t
     buf_init(&visit->said, OUTPUT_MAX);
     buf_init(&visit->complaints, OUTPUT_MAX);
     if (!start_program(visit, target)) {
-        door_answer(answer, DOOR_UNKNOWN, "%s can't be run: %s", target, strerror(errno));
+        door_answer(answer, DOOR_UNKNOWN, "cannot run %s: %s", target, strerror(errno));
         free_visit(visit);
         return NULL;
     }

@@ -23,13 +23,13 @@ static int cmd_probe(struct cli *cli)
         return CLI_OK;
     }
     if (file == NULL)
-        return cli_usage_error(cli, "--config FILE is needed; --example prints one");
+        return cli_usage_error(cli, "--config FILE is required; --example prints a sample configuration");
     struct probe_config *config = mem_calloc(1, sizeof *config);
     lapse_result result = probe_config_load(file, config, &error);
     if (lapse_is_ok(result))
         result = point_config_check(&config->cluster, &error);
     if (lapse_is_ok(result) && cli_given(cli, "check-config"))
-        fputs("the configuration is right\n", cli->out);
+        fputs("the configuration is valid\n", cli->out);
     else if (lapse_is_ok(result) && cli_given(cli, "once"))
         code = run_once(cli, config);
     else if (lapse_is_ok(result))

@@ -100,7 +100,7 @@ static void find_statement(struct visit *visit, struct door_answer *answer)
     (void)snprintf(sql, sizeof sql, "SELECT IS_USED_LOCK(" LOCK ")", visit->door->name, visit->identity->principal);
     run_query(visit, sql, &is_held, answer);
     if (answer->word == DOOR_OPEN && !is_held)
-        door_answer(answer, DOOR_REFUSED, "no statement is seen");
+        door_answer(answer, DOOR_REFUSED, "the test statement is not running");
 }
 
 const struct door_kind door_mariadb = {.knock = attempt_access,

@@ -40,7 +40,8 @@ static void run_query(struct visit *visit, const char *sql, int *n_rows, struct 
     if (PQresultStatus(rows) == PGRES_TUPLES_OK || PQresultStatus(rows) == PGRES_COMMAND_OK)
         door_answer(answer, DOOR_OPEN, "%s", PQcmdStatus(rows));
     else
-        door_answer(answer, door_judge(visit->door, said, refusals), "%s", *said == '\0' ? "no answer in time" : said);
+        door_answer(answer, door_judge(visit->door, said, refusals), "%s",
+                    *said == '\0' ? "timed out waiting for a response" : said);
     if (n_rows != NULL)
         *n_rows = PQntuples(rows);
     PQclear(rows);
@@ -93,7 +94,8 @@ static struct visit *attempt_access(const struct probe_door *door, const char *t
         send_request(visit, answer);
     } else {
         const char *said = PQerrorMessage(visit->connection);
-        door_answer(answer, door_judge(door, said, refusals), "%s", *said == '\0' ? "no answer in time" : said);
+        door_answer(answer, door_judge(door, said, refusals), "%s",
+                    *said == '\0' ? "timed out waiting for a response" : said);
     }
     if (answer->word == DOOR_OPEN)
         return visit;
@@ -122,7 +124,7 @@ static void find_statement(struct visit *visit, struct door_answer *answer)
                    visit->door->name, visit->identity->principal);
     run_query(visit, sql, &n, answer);
     if (answer->word == DOOR_OPEN && n == 0)
-        door_answer(answer, DOOR_REFUSED, "no statement is seen");
+        door_answer(answer, DOOR_REFUSED, "the test statement is not running");
 }
 
 const struct door_kind door_postgresql = {.knock = attempt_access,

@@ -119,13 +119,13 @@ static void log_result(const struct watcher *watcher)
     const struct round_result *result = &watcher->result;
     const enum probe_verdict verdict = verdict_of(result);
     if (verdict == PROBE_FAULT)
-        log_error("access doesn't end as it should", LOG_STR("target", watcher->door->name),
+        log_error("probe failed: the target does not enforce access correctly", LOG_STR("target", watcher->door->name),
                   LOG_STR("resource", watcher->door->resource), LOG_STR("finding", result->finding));
     else if (verdict == PROBE_NOT_KNOWN)
-        log_warn("whether access ends isn't known", LOG_STR("target", watcher->door->name),
-                 LOG_STR("reason", result->finding));
+        log_warn("probe inconclusive: cannot verify that the target enforces access",
+                 LOG_STR("target", watcher->door->name), LOG_STR("reason", result->finding));
     else
-        log_debug("access has ended", LOG_STR("target", watcher->door->name), LOG_I64("opened_us", result->opened_us),
+        log_debug("probe passed", LOG_STR("target", watcher->door->name), LOG_I64("opened_us", result->opened_us),
                   LOG_I64("closed_us", result->closed_us));
 }
 
@@ -165,7 +165,7 @@ static void report_hour(struct watcher *watcher)
 {
     struct lapse_error error;
     if (!lapse_is_ok(send_report(watcher, &error)))
-        log_warn("the hour's numbers are kept, since the cluster doesn't take them",
+        log_warn("cannot report the hourly probe results to the cluster; they are kept for the next report",
                  LOG_STR("target", watcher->door->name), LOG_STR("error", error.message));
 }
 
@@ -253,7 +253,7 @@ static void wait_for_signal(const sigset_t *signals)
     while (sigtimedwait(signals, NULL, &second) < 0)
         notify_watchdog();
     notify_stopping();
-    log_info("stopping: grants of rounds that are under way are ended");
+    log_info("stopping; releasing the grants of probe rounds in progress");
 }
 
 static void stop_prober(struct prober *prober)
@@ -296,11 +296,11 @@ static void print_result(const struct watcher *watcher)
     const enum probe_verdict verdict = verdict_of(result);
     FILE *out = watcher->prober->out;
     if (verdict == PROBE_RIGHT)
-        (void)fprintf(out,
-                      "%s: right: it opened after %" PRId64 " ms, and closed %" PRId64 " ms after the revocation\n",
-                      watcher->door->name, result->opened_us / 1000, result->closed_us / 1000);
+        (void)fprintf(
+            out, "%s: OK: access was allowed after %" PRId64 " ms, and denied %" PRId64 " ms after the revocation\n",
+            watcher->door->name, result->opened_us / 1000, result->closed_us / 1000);
     else
-        (void)fprintf(out, "%s: %s: %s\n", watcher->door->name, verdict == PROBE_FAULT ? "FAULT" : "NOT KNOWN",
+        (void)fprintf(out, "%s: %s: %s\n", watcher->door->name, verdict == PROBE_FAULT ? "FAULT" : "INCONCLUSIVE",
                       result->finding);
     (void)fflush(out);
 }
@@ -317,7 +317,7 @@ static void report_once(struct watcher *watcher)
         result = send_report(watcher, &error);
     }
     if (!lapse_is_ok(result))
-        (void)fprintf(watcher->prober->out, "%s: this is not in the audit log: %s\n", watcher->door->name,
+        (void)fprintf(watcher->prober->out, "%s: cannot record this result in the audit log: %s\n", watcher->door->name,
                       error.message);
 }
 

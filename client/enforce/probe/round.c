@@ -89,7 +89,7 @@ static lapse_result get_access(struct round *round, struct lapse_error *error)
     struct lapse_request_args args = {.resource = door->resource,
                                       .actions = actions,
                                       .n_actions = 1,
-                                      .justification = "lapse probe: does access end?",
+                                      .justification = "lapse probe: test that revocation and expiry are enforced",
                                       .duration_ms = door->access_ms};
     if (door->bound)
         args.binding.spiffe_id = round->identity.principal;
@@ -104,7 +104,7 @@ static lapse_result get_access(struct round *round, struct lapse_error *error)
     round->result->grants++;
     if (done.grant.state != LAPSE_STATE_ACTIVE)
         result = lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                            "the grant is %s: the prober needs a policy that approves it at once",
+                            "the grant is %s; the prober needs a policy that approves its requests automatically",
                             lapse_grant_state_name(done.grant.state));
     lapse_mutation_free(&done);
     return result;
@@ -152,7 +152,7 @@ static lapse_result revoke_access(struct round *round, struct lapse_error *error
 
 static void return_access(struct round *round)
 {
-    const struct lapse_end_args args = {.grant_id = round->grant, .reason = "lapse probe was broken off"};
+    const struct lapse_end_args args = {.grant_id = round->grant, .reason = "lapse probe was interrupted"};
     struct lapse_mutation done;
     struct lapse_error error;
     if (round->grant[0] == '\0')
@@ -232,10 +232,9 @@ static bool has_other_grant(struct round *round)
     struct lapse_error error;
     char other[32];
     if (!lapse_is_ok(find_other_grant(round, other, &error)))
-        record_finding(round, false, "it isn't known whether the prober had another grant: %s", error.message);
+        record_finding(round, false, "cannot determine whether the prober had another grant: %s", error.message);
     else if (*other != '\0')
-        record_finding(round, false, "the prober had another grant, %s: give each prober an identity of its own",
-                       other);
+        record_finding(round, false, "the prober had another grant, %s; give each prober its own identity", other);
     else
         return false;
     return true;
@@ -253,7 +252,7 @@ static bool is_open_to_all(struct round *round, const char *way, const char *tar
     if (lapse_is_ok(result))
         result = revoke_all_access(round, &error);
     if (!lapse_is_ok(result)) {
-        record_finding(round, false, "%s opened without a grant, but that couldn't be confirmed: %s", way,
+        record_finding(round, false, "%s was accessible without a grant, but the probe could not confirm this: %s", way,
                        error.message);
         return true;
     }
@@ -261,8 +260,8 @@ static bool is_open_to_all(struct round *round, const char *way, const char *tar
         return false;
     if (has_other_grant(round))
         return true;
-    record_finding(round, true, "%s opens without a grant. Look for a cache, or for a way in that doesn't ask Lapse",
-                   way);
+    record_finding(round, true,
+                   "%s is accessible without a grant. Check for a cache, or for a route that bypasses Lapse", way);
     return round->result->bypass = true;
 }
 
@@ -272,7 +271,7 @@ static bool is_shut(struct round *round)
     const struct probe_door *door = round->door;
     for (uint32_t i = 0; i < door->n_never && !round->stopped; i++)
         (void)is_open_to_all(round, door->never[i].name, door->never[i].target);
-    return !round->stopped && !is_open_to_all(round, "it", door->target);
+    return !round->stopped && !is_open_to_all(round, "the target", door->target);
 }
 
 /* --- With a grant ------------------------------------------------------------------------------------------------- */
@@ -287,7 +286,7 @@ static bool wait_for_admission(struct round *round)
         round->kept = round->kind->knock(round->door, round->door->target, &round->identity, &answer);
     } while (round->kept == NULL && clock_boot_us() < until_us && pause_for(round, RETRY_MS));
     if (round->kept == NULL && !round->stopped)
-        record_finding(round, false, "it doesn't open with a grant: %s", answer.said);
+        record_finding(round, false, "the target is not accessible with a grant: %s", answer.said);
     if (round->kept != NULL)
         round->result->opened_us = clock_boot_us() - began_us;
     return round->kept != NULL;
@@ -298,7 +297,7 @@ static bool obtain_access(struct round *round)
     struct lapse_error error;
     if (lapse_is_ok(get_access(round, &error)))
         return wait_for_admission(round);
-    record_finding(round, false, "no grant: %s", error.message);
+    record_finding(round, false, "cannot obtain a grant: %s", error.message);
     return false;
 }
 
@@ -319,16 +318,17 @@ static bool check_leftover_statement(struct round *round)
     round->kind->leave(round->kept);
     round->kept = NULL;
     if (!lapse_is_ok(revoke_all_access(round, &error))) {
-        record_finding(round, false, "an earlier statement still runs, and why couldn't be found out: %s",
+        record_finding(round, false,
+                       "a statement from an earlier round is still running, and the probe cannot determine why: %s",
                        error.message);
         return false;
     }
     if (!obtain_access(round))
         return false;
     if (finds_statement(round, &answer) && !has_other_grant(round)) {
-        record_finding(
-            round, true,
-            "a statement still runs at the server after its access has ended. Look for a pooler in front of it");
+        record_finding(round, true,
+                       "a statement is still running on the server after its grant was revoked or expired. Check for a "
+                       "connection pooler in front of the server");
         round->result->left_behind = true;
     }
     return true;
@@ -350,7 +350,7 @@ static void begin_statement(struct round *round)
             break;
     }
     if (answer.word != DOOR_OPEN)
-        record_finding(round, false, "whether a statement ends with access can't be tested: %s", answer.said);
+        record_finding(round, false, "cannot test whether running statements are terminated: %s", answer.said);
 }
 
 /* --- Revocation and expiry ---------------------------------------------------------------------------------------- */
@@ -391,7 +391,8 @@ static void on_grant(void *arg, const struct lapse_grant_view *view, const struc
     struct lapse_error ended = *error;
     const enum lapse_grant_state state = view == NULL ? LAPSE_STATE_ACTIVE : view->grant.state;
     if (state != LAPSE_STATE_EXPIRED && lapse_grant_state_is_terminal(state))
-        (void)lapse_fail(&ended, LAPSE_FAILED_PRECONDITION, "somebody has ended the grant before its deadline");
+        (void)lapse_fail(&ended, LAPSE_FAILED_PRECONDITION,
+                         "the probe's grant was revoked or released before it expired");
     record_ending(arg, state == LAPSE_STATE_EXPIRED, &ended);
 }
 
@@ -502,13 +503,13 @@ static void conclude_round(struct round *round, int64_t ended_us)
     struct round_result *result = round->result;
     if (round->n_late > 0 && !has_other_grant(round)) {
         result->broken = round->n_late;
-        record_finding(
-            round, true,
-            "it still lets people in after their access has ended: %u times, the last %" PRId64
-            " ms after the cluster had confirmed the end. Look for a cache, a pooler or a kept login in front of Lapse",
-            round->n_late, round->late_us / 1000);
+        record_finding(round, true,
+                       "the target allowed access after revocation or expiry: %u time%s, the last %" PRId64
+                       " ms after the cluster confirmed enforcement. Check for a cache, a pooler or a persistent login "
+                       "in front of Lapse",
+                       round->n_late, round->n_late == 1 ? "" : "s", round->late_us / 1000);
     } else if (round->is_unclear || round->refused_us == 0) {
-        record_finding(round, false, "it is closed, but it wasn't Lapse that refused: %s", round->said);
+        record_finding(round, false, "access failed, but the error is not a denial by Lapse: %s", round->said);
     }
     if (round->refused_us != 0 && !round->is_unclear)
         result->closed_us = round->refused_us > ended_us ? round->refused_us - ended_us : 0;
@@ -536,8 +537,9 @@ static void end_and_watch(struct round *round)
     if (round->stopped)
         return;
     if (!is_denial_confirmed(round, &seen, true)) {
-        record_finding(round, false, "the end of access isn't confirmed: %s",
-                       seen.error.code == LAPSE_OK ? "nor was it at the last revocation" : seen.error.message);
+        record_finding(round, false, "the cluster did not confirm that the revocation or expiry is enforced: %s",
+                       seen.error.code == LAPSE_OK ? "the previous revocation was not confirmed either"
+                                                   : seen.error.message);
         return;
     }
     round->grant[0] = '\0';

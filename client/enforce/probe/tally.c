@@ -35,12 +35,12 @@ static void write_times(const struct probe_config *config, const struct door_cou
     static const char *const ends[] = {",cause=\"revocation\"", ",cause=\"deadline\""}; /* enum round_end */
     char labels[128];
     exposition_metric(page, "lapse_probe_activation_seconds", "histogram",
-                      "From a grant to when its door let somebody in");
+                      "Time from the activation of a grant to the first successful access to the target");
     for (uint32_t i = 0; i < config->n_doors; i++)
         exposition_histogram(page, "lapse_probe_activation_seconds", format_labels(config, i, "", labels),
                              &counters[i].opened, 100);
     exposition_metric(page, "lapse_probe_enforcement_seconds", "histogram",
-                      "From a revocation, or a deadline, to when the door let nobody in");
+                      "Time from a revocation or expiry until the target denied access");
     for (uint32_t i = 0; i < config->n_doors; i++)
         for (size_t end = 0; end < ARRAY_LEN(ends); end++)
             exposition_histogram(page, "lapse_probe_enforcement_seconds", format_labels(config, i, ends[end], labels),
@@ -55,14 +55,14 @@ void door_counters_write(const struct probe_config *config, const struct door_co
         size_t offset;
     } rows[] = {
 #define COUNTER(member) offsetof(struct door_counters, member)
-        {"lapse_probe_rounds_total", "counter", "Rounds at a door", COUNTER(rounds)},
-        {"lapse_probe_inconclusive_total", "counter", "Rounds that couldn't find out what they had to",
-         COUNTER(unknown)},
-        {"lapse_probe_violations_total", "counter", "Knocks that began after access was over, and were let in",
-         COUNTER(broken)},
-        {"lapse_probe_bypasses_total", "counter", "Rounds in which something opened without a grant",
-         COUNTER(bypasses)},
-        {"lapse_probe_leftovers_total", "counter", "Rounds that found a statement whose access had ended before",
+        {"lapse_probe_rounds_total", "counter", "Probe rounds per target", COUNTER(rounds)},
+        {"lapse_probe_inconclusive_total", "counter", "Probe rounds with an inconclusive result", COUNTER(unknown)},
+        {"lapse_probe_violations_total", "counter",
+         "Access attempts that started after a confirmed revocation or expiry and were still allowed", COUNTER(broken)},
+        {"lapse_probe_bypasses_total", "counter",
+         "Probe rounds in which the target or a bypass route was accessible without a grant", COUNTER(bypasses)},
+        {"lapse_probe_leftovers_total", "counter",
+         "Probe rounds that found a statement still running after its grant was revoked or expired",
          COUNTER(left_behind)},
 #undef COUNTER
     };
@@ -76,7 +76,7 @@ void door_counters_write(const struct probe_config *config, const struct door_co
         }
     }
     exposition_metric(page, "lapse_probe_last_complete_timestamp_seconds", "gauge",
-                      "When the last round ended that found out all; 0: none yet");
+                      "Unix time of the last conclusive probe round; 0 if there has been none");
     for (uint32_t i = 0; i < config->n_doors; i++)
         exposition_sample(page, "lapse_probe_last_complete_timestamp_seconds", format_labels(config, i, "", labels),
                           (double)atomic_load(&counters[i].complete_ms) / 1000);

@@ -47,21 +47,21 @@ class BehindTheProxy(Finds, ProxyCase):
         self.server.set_hba("local all all trust\n")
         self.server.reload()
         eventually("the server has read it", lambda: self.server.sql("SELECT count(*) FROM pg_hba_file_rules") == "1")
-        self.finds(RIGHT, "orders: right", orders=self.door(**past))
+        self.finds(RIGHT, "orders: OK", orders=self.door(**past))
         self.server.set_hba(TRUST)
         self.server.reload()
         eventually("the server has read it", lambda: self.server.sql("SELECT count(*) FROM pg_hba_file_rules") == "2")
-        self.finds(FAULT, "orders: FAULT: past-the-proxy opens without a grant", orders=self.door(**past))
+        self.finds(FAULT, "orders: FAULT: past-the-proxy is accessible without a grant", orders=self.door(**past))
 
     def test_where_no_statement_can_be_left_behind_it_says_so(self):
         self.server.sql("ALTER ROLE orders_read CONNECTION LIMIT 1")
         self.addCleanup(self.server.sql, "ALTER ROLE orders_read CONNECTION LIMIT -1")
-        self.finds(NOT_KNOWN, "whether a statement ends with access can't be tested", "too many connections", orders=self.door(**{"access-ms": 60000}))
+        self.finds(NOT_KNOWN, "cannot test whether running statements are terminated", "too many connections", orders=self.door(**{"access-ms": 60000}))
 
     def test_where_no_statement_can_be_seen_it_says_so(self):
         self.server.sql("REVOKE SELECT ON pg_catalog.pg_locks FROM PUBLIC")
         self.addCleanup(self.server.sql, "GRANT SELECT ON pg_catalog.pg_locks TO PUBLIC")
-        self.finds(NOT_KNOWN, "whether a statement ends with access can't be tested", "pg_locks", orders=self.door(**{"access-ms": 60000}))
+        self.finds(NOT_KNOWN, "cannot test whether running statements are terminated", "pg_locks", orders=self.door(**{"access-ms": 60000}))
 
     def test_no_alarm_while_nodes_are_killed(self):
         self.raises_no_alarm(orders=self.door())
@@ -157,7 +157,7 @@ class BehindAPooler(Finds, unittest.TestCase):
         door = {"kind": "postgresql", "resource": "db/pool/orders", "action": "read", "bound": "no", "refused": "server closed the connection",
                 "server": f"host=127.0.0.1 port={gate.port} user=postgres dbname=postgres sslmode=disable gssencmode=disable"}
         self.finds(RIGHT, orders=door)
-        self.finds(FAULT, "orders: FAULT: a statement still runs at the server after its access has ended", orders=door)
+        self.finds(FAULT, "orders: FAULT: a statement is still running on the server after its grant was revoked or expired", orders=door)
 
 
 @unittest.skipUnless(is_installed(), "MariaDB is not installed: install mariadb-server")
@@ -170,7 +170,7 @@ class AtMariadb(Finds, OnMariadb):
         self.finds(RIGHT, stock=door)
         self.raises_no_alarm(stock=door)
         self.server.sql("ALTER USER probe ACCOUNT UNLOCK; GRANT SELECT ON orders.* TO probe")
-        self.finds(FAULT, "stock: FAULT: it opens without a grant", stock=door)
+        self.finds(FAULT, "stock: FAULT: the target is accessible without a grant", stock=door)
 
 
 if __name__ == "__main__":

@@ -215,7 +215,7 @@ role.write = orders_write
             self.provisioner.start()
             session.wait_ended()
         self.assertFalse(self.gets_in("dev1"))
-        self.assertIn("found a role that no grant allows", self.provisioner.log())
+        self.assertIn("revoking a database role that no active grant allows", self.provisioner.log())
 
     @starts_its_own
     def test_accounts_that_exist_for_this_alone_can_not_even_log_in_without_a_grant(self):
@@ -264,7 +264,7 @@ role.write = orders_write
         def restart(text):
             self.provisioner.stop()
             self.provisioner.path.write_text(text)
-            scans = self.provisioner.log().count("is dealt with")
+            scans = self.provisioner.log().count("left by earlier processes")
             self.provisioner.start().wait_settled(scans + 1)
 
         without_role = original.replace("role.read = orders_read", "")
@@ -425,11 +425,11 @@ role.write = orders_write
 
     def test_sessions_at_a_standby_end_when_it_is_named_and_otherwise_it_is(self):
         with Standby(self.server) as standby:
-            self.assertIn("the standby walreceiver (127.0.0.1) isn't looked after", self.provisioner.check()[0])
+            self.assertIn("the standby walreceiver (127.0.0.1) is not managed by the provisioner", self.provisioner.check()[0])
             grant = self.grant()
             eventually("the role has arrived", lambda: standby.psql("dev1", "SELECT 1", "orders").returncode == 0)
             with standby.session("dev1", "orders") as session:
-                self.conflict(grant, "the standby walreceiver (127.0.0.1) isn't looked after")
+                self.conflict(grant, "the standby walreceiver (127.0.0.1) is not managed by the provisioner")
                 self.assertEqual(session.ask("SELECT 1"), "1")
             self.provisioner.stop()
             self.provisioner = self.start_provisioner("copies", f"server.walreceiver = {standby.conninfo('lapse_provisioner', 'orders')}")
@@ -443,7 +443,7 @@ role.write = orders_write
             self.assertNotEqual(standby.psql("dev1", "SELECT 1", "orders").returncode, 0)
             standby.stop()
             self.assertIn("copies: server.walreceiver: PostgreSQL: connection", self.provisioner.check()[0])
-            self.conflict(self.grant(), "the server walreceiver is silent")
+            self.conflict(self.grant(), "the server walreceiver is unreachable")
             standby.start()
             self.fail_over_to(standby)
 
@@ -457,7 +457,7 @@ role.write = orders_write
             standby.promote()
             self.server.sql("ALTER SYSTEM SET default_transaction_read_only = on; ")
             self.server.sql("SELECT pg_reload_conf(); SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'lapse_provisioner'")
-            self.assertIn("another server has taken over", self.revoke(grant, code=CONFLICT).stderr)
+            self.assertIn("the database has failed over to another server", self.revoke(grant, code=CONFLICT).stderr)
             self.assertEqual(session.ask("SELECT 1"), "1")
         self.server.sql("ALTER SYSTEM RESET default_transaction_read_only")
         self.server.sql("SELECT pg_reload_conf()")
@@ -470,7 +470,7 @@ role.write = orders_write
             stream = connection.cursor()
             stream.start_replication(start_lsn=self.server.sql("SELECT pg_current_wal_flush_lsn()"))
             eventually("it streams", lambda: self.server.sql("SELECT state FROM pg_stat_replication WHERE application_name = 'newcomer'") == "streaming")
-            self.assertIn("the standby newcomer (127.0.0.1) isn't looked after", self.provisioner.check()[0])
+            self.assertIn("the standby newcomer (127.0.0.1) is not managed by the provisioner", self.provisioner.check()[0])
             stream.send_feedback(force=True)  # as pg_receivewal does: it has replayed nothing
             eventually("it is not taken for a standby", lambda: "newcomer" not in self.provisioner.check()[0])
 
@@ -487,15 +487,15 @@ role.write = orders_write
         self.addCleanup(pooler.kill)
         eventually("it answers", lambda: (directory / ".s.PGSQL.5432").exists())
         self.provisioner = self.start_provisioner("pooler", server=f"host={directory} port=5432 user=lapse_provisioner dbname=orders")
-        self.assertIn("there is a pooler in between", self.provisioner.check()[0])
-        self.conflict(self.grant(), "there is a pooler in between")
+        self.assertIn("there is a connection pooler in between", self.provisioner.check()[0])
+        self.conflict(self.grant(), "there is a connection pooler in between")
 
     def test_who_could_log_in_as_the_role_itself_is_not_called_ended(self):
         self.server.sql("ALTER ROLE orders_read LOGIN")
         self.addCleanup(self.server.sql, "ALTER ROLE orders_read NOLOGIN")
-        self.assertIn("whoever had the role orders_read may log in as it: ALTER ROLE orders_read NOLOGIN", self.provisioner.check()[0])
+        self.assertIn("any former member of the role orders_read may be able to log in as that role: ALTER ROLE orders_read NOLOGIN", self.provisioner.check()[0])
         grant = self.grant()
-        self.conflict(grant, "may log in as it")
+        self.conflict(grant, "may be able to log in as that role")
         self.server.sql("ALTER ROLE orders_read VALID UNTIL '1970-01-01'")  # then no password is worth anything
         wait_enforced(self.cluster, grant)
         self.assertEqual(self.provisioner.check()[1], 0)
@@ -516,15 +516,15 @@ role.write = orders_write
         self.provisioner = self.start_provisioner("leftovers", "account.dev1 = user:dev1")
         as_reader = "GRANT USAGE, CREATE ON SCHEMA dev1 TO orders_read; SET ROLE orders_read; "
         for action, user, does, reason, undo in [
-            ("read", "dev1", as_reader + "CREATE VIEW dev1.spy AS SELECT * FROM ledger; GRANT SELECT ON dev1.spy TO dev1", "view dev1.spy works on with the rights of orders_read", "DROP VIEW dev1.spy"),
-            ("read", "dev1", as_reader + "CREATE FUNCTION dev1.f() RETURNS INT SECURITY DEFINER RETURN 1", "function dev1.f() works on with the rights of orders_read", "DROP FUNCTION dev1.f"),
+            ("read", "dev1", as_reader + "CREATE VIEW dev1.spy AS SELECT * FROM ledger; GRANT SELECT ON dev1.spy TO dev1", "view dev1.spy still runs with the privileges of orders_read", "DROP VIEW dev1.spy"),
+            ("read", "dev1", as_reader + "CREATE FUNCTION dev1.f() RETURNS INT SECURITY DEFINER RETURN 1", "function dev1.f() still runs with the privileges of orders_read", "DROP FUNCTION dev1.f"),
             ("write", "dev1", "SET ROLE orders_write; GRANT SELECT (id) ON ledger TO dev1", "REVOKE ALL ON public.ledger FROM dev1", "DROP TABLE ledger"),
             ("write", "dev1", "CREATE FUNCTION dev1.t() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NEW; END'; CREATE TRIGGER t BEFORE INSERT ON notes FOR EACH ROW EXECUTE FUNCTION dev1.t()",
              "the trigger t of public.notes runs dev1.t(), which is dev1's", "DROP TABLE notes"),
             ("write", "postgres", "GRANT orders_read TO orders_write WITH ADMIN OPTION; SET ROLE orders_write; GRANT orders_read TO dev1",
-             "who had the role orders_write has given orders_read to dev1", "REVOKE orders_read FROM dev1; REVOKE ADMIN OPTION FOR orders_read FROM orders_write"),
-            ("read", "postgres", "CREATE ROLE lead; GRANT orders_read TO lead; GRANT lead TO dev1", "dev1 has the role orders_read anyway", "DROP ROLE lead"),
-            ("read", "postgres", "ALTER ROLE dev1 RENAME TO dev9", "dev1 is called dev9 now", "ALTER ROLE dev9 RENAME TO dev1; REVOKE orders_read FROM dev1"),
+             "a user acting as orders_write has granted orders_read to dev1", "REVOKE orders_read FROM dev1; REVOKE ADMIN OPTION FOR orders_read FROM orders_write"),
+            ("read", "postgres", "CREATE ROLE lead; GRANT orders_read TO lead; GRANT lead TO dev1", "dev1 already has the role orders_read", "DROP ROLE lead"),
+            ("read", "postgres", "ALTER ROLE dev1 RENAME TO dev9", "dev1 may have been renamed to dev9", "ALTER ROLE dev9 RENAME TO dev1; REVOKE orders_read FROM dev1"),
         ]:
             with self.subTest(reason):
                 grant = self.grant(action)
@@ -540,7 +540,7 @@ role.write = orders_write
             grant = self.cluster.request_active(resource=self.resource, subject="user:app")
             eventually("it is said", lambda: "it may be an application's account" in self.provisioner.log())
             self.revoke(grant)
-            self.assertIn("the role was not given: app has other rights", self.cluster.said("operator", "evidence", grant.id))
+            self.assertIn("the role was not granted: app has other privileges", self.cluster.said("operator", "evidence", grant.id))
             self.assertEqual(application.ask("SELECT 'the shop works'"), "the shop works")
             self.assertFalse(self.has_role("app", "orders_read"))
 
@@ -549,7 +549,7 @@ role.write = orders_write
         self.server.sql("CREATE ROLE staff")
         self.provisioner = self.start_provisioner("people", "people-role = staff")
         self.grants.append(self.cluster.request_active(resource=self.resource))
-        eventually("it is said", lambda: "it doesn't have the role staff" in self.provisioner.log())
+        eventually("it is said", lambda: "it lacks the role staff" in self.provisioner.log())
         self.server.sql("GRANT staff TO dev1; GRANT CREATE ON DATABASE orders TO dev1")
         self.grant()
         self.server.sql("DROP ROLE staff; REVOKE CREATE ON DATABASE orders FROM dev1")
@@ -559,8 +559,8 @@ role.write = orders_write
         eventually("it is said", lambda: "has no account dev2" in self.provisioner.log())
 
     def test_check_says_what_is_missing_at_the_server(self):
-        others = ("orders: grants have no effect for accounts with other rights, which may be applications': app. For a person's write "
-                  "account.NAME = user:NAME into [database orders], or see people in lapse-provisioner(5)\n")
+        others = ("orders: grants are ignored for these accounts, which have other privileges and may belong to applications: app. For a personal account, add "
+                  "account.NAME = user:NAME to [database orders], or see people-role in lapse-provisioner(5)\n")
         self.assertEqual(self.provisioner.check(), (others + "the settings are right, and the servers are ready\n", 0))
         self.server.sql("REVOKE pg_signal_backend, pg_read_all_stats FROM lapse_provisioner; REVOKE ADMIN OPTION FOR orders_read FROM lapse_provisioner; GRANT orders_write TO app")
         said, code = self.provisioner.check()
@@ -568,10 +568,10 @@ role.write = orders_write
             self.server.sql(line.split(": ")[-1])  # as it is printed
         self.assertEqual(self.provisioner.check()[1], 0)
         self.assertEqual(said.replace(others, "").splitlines(), [
-            "orders: lapse_provisioner may not end sessions: GRANT pg_signal_backend TO lapse_provisioner",
-            "orders: lapse_provisioner does not see who is at work, and where standbys are: GRANT pg_read_all_stats TO lapse_provisioner",
-            "orders: lapse_provisioner may not give the role orders_read to others: GRANT orders_read TO lapse_provisioner WITH ADMIN OPTION",
-            "orders: app has the role orders_write for good, by a GRANT of postgres: REVOKE orders_write FROM app"])
+            "orders: lapse_provisioner cannot terminate sessions: GRANT pg_signal_backend TO lapse_provisioner",
+            "orders: lapse_provisioner cannot see session activity or standby addresses: GRANT pg_read_all_stats TO lapse_provisioner",
+            "orders: lapse_provisioner cannot grant the role orders_read to other accounts: GRANT orders_read TO lapse_provisioner WITH ADMIN OPTION",
+            "orders: app has the role orders_write permanently, granted by postgres: REVOKE orders_write FROM app"])
         self.assertEqual(code, 1)
 
 
@@ -671,13 +671,13 @@ class MariadbThatKnowsWhoLoggedIn(OnMariadb):
         self.provisioner.stop(signal.SIGKILL)
         self.cluster.lapse("operator", "revoke", grant.id, "--reason", "over", "--until", "committed", code=None)
         self.assertEqual(self.provisioner.check()[0].splitlines()[:2], [
-            "orders: who has the role orders_write may leave something that goes on: REVOKE EVENT, TRIGGER ON orders.* FROM orders_write",
-            "orders: shop has the role orders_read, which no grant has given: it stays, unless you take it away"])
+            "orders: a user with the role orders_write can create events, triggers or privileges that outlast the grant: REVOKE EVENT, TRIGGER ON orders.* FROM orders_write",
+            "orders: shop has the role orders_read, which does not come from a Lapse grant; it remains until you revoke it manually"])
         self.provisioner.start().wait_settled(2)
         self.assertIn("account is locked", self.server.query("dev1", READ).stderr)
         self.assertTrue(self.goes_on(shop))
         asked = self.cluster.request_active(resource=self.resource, actions=["read"], subject="user:shop")
-        eventually("it is said", lambda: "shop has the role orders_read anyway" in self.provisioner.log())
+        eventually("it is said", lambda: "shop already has the role orders_read" in self.provisioner.log())
         self.cluster.lapse("operator", "revoke", asked.id, "--reason", "over", "--until", "committed", code=None)
         eventually("it has ended", lambda: f"grant ended grant={asked.id}" in self.provisioner.log())
         self.assertTrue(self.goes_on(shop))
@@ -706,11 +706,11 @@ class MariadbThatKnowsWhoLoggedIn(OnMariadb):
         self.server.sql("CREATE DATABASE scratch; GRANT ALL ON scratch.* TO dev1")
         self.start_provisioner("account.dev1 = user:dev1\n")
         for user, does, reason, undo in [
-            ("dev1", "CREATE DEFINER=CURRENT_ROLE VIEW scratch.`s\npy` AS SELECT * FROM orders.lines", "the view scratch.s<U+000A>py works on with the rights of the role orders_read", "DROP VIEW scratch.`s\npy`"),
-            ("dev1", "CREATE DEFINER=CURRENT_ROLE PROCEDURE scratch.p() " + READ, "the procedure scratch.p works on", "DROP PROCEDURE scratch.p"),
-            ("dev1", "CREATE DEFINER=CURRENT_ROLE EVENT scratch.e ON SCHEDULE EVERY 1 DAY DO DELETE FROM orders.lines", "the event scratch.e works on", "DROP EVENT scratch.e"),
-            ("root", "CREATE ROLE team; GRANT orders_read TO team; GRANT team TO dev1", "dev1 has the role orders_read anyway", "DROP ROLE team"),
-            ("root", "RENAME USER dev1 TO dev9, dev1@'10.%' TO dev9@'10.%'", "dev1 is called dev9 now",
+            ("dev1", "CREATE DEFINER=CURRENT_ROLE VIEW scratch.`s\npy` AS SELECT * FROM orders.lines", "the view scratch.s<U+000A>py still runs with the privileges of the role orders_read", "DROP VIEW scratch.`s\npy`"),
+            ("dev1", "CREATE DEFINER=CURRENT_ROLE PROCEDURE scratch.p() " + READ, "the procedure scratch.p still runs", "DROP PROCEDURE scratch.p"),
+            ("dev1", "CREATE DEFINER=CURRENT_ROLE EVENT scratch.e ON SCHEDULE EVERY 1 DAY DO DELETE FROM orders.lines", "the event scratch.e still runs", "DROP EVENT scratch.e"),
+            ("root", "CREATE ROLE team; GRANT orders_read TO team; GRANT team TO dev1", "dev1 already has the role orders_read", "DROP ROLE team"),
+            ("root", "RENAME USER dev1 TO dev9, dev1@'10.%' TO dev9@'10.%'", "dev1 may have been renamed to dev9",
              "RENAME USER dev9 TO dev1, dev9@'10.%' TO dev1@'10.%'; REVOKE orders_read FROM dev1, dev1@'10.%'; ALTER USER dev1, dev1@'10.%' ACCOUNT LOCK"),
         ]:
             with self.subTest(reason):
@@ -738,11 +738,11 @@ class MariadbThatKnowsWhoLoggedIn(OnMariadb):
     def test_check_prints_the_sql_for_what_is_missing(self):
         self.server.sql("REVOKE ALL, GRANT OPTION FROM lapse_provisioner")
         said = self.provisioner.check()[0]
-        self.assertIn("the provisioner can't see who has a role: GRANT SELECT ON mysql.roles_mapping TO 'lapse_provisioner'@'%'\n", said)
+        self.assertIn("the provisioner cannot see which accounts have a role: GRANT SELECT ON mysql.roles_mapping TO 'lapse_provisioner'@'%'\n", said)
         while "GRANT" in said:
             self.server.sql("; ".join(line.split(": ")[-1] for line in said.splitlines() if ": GRANT" in line))
             said = self.provisioner.check()[0]
-        self.assertIn("the role orders_write may leave something", said)  # which is another matter
+        self.assertIn("the role orders_write can create events, triggers or privileges", said)  # which is another matter
 
     def test_an_application_s_account_is_left_alone(self):
         app = self.begin("app", "SELECT SLEEP(603)", "SLEEP(603)")
@@ -753,15 +753,15 @@ class MariadbThatKnowsWhoLoggedIn(OnMariadb):
     def test_a_replica_that_nobody_named_and_a_prepared_transaction_are_named(self):
         grant = self.grant()
         self.server.query("dev1", "XA START 'order 4711'; INSERT INTO orders.lines VALUES (1); XA END 'order 4711'; XA PREPARE 'order 4711'")
-        self.assertIn("the prepared transaction 'order 4711' may be theirs", self.revoke(grant, CONFLICT))
+        self.assertIn("the prepared transaction 'order 4711' may belong to this account", self.revoke(grant, CONFLICT))
         self.server.sql("XA ROLLBACK 'order 4711'")
         wait_enforced(self.cluster, grant)
         reader = subprocess.Popen(["mariadb-binlog", "--no-defaults", "--read-from-remote-server", "--stop-never", f"--socket={self.server.socket}", "--user=copier", "binlog.000001"],
                                   stdout=subprocess.DEVNULL)
         self.addCleanup(reader.wait)
         self.addCleanup(reader.kill)
-        eventually("it is named", lambda: "the replica localhost isn't looked after" in self.provisioner.check()[0])
-        self.assertIn("the replica localhost isn't looked after", self.revoke(self.grant(), CONFLICT))
+        eventually("it is named", lambda: "the replica localhost is not managed by the provisioner" in self.provisioner.check()[0])
+        self.assertIn("the replica localhost is not managed by the provisioner", self.revoke(self.grant(), CONFLICT))
 
     def test_sessions_at_a_replica_end_when_it_is_named(self):
         self.provisioner.stop()
@@ -776,7 +776,7 @@ class MariadbThatKnowsWhoLoggedIn(OnMariadb):
         self.addCleanup(theirs.kill)
         hidden = "SELECT COUNT(*) FROM information_schema.processlist WHERE info LIKE '%seconds%' AND info NOT LIKE '%processlist%'"
         eventually("dev1 is there", lambda: replica.sql(hidden) == "1")
-        self.assertIn("may be dev1's", self.revoke(grant, CONFLICT))  # performance_schema is off there
+        self.assertIn("may belong to dev1", self.revoke(grant, CONFLICT))  # performance_schema is off there
         self.assertIn("account is locked", replica.query("dev1", READ).stderr)
 
 
@@ -787,7 +787,7 @@ class MariadbAsItComes(OnMariadb):
         grant = self.grant()
         hidden = self.begin("dev1", "CALL orders.report(4); SELECT SLEEP(600)", "seconds")
         others = self.begin("app", "SELECT SLEEP(604)", "SLEEP(604)")
-        self.assertIn("listed as root, may be dev1's", self.revoke(grant, CONFLICT))
+        self.assertIn("listed as root, may belong to dev1", self.revoke(grant, CONFLICT))
         eventually("it has ended", lambda: not self.goes_on(hidden))
         self.assertTrue(self.goes_on(others))
 
@@ -853,7 +853,7 @@ class ScanByAProgram(unittest.TestCase):
         changed = [original + "user = staff_${name}\n", original + f"account.other = {principal('dev1')}\n", original.replace("role.read", "role.select")]
         (self.members / "dev1 readers").unlink()
         for text in changed:
-            scans = self.provisioner.log().count("is dealt with")
+            scans = self.provisioner.log().count("left by earlier processes")
             self.provisioner.path.write_text(text)
             self.provisioner.start().wait_settled(scans + 1)
             # A confirmation follows the report of the scan.
@@ -881,7 +881,7 @@ class ScanByAProgram(unittest.TestCase):
         eventually("the scan has stopped", lambda: "cannot complete the scan" in self.provisioner.log())
         eventually("the sessions are terminated", lambda: not list(self.sessions.iterdir()))
         self.assertEqual(self.provisioner.stop(), 0)
-        self.assertEqual((self.provisioner.log().count("is dealt with"), "ABSENT" in exposures(self.cluster, self.resource)), (1, True))
+        self.assertEqual((self.provisioner.log().count("left by earlier processes"), "ABSENT" in exposures(self.cluster, self.resource)), (1, True))
 
 
 class ByAProgram(unittest.TestCase):
@@ -895,8 +895,8 @@ class ByAProgram(unittest.TestCase):
         provisioner = Provisioner(cluster, "directory", f"[database directory]\nkind = exec\nresource = db/prod/orders\ncommand = {program}\nrole.read = on-call team\n[metrics]\nlisten = 127.0.0.1:{port}\n")
         self.addCleanup(provisioner.stop)
         provisioner.start().wait_settled()
-        self.assertIn("found a role that somebody else has given: it stays", provisioner.log())
-        self.assertEqual(provisioner.check(), ("directory: stranger has the role on-call team, which no grant has given: it stays, unless you take it away\n", 1))
+        self.assertIn("found a database role that was granted outside Lapse; it is left in place", provisioner.log())
+        self.assertEqual(provisioner.check(), ("directory: stranger has the role on-call team, which does not come from a Lapse grant; it remains until you revoke it manually\n", 1))
         grant = cluster.request_active(actions=["read"])
         eventually("dev1 is a member", lambda: "dev1 on-call team\n" in members.read_text())
         page = fetch(port, "/metrics")[2]

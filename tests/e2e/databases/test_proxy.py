@@ -212,7 +212,7 @@ class ProxyTest(ProxyCase):
         watchdog = int(pathlib.Path(f"/proc/{self.proxy.process.pid}/task/{self.proxy.process.pid}/children").read_text().split()[0])
         os.kill(watchdog, signal.SIGSTOP)
         try:
-            eventually("it is noticed", lambda: "the process that ends sessions does not answer" in self.proxy.psql("read", "select 1").stderr)
+            eventually("it is noticed", lambda: "the watchdog process that terminates sessions is not responding" in self.proxy.psql("read", "select 1").stderr)
         finally:
             os.kill(watchdog, signal.SIGCONT)
         self.session()
@@ -277,17 +277,17 @@ class ProxyTest(ProxyCase):
         self.grant()
         self.session()
         for user, database, more, told in (("write", "orders", "", "lapse request --resource db/prod/orders --action write"),
-                                           ("read", "sales", "", 'there is no database "sales"'),
-                                           ("read", "orders", " replication=database", "replication does not go through the proxy"),
+                                           ("read", "sales", "", 'database "sales" is not configured'),
+                                           ("read", "orders", " replication=database", "the proxy does not support replication connections"),
                                            ("read", "orders", " options=-cpost_auth_delay=60", "SET it after connecting"),
-                                           ("read", "orders", " options=-S", "only settings are taken"),
+                                           ("read", "orders", " options=-S", "may contain only settings"),
                                            ("read", "orders", " options=-csession_replication_role=replica", "permission denied to set parameter")):
             with self.subTest(told):
                 done = subprocess.run(["psql", "-XAtq", self.proxy.conninfo(user, database) + more, "-c", "select 1"], capture_output=True, text=True)
                 self.assertNotEqual(done.returncode, 0)
                 self.assertIn(told, done.stderr)
         plain = subprocess.run(["psql", self.proxy.conninfo("read").replace("verify-ca", "disable")], capture_output=True, text=True)
-        self.assertIn("the proxy speaks TLS only", plain.stderr)
+        self.assertIn("the proxy requires TLS", plain.stderr)
 
     def test_any_other_user_is_the_smallest_action_that_the_person_has(self):
         self.grant("write")
@@ -358,7 +358,7 @@ class ProxyTest(ProxyCase):
         self.server.reload()
         self.addCleanup(self.proxy.write, "proxy", {})
         self.proxy.write("proxy", {"password-file": passwords})
-        eventually("the way in is named", lambda: "let in as orders_read by a password, which whoever works as it can change" in self.check().stdout)
+        eventually("the way in is named", lambda: "logs in as orders_read with a password, which any user of that role can change" in self.check().stdout)
         self.server.set_hba(TRUST)
         self.server.reload()
         with self.server.session("orders_read"):
@@ -374,8 +374,8 @@ class ProxyTest(ProxyCase):
         told = self.check()
         self.assertEqual(told.returncode, 1)
         for text in ("other can become orders_write without the proxy: REVOKE orders_write FROM other",
-                     "what is created as orders_read stays, in schema public", "created as orders_read, and still there: table public.mine",
-                     "orders_write can leave triggers behind, which run for everybody who writes, on public.orders: REVOKE TRIGGER"):
+                     "objects created as orders_read remain after the grant expires, in schema public", "objects created as orders_read still exist: table public.mine",
+                     "orders_write can create triggers, which outlast the grant and run for every writer, on public.orders: REVOKE TRIGGER"):
             self.assertIn(text, told.stdout)
         self.server.sql("revoke orders_write from other")
         self.assertEqual(self.check().returncode, 0)

@@ -89,7 +89,7 @@ class AttackTest(ProxyCase):
         self.grant()
         client = self.raw()
         client.send((b"P", b"a" * 9000 + b"\0select 'hidden'\0\0\0"), (b"S", b""))
-        self.assertIn(b"can't be written down", client.read()[1])
+        self.assertIn(b"cannot be recorded in the statement log", client.read()[1])
         self.assertIsNone(client.read())
 
     def lines_of(self, client):
@@ -143,7 +143,7 @@ class AttackTest(ProxyCase):
         self.assertEqual((line["subject"], line["requester"]), (principal("dev1"), principal("dev2")))
         evidence = self.cluster.lapse("auditor", "evidence", grant, code=None).stdout
         self.assertIn(f"{principal('dev2')} obtained the bearer token", evidence)
-        self.assertIn(f"by a token that may be with {principal('dev2')}", evidence)
+        self.assertIn(f"using a token that {principal('dev2')} may hold", evidence)
         self.assertIn(f"Locked: subject:{principal('dev2')}", evidence)
 
     def test_what_a_client_left_unfinished_does_not_run(self):
@@ -211,7 +211,7 @@ class AttackTest(ProxyCase):
         self.addCleanup(self.server.sql, 'drop role "orders-Report"')
         self.proxy.write("proxy", {"role.report": "orders-Report"})
         self.proxy.send(signal.SIGHUP)
-        eventually("the role is held", lambda: "database orders.role" in self.proxy.log().partition("until this program is restarted")[2])
+        eventually("the role is held", lambda: "database orders.role" in self.proxy.log().partition("take effect only after a restart")[2])
         grant = self.grant("report")
         self.assertNotIn("orders-Report", self.proxy.psql("report", "select current_user").stdout)
         self.assertEqual(self.proxy.stop(signal.SIGINT), 0)
@@ -263,8 +263,8 @@ class AttackTest(ProxyCase):
         self.session()
         full = Proxy(self, "full", statements="/dev/full").start()
         self.addCleanup(full.stop, signal.SIGINT)
-        eventually("its first statement ends the connection", lambda: "statements can't be written down" in full.psql("read", "select 1").stderr)
-        self.assertIn("nobody is let in", full.psql("read", "select 1").stderr)
+        eventually("its first statement ends the connection", lambda: "the proxy cannot write the statement log" in full.psql("read", "select 1").stderr)
+        self.assertIn("the proxy rejects new sessions", full.psql("read", "select 1").stderr)
 
     def test_without_its_watchdog_the_proxy_ends_and_so_do_its_sessions(self):
         self.grant()

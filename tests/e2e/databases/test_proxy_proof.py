@@ -105,13 +105,13 @@ balance roundrobin
             with self.subTest(mode):
                 self.lead(self.pooler(mode))
                 proxy = proxy or self.by_address("pooled")
-                eventually("it is noticed", lambda: "there is a pooler in between" in proxy.psql("read", "select 1").stderr)
+                eventually("it is noticed", lambda: "there is a connection pooler in between" in proxy.psql("read", "select 1").stderr)
                 code, told = self.check(proxy)
                 self.assertEqual(code, 1)
-                self.assertIn("there is a pooler in between", told)
+                self.assertIn("there is a connection pooler in between", told)
         door = {"kind": "postgresql", "resource": RESOURCE, "action": "read", "server": f"host=127.0.0.1 port={proxy.port} user=read dbname=orders sslmode=verify-ca"}
         code, told = Prober(self.cluster, {"orders": door}).once()
-        self.assertEqual((code, "there is a pooler in between" in told), (NOT_KNOWN, True), told)
+        self.assertEqual((code, "there is a connection pooler in between" in told), (NOT_KNOWN, True), told)
 
     @unittest.skipUnless(shutil.which("pgbouncer"), "there is no PgBouncer: install pgbouncer")
     def test_what_was_true_of_one_session_is_looked_at_for_the_next(self):
@@ -120,7 +120,7 @@ balance roundrobin
         eventually("it lets people in", lambda: proxy.psql("read", "select 1").returncode == 0)
         session = self.enterContext(Session(proxy, "read", "orders"))
         self.lead(self.pooler("session"))
-        self.assertIn("there is a pooler", proxy.psql("read", "select 1").stderr)
+        self.assertIn("there is a connection pooler", proxy.psql("read", "select 1").stderr)
         self.assertEqual(session.ask("select 2"), "2")
         enforced, told = self.revoked(grant)
         self.assertTrue(enforced, told)
@@ -133,7 +133,7 @@ balance roundrobin
         proxy, grant = self.by_address("balanced"), self.grant()
         code, told = self.check(proxy)
         self.assertEqual(code, 1)
-        self.assertIn("there is a balancer in between", told)
+        self.assertIn("is a load balancer in front of several servers", told)
         clients = [subprocess.Popen(["psql", "-XAtqc", "select pg_sleep(600)", proxy.conninfo("read")], stdin=subprocess.DEVNULL,
                                     stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) for _ in range(8)]
         eventually("somebody is in, or all are refused", lambda: self.at_work(self.server) or self.at_work(self.standby) or
@@ -157,7 +157,7 @@ balance roundrobin
         self.assertFalse(self.at_work(self.server))
 
     def test_a_standby_is_named_until_somebody_has_seen_to_it(self):
-        self.assertIn("there are standbys, which have the same roles, and where this proxy ends nothing: walreceiver", self.check(self.proxy)[1])
+        self.assertIn("the proxy cannot terminate sessions on these standbys, which have the same roles: walreceiver", self.check(self.proxy)[1])
         eventually("the running proxy has seen it", lambda: 'but_not_at="walreceiver' in self.proxy.log())
         grant = self.grant()
         self.session()
@@ -171,7 +171,7 @@ balance roundrobin
         self.addCleanup(self.server.sql, "drop database sales")
         other = Proxy(self, "other", resource="db/prod/sales", database="sales").start()
         self.addCleanup(other.stop, signal.SIGINT)
-        eventually("it has reached the server", lambda: "sessions can be ended at the server" in other.log())
+        eventually("it has reached the server", lambda: "ready to terminate sessions on the database server" in other.log())
         grant = self.grant("write")
         self.work(self.proxy)
         watchdog = int(pathlib.Path(f"/proc/{self.proxy.process.pid}/task/{self.proxy.process.pid}/children").read_text())
@@ -335,16 +335,16 @@ balance roundrobin
         old = self.work(proxy)
         self.lead(successor.socket)
         self.server.sql("select pg_terminate_backend(pid) from pg_stat_activity where application_name like 'lapse proxy: watchdog %'")
-        eventually("the person is cut off", lambda: "a session may go on at the server" in proxy.log() or not self.at_work(self.server))
+        eventually("the person is cut off", lambda: "a session may still be open on the database server" in proxy.log() or not self.at_work(self.server))
         self.assertTrue(self.at_work(self.server), proxy.log())
         enforced, told = self.revoked(grant)
         self.assertFalse(enforced)
-        self.assertIn("the address leads to another one by now", told)
+        self.assertIn("the address now points to a different server", told)
         self.assertTrue(self.at_work(self.server))
-        scans = proxy.log().count("is dealt with")
+        scans = proxy.log().count("left by earlier processes")
         proxy.stop(signal.SIGINT)
         proxy.start()
-        eventually("the successor has scanned the new server", lambda: proxy.log().count("is dealt with") > scans)
+        eventually("the successor has scanned the new server", lambda: proxy.log().count("left by earlier processes") > scans)
         self.assertTrue(self.at_work(self.server))
         self.assertFalse(self.is_enforced(grant))
         self.server.sql(f"select pg_terminate_backend({old.pid}, 60000)")

@@ -171,7 +171,7 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
                     ALTER ROLE orders_write LOGIN; ALTER ROLE app BYPASSRLS""")
         self.lists({"membership eve is a member of pg_read_all_data", "privilege lapse_provisioner DELETE on table public.orders", "superuser app has BYPASSRLS",
                     'privilege "PUBLIC" SELECT on table public.orders', "superuser e<U+001B>[2J<U+202E><b> has CREATEROLE", "login dev1 may log in",
-                    "login orders_write is a role of Lapse, and may log in with a password", "membership orders_write is a member of orders_read",
+                    "login orders_write is a role that Lapse manages, and may log in with a password", "membership orders_write is a member of orders_read",
                     "membership dev1 is a member of lapse_provisioner",
                     *(f"membership dev1 is a member of {role} through lapse_provisioner" for role in ("orders_read", "orders_write", "pg_signal_backend", "pg_read_all_stats"))})
         shown = [line for line in self.point.check(standing=True)[0].splitlines() if "standing" in line]
@@ -232,7 +232,7 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
         eventually("dev1 has the role", self.has_role)
         with self.server.session("dev1", "orders"), self.server.session("postgres", "orders") as holder:
             holder.ask("BEGIN; LOCK pg_largeobject_metadata")
-            self.has_problem("could not look: PostgreSQL")
+            self.has_problem("the scan failed: PostgreSQL")
             def freeze_a_scan():
                 """So that the server's own time limits don't end it."""
                 for pid in self.sql("SELECT pid FROM pg_stat_activity WHERE application_name = 'lapse provisioner: scan' AND wait_event_type = 'Lock'").split():
@@ -250,7 +250,7 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
                 with contextlib.suppress(ProcessLookupError):
                     os.kill(pid, signal.SIGCONT)
             self.assertEqual(lines(self.resource), {"superuser boss is a superuser"})
-            self.assertRegex(reported(self.resource)["summary"], "^NOT KNOWN: could not look")
+            self.assertRegex(reported(self.resource)["summary"], "^NOT KNOWN: the scan failed")
         self.point.start().wait_settled(2)
         self.lists({"superuser boss is a superuser"})
 
@@ -259,7 +259,7 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
                     END LOOP; FOR n IN 1..46 LOOP EXECUTE format('CREATE SCHEMA s%s; GRANT CREATE ON SCHEMA s%1$s TO r1; CREATE TABLE s%1$s.t (); GRANT SELECT ON s%1$s.t TO %s', n,
                     (SELECT string_agg('r' || m, ',') FROM generate_series(1, 46) m)); END LOOP; END $$""")
         self.provisioner()
-        self.has_problem("cut short")
+        self.has_problem("the list is truncated")
         eventually("all that fits is there", lambda: scan_of(self.resource).findings == 2048 and not scan_of(self.resource).more)
         self.assertLess({"superuser zz is a superuser", "privilege r1 CREATE on 46 schemas"}, lines(self.resource))
         self.assertEqual(reported(self.resource)["state"], "INCOMPLETE")
@@ -298,7 +298,7 @@ class OnMariadb(WithAPoint):
         self.point.wait_settled()
         self.has_problem("STANDING ACCESS")
         said = self.point.check(standing=True)[0]
-        self.assertIn("standing access: could not look: MariaDB", said)
+        self.assertIn("standing access: the scan failed: MariaDB", said)
         self.assertNotIn("0 found", said)
 
         server.sql(documents.block("docs/man/lapse-provisioner.5", "CREATE VIEW lapse.accounts"))
@@ -327,7 +327,7 @@ class OnMariadb(WithAPoint):
         found = {line for line in lines(self.resource) if "PROXY" not in line}
         server.sql("REVOKE PROXY ON app FROM frozen; CREATE ROLE dba; GRANT SUPER ON *.* TO dba; GRANT dba TO app; GRANT PROXY ON boss TO app; GRANT UPDATE ON `my%`.* TO app; REVOKE dba FROM root@localhost")
         found |= {"superuser dba has SUPER", *(f"superuser app {what} (from host %)" for what in (
-            "is a member of dba", "may log in as boss@% by PROXY", "may change the tables of rights in the database mysql"))}
+            "is a member of dba", "may log in as boss@% by PROXY", "may change the privilege tables in the database mysql"))}
         self.lists(found)
 
         # A role by hand stays on the list when its person has had a grant, and the server has forgotten what is from here.

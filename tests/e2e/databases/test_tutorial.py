@@ -98,7 +98,7 @@ class TutorialTest(unittest.TestCase):
             self.assertRegex(past, "Peer authentication failed|pg_hba.conf rejects", way)
         self.assertIn("the servers are ready", reader.does("runuser -u lapse-proxy -- lapse proxy --check"))
         log = reader.begins("runuser -u lapse-proxy -- lapse proxy")
-        eventually("people are let in", lambda: " deciding " in log() and "sessions can be ended" in log())
+        eventually("people are let in", lambda: " deciding " in log() and "ready to terminate sessions" in log())
 
     def connect_and_revoke(self):
         reader = self.reader

@@ -39,7 +39,7 @@ class Gateway:
     def __enter__(self):
         with open(self.log_path, "a") as log:
             self.process = subprocess.Popen([LAPSE, "mcp", "--config", self.file, *self.command], stdin=subprocess.DEVNULL, stderr=log)
-        eventually("the gateway decides", lambda: self.process.poll() is not None or ("listening for agents" in self.log() and self.metric("lapse_guard_ready")))
+        eventually("the gateway decides", lambda: self.process.poll() is not None or ("listening for AI agents" in self.log() and self.metric("lapse_guard_ready")))
         assert self.process.poll() is None, self.log()
         return self
 

@@ -146,8 +146,8 @@ class Access(unittest.TestCase):
             results = [call.result() for call in calls]
             request, = grants_of(agent, "drop_db")
             for result in results:
-                self.assert_refused(result, f"lapse approve {request.id}", "user:oncall", "same call again")
-            self.assertIn("waits for approval", agent.tools()["drop_db"]["description"])
+                self.assert_refused(result, f"lapse approve {request.id}", "user:oncall", "retry the same call")
+            self.assertIn("is waiting for approval", agent.tools()["drop_db"]["description"])
             cluster.lapse("oncall", "deny", request.id, "--reason", "never on a Friday")
             for reason in "in other words", request.justification, "":
                 self.assert_refused(agent.call("drop_db", tag=agent.user, lapse_reason=reason), "denied by user:oncall: never on a Friday")
@@ -185,7 +185,7 @@ class Access(unittest.TestCase):
         self.assertEqual(grants_of(agent, "query/orders")[0].actions, ["read"])
         self.assert_refused(agent.call("query", tag="other", table="salaries"), "mcp/db/query/salaries")
         self.assert_refused(agent.call("query", tag="other", table="orders/../salaries"), '"table"')
-        self.assert_refused(agent.call("query", tag="other", table="orders", Table="salaries"), "could be taken for")
+        self.assert_refused(agent.call("query", tag="other", table="orders", Table="salaries"), "could be mistaken for")
         self.assert_refused(agent.call("query", tag="other"), '"table"')
         self.assertEqual(server.events("began", tag="other"), [])
 
@@ -302,7 +302,7 @@ class Access(unittest.TestCase):
             listed, refusal = agent.invoke("listTools"), agent.begin("stubborn", tag="silent")
             self.assertEqual(text_of(agent.call("echo", tag="x")), "x")
             self.assertEqual([tool["name"] for tool in listed.result()["tools"]], ["echo"])
-            self.assert_refused(refusal.result(), "Call again")
+            self.assert_refused(refusal.result(), "Retry in a few seconds")
         finally:
             cluster.nodes[0].resume()
         self.assertEqual(server.events("began", tag="silent"), [])

@@ -276,7 +276,7 @@ class Command(unittest.TestCase):
         os.kill(keeper, signal.SIGSTOP)
         cluster.lapse("dev1", "revoke", self.grant, "--until", "committed")
         exposure, = eventually("the gateway reports the call", lambda: cluster.exposures("stuck-1"))
-        self.assertEqual((exposure.reason, len(self.alive())), ("some of its processes may be alive", 2))
+        self.assertEqual((exposure.reason, len(self.alive())), ("some of the server's processes may still be running", 2))
         eventually("the gateway resolves the exposure", lambda: not cluster.exposures("stuck-1"))
         self.assertEqual(self.alive(), [])
 
@@ -284,7 +284,7 @@ class Command(unittest.TestCase):
         self.prepare("many")
         for _ in range(2):
             _, answer = self.start([LAPSE, "mcp", "--config", self.file, "--", "sh", "-c", "exit 3"])
-            self.assertIn("ended with code 3", answer["error"]["message"])
+            self.assertIn("exited with code 3", answer["error"]["message"])
         self.assertEqual(re.findall(r"^(many-\d) .* sessions +registered", cluster.lapse("operator", "points").stdout, re.M), ["many-1", "many-2"])
 
     def test_wrong_uses(self):
@@ -361,7 +361,7 @@ class Url(unittest.TestCase):
         self.assertEqual([call["tool_call_outcome"] for call in ended_by(grant, 7)], ["TOOL_CALL_CANCEL_REQUESTED"])
         checks = checks_of(grant)
         self.assertEqual([checks[part]["standing"] for part in ("Calls", "Gateway")], ["NOT_ENDED", "ADVISORY"])
-        self.assertIn("wants no secret", checks["Gateway"]["detail"])
+        self.assertIn("server.secret-file is not set", checks["Gateway"]["detail"])
 
     def test_G5_a_call_that_was_asked_to_stop_is_attested_when_the_maximum_duration_has_passed(self):
         grant, _ = self.begin("default")

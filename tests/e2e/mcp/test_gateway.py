@@ -195,7 +195,7 @@ class Ending(unittest.TestCase):
             first, second = (raw.begin(call_of(raw, "slow", tag=tag)) for tag in ("finishes", "is-stopped"))
             server.wait("began", tag="finishes"), server.wait("began", tag="is-stopped")
             gateway.process.terminate()
-            eventually("it drains", lambda: "no new calls" in gateway.log())
+            eventually("it drains", lambda: "rejecting new calls" in gateway.log())
             self.assertEqual(raw.request("ping").status, 503)
             server.release("finishes")
             self.assertEqual(text_of(Raw.finish(first).result), "done finishes")
@@ -309,7 +309,7 @@ class Limits(unittest.TestCase):
             self.assertEqual(idle.request("ping").status, 404)  # it has made room
             calls = [raw.begin(call_of(raw, "slow", tag="greedy")) for raw in (first, second)]
             server.wait("began", count=2, tag="greedy")
-            self.assertIn("Too many calls", text_of(first.post(call_of(first, "echo")).result))
+            self.assertIn("too many calls are in progress", text_of(first.post(call_of(first, "echo")).result))
             self.assertIn("too many sessions", Raw(gateway, token).request("initialize", **INITIALIZE).text)
 
             def keep_one_more():
@@ -554,7 +554,7 @@ class OddServers(unittest.TestCase):
             self.addCleanup(connection.close)
             with contextlib.suppress(ConnectionError):
                 request.say(200, " " * 14_000_000)
-        eventually("one is given up", lambda: b"too many long ones" in b"".join(each.recv(4096) for each in select.select([connection.sock for connection, _ in calls], [], [], 0)[0]))
+        eventually("one is given up", lambda: b"too many large responses" in b"".join(each.recv(4096) for each in select.select([connection.sock for connection, _ in calls], [], [], 0)[0]))
 
     def test_failures_of_the_server_end_a_call_with_an_answer_and_a_true_verdict(self):
         for status, headers, said, outcome in ((401, "", "secret-file", "not_sent"), (307, "Location: /else\r\n", "HTTP 307", "not_sent"), (504, "", "HTTP 504", "cancel_requested"),
@@ -661,9 +661,9 @@ class Usage(unittest.TestCase):
         open_secret = cluster.dir / "open.secret"
         open_secret.write_text("x")
         open_secret.chmod(0o644)
-        for flags, code, said in ((["--endpoints", ""], 64, "--endpoints"), ([*reach, "--to", "http://x/"], 64, "--name"), ([*reach, "--name", "x"], 64, "--to URL"),
+        for flags, code, said in ((["--endpoints", ""], 64, "--endpoints"), ([*reach, "--to", "http://x/"], 64, "--name"), ([*reach, "--name", "x"], 64, "--to or server.url"),
                                   ([*reach, "--name", "a/b"], 64, "letters, digits"), ([*reach, "--to", "http://u:p@x/"], 64, "without a user"),
-                                  ([*good, "--listen", "http://0.0.0.0:1"], 64, "in clear"), ([*good, "--listen", "127.0.0.1:1"], 64, "https://ADDRESS:PORT"),
+                                  ([*good, "--listen", "http://0.0.0.0:1"], 64, "unencrypted"), ([*good, "--listen", "127.0.0.1:1"], 64, "https://ADDRESS:PORT"),
                                   ([*good, "--secret-file", open_secret], 5, "server.secret-file"),
                                   ([*good, "--listen", f"http://127.0.0.1:{gateways['old'].port}"], 4, str(gateways["old"].port))):
             self.assertIn(said, cluster.said("proxy1", "mcp", *flags, code=code))

@@ -117,7 +117,7 @@ Test(agent_config, metrics_are_for_this_machine_and_those_who_are_named)
                {"2001:db9::1", false},
                {"::ffff:127.0.0.1", true},
                {"::1", true}};
-    assert_refused(HEAD "[metrics]\nlisten = 0.0.0.0:7483\n", "set metrics.allow");
+    assert_refused(HEAD "[metrics]\nlisten = 0.0.0.0:7483\n", "metrics.allow is required");
     assert_refused(HEAD "[metrics]\nlisten = web1:7483\n", "ADDRESS:PORT");
     assert_refused(HEAD "[metrics]\nallow = 10.0.0.1/8\n", "\"10.0.0.1/8\" is not a network: clear the bits");
     expect(
@@ -140,8 +140,8 @@ Test(agent_config, services_may_ask_and_people_when_they_are_named)
     expect(agent_callers_have(&config.http_callers, 33) && agent_callers_have(&config.http_callers, 1001));
     expect(lapse_is_ok(load(HEAD "uids = 110\n", &error)), "%s", error.message);
     expect(agent_callers_have(&config.http_callers, 110) && !agent_callers_have(&config.http_callers, 33));
-    assert_refused(HEAD "uids = systemd\n", "accepted: system and up to 8 numbers of users");
-    assert_refused(HEAD "uids = system, haproxy\n", "accepted: system and up to 8 numbers of users");
+    assert_refused(HEAD "uids = systemd\n", "list of \"system\" and at most 8 numeric user IDs");
+    assert_refused(HEAD "uids = system, haproxy\n", "list of \"system\" and at most 8 numeric user IDs");
 }
 
 Test(agent_config, faults_are_reported_with_file_and_line)
@@ -156,8 +156,9 @@ Test(agent_config, faults_are_reported_with_file_and_line)
     assert_refused(HEAD "[log]\nlevel = loud\n", "debug, info, warn or error");
     assert_refused(HEAD "[http]\nuri-header = a b\n", "http.uri-header");
     assert_refused(HEAD "[http]\nhosts = http://pdp.example.org\n", "names without scheme and port");
-    assert_refused(HEAD "[connections]\nports = 443, 70000\n", "accepted: up to 16 ports, with commas between");
-    assert_refused(HEAD "[connections]\nports = 443\n[local]\nlisten = unix:/run/x\n", "are for different agents");
+    assert_refused(HEAD "[connections]\nports = 443, 70000\n", "comma-separated list of at most 16 ports");
+    assert_refused(HEAD "[connections]\nports = 443\n[local]\nlisten = unix:/run/x\n",
+                   "connections.ports and local.listen cannot both be set");
     assert_refused(HEAD "nonsense\n", ":11: is neither [section] nor key = value");
 }
 
@@ -166,15 +167,15 @@ Test(agent_config, an_agent_that_ends_sessions_lets_nobody_in_beside_them)
     struct lapse_error error;
     const char ends[] = HEAD "[point]\ntermination = sessions\n", remembers[] = "state-directory = /var/lib/x\n";
     char text[1024];
-    assert_refused(ends, "set point.state-directory");
+    assert_refused(ends, "point.state-directory is required");
     (void)snprintf(text, sizeof text, "%s%s", ends, remembers);
     expect(lapse_is_ok(load(text, &error)), "%s", error.message);
     (void)snprintf(text, sizeof text, "%s%s[ext_authz]\nlisten = unix:/run/x\n", ends, remembers);
-    assert_refused(text, "run another agent for ext_authz.listen");
+    assert_refused(text, "cannot be combined with ext_authz.listen");
     (void)snprintf(text, sizeof text, "%s%s[connections]\nports = 443\n", ends, remembers);
-    assert_refused(text, "run another agent for ext_authz.listen or connections.ports");
+    assert_refused(text, "cannot be combined with ext_authz.listen or connections.ports");
     (void)snprintf(text, sizeof text, "%s%s[local]\nlisten = unix:/run/x\n", ends, remembers);
-    assert_refused(text, "http.listen and local.listen are for different agents");
+    assert_refused(text, "http.listen and local.listen cannot both be set");
 }
 
 Test(agent_config, only_an_agent_for_programs_terminates_sessions_without_a_lease_by_default)
@@ -194,7 +195,7 @@ Test(agent_config, what_must_be_set_is_named)
     assert_refused("[point]\nid = x\n", "cluster.endpoints must be set");
     assert_refused(
         "[cluster]\nendpoints = a:1\ncertificate = a\nkey = b\nca-file = c\n[point]\nid = web1\nscope = web/*\n",
-        "nobody could ask");
+        "no listener is configured");
 }
 
 Test(agent_config, maps_are_kept_in_their_order_and_checked)
@@ -208,16 +209,16 @@ Test(agent_config, maps_are_kept_in_their_order_and_checked)
     expect_str_eq(config.maps.maps[0]->name, "b");
     assert_refused(HEAD "[map b]\nsubject = a\nresource = b\n", ":12: map b: action is missing");
     assert_refused(HEAD "[map b]\nsubject = a\naction = b\n", "map b: resource is missing");
-    assert_refused(HEAD "[map b]\nsubject = a\nresource = b\naction = c\naction.GET = d\n", "keep one of them");
+    assert_refused(HEAD "[map b]\nsubject = a\nresource = b\naction = c\naction.GET = d\n", "remove one of them");
     assert_refused(HEAD "[map b]\nsubject = ${nobody}\n", ":12: map b: subject: there is no ${nobody}");
     assert_refused(HEAD "[map b]\nmatch.path = reports\n", ":12: map b: match.path:");
     assert_refused(HEAD "[map b]\nmatch.path = /reports*\n", "match.path");
-    assert_refused(HEAD "[map b]\naction.get = read\n", "in capitals");
+    assert_refused(HEAD "[map b]\naction.get = read\n", "upper-case");
     assert_refused(HEAD "[map b]\naction.GET = Read\n", "lower-case");
     assert_refused(HEAD "[map b]\nreason = x\n", "accepted: match.path, match.host");
     assert_refused(HEAD "[map b]\npublic = maybe\n", "yes or no");
-    assert_refused(HEAD "[map b]\npublic = yes\nresource = b\n", "public lets everybody in");
-    assert_refused(HEAD "[map b]\nmatch.host = Example.org\n", "lower case");
+    assert_refused(HEAD "[map b]\npublic = yes\nresource = b\n", "a public map allows every request");
+    assert_refused(HEAD "[map b]\nmatch.host = Example.org\n", "lower-case");
     assert_refused(HEAD "[map abcdefghijklmnopqrstuvwxyzabcdefghijklmnopqrstuvwxyz]\nsubject = x\n",
                    ":11: the line is too long");
 }

@@ -301,7 +301,8 @@ Test(agent_connections, who_is_not_known_is_let_in_and_reported)
     expect(let_in(&quic, "web/a") && let_in(&quic, "web/a"));
     expect_eq(guard.n_sessions, 1);
     end_session(0, "REVOKED");
-    expect_str_eq(guard.sessions[0].failure, "let in by a request whose connection the agent can't know");
+    expect_str_eq(guard.sessions[0].failure,
+                  "the agent allowed a request without knowing its TCP connection, and so cannot close it");
 }
 
 Test(agent_connections, who_has_gone_is_not_let_in)
@@ -321,7 +322,7 @@ Test(agent_connections, the_last_use_may_finish)
         (void)usleep(1000);
     expect(is_open(&pair));
     expect_eq(guard.n_open, 1, "the session is an exposure while its connection is open");
-    expect_str_eq(guard.sessions[0].failure, "the grant's last use may still be under way");
+    expect_str_eq(guard.sessions[0].failure, "the request that consumed the grant's last use may still be in progress");
     (void)close(pair.client);
     (void)close(pair.proxy);
     for (int waited = 0; guard.n_open > 0 && waited < 5000; waited++)

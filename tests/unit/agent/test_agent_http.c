@@ -311,7 +311,7 @@ Test(agent_http, wrong_questions_are_told_what_is_wrong)
     assert_says(check("{\"subject\":\"a\\u0000b\"}"), "HTTP/1.1 400 ");
     assert_says(check("{\"address\":\"nowhere\"}"), "address must be an IP address");
     assert_says(check("{\"certificate_sha256\":\"00\"}"), "32 bytes");
-    assert_says(check("{\"certificate\":\"00\"}"), "certificate must be one in PEM");
+    assert_says(check("{\"certificate\":\"00\"}"), "certificate must be a PEM-encoded certificate");
     assert_says(check("{\"revision\":-1}"), "revision must be");
     assert_says(check("{\"who\":\"a\"}"), "accepted: subject, resource");
     assert_says(check("{\"subject\":\"user:dev1\",\"resource\":\"db/*\",\"action\":\"read\"}"), "BAD_VALUE");
@@ -400,7 +400,7 @@ Test(agent_http, people_of_this_machine_may_ask_only_when_they_are_named)
     config.http_callers = (struct agent_callers){.system = true};
     assert_says(ask_as(33, question), "HTTP/1.1 200 ");
     assert_says(ask_as(1001, question), "X-Lapse-Reason: FOREIGN_CALLER\r\n");
-    assert_says(ask_as(1001, question), "user 1001 of this machine may not ask");
+    assert_says(ask_as(1001, question), "permission denied for uid 1001");
     assert_says(ask_as(1001, "GET /v1/connections?program=x HTTP/1.1\r\n" END), "FOREIGN_CALLER");
     assert_says(ask_as(1001, "GET /healthz HTTP/1.1\r\n" END), "HTTP/1.1 200 ");
     config.http_callers = (struct agent_callers){.uids = {1001}, .n = 1};

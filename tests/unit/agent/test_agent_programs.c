@@ -225,7 +225,7 @@ Test(agent_programs, the_next_agent_confirms_nothing_before_the_program_is_back)
                    "GET /v1/connections?program=proxy HTTP/1.1\r\nHost: localhost\r\nLast-Event-ID: %s\r\n\r\n", id);
     struct reader late = ask(request);
     hears(&late, "HTTP/1.1 410 ");
-    hears(&late, "end all connections");
+    hears(&late, "close all of its connections");
     expect_eq(guard.n_scans, 0);
     (void)close(stream.fd);
     stream = open_stream("", fresh);
@@ -244,9 +244,9 @@ Test(agent_programs, nobody_gets_in_without_a_connection_that_can_be_ended)
     char id[33];
     struct reader stream = open_stream("", id);
     post("/v1/check", "GET /v1/connections", QUESTION "%s%s}", "", "");
-    check("no program with an open stream has this id", "0123456789abcdef0123456789abcdef", "c1");
+    check("no program with an open event stream has this ID", "0123456789abcdef0123456789abcdef", "c1");
     check("\"permit\":true", id, "c1");
-    check("the program has a connection of that name", id, "c1");
+    check("the program already has a connection with this name", id, "c1");
     check("HTTP/1.1 400 ", id, "");
     check("HTTP/1.1 400 ", id, "a\\nb");
     check("HTTP/1.1 400 ", "", "c2");

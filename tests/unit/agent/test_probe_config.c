@@ -33,7 +33,7 @@ Test(probe_config, a_grant_is_bound_only_where_lapse_sees_a_certificate)
 
 Test(probe_config, what_is_missing_is_named_with_its_door)
 {
-    assert_refused(CLUSTER, "no section [target NAME]");
+    assert_refused(CLUSTER, "add a [target NAME] section");
     assert_refused(CLUSTER DOOR "kind = ssh\n", "target web1: server must be set");
     assert_refused(CLUSTER "[target web1]\nkind = sudo\n", "resource and action must be set");
     assert_refused(CLUSTER DOOR "kind = http\nurl = http://web1/\nheader = Authorization\n", "NAME: VALUE");

@@ -87,17 +87,17 @@ Test(provisioner_config, other_servers_are_named_and_none_says_that_nobody_can_l
     expect_str_eq(config.databases[0].servers[0].name, "10.0.0.7");
     expect_str_eq(config.databases[0].servers[0].address, "host=db2");
     expect_str_eq(config.databases[0].servers[1].address, "");
-    assert_refused(HEAD ORDERS "kind = exec\npeople-role = staff\n", "are for PostgreSQL and MariaDB");
+    assert_refused(HEAD ORDERS "kind = exec\npeople-role = staff\n", "apply only to PostgreSQL and MariaDB");
 }
 
 Test(provisioner_config, what_is_missing_or_unknown_is_named)
 {
-    assert_refused(HEAD, "there is no section [database NAME]");
+    assert_refused(HEAD, "add a [database NAME] section");
     assert_refused(HEAD "[database orders]\nresource = db/prod/orders\n", "server must be set");
     assert_refused(HEAD "[database orders]\nresource = db/prod/orders\nserver = dbname=x\n", "role.ACTION must be set");
     assert_refused(HEAD "[database orders]\nkind = oracle\n", "accepted: postgresql, mariadb or exec");
     assert_refused(HEAD "[database orders]\nresource = db/*\n", "resource");
-    assert_refused(HEAD ORDERS "role.read = other\n", "has a role already: orders_read");
+    assert_refused(HEAD ORDERS "role.read = other\n", "is already mapped to the role orders_read");
     assert_refused(HEAD ORDERS "rolle = x\n", "unknown setting");
     assert_refused(HEAD "scope = db/*\n" ORDERS, "point.scope: unknown setting");
     assert_refused("[point]\nid = orders-db\n" ORDERS, "cluster.endpoints must be set");

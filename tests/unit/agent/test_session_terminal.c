@@ -79,7 +79,7 @@ Test(session_terminal, a_warning_says_how_long_it_is)
 {
     char *notice = session_notice(
         &question, &(struct lapse_guard_termination){.grant = "01JD", .reason = "EXPIRED", .left_ms = 299000});
-    expect_not_null(strstr(notice, "ends in 5 minutes"), "%s", notice);
+    expect_not_null(strstr(notice, "expires in 5 minutes"), "%s", notice);
     expect_not_null(strstr(notice, "lapse extend 01JD"), "%s", notice);
     free(notice);
 }

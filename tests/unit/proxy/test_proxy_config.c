@@ -27,15 +27,15 @@ Test(proxy_config, the_example_is_right)
 
 Test(proxy_config, what_is_missing_or_unknown_is_named)
 {
-    assert_refused(HEAD, "there is no section [database NAME]");
+    assert_refused(HEAD, "add a [database NAME] section");
     assert_refused(HEAD DATABASE "role.read = orders_read\n", "server must be set");
-    assert_refused(HEAD DATABASE "server = unix:/run/postgresql\n", "PostgreSQL's socket is called .s.PGSQL.PORT");
+    assert_refused(HEAD DATABASE "server = unix:/run/postgresql\n", "the socket's file name must be .s.PGSQL.PORT");
     assert_refused(HEAD DATABASE "server = db1:5432\n", "ca-file must be set");
     assert_refused(HEAD DATABASE "server = unix:/run/.s.PGSQL.5432\n", "role.ACTION must be set");
     assert_refused(HEAD "address = db1:6432\n" ORDERS, "accepted: postgresql://HOST:PORT");
     assert_refused(HEAD "connections-max = 0\n" ORDERS, "accepted: a number from 1 to 20000");
-    assert_refused(HEAD ORDERS "role.read = other\n", "has a role already: orders_read");
-    assert_refused(HEAD ORDERS "set.search path = x\n", "is not the name of a setting of PostgreSQL");
+    assert_refused(HEAD ORDERS "role.read = other\n", "is already mapped to the role orders_read");
+    assert_refused(HEAD ORDERS "set.search path = x\n", "is not a valid PostgreSQL setting name");
     assert_refused(HEAD ORDERS "rolle = x\n", "unknown setting");
 }
 

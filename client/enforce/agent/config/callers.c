@@ -19,12 +19,13 @@ lapse_result agent_callers_check(const struct agent_callers *callers, int fd, st
 {
     uid_t uid;
     if (!peer_user_find(fd, &uid))
-        return lapse_fail(error, LAPSE_PERMISSION_DENIED,
-                          "the kernel doesn't say which user asks at this port: let the proxy ask at a Unix socket");
+        return lapse_fail(
+            error, LAPSE_PERMISSION_DENIED,
+            "cannot identify the calling user on this TCP port; configure the proxy to use a Unix socket");
     if (uid == 0 || uid == geteuid() || agent_callers_have(callers, uid))
         return lapse_ok();
     return lapse_fail(error, LAPSE_PERMISSION_DENIED,
-                      "user %u of this machine may not ask: if that is your proxy or program, add %u to `uids`, or let "
-                      "it ask at a Unix socket",
+                      "permission denied for uid %u; if that is your proxy or program, add %u to the `uids` setting, "
+                      "or use a Unix socket",
                       (unsigned)uid, (unsigned)uid);
 }

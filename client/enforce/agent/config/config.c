@@ -42,7 +42,7 @@ static lapse_result add_scope(const struct setting *setting, const char *value, 
     struct lapse_error inner;
     (void)setting;
     if (config->n_scope == LIMIT_SCOPE_PATTERNS)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "there are more than %d lines", LIMIT_SCOPE_PATTERNS);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "too many scope lines; the limit is %d", LIMIT_SCOPE_PATTERNS);
     if (!lapse_is_ok(resource_validate(slice_str(value), true, &inner)))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "\"%s\": %s", value, inner.message);
     return setting_take_text(value, config->scope[config->n_scope++], sizeof config->scope[0], error);
@@ -76,7 +76,8 @@ static lapse_result set_uids(const struct setting *setting, const char *value, v
     if ((!callers.system || *numbers != '\0') &&
         !parse_list(numbers, UINT32_MAX, callers.uids, LIMIT_LOCAL_UIDS, &callers.n))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "\"%s\"; accepted: " SYSTEM_ACCOUNTS " and up to %u numbers of users, with commas between",
+                          "invalid value \"%s\"; expected a comma-separated list of \"" SYSTEM_ACCOUNTS
+                          "\" and at most %u numeric user IDs",
                           value, LIMIT_LOCAL_UIDS);
     *(struct agent_callers *)setting_member(setting, config) = callers;
     return lapse_ok();
@@ -87,7 +88,8 @@ static lapse_result set_ports(const struct setting *setting, const char *value, 
     struct closer_ports *member = setting_member(setting, config);
     uint32_t ports[LIMIT_AGENT_PORTS], n;
     if (!parse_list(value, UINT16_MAX, ports, LIMIT_AGENT_PORTS, &n))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "\"%s\"; accepted: up to %u ports, with commas between", value,
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "invalid value \"%s\"; expected a comma-separated list of at most %u ports", value,
                           LIMIT_AGENT_PORTS);
     for (uint32_t i = 0; i < n; i++)
         member->ports[i] = (uint16_t)ports[i];
@@ -105,8 +107,9 @@ static const struct setting rows[] = {
 #define LOCAL(name)                                                                                                    \
     set_local_address, MEMBER(name),                                                                                   \
         .fallback = "",                                                                                                \
-        .accepted = "127.0.0.1:PORT, [::1]:PORT or unix:/PATH, since who connects is not authenticated"
-#define HEADER(name, standard) set_header, MEMBER(name), .fallback = standard, .accepted = "the name of a header"
+        .accepted =                                                                                                    \
+            "127.0.0.1:PORT, [::1]:PORT or unix:/PATH (local addresses only, because callers are not authenticated)"
+#define HEADER(name, standard) set_header, MEMBER(name), .fallback = standard, .accepted = "an HTTP header name"
     {"cluster", "endpoints"},
     {"cluster", "discover-endpoints"},
     {"cluster", "certificate"},
@@ -114,41 +117,49 @@ static const struct setting rows[] = {
     {"cluster", "ca-file"},
     {"point", "id"},
     {"point", "scope", add_scope, MEMBER(scope), .repeats = true, .example = "web/*",
-     .help = "a resource that it guards, or a subtree; up to 8 such lines"},
+     .help = "A resource or subtree that this agent protects; repeat the line for up to 8 scopes"},
     {"point", "lease-ms"},
     {"point", "max-pause-ms"},
     {"point", "max-work-ms"},
     {"point", "terminate-when-stale"},
     {"point", "max-stale-ms"},
     {"point", "termination", setting_word, MEMBER(ends), .fallback = "none", .words = ends,
-     .help = "of what it lets in, when access ends: nothing, or all sessions, when nobody gets in without one"},
+     .help =
+         "\"sessions\" if every access opens a session that is terminated on revocation or expiry; otherwise \"none\""},
     {"point", "grants-max"},
     {"point", "use-batch-size", setting_number, MEMBER(use_share), .fallback = "1", .min = 1, .max = 1000000,
-     .help = "uses of a grant that counts them, taken at a time"},
+     .help = "Number of uses that the agent reserves at a time from a grant with a use limit"},
     {"point", "state-directory"},
     {"http", "listen", LOCAL(http), .example = "unix:/run/lapse-agent/http.sock",
-     .help = "for nginx, HAProxy and programs"},
-    {"http", "uri-header", HEADER(uri_header, "X-Original-URI"), .help = "where the proxy puts the target"},
-    {"http", "method-header", HEADER(method_header, "X-Original-Method"), .help = "the method"},
-    {"http", "host-header", HEADER(host_header, "X-Original-Host"), .help = "the host"},
-    {"http", "address-header", HEADER(address_header, "X-Real-IP"), .help = "the client's address"},
+     .help = "Listen address for access checks from nginx, HAProxy and other programs"},
+    {"http", "uri-header", HEADER(uri_header, "X-Original-URI"),
+     .help = "Header in which the proxy passes the original request URI"},
+    {"http", "method-header", HEADER(method_header, "X-Original-Method"),
+     .help = "Header in which the proxy passes the original HTTP method"},
+    {"http", "host-header", HEADER(host_header, "X-Original-Host"),
+     .help = "Header in which the proxy passes the original host name"},
+    {"http", "address-header", HEADER(address_header, "X-Real-IP"),
+     .help = "Header in which the proxy passes the client's IP address"},
     {"http", "certificate-header", HEADER(certificate_header, "X-Client-Certificate"),
-     .help = "the client's certificate, PEM, percent-encoded"},
+     .help = "Header in which the proxy passes the client certificate, as percent-encoded PEM"},
     {"http", "connection-header", HEADER(connection_header, "X-Client-Connection"),
-     .help = "the client's TCP connection: ADDRESS PORT, the proxy's own ADDRESS PORT on it, and PROTOCOL"},
+     .help = "Header that identifies the client's TCP connection: CLIENT-ADDRESS PORT PROXY-ADDRESS PORT PROTOCOL"},
     {"http", "hosts", set_hosts, MEMBER(hosts), .fallback = "", .example = "#agent.example.org",
-     .help = "names by which programs call this port, beside localhost; with commas between"},
+     .help = "Comma-separated host names that are accepted in the Host header, in addition to localhost"},
     {"http", "uids", set_uids, MEMBER(http_callers), .fallback = SYSTEM_ACCOUNTS,
-     .help = "which users may ask at a port, with commas between; system: those of services, below 1000"},
+     .help = "Comma-separated user IDs that may send checks to the TCP port; \"system\" means all IDs below 1000"},
     {"connections", "ports", set_ports, MEMBER(ports), .fallback = "", .example = "#443",
-     .help = "the proxy's ports, with commas between: clients' connections there are closed when their access ends"},
+     .help = "Comma-separated ports of the proxy on which client connections are closed on revocation or expiry"},
     {"ext_authz", "listen", LOCAL(ext_authz), .example = "unix:/run/lapse-agent/ext_authz.sock",
-     .help = "for Envoy: gRPC"},
-    {"ext_authz", "uids", set_uids, MEMBER(ext_authz_callers), .fallback = SYSTEM_ACCOUNTS, .help = "as http.uids"},
-    {"local", "listen", LOCAL(local), .example = "#unix:/run/lapse/local.sock", .help = "for pam_lapse: unix:/PATH"},
+     .help = "Listen address for Envoy's ext_authz gRPC checks"},
+    {"ext_authz", "uids", set_uids, MEMBER(ext_authz_callers), .fallback = SYSTEM_ACCOUNTS,
+     .help = "User IDs that may send checks to the ext_authz TCP port, in the format of http.uids"},
+    {"local", "listen", LOCAL(local), .example = "#unix:/run/lapse/local.sock",
+     .help = "Socket for requests from pam_lapse, as unix:/PATH"},
     {"local", "state", setting_text, MEMBER(local_state), .fallback = "/run/lapse/sessions",
-     .help = "a directory that remembers sessions over restarts of the agent"},
-    {"local", "uids", set_uids, MEMBER(local_callers), .fallback = "0", .help = "who may ask, with commas between"},
+     .help = "Directory that stores session records across restarts of the agent"},
+    {"local", "uids", set_uids, MEMBER(local_callers), .fallback = "0",
+     .help = "Comma-separated user IDs that may connect to the local socket"},
     {"metrics", "listen"},
     {"metrics", "allow"},
     {"log", "level"},
@@ -158,7 +169,7 @@ static const struct setting rows[] = {
 };
 
 _Static_assert(offsetof(struct agent_config, point) == 0,
-               "the settings of every point are members of the agent's, too");
+               "struct point_config must be the first member of struct agent_config");
 
 static const struct setting *settings(void)
 {
@@ -176,10 +187,11 @@ static const struct setting *settings(void)
 static lapse_result get_map(void *config, const char *name, uint32_t line, void **item, struct lapse_error *error)
 {
     if (*name == '\0' || strlen(name) >= AGENT_MAP_NAME_SIZE)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a map's name has 1 to %d bytes", AGENT_MAP_NAME_SIZE - 1);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a map name must be 1 to %d bytes long",
+                          AGENT_MAP_NAME_SIZE - 1);
     struct agent_map *map = agent_maps_get(&((struct agent_config *)config)->maps, name);
     if (map == NULL)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "there are more than %u maps", LIMIT_AGENT_MAPS);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "too many maps; the limit is %u", LIMIT_AGENT_MAPS);
     map->line = map->line == 0 ? line : map->line;
     *item = map;
     return lapse_ok();
@@ -190,23 +202,21 @@ static lapse_result get_map(void *config, const char *name, uint32_t line, void 
 static lapse_result check_termination(const char *file, const struct agent_config *config, struct lapse_error *error)
 {
     if (config->ext_authz[0] != '\0' || config->ports.n > 0)
-        return lapse_fail(
-            error, LAPSE_FAILED_PRECONDITION,
-            "%s: point.termination = sessions is for PAM and for programs that end their connections: run another "
-            "agent for ext_authz.listen or connections.ports, with its own id",
-            file);
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                          "%s: point.termination = sessions cannot be combined with ext_authz.listen or "
+                          "connections.ports; move those settings to a second agent with its own point.id",
+                          file);
     if (config->http[0] != '\0' && config->local[0] != '\0')
         return lapse_fail(
             error, LAPSE_FAILED_PRECONDITION,
-            "%s: with point.termination = sessions http.listen and local.listen are for different agents, each with "
-            "its own id (metrics.listen has /readyz, too)",
+            "%s: http.listen and local.listen cannot both be set with point.termination = sessions; run two agents, "
+            "each with its own point.id (for health checks, metrics.listen also serves /readyz)",
             file);
     if (config->http[0] != '\0' && config->point.state_directory[0] == '\0')
-        return lapse_fail(
-            error, LAPSE_FAILED_PRECONDITION,
-            "%s: with point.termination = sessions and http.listen set point.state-directory: the next agent has "
-            "to know which programs hold connections",
-            file);
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                          "%s: point.state-directory is required with point.termination = sessions and http.listen, "
+                          "because the agent must remember across restarts which programs hold connections",
+                          file);
     return lapse_ok();
 }
 
@@ -220,13 +230,12 @@ static lapse_result check_agent(const char *file, const struct agent_config *con
                               config->maps.maps[i]->name, inner.message);
     if (config->http[0] == '\0' && config->ext_authz[0] == '\0' && config->local[0] == '\0')
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                          "%s: none of http.listen, ext_authz.listen and local.listen is set: nobody could ask", file);
+                          "%s: no listener is configured; set http.listen, ext_authz.listen or local.listen", file);
     if (config->local[0] != '\0' && config->ports.n > 0)
-        return lapse_fail(
-            error, LAPSE_FAILED_PRECONDITION,
-            "%s: connections.ports and local.listen are for different agents: one beside a proxy, one for "
-            "PAM, each with a point.id of its own",
-            file);
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                          "%s: connections.ports and local.listen cannot both be set; run one agent for the proxy and "
+                          "one for PAM, each with its own point.id",
+                          file);
     if (config->local[0] != '\0' && *config->local != 'u')
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s: local.listen must be unix:/PATH", file);
     return config->ends == LAPSE_TERMINATION_NONE ? lapse_ok() : check_termination(file, config, error);
@@ -267,7 +276,8 @@ void agent_config_take_live(struct agent_config *config, const struct agent_conf
 
 /* ---- The example */
 
-static const char example_maps[] = "\n# The first map that matches decides what is asked; none: denied.\n"
+static const char example_maps[] = "\n# The first matching map gives a request's subject, resource and action.\n# A "
+                                   "request that matches no map is denied.\n"
                                    "[map reports]\n"
                                    "match.path = /reports/*\n"
                                    "subject = user:${header:X-Forwarded-User}\n"

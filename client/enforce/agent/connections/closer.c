@@ -51,7 +51,7 @@ lapse_result closer_renounce(struct lapse_error *error)
 {
     if (keep_capabilities(~(1ULL << CAP_NET_ADMIN)))
         return lapse_ok();
-    return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "the capability CAP_NET_ADMIN can't be given up: %s",
+    return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "cannot drop the capability CAP_NET_ADMIN: %s",
                       strerror(errno));
 }
 
@@ -153,9 +153,9 @@ static const char *describe_fault(int fault)
     case EACCES:
         return "its port is not in connections.ports";
     case EBUSY:
-        return "the kernel has kept it";
+        return "the kernel did not close the socket";
     case ENOSYS:
-        return "the process that would do it can't be confined (seccomp)";
+        return "the helper process cannot install its seccomp filter";
     default:
         return strerror(fault);
     }
@@ -165,7 +165,7 @@ lapse_result closer_start(const struct closer_ports *ports, struct closer **out,
 {
     int pair[2];
     if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, pair) != 0)
-        return lapse_fail(error, LAPSE_UNAVAILABLE, "no socket: %s", strerror(errno));
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot create a socket pair: %s", strerror(errno));
     pid_t pid = fork();
     if (pid == 0) {
         (void)close(pair[0]);
@@ -205,7 +205,7 @@ lapse_result closer_end(struct closer *closer, const struct agent_connection *co
     int fault = send(closer->fd, &order, sizeof order, MSG_NOSIGNAL) < 0 ? errno : read_status(closer);
     if (fault == 0)
         return lapse_ok();
-    return lapse_fail(error, LAPSE_UNAVAILABLE, "the client's connection could not be closed: %s",
-                      fault == ESRCH || fault == EPIPE ? "the process that closes connections is gone"
+    return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot close the client's connection: %s",
+                      fault == ESRCH || fault == EPIPE ? "the helper process that closes connections has exited"
                                                        : describe_fault(fault));
 }

@@ -23,8 +23,8 @@
 #define RETRY_MS 500
 
 #define SEVERAL 0 /* Value of `asked` for a tie that covers several different requests. */
-#define LAST_USE "the grant's last use may still be under way"
-#define NOT_KNOWN "let in by a request whose connection the agent can't know"
+#define LAST_USE "the request that consumed the grant's last use may still be in progress"
+#define NOT_KNOWN "the agent allowed a request without knowing its TCP connection, and so cannot close it"
 
 struct connection;
 TAILQ_HEAD(tie_queue, tie);
@@ -377,7 +377,7 @@ static void close_target(struct connections *connections, const struct target *t
         drop_all(connections, connection);
     } else if (tie != NULL) {
         if (!tie->has_failed)
-            log_error("access has ended, but not its connection", LOG_STR("grant", target->grant),
+            log_error("cannot close a connection whose grant is no longer valid", LOG_STR("grant", target->grant),
                       LOG_STR("reason", error.message));
         tie_fail(tie, error.message);
     }
@@ -433,11 +433,11 @@ static lapse_result close_left_behind(struct connections *connections, const str
     lapse_result result = lapse_ok();
     int failed = sockets_each(&connections->sockets, on_left_behind, &left);
     if (failed != 0)
-        result = lapse_fail(error, LAPSE_UNAVAILABLE, "open connections can't be listed: %s", strerror(failed));
+        result = lapse_fail(error, LAPSE_UNAVAILABLE, "cannot list open connections: %s", strerror(failed));
     for (size_t i = 0; i < left.n && lapse_is_ok(result); i++)
         result = closer_end(connections->closer, &left.targets[i].where, left.targets[i].cookie, error);
     if (left.n > 0 && lapse_is_ok(result))
-        log_info("closed connections that were open before", LOG_U64("connections", left.n));
+        log_info("closed client connections that were opened before the agent started", LOG_U64("connections", left.n));
     free(left.targets);
     return result;
 }

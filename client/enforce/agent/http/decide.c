@@ -156,7 +156,8 @@ static bool admit_request(struct agent_decider *decider, const struct agent_ques
         return true;
     if (strcmp(answer->decision.verdict, "NO_CONNECTION") == 0)
         (void)snprintf(answer->detail, sizeof answer->detail,
-                       "the client has gone, or the proxy doesn't tell the addresses of its own connection with it");
+                       "the client's connection was not found: the client has disconnected, or the proxy passed the "
+                       "wrong addresses");
     return false;
 }
 
@@ -178,8 +179,8 @@ static void check_with_guard(struct agent_decider *decider, const struct agent_q
     answer->waits = behind || uses;
     if (strcmp(answer->decision.verdict, "OUT_OF_SCOPE") == 0)
         (void)snprintf(answer->detail, sizeof answer->detail,
-                       "this agent doesn't guard that resource, and no grant for it counts here: add it to `scope` in "
-                       "the agent's settings");
+                       "the resource is outside this agent's scope, so grants for it do not apply; add it to "
+                       "point.scope in the agent's configuration");
     if (answer->waits)
         return;
     permit = permit && admit_request(decider, question, &query, false, answer);

@@ -54,7 +54,7 @@ static void send_response(struct grpc_call *call, const struct agent_answer *ans
     if (lapse_is_ok(ext_authz_encode(answer, &out)))
         grpc_call_reply(call, buf_slice(&out));
     else
-        grpc_call_finish(call, LAPSE_INTERNAL, "the answer is too long");
+        grpc_call_finish(call, LAPSE_INTERNAL, "the response is too long");
     buf_free(&out);
 }
 

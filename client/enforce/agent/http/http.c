@@ -164,7 +164,7 @@ static enum MHD_Result serve_body(struct exchange *exchange)
     if (!is_caller_allowed(exchange->http, exchange->connection, false, &refused))
         return refused;
     if (exchange->oversize)
-        return http_answer_text(exchange->connection, MHD_HTTP_CONTENT_TOO_LARGE, "the question is too long");
+        return http_answer_text(exchange->connection, MHD_HTTP_CONTENT_TOO_LARGE, "the request body is too long");
     if (!authzen_is_json(http1_header(exchange->connection, MHD_HTTP_HEADER_CONTENT_TYPE)))
         return http_answer_text(exchange->connection, MHD_HTTP_UNSUPPORTED_MEDIA_TYPE,
                                 "the Content-Type must be application/json");
@@ -201,8 +201,8 @@ static enum MHD_Result serve_simple(struct agent_http *http, struct MHD_Connecti
     if (strcmp(path, "/readyz") == 0)
         return http_answer_readiness(connection, agent_decider_guard(http->options.decider));
     return http_answer_text(connection, MHD_HTTP_NOT_FOUND,
-                            "there are /auth, /v1/check, " PROGRAM_EVENTS_PATH ", " AUTHZEN_PATH
-                            ", /healthz and /readyz");
+                            "not found; the available paths are /auth, /v1/check, " PROGRAM_EVENTS_PATH
+                            ", " AUTHZEN_PATH ", /healthz and /readyz");
 }
 
 /* Returns the kind of query in the body, or QUESTION_AUTH if the route has no body. */

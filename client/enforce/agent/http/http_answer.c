@@ -117,7 +117,7 @@ static lapse_result parse_thumbprint(const json_t *value, struct agent_question 
 {
     if (!json_is_string(value) ||
         !value_parse_hex(json_string_value(value), question->certificate_sha256, sizeof question->certificate_sha256))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "certificate_sha256 must be 32 bytes in hexadecimal digits");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "certificate_sha256 must be 64 hexadecimal digits");
     question->has_certificate = true;
     return lapse_ok();
 }
@@ -127,7 +127,7 @@ static lapse_result parse_certificate(const json_t *value, struct agent_question
 {
     struct request_attributes shown = {.spiffe_id = ""};
     if (!json_is_string(value) || !agent_certificate_read(slice_str(json_string_value(value)), &shown))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "certificate must be one in PEM");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "certificate must be a PEM-encoded certificate");
     memcpy(question->spiffe_id, shown.spiffe_id, sizeof question->spiffe_id);
     memcpy(question->certificate_sha256, shown.certificate_hash, sizeof question->certificate_sha256);
     memcpy(question->key_sha256, shown.key_hash, sizeof question->key_sha256);
@@ -140,7 +140,7 @@ static lapse_result parse_key(const json_t *value, struct agent_question *questi
 {
     if (!json_is_string(value) ||
         !value_parse_hex(json_string_value(value), question->key_sha256, sizeof question->key_sha256))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "key_sha256 must be 32 bytes in hexadecimal digits");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "key_sha256 must be 64 hexadecimal digits");
     question->has_key = true;
     return lapse_ok();
 }
@@ -148,7 +148,7 @@ static lapse_result parse_key(const json_t *value, struct agent_question *questi
 static lapse_result parse_revision(const json_t *value, struct agent_question *question, struct lapse_error *error)
 {
     if (!json_is_integer(value) || json_integer_value(value) < 0)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "revision must be a whole number from 0");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "revision must be a non-negative integer");
     question->revision = (uint64_t)json_integer_value(value);
     return lapse_ok();
 }
@@ -167,7 +167,7 @@ static lapse_result parse_program(const json_t *value, struct agent_question *qu
     lapse_result result =
         value == NULL ? lapse_ok() : parse_text(value, "program", question->program, sizeof question->program, error);
     if (lapse_is_ok(result) && value != NULL && question->program[0] == '\0')
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "program must be the id from /v1/connections");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "program must be the ID returned by GET /v1/connections");
     return result;
 }
 
@@ -184,16 +184,16 @@ static lapse_result parse_connection(const json_t *value, struct agent_question 
     if (json_is_string(value))
         agent_connection_split(slice_str(json_string_value(value)), &told);
     if (!json_is_string(value) || !agent_connection_take(&told, &question->connection))
-        return lapse_fail(
-            error, LAPSE_INVALID_ARGUMENT,
-            "connection must be \"ADDRESS PORT ADDRESS PORT PROTOCOL\": the client's end, then the server's");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "connection must be \"ADDRESS PORT ADDRESS PORT PROTOCOL\", with the client's address first "
+                          "and the server's second");
     return lapse_ok();
 }
 
 static lapse_result parse_token(const json_t *value, struct agent_question *question, struct lapse_error *error)
 {
     if (!json_is_string(value) || !token_hash(slice_str(json_string_value(value)), question->token_sha256))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "token must be " TOKEN_PREFIX " and 43 characters");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "token must be " TOKEN_PREFIX " followed by 43 characters");
     question->has_token = true;
     return lapse_ok();
 }
@@ -226,7 +226,7 @@ static lapse_result parse_member(const char *key, const json_t *value, struct ag
     if (strcmp(key, "connection") == 0)
         return parse_connection(value, question, error);
     return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                      "there is no member \"%.40s\"; accepted: subject, resource, action, certificate, spiffe_id, "
+                      "unknown field \"%.40s\"; accepted: subject, resource, action, certificate, spiffe_id, "
                       "certificate_sha256, key_sha256, address, token, revision, program, connection",
                       key);
 }
@@ -244,7 +244,9 @@ lapse_result http_question_take(json_t *object, struct agent_question *question,
     if (taken.subject[0] == '\0' && json_object_get(object, "certificate") != NULL)
         memcpy(taken.subject, taken.spiffe_id, sizeof taken.spiffe_id);
     if (lapse_is_ok(result) && (taken.program[0] == '\0') != (taken.program_connection[0] == '\0'))
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "connection must name the program's connection");
+        result = lapse_fail(
+            error, LAPSE_INVALID_ARGUMENT,
+            "a request with \"program\" also requires \"connection\", the program's name for the connection");
     if (lapse_is_ok(result))
         *question = taken;
     return result;

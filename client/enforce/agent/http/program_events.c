@@ -6,8 +6,7 @@
 #include "client/enforce/agent/http/http_answer.h"
 
 #define NO_PROGRAMS                                                                                                    \
-    "this agent waits for no programs: set point.termination = sessions in its settings, so that revocations count "   \
-    "on them"
+    "this agent does not track the connections of programs; set point.termination = sessions in its configuration"
 
 struct events {
     struct program_stream stream;
@@ -87,7 +86,7 @@ enum MHD_Result program_events_serve(struct MHD_Connection *connection, struct p
         return http_answer_text(connection, MHD_HTTP_NOT_FOUND, NO_PROGRAMS);
     if (name == NULL)
         return http_answer_text(connection, MHD_HTTP_BAD_REQUEST,
-                                "say which program this is: GET " PROGRAM_EVENTS_PATH "?program=NAME");
+                                "the program name is missing; use GET " PROGRAM_EVENTS_PATH "?program=NAME");
     struct events *events = mem_calloc(1, sizeof *events);
     *events = (struct events){.stream = {.rest = suspend_stream, .wake = resume_stream, .arg = events},
                               .programs = programs,
@@ -113,7 +112,7 @@ enum MHD_Result program_events_ended(struct MHD_Connection *connection, struct p
     if (json_unpack(json, "{s:s,s:s!}", "program", &program, "ended", &ended) != 0) {
         json_decref(json);
         return http_answer_text(connection, MHD_HTTP_BAD_REQUEST,
-                                "accepted: {\"program\": its id, \"ended\": the connection's name}");
+                                "invalid request body; expected {\"program\": PROGRAM-ID, \"ended\": CONNECTION-NAME}");
     }
     lapse_result result = programs_ended(programs, program, ended, &error);
     json_decref(json);

@@ -81,8 +81,7 @@ static enum agent_refusal expand_template(const char *part, const struct agent_t
     case AGENT_MISSING:
         return refuse_value(AGENT_NO_VALUE, detail, part, what, "is missing");
     case AGENT_UNCLEAR:
-        return refuse_value(AGENT_AMBIGUOUS_VALUE, detail, part, what,
-                            "stands there twice, or could be read in two ways");
+        return refuse_value(AGENT_AMBIGUOUS_VALUE, detail, part, what, "appears more than once, or is ambiguous");
     default:
         return refuse_value(AGENT_BAD_VALUE, detail, part, what, "is too long");
     }
@@ -99,7 +98,8 @@ static enum agent_refusal expand_action(const struct agent_map *map, const struc
             (found == NULL && strcmp(map->actions[i].method, "*") == 0))
             found = &map->actions[i];
     if (found == NULL)
-        return refuse_value(AGENT_NO_ACTION, detail, "action", slice_str(attributes->method), "has none in this map");
+        return refuse_value(AGENT_NO_ACTION, detail, "action", slice_str(attributes->method),
+                            "has no action in this map");
     memcpy(question->action, found->action, sizeof question->action);
     return AGENT_ASKS;
 }
@@ -115,7 +115,7 @@ static enum agent_refusal parse_token(const struct agent_map *map, const char *t
     question->has_token = token_hash(token, question->token_sha256);
     if (question->has_token || (!token_is_meant(token) && map->subject.n_pieces > 0))
         return AGENT_ASKS;
-    return refuse_value(AGENT_BAD_TOKEN, detail, "token", slice_str("what was presented"), "is not a bearer token");
+    return refuse_value(AGENT_BAD_TOKEN, detail, "token", slice_str("the presented value"), "is not a bearer token");
 }
 
 static enum agent_refusal expand_token(const struct agent_map *map, const struct request_attributes *attributes,
@@ -128,7 +128,8 @@ static enum agent_refusal expand_token(const struct agent_map *map, const struct
     question->takes_token = true;
     enum agent_drawn drawn = agent_template_draw(&map->token, attributes, text, sizeof text, &what);
     if (drawn == AGENT_UNCLEAR)
-        return refuse_value(AGENT_AMBIGUOUS_VALUE, detail, "token", what, "is given twice, or is not valid text");
+        return refuse_value(AGENT_AMBIGUOUS_VALUE, detail, "token", what,
+                            "appears more than once, or is not valid text");
     enum agent_refusal refusal = AGENT_ASKS;
     if (drawn == AGENT_DRAWN)
         refusal = parse_token(map, text, question, detail);
@@ -153,7 +154,7 @@ enum agent_refusal agent_question_check(const struct agent_question *question, c
     struct lapse_error error;
     bool has_no_subject = question->subject[0] == '\0';
     if (has_no_subject && !question->has_token)
-        return refuse_value(AGENT_NO_SUBJECT, detail, "subject", slice_str("nobody"), "was presented");
+        return refuse_value(AGENT_NO_SUBJECT, detail, "subject", slice_str("the request"), "has no subject or token");
     if ((has_no_subject || lapse_is_ok(principal_validate(slice_str(question->subject), "subject", &error))) &&
         lapse_is_ok(resource_validate(slice_str(question->resource), false, &error)) &&
         lapse_is_ok(action_validate(slice_str(question->action), &error)))

@@ -52,11 +52,11 @@ static lapse_result set_methods(const struct setting *setting, const char *value
     while (*value != '\0') {
         size_t len = strcspn(value, ", ");
         if (map->n_methods == LIMIT_AGENT_ACTIONS)
-            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "there are more than %u methods", LIMIT_AGENT_ACTIONS);
+            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "too many methods; the limit is %u", LIMIT_AGENT_ACTIONS);
         if (!parse_method(slice_of(value, len), false, map->methods[map->n_methods]))
             return lapse_fail(
                 error, LAPSE_INVALID_ARGUMENT,
-                "\"%.*s\" is not a valid method; accepted: GET, HEAD, ... in capitals, with commas between", (int)len,
+                "\"%.*s\" is not a valid method; expected comma-separated upper-case names such as GET, HEAD", (int)len,
                 value);
         map->n_methods++;
         value += len;
@@ -85,11 +85,12 @@ static lapse_result add_action(void *config, const char *method, const char *val
     struct agent_action action;
     struct lapse_error inner;
     if (map->n_actions == LIMIT_AGENT_ACTIONS)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "there are more than %u methods", LIMIT_AGENT_ACTIONS);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "too many methods; the limit is %u", LIMIT_AGENT_ACTIONS);
     if (!parse_method(slice_str(method), true, action.method))
-        return lapse_fail(
-            error, LAPSE_INVALID_ARGUMENT,
-            "\"%s\" is not a valid method; accepted: action.GET, ... in capitals, or action.* for all others", method);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "\"%s\" is not a valid method; expected an upper-case name as in action.GET, or action.* for "
+                          "all other methods",
+                          method);
     if (!lapse_is_ok(action_validate(slice_str(value), &inner)))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "\"%s\": %s", value, inner.message);
     CHECK(slice_to_cstr(slice_str(value), action.action, sizeof action.action));
@@ -100,9 +101,9 @@ static lapse_result add_action(void *config, const char *method, const char *val
 #define MEMBER(name) SETTING_MEMBER(struct agent_map, name)
 const struct setting agent_map_settings[] = {
     {NULL, "match.path", set_path, MEMBER(path),
-     .accepted = "a path from its first slash, decoded, without a slash at its end: /reports, or with everything below "
-                 "it: /reports/*"},
-    {NULL, "match.host", set_host, MEMBER(host), .accepted = "a name in lower case without port, or *. and a name"},
+     .accepted = "a decoded absolute path without a trailing slash, such as /reports, or a subtree such as /reports/*"},
+    {NULL, "match.host", set_host, MEMBER(host),
+     .accepted = "a lower-case host name without a port, optionally starting with \"*.\""},
     {NULL, "match.method", set_methods, MEMBER(methods)},
     {NULL, "subject", set_template, MEMBER(subject)},
     {NULL, "token", set_template, MEMBER(token)},
@@ -121,16 +122,19 @@ lapse_result agent_map_check(const struct agent_map *map, struct lapse_error *er
         0;
     if (map->is_public && asks)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "public lets everybody in: remove subject, token, resource and action, or public");
+                          "a public map allows every request without a grant; remove either public, or subject, token, "
+                          "resource and action");
     if (map->is_public)
         return lapse_ok();
     if (map->subject.n_pieces == 0 && map->token.n_pieces == 0)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "subject is missing (or token)");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "subject is missing; set subject or token");
     if (map->resource.n_pieces == 0)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "resource is missing");
     if (map->action.n_pieces == 0 && map->n_actions == 0)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "action is missing (or action.GET, ..., action.*)");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "action is missing; set action, or action.METHOD for each HTTP method");
     if (map->action.n_pieces > 0 && map->n_actions > 0)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "action stands beside action.METHOD; keep one of them");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "action and action.METHOD cannot both be set; remove one of them");
     return lapse_ok();
 }

@@ -30,6 +30,6 @@ struct slice agent_request_told(struct agent_request *request, const char *name)
 {
     struct slice value = {NULL, 0};
     if (agent_request_header(request, slice_str(name), &value) > 1)
-        request->fault = "a header that the proxy sets stands there twice";
+        request->fault = "a header that the proxy sets appears more than once";
     return value;
 }

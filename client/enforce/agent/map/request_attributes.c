@@ -98,15 +98,15 @@ const char *request_attributes_take(const struct agent_request *request, struct 
     if (fault != NULL)
         return fault;
     if (!parse_method(request->method, attributes->method, sizeof attributes->method))
-        return "invalid HTTP method: use capital letters and dashes, at most 32";
+        return "invalid HTTP method: use at most 32 upper-case letters and dashes";
     if (!parse_host(request->host, attributes->host, sizeof attributes->host))
-        return "the host is not exactly one name or address";
+        return "invalid host: expected exactly one host name or address";
     if (opens_tunnel(request))
-        return "the request opens a tunnel that isn't a websocket";
+        return "the request opens a tunnel; only WebSocket upgrades are supported";
     if (!parse_address(request->address, attributes->address, sizeof attributes->address))
         return "the client's address is not an IP address";
     if (!agent_connection_take(&request->connection, &attributes->connection))
-        return "the client's connection is not told as ADDRESS PORT ADDRESS PORT PROTOCOL";
+        return "invalid client connection: expected ADDRESS PORT ADDRESS PORT PROTOCOL";
     if (request->certificate.len > 0 && !agent_certificate_read(request->certificate, attributes))
         return "the client's certificate is not a percent-encoded PEM certificate";
     return NULL;

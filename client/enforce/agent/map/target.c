@@ -122,9 +122,9 @@ static const char *segments_fault(struct slice path)
         if (segment.len == 0)
             fault = "the path has an empty segment";
         else if (is_dot_segment(segment))
-            fault = "the path has a segment . or ..";
+            fault = "the path has a \".\" or \"..\" segment";
         else if (segment.data[0] == ' ' || segment.data[segment.len - 1] == ' ')
-            fault = "the path has a space at the beginning or end of a name";
+            fault = "the path has a segment that starts or ends with a space";
         path = slice_of(path.data + used, path.len - used);
     }
     return fault;
@@ -141,20 +141,21 @@ static const char *path_fault(struct slice raw, struct agent_target *out)
         return "the path has a control character, or is not UTF-8";
     for (size_t i = 0; i < path.len; i++)
         if (strchr(AMBIGUOUS_CHARACTERS, path.data[i]) != NULL)
-            return "the path has a character of " AMBIGUOUS_CHARACTERS " , which servers read differently";
+            return "the path contains one of the characters " AMBIGUOUS_CHARACTERS
+                   " , which web servers interpret differently";
     if (has_second_escape(path))
-        return "the path has an encoded percent sign before a letter or digit, which some would decode once more";
+        return "the path has an encoded percent sign before a letter or digit, which some servers would decode twice";
     if (has_hidden_step(path))
-        return "the path has a segment that some systems read as . or ..";
+        return "the path has a segment that some systems interpret as \".\" or \"..\"";
     return segments_fault(path);
 }
 
 const char *agent_target_parse(struct slice target, struct agent_target *out)
 {
     if (target.len == 0)
-        return "the proxy did not say which target was requested";
+        return "the proxy did not pass the original request URI";
     if (target.data[0] != '/')
-        return "the target does not begin with a slash";
+        return "the request URI does not begin with a slash";
     const uint8_t *mark = memchr(target.data, '?', target.len);
     size_t len = mark == NULL ? target.len : (size_t)(mark - target.data);
     out->query = mark == NULL ? slice_of(NULL, 0) : slice_of(mark + 1, target.len - len - 1);

@@ -29,7 +29,8 @@ static const struct {
 static lapse_result add_piece(struct agent_template *template, struct agent_piece piece, struct lapse_error *error)
 {
     if (template->n_pieces == LIMIT_AGENT_PIECES)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the template has more than %u pieces", LIMIT_AGENT_PIECES);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "the template has more than %u parts (variables and literal strings)", LIMIT_AGENT_PIECES);
     template->pieces[template->n_pieces++] = piece;
     return lapse_ok();
 }
@@ -64,7 +65,7 @@ lapse_result agent_template_parse(const char *text, struct agent_template *templ
     lapse_result result = lapse_ok();
     *template = (struct agent_template){0};
     if (*text == '\0' || !slice_to_cstr(slice_str(text), template->text, sizeof template->text))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a template has 1 to %u bytes", LIMIT_AGENT_TEMPLATE);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a template must be 1 to %u bytes long", LIMIT_AGENT_TEMPLATE);
     for (const char *at = template->text; *at != '\0' && lapse_is_ok(result);) {
         struct agent_piece piece = {.variable = AGENT_TEXT};
         const char *begin = strstr(at, "${"), *end = begin == at ? strchr(at, '}') : NULL;
@@ -73,7 +74,7 @@ lapse_result agent_template_parse(const char *text, struct agent_template *templ
             if (end == NULL || !parse_variable(name, &piece))
                 return lapse_fail(
                     error, LAPSE_INVALID_ARGUMENT,
-                    "there is no ${%.*s}; accepted: ${method}, ${host}, ${path}, ${path:N} (N from 1 to %d), "
+                    "unknown variable ${%.*s}; accepted: ${method}, ${host}, ${path}, ${path:N} (N from 1 to %d), "
                     "${query:NAME}, ${header:NAME}, ${client.ip}, ${client.certificate.sha256}, "
                     "${client.certificate.spiffe-id}, ${source.principal}",
                     (int)(name.len > 40 ? 40 : name.len), (const char *)name.data, SEGMENTS_MAX);

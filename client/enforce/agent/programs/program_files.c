@@ -23,7 +23,7 @@ lapse_result program_files_load(const char *directory, void (*each)(void *arg, c
     const struct dirent *entry;
     DIR *opened = mkdir(directory, 0700) != 0 && errno != EEXIST ? NULL : opendir(directory);
     if (opened == NULL)
-        return lapse_fail(error, LAPSE_UNAVAILABLE, "point.state-directory: %s can't be used: %s", directory,
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "point.state-directory: cannot open %s: %s", directory,
                           strerror(errno));
     while ((entry = readdir(opened)) != NULL) {
         if (entry->d_name[0] == '.')
@@ -54,7 +54,7 @@ lapse_result program_file_write(const char *directory, const char *name, struct 
     FILE *file = fopen(path, "we");
     bool written = file != NULL && fprintf(file, "%s\n", boot) > 0;
     if (file == NULL || fclose(file) != 0 || !written)
-        return lapse_fail(error, LAPSE_UNAVAILABLE, "%s can't be written: %s", path, strerror(errno));
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot write %s: %s", path, strerror(errno));
     return lapse_ok();
 }
 

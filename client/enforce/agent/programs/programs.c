@@ -188,7 +188,8 @@ static lapse_result register_program(struct programs *programs, const char *name
     if (*name == '.')
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "program must not begin with a dot");
     if (programs->n >= LIMIT_AGENT_PROGRAMS)
-        return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "there are %u programs already", LIMIT_AGENT_PROGRAMS);
+        return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "too many programs are registered; the limit is %u",
+                          LIMIT_AGENT_PROGRAMS);
     result = program_file_write(programs->directory, name, error);
     if (lapse_is_ok(result))
         *program = add_program(programs, name);
@@ -202,16 +203,15 @@ static lapse_result begin_run(struct programs *programs, const char *name, struc
     uint8_t random[(AGENT_PROGRAM_ID_SIZE - 1) / 2];
     lapse_result result = lapse_ok();
     if (*program != NULL && (*program)->stream != NULL)
-        return lapse_fail(
-            error, LAPSE_ABORTED,
-            "a program named %s is connected: give each its own name. If it has just ended, try again in a "
-            "second",
-            name);
+        return lapse_fail(error, LAPSE_ABORTED,
+                          "a program named %s is already connected; use a unique name for each program, or retry in a "
+                          "second if it has just exited",
+                          name);
     if (*program == NULL)
         result = register_program(programs, name, program, error);
     if (!lapse_is_ok(result))
         return result;
-    log_info("program begins", LOG_STR("program", name), LOG_U64("ended_connections", (*program)->n));
+    log_info("program registered", LOG_STR("program", name), LOG_U64("ended_connections", (*program)->n));
     while (!LIST_EMPTY(&(*program)->connections))
         unlink_connection(LIST_FIRST(&(*program)->connections), over);
     random_bytes(random, sizeof random);
@@ -230,10 +230,10 @@ static lapse_result attach_stream(struct programs *programs, const char *name, c
     if (id == NULL || *id == '\0')
         result = begin_run(programs, name, &program, over, error);
     else if (program == NULL || strcmp(program->id, id) != 0)
-        result = lapse_fail(error, LAPSE_NOT_FOUND,
-                            "this agent doesn't know that id of %.64s: end all connections, then open a stream without "
-                            "Last-Event-ID",
-                            name);
+        result = lapse_fail(
+            error, LAPSE_NOT_FOUND,
+            "unknown ID for program %.64s; close all of its connections, then open a stream without Last-Event-ID",
+            name);
     if (lapse_is_ok(result)) {
         /* Replace any previous stream. The program has detected that it broke, although the agent has not. */
         struct program_stream *before = program->stream;
@@ -334,7 +334,7 @@ void programs_leave(struct programs *programs, struct program_stream *stream)
     pthread_mutex_lock(&programs->lock);
     struct program *program = find_stream(programs, stream);
     if (program != NULL) {
-        log_info("program silent", LOG_STR("program", program->name), LOG_U64("connections", program->n));
+        log_info("program disconnected", LOG_STR("program", program->name), LOG_U64("connections", program->n));
         program->stream = NULL;
         program->silent_us = clock_boot_us();
         drop_if_unused(programs, program);
@@ -359,11 +359,12 @@ static struct connection *reserve_connection(struct programs *programs, const st
 {
     struct program *program = find_id(programs, question->program);
     if (question->program[0] == '\0') {
-        *why = "this agent lets in what a program ends: GET /v1/connections, then ask with program and connection";
+        *why = "this agent requires \"program\" and \"connection\" in each check; get a program ID from GET "
+               "/v1/connections";
     } else if (program == NULL || program->stream == NULL) {
-        *why = "no program with an open stream has this id";
+        *why = "no program with an open event stream has this ID";
     } else if (find_connection(programs, program, question->program_connection) != NULL) {
-        *why = "the program has a connection of that name: each check begins another one";
+        *why = "the program already has a connection with this name; use a new name for each check";
     } else if (program->n >= LIMIT_PROGRAM_CONNECTIONS) {
         *why = "the program has too many connections";
     } else {
@@ -399,7 +400,7 @@ bool programs_let_in(struct programs *programs, const struct agent_question *que
                      const struct lapse_guard_query *query, struct lapse_guard_decision *decision,
                      char detail[AGENT_DETAIL_SIZE])
 {
-    const char *why = "this agent has no programs: they need point.termination = sessions in its settings";
+    const char *why = "this agent does not track programs; set point.termination = sessions in its configuration";
     struct connection *connection = NULL;
     if (programs != NULL) {
         pthread_mutex_lock(&programs->lock);
@@ -421,8 +422,9 @@ bool programs_let_in(struct programs *programs, const struct agent_question *que
         return true;
     if (session != NULL) {
         lapse_guard_session_close(session, NULL);
-        (void)deny_request(decision, "NO_CONNECTION",
-                           "access has ended meanwhile, or the program has given the connection up", detail);
+        (void)deny_request(
+            decision, "NO_CONNECTION",
+            "the grant became invalid during the check, or the program has already closed the connection", detail);
     }
     free_connection(connection);
     return false;
@@ -438,7 +440,7 @@ lapse_result programs_ended(struct programs *programs, const char *id, const cha
     struct program *program = find_id(programs, id);
     struct connection *connection = program == NULL ? NULL : find_connection(programs, program, name);
     if (program == NULL)
-        result = lapse_fail(error, LAPSE_NOT_FOUND, "no program has this id: open a stream at /v1/connections");
+        result = lapse_fail(error, LAPSE_NOT_FOUND, "no program has this ID; open an event stream at /v1/connections");
     if (connection != NULL) {
         unlink_connection(connection, &over);
         drop_if_unused(programs, program);
@@ -472,9 +474,10 @@ void programs_on_end_session(struct lapse_guard_session *session, const struct l
     pthread_mutex_lock(&programs->lock);
     if (!connection->over && connection->event == NULL) {
         struct program *program = connection->program;
-        log_info("connection must end", LOG_STR("program", program->name), LOG_STR("connection", connection->name),
-                 LOG_STR("grant", ending->grant), LOG_U64("revision", ending->revision),
-                 LOG_STR("reason", ending->reason), LOG_STR("detail", ending->detail));
+        log_info("requesting that a program close a connection", LOG_STR("program", program->name),
+                 LOG_STR("connection", connection->name), LOG_STR("grant", ending->grant),
+                 LOG_U64("revision", ending->revision), LOG_STR("reason", ending->reason),
+                 LOG_STR("detail", ending->detail));
         connection->event = event_of(connection, ending);
         connection->ending_us = clock_boot_us();
         TAILQ_INSERT_TAIL(&program->ending, connection, in_ending);
@@ -495,10 +498,10 @@ static void warn_if_overdue(struct program *program, int64_t now_us)
     if (program->complained)
         return;
     if (program->stream == NULL && now_us - program->silent_us > SILENT_US)
-        log_warn("a program is silent, so its connections count as open", LOG_STR("program", program->name),
-                 LOG_U64("connections", program->n));
+        log_warn("a program is disconnected from the agent, so its connections still count as open",
+                 LOG_STR("program", program->name), LOG_U64("connections", program->n));
     else if (program->stream != NULL && oldest != NULL && now_us - oldest->ending_us > OVERDUE_US)
-        log_warn("a program has not ended a connection", LOG_STR("program", program->name),
+        log_warn("a program has not confirmed that it closed a connection", LOG_STR("program", program->name),
                  LOG_STR("connection", oldest->name));
     else
         return;

@@ -207,10 +207,10 @@ static void serve_request(struct local_client *client, struct slice datagram)
 {
     struct local_request request;
     struct lapse_error error;
-    lapse_result result =
-        datagram.len > LIMIT_LOCAL_MESSAGE
-            ? lapse_fail(&error, LAPSE_INVALID_ARGUMENT, "a datagram has at most %u bytes", LIMIT_LOCAL_MESSAGE)
-            : local_request_parse(datagram, &request, &error);
+    lapse_result result = datagram.len > LIMIT_LOCAL_MESSAGE
+                              ? lapse_fail(&error, LAPSE_INVALID_ARGUMENT,
+                                           "the datagram is too long; the limit is %u bytes", LIMIT_LOCAL_MESSAGE)
+                              : local_request_parse(datagram, &request, &error);
     if (lapse_is_ok(result) && request.op == LOCAL_SESSION_END)
         result = local_session_end(&client->local->sessions, &request, client->peer.pid, &error);
     if (!lapse_is_ok(result)) {
@@ -259,10 +259,12 @@ static bool admit_client(struct local_client *client)
     struct agent_local *local = client->local;
     struct lapse_error error;
     if (!agent_callers_have(&local->options.config->local_callers, client->peer.uid))
-        (void)lapse_fail(&error, LAPSE_PERMISSION_DENIED, "user %u may not ask: local.uids of the agent names who may",
+        (void)lapse_fail(&error, LAPSE_PERMISSION_DENIED,
+                         "permission denied: uid %u is not listed in the agent's local.uids",
                          (unsigned)client->peer.uid);
     else if (local->n_clients > LIMIT_LOCAL_CLIENTS)
-        (void)lapse_fail(&error, LAPSE_RESOURCE_EXHAUSTED, "more than %u clients are connected", LIMIT_LOCAL_CLIENTS);
+        (void)lapse_fail(&error, LAPSE_RESOURCE_EXHAUSTED, "too many clients are connected; the limit is %u",
+                         LIMIT_LOCAL_CLIENTS);
     else
         return true;
     send_error(client, &error);
@@ -346,7 +348,7 @@ static lapse_result open_listener(const struct agent_config *config, int *listen
         *listener = fd;
         return lapse_ok();
     }
-    result = lapse_fail(error, LAPSE_UNAVAILABLE, "can't listen on %s: %s", config->local, strerror(errno));
+    result = lapse_fail(error, LAPSE_UNAVAILABLE, "cannot listen on %s: %s", config->local, strerror(errno));
     if (fd >= 0)
         (void)close(fd);
     return result;

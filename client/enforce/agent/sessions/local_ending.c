@@ -218,26 +218,30 @@ static void describe_failure(const struct local_session *session, char *out, siz
     uint32_t n = session->n_targets + (session->n_targets == 0);
     if (session->n_targets == 0 && session->service.pid != 0)
         (void)snprintf(out, size,
-                       "the user's own systemd has started %d (%s) since \"%.100s\" began, and goes on: "
-                       "UserStopDelaySec=0 of logind.conf ends it with the last login",
+                       "process %d (%s), started by the user's systemd during \"%.100s\", is still running; "
+                       "UserStopDelaySec=0 in logind.conf stops it at the last logout",
                        (int)session->service.pid, session->service.name, description);
     else if (session->n_targets == 0 && session->unseen)
-        (void)snprintf(out, size, "what \"%.120s\" left running can't be found: the session had no cgroup of its own",
-                       description);
+        (void)snprintf(
+            out, size,
+            "cannot find the processes that session \"%.120s\" left running, because it had no cgroup of its own",
+            description);
     else if (session->record.left)
-        (void)snprintf(out, size, "%u processes of \"%.120s\" were left running when it was closed, among them %d (%s)",
-                       n, description, (int)process->pid, process->name);
+        (void)snprintf(out, size,
+                       "%u process%s of \"%.120s\" kept running after the session was closed, including %d (%s)", n,
+                       n == 1 ? "" : "es", description, (int)process->pid, process->name);
     else
-        (void)snprintf(out, size, "%u%s processes of \"%.120s\" could not be ended%s%s, among them %d (%s)", n,
-                       session->has_more ? " or more" : "", description, session->obstacle == NULL ? "" : ": ",
-                       session->obstacle == NULL ? "" : session->obstacle, (int)process->pid, process->name);
+        (void)snprintf(out, size, "%u%s process%s of \"%.120s\" could not be terminated%s%s, including %d (%s)", n,
+                       session->has_more ? " or more" : "", n == 1 && !session->has_more ? "" : "es", description,
+                       session->obstacle == NULL ? "" : ": ", session->obstacle == NULL ? "" : session->obstacle,
+                       (int)process->pid, process->name);
 }
 
 static void log_failure(struct local_session *session, const char *failure)
 {
     if (!session->failed)
-        log_error("session not ended", LOG_STR("session", session->record.id), LOG_STR("grant", session->record.grant),
-                  LOG_STR("failure", failure));
+        log_error("cannot terminate a session", LOG_STR("session", session->record.id),
+                  LOG_STR("grant", session->record.grant), LOG_STR("failure", failure));
     session->failed = true;
 }
 
@@ -262,7 +266,7 @@ static void abandon_session(struct local_session *session)
 
 static void finish_session(struct local_session *session, int64_t now_us)
 {
-    log_info("session ended", LOG_STR("session", session->record.id), LOG_STR("grant", session->record.grant),
+    log_info("session terminated", LOG_STR("session", session->record.id), LOG_STR("grant", session->record.grant),
              LOG_I64("ms", (now_us - session->ending_us) / 1000));
     local_session_tell_guard(session, NULL);
     session->phase = LOCAL_OVER;
@@ -490,7 +494,7 @@ void local_sessions_step_ending(struct local_sessions *sessions, int64_t now_us)
         if (session->phase != LOCAL_ENDING)
             continue;
         signal_session(session, now_us);
-        session->obstacle = read ? session->obstacle : "/proc can't be read";
+        session->obstacle = read ? session->obstacle : "cannot read /proc";
         check_deadline(session, now_us);
     }
 }

@@ -53,7 +53,8 @@ static lapse_result parse_begin(json_t *object, struct local_request *request, s
         result = extract_text(object, "description", request->description, sizeof request->description, error);
     if (lapse_is_ok(result) && !extract_bool(object, "end_processes", &request->end_processes))
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                            "end_processes must be there, true or false: whether the session's processes are ended");
+                            "end_processes is required: true to terminate the session's processes on revocation or "
+                            "expiry, otherwise false");
     return result;
 }
 
@@ -62,7 +63,8 @@ static lapse_result parse_end(json_t *object, struct local_request *request, str
     lapse_result result = extract_text(object, "session", request->session, sizeof request->session, error);
     (void)extract_bool(object, "left", &request->left);
     if (lapse_is_ok(result) && (request->session[0] == '\0' || json_object_size(object) > 0))
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "session_end takes session and left, and nothing else");
+        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                            "session_end requires the field \"session\", and accepts only \"left\" in addition");
     return result;
 }
 

@@ -73,7 +73,7 @@ lapse_result process_table_read(struct process_table *table, struct lapse_error 
     DIR *proc = opendir("/proc");
     table->n = 0;
     if (proc == NULL)
-        return lapse_fail(error, LAPSE_UNAVAILABLE, "/proc can't be read: %s", strerror(errno));
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot read /proc: %s", strerror(errno));
     while ((entry = readdir(proc)) != NULL)
         if (entry->d_name[0] >= '1' && entry->d_name[0] <= '9' && process_read((pid_t)atoi(entry->d_name), &process)) {
             ARRAY_GROW(table->rows, table->n, table->capacity);

@@ -55,7 +55,7 @@ lapse_result local_record_write(const char *directory, const struct local_record
         "cgroup_before", record->cgroup.before, "left", record->left, "expected", record->expected);
     int fd = open(fresh, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0600);
     if (object == NULL || fd < 0 || json_dumpfd(object, fd, JSON_COMPACT) != 0 || rename(fresh, path) != 0)
-        result = lapse_fail(error, LAPSE_UNAVAILABLE, "%s can't be written: %s", path, strerror(errno));
+        result = lapse_fail(error, LAPSE_UNAVAILABLE, "cannot write %s: %s", path, strerror(errno));
     if (fd >= 0)
         (void)close(fd);
     if (!lapse_is_ok(result))
@@ -128,7 +128,7 @@ static lapse_result open_directory(const char *directory, DIR **out, struct laps
 {
     struct stat there;
     if (!own_directory_make(directory))
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "local.state: %s can't be made: %s", directory,
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "local.state: cannot create %s: %s", directory,
                           strerror(errno));
     int fd = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC | O_NOFOLLOW);
     DIR *opened = fd < 0 ? NULL : fdopendir(fd);
@@ -137,8 +137,10 @@ static lapse_result open_directory(const char *directory, DIR **out, struct laps
             (void)closedir(opened);
         else if (fd >= 0)
             (void)close(fd);
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                          "local.state: %s must be a directory of this user that nobody else can write to", directory);
+        return lapse_fail(
+            error, LAPSE_FAILED_PRECONDITION,
+            "local.state: %s must be a directory that is owned by the agent's user and not writable by group or others",
+            directory);
     }
     *out = opened;
     return lapse_ok();

@@ -102,13 +102,13 @@ static lapse_result check_client(const struct local_sessions *sessions, const st
 {
     const struct local_session *session;
     if (client->pid <= 1 || client->pid == getpid())
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "process %d can't have a session", (int)client->pid);
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                          "process %d cannot open a session, because it is init or the agent itself", (int)client->pid);
     TAILQ_FOREACH (session, &sessions->all, entry)
         if (session->phase != LOCAL_OVER && !session->record.expected && has_client(session, client))
             return lapse_fail(
                 error, LAPSE_FAILED_PRECONDITION,
-                "process %d has a session already: terminate_sessions=yes is for programs with a process for "
-                "each session",
+                "process %d already has a session; terminate_sessions=yes requires a separate process for each session",
                 (int)client->pid);
     return lapse_ok();
 }
@@ -121,13 +121,12 @@ static lapse_result check_capacity(const struct local_sessions *sessions, const 
     TAILQ_FOREACH (session, &sessions->all, entry)
         n += strcmp(session->record.question.subject, subject) == 0;
     if (n >= LIMIT_LOCAL_SESSIONS_PER_SUBJECT)
-        return lapse_fail(
-            error, LAPSE_RESOURCE_EXHAUSTED,
-            "%s has %u sessions on this machine; closed ones count while something that they have started "
-            "runs on: end that",
-            subject, n);
+        return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
+                          "%s has reached the limit of %u sessions on this machine; a closed session counts while its "
+                          "processes run, so terminate leftover processes",
+                          subject, n);
     if (sessions->n >= LIMIT_LOCAL_SESSIONS)
-        return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "%u sessions are open on this machine",
+        return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "this machine has reached the limit of %u open sessions",
                           LIMIT_LOCAL_SESSIONS);
     return lapse_ok();
 }
@@ -140,9 +139,8 @@ static lapse_result open_client(struct local_sessions *sessions, const struct lo
         return result;
     if (!process_read(client, &record->client) || !process_open(&record->client, handle))
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                          "process %d isn't visible to the agent: it has ended, lives in another PID namespace, or is "
-                          "hidden (hidepid "
-                          "of /proc: its gid= should be the agent's group)",
+                          "process %d is not visible to the agent: it has exited, runs in another PID namespace, or is "
+                          "hidden by hidepid (mount /proc with gid= set to the agent's group)",
                           (int)client);
     if (request->end_processes)
         result = check_client(sessions, &record->client, error);
@@ -174,8 +172,9 @@ static lapse_result start_session(struct local_session *session, struct lapse_er
     if (lapse_is_ok(result))
         result = begin_guard_session(session, &decision, error);
     if (lapse_is_ok(result) && session->guarded == NULL)
-        result = lapse_fail(error, LAPSE_FAILED_PRECONDITION, "the grant has ended meanwhile: %s",
-                            reason_text(decision.verdict));
+        result =
+            lapse_fail(error, LAPSE_FAILED_PRECONDITION, "the grant became invalid while the session was starting: %s",
+                       reason_text(decision.verdict));
     if (lapse_is_ok(result))
         return result;
     session_cgroup_leave(&record->cgroup, record->client.pid);
@@ -247,7 +246,7 @@ lapse_result local_session_begin(struct local_sessions *sessions, const struct l
         remove_session(expected);
     memcpy(begun->id, record.id, sizeof begun->id);
     begun->has_cgroup = session->record.cgroup.path[0] != '\0';
-    log_info("session begun", LOG_STR("session", record.id), LOG_STR("grant", record.grant), LOG_I64("pid", client),
+    log_info("session started", LOG_STR("session", record.id), LOG_STR("grant", record.grant), LOG_I64("pid", client),
              LOG_STR("description", record.description));
     return lapse_ok();
 }
@@ -258,8 +257,8 @@ static void rewrite_record(const struct local_session *session)
 {
     struct lapse_error error;
     if (!lapse_is_ok(local_record_write(session->owner->directory, &session->record, &error)))
-        log_warn("a session is remembered as it was before", LOG_STR("session", session->record.id),
-                 LOG_STR("error", error.message));
+        log_warn("cannot update a session's record file; the previous version remains",
+                 LOG_STR("session", session->record.id), LOG_STR("error", error.message));
 }
 
 /* Determines the cgroup to which a later PAM module has moved the client. The client must be alive. */
@@ -312,7 +311,7 @@ void agent_local_on_end_session(void *point, struct lapse_guard_session *access,
 {
     struct local_session *session = lapse_guard_session_data(access);
     (void)point;
-    log_info("session must end", LOG_STR("session", session->record.id), LOG_STR("grant", ending->grant),
+    log_info("terminating session", LOG_STR("session", session->record.id), LOG_STR("grant", ending->grant),
              LOG_U64("revision", ending->revision), LOG_STR("reason", ending->reason),
              LOG_STR("detail", ending->detail), LOG_I64("pid", session->record.client.pid),
              LOG_STR("description", session->record.description));
@@ -334,7 +333,7 @@ void agent_local_on_move_session(void *point, struct lapse_guard_session *access
 {
     struct local_session *session = lapse_guard_session_data(access);
     (void)point;
-    log_info("session goes on under another grant", LOG_STR("session", session->record.id), LOG_STR("grant", grant));
+    log_info("session continues under another grant", LOG_STR("session", session->record.id), LOG_STR("grant", grant));
     free(atomic_exchange(&session->moved, mem_strdup(grant)));
     wake(session->owner);
 }
@@ -346,11 +345,10 @@ static void begin_ending(struct local_session *session, int64_t now_us)
         char failure[LIMIT_RECEIPT_REASON + 1];
         session->ending_us = session->ending_us == 0 ? now_us : session->ending_us;
         if (now_us - session->ending_us >= session->owner->failed_us) {
-            (void)snprintf(
-                failure, sizeof failure,
-                "%d (%s) was let in and has opened no session, so it goes on: does its PAM service have the session "
-                "line?",
-                (int)session->client.pid, session->client.name);
+            (void)snprintf(failure, sizeof failure,
+                           "process %d (%s) was allowed but opened no PAM session, so it cannot be terminated; add the "
+                           "pam_lapse session line to its PAM service",
+                           (int)session->client.pid, session->client.name);
             local_session_leave(session, failure);
         }
         return;
@@ -359,7 +357,7 @@ static void begin_ending(struct local_session *session, int64_t now_us)
     if (session->record.left) {
         local_session_leave_running(session);
     } else if (!session->record.end_processes) {
-        local_session_leave(session, "left to run: the PAM service says terminate_sessions=no");
+        local_session_leave(session, "not terminated, because the PAM service sets terminate_sessions=no");
     } else {
         follow_cgroup(session);
         session->phase = LOCAL_ENDING;
@@ -377,8 +375,9 @@ static void step_adopted(struct local_session *session)
     if (!lapse_is_ok(begin_guard_session(session, &decision, &error)) || session->guarded == NULL)
         return;
     session->phase = LOCAL_OPEN;
-    log_info("session adopted", LOG_STR("session", session->record.id), LOG_STR("grant", session->record.grant),
-             LOG_I64("pid", session->record.client.pid), LOG_STR("verdict", decision.verdict));
+    log_info("session resumed from the previous agent's record", LOG_STR("session", session->record.id),
+             LOG_STR("grant", session->record.grant), LOG_I64("pid", session->record.client.pid),
+             LOG_STR("verdict", decision.verdict));
 }
 
 static void adopt_record(void *arg, const struct local_record *record)

@@ -147,24 +147,24 @@ struct advice {
 static const struct advice *advice_for(const char *service)
 {
 #define SU                                                                                                             \
-    "leads to root without a grant: leave it to root, by a line \"auth requisite pam_deny.so\" behind that of "        \
-    "pam_rootok.so"
-#define LATER "lets people work later, without a grant: say who may, in "
+    "allows root access without a grant; restrict it to root by adding \"auth requisite pam_deny.so\" after the "      \
+    "pam_rootok.so line"
+#define LATER "allows users to schedule jobs that run without a grant; list the permitted users in "
     static const struct advice known[] = {
-        {"sudo", "leads to root without a grant: add the lines of pam_lapse(8), before the others", false},
-        {"sudo-i", "leads to root without a grant: add the lines that sudo has", false},
+        {"sudo", "allows root access without a grant; add the lines from pam_lapse(8) before the other lines", false},
+        {"sudo-i", "allows root access without a grant; add the same pam_lapse lines as for sudo", false},
         {"su", SU, false},
         {"su-l", SU, false},
         {"polkit-1",
-         "leads to root without a grant, by pkexec and systemd-run: copy it to /etc/pam.d, and add sudo's account line "
-         "with "
-         "subject=user:%u",
+         "allows root access without a grant through pkexec and systemd-run; copy the file to /etc/pam.d, and add "
+         "sudo's pam_lapse account line with subject=user:%u",
          false},
-        {"login", "the console lets people in without a grant: keep it for when the agent is away", true},
+        {"login", "allows console logins without a grant; keep this as emergency access for when the agent is down",
+         true},
         {"cron", LATER "/etc/cron.allow", true},
         {"crond", LATER "/etc/cron.allow", true},
         {"atd", LATER "/etc/at.allow", true},
-        {NULL, "lets people in without a grant: add the lines of pam_lapse(8), before the others", false}};
+        {NULL, "allows logins without a grant; add the lines from pam_lapse(8) before the other lines", false}};
     const struct advice *advice = known;
     while (advice->service != NULL && strcmp(advice->service, service) != 0)
         advice++;
@@ -198,8 +198,8 @@ static bool lacks_session(const struct checking *checking, const char *service)
 
 static void check_service(struct checking *checking, const char *service)
 {
-    static const struct advice session = {
-        .text = "what it lets in goes on when the grant ends: add the session line of pam_lapse(8), too"};
+    static const struct advice session = {.text = "its sessions are not terminated when a grant is revoked or expires; "
+                                                  "add the session line from pam_lapse(8)"};
     const struct advice *advice = advice_for(service);
     if (requires_grant(checking, service)) {
         if (!lacks_session(checking, service))
@@ -238,7 +238,7 @@ uint32_t pam_services_check(const char *const *directories, pam_services_cb each
     struct checking checking = {.directories = directories, .each = each, .arg = arg};
     for_each_service(&checking, count_protected);
     if (checking.n_asking == 0) {
-        each(arg, "PAM", "no service asks for a grant: add the lines of pam_lapse(8) to sshd, sudo and sudo-i");
+        each(arg, "PAM", "no service requires a grant; add the lines from pam_lapse(8) to sshd, sudo and sudo-i");
         return 1;
     }
     for_each_service(&checking, check_service);

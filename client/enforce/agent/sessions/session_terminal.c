@@ -36,8 +36,8 @@ static lapse_result add_left(struct buf *out, int64_t left_ms)
     int64_t minutes = (left_ms + 30000) / 60000;
     char end[DURATION_END_SIZE];
     duration_format_end(left_ms, end);
-    return buf_printf(out, " ends in %lld minute%s, at %s, and what runs here ends with it.", (long long)minutes,
-                      minutes == 1 ? "" : "s", end);
+    return buf_printf(out, " expires in %lld minute%s, at %s. This session and its processes will then be terminated.",
+                      (long long)minutes, minutes == 1 ? "" : "s", end);
 }
 
 static lapse_result add_end(struct buf *out, const struct lapse_guard_termination *ending)
@@ -51,15 +51,14 @@ static lapse_result add_end(struct buf *out, const struct lapse_guard_terminatio
         result = buf_append(out, ": ", 2);
     if (lapse_is_ok(result))
         result = add_shown(out, ending->detail);
-    return lapse_is_ok(result) ? buf_printf(out, ". What runs here is ended now.") : result;
+    return lapse_is_ok(result) ? buf_printf(out, ". This session is terminated now.") : result;
 }
 
 static lapse_result add_advice(struct buf *out, const struct agent_question *question,
                                const struct lapse_guard_termination *ending)
 {
     if (ending->left_ms > 0)
-        return buf_printf(out, " To stay, ask for more time: lapse extend %s --duration 1h --reason WHY",
-                          ending->grant);
+        return buf_printf(out, " To request more time, run: lapse extend %s --duration 1h --reason WHY", ending->grant);
     char advice[REASON_MESSAGE_SIZE];
     (void)reason_advice(ending->reason, &(struct reason_case){question->resource, question->action, ending->grant},
                         advice);

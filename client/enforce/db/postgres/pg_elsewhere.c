@@ -19,7 +19,7 @@ const char pg_prepared_max[] = "select setting from pg_catalog.pg_settings where
                                " and setting <> '0'";
 
 const char pg_pooler[] =
-    "select 'the server does not know the process number that was told at the login: there is a pooler in between'"
+    "select 'the backend PID differs from the one reported at login, so there is a connection pooler in between'"
     " where pg_catalog.pg_backend_pid() <> $1::int";
 
 const char pg_which_server[] =

@@ -27,7 +27,7 @@ static lapse_result read_packet(struct slice packet, struct pg_opening *opening,
     uint32_t code = pg_number(packet.data + 4);
     if (code == CODE_CANCEL) {
         if (packet.len != PG_CANCEL_BYTES)
-            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a request to cancel has %u bytes, not %zu",
+            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "invalid cancel request: expected %u bytes, received %zu",
                               PG_CANCEL_BYTES, packet.len);
         *opening = (struct pg_opening){
             .kind = PG_ASKS_CANCEL, .pid = pg_number(packet.data + 8), .secret = pg_number(packet.data + 12)};
@@ -37,7 +37,7 @@ static lapse_result read_packet(struct slice packet, struct pg_opening *opening,
         struct slice list = slice_of(packet.data + 8, packet.len - 8);
         if (code >> 16 != VERSION_3)
             return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                              "PostgreSQL's protocol version %u.%u is not spoken here: use 3", code >> 16,
+                              "unsupported PostgreSQL protocol version %u.%u; use version 3", code >> 16,
                               code & 0xffff);
         if (list.len == 0 || !is_parameter_list(list))
             return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the startup packet is malformed");
@@ -46,7 +46,8 @@ static lapse_result read_packet(struct slice packet, struct pg_opening *opening,
         return lapse_ok();
     }
     if (packet.len != 8)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a request for encryption has 8 bytes, not %zu", packet.len);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "invalid encryption request: expected 8 bytes, received %zu",
+                          packet.len);
     *opening = (struct pg_opening){.kind = code == CODE_TLS ? PG_ASKS_TLS : PG_ASKS_GSS};
     return lapse_ok();
 }
@@ -55,7 +56,7 @@ lapse_result pg_opening_read(struct slice bytes, struct pg_opening *opening, siz
 {
     uint32_t len = bytes.len < 4 ? 8 : pg_number(bytes.data);
     if (len < 8 || len > PG_OPENING_MAX)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "this is not PostgreSQL's protocol");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the client does not use the PostgreSQL protocol");
     if (bytes.len < len) {
         *used = 0;
         return lapse_ok();

@@ -17,7 +17,8 @@ static lapse_result add_account(void *config, const char *name, const char *valu
     struct provisioner_database *database = config;
     struct provisioner_account *account = &database->accounts[database->n_accounts];
     if (database->n_accounts == LIMIT_PROVISIONER_ACCOUNTS)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "there are more than %u accounts", LIMIT_PROVISIONER_ACCOUNTS);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "too many accounts; the limit is %u",
+                          LIMIT_PROVISIONER_ACCOUNTS);
     lapse_result result = principal_validate(slice_str(value), "the principal", error);
     if (lapse_is_ok(result))
         result = setting_take_text(name, account->name, sizeof account->name, error);
@@ -32,7 +33,8 @@ static lapse_result add_server(void *config, const char *name, const char *value
     struct provisioner_database *database = config;
     struct provisioner_server *server = &database->servers[database->n_servers];
     if (database->n_servers == LIMIT_PROVISIONER_SERVERS)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "there are more than %u servers", LIMIT_PROVISIONER_SERVERS);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "too many servers; the limit is %u",
+                          LIMIT_PROVISIONER_SERVERS);
     lapse_result result = setting_take_text(name, server->name, sizeof server->name, error);
     if (lapse_is_ok(result) && strcmp(value, "none") != 0)
         result = setting_take_text(value, server->address, sizeof server->address, error);
@@ -96,22 +98,23 @@ static const char *missing_in(const struct provisioner_database *database)
                "scripts/build (-Dmariadb=enabled)";
 #endif
     if (*database->resource == '\0')
-        return "resource must be set: of which resource is this the database?";
+        return "resource must be set to the name of the Lapse resource for this database";
     if (*database->server == '\0')
-        return database->kind == PROVISIONER_EXEC ? "command must be set: which program switches access?"
-                                                  : "server must be set: how is it reached?";
+        return database->kind == PROVISIONER_EXEC
+                   ? "command must be set to the program that grants and revokes access"
+                   : "server must be set to the connection details of the database server";
     if (database->kind == PROVISIONER_EXEC && (database->n_servers > 0 || *database->people != '\0'))
-        return "server.NAME and people-role are for PostgreSQL and MariaDB: the program looks after its servers and "
-               "accounts";
-    return database->n_roles == 0 ? "role.ACTION must be set: which role does an action stand for?" : NULL;
+        return "server.NAME and people-role apply only to PostgreSQL and MariaDB; with kind = exec, the program "
+               "manages its own servers and accounts";
+    return database->n_roles == 0 ? "role.ACTION must be set to map at least one action to a database role" : NULL;
 }
 
 static lapse_result validate_config(const char *file, const struct provisioner_config *config,
                                     struct lapse_error *error)
 {
     if (config->n_databases == 0)
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s: there is no section [database NAME]: nothing to do",
-                          file);
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                          "%s: no database is configured; add a [database NAME] section", file);
     for (uint32_t i = 0; i < config->n_databases; i++) {
         const struct provisioner_database *database = &config->databases[i];
         if (missing_in(database) != NULL)
@@ -160,12 +163,12 @@ static lapse_result derive_account(const struct provisioner_database *database, 
     char name[LIMIT_PROVISIONER_NAME + LIMIT_SUBJECT + 1];
     const char *at = strstr(database->user, DATABASES_NAME);
     if (strncmp(subject, user, sizeof user - 1) != 0 || at == NULL)
-        return lapse_fail(error, LAPSE_NOT_FOUND, "%s has no account here: write account.NAME = %s into [database %s]",
+        return lapse_fail(error, LAPSE_NOT_FOUND, "%s has no database account; add account.NAME = %s to [database %s]",
                           subject, subject, database->name);
     (void)snprintf(name, sizeof name, "%.*s%s%s", (int)(at - database->user), database->user, subject + sizeof user - 1,
                    at + sizeof DATABASES_NAME - 1);
     if (!slice_to_cstr(slice_str(name), out, LIMIT_PROVISIONER_NAME + 1))
-        return lapse_fail(error, LAPSE_NOT_FOUND, "the account of %s would have more than %u bytes", subject,
+        return lapse_fail(error, LAPSE_NOT_FOUND, "the account name for %s would exceed the limit of %u bytes", subject,
                           LIMIT_PROVISIONER_NAME);
     return lapse_ok();
 }
@@ -229,24 +232,25 @@ bool provisioner_names_account(const struct provisioner_database *database, cons
     return false;
 }
 
-const char provisioner_config_example[] = "# lapse provisioner --config FILE; see lapse-provisioner(5).\n"
-                                          "\n"
-                                          "[cluster]\n"
-                                          "endpoints = 127.0.0.1:7400,127.0.0.1:7410,127.0.0.1:7420\n"
-                                          "certificate = /etc/lapse/provisioner.pem\n"
-                                          "key = /etc/lapse/provisioner.key\n"
-                                          "ca-file = /etc/lapse/ca.pem\n"
-                                          "\n"
-                                          "[point]\n"
-                                          "id = orders-db\n"
-                                          "\n"
-                                          "# Who may do the action has the role at the server, for as long.\n"
-                                          "[database orders]\n"
-                                          "kind = postgresql\n"
-                                          "resource = db/prod/orders\n"
-                                          "server = host=/run/postgresql user=lapse_provisioner dbname=orders\n"
-                                          "role.read = orders_read\n"
-                                          "role.write = orders_write\n"
-                                          "# Standing access of these accounts is counted, but it is no news.\n"
-                                          "expected-superusers = postgres\n"
-                                          "#expected = app\n";
+const char provisioner_config_example[] =
+    "# lapse provisioner --config FILE; see lapse-provisioner(5).\n"
+    "\n"
+    "[cluster]\n"
+    "endpoints = 127.0.0.1:7400,127.0.0.1:7410,127.0.0.1:7420\n"
+    "certificate = /etc/lapse/provisioner.pem\n"
+    "key = /etc/lapse/provisioner.key\n"
+    "ca-file = /etc/lapse/ca.pem\n"
+    "\n"
+    "[point]\n"
+    "id = orders-db\n"
+    "\n"
+    "# While a user has a grant for an action, their database account has the matching role.\n"
+    "[database orders]\n"
+    "kind = postgresql\n"
+    "resource = db/prod/orders\n"
+    "server = host=/run/postgresql user=lapse_provisioner dbname=orders\n"
+    "role.read = orders_read\n"
+    "role.write = orders_write\n"
+    "# Standing (permanent) access of these accounts is listed as expected.\n"
+    "expected-superusers = postgres\n"
+    "#expected = app\n";

@@ -55,7 +55,7 @@ lapse_result connect_mariadb(const char *address, unsigned timeout_s, MYSQL **co
         *connection = opened;
         return lapse_ok();
     }
-    lapse_result result = lapse_fail(error, LAPSE_UNAVAILABLE, "MariaDB can't be reached: %s", mysql_error(opened));
+    lapse_result result = lapse_fail(error, LAPSE_UNAVAILABLE, "cannot connect to MariaDB: %s", mysql_error(opened));
     mysql_close(opened);
     return result;
 }

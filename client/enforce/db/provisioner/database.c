@@ -138,13 +138,13 @@ static void refuse_access(struct access *access, const char *why)
     char record[LIMIT_SESSION_RECORD];
     const struct lapse_guard_session_result end = {.record = record};
     const struct database *database = access->database;
-    (void)snprintf(record, sizeof record, "the role was not given: %s", why);
+    (void)snprintf(record, sizeof record, "the role was not granted: %s", why);
     access_release(access, &end);
     access->phase = REFUSED;
     for (size_t i = 0; i < database->n_grants; i++)
         if (strcmp(database->grants[i].id, access->newest) > 0)
             memcpy(access->newest, database->grants[i].id, sizeof access->newest);
-    log_access(LOG_WARN, "a grant has no effect here", access, why);
+    log_access(LOG_WARN, "cannot apply a grant to this database", access, why);
 }
 
 /* Records whether the server is reachable, and logs only changes. A server that was unreachable may have restarted and
@@ -153,10 +153,10 @@ static void note_server(struct database *database, const struct lapse_error *err
 {
     struct access *access;
     if (error != NULL && !database->is_away)
-        log_error("the server can't be used; it is tried again", LOG_STR("database", database->config->name),
+        log_error("the database server is unavailable; retrying", LOG_STR("database", database->config->name),
                   LOG_STR("error", error->message));
     else if (error == NULL && database->is_away)
-        log_info("the server can be used again", LOG_STR("database", database->config->name));
+        log_info("the database server is available again", LOG_STR("database", database->config->name));
     TAILQ_FOREACH (access, &database->accesses, entry)
         access->is_given = access->is_given && (error != NULL || !database->is_away);
     database->is_away = error != NULL;
@@ -198,9 +198,9 @@ static bool give_role(struct access *access)
      * revoked or expires. */
     access->is_given = lapse_is_ok(result) || (may_exist && result.code == LAPSE_FAILED_PRECONDITION);
     if (lapse_is_ok(result))
-        log_access(LOG_INFO, "role given", access, "");
+        log_access(LOG_INFO, "role granted", access, "");
     else if (access->is_given)
-        log_access(LOG_WARN, "the server refused to renew a role", access, error.message);
+        log_access(LOG_WARN, "the database server refused to renew a role", access, error.message);
     else if (result.code == LAPSE_FAILED_PRECONDITION)
         refuse_access(access, error.message);
     else
@@ -223,9 +223,9 @@ static bool give_all_roles(struct database *database)
 static const char *describe_unenforceable(const char *verdict)
 {
     if (strcmp(verdict, "USE_REQUIRED") == 0)
-        return "the grant counts its uses, and a database can't";
+        return "the grant has a use limit, which a database role cannot enforce";
     if (strcmp(verdict, "BINDING_MISSING") == 0)
-        return "the grant is bound to a certificate or an address, and a role is not";
+        return "the grant is bound to a certificate or an address, which a database role cannot enforce";
     return NULL;
 }
 
@@ -236,7 +236,8 @@ static bool begin_guard_session(struct access *access, const char *resource, str
     struct lapse_guard_decision decision;
     char description[LIMIT_SESSION_DESCRIPTION + 1];
     if (!origin_describe(&access->at, false, description)) {
-        (void)lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the names of the role and the account are too long together");
+        (void)lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                         "the combined length of the role name and the account name is too long");
         return true;
     }
     const struct lapse_guard_session_options options = {
@@ -332,7 +333,7 @@ static void schedule_removal(struct database *database, const struct server_acce
     access->added_us = 0;
     access->at.is_ours = true;
     access->reason = "NO_GRANT";
-    log_access(LOG_WARN, "found a role that no grant allows: it is taken away", access, "");
+    log_access(LOG_WARN, "revoking a database role that no active grant allows", access, "");
 }
 
 /* Begins the guard session under `grant`. If that grant still allows the access, only an UNLISTED access keeps the session. */
@@ -391,7 +392,7 @@ static void keep_foreign_role(struct database *database, const struct server_acc
 {
     struct access *access = add_access(database, at, FOREIGN);
     access->is_seen = true;
-    log_access(LOG_WARN, "found a role that somebody else has given: it stays", access, "");
+    log_access(LOG_WARN, "found a database role that was granted outside Lapse; it is left in place", access, "");
 }
 
 /* Returns true if an earlier process may have given the role. */
@@ -463,13 +464,13 @@ static void advance_scan(struct database *database)
     if (lapse_is_ok(result))
         result = origin_find_incomplete_exposure(&database->origin, database->config, &incomplete, &error);
     if (!lapse_is_ok(result)) {
-        log_warn("cannot list the exposures of earlier instances; retrying",
+        log_warn("cannot list the access that earlier provisioner processes may have left open; retrying",
                  LOG_STR("database", database->config->name), LOG_STR("error", error.message));
         return;
     }
     if (incomplete != 0)
-        log_error("cannot complete the scan: the cluster may have dropped grants of a widened exposure. Verify the "
-                  "accounts at the server, and attest the exposure",
+        log_error("cannot complete the scan, because the cluster may no longer store all grants that an earlier "
+                  "provisioner applied. Verify the accounts on the database server, then attest the exposure",
                   LOG_STR("database", database->config->name), LOG_U64("exposure", incomplete));
     database->scan = incomplete != 0 ? SCAN_BLOCKED : SCAN_REMOVING;
 }
@@ -497,7 +498,8 @@ static bool reconcile_server(struct database *database)
     note_server(database, NULL);
     TAILQ_FOREACH (access, &database->accesses, entry)
         if (access->phase == OPEN && access->is_given && !access->is_seen) {
-            log_access(LOG_WARN, "a role was gone at the server: it is given again", access, "");
+            log_access(LOG_WARN, "a database role of an active grant is missing on the server; granting it again",
+                       access, "");
             access->is_given = false;
         }
     return true;

@@ -116,7 +116,8 @@ static bool on_connection(void *arg, const char *account, const char *what, int6
         access->n_connections++;
         if (account == NULL)
             (void)lapse_fail(&access->error, LAPSE_UNAVAILABLE,
-                             "%s may be %s's, inside a routine with its owner's rights", what, access->at.account);
+                             "%s may belong to %s, running inside a routine with its definer's privileges", what,
+                             access->at.account);
         access->n_unknown += account == NULL;
         *moment = is_late_login ? 0 : *moment; /* Repeat the termination after a late login. */
     }
@@ -151,11 +152,11 @@ struct holders {
 static void on_holder(void *arg, const struct server_access *at)
 {
     const struct holders *holders = arg;
-    char sentence[3 * LIMIT_PROVISIONER_NAME + 80];
+    char sentence[3 * LIMIT_PROVISIONER_NAME + 112];
     if (strcmp(at->role, holders->gone->at.role) != 0 || access_find_listed(holders->gone->database, at) != NULL)
         return;
     (void)snprintf(sentence, sizeof sentence,
-                   "%s is called %s now, or somebody else has given %s the role: take it away",
+                   "%s may have been renamed to %s, or %s was granted the role outside Lapse; revoke the role manually",
                    holders->gone->at.account, at->account, at->account);
     servers_append(holders->found, sentence);
 }
@@ -247,8 +248,8 @@ static bool finish_access(struct access *access)
     }
     bool keeps_role = what_account_keeps(access->database, access) == SERVER_KEEPS_ROLE;
     const struct lapse_guard_session_result end = {
-        .record = keeps_role ? "all connections have ended; the role stays"
-                             : "the role was taken away, all connections have ended"};
+        .record = keeps_role ? "all connections were terminated; the account keeps the role"
+                             : "the role was revoked and all connections were terminated"};
     log_access(LOG_INFO, "access ended", access, access->reason == NULL ? "" : access->reason);
     access_release(access, &end);
     access_forget(access);
@@ -261,8 +262,9 @@ static bool is_concluded(struct access *access, bool is_clean)
 {
     int64_t now_us = clock_boot_us(), end_us = (int64_t)access->database->options.end_ms * 1000;
     if (is_clean && access->n_connections > access->n_unknown)
-        (void)lapse_fail(&access->error, LAPSE_UNAVAILABLE, "%u connections of %s have not ended",
-                         access->n_connections - access->n_unknown, access->at.account);
+        (void)lapse_fail(&access->error, LAPSE_UNAVAILABLE, "%u connection%s of %s could not be terminated",
+                         access->n_connections - access->n_unknown,
+                         access->n_connections - access->n_unknown == 1 ? "" : "s", access->at.account);
     bool is_sent = true; /* Every server has received the termination. */
     for (uint32_t i = 0; i < access->database->servers.n; i++)
         is_sent = is_sent && access->moments[i] != 0;
@@ -277,7 +279,8 @@ static bool is_concluded(struct access *access, bool is_clean)
         report_failure(access, access->error.message);
     if (access->phase != ENDING || now_us - access->ending_us < end_us)
         return false;
-    log_access(LOG_ERROR, "an access could not be ended in time; it is tried again", access, access->error.message);
+    log_access(LOG_ERROR, "timed out revoking a role and terminating its connections; retrying", access,
+               access->error.message);
     report_failure(access, access->error.message);
     access->phase = LATE;
     return true;
@@ -287,7 +290,7 @@ static bool is_concluded(struct access *access, bool is_clean)
  * gave the role, that process has an exposure until a scan finds the role. */
 static void drop_those_not_given(struct database *database)
 {
-    const struct lapse_guard_session_result end = {.record = "the role was not given"};
+    const struct lapse_guard_session_result end = {.record = "the role was not granted"};
     struct access *access, *next;
     for (access = TAILQ_FIRST(&database->accesses); access != NULL; access = next) {
         next = TAILQ_NEXT(access, entry);

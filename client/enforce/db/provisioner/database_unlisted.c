@@ -52,8 +52,9 @@ static lapse_result find_use_on(struct access *access, uint32_t i, char found[EL
         return result;
     access->cutoffs[i] = search.has_role ? 0 : max_i64(search.newest, 1);
     if (search.has_role)
-        (void)snprintf(sentence, sizeof sentence, "%s has the role %s, which an absent provisioner may have given",
-                       access->at.account, access->at.role);
+        (void)snprintf(sentence, sizeof sentence,
+                       "%s has the role %s, which an earlier provisioner process may have granted", access->at.account,
+                       access->at.role);
     else
         (void)snprintf(sentence, sizeof sentence,
                        "connections of %s may still use the role %s. The account may be an application's, so the "
@@ -123,7 +124,7 @@ static bool step_access(struct access *access, int64_t since_us)
         return true;
     }
     if (access->session == NULL)
-        log_access(LOG_WARN, "a role from an absent provisioner may still be usable", access, found);
+        log_access(LOG_WARN, "a role granted by an earlier provisioner process may still be usable", access, found);
     access_report_usable(access, found);
     return true;
 }

@@ -121,10 +121,10 @@ static lapse_result interpret_exit(const struct server *server, const char *verb
     if (code == 0)
         return lapse_ok();
     if (code < 0)
-        return lapse_fail(error, LAPSE_UNAVAILABLE, "%s %s did not end within %u ms", server->database->server, verb,
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "%s %s timed out after %u ms", server->database->server, verb,
                           LIMIT_PROVISIONER_STATEMENT_MS);
     return lapse_fail(error, code == EX_TEMPFAIL ? LAPSE_UNAVAILABLE : LAPSE_FAILED_PRECONDITION,
-                      "%s %s ended with exit code %d: %.*s", server->database->server, verb, code,
+                      "%s %s failed with exit code %d: %.*s", server->database->server, verb, code,
                       end - begin > 200 ? 200 : (int)(end - begin), (const char *)captured->data + begin);
 }
 
@@ -137,13 +137,13 @@ static lapse_result run_program(const struct server *server, const char *const *
     struct buf captured;
     int ends[2];
     if (pipe2(ends, O_CLOEXEC) != 0)
-        return lapse_fail(error, LAPSE_UNAVAILABLE, "no pipe: %s", strerror(errno));
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot create a pipe: %s", strerror(errno));
     run.output = ends[0];
     int failure = spawn_program(argv, environment, out == NULL ? STDERR_FILENO : STDOUT_FILENO, ends[1], &run.pid);
     (void)close(ends[1]);
     if (failure != 0) {
         (void)close(ends[0]);
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s can't be run: %s", argv[0], strerror(failure));
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "cannot run %s: %s", argv[0], strerror(failure));
     }
     buf_init(&captured, OUTPUT_MAX);
     int code = wait_for_exit(&run, read_all(&run, out == NULL ? &captured : out));
@@ -228,7 +228,8 @@ static lapse_result list_accesses(struct server *server, server_access_cb each, 
             each(arg, &access);
         else
             result = lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                                "%s list must print ACCOUNT ROLE on each line, not: %.80s", argv[0], line);
+                                "invalid output from \"%s list\": expected ACCOUNT ROLE on each line, received: %.80s",
+                                argv[0], line);
     }
     buf_free(&out);
     return result;

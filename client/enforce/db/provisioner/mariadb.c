@@ -281,7 +281,7 @@ static lapse_result find_accounts(struct server *server, const struct server_acc
 {
     lapse_result result = find_hosts(server, q, false, hosts, error);
     if (lapse_is_ok(result) && *hosts == '\0')
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "MariaDB has no account %s: CREATE USER makes it",
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "MariaDB has no account %s; create it with CREATE USER",
                           access->account);
     return result;
 }
@@ -365,7 +365,7 @@ static lapse_result write_revoke(struct server *server, const struct quoted *q, 
         result = find_hosts(server, q, true, hosts, error);
     if (lapse_is_ok(result) && *hosts != '\0' && server->follows != NULL)
         result =
-            lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s still has the role %s at a replica", q->account, q->role);
+            lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s still has the role %s on a replica", q->account, q->role);
     else if (lapse_is_ok(result) && *hosts != '\0')
         result = buf_printf(sql, "REVOKE %s FROM %s; ", q->role, hosts);
     if (!lapse_is_ok(result) || keeps != SERVER_KEEPS_NOTHING || !server->database->login || server->follows != NULL)
@@ -495,12 +495,12 @@ static lapse_result find_other_servers(struct server *server, server_fault_cb ea
     quote_servers(server, names);
     lapse_result result = execute_format(
         server, &rows, error,
-        "SELECT CONCAT('the replica ', SUBSTRING_INDEX(host, ':', 1), ' isn''t looked after: write "
-        "server.NAME = ADDRESS into the file') FROM information_schema.processlist WHERE command LIKE 'Binlog "
+        "SELECT CONCAT('the replica ', SUBSTRING_INDEX(host, ':', 1), ' is not managed by the provisioner; add "
+        "server.NAME = ADDRESS to its configuration') FROM information_schema.processlist WHERE command LIKE 'Binlog "
         "Dump%%' AND NOT "
         "FIND_IN_SET(SUBSTRING_INDEX(host, ':', 1), %s) UNION ALL "
-        "SELECT CONCAT('not all nodes of the Galera cluster are looked after: write server.NAME = ADDRESS for "
-        "each into the file (', "
+        "SELECT CONCAT('the provisioner does not manage all Galera nodes; add server.NAME = ADDRESS for each to its "
+        "configuration (', "
         "a.VARIABLE_VALUE, ')') FROM information_schema.GLOBAL_STATUS n JOIN information_schema.GLOBAL_STATUS a "
         "ON a.VARIABLE_NAME = 'WSREP_INCOMING_ADDRESSES' WHERE n.VARIABLE_NAME = 'WSREP_CLUSTER_SIZE' AND "
         "n.VARIABLE_VALUE > %u",
@@ -535,7 +535,8 @@ static lapse_result find_prepared(struct server *server, server_fault_cb each, v
         (void)snprintf(now[n].name, sizeof now[n].name, "%s", row[3]);
         now[n].since_us = prepared_since(server, row[3], now_us);
         n_young += now_us - now[n].since_us < PREPARED_US;
-        (void)snprintf(sentence, sizeof sentence, "the prepared transaction %.*s may be theirs: XA ROLLBACK ends it",
+        (void)snprintf(sentence, sizeof sentence,
+                       "the prepared transaction %.*s may belong to this account; roll it back with XA ROLLBACK",
                        LIMIT_PROVISIONER_NAME, now[n].name);
         if (now_us - now[n].since_us >= PREPARED_US)
             each(arg, sentence);
@@ -546,7 +547,7 @@ static lapse_result find_prepared(struct server *server, server_fault_cb each, v
     server->n_prepared = n;
     server->looked_us = now_us;
     if (lapse_is_ok(result) && n_young > 0)
-        result = lapse_fail(error, LAPSE_UNAVAILABLE, "transactions are being committed (XA)");
+        result = lapse_fail(error, LAPSE_UNAVAILABLE, "waiting for prepared XA transactions to be committed");
     return result;
 }
 
@@ -566,16 +567,18 @@ static lapse_result find_left_behind(struct server *server, server_fault_cb each
     quote_roles(server, roles);
     lapse_result result = execute_format(
         server, &rows, error,
-        "SELECT CONCAT('the ', what, ' works on with the rights of the role ', TRIM(TRAILING '@' FROM definer), ': ', "
+        "SELECT CONCAT('the ', what, ' still runs with the privileges of the role ', TRIM(TRAILING '@' FROM definer), "
+        "': ', "
         "cure) FROM (SELECT CONCAT('view ', TABLE_SCHEMA, '.', TABLE_NAME) what, definer, 'DROP it' cure FROM "
         "information_schema.VIEWS WHERE SECURITY_TYPE = 'DEFINER' UNION ALL SELECT CONCAT('event ', db, '.', name), "
         "definer, 'DROP it' FROM mysql.event UNION ALL SELECT CONCAT(LOWER(type), ' ', db, '.', name), definer, "
         "'DROP it' FROM mysql.proc WHERE security_type = 'DEFINER' UNION ALL SELECT CONCAT('connection ', id), user, "
         "'KILL it' FROM information_schema.processlist) found WHERE TRIM(TRAILING '@' FROM definer) IN (%s) UNION ALL "
         "%s",
-        roles, MISSING_PRIVILEGE("SHOW VIEW", "does not see which views have a role''s rights"));
+        roles, MISSING_PRIVILEGE("SHOW VIEW", "cannot see which views run with a role''s privileges"));
     if (result.code == LAPSE_FAILED_PRECONDITION) {
-        each(arg, "it can't be seen what works on with the roles' rights: `lapse provisioner --check` says why");
+        each(arg, "cannot list the objects that run with the privileges of the managed roles; run `lapse provisioner "
+                  "--check` for details");
         return lapse_ok();
     }
     return report_rows(rows, result, each, arg);
@@ -599,7 +602,8 @@ static lapse_result find_remnants(struct server *server, const struct server_acc
         each(arg, why.message);
     if (lapse_is_ok(result))
         result = find_hosts(server, &q, false, hosts, error);
-    return lapse_is_ok(result) && *hosts == '\0' ? lapse_fail(error, LAPSE_NOT_FOUND, "it is gone") : result;
+    return lapse_is_ok(result) && *hosts == '\0' ? lapse_fail(error, LAPSE_NOT_FOUND, "the account no longer exists")
+                                                 : result;
 }
 
 static lapse_result find_remaining_access(struct server *server, const struct server_access *access,
@@ -687,12 +691,12 @@ static lapse_result list_accesses(struct server *server, server_access_cb each, 
 static lapse_result check_self(struct server *server, server_fault_cb each, void *arg, struct lapse_error *error)
 {
     MYSQL_RES *rows = NULL;
-    lapse_result result =
-        execute_format(server, &rows, error, "%s%s%s",
-                       MISSING_PRIVILEGE("CONNECTION ADMIN", "may not end connections") " UNION ALL " MISSING_PRIVILEGE(
-                           "PROCESS", "does not see connections"),
-                       server->database->login ? " UNION ALL " : "",
-                       server->database->login ? MISSING_PRIVILEGE("CREATE USER", "may not switch logins") : "");
+    lapse_result result = execute_format(
+        server, &rows, error, "%s%s%s",
+        MISSING_PRIVILEGE("CONNECTION ADMIN", "cannot terminate connections") " UNION ALL " MISSING_PRIVILEGE(
+            "PROCESS", "cannot see the connections of other accounts"),
+        server->database->login ? " UNION ALL " : "",
+        server->database->login ? MISSING_PRIVILEGE("CREATE USER", "cannot lock and unlock accounts") : "");
     return report_rows(rows, result, each, arg);
 }
 
@@ -706,10 +710,12 @@ static lapse_result check_leftovers(struct server *server, const char *role, ser
     quote_text(server->connection, role, quoted);
     lapse_result result = execute_format(
         server, &rows, error,
-        "SELECT CONCAT('who has the role ', User, ' may leave something that goes on: REVOKE ', CONCAT_WS(', ', "
+        "SELECT CONCAT('a user with the role ', User, ' can create events, triggers or privileges that outlast the "
+        "grant: REVOKE ', CONCAT_WS(', ', "
         "IF(Event_priv = 'Y', 'EVENT', NULL), IF(Trigger_priv = 'Y', 'TRIGGER', NULL), IF(Grant_priv = 'Y', 'GRANT "
         "OPTION', NULL)), ' ON ', Db, '.* FROM ', User) FROM mysql.db WHERE User = %s AND Host = '' AND 'Y' IN "
-        "(Event_priv, Trigger_priv, Grant_priv) UNION ALL SELECT CONCAT('who has the role ', User, ' may give ', Role, "
+        "(Event_priv, Trigger_priv, Grant_priv) UNION ALL SELECT CONCAT('a user with the role ', User, ' can grant ', "
+        "Role, "
         "' to "
         "others: REVOKE ADMIN OPTION FOR ', Role, ' FROM ', User) FROM mysql.roles_mapping WHERE User = %s AND Host = "
         "'' AND "
@@ -722,14 +728,14 @@ static lapse_result check_leftovers(struct server *server, const char *role, ser
 static const struct {
     const char *table, *columns, *why;
 } readable_tables[] = {
-    {"mysql.user", " (User, Host, is_role, Select_priv, Insert_priv, Process_priv)", "which accounts there are"},
-    {"mysql.roles_mapping", "", "who has a role"},
-    {"mysql.db", "", "which accounts may be an application's"},
-    {"mysql.tables_priv", "", "which accounts may be an application's"},
-    {"mysql.procs_priv", "", "which accounts may be an application's"},
-    {"mysql.event", " (db, name, definer)", "which events have a role's rights"},
-    {"mysql.proc", " (db, name, type, definer, security_type)", "which routines have a role's rights"},
-    {"performance_schema.threads", "", "who is inside a routine with its owner's rights"},
+    {"mysql.user", " (User, Host, is_role, Select_priv, Insert_priv, Process_priv)", "which accounts exist"},
+    {"mysql.roles_mapping", "", "which accounts have a role"},
+    {"mysql.db", "", "which accounts may belong to an application"},
+    {"mysql.tables_priv", "", "which accounts may belong to an application"},
+    {"mysql.procs_priv", "", "which accounts may belong to an application"},
+    {"mysql.event", " (db, name, definer)", "which events run with a role's privileges"},
+    {"mysql.proc", " (db, name, type, definer, security_type)", "which routines run with a role's privileges"},
+    {"performance_schema.threads", "", "which account is running a routine with its definer's privileges"},
 };
 #define REQUIRED_TABLES 2u /* The first two are required. Without the others, checks are less complete. */
 
@@ -744,7 +750,7 @@ static lapse_result check_read_access(struct server *server, server_fault_cb eac
         if (result.code == LAPSE_FAILED_PRECONDITION) {
             result =
                 execute_format(server, &rows, error,
-                               "SELECT CONCAT(\"the provisioner can't see %s: GRANT SELECT%s ON %s TO \", " SELF ")",
+                               "SELECT CONCAT(\"the provisioner cannot see %s: GRANT SELECT%s ON %s TO \", " SELF ")",
                                readable_tables[i].why, readable_tables[i].columns, readable_tables[i].table);
             result = report_rows(rows, result, each, arg);
             lacks_required = lacks_required || i < REQUIRED_TABLES;
@@ -754,7 +760,7 @@ static lapse_result check_read_access(struct server *server, server_fault_cb eac
     }
     return lacks_required
                ? lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                            "the rest can't be checked without these rights: give them, and run --check again")
+                            "the remaining checks require these privileges; grant them, and run --check again")
                : lapse_ok();
 }
 
@@ -769,9 +775,10 @@ static lapse_result check_role(struct server *server, const char *role, server_f
     if (lapse_is_ok(result))
         result = execute_format(
             server, &rows, error,
-            "SELECT CONCAT('there is no role ', %s, ': CREATE ROLE ', %s) FROM DUAL WHERE NOT EXISTS (SELECT User "
+            "SELECT CONCAT('the role ', %s, ' does not exist: CREATE ROLE ', %s) FROM DUAL WHERE NOT EXISTS (SELECT "
+            "User "
             "FROM mysql.user WHERE User = %s AND is_role = 'Y') UNION ALL "
-            "SELECT CONCAT('the provisioner may not give the role to others: GRANT ', %s, ' TO ', " SELF
+            "SELECT CONCAT('the provisioner cannot grant the role to other accounts: GRANT ', %s, ' TO ', " SELF
             ", ' WITH ADMIN OPTION') FROM DUAL WHERE NOT EXISTS (SELECT User FROM mysql.roles_mapping WHERE "
             "CONCAT(User, '@', Host) = CURRENT_USER() AND Role = %s AND Admin_option = 'Y')",
             q.role, q.role, q.role, q.role, q.role);

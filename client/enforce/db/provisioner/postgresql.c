@@ -83,7 +83,8 @@ static lapse_result await_result(struct server *server, int sent, PGresult **out
     server->state[0] = '\0';
     if (answer == NULL || PQstatus(server->connection) != CONNECTION_OK) {
         const char *message = PQerrorMessage(server->connection);
-        result = convert_error(LAPSE_UNAVAILABLE, *message == '\0' ? "no answer in time" : message, error);
+        result =
+            convert_error(LAPSE_UNAVAILABLE, *message == '\0' ? "timed out waiting for a response" : message, error);
         disconnect_server(server);
     } else if (status != PGRES_COMMAND_OK && status != PGRES_TUPLES_OK) {
         const char *state = PQresultErrorField(answer, PG_DIAG_SQLSTATE);
@@ -158,7 +159,7 @@ static lapse_result quote_names(struct server *server, const struct server_acces
         return lapse_ok();
     }
     free_quoted(&escaped);
-    return convert_error(LAPSE_FAILED_PRECONDITION, "a name can't be written in the connection's encoding", error);
+    return convert_error(LAPSE_FAILED_PRECONDITION, "a name cannot be represented in the connection's encoding", error);
 }
 
 /* Formats one or more statements and sends them in one message. */
@@ -222,9 +223,9 @@ static lapse_result find_other_way(struct server *server, const struct server_ac
     PGresult *rows = NULL;
     lapse_result result = run_query(server, sql, access->account, access->role, &rows, error);
     if (lapse_is_ok(result) && PQntuples(rows) == 0)
-        result =
-            lapse_fail(error, LAPSE_NOT_FOUND, "PostgreSQL has no account %s, or no role %s: CREATE ROLE makes them",
-                       access->account, access->role);
+        result = lapse_fail(error, LAPSE_NOT_FOUND,
+                            "the account %s or the role %s does not exist in PostgreSQL; create it with CREATE ROLE",
+                            access->account, access->role);
     else if (lapse_is_ok(result))
         *has_it = *PQgetvalue(rows, 0, 0) == 't';
     PQclear(rows);
@@ -333,7 +334,7 @@ static lapse_result check_has_arrived(struct server *server, const struct server
             continue;
         result = run_query(server, sql, ends[i].access->account, ends[i].access->role, &rows, error);
         if (lapse_is_ok(result) && PQntuples(rows) > 0)
-            result = lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s still has the role %s at a standby",
+            result = lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s still has the role %s on a standby",
                                 ends[i].access->account, ends[i].access->role);
         PQclear(rows);
     }
@@ -476,8 +477,9 @@ static lapse_result find_other_servers(struct server *server, struct faults *fau
     buf_init(&names, STATEMENTS_MAX);
     for (uint32_t i = 0; i < server->database->n_servers; i++)
         append_name(&names, server->database->servers[i].name);
-    lapse_result result = report_each(server, pg_other_standbys, end_array(&names), "the standby ",
-                                      " isn't looked after: write server.NAME = ADDRESS into the file", faults, error);
+    lapse_result result = report_each(
+        server, pg_other_standbys, end_array(&names), "the standby ",
+        " is not managed by the provisioner; add server.NAME = ADDRESS to its configuration", faults, error);
     buf_free(&names);
     (void)snprintf(process, sizeof process, "%d", PQbackendPID(server->connection));
     return lapse_is_ok(result) ? report_each(server, pg_pooler, process, "", "", faults, error) : result;
@@ -485,7 +487,8 @@ static lapse_result find_other_servers(struct server *server, struct faults *fau
 
 /* A user who works as a role can give it a password, and then log in as the role itself. */
 static const char open_roles[] =
-    "SELECT format('whoever had the role %I may log in as it: ALTER ROLE %I NOLOGIN', rolname, rolname) FROM pg_roles "
+    "SELECT format('any former member of the role %I may be able to log in as that role: ALTER ROLE %I NOLOGIN', "
+    "rolname, rolname) FROM pg_roles "
     "WHERE rolname = ANY ($1::text[]) AND rolcanlogin AND (rolvaliduntil IS NULL OR rolvaliduntil > now()) UNION ALL "
     "SELECT format('process %s has logged in as the role %I: SELECT pg_terminate_backend(%s)', pid, usename, pid) FROM "
     "pg_stat_activity a JOIN pg_roles r ON r.oid = a.usesysid WHERE usename = ANY ($1::text[]) AND NOT r.rolcanlogin";
@@ -521,19 +524,19 @@ static lapse_result find_of_access(struct server *server, const struct server_ac
  * own account may create objects. A rule has the same effect as a view. Also finds memberships that a managed role has
  * granted. */
 static const char left_behind[] =
-    "SELECT format('%s works on with the rights of %I: DROP it, or give it another owner', d.what, r.rolname) FROM "
+    "SELECT format('%s still runs with the privileges of %I: DROP it, or change its owner', d.what, r.rolname) FROM "
     "pg_roles r, LATERAL (SELECT pg_describe_object('pg_proc'::regclass, p.oid, 0) FROM pg_proc p WHERE p.proowner = "
     "r.oid AND p.prosecdef AND NOT pg_is_other_temp_schema(p.pronamespace) UNION ALL SELECT "
     "pg_describe_object('pg_class'::regclass, c.oid, 0) FROM pg_class c WHERE c.relowner = r.oid AND c.relhasrules AND "
     "c.relpersistence <> 't') d(what) WHERE r.rolname = ANY ($1::text[]) UNION ALL "
-    "SELECT format('who had the role %I has given %I to %I: REVOKE %I FROM %I', r.rolname, g.rolname, a.rolname, "
+    "SELECT format('a user acting as %I has granted %I to %I: REVOKE %I FROM %I', r.rolname, g.rolname, a.rolname, "
     "g.rolname, a.rolname) FROM pg_auth_members m JOIN pg_roles r ON r.oid = m.grantor JOIN pg_roles g ON g.oid = "
     "m.roleid JOIN pg_roles a ON a.oid = m.member WHERE r.rolname = ANY ($1::text[])";
 
 /* A user who works as a table's owner can grant rights on it, and those remain. A grant to PUBLIC counts while the
  * account can connect. */
 static const char given_away[] =
-    "SELECT DISTINCT format('%I has given away rights for %s: REVOKE ALL ON %s FROM %s', r.rolname, t.id::regclass, "
+    "SELECT DISTINCT format('%I has granted privileges on %s: REVOKE ALL ON %s FROM %s', r.rolname, t.id::regclass, "
     "t.id::regclass, CASE x.grantee WHEN 0 THEN 'PUBLIC' ELSE quote_ident(a.rolname) END) FROM pg_roles a, pg_roles r, "
     "(SELECT oid, relacl FROM pg_class WHERE relacl IS NOT NULL UNION ALL SELECT attrelid, attacl FROM pg_attribute "
     "WHERE attacl IS NOT NULL) t(id, acl), LATERAL aclexplode(t.acl) x WHERE a.rolname = ($1::text[])[1] AND r.rolname "
@@ -543,7 +546,7 @@ static const char given_away[] =
 
 /* A trigger runs its owner's code as the user that changes the table, such as an application. */
 static const char triggers[] =
-    "SELECT format('the trigger %I of %s runs %s, which is %I''s: DROP it', t.tgname, c.oid::regclass, "
+    "SELECT format('the trigger %I of %s runs %s, which is owned by %I: DROP it', t.tgname, c.oid::regclass, "
     "p.oid::regprocedure, o.rolname) FROM pg_trigger t JOIN pg_class c ON c.oid = t.tgrelid JOIN pg_proc p ON p.oid = "
     "t.tgfoid JOIN pg_roles o ON o.oid = p.proowner WHERE NOT t.tgisinternal AND o.rolname = ANY ($1::text[]) AND "
     "c.relowner <> o.oid";
@@ -561,7 +564,7 @@ static lapse_result find_remnants(struct server *server, const struct server_acc
     bool has_it = false;
     struct lapse_error why;
     lapse_result result = find_of_access(server, access, pg_prepared_transactions, "the prepared transaction ",
-                                         " goes on", faults, error);
+                                         " is still open", faults, error);
     if (lapse_is_ok(result))
         result = find_of_access(server, access, given_away, "", "", faults, error);
     if (lapse_is_ok(result))
@@ -667,25 +670,27 @@ static lapse_result list_accesses(struct server *server, server_access_cb each, 
 /* --- Setup checks. The SQL builds the messages, because the server knows what is missing -------------------------- */
 
 static const char check_self[] =
-    "SELECT format('%I is a superuser: make a role of its own for the provisioner', rolname) FROM pg_roles "
+    "SELECT format('%I is a superuser: create a dedicated role for the provisioner', rolname) FROM pg_roles "
     "WHERE rolname = current_user AND rolsuper UNION ALL "
-    "SELECT format('%I may not end sessions: GRANT pg_signal_backend TO %I', rolname, rolname) FROM pg_roles "
+    "SELECT format('%I cannot terminate sessions: GRANT pg_signal_backend TO %I', rolname, rolname) FROM pg_roles "
     "WHERE rolname = current_user AND NOT pg_has_role(oid, 'pg_signal_backend', 'MEMBER') UNION ALL "
-    "SELECT format('%I does not see who is at work, and where standbys are: GRANT pg_read_all_stats TO %I', rolname, "
+    "SELECT format('%I cannot see session activity or standby addresses: GRANT pg_read_all_stats TO %I', rolname, "
     "rolname) FROM pg_roles WHERE rolname = current_user AND NOT pg_has_role(oid, 'pg_read_all_stats', 'MEMBER')";
 
 static const char check_login[] =
-    "SELECT format('%I may not switch logins: ALTER ROLE %I CREATEROLE, or take login = yes out of the file', rolname, "
+    "SELECT format('%I cannot enable and disable logins: ALTER ROLE %I CREATEROLE, or remove login = yes from the "
+    "configuration', rolname, "
     "rolname) FROM pg_roles WHERE rolname = current_user AND NOT rolcreaterole AND NOT rolsuper";
 
 static const char check_role[] =
-    "SELECT format('there is no role %I: CREATE ROLE %I; GRANT %I TO %I WITH ADMIN OPTION', $1::text, $1::text, "
+    "SELECT format('the role %I does not exist: CREATE ROLE %I; GRANT %I TO %I WITH ADMIN OPTION', $1::text, $1::text, "
     "$1::text, current_user) "
     "WHERE NOT EXISTS (SELECT FROM pg_roles WHERE rolname = $1) UNION ALL "
-    "SELECT format('%I may not give the role %I to others: GRANT %I TO %I WITH ADMIN OPTION', u.rolname, r.rolname, "
+    "SELECT format('%I cannot grant the role %I to other accounts: GRANT %I TO %I WITH ADMIN OPTION', u.rolname, "
+    "r.rolname, "
     "r.rolname, u.rolname) FROM pg_roles r, pg_roles u WHERE r.rolname = $1 AND u.rolname = current_user "
     "AND NOT pg_has_role(u.oid, r.oid, 'MEMBER WITH ADMIN OPTION') UNION ALL "
-    "SELECT format('%I has the role %I for good, by a GRANT of %I: REVOKE %I FROM %I', a.rolname, r.rolname, "
+    "SELECT format('%I has the role %I permanently, granted by %I: REVOKE %I FROM %I', a.rolname, r.rolname, "
     "g.rolname, "
     "r.rolname, a.rolname) FROM pg_auth_members m JOIN pg_roles r ON r.oid = m.roleid JOIN pg_roles a ON a.oid = "
     "m.member JOIN pg_roles g ON g.oid = m.grantor "

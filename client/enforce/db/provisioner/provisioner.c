@@ -95,7 +95,7 @@ static lapse_result reload_config(struct point *point, struct buf *changed, stru
 static void on_stop(struct point *point, int signal)
 {
     (void)signal;
-    log_info("stopping; roles stay as they are");
+    log_info("stopping; granted database roles remain in place");
     uv_stop(&point->loop);
 }
 
@@ -173,7 +173,7 @@ static void on_scanned(void *arg)
     struct provisioner *provisioner = arg;
     if (atomic_fetch_sub(&provisioner->n_scanning, 1) != 1)
         return;
-    log_info("what an earlier process had left behind is dealt with");
+    log_info("finished checking for access left by earlier processes");
     lapse_guard_scan_complete(provisioner->point.guard);
 }
 
@@ -242,7 +242,7 @@ static void on_fault(void *arg, const char *fault)
 static void on_access(void *arg, const struct server_access *found)
 {
     struct checking *checking = arg;
-    char fault[2 * LIMIT_PROVISIONER_NAME + 128];
+    char fault[2 * LIMIT_PROVISIONER_NAME + 160];
     struct lapse_error error;
     bool is_a_grant = false;
     lapse_result result = lapse_ok();
@@ -251,9 +251,11 @@ static void on_access(void *arg, const struct server_access *found)
     checking->is_silent = checking->is_silent || !lapse_is_ok(result);
     if (found->is_ours || is_a_grant)
         return;
-    (void)snprintf(fault, sizeof fault, "%s has the role %s, which %s: it stays, unless you take it away",
+    (void)snprintf(fault, sizeof fault, "%s has the role %s, which %s; it remains until you revoke it manually",
                    found->account, found->role,
-                   checking->is_silent ? "may be from a grant, but the cluster doesn't answer" : "no grant has given");
+                   checking->is_silent
+                       ? "may come from a grant (the cluster is unavailable, so this cannot be verified)"
+                       : "does not come from a Lapse grant");
     on_fault(arg, fault);
 }
 
@@ -280,16 +282,17 @@ static lapse_result report_excluded_accounts(struct checking *checking, struct s
 {
     const struct server_kind *kind = server_kind_of(checking->database);
     struct names names = {.database = checking->database};
-    char said[sizeof names.text + 256];
+    char said[sizeof names.text + LIMIT_PROVISIONER_NAME + 256];
     if (kind->others == NULL || *checking->database->people != '\0')
         return lapse_ok();
     lapse_result result = kind->others(server, append_name, &names, error);
     if (!lapse_is_ok(result) || names.len == 0)
         return result;
-    (void)snprintf(said, sizeof said,
-                   "grants have no effect for accounts with other rights, which may be applications': %s. For a "
-                   "person's write account.NAME = user:NAME into [database %s], or see people in lapse-provisioner(5)",
-                   names.text + 2, checking->database->name);
+    (void)snprintf(
+        said, sizeof said,
+        "grants are ignored for these accounts, which have other privileges and may belong to applications: %s. For a "
+        "personal account, add account.NAME = user:NAME to [database %s], or see people-role in lapse-provisioner(5)",
+        names.text + 2, checking->database->name);
     checking->each(checking->arg, checking->database->name, said);
     return result;
 }

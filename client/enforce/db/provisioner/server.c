@@ -26,22 +26,21 @@ lapse_result server_refuse_account(const struct provisioner_database *database, 
 {
     if (*database->people != '\0')
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                          "%s isn't a person's account: it doesn't have the role %s. If it is one, GRANT %s TO %s",
+                          "%s is not treated as a personal account, because it lacks the role %s. If it is a personal "
+                          "account, run GRANT %s TO %s",
                           access->account, database->people, database->people, access->account);
-    return lapse_fail(
-        error, LAPSE_FAILED_PRECONDITION,
-        "%s has other rights here, so it may be an application's account, whose connections would end with "
-        "the grant. If it is a person's, write account.%s = %s into [database %s]",
-        access->account, access->account, access->subject, database->name);
+    return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                      "%s has other privileges, so it may be an application's account, whose connections would be "
+                      "terminated with the grant. If it is a personal account, add account.%s = %s to [database %s]",
+                      access->account, access->account, access->subject, database->name);
 }
 
 lapse_result server_refuse_role(const struct server_access *access, struct lapse_error *error)
 {
-    return lapse_fail(
-        error, LAPSE_FAILED_PRECONDITION,
-        "%s has the role %s anyway, by somebody else's GRANT or as a superuser, so that no grant of Lapse's "
-        "can end it: take it away at the server",
-        access->account, access->role);
+    return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                      "%s already has the role %s through a GRANT outside Lapse or as a superuser, so Lapse cannot "
+                      "revoke it; remove that privilege on the database server",
+                      access->account, access->role);
 }
 
 void server_tell(server_fault_cb each, void *arg, const char *sentence)
@@ -60,6 +59,6 @@ void server_tell(server_fault_cb each, void *arg, const char *sentence)
 void server_compare_identity(char kept[SERVER_IDENTITY_SIZE], const char *now, server_fault_cb each, void *arg)
 {
     if (kept[0] != '\0' && strncmp(kept, now, SERVER_IDENTITY_SIZE - 1) != 0)
-        each(arg, "another server has taken over: sessions may go on at the old one");
+        each(arg, "the database has failed over to another server; sessions may still be open on the old one");
     (void)snprintf(kept, SERVER_IDENTITY_SIZE, "%s", now);
 }

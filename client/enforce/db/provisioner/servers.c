@@ -59,12 +59,13 @@ void servers_note(struct servers *servers, uint32_t i, lapse_result result, cons
     if (i == 0)
         return;
     if (is_unreachable)
-        (void)lapse_fail(why, LAPSE_UNAVAILABLE, "the server %s is silent: %s", name, error->message);
+        (void)lapse_fail(why, LAPSE_UNAVAILABLE, "the server %s is unreachable: %s", name, error->message);
     if (is_unreachable && !was_unreachable)
-        log_error("the server can't be used; it is tried again", LOG_STR("database", servers->config->name),
+        log_error("the database server is unavailable; retrying", LOG_STR("database", servers->config->name),
                   LOG_STR("error", why->message));
     else if (!is_unreachable && was_unreachable)
-        log_info("the server can be used again", LOG_STR("database", servers->config->name), LOG_STR("server", name));
+        log_info("the database server is available again", LOG_STR("database", servers->config->name),
+                 LOG_STR("server", name));
     servers->all[i].again_us = is_unreachable ? clock_boot_us() + BACKOFF_MS * 1000 : 0;
 }
 

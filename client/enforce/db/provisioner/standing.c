@@ -34,7 +34,8 @@ static void on_access(void *arg, const struct server_access *found)
     by_hand->result = origin_is_a_grant(&by_hand->origin, by_hand->database, found, &is_a_grant, &by_hand->error);
     if (lapse_is_ok(by_hand->result) && !is_a_grant &&
         !lapse_is_ok(standing_add_by_hand(&by_hand->list, found->account, found->role)))
-        by_hand->result = lapse_fail(&by_hand->error, LAPSE_RESOURCE_EXHAUSTED, "too many accounts have them by hand");
+        by_hand->result = lapse_fail(&by_hand->error, LAPSE_RESOURCE_EXHAUSTED,
+                                     "too many accounts were granted the managed roles outside Lapse");
 }
 
 static lapse_result scan_mariadb(const struct provisioner_database *database, const struct point_config *point,
@@ -49,8 +50,9 @@ static lapse_result scan_mariadb(const struct provisioner_database *database, co
     server_mariadb.close(server);
     origin_close(&by_hand.origin);
     if (lapse_is_ok(result) && !lapse_is_ok(by_hand.result))
-        result = lapse_fail(error, LAPSE_UNAVAILABLE, "it isn't known who has Lapse's roles from a grant: %s",
-                            by_hand.error.message);
+        result =
+            lapse_fail(error, LAPSE_UNAVAILABLE, "cannot determine which role memberships come from Lapse grants: %s",
+                       by_hand.error.message);
     if (lapse_is_ok(result))
         result = connect_mariadb(database->server, LIMIT_STANDING_STATEMENT_MS / 1000, &connection, error);
     if (lapse_is_ok(result)) {

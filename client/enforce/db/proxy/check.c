@@ -41,18 +41,18 @@ static void report_fault(struct checking *checking, const char *format, ...)
 static const char *const of_role[] = {
     "select 'the role ' || $1 || ' does not exist: CREATE ROLE ' || quote_ident($1) || ' LOGIN'"
     " where not exists (select from pg_roles where rolname = $1) and $2 <> ''",
-    "select 'the role ' || $1 || ' may do more than work in the database: ALTER ROLE ' || quote_ident($1) ||"
+    "select 'the role ' || $1 || ' has administrative privileges: ALTER ROLE ' || quote_ident($1) ||"
     " ' NOSUPERUSER NOCREATEROLE NOCREATEDB NOREPLICATION NOBYPASSRLS'"
     " from pg_roles where rolname = $1 and $2 <> '' and (rolsuper or rolcreaterole or rolcreatedb or rolreplication or"
     " rolbypassrls)",
-    "select 'the role ' || $1 || ' is a member of ' || m.roleid::regrole || ', and can become that: REVOKE ' ||"
+    "select 'the role ' || $1 || ' is a member of ' || m.roleid::regrole || ', and can switch to that role: REVOKE ' ||"
     " m.roleid::regrole || ' FROM ' || quote_ident($1)"
     " from pg_auth_members m join pg_roles r on r.oid = m.member where r.rolname = $1 and $2 <> ''",
-    "select 'the role ' || $1 || ' has been given settings that concern everybody who uses it (' ||"
+    "select 'the role ' || $1 || ' has role-level settings that affect all of its users (' ||"
     " array_to_string(s.setconfig, ', ') || '): ALTER ROLE ' || quote_ident($1) || ' RESET ALL'"
     " from pg_db_role_setting s join pg_roles r on r.oid = s.setrole where r.rolname = $1 and $2 <> ''",
     /* A role can change its own password, but not the password's expiry. */
-    "select 'whoever has worked as ' || $1 || ' can have given it a password, and needs no proxy then: ALTER ROLE ' ||"
+    "select 'a user connected as ' || $1 || ' may have set a password for it to bypass the proxy: ALTER ROLE ' ||"
     " quote_ident($1) || ' VALID UNTIL ''1970-01-01'''"
     " from pg_roles where rolname = $1 and $2 <> '' and (rolvaliduntil < now()) is not true",
     /* Up to PostgreSQL 14, a session that runs as a role can grant that role. From version 16, its creator is a member
@@ -65,28 +65,30 @@ static const char *const of_role[] = {
 /* Objects created as role $1 remain after their creator has lost access. That is correct for an action that is meant to
  * create objects. */
 static const char *const of_what_stays[] = {
-    "select 'what is created as ' || $1 || ' stays, in ' || string_agg(place, ', ') ||"
-    " ': unless its action is meant to create, REVOKE CREATE there from it and from PUBLIC'"
+    "select 'objects created as ' || $1 || ' remain after the grant expires, in ' || string_agg(place, ', ') ||"
+    " ': unless this is intended, REVOKE CREATE there from the role and from PUBLIC'"
     " from pg_roles r, lateral (select 'schema ' || quote_ident(nspname) from pg_namespace"
     " where has_schema_privilege(r.oid, oid, 'CREATE') and nspname !~ '^pg_' union all select 'database ' ||"
     " quote_ident(current_database()) where has_database_privilege(r.oid, current_database(), 'CREATE')) p(place)"
     " where rolname = $1 and $2 <> ''",
-    "select 'created as ' || $1 || ', and still there: ' || string_agg(what, ', ')"
+    "select 'objects created as ' || $1 || ' still exist: ' || string_agg(what, ', ')"
     " from pg_roles r, lateral (select pg_describe_object(classid, objid, objsubid) from pg_shdepend"
     " where refclassid = 'pg_authid'::regclass and refobjid = r.oid and deptype = 'o'"
     " and dbid = (select oid from pg_database where datname = current_database())) d(what)"
     " where rolname = $1 and $2 <> '' and what !~ ' pg_temp_'",
     /* GRANT ALL includes TRIGGER. The server does not record who created a trigger. */
-    "select 'whoever works as ' || $1 || ' can leave triggers behind, which run for everybody who writes, on ' ||"
+    "select 'a user connected as ' || $1 || ' can create triggers, which outlast the grant and run for every writer, "
+    "on ' ||"
     " min(c.oid::regclass::text) || case when count(*) > 1 then ' and ' || count(*) - 1 || ' more' else '' end ||"
-    " ': REVOKE TRIGGER there from it and from PUBLIC' from pg_roles r, pg_class c where r.rolname = $1 and $2 <> ''"
+    " ': REVOKE TRIGGER there from the role and from PUBLIC' from pg_roles r, pg_class c where r.rolname = $1 and $2 "
+    "<> ''"
     " and c.relkind in ('r', 'p', 'v', 'f') and c.relowner <> r.oid and c.relnamespace::regnamespace::text !~ '^pg_'"
     " and has_table_privilege(r.oid, c.oid, 'TRIGGER') having count(*) > 0",
 };
 static const char *const of_control[] = {
-    "select $1 || ' can''t end sessions: GRANT pg_signal_backend TO ' || quote_ident($1)"
+    "select $1 || ' cannot terminate sessions: GRANT pg_signal_backend TO ' || quote_ident($1)"
     " where not pg_has_role($1, 'pg_signal_backend', 'member') and $2 <> ''",
-    "select 'PostgreSQL ' || current_setting('server_version') || ' is too old: 14 or later'"
+    "select 'PostgreSQL ' || current_setting('server_version') || ' is too old: version 14 or later is required'"
     " where current_setting('server_version_num')::int < 140000 and $1 <> '' and $2 <> ''",
 };
 
@@ -114,8 +116,8 @@ static void check_login(struct checking *checking, const char *role)
         report_fault(checking, "%s", error.message);
     } else if (PQconnectionUsedPassword(server)) {
         report_fault(checking,
-                     "the proxy is let in as %s by a password, which whoever works as it can change, and use without "
-                     "the proxy: let it in by its certificate, or by the server's socket (peer)",
+                     "the proxy logs in as %s with a password, which any user of that role can change and then use to "
+                     "bypass the proxy; use certificate or peer authentication instead",
                      role);
     }
     PQfinish(server);
@@ -155,7 +157,8 @@ static bool is_pooled(struct checking *checking, PGconn *server)
     (void)snprintf(pid, sizeof pid, "%d", PQbackendPID(server));
     if (!query_joined(checking, server, pg_pooler, pid, answer, sizeof answer))
         return false;
-    report_fault(checking, "sessions can't be ended: %s. Let `server` name the server itself", answer);
+    report_fault(checking, "cannot terminate sessions: %s. Set `server` to the address of the database server itself",
+                 answer);
     return true;
 }
 
@@ -166,7 +169,9 @@ static bool is_over_network(struct checking *checking, PGconn *server)
     if (!proxy_database_is_beside(checking->database) ||
         !query_joined(checking, server, sql, NULL, address, sizeof address))
         return false;
-    report_fault(checking, "the socket leads over the network, to %s: name that server as HOST:PORT", address);
+    report_fault(checking,
+                 "the Unix socket is forwarded over the network to %s; set `server` to that server's HOST:PORT",
+                 address);
     return true;
 }
 
@@ -183,11 +188,10 @@ static bool is_balanced(struct checking *checking, PGconn *first)
     for (int i = 0; i < CONNECTIONS; i++)
         PQfinish(others[i]);
     if (differs)
-        report_fault(
-            checking,
-            "%s leads to several servers: there is a balancer in between, and sessions may be where they can't "
-            "be ended. Let `server` name the servers themselves, with commas between them",
-            checking->database->server);
+        report_fault(checking,
+                     "%s is a load balancer in front of several servers, so the proxy may be unable to terminate "
+                     "sessions. Set `server` to a comma-separated list of the servers themselves",
+                     checking->database->server);
     return differs;
 }
 
@@ -218,11 +222,10 @@ static void find_standbys(struct checking *checking, PGconn *server)
 {
     char names[LAPSE_ERROR_MESSAGE_SIZE];
     if (query_joined(checking, server, pg_other_standbys, checking->known, names, sizeof names))
-        report_fault(
-            checking,
-            "there are standbys, which have the same roles, and where this proxy ends nothing: %s. See that their "
-            "pg_hba.conf lets nobody in either, and name them: standbys = ADDRESS",
-            names);
+        report_fault(checking,
+                     "the proxy cannot terminate sessions on these standbys, which have the same roles: %s. Make sure "
+                     "that their pg_hba.conf rejects direct logins, then list them in standbys = ADDRESS",
+                     names);
 }
 
 static void find_prepared(struct checking *checking, PGconn *server)
@@ -231,11 +234,11 @@ static void find_prepared(struct checking *checking, PGconn *server)
     for (uint32_t i = 0; i < checking->database->n_roles; i++)
         (void)server_add_name(roles, sizeof roles, slice_str(checking->database->roles[i].name));
     if (query_joined(checking, server, pg_prepared_transactions, roles, answer, sizeof answer))
-        report_fault(checking, "there are prepared transactions, which hold their locks without a session: %s", answer);
+        report_fault(checking, "these prepared transactions hold locks without a session: %s", answer);
     if (query_joined(checking, server, pg_prepared_max, NULL, answer, sizeof answer))
         report_fault(checking,
-                     "prepared transactions outlive their session, and the proxy has to roll them back: set "
-                     "max_prepared_transactions to 0, it is %s",
+                     "prepared transactions outlive their session, so the proxy has to roll them back; set "
+                     "max_prepared_transactions to 0 (currently %s)",
                      answer);
 }
 
@@ -298,7 +301,7 @@ struct check_job {
 static void log_fault(void *arg, const char *database, const char *text)
 {
     (void)arg;
-    log_warn("something at the server lets people past the proxy, or keeps it from its work",
+    log_warn("the database server's configuration allows users to bypass the proxy, or prevents the proxy from working",
              LOG_STR("database", database), LOG_STR("error", text));
 }
 

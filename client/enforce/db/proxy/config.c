@@ -44,9 +44,9 @@ static lapse_result add_setting(void *config, const char *name, const char *valu
     struct proxy_database *database = config;
     struct proxy_setting *setting = &database->settings[database->n_settings];
     if (!proxy_setting_is_name(name))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "\"%s\" is not the name of a setting of PostgreSQL", name);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "\"%s\" is not a valid PostgreSQL setting name", name);
     if (database->n_settings == LIMIT_PROXY_SETTINGS)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "there are more than %u settings", LIMIT_PROXY_SETTINGS);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "too many settings; the limit is %u", LIMIT_PROXY_SETTINGS);
     lapse_result result = setting_take_text(name, setting->name, sizeof setting->name, error);
     if (lapse_is_ok(result))
         result = setting_take_text(value, setting->value, sizeof setting->value, error);
@@ -115,16 +115,16 @@ bool proxy_database_is_beside(const struct proxy_database *database)
 static const char *missing_in(const struct proxy_database *database)
 {
     if (*database->resource == '\0')
-        return "resource must be set: of which resource is this the database?";
+        return "resource must be set to the name of the Lapse resource for this database";
     if (*database->server == '\0')
         return "server must be set: unix:/run/postgresql/.s.PGSQL.5432, or HOST:PORT";
     if (proxy_database_is_beside(database) && strstr(database->server, "/.s.PGSQL.") == NULL)
-        return "server: PostgreSQL's socket is called .s.PGSQL.PORT: unix:/run/postgresql/.s.PGSQL.5432";
+        return "server: the socket's file name must be .s.PGSQL.PORT, as in unix:/run/postgresql/.s.PGSQL.5432";
     if (!proxy_database_is_beside(database) && strchr(database->server, ':') == NULL)
-        return "server: a port is missing: HOST:PORT";
+        return "server: the port is missing; use HOST:PORT";
     if (!proxy_database_is_beside(database) && *database->authorities == '\0')
-        return "ca-file must be set: which authority has signed the server's certificate?";
-    return database->n_roles == 0 ? "role.ACTION must be set: which role does an action stand for?" : NULL;
+        return "ca-file must be set to the CA certificate that signed the database server's certificate";
+    return database->n_roles == 0 ? "role.ACTION must be set to map at least one action to a database role" : NULL;
 }
 
 static lapse_result validate_config(const char *file, const struct proxy_config *config, struct lapse_error *error)
@@ -135,8 +135,8 @@ static lapse_result validate_config(const char *file, const struct proxy_config 
                           "0.0.0.0:6432",
                           file);
     if (config->n_databases == 0)
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s: there is no section [database NAME]: nothing to do",
-                          file);
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                          "%s: no database is configured; add a [database NAME] section", file);
     for (uint32_t i = 0; i < config->n_databases; i++) {
         const struct proxy_database *database = &config->databases[i];
         if (missing_in(database) != NULL)
@@ -205,26 +205,27 @@ void proxy_config_take_live(struct proxy_config *config, const struct proxy_conf
     databases_take_live(&databases, &others, changed, held);
 }
 
-const char proxy_config_example[] = "# lapse proxy --config FILE; see lapse-proxy(5).\n"
-                                    "\n"
-                                    "[cluster]\n"
-                                    "endpoints = 127.0.0.1:7400,127.0.0.1:7410,127.0.0.1:7420\n"
-                                    "certificate = /etc/lapse/proxy.pem\n"
-                                    "key = /etc/lapse/proxy.key\n"
-                                    "ca-file = /etc/lapse/ca.pem\n"
-                                    "\n"
-                                    "[point]\n"
-                                    "id = orders-db\n"
-                                    "\n"
-                                    "[proxy]\n"
-                                    "listen = 0.0.0.0:6432\n"
-                                    "# What `lapse connect` is told.\n"
-                                    "address = postgresql://db1.example.com:6432\n"
-                                    "\n"
-                                    "# An action stands for a role at the server; the smallest useful one first.\n"
-                                    "[database orders]\n"
-                                    "resource = db/prod/orders\n"
-                                    "server = unix:/run/postgresql/.s.PGSQL.5432\n"
-                                    "role.read = orders_read\n"
-                                    "role.write = orders_write\n"
-                                    "statements = /var/log/lapse/orders.jsonl\n";
+const char proxy_config_example[] =
+    "# lapse proxy --config FILE; see lapse-proxy(5).\n"
+    "\n"
+    "[cluster]\n"
+    "endpoints = 127.0.0.1:7400,127.0.0.1:7410,127.0.0.1:7420\n"
+    "certificate = /etc/lapse/proxy.pem\n"
+    "key = /etc/lapse/proxy.key\n"
+    "ca-file = /etc/lapse/ca.pem\n"
+    "\n"
+    "[point]\n"
+    "id = orders-db\n"
+    "\n"
+    "[proxy]\n"
+    "listen = 0.0.0.0:6432\n"
+    "# The address that `lapse connect` uses to reach this proxy.\n"
+    "address = postgresql://db1.example.com:6432\n"
+    "\n"
+    "# Each action maps to a database role. List the least privileged useful role first.\n"
+    "[database orders]\n"
+    "resource = db/prod/orders\n"
+    "server = unix:/run/postgresql/.s.PGSQL.5432\n"
+    "role.read = orders_read\n"
+    "role.write = orders_write\n"
+    "statements = /var/log/lapse/orders.jsonl\n";

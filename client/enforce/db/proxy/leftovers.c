@@ -22,7 +22,7 @@ bool leftovers_roll_back_role(const struct proxy_database *database, const struc
         return false;
     bool done = place_ask(&own, pg_which_server, NULL, 0, which, sizeof which, error);
     if (done && strcmp(which, place->which) != 0) {
-        (void)lapse_fail(error, LAPSE_UNAVAILABLE, "the address leads to another server by now");
+        (void)lapse_fail(error, LAPSE_UNAVAILABLE, "the address now points to a different server");
         done = false;
     }
     while (done && (done = place_ask(&own, next, times, 2, sql, sizeof sql, error)) && sql[0] != '\0')
@@ -40,7 +40,7 @@ static void name_transactions(struct place *place, const char *role, struct laps
     (void)snprintf(why, sizeof why, "%.79s", error->message);
     (void)server_add_name(roles, sizeof roles, slice_str(role));
     (void)place_ask(place, pg_prepared_transactions, parameters, 1, what, sizeof what, &ignored);
-    (void)lapse_fail(error, LAPSE_UNAVAILABLE, "a prepared transaction may go on: %s (%s)", what, why);
+    (void)lapse_fail(error, LAPSE_UNAVAILABLE, "a prepared transaction may still be open: %s (%s)", what, why);
 }
 
 /* A session that can switch to another role may have prepared transactions as that role, and these cannot be attributed
@@ -56,7 +56,7 @@ static bool is_left_as_another(struct place *place, const char *const whose[2], 
         return true;
     if (owner[0] == '\0')
         return false;
-    (void)lapse_fail(error, LAPSE_UNAVAILABLE, "the session's role can become its owner");
+    (void)lapse_fail(error, LAPSE_UNAVAILABLE, "the session's role can switch to the role that owns it");
     name_transactions(place, owner, error);
     return true;
 }

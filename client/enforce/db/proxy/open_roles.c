@@ -66,7 +66,7 @@ lapse_result open_roles_add(struct open_roles *roles, struct lapse_guard *guard,
         (void)snprintf(role->grant, sizeof role->grant, "%s", grant);
         (void)snprintf(role->role, sizeof role->role, "%s", name);
         (void)snprintf(role->why, sizeof role->why,
-                       "who worked as %s can have given it a password, and needs no proxy then: ALTER ROLE %s VALID "
+                       "a user connected as %s may have set a password for it to bypass the proxy: ALTER ROLE %s VALID "
                        "UNTIL '1970-01-01'",
                        role->role, role->role);
         TAILQ_INSERT_TAIL(&roles->all, role, entry);

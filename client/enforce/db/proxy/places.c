@@ -93,16 +93,17 @@ static bool is_connected(struct place *place)
 
 static bool find_problem(struct place *place, const struct proxy_database *database, struct lapse_error *error)
 {
-    static const char over_network[] =
-        "select 'the socket leads over the network, to ' || inet_server_addr() || ': name the server as HOST:PORT'"
-        " where inet_client_addr() is not null";
+    static const char over_network[] = "select 'the Unix socket is forwarded over the network to ' || "
+                                       "inet_server_addr() || '; set `server` to HOST:PORT'"
+                                       " where inet_client_addr() is not null";
     char pid[16], fault[LAPSE_ERROR_MESSAGE_SIZE];
     const char *const parameters[] = {pid};
     (void)snprintf(pid, sizeof pid, "%d", PQbackendPID(place->connection));
     if (!place_ask(place, pg_pooler, parameters, 1, fault, sizeof fault, error))
         return true;
     if (fault[0] != '\0') {
-        (void)lapse_fail(error, LAPSE_UNAVAILABLE, "%s. Let `server` name the server itself", fault);
+        (void)lapse_fail(error, LAPSE_UNAVAILABLE, "%s. Set `server` to the address of the database server itself",
+                         fault);
         return true;
     }
     if (!proxy_database_is_beside(database))
@@ -209,8 +210,8 @@ lapse_result places_connect(struct places *places, struct lapse_error *error)
         places->current = kept;
     else if (lapse_is_ok(result))
         result = lapse_fail(error, LAPSE_UNAVAILABLE,
-                            "the address has led to more than %d servers, and sessions at them "
-                            "can't be ended",
+                            "the address has pointed to more than %d different servers, and the proxy cannot terminate "
+                            "sessions on all of them",
                             PLACES_MAX);
     return result;
 }

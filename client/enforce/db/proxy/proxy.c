@@ -93,7 +93,7 @@ static void step_scans(struct proxy *proxy)
     if (!is_complete)
         return;
     proxy->scan_requested_us = 0;
-    log_info("what an earlier process had left behind is dealt with");
+    log_info("finished checking for access left by earlier processes");
     lapse_guard_scan_complete(proxy->point.guard);
 }
 
@@ -127,10 +127,10 @@ static void on_watchdog(uv_poll_t *poll, int status, int events)
     if (!changed)
         return;
     if (watchdog_is_ready(watchdog, &trouble))
-        log_info("sessions can be ended at the server", LOG_STR("database", config_of(proxy)->databases[i].name),
-                 LOG_STR("but_not_at", trouble));
+        log_info("ready to terminate sessions on the database server",
+                 LOG_STR("database", config_of(proxy)->databases[i].name), LOG_STR("unmanaged_standbys", trouble));
     else
-        log_warn("sessions can't be ended at the server; nobody is let in",
+        log_warn("cannot terminate sessions on the database server; rejecting new connections",
                  LOG_STR("database", config_of(proxy)->databases[i].name), LOG_STR("error", trouble));
 }
 
@@ -218,7 +218,7 @@ static lapse_result reload_config(struct point *point, struct buf *changed, stru
     for (uint32_t i = 0; i < proxy->n_watchdogs; i++)
         if (proxy->host.upstreams[i].log != NULL &&
             !lapse_is_ok(statement_log_reopen(proxy->host.upstreams[i].log, error)))
-            log_error("the old file stays in use", LOG_STR("error", error->message));
+            log_error("cannot reopen the statement log; the old file remains in use", LOG_STR("error", error->message));
     lapse_result result = proxy_config_load(proxy->file, loaded, error);
     if (lapse_is_ok(result))
         result = point_config_check(&loaded->point, error);
@@ -239,11 +239,11 @@ static lapse_result reload_config(struct point *point, struct buf *changed, stru
 static void on_stop(struct point *point, int signal)
 {
     struct proxy *proxy = CONTAINER_OF(point, struct proxy, point);
-    log_info(signal == SIGTERM ? "no new sessions; ends when the last one has ended" : "stopping",
+    log_info(signal == SIGTERM ? "rejecting new sessions; exiting after the last session closes" : "stopping",
              LOG_U64("sessions", proxy->host.n_sessions));
     stop_listening(proxy);
     if (signal == SIGINT)
-        session_end_all(&proxy->host, "the proxy is being restarted: connect again");
+        session_end_all(&proxy->host, "the proxy is restarting; please reconnect");
 }
 
 static void on_tick(struct point *point)
@@ -260,7 +260,7 @@ static void on_tick(struct point *point)
         stop_listening(proxy);
     if (proxy->watchdog_died && !proxy->host.draining) {
         stop_listening(proxy);
-        session_end_all(&proxy->host, "the proxy is being restarted: connect again");
+        session_end_all(&proxy->host, "the proxy is restarting; please reconnect");
     }
 }
 
@@ -337,7 +337,7 @@ static lapse_result serve_clients(struct proxy *proxy, struct lapse_error *error
     if (!session_host_is_drained(&proxy->host)) {
         /* Exit as in a crash. All connections close at once, and the next start terminates what is left on the
          * server. */
-        log_error("the process that ends sessions at the server has died: start the proxy again");
+        log_error("the watchdog process that terminates database sessions has exited; restart the proxy");
         _exit(EXIT_FAILURE);
     }
     stop_listening(proxy);
@@ -349,7 +349,7 @@ static lapse_result serve_clients(struct proxy *proxy, struct lapse_error *error
     session_host_free(&proxy->host);
     if (proxy->watchdog_died)
         return lapse_fail(error, LAPSE_INTERNAL,
-                          "the process that ends sessions at the server has died: start the proxy again");
+                          "the watchdog process that terminates database sessions has exited; restart the proxy");
     return result;
 }
 

@@ -186,7 +186,7 @@ static void run_step(struct worker_job *job)
         is_done = is_done && server->phase == SCAN_DONE;
     }
     if (has_failed && strcmp(error.message, scan->logged.message) != 0)
-        log_warn("the scan for work of other proxies is not complete; retrying",
+        log_warn("the scan for sessions and transactions left by other proxies is incomplete; retrying",
                  LOG_STR("database", scan->database.name), LOG_STR("error", error.message));
     if (has_failed || is_done)
         scan->logged = error;

@@ -218,7 +218,7 @@ lapse_result server_ask(PGconn *connection, const char *sql, const char *const *
     bool has_run_out = sqlstate != NULL && strncmp(sqlstate, "53", 2) == 0;
     lapse_result result = good ? lapse_ok() : convert_error(PQerrorMessage(connection), error);
     if (!good && has_run_out)
-        result = lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "the server has run out of something: %s",
+        result = lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "the database server has insufficient resources: %s",
                             PQresultErrorField(answer, PG_DIAG_MESSAGE_PRIMARY));
     if (good && size > 0)
         (void)snprintf(value, size, "%s", PQntuples(answer) > 0 ? PQgetvalue(answer, 0, 0) : "");

@@ -189,7 +189,7 @@ void session_on_warn(void *point, struct lapse_guard_session *access, const stru
         return;
     duration_format_end(ending->left_ms, end);
     CHECK(pthread_mutex_lock(&session->host->lock) == 0);
-    (void)snprintf(session->news.warning, sizeof session->news.warning, "your access ends at %s (grant %s)", end,
+    (void)snprintf(session->news.warning, sizeof session->news.warning, "your access expires at %s (grant %s)", end,
                    ending->grant);
     session->news.warned = true;
     session_news_end(session);
@@ -217,8 +217,8 @@ static void on_notified(struct async_notify *notify)
         if (news.warned) {
             char hint[120];
             if (session->state == SESSION_OPEN && !session->halfway) {
-                (void)snprintf(hint, sizeof hint, "For longer: lapse extend %s --duration 1h --reason WHY",
-                               session->grant);
+                (void)snprintf(hint, sizeof hint,
+                               "To request more time, run: lapse extend %s --duration 1h --reason WHY", session->grant);
                 session_say(session, &(struct pg_complaint){"WARNING", "01000", news.warning, hint});
             }
         }

@@ -146,29 +146,29 @@ static void on_unseen(struct session *session, const char *why)
 {
     session->watched = false;
     drop_connection(session);
-    log_warn("a session could not be ended at the server, so it does not begin",
+    log_warn("rejecting a session, because the proxy would be unable to terminate it on the database server",
              LOG_STR("database", session->database->name), LOG_STR("error", why));
-    session_leave_access(session, "not begun", NULL);
+    session_leave_access(session, "not started", NULL);
     if (session->state == SESSION_LOGIN)
-        session_refuse(session, "08001", why, "Who operates the proxy finds out more by: lapse proxy --check");
+        session_refuse(session, "08001", why, "The proxy's operator can diagnose this with: lapse proxy --check");
 }
 
 /* Disconnects the client. The session counts as open until the watchdog verifies that it is gone. */
 static void on_lost(struct session *session, const char *why)
 {
-    log_error("a session may go on at the server", LOG_STR("grant", session->grant),
+    log_error("a session may still be open on the database server", LOG_STR("grant", session->grant),
               LOG_STR("subject", session->subject), LOG_STR("session", session->id),
               LOG_U64("backend", session->backend), LOG_STR("error", why));
     (void)snprintf(session->lost, sizeof session->lost, "%s", why);
     if (session->server == NULL)
         return;
-    session_end_for(session, "the proxy can't end this session any more");
+    session_end_for(session, "the proxy can no longer control this session on the database server");
     stream_close(session->server, NULL);
 }
 
 static void describe_failure(const struct session *session, char failure[FAILURE_SIZE])
 {
-    (void)snprintf(failure, FAILURE_SIZE, "session %s, process %d at the server: %s", session->id, session->backend,
+    (void)snprintf(failure, FAILURE_SIZE, "session %s, backend PID %d: %s", session->id, session->backend,
                    session->lost);
 }
 
@@ -180,7 +180,7 @@ void session_on_word(void *arg, enum watchdog_word word, const char *why)
         if (session->state == SESSION_LOGIN)
             session_serve(session);
         else
-            session_leave_access(session, "not begun", NULL);
+            session_leave_access(session, "not started", NULL);
         drop_connection(session);
         if (session->server == NULL)
             watchdog_order(session->upstream->watchdog, &(struct order){.kind = ORDER_LEFT, .session = session});
@@ -225,5 +225,5 @@ void session_check_watched(struct session *session)
     if (session->state != SESSION_LOGIN)
         report_lost(session);
     else if (!watchdog_is_ready(session->upstream->watchdog, &trouble))
-        session_refuse(session, "57P03", trouble, "Who operates the proxy finds out more by: lapse proxy --check");
+        session_refuse(session, "57P03", trouble, "The proxy's operator can diagnose this with: lapse proxy --check");
 }

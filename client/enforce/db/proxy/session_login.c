@@ -48,7 +48,7 @@ static lapse_result begin_access(struct session *session)
         snprintf(description, sizeof description, "postgresql %s as %.*s from %s, session %s", session->database->name,
                  LIMIT_DATABASE_NAME, session->role->name, session->peer.address, session->id);
     if (*session->requester != '\0')
-        (void)snprintf(description + len, sizeof description - (size_t)len, ", by a token that may be with %s",
+        (void)snprintf(description + len, sizeof description - (size_t)len, ", using a token that %s may hold",
                        session->requester);
     const struct lapse_guard_session_options options = {
         .query = query, .grant = counted ? session->decision.grant : NULL, .description = description, .data = session};
@@ -131,11 +131,11 @@ void session_on_logged_in(struct session *session)
                                     session->upstream->watchdog); /* the lease may be newer than the last tick */
         watchdog_order(session->upstream->watchdog, &take);
     } else if (session->failed) {
-        log_warn("a login failed", LOG_STR("database", session->database->name), LOG_STR("role", session->role->name),
-                 LOG_STR("error", session->fault.message));
-        session_leave_access(session, "not logged in at the server", NULL);
+        log_warn("cannot log in to the database server", LOG_STR("database", session->database->name),
+                 LOG_STR("role", session->role->name), LOG_STR("error", session->fault.message));
+        session_leave_access(session, "login to the database server failed", NULL);
         session_refuse(session, "08001", session->fault.message,
-                       "Who operates the proxy finds out more by: lapse proxy --check");
+                       "The proxy's operator can diagnose this with: lapse proxy --check");
     } else {
         deny_session(session);
     }
@@ -200,17 +200,17 @@ static bool has_capacity(struct session *session)
     uint32_t max = config->person_connections_max, own, all = count_connections(session, &own);
     if (session->host->draining || all >= config->connections_max) {
         session_refuse(session, "53300",
-                       session->host->draining ? "the proxy is going: connect again"
-                                               : "the proxy has too many connections: try again later",
+                       session->host->draining ? "the proxy is shutting down; please reconnect"
+                                               : "the proxy has too many connections; retry later",
                        NULL);
         return false;
     }
     if (own < max)
         return true;
-    (void)snprintf(message, sizeof message, "you have %u connections to %s, and may not have more", max,
-                   session->database->name);
+    (void)snprintf(message, sizeof message, "you have reached the limit of %u connection%s to %s", max,
+                   max == 1 ? "" : "s", session->database->name);
     session_refuse(session, "53300", message,
-                   "Close some, or ask who operates the proxy for more: person-connections-max.");
+                   "Close a connection, or ask the proxy's operator to raise person-connections-max.");
     return false;
 }
 
@@ -234,7 +234,7 @@ static void start_login(struct session *session)
     if (worker_pool_submit(session->upstream->logins, &session->job))
         return;
     session->working = false;
-    session_refuse(session, "53300", "too many are logging in at once: try again in a moment", NULL);
+    session_refuse(session, "53300", "too many logins are in progress; retry in a moment", NULL);
 }
 
 static bool can_start_session(struct session *session)
@@ -242,14 +242,15 @@ static bool can_start_session(struct session *session)
     const char *trouble = "";
     char message[LAPSE_ERROR_MESSAGE_SIZE + 100];
     if (!watchdog_is_ready(session->upstream->watchdog, &trouble))
-        (void)snprintf(message, sizeof message, "the proxy can't end sessions at the server now, so it begins none: %s",
+        (void)snprintf(message, sizeof message,
+                       "the proxy rejects new sessions while it cannot terminate sessions on the database server: %s",
                        trouble);
     else if (session->upstream->log != NULL && !statement_log_works(session->upstream->log, &trouble))
-        (void)snprintf(message, sizeof message, "statements can't be written down now, so nobody is let in: %s",
-                       trouble);
+        (void)snprintf(message, sizeof message,
+                       "the proxy rejects new sessions while it cannot write the statement log: %s", trouble);
     else
         return true;
-    session_refuse(session, "57P03", message, "Who operates the proxy finds out more by: lapse proxy --check");
+    session_refuse(session, "57P03", message, "The proxy's operator can diagnose this with: lapse proxy --check");
     return false;
 }
 

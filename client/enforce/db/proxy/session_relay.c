@@ -17,7 +17,7 @@ static void on_statement(void *arg, const struct pg_statement *statement)
 {
     struct session *session = arg;
     if (!statement_lines_write(session->lines, session->grant, statement))
-        session_end_for(session, "statements can't be written down now");
+        session_end_for(session, "the proxy cannot write the statement log");
 }
 
 /* Returns true if the client must wait until the server has read its data and responded to most of it. */
@@ -70,7 +70,7 @@ void session_hear(struct session *session, struct slice bytes)
     session->heard_us = clock_boot_us();
     (void)pg_frames_take(&session->from_client, bytes, on_client_message, session);
     if (session->trace != NULL && (session->from_client.broken || !pg_trace_can_follow(session->trace)))
-        session_end_for(session, "the client sent a message that can't be written down");
+        session_end_for(session, "the client sent a message that cannot be recorded in the statement log");
     if (session->state != SESSION_OPEN)
         return; /* This includes a failure to log the statement. */
     forward_bytes(session, NULL, session->server, bytes);
@@ -226,13 +226,13 @@ static lapse_result adopt_server(struct session *session)
 void session_serve(struct session *session)
 {
     if (!lapse_is_ok(adopt_server(session))) {
-        session_leave_access(session, "the server's connection could not be used", NULL);
+        session_leave_access(session, "the connection to the database server was unusable", NULL);
         session_refuse(session, "53300", session->fault.message, "Try again later.");
         return;
     }
     begin_lines(session);
     session->state = SESSION_OPEN;
-    log_info("session began", LOG_STR("grant", session->grant), LOG_STR("subject", session->subject),
+    log_info("session started", LOG_STR("grant", session->grant), LOG_STR("subject", session->subject),
              LOG_STR("session", session->id), LOG_STR("role", session->role->name),
              LOG_U64("backend", session->backend), LOG_STR("address", session->peer.address));
     send_welcome(session);

@@ -45,8 +45,8 @@ static bool add_startup_setting(struct session *session, const char *name, const
         session->n_wishes += len;
         return true;
     }
-    (void)snprintf(message, sizeof message, "a connection can't begin with %.100s set%s", name,
-                   is_setting_allowed(name) ? ": its settings are too long" : "");
+    (void)snprintf(message, sizeof message, "cannot set %.100s as a startup parameter%s", name,
+                   is_setting_allowed(name) ? ": the startup parameters are too long" : "");
     session_refuse(session, "0A000", message, "SET it after connecting.");
     return false;
 }
@@ -78,8 +78,8 @@ static bool parse_options(struct session *session, const char *options)
         char *name = apart ? word : word + 2;
         char *value = sets && (!apart || next_option(&options, word, sizeof word)) ? strchr(name, '=') : NULL;
         if (value == NULL) {
-            session_refuse(session, "0A000", "of a connection's options only settings are taken",
-                           "Write each as: -c NAME=VALUE");
+            session_refuse(session, "0A000", "the \"options\" connection parameter may contain only settings",
+                           "Write each setting as: -c NAME=VALUE");
             return false;
         }
         *value = '\0';
@@ -110,9 +110,8 @@ static bool parse_parameter(struct session *session, const struct pg_parameter *
     } else if (strcmp(name, "replication") != 0) {
         return add_startup_setting(session, name, value);
     } else if (*value != '\0') {
-        session_refuse(session, "0A000", "replication does not go through the proxy",
-                       "A grant allows work in the database, not a copy of it. Use pg_dump, or ask the database's "
-                       "operator.");
+        session_refuse(session, "0A000", "the proxy does not support replication connections",
+                       "A grant does not include replication. Use pg_dump, or contact the database's operator.");
         return false;
     }
     return true;
@@ -137,8 +136,9 @@ static void refuse_other(struct session *session, const struct target *target, c
     int beside = slash == NULL || strchr(target->database, '/') != NULL ? 0 : (int)(slash - target->resource) + 1;
     (void)snprintf(message, sizeof message, "this connection is for %s, not for the database \"%s\"", target->resource,
                    target->database);
-    (void)snprintf(hint, sizeof hint, "For that type: lapse connect %.*s%s --action %s", other == NULL ? beside : 0,
-                   target->resource, other == NULL ? target->database : other->resource, session->user);
+    (void)snprintf(hint, sizeof hint, "To connect to that database, run: lapse connect %.*s%s --action %s",
+                   other == NULL ? beside : 0, target->resource, other == NULL ? target->database : other->resource,
+                   session->user);
     session_refuse(session, "3D000", message, hint);
 }
 
@@ -155,8 +155,8 @@ static bool find_target(struct session *session, const struct target *target)
     if (*target->resource != '\0' && (found == NULL || strcmp(found->resource, target->resource) != 0)) {
         refuse_other(session, target, found);
     } else if (found == NULL) {
-        (void)snprintf(message, sizeof message, "there is no database \"%s\" here", name);
-        session_refuse(session, "3D000", message, "lapse points shows what each proxy guards.");
+        (void)snprintf(message, sizeof message, "database \"%s\" is not configured on this proxy", name);
+        session_refuse(session, "3D000", message, "Run \"lapse points\" to see the resources of each proxy.");
     } else {
         session->database = found;
         session->upstream = &session->host->upstreams[found - config->databases];
@@ -228,7 +228,8 @@ static size_t parse_password(struct session *session)
         return 0;
     if (input->data[0] != 'p' || len <= 5 || len >= PG_OPENING_MAX || input->data[len] != '\0') {
         session_refuse(
-            session, "28P01", "no certificate, and no token as the password",
+            session, "28P01",
+            "authentication failed: the client sent neither a certificate nor a grant token as the password",
             "Connect with your certificate (sslcert, sslkey), or with a grant's token: lapse token GRANT-ID.");
         return 0;
     }
@@ -243,7 +244,7 @@ void session_hear_early(struct session *session, struct slice bytes)
 {
     size_t used = 1;
     if (!lapse_is_ok(buf_append(&session->input, bytes.data, bytes.len))) {
-        session_refuse(session, "08P01", "the client says more than a startup packet before it is let in", NULL);
+        session_refuse(session, "08P01", "the client sent too much data before authentication completed", NULL);
         return;
     }
     while (used > 0 && session->input.len > 0 &&
@@ -264,7 +265,7 @@ static enum tls_opening on_first_packet(struct session *session, const struct pg
         return TLS_OPENING_REFUSED;
     case PG_STARTUP: {
         lapse_result written =
-            pg_write_complaint(answer, &(struct pg_complaint){"FATAL", "28000", "the proxy speaks TLS only",
+            pg_write_complaint(answer, &(struct pg_complaint){"FATAL", "28000", "the proxy requires TLS",
                                                               "Connect with sslmode=verify-ca."});
         (void)written; /* The connection is closed even if the error does not fit. */
         return TLS_OPENING_REFUSED;

@@ -143,11 +143,10 @@ static bool reset_settings(const struct proxy_database *database, const char *ro
         if (lapse_is_ok(result))
             result = reset_as(made, database, &error);
         if (lapse_is_ok(result))
-            log_warn("a role's own settings were reset: who works as it had changed them", LOG_STR("role", login.role),
+            log_warn("reset role-level settings that a user of the role had changed", LOG_STR("role", login.role),
                      LOG_STR("settings", (const char *)names.data));
         else
-            log_warn("a role's own settings can't be reset", LOG_STR("role", login.role),
-                     LOG_STR("error", error.message));
+            log_warn("cannot reset role-level settings", LOG_STR("role", login.role), LOG_STR("error", error.message));
         PQfinish(made);
     }
     buf_free(&names);
@@ -167,8 +166,9 @@ lapse_result shared_role_log_in(const struct proxy_database *database, const str
         result = try_login(database, login, names, connection, takes_passwords, error);
     }
     if (lapse_is_ok(result) && *names != '\0')
-        return lapse_fail(error, LAPSE_UNAVAILABLE,
-                          "the role %s has settings of its own, which concern everybody (%s): ALTER ROLE %s RESET ALL",
-                          login->role, names, login->role);
+        return lapse_fail(
+            error, LAPSE_UNAVAILABLE,
+            "the role %s has role-level settings that affect all of its users (%s): ALTER ROLE %s RESET ALL",
+            login->role, names, login->role);
     return result;
 }

@@ -61,7 +61,7 @@ static int open_file(const char *path)
 
 static lapse_result fail_with_errno(const char *path, struct lapse_error *error)
 {
-    return lapse_fail(error, LAPSE_UNAVAILABLE, "statements can't be written to %s: %s", path, strerror(errno));
+    return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot write the statement log %s: %s", path, strerror(errno));
 }
 
 lapse_result statement_log_open(const char *path, struct statement_log **out, struct lapse_error *error)
@@ -105,7 +105,7 @@ static bool write_line(struct statement_log *log, const char *line, size_t len)
     bool good = n == (ssize_t)len;
     int failed = good ? 0 : n < 0 ? errno : ENOSPC;
     if (failed != 0 && log->failed == 0)
-        log_error("statements can't be written; nobody new is let in", LOG_STR("file", log->path),
+        log_error("cannot write the statement log; rejecting new connections", LOG_STR("file", log->path),
                   LOG_STR("error", strerror(failed)));
     log->failed = failed;
     return good;

@@ -16,7 +16,7 @@
  * only half of it. */
 #define UNSENT_MAX (4u * 1024 * 1024)
 #define STUCK_TIMEOUT_MS (5 * WATCHDOG_REPORT_MS)
-#define STUCK "the process that ends sessions does not answer"
+#define STUCK "the watchdog process that terminates sessions is not responding"
 
 struct watchdog {
     int fd;
@@ -32,7 +32,7 @@ lapse_result watchdog_start(const struct proxy_database *database, const char *a
 {
     int pair[2];
     if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pair) != 0)
-        return lapse_fail(error, LAPSE_UNAVAILABLE, "no socket: %s", strerror(errno));
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot create a socket pair: %s", strerror(errno));
     pid_t pid = fork();
     if (pid == 0) {
         (void)close(pair[0]);
@@ -41,11 +41,13 @@ lapse_result watchdog_start(const struct proxy_database *database, const char *a
     (void)close(pair[1]);
     if (pid < 0) {
         (void)close(pair[0]);
-        return lapse_fail(error, LAPSE_UNAVAILABLE, "no process: %s", strerror(errno));
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot start the watchdog process: %s", strerror(errno));
     }
     struct watchdog *watchdog = mem_calloc(1, sizeof *watchdog);
-    *watchdog = (struct watchdog){
-        .fd = pair[0], .pid = pid, .trouble = "the server has not been reached yet: try again in a moment"};
+    *watchdog =
+        (struct watchdog){.fd = pair[0],
+                          .pid = pid,
+                          .trouble = "the proxy has not connected to the database server yet; retry in a moment"};
     buf_init(&watchdog->unsent, UNSENT_MAX);
     buf_init(&watchdog->heard, 64 * 1024);
     *out = watchdog;

@@ -224,8 +224,8 @@ static bool has_pending(const struct keeper *keeper, unsigned wishes)
 static void find_new_backends(struct keeper *keeper)
 {
     static const char why[] =
-        "the server at which the proxy ends sessions doesn't have this one: there is a pooler or a "
-        "balancer in between. Let `server` name the server itself";
+        "this session was not found on the server where the proxy terminates sessions, so there is a connection pooler "
+        "or load balancer in between. Set `server` to the database server itself";
     for (int i = 0; i < PLACES_MAX && has_pending(keeper, WISH_SEE); i++)
         if (keeper->places.items[i].connection != NULL)
             find_new_on(keeper, i);
@@ -306,7 +306,7 @@ static void terminate_on(struct keeper *keeper, int at)
  * gone. Otherwise they count as open. */
 static void handle_unreachable(struct keeper *keeper)
 {
-    static const char replaced[] = "its server can't be reached: the address leads to another one by now";
+    static const char replaced[] = "its server is unreachable, and the address now points to a different server";
     bool elsewhere = keeper->places.items[keeper->places.current].connection != NULL;
     for (uint32_t i = 0; i < keeper->n; i++) {
         struct backend *backend = &keeper->backends[i];
@@ -320,7 +320,7 @@ static void handle_unreachable(struct keeper *keeper)
                  (keeper->is_stopping || clock_boot_ms() >= place->lost_ms + ABANDON_MS))
             drop_backend(keeper, backend, WATCHDOG_ABANDONED, replaced);
         else if (clock_boot_ms() >= place->lost_ms + LOST_MS)
-            report_lost(keeper, backend, elsewhere ? replaced : "its server can't be reached");
+            report_lost(keeper, backend, elsewhere ? replaced : "its server is unreachable");
     }
 }
 

@@ -54,11 +54,11 @@ static const char *const statement[] = {
     "held(kind, User, Host, detail) AS ("
     "  SELECT 1, User, Host, CAST(CONCAT('has ', REPLACE(MAKE_SET(access & " POWERS ", " GLOBAL_RIGHTS "), ',', ', ')) AS BINARY) FROM accounts WHERE access & " POWERS
     "  UNION SELECT 6, User, Host, CONCAT(REPLACE(MAKE_SET(access & ~" POWERS ", " GLOBAL_RIGHTS "), ',', ', '), ' on all databases') FROM accounts WHERE access & ~" POWERS
-    "  UNION SELECT 1, User, Host, 'may change the tables of rights in the database mysql' FROM writes_rights"
+    "  UNION SELECT 1, User, Host, 'may change the privilege tables in the database mysql' FROM writes_rights"
     "  UNION SELECT IF((Role, '') IN (SELECT * FROM mighty), 1, 3), User, Host, CONCAT('is a member of ', Role, IF(via <> Role, CONCAT(' through ', via), ''), IF(admin, ' WITH ADMIN OPTION', ''))"
     "    FROM has WHERE HEX(Role) <> @people OR admin"
     "  UNION SELECT IF(Proxied_user = '' OR Proxied_user IN (SELECT User FROM mighty), 1, 3), User, Host,"
-    "    CONCAT('may log in as ', IF(Proxied_user = '', 'anybody', CONCAT(Proxied_user, '@', Proxied_host)), ' by PROXY') FROM mysql.proxies_priv",
+    "    CONCAT('may log in as ', IF(Proxied_user = '', 'any user', CONCAT(Proxied_user, '@', Proxied_host)), ' by PROXY') FROM mysql.proxies_priv",
 
     "  UNION SELECT 6, User, Host, CONCAT(CONCAT_WS(', ', " IF_HAS("Select", "SELECT") "," IF_HAS("Insert", "INSERT") "," IF_HAS("Update", "UPDATE") ","
          IF_HAS("Delete", "DELETE") "," IF_HAS("Create", "CREATE") "," IF_HAS("Drop", "DROP") "," IF_HAS("Grant", "GRANT OPTION") ","
@@ -80,7 +80,7 @@ static const char *const statement[] = {
     "SELECT kind, IF(User = 'PUBLIC' AND Host = '', NULL, User), CONCAT(detail, IF(Host = '', '', CONCAT(' (from host ', Host, ')')))"
     "  FROM found ORDER BY kind % 7, User, Host, detail LIMIT "};
 /* clang-format on */
-_Static_assert(FINDING_RIGHT == 6 && FINDING_ACCOUNT == 7, "the statement's numbers");
+_Static_assert(FINDING_RIGHT == 6 && FINDING_ACCOUNT == 7, "the SQL statement depends on these values");
 
 #define HEX_SIZE (2 * LIMIT_PROVISIONER_NAME + 1)
 
@@ -127,9 +127,10 @@ lapse_result standing_scan_mariadb(MYSQL *connection, const struct standing_own 
     if (rows == NULL) {
         const unsigned number = mysql_errno(connection);
         const bool is_setup = number == ER_TABLEACCESS_DENIED_ERROR || number == ER_NO_SUCH_TABLE;
-        return lapse_fail(error, LAPSE_UNAVAILABLE, "MariaDB: %s%s",
-                          fits ? mysql_error(connection) : "too many accounts have Lapse's roles by hand",
-                          is_setup ? ": give the rights that lapse-provisioner(5) lists under STANDING ACCESS" : "");
+        return lapse_fail(
+            error, LAPSE_UNAVAILABLE, "MariaDB: %s%s",
+            fits ? mysql_error(connection) : "too many accounts were granted the managed roles outside Lapse",
+            is_setup ? "; grant the privileges listed under STANDING ACCESS in lapse-provisioner(5)" : "");
     }
     while ((row = mysql_fetch_row(rows)) != NULL)
         findings_add_row(findings, row[0], row[1], row[2]);

@@ -84,7 +84,7 @@ static const char *const statement[] = {
     "  SELECT 1, rolname, CASE WHEN rolsuper THEN 'is a superuser' ELSE 'has ' || power END FROM roles,"
     "    LATERAL (VALUES ('', rolsuper), ('CREATEROLE', rolcreaterole AND NOT (is_me AND $3::bool)), ('REPLICATION', rolreplication), ('BYPASSRLS', rolbypassrls)) p(power, is_set)"
     "    WHERE is_set AND NOT is_lapses"
-    "  UNION SELECT 2, rolname, CASE WHEN is_named THEN 'is a role of Lapse, and may log in with a password' ELSE 'may log in' END FROM roles a"
+    "  UNION SELECT 2, rolname, CASE WHEN is_named THEN 'is a role that Lapse manages, and may log in with a password' ELSE 'may log in' END FROM roles a"
     "    WHERE rolcanlogin AND NOT (rolsuper OR is_me OR is_lapses) AND NOT ($3::bool AND a.oid IN (SELECT member FROM edges WHERE is_given))"
     "    AND (EXISTS (SELECT FROM connects WHERE grantee = 0) OR a.oid IN (SELECT grantee FROM connects)"
     "      OR a.oid IN (SELECT member FROM has JOIN connects ON grantee = roleid))"
@@ -98,7 +98,8 @@ static const char *const statement[] = {
     "  UNION SELECT 7, rolname, '' FROM roles WHERE rolcanlogin AND NOT (is_me OR is_lapses))"
     "SELECT kind, name, left(detail, 2000) FROM found ORDER BY kind % 7, name, detail LIMIT $5::int"};
 /* clang-format on */
-_Static_assert(FINDING_OWNER == 4 && FINDING_RIGHT == 6 && FINDING_ACCOUNT == 7, "the statement's numbers");
+_Static_assert(FINDING_OWNER == 4 && FINDING_RIGHT == 6 && FINDING_ACCOUNT == 7,
+               "the SQL statement depends on these values");
 
 /* Waits for a statement's result. The caller clears `*rows`, also after a failure. */
 static lapse_result await_result(PGconn *connection, int sent, PGresult **rows, struct lapse_error *error)
@@ -108,7 +109,7 @@ static lapse_result await_result(PGconn *connection, int sent, PGresult **rows, 
     if (PQresultStatus(*rows) == PGRES_TUPLES_OK || PQresultStatus(*rows) == PGRES_COMMAND_OK)
         return lapse_ok();
     const char *message = *rows != NULL ? PQresultErrorMessage(*rows) : PQerrorMessage(connection);
-    pg_one_line(*message == '\0' ? "no answer in time" : message, line, sizeof line);
+    pg_one_line(*message == '\0' ? "timed out waiting for a response" : message, line, sizeof line);
     return lapse_fail(error, LAPSE_UNAVAILABLE, "PostgreSQL: %s", line);
 }
 

@@ -76,17 +76,17 @@ lapse_result scan_begin(struct scan *scan, const struct standing_target *target,
     scan->has_looked = lapse_is_ok(target->program->look(target->database, target->point, &scan->findings, &why));
     if (!scan->has_looked) {
         findings_free(&scan->findings);
-        set_problem(scan, "could not look", why.message);
+        set_problem(scan, "the scan failed", why.message);
     }
     lapse_result result = lapse_client_new(&options, &scan->client, error);
     if (lapse_is_ok(result))
         result = add_leavers(scan, error);
     findings_finish(&scan->findings, standing_settings_of(target));
     if (scan->findings.is_cut)
-        set_problem(scan, "the list is cut short",
-                    "there are more findings than the cluster keeps for a database; the most urgent ones are listed");
+        set_problem(scan, "the list is truncated",
+                    "there are more findings than the cluster stores per database; the most urgent ones are listed");
     else if (!lapse_is_ok(result) && scan->has_looked)
-        set_problem(scan, "could not ask the cluster who has left", error->message);
+        set_problem(scan, "cannot query the cluster for users who have left the organization", error->message);
     return result;
 }
 
@@ -147,7 +147,7 @@ static lapse_result read_findings(struct scan *scan, const char *name, struct la
 
 lapse_result scan_read_kept(struct scan *scan, struct lapse_error *error)
 {
-    _Static_assert(LIMIT_STANDING_SCANS_PER_PRINCIPAL <= LIMIT_PAGE, "one page has all");
+    _Static_assert(LIMIT_STANDING_SCANS_PER_PRINCIPAL <= LIMIT_PAGE, "all scans of a principal must fit in one page");
     const struct lapse_standing_scan now = describe_scan(scan);
     struct lapse_standing_scan_list list;
     lapse_result result = lapse_list_standing_scans(

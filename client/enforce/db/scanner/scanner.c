@@ -63,10 +63,10 @@ static bool scan_once(struct scanner *scanner, const struct standing_target *tar
     scanner->is_complete = *problem == '\0';
     pthread_mutex_unlock(&scanner->lock);
     if (*problem != '\0' && strcmp(problem, *logged) != 0)
-        log_warn("the list of standing access is incomplete", LOG_STR("database", (const char *)target->database),
+        log_warn("the scan for standing access is incomplete", LOG_STR("database", (const char *)target->database),
                  LOG_STR("error", problem));
     else if (*problem == '\0' && (has_changed || **logged != '\0'))
-        log_info("standing access was listed", LOG_STR("database", (const char *)target->database),
+        log_info("standing access scan completed", LOG_STR("database", (const char *)target->database),
                  LOG_U64("findings", scan.findings.n - n_expected), LOG_U64("expected", n_expected));
     free(*logged);
     *logged = mem_strdup(problem);
@@ -178,7 +178,7 @@ void scanners_write_metrics(struct scanner *const *scanners, uint32_t n, struct 
 {
     char labels[sizeof scanners[0]->label + 64];
     exposition_metric(page, "lapse_standing_scan_complete", "gauge",
-                      "1: the last scan for standing access saw everything, and the cluster has its result");
+                      "1 if the last scan for standing access was complete and the cluster has stored its result");
     for (uint32_t i = 0; i < n; i++) {
         if (scanners[i] == NULL)
             continue;
@@ -187,7 +187,8 @@ void scanners_write_metrics(struct scanner *const *scanners, uint32_t n, struct 
         pthread_mutex_unlock(&scanners[i]->lock);
     }
     exposition_metric(page, "lapse_standing_findings", "gauge",
-                      "What accounts have at a database without Lapse, at the last scan that could look");
+                      "Database privileges that accounts hold without a Lapse grant, as of the last scan that could "
+                      "query the database");
     for (uint32_t i = 0; i < n; i++) {
         if (scanners[i] == NULL)
             continue;
@@ -224,7 +225,7 @@ void standing_check(struct standing_target target, standing_line_cb each, void *
             each(arg, target.database, line);
     }
     (void)snprintf(line, sizeof line, "standing access: %zu found%s, and %zu expected", n,
-                   n > CHECK_LINES ? " (the first are shown)" : "", scan.findings.n - n);
+                   n > CHECK_LINES ? " (only the first are shown)" : "", scan.findings.n - n);
     if (scan.has_looked)
         each(arg, target.database, line);
     (void)snprintf(line, sizeof line, "standing access: %s", scan.problem == NULL ? "" : scan.problem);
