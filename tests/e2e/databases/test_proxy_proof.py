@@ -158,7 +158,7 @@ balance roundrobin
 
     def test_a_standby_is_named_until_somebody_has_seen_to_it(self):
         self.assertIn("the proxy cannot terminate sessions on these standbys, which have the same roles: walreceiver", self.check(self.proxy)[1])
-        eventually("the running proxy has seen it", lambda: 'but_not_at="walreceiver' in self.proxy.log())
+        eventually("the running proxy has seen it", lambda: 'unmanaged_standbys="walreceiver' in self.proxy.log())
         grant = self.grant()
         self.session()
         self.revoked(grant)
