@@ -90,7 +90,7 @@ static lapse_result reload_config(struct point *point, struct buf *changed, stru
     if (lapse_is_ok(result))
         result = point_config_check(&fresh->point, error);
     if (lapse_is_ok(result)) {
-        agent_config_take_live(agent->config, fresh, changed, held);
+        agent_config_apply_live(agent->config, fresh, changed, held);
         log_setup(agent->config->point.log_level, agent->config->point.log_format, STDERR_FILENO);
         agent_decider_set_maps(agent->decider, &fresh->maps);
     }
@@ -116,7 +116,7 @@ static void on_tick(struct point *point)
     struct agent *agent = CONTAINER_OF(point, struct agent, point);
     programs_tick(agent->programs);
     agent->closer_died = agent->connections != NULL && !connections_can_close(agent->connections);
-    if (agent->closer_died || (point->put_out && agent->local == NULL && agent->programs == NULL))
+    if (agent->closer_died || (point->is_fenced && agent->local == NULL && agent->programs == NULL))
         uv_stop(&point->loop);
 }
 
@@ -141,7 +141,7 @@ static void write_metrics(void *point, struct exposition *page)
 static void name_directory(struct agent *agent, const char *kind)
 {
     const char *parent = agent->config->point.state_directory;
-    (void)own_directory_make(parent); /* a failure is reported when the directory is used */
+    (void)own_directory_create(parent); /* a failure is reported when the directory is used */
     (void)snprintf(agent->directory, sizeof agent->directory, "%s/%s", parent, kind);
 }
 
@@ -155,7 +155,7 @@ static lapse_result locate_connections(struct agent *agent, char name[POINT_LOCA
         return lapse_ok();
     }
     name_directory(agent, "connections");
-    if (own_directory_make(agent->directory))
+    if (own_directory_create(agent->directory))
         agent->directory_lock = open(agent->directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (agent->directory_lock < 0 || flock(agent->directory_lock, LOCK_EX | LOCK_NB) != 0)
         return lapse_fail(error, LAPSE_UNAVAILABLE, "point.state-directory: cannot lock %s: %s", agent->directory,

@@ -47,7 +47,7 @@ static void handle_outcome(struct catalog_sender *sender)
     sender->logged = code;
     if (code == LAPSE_OK)
         return;
-    sender->told = false;
+    sender->is_sent = false;
     sender->again_ms = clock_boot_ms() + (is_transient ? RETRY_MS : SLOW_RETRY_MS);
 }
 
@@ -57,14 +57,14 @@ void catalog_sender_tick(struct point *point, bool deciding)
     if (atomic_exchange(&sender->answered, false))
         handle_outcome(sender);
     /* Send the catalog again after an outage, because the cluster may have been restored from an older backup. */
-    sender->told = sender->told && deciding;
-    if (sender->told || !deciding || sender->client != NULL || clock_boot_ms() < sender->again_ms)
+    sender->is_sent = sender->is_sent && deciding;
+    if (sender->is_sent || !deciding || sender->client != NULL || clock_boot_ms() < sender->again_ms)
         return;
     const struct lapse_client_options options = point_client_options(point->config);
     struct point_catalog served = {.catalog.point = point->config->id};
     struct lapse_error error;
     point->callbacks.catalog(point, &served);
-    sender->told = true;
+    sender->is_sent = true;
     lapse_result result = lapse_client_new(&options, &sender->client, &error);
     if (lapse_is_ok(result))
         result = lapse_set_catalog_async(sender->client, &(struct lapse_set_catalog_args){.catalog = served.catalog}, 0,

@@ -24,7 +24,7 @@ void point_catalog_add(struct point_catalog *catalog, const char *resource, cons
 
 /* Zero-initialize it. */
 struct catalog_sender {
-    bool told;        /* The catalog has been or is being sent. Clear this when the catalog may have changed. */
+    bool is_sent;     /* The catalog has been or is being sent. Clear this when the catalog may have changed. */
     int64_t again_ms; /* Boot time before which no retry starts. */
     struct lapse_client *client; /* Set while a request is in flight. */
     atomic_bool answered;        /* Set by the client's thread after it has written `outcome`. */

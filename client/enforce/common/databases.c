@@ -75,8 +75,8 @@ bool databases_subject_of(const char *user, const char *account, char out[LIMIT_
 
 /* ---- Reloads */
 
-void databases_take_live(const struct databases *config, const struct databases *fresh, struct buf *changed,
-                         struct buf *held)
+void databases_apply_live(const struct databases *config, const struct databases *fresh, struct buf *changed,
+                          struct buf *held)
 {
     char section[LIMIT_RESOURCE];
     for (uint32_t i = 0; i < *config->n; i++) {

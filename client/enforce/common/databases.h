@@ -24,8 +24,8 @@ struct databases {
 lapse_result databases_get(const struct databases *databases, const char *name, void **item,
                            struct lapse_error *error) LAPSE_MUST_USE;
 /* Like settings_take_live. Added and removed sections require a restart. */
-void databases_take_live(const struct databases *config, const struct databases *fresh, struct buf *changed,
-                         struct buf *held);
+void databases_apply_live(const struct databases *config, const struct databases *fresh, struct buf *changed,
+                          struct buf *held);
 
 lapse_result databases_set_resource(const struct setting *setting, const char *value, void *config,
                                     struct lapse_error *error) LAPSE_MUST_USE;

@@ -44,16 +44,16 @@ struct history_file {
 
 /* ---- The files */
 
-/* Reads the file into `text`, which is empty if the file does not exist. With `aside`, first renames the file to a name
+/* Reads the file into `text`, which is empty if the file does not exist. With `should_back_up`, first renames the file to a name
  * with a timestamp. */
-static lapse_result read_kept(struct kept *kept, const char *directory, const char *name, bool aside,
-                              char text[TEXT_SIZE], struct lapse_error *error)
+static lapse_result read_saved(struct kept *kept, const char *directory, const char *name, bool should_back_up,
+                               char text[TEXT_SIZE], struct lapse_error *error)
 {
-    char put_aside[PATH_SIZE + 32];
+    char backup_path[PATH_SIZE + 32];
     text[0] = '\0';
     CHECK(snprintf(kept->path, PATH_SIZE, "%s/%s", directory, name) < PATH_SIZE);
-    (void)snprintf(put_aside, sizeof put_aside, "%s.before-%lld", kept->path, (long long)(clock_wall_ms() / 1000));
-    if (aside && rename(kept->path, put_aside) != 0 && errno != ENOENT)
+    (void)snprintf(backup_path, sizeof backup_path, "%s.before-%lld", kept->path, (long long)(clock_wall_ms() / 1000));
+    if (should_back_up && rename(kept->path, backup_path) != 0 && errno != ENOENT)
         return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot rename %s to a backup file: %s", kept->path,
                           strerror(errno));
     int fd = open(kept->path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
@@ -218,15 +218,15 @@ lapse_result history_file_open(const char *directory, bool accept_new, struct hi
             "--accept-new-history has no effect: point.state-directory is not set, so no history is stored");
     if (*directory == '\0')
         return lapse_ok();
-    if (!own_directory_make(directory))
+    if (!own_directory_create(directory))
         return lapse_fail(error, LAPSE_UNAVAILABLE, "point.state-directory: cannot create %s: %s", directory,
                           strerror(errno));
     struct history_file *file = mem_calloc(1, sizeof *file);
-    lapse_result result = read_kept(&file->head_text, directory, HEAD_FILE_NAME, accept_new, text, error);
+    lapse_result result = read_saved(&file->head_text, directory, HEAD_FILE_NAME, accept_new, text, error);
     if (lapse_is_ok(result))
         result = read_head(file, text, error);
     if (lapse_is_ok(result))
-        result = read_kept(&file->known_text, directory, HISTORY_FILE_NAME, accept_new, text, error);
+        result = read_saved(&file->known_text, directory, HISTORY_FILE_NAME, accept_new, text, error);
     if (lapse_is_ok(result))
         result = read_known(file, text, error);
     if (!lapse_is_ok(result)) {

@@ -35,7 +35,7 @@ static lapse_result read_directory_id(const char *directory, char id[LINE_SIZE],
     char path[PATH_MAX];
     uint8_t random[ID_BYTES];
     (void)snprintf(path, sizeof path, "%s/" ID_FILE, directory);
-    if (!own_directory_make(directory) || (!read_line(path, id) && errno != ENOENT))
+    if (!own_directory_create(directory) || (!read_line(path, id) && errno != ENOENT))
         return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot read %s: %s", path, strerror(errno));
     if (id[0] != '\0')
         return lapse_ok();

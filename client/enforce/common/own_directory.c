@@ -3,7 +3,7 @@
 #include <errno.h>
 #include <sys/stat.h>
 
-bool own_directory_make(const char *path)
+bool own_directory_create(const char *path)
 {
     if (mkdir(path, 0700) != 0)
         return errno == EEXIST;

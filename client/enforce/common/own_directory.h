@@ -6,6 +6,6 @@
 
 /* Creates `path` with mode 0700 regardless of the umask, because the agent's umask is meant for sockets and removes the
  * search permission. An existing path is left unchanged. Returns false, with errno set, on failure. */
-bool own_directory_make(const char *path);
+bool own_directory_create(const char *path);
 
 #endif

@@ -130,7 +130,7 @@ static void on_signal(uv_signal_t *handle, int signal)
         notify_ready();
         buf_free(&changed);
         buf_free(&held);
-        point->catalog.told = false;
+        point->catalog.is_sent = false;
         point->catalog.again_ms = 0;
         (void)read_certificate(point, false);
         return;
@@ -165,7 +165,7 @@ static void on_timer(uv_timer_t *timer)
         point->starting_log_ms = clock_boot_ms() + STARTING_LOG_INTERVAL_MS;
         log_warn("cannot start yet", LOG_STR("error", status.message));
     }
-    point->put_out = status.state == LAPSE_GUARD_FENCED;
+    point->is_fenced = status.state == LAPSE_GUARD_FENCED;
     if (point->callbacks.catalog != NULL)
         catalog_sender_tick(point, status.state == LAPSE_GUARD_DECIDING);
     resolver_refresh(DNS_REFRESH_MS);
@@ -216,7 +216,7 @@ lapse_result point_serve(struct point *point, struct lapse_error *error)
     struct lapse_guard_status status;
     notify_ready();
     (void)uv_run(&point->loop, UV_RUN_DEFAULT);
-    if (!point->put_out)
+    if (!point->is_fenced)
         return lapse_ok();
     lapse_guard_get_status(point->guard, &status);
     if (status.is_locked)

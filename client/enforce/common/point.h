@@ -65,13 +65,13 @@ struct point {
     uv_signal_t signals[3];
     uv_timer_t timer;
     int64_t starting_log_ms; /* Boot time at which to log why the guard is still starting. */
-    bool put_out; /* The guard is fenced (its ID was taken over or locked) and denies all access permanently. */
+    bool is_fenced; /* The guard is fenced (its ID was taken over or locked) and denies all access permanently. */
 };
 
 /* Starts the point. This starts threads, so the program must fork beforehand. Do not call point_end after a failure. */
 lapse_result point_begin(struct point *point, const struct point_options *options,
                          struct lapse_error *error) LAPSE_MUST_USE;
-/* Runs the loop until a callback calls uv_stop. Returns FAILED_PRECONDITION if `put_out` is set. */
+/* Runs the loop until a callback calls uv_stop. Returns FAILED_PRECONDITION if `is_fenced` is set. */
 lapse_result point_serve(struct point *point, struct lapse_error *error) LAPSE_MUST_USE;
 /* Shuts the point down. Call uv_close on the program's own handles first. Free the data that the guard's callbacks use
  * only afterwards. */

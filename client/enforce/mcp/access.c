@@ -194,7 +194,8 @@ static void answer(struct mcp_ask *ask)
     answer->text = answer->session != NULL ? "" : ask->text;
     answer->grant = ask->grant.id[0] != '\0' ? ask->grant.id : ask->request;
     if (strcmp(answer->verdict, "DENIED") == 0)
-        memcpy(ask->known->told[ask->known->n_told++ % MCP_AGENT_TOLD], ask->request, sizeof ask->request);
+        memcpy(ask->known->reported_denials[ask->known->n_reported_denials++ % MCP_AGENT_REPORTED_DENIALS],
+               ask->request, sizeof ask->request);
     if (counters_count(&ask->access->point->counters, answer->verdict, now_us - ask->began_us, now_us))
         log_info("denied", LOG_STR("reason", answer->verdict), LOG_STR("subject", ask->agent.subject),
                  LOG_STR("resource", answer->resource), LOG_STR("action", ask->target.action),
@@ -246,7 +247,7 @@ static void query_cluster(struct mcp_ask *ask)
         return;
     }
     known->turn = ask;
-    memcpy(ask->told, known->told, sizeof ask->told);
+    memcpy(ask->reported_denials, known->reported_denials, sizeof ask->reported_denials);
     hand_to_worker(ask, ASK_ASKING);
 }
 
@@ -271,24 +272,24 @@ static const char *begin_sessions(struct mcp_ask *ask)
                                                .data = ask->data,
                                                .pinned = ask->agent.has_token || ask->grant.counts_uses,
                                                .unrecorded = ask->dry_run};
-    struct lapse_guard_session_options twin = {
+    struct lapse_guard_session_options token_session = {
         .query = call.query, .description = description, .data = ask->data, .pinned = true, .unrecorded = true};
     struct lapse_guard_decision decision;
     call.query.dry_run = ask->dry_run;
-    twin.query.identity_only = twin.query.dry_run = true;
-    bool has_twin = is_named && ask->agent.has_token;
-    if (has_twin && !lapse_guard_check(guard, &twin.query, &decision))
+    token_session.query.identity_only = token_session.query.dry_run = true;
+    bool has_token_session = is_named && ask->agent.has_token;
+    if (has_token_session && !lapse_guard_check(guard, &token_session.query, &decision))
         return decision.verdict;
-    has_twin = has_twin && strcmp(decision.grant, ask->grant.id) != 0;
-    if (has_twin)
+    has_token_session = has_token_session && strcmp(decision.grant, ask->grant.id) != 0;
+    if (has_token_session)
         call.query.token_sha256.len = 0;
     if (!lapse_is_ok(lapse_guard_session_begin(guard, &call, &decision, &answer->session, NULL)))
         return "BUSY";
     memcpy(ask->grant.id, decision.grant, sizeof ask->grant.id);
     if (!decision.permit)
         return decision.verdict;
-    const bool is_full =
-        has_twin && !lapse_is_ok(lapse_guard_session_begin(guard, &twin, &decision, &answer->twin, NULL));
+    const bool is_full = has_token_session && !lapse_is_ok(lapse_guard_session_begin(guard, &token_session, &decision,
+                                                                                     &answer->token_session, NULL));
     if (is_full || !decision.permit) {
         lapse_guard_session_close(answer->session,
                                   &(struct lapse_guard_session_result){.tool_call_outcome = LAPSE_TOOL_CALL_NOT_SENT});
@@ -332,7 +333,7 @@ static void try_guard(struct mcp_ask *ask)
     const char *verdict = must_spend(ask) ? "USE_REQUIRED" : begin_sessions(ask);
     if (strcmp(verdict, "USE_REQUIRED") == 0) {
         ask->grant.counts_uses = true;
-        if (must_spend(ask) && strcmp(ask->grant.id, ask->spent_in_vain) != 0) {
+        if (must_spend(ask) && strcmp(ask->grant.id, ask->refused_use_grant) != 0) {
             pass_turn(ask);
             hand_to_worker(ask, ASK_SPENDING);
             return;
@@ -410,7 +411,7 @@ static void after_asking(struct mcp_ask *ask)
 
 static void after_spending(struct mcp_ask *ask)
 {
-    const bool in_vain = strcmp(ask->grant.id, ask->spent_in_vain) == 0;
+    const bool in_vain = strcmp(ask->grant.id, ask->refused_use_grant) == 0;
     struct mcp_known_grant *known = ask->known == NULL ? NULL : mcp_agent_grant(ask->known, &ask->target);
     if ((in_vain || ask->is_last_use) && known != NULL && strcmp(known->id, ask->grant.id) == 0)
         known->id[0] = '\0';
@@ -516,7 +517,7 @@ struct mcp_ask *mcp_access_ask(struct mcp_access *access, const struct mcp_quest
 bool mcp_ask_may_pass(const struct mcp_ask *ask)
 {
     return lapse_guard_session_is_valid(ask->answer.session) &&
-           (ask->answer.twin == NULL || lapse_guard_session_is_valid(ask->answer.twin));
+           (ask->answer.token_session == NULL || lapse_guard_session_is_valid(ask->answer.token_session));
 }
 
 void mcp_ask_free(struct mcp_ask *ask)

@@ -84,7 +84,7 @@ struct mcp_answer {
     /* A second session that the caller owns, under the grant of the AI agent's token and with the same `data`.
      * on_terminate_session may name either session or both, and the call must then be terminated. NULL if the call
      * depends on only one grant. */
-    struct lapse_guard_session *twin;
+    struct lapse_guard_session *token_session;
     /* Static: "ALLOWS", "PENDING", "NO_REASON", "DENIED", "LOCKED", ... Already counted and logged. */
     const char *verdict;
     const char *text;     /* For a refusal: what happened and how to proceed, written for the model. */

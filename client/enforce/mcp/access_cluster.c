@@ -144,8 +144,9 @@ static void select_grant(struct mcp_ask *ask, const struct lapse_grant *found)
     struct lapse_guard *guard = ask->access->point->guard;
     struct mcp_known_grant *grant = &ask->grant;
     struct lapse_error error;
-    if (strcmp(found->id, ask->spent_in_vain) == 0) { /* It has uses left, but spending one fails for another reason. */
-        refuse_as_cluster(ask, &ask->why_in_vain);
+    if (strcmp(found->id, ask->refused_use_grant) ==
+        0) { /* It has uses left, but spending one fails for another reason. */
+        refuse_as_cluster(ask, &ask->refused_use_error);
     } else if (!lapse_is_ok(lapse_guard_wait_revision(guard, found->activated_revision, time_left_ms(ask), &error))) {
         refuse_as_cluster(ask, &error);
     } else {
@@ -170,8 +171,8 @@ static void select_existing(struct mcp_ask *ask, const char *id)
 
 static bool was_reported(const struct mcp_ask *ask, const char *id)
 {
-    for (size_t i = 0; i < ARRAY_LEN(ask->told); i++)
-        if (strcmp(ask->told[i], id) == 0)
+    for (size_t i = 0; i < ARRAY_LEN(ask->reported_denials); i++)
+        if (strcmp(ask->reported_denials[i], id) == 0)
             return true;
     return false;
 }
@@ -297,8 +298,8 @@ void mcp_cluster_spend(struct mcp_ask *ask)
         lapse_mutation_free(&spent);
     } else if (error.code == LAPSE_FAILED_PRECONDITION || error.code == LAPSE_RESOURCE_EXHAUSTED ||
                error.code == LAPSE_NOT_FOUND) {
-        memcpy(ask->spent_in_vain, ask->grant.id, sizeof ask->spent_in_vain);
-        ask->why_in_vain = error;
+        memcpy(ask->refused_use_grant, ask->grant.id, sizeof ask->refused_use_grant);
+        ask->refused_use_error = error;
     } else {
         refuse_as_cluster(ask, &error);
     }

@@ -25,7 +25,7 @@
 #define MCP_TEXT_SIZE 1536
 #define MCP_AGENT_BUCKETS 1024u
 /* Number of recent denials that are remembered as reported to an AI agent. */
-#define MCP_AGENT_TOLD 16u
+#define MCP_AGENT_REPORTED_DENIALS 16u
 
 struct mcp_known_grant {
     char id[GRANT_ID_TEXT_SIZE]; /* "": none */
@@ -48,8 +48,8 @@ struct mcp_agent_state {
      * task. */
     struct mcp_known_grant grants[LIMIT_MCP_ACCESS_GRANTS];
     uint32_t n_remembered;
-    char told[MCP_AGENT_TOLD][GRANT_ID_TEXT_SIZE];
-    uint32_t n_told;
+    char reported_denials[MCP_AGENT_REPORTED_DENIALS][GRANT_ID_TEXT_SIZE];
+    uint32_t n_reported_denials;
 };
 
 /* The uses of one grant that are in progress on this gateway. When the last one completes, a grant that is used up
@@ -101,12 +101,13 @@ struct mcp_ask {
     char reason[LIMIT_JUSTIFICATION + 1], ticket[LIMIT_TICKET + 1];
     struct mcp_known_grant grant;     /* The grant under which the call will run. */
     char request[GRANT_ID_TEXT_SIZE]; /* The request that it waits for, or the one that was denied. */
-    char spent_in_vain[GRANT_ID_TEXT_SIZE];
-    struct lapse_error why_in_vain;
+    char refused_use_grant[GRANT_ID_TEXT_SIZE];
+    struct lapse_error refused_use_error;
     struct mcp_uses *uses;
     bool is_last_use;
-    char told[MCP_AGENT_TOLD][GRANT_ID_TEXT_SIZE]; /* The worker's copy of the AI agent's reported denials. */
-    struct mcp_answer answer;                      /* `verdict` is NULL until there is an answer. */
+    char reported_denials[MCP_AGENT_REPORTED_DENIALS]
+                         [GRANT_ID_TEXT_SIZE]; /* The worker's copy of the AI agent's reported denials. */
+    struct mcp_answer answer;                  /* `verdict` is NULL until there is an answer. */
     char text[MCP_TEXT_SIZE];
 
     /* A list. */
@@ -163,7 +164,7 @@ void mcp_ask_refuse_as_guard(struct mcp_ask *ask, const char *verdict);
 /* Runs on a worker. Sets either `grant`, which the guard then has in its cache, or an answer. The answer is "PENDING"
  * while an approver has to decide. */
 void mcp_cluster_find_grant(struct mcp_ask *ask);
-/* Runs on a worker and spends a use of `grant`. Sets `spent_in_vain` if the cluster refuses, and an answer for other
+/* Runs on a worker and spends a use of `grant`. Sets `refused_use_grant` if the cluster refuses, and an answer for other
  * failures. */
 void mcp_cluster_spend(struct mcp_ask *ask);
 /* Runs on a worker. */

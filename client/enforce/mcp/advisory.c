@@ -95,11 +95,11 @@ struct advisory_probe *advisory_probe_new(uv_loop_t *loop, const struct mcp_conf
     struct advisory_probe *probe = mem_alloc(sizeof *probe);
     *probe = (struct advisory_probe){.loop = loop, .config = config, .found = found};
     *found = "the gateway has not yet verified that the MCP server requires its secret";
-    advisory_probe_look(probe);
+    advisory_probe_tick(probe);
     return probe;
 }
 
-void advisory_probe_look(struct advisory_probe *probe)
+void advisory_probe_tick(struct advisory_probe *probe)
 {
     const char *plain = advisory_of_settings(probe->config);
     if (plain != NULL) {

@@ -15,7 +15,7 @@ struct advisory_probe;
 /* Starts probing, and keeps the current result in `*found`. Borrows all three arguments. */
 struct advisory_probe *advisory_probe_new(uv_loop_t *loop, const struct mcp_config *config, const char **found);
 /* Starts another probe if one is due. */
-void advisory_probe_look(struct advisory_probe *probe);
+void advisory_probe_tick(struct advisory_probe *probe);
 /* Call it after the loop has finished, which includes any probe in flight. Accepts NULL. */
 void advisory_probe_free(struct advisory_probe *probe);
 

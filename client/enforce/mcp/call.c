@@ -24,12 +24,12 @@ bool mcp_call_may_pass(const struct mcp_call *call)
 
 struct lapse_guard_session_status mcp_call_get_status(const struct mcp_call *call)
 {
-    struct lapse_guard_session_status status = {.left_ms = INT64_MAX}, twin = status;
+    struct lapse_guard_session_status status = {.left_ms = INT64_MAX}, token_session = status;
     if (call->access != NULL)
         lapse_guard_session_get_status(call->access, &status);
-    if (call->twin != NULL)
-        lapse_guard_session_get_status(call->twin, &twin);
-    return twin.end_reason != NULL || twin.left_ms < status.left_ms ? twin : status;
+    if (call->token_session != NULL)
+        lapse_guard_session_get_status(call->token_session, &token_session);
+    return token_session.end_reason != NULL || token_session.left_ms < status.left_ms ? token_session : status;
 }
 
 json_t *mcp_call_cancellation(const struct mcp_call *call)
@@ -111,9 +111,9 @@ void mcp_call_finish(struct mcp_call *call, enum lapse_tool_call_outcome verdict
     if (call->access != NULL) {
         const char *advisory = call->agent.advisory != NULL ? call->agent.advisory : *session->core->options.advisory;
         const struct lapse_guard_session_result end = {
-            .tool_call_outcome = verdict, .advisory = advisory, .companion = call->twin};
+            .tool_call_outcome = verdict, .advisory = advisory, .companion = call->token_session};
         lapse_guard_session_close(call->access, &end);
-        session->haunted |= call->access_ended && verdict == LAPSE_TOOL_CALL_CANCEL_REQUESTED;
+        session->may_have_stale_call |= call->access_ended && verdict == LAPSE_TOOL_CALL_CANCEL_REQUESTED;
         session->core->verdicts[verdict]++;
     } else if (call->request.treatment == MCP_GUARDED) {
         session->core->calls_refused++;
@@ -170,7 +170,7 @@ static void send_request(struct mcp_call *call)
     mcp_capabilities_trim(json_object_get(meta, "io.modelcontextprotocol/clientCapabilities"));
     if (request->treatment == MCP_LISTEN)
         (void)json_object_del(json_object_get(request->params, "notifications"), "resourceSubscriptions");
-    if (request->treatment == MCP_GREETING) {
+    if (request->treatment == MCP_HANDSHAKE) {
         json_t *requested = json_object_get(request->params, "protocolVersion");
         mcp_capabilities_trim(json_object_get(request->params, "capabilities"));
         if (json_is_string(requested) && mcp_version_find(json_string_value(requested)) == NULL)
@@ -187,7 +187,7 @@ static void on_answer(void *arg, const struct mcp_answer *answer)
 {
     struct mcp_call *call = arg;
     call->access = answer->session;
-    call->twin = answer->twin;
+    call->token_session = answer->token_session;
     if (call->access == NULL) {
         mcp_call_fail(call, answer->text);
         mcp_call_finish(call, LAPSE_TOOL_CALL_NOT_SENT);
@@ -233,8 +233,8 @@ static struct mcp_call *find_repeated(struct mcp_session *session, const struct 
     return call;
 }
 
-static struct mcp_taken handle_request(struct mcp_session *session, const struct mcp_agent *agent,
-                                       const struct mcp_message *message, void *route)
+static struct mcp_dispatch_result handle_request(struct mcp_session *session, const struct mcp_agent *agent,
+                                                 const struct mcp_message *message, void *route)
 {
     struct mcp_core *core = session->core;
     struct share *share = session->share;
@@ -243,9 +243,9 @@ static struct mcp_taken handle_request(struct mcp_session *session, const struct
     if ((!repeats && (share->calls >= core->options.calls_per_agent || core->n_calls >= LIMIT_MCP_CALLS)) ||
         share->bytes + message->weight > LIMIT_MCP_AGENT_BYTES) {
         core->messages_refused++;
-        return (struct mcp_taken){.answer =
-                                      failure_new(message, "The call was not made, because too many calls are in "
-                                                           "progress at the gateway. Retry after some have finished.")};
+        return (struct mcp_dispatch_result){
+            .answer = failure_new(message, "The call was not made, because too many calls are in "
+                                           "progress at the gateway. Retry after some have finished.")};
     }
     if (repeats) {
         json_t *checked = json_object_get(call->request.params, "arguments"); /* These lack the AI agent's reason. */
@@ -276,7 +276,7 @@ static struct mcp_taken handle_request(struct mcp_session *session, const struct
         request_access(call);
     else
         send_request(call);
-    return (struct mcp_taken){.call = call};
+    return (struct mcp_dispatch_result){.call = call};
 }
 
 /* ---- Other messages */
@@ -311,8 +311,8 @@ static void handle_response(struct mcp_session *session, const struct mcp_messag
     }
 }
 
-struct mcp_taken mcp_session_take(struct mcp_session *session, const struct mcp_agent *shown,
-                                  const struct mcp_message *message, void *route)
+struct mcp_dispatch_result mcp_session_dispatch(struct mcp_session *session, const struct mcp_agent *shown,
+                                                const struct mcp_message *message, void *route)
 {
     struct mcp_core *core = session->core;
     struct lapse_error error;
@@ -320,19 +320,20 @@ struct mcp_taken mcp_session_take(struct mcp_session *session, const struct mcp_
         session->agent = *shown;
     if (message->treatment == MCP_CANCEL) {
         handle_cancellation(session, message);
-        return (struct mcp_taken){0};
+        return (struct mcp_dispatch_result){0};
     }
     lapse_result result = mcp_access_identify(core->options.access, &session->agent, &error);
     if (lapse_is_ok(result) && (session->gone || core->stopping))
         result = lapse_fail(&error, LAPSE_UNAVAILABLE, "This session is closed. Please reconnect.");
     if (!lapse_is_ok(result))
-        return (struct mcp_taken){.answer = message->form == MCP_REQUEST ? failure_new(message, error.message) : NULL};
+        return (struct mcp_dispatch_result){.answer = message->form == MCP_REQUEST ? failure_new(message, error.message)
+                                                                                   : NULL};
     if (message->form == MCP_RESPONSE) {
         handle_response(session, message);
     } else if (message->treatment == MCP_UNKNOWN) {
         core->messages_refused++;
         if (message->form == MCP_REQUEST)
-            return (struct mcp_taken){
+            return (struct mcp_dispatch_result){
                 .answer = mcp_error_new(message->id, MCP_METHOD_NOT_FOUND,
                                         "the gateway rejects the method %s, because it cannot check access for it",
                                         message->method)};
@@ -345,5 +346,5 @@ struct mcp_taken mcp_session_take(struct mcp_session *session, const struct mcp_
         mcp_session_send(session, NULL, bare);
         json_decref(bare);
     }
-    return (struct mcp_taken){0};
+    return (struct mcp_dispatch_result){0};
 }

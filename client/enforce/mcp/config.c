@@ -119,8 +119,8 @@ lapse_result mcp_config_load(const struct mcp_source *source, struct mcp_config 
     return settings_set(point_settings, "point", "id", id, &config->point, error);
 }
 
-void mcp_config_take_live(struct mcp_config *config, const struct mcp_config *fresh, struct buf *changed,
-                          struct buf *held)
+void mcp_config_apply_live(struct mcp_config *config, const struct mcp_config *fresh, struct buf *changed,
+                           struct buf *held)
 {
     settings_take_live(point_settings, NULL, &config->point, &fresh->point, changed, held);
     settings_take_live(settings, NULL, config, fresh, changed, held);

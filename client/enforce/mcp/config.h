@@ -40,8 +40,8 @@ struct mcp_source {
 lapse_result mcp_config_load(const struct mcp_source *source, struct mcp_config *config,
                              struct lapse_error *error) LAPSE_MUST_USE;
 /* Like settings_take_live. */
-void mcp_config_take_live(struct mcp_config *config, const struct mcp_config *fresh, struct buf *changed,
-                          struct buf *held);
+void mcp_config_apply_live(struct mcp_config *config, const struct mcp_config *fresh, struct buf *changed,
+                           struct buf *held);
 
 /* Writes the header line with the server's secret to `line`, which stays empty if there is no secret. Initializes
  * `line` even on failure, and the caller wipes it. Fails with FAILED_PRECONDITION. */

@@ -126,7 +126,7 @@ void mcp_core_on_end_session(struct mcp_core *core, struct lapse_guard_session *
             ending->grant);
     CHECK(pthread_mutex_lock(&core->lock) == 0);
     STAILQ_INSERT_TAIL(&core->endings, news, entry);
-    if (!core->deaf)
+    if (!core->is_notify_closed)
         async_notify_send(&core->notify);
     CHECK(pthread_mutex_unlock(&core->lock) == 0);
 }
@@ -157,7 +157,7 @@ static void on_notify(struct async_notify *notify)
     if (!core->stopping || !TAILQ_EMPTY(&core->open) || !TAILQ_EMPTY(&core->closed))
         return;
     CHECK(pthread_mutex_lock(&core->lock) == 0);
-    core->deaf = true;
+    core->is_notify_closed = true;
     CHECK(pthread_mutex_unlock(&core->lock) == 0);
     async_notify_close(&core->notify, NULL);
     core->stopped(core->stopped_arg);

@@ -1,7 +1,7 @@
 /* The core of `lapse mcp` decides which messages pass between AI agents and one server. It is independent of the
  * transport.
  *
- *   AI agent --> a front end --mcp_session_take--> core --mcp_server_ops--> the back end --> server
+ *   AI agent --> a front end --mcp_session_dispatch--> core --mcp_server_ops--> the back end --> server
  *   AI agent <-- a front end <--mcp_front_ops----- core <--mcp_server_*---- the back end <-- server
  *
  * A *session* is one AI agent's conversation with the server. A *call* is one request in a session, from its arrival
@@ -45,14 +45,14 @@ struct mcp_session *mcp_session_open(struct mcp_core *core, const struct mcp_age
 void mcp_session_close(struct mcp_session *session);
 
 /* At most one member is set. If neither is, the message needs no response. */
-struct mcp_taken {
+struct mcp_dispatch_result {
     json_t *answer;        /* An immediate refusal or response, which the front end sends and frees. */
     struct mcp_call *call; /* A call in progress. The front end may use it until the core releases its route. */
 };
 /* Processes an AI agent's message that mcp_message_parse has accepted. The front end still frees it. `agent` holds the
  * credentials that the same AI agent presented with this message, or is NULL to reuse the session's. */
-struct mcp_taken mcp_session_take(struct mcp_session *session, const struct mcp_agent *agent,
-                                  const struct mcp_message *message, void *route);
+struct mcp_dispatch_result mcp_session_dispatch(struct mcp_session *session, const struct mcp_agent *agent,
+                                                const struct mcp_message *message, void *route);
 /* Reports that the AI agent has opened or closed a stream for messages that belong to no call. */
 void mcp_session_listen(struct mcp_session *session, bool listens);
 /* Cancels a call whose route is gone, and releases the route. */
@@ -84,10 +84,10 @@ struct mcp_server_ops {
 };
 
 /* What the back end knows about a call that it has stopped or lost. */
-enum mcp_fate {
-    MCP_FATE_UNSENT,  /* The server never received the complete request. */
-    MCP_FATE_DEAD,    /* All processes of the server are dead. */
-    MCP_FATE_UNKNOWN, /* The call may still be running. */
+enum mcp_stop_outcome {
+    MCP_STOP_UNSENT,  /* The server never received the complete request. */
+    MCP_STOP_DEAD,    /* All processes of the server are dead. */
+    MCP_STOP_UNKNOWN, /* The call may still be running. */
 };
 
 /* Processes one serialized message from the server. `call` is the call on whose stream it arrived, or NULL if the core
@@ -95,12 +95,12 @@ enum mcp_fate {
 void mcp_server_message(struct mcp_session *session, struct mcp_call *call, struct slice text);
 /* Reports that nothing more will arrive for this call, after `stop` or because its connection broke. `why` is sent to
  * the AI agent if it is still waiting. */
-void mcp_server_stopped(struct mcp_call *call, enum mcp_fate fate, const char *why);
+void mcp_server_stopped(struct mcp_call *call, enum mcp_stop_outcome stop_outcome, const char *why);
 /* Reports that the back end has failed to terminate the call and keeps trying. The AI agent gets an error, and the call
  * is an exposure until mcp_server_stopped or its result. May be called repeatedly. */
 void mcp_server_stalled(struct mcp_call *call, const char *why);
 /* Calls mcp_server_stopped for every call of a session whose process has exited, or that the server has discarded. */
-void mcp_server_gone(struct mcp_session *session, enum mcp_fate fate, const char *why);
+void mcp_server_gone(struct mcp_session *session, enum mcp_stop_outcome stop_outcome, const char *why);
 
 /* Returns true if the call still has access at the current time. */
 bool mcp_call_may_pass(const struct mcp_call *call);

@@ -41,8 +41,8 @@ struct mcp_call {
     bool sent;         /* The back end tracks it. */
     bool access_ended; /* A revocation may be waiting for its outcome. */
     struct mcp_ask *ask;
-    struct lapse_guard_session *access; /* NULL if it needs no guard session or has none yet. */
-    struct lapse_guard_session *twin;   /* see mcp_answer */
+    struct lapse_guard_session *access;        /* NULL if it needs no guard session or has none yet. */
+    struct lapse_guard_session *token_session; /* see mcp_answer */
     void *data;
 };
 
@@ -75,7 +75,7 @@ struct mcp_session {
     bool initialized; /* notifications/initialized has been sent to the server. */
     /* A call that has lost access may still be running in this session. Server messages outside any call could come
      * from it. */
-    bool haunted;
+    bool may_have_stale_call;
     const char *version;
     TAILQ_HEAD(, mcp_call) calls; /* the newest first */
     struct question *questions;
@@ -98,7 +98,7 @@ struct mcp_core {
     struct async_notify notify; /* Signals pending terminations or closed sessions. */
     pthread_mutex_t lock;       /* Protects the next two members. */
     STAILQ_HEAD(ending_queue, ending) endings;
-    bool deaf; /* `notify` is closed */
+    bool is_notify_closed; /* `notify` is closed */
     _Atomic(uint32_t) n_sessions, n_calls;
     _Atomic(uint64_t) verdicts[LAPSE_TOOL_CALL_CANCEL_REQUESTED + 1], calls_refused, messages_refused, messages_dropped;
 };

@@ -59,7 +59,7 @@ static void handle_response(struct mcp_call *call, json_t *answer)
     struct mcp_core *core = call->session->core;
     json_t *result = json_object_get(answer, "result"), *type = json_object_get(result, "resultType");
     if (string_equals(type, "task") || json_is_object(json_object_get(result, "task"))) {
-        mcp_server_stopped(call, MCP_FATE_UNKNOWN,
+        mcp_server_stopped(call, MCP_STOP_UNKNOWN,
                            "the server converted the call into an asynchronous task, which the gateway cannot track");
         return;
     }
@@ -88,7 +88,7 @@ static void handle_response(struct mcp_call *call, json_t *answer)
         call->ask = mcp_access_list(core->options.access, &call->agent, result, on_listed, call);
         return;
     }
-    if (call->request.treatment == MCP_GREETING && result != NULL && !handle_greeting(call, result))
+    if (call->request.treatment == MCP_HANDSHAKE && result != NULL && !handle_greeting(call, result))
         mcp_call_fail(call, "The MCP server uses a protocol version that the gateway does not support. Upgrade Lapse.");
     mcp_call_answer(call, json_incref(answer));
     json_t *code = json_object_get(json_object_get(answer, "error"), "code");
@@ -112,7 +112,7 @@ static struct mcp_call *likely_cause(struct mcp_session *session)
         if (found == NULL && call->access != NULL && call->state == CALL_RUNNING)
             found = call;
     }
-    return session->haunted ? NULL : found;
+    return session->may_have_stale_call ? NULL : found;
 }
 
 /* Returns true for a message that reveals none of the server's data and needs no grant. */
@@ -225,40 +225,40 @@ void mcp_server_message(struct mcp_session *session, struct mcp_call *call, stru
 
 /* --- Calls without a response ------------------------------------------------------------------------------------- */
 
-static void fail_unanswered(struct mcp_call *call, enum mcp_fate fate, const char *why)
+static void fail_unanswered(struct mcp_call *call, enum mcp_stop_outcome stop_outcome, const char *why)
 {
     char text[600];
     (void)snprintf(text, sizeof text, "The gateway received no result from the MCP server: %.400s. %s", why,
-                   fate == MCP_FATE_UNSENT ? "The call was not made." : "The call may have had an effect.");
+                   stop_outcome == MCP_STOP_UNSENT ? "The call was not made." : "The call may have had an effect.");
     mcp_call_fail(call, text);
 }
 
 void mcp_server_stalled(struct mcp_call *call, const char *why)
 {
-    fail_unanswered(call, MCP_FATE_UNKNOWN, why);
+    fail_unanswered(call, MCP_STOP_UNKNOWN, why);
     mcp_call_set_state(call, CALL_STOPPING);
     if (call->access != NULL)
         lapse_guard_session_failed(call->access, why);
-    if (call->twin != NULL)
-        lapse_guard_session_failed(call->twin, why);
+    if (call->token_session != NULL)
+        lapse_guard_session_failed(call->token_session, why);
 }
 
-void mcp_server_stopped(struct mcp_call *call, enum mcp_fate fate, const char *why)
+void mcp_server_stopped(struct mcp_call *call, enum mcp_stop_outcome stop_outcome, const char *why)
 {
-    fail_unanswered(call, fate, why);
-    mcp_call_finish(call, fate == MCP_FATE_UNSENT ? LAPSE_TOOL_CALL_NOT_SENT
-                          : fate == MCP_FATE_DEAD ? LAPSE_TOOL_CALL_KILLED
-                                                  : LAPSE_TOOL_CALL_CANCEL_REQUESTED);
+    fail_unanswered(call, stop_outcome, why);
+    mcp_call_finish(call, stop_outcome == MCP_STOP_UNSENT ? LAPSE_TOOL_CALL_NOT_SENT
+                          : stop_outcome == MCP_STOP_DEAD ? LAPSE_TOOL_CALL_KILLED
+                                                          : LAPSE_TOOL_CALL_CANCEL_REQUESTED);
 }
 
-void mcp_server_gone(struct mcp_session *session, enum mcp_fate fate, const char *why)
+void mcp_server_gone(struct mcp_session *session, enum mcp_stop_outcome stop_outcome, const char *why)
 {
     bool known = session->gone;
     session->gone = true;
     for (struct mcp_call *call = TAILQ_FIRST(&session->calls), *next; call != NULL; call = next) {
         next = TAILQ_NEXT(call, in_session);
         if (call->sent) {
-            mcp_server_stopped(call, fate, why);
+            mcp_server_stopped(call, stop_outcome, why);
         } else {
             mcp_call_fail(call, "The MCP server closed this session, so the call was not made. Please reconnect.");
             mcp_call_cancel(call, false);

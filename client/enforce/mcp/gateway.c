@@ -137,7 +137,7 @@ static void continue_scan(struct gateway *gateway)
 static void on_tick(struct point *point)
 {
     struct gateway *gateway = gateway_of(point);
-    if (point->put_out || (gateway->phase == DRAINING && http_front_drain(gateway->http_front) == 0))
+    if (point->is_fenced || (gateway->phase == DRAINING && http_front_drain(gateway->http_front) == 0))
         stop_gateway(gateway);
     continue_scan(gateway);
     mcp_core_tick(gateway->core);
@@ -145,7 +145,7 @@ static void on_tick(struct point *point)
     if (gateway->stdio_server != NULL)
         stdio_server_tick(gateway->stdio_server);
     if (gateway->probe != NULL && gateway->phase == SERVING)
-        advisory_probe_look(gateway->probe);
+        advisory_probe_tick(gateway->probe);
 }
 
 static lapse_result reload_config(struct point *point, struct buf *changed, struct buf *held, struct lapse_error *error)
@@ -158,7 +158,7 @@ static lapse_result reload_config(struct point *point, struct buf *changed, stru
     if (lapse_is_ok(result) && gateway->http_server != NULL)
         result = http_server_read_secret(gateway->http_server, fresh, error);
     if (lapse_is_ok(result)) {
-        mcp_config_take_live(config, fresh, changed, held);
+        mcp_config_apply_live(config, fresh, changed, held);
         mcp_access_configure(gateway->access, &config->access);
         log_setup(config->point.log_level, config->point.log_format, STDERR_FILENO);
     }
@@ -188,7 +188,7 @@ static lapse_result reserve_instance_number(struct point_config *config, struct 
         if (bind(holder, (const struct sockaddr *)&name, sizeof name) != 0)
             continue;
         if (path_len > 0) {
-            (void)own_directory_make(config->state_directory);
+            (void)own_directory_create(config->state_directory);
             (void)snprintf(config->state_directory + path_len, sizeof config->state_directory - path_len, "/%u",
                            number);
         }

@@ -60,8 +60,8 @@ struct client {
     struct http_connection http;
     struct http_front *front;
     struct tenant *tenant; /* NULL until the client is authenticated. */
-    TAILQ_ENTRY(client) in_front, in_tenant, in_strangers;
-    bool is_stranger;
+    TAILQ_ENTRY(client) in_front, in_tenant, in_pending;
+    bool is_pending;
     const char *advisory; /* as in mcp_agent */
     uint32_t verified;    /* The `identity_number` under which its certificate was verified. */
     /* State of the request that is being read or served. */
@@ -70,7 +70,7 @@ struct client {
     struct lapse_error why;
     struct conversation *conversation; /* Set while it waits or listens. */
     struct mcp_call *call;
-    bool greets, takes_events, is_subscription;
+    bool is_handshake, accepts_events, is_subscription;
 };
 
 struct http_front {
@@ -81,8 +81,8 @@ struct http_front {
     struct tls_listener *tls;
     struct tls_identity *identity;
     uint32_t identity_number;
-    TAILQ_HEAD(, client) clients, strangers; /* the oldest first */
-    uint32_t n_clients, n_strangers;
+    TAILQ_HEAD(, client) clients, pending; /* the oldest first */
+    uint32_t n_clients, n_pending;
     LIST_HEAD(, tenant) tenants;
     bool draining, closed;
 };
@@ -146,7 +146,7 @@ static void detach_client(struct client *client)
 }
 
 /* Completes the client's response without a message. */
-static void dismiss(struct client *client)
+static void dismiss_route(struct client *client)
 {
     detach_client(client);
     if (client->http.state == HTTP_WAITING)
@@ -163,13 +163,13 @@ static void on_send(void *owner, void *route, const json_t *message, bool last)
     char headers[64] = "";
     /* The response to `initialize` is plain JSON, because only the result shows whether its head must name a
      * session. */
-    if (client == NULL || (!last && (client->greets || !client->takes_events)))
+    if (client == NULL || (!last && (client->is_handshake || !client->accepts_events)))
         return;
     json_t *error = json_object_get(message, "error");
     json_int_t code = json_integer_value(json_object_get(error, "code"));
-    if (client->greets && error == NULL)
+    if (client->is_handshake && error == NULL)
         (void)snprintf(headers, sizeof headers, "Mcp-Session-Id: %s\r\n", conversation->id);
-    conversation->over |= client->greets && error != NULL;
+    conversation->over |= client->is_handshake && error != NULL;
     if (last)
         detach_client(client);
     send_message(client,
@@ -180,7 +180,7 @@ static void on_send(void *owner, void *route, const json_t *message, bool last)
 static void on_dismiss(void *owner, void *route)
 {
     (void)owner;
-    dismiss(route);
+    dismiss_route(route);
 }
 
 static void on_gone(void *owner, const char *why)
@@ -197,7 +197,7 @@ static void conversation_close(struct conversation *conversation)
     struct client *client;
     TAILQ_FOREACH (client, &tenant->clients, in_tenant)
         if (client->conversation == conversation)
-            dismiss(client);
+            dismiss_route(client);
     mcp_session_close(conversation->session);
     TAILQ_REMOVE(&tenant->conversations, conversation, entry);
     free(conversation);
@@ -253,15 +253,15 @@ static struct conversation *conversation_find(struct client *client, const char 
 
 static void leave_lists(struct client *client)
 {
-    if (client->is_stranger) {
-        TAILQ_REMOVE(&client->front->strangers, client, in_strangers);
-        client->front->n_strangers--;
+    if (client->is_pending) {
+        TAILQ_REMOVE(&client->front->pending, client, in_pending);
+        client->front->n_pending--;
     }
     if (client->tenant != NULL) {
         TAILQ_REMOVE(&client->tenant->clients, client, in_tenant);
         client->tenant->n_clients--;
     }
-    client->is_stranger = false;
+    client->is_pending = false;
     client->tenant = NULL;
 }
 
@@ -287,7 +287,7 @@ static bool join_tenant(struct client *client)
      * connections. */
     if (tenant->n_clients >= 2 * (front->config->calls_max + front->config->sessions_max))
         return false;
-    if (client->is_stranger && front->tls != NULL)
+    if (client->is_pending && front->tls != NULL)
         tls_stream_welcome(client->http.stream);
     leave_lists(client);
     client->tenant = tenant;
@@ -320,7 +320,7 @@ static lapse_result identify_agent(struct client *client, struct lapse_error *er
     }
     /* If the gateway starts the server, the AI agent's local user matters. Look it up once per connection. */
     uid_t user;
-    if (client->is_stranger && client->front->config->url[0] == '\0' &&
+    if (client->is_pending && client->front->config->url[0] == '\0' &&
         peer_user_find((client->front->tls != NULL ? tls_stream_socket : tcp_stream_socket)(client->http.stream),
                        &user))
         client->advisory = advisory_of_user(user);
@@ -396,7 +396,8 @@ static json_t *build_headers(const struct http_connection *http, struct mcp_mess
 {
     const char *version = http_header(http, "mcp-protocol-version"), *method = http_header(http, "mcp-method");
     const char *name = http_header(http, "mcp-name"), *key, *wrong = NULL;
-    bool is_new = message->version != NULL, says_new = version != NULL && strcmp(version, MCP_VERSION_NEW) == 0;
+    bool is_new = message->version != NULL,
+         claims_new_version = version != NULL && strcmp(version, MCP_VERSION_NEW) == 0;
     bool named = message->name != NULL && json_object_get(message->params, "ref") == NULL;
     json_t *value;
     if (version != NULL && mcp_version_find(version) == NULL)
@@ -404,7 +405,7 @@ static json_t *build_headers(const struct http_connection *http, struct mcp_mess
                              MCP_VERSION_NEW, MCP_VERSION_OLD);
     if (message->form != MCP_REQUEST)
         return NULL;
-    if (is_new != says_new)
+    if (is_new != claims_new_version)
         wrong = "MCP-Protocol-Version";
     else if (method == NULL ? is_new : strcmp(method, message->method) != 0)
         wrong = "Mcp-Method";
@@ -436,11 +437,12 @@ static void handle_message(struct client *client, const struct mcp_message *mess
     const char *id = http_header(&client->http, "mcp-session-id");
     const char *version = http_header(&client->http, "mcp-protocol-version");
     bool is_new = version != NULL && strcmp(version, MCP_VERSION_NEW) == 0, asks = message->form == MCP_REQUEST;
-    client->greets = asks && !is_new && strcmp(message->method, "initialize") == 0;
+    client->is_handshake = asks && !is_new && strcmp(message->method, "initialize") == 0;
     client->is_subscription = message->treatment == MCP_LISTEN;
-    if (is_new || client->greets || (id != NULL && *id == '\0'))
+    if (is_new || client->is_handshake || (id != NULL && *id == '\0'))
         id = NULL;
-    struct conversation *conversation = client->greets ? NULL : conversation_find(client, id == NULL ? "" : id, is_new);
+    struct conversation *conversation =
+        client->is_handshake ? NULL : conversation_find(client, id == NULL ? "" : id, is_new);
     if (asks && client->front->draining) {
         refuse_request(client, 503, "the gateway is shutting down; please retry");
     } else if (id != NULL && conversation == NULL) {
@@ -448,10 +450,11 @@ static void handle_message(struct client *client, const struct mcp_message *mess
     } else if (!asks && id == NULL) {
         /* Without a session, an ID could belong to any client of this AI agent. Servers ignore such messages too. */
         http_respond(&client->http, 202, "", NULL, slice_of(NULL, 0));
-    } else if (conversation == NULL && (conversation = conversation_open(client, is_new, client->greets)) == NULL) {
+    } else if (conversation == NULL &&
+               (conversation = conversation_open(client, is_new, client->is_handshake)) == NULL) {
         refuse_request(client, 429, "this AI agent has too many sessions; close one with DELETE");
     } else {
-        struct mcp_taken taken = mcp_session_take(conversation->session, &client->agent, message, client);
+        struct mcp_dispatch_result taken = mcp_session_dispatch(conversation->session, &client->agent, message, client);
         conversation->used_ms = clock_boot_ms();
         if (!asks) {
             http_respond(&client->http, 202, "", NULL, slice_of(NULL, 0));
@@ -496,8 +499,8 @@ static void on_request(struct http_connection *http)
     struct client *client = CONTAINER_OF(http, struct client, http);
     const char *id = http_header(http, "mcp-session-id"), *accept = http_header(http, "accept");
     struct conversation *conversation;
-    client->greets = false;
-    client->takes_events =
+    client->is_handshake = false;
+    client->accepts_events =
         accept == NULL || strstr(accept, "text/event-stream") != NULL || strstr(accept, "*/*") != NULL;
     if (!lapse_is_ok(client->admitted)) {
         enum lapse_code code = client->admitted.code;
@@ -524,7 +527,7 @@ static void on_request(struct http_connection *http)
     } else {
         /* Replace the previous listener, which may have disconnected unnoticed. */
         if (conversation->listener != NULL)
-            dismiss(conversation->listener);
+            dismiss_route(conversation->listener);
         conversation->listener = client;
         client->conversation = conversation;
         http_begin_events(http, "");
@@ -549,7 +552,7 @@ static void on_close(struct http_connection *http)
     struct client *client = CONTAINER_OF(http, struct client, http);
     struct http_front *front = client->front;
     if (client->call != NULL) {
-        client->conversation->over |= client->greets;
+        client->conversation->over |= client->is_handshake;
         mcp_call_abandon(client->call);
     }
     if (client->conversation != NULL)
@@ -568,20 +571,20 @@ static bool on_accept(void *arg, struct stream *stream)
     if (front->n_clients >= LIMIT_MCP_CONNECTIONS + LIMIT_MCP_STRANGERS)
         return false;
     /* With TLS, the listener evicts connections, fairly across networks. */
-    if (front->tls == NULL && front->n_strangers >= LIMIT_MCP_STRANGERS) {
-        struct client *oldest = TAILQ_FIRST(&front->strangers);
+    if (front->tls == NULL && front->n_pending >= LIMIT_MCP_STRANGERS) {
+        struct client *oldest = TAILQ_FIRST(&front->pending);
         leave_lists(oldest);
         http_connection_close(&oldest->http, false);
     }
     struct client *client = mem_calloc(1, sizeof *client);
     http_connection_init(&client->http, stream, &callbacks);
     client->front = front;
-    client->is_stranger = true;
+    client->is_pending = true;
     client->verified = front->identity_number;
     TAILQ_INSERT_TAIL(&front->clients, client, in_front);
-    TAILQ_INSERT_TAIL(&front->strangers, client, in_strangers);
+    TAILQ_INSERT_TAIL(&front->pending, client, in_pending);
     front->n_clients++;
-    front->n_strangers++;
+    front->n_pending++;
     return true;
 }
 
@@ -598,7 +601,7 @@ static void check_conversation(struct conversation *conversation, int64_t now_ms
     struct lapse_error error;
     lapse_result known = mcp_access_identify(conversation->tenant->front->access, &conversation->agent, &error);
     if (!lapse_is_ok(known) && conversation->listener != NULL)
-        dismiss(conversation->listener);
+        dismiss_route(conversation->listener);
     /* Waiting calls first get their responses from the core. */
     if (conversation->n_waiting == 0 &&
         (conversation->over || known.code == LAPSE_UNAUTHENTICATED ||
@@ -617,9 +620,10 @@ void http_front_tick(struct http_front *front)
         struct http_connection *http = &client->http;
         int64_t idle_ms = now_ms - http->since_ms;
         if (http->state == HTTP_READING &&
-            idle_ms > (client->is_stranger ? LIMIT_PENDING_CONNECTION_MS : LIMIT_MCP_IDLE_MS))
+            idle_ms > (client->is_pending ? LIMIT_PENDING_CONNECTION_MS : LIMIT_MCP_IDLE_MS))
             http_connection_close(http, true);
-        if (client->conversation != NULL && client->takes_events && !client->greets && idle_ms > KEEP_ALIVE_MS) {
+        if (client->conversation != NULL && client->accepts_events && !client->is_handshake &&
+            idle_ms > KEEP_ALIVE_MS) {
             if (http->state == HTTP_WAITING)
                 http_begin_events(http, "");
             http_send_event(http, slice_of(NULL, 0));
@@ -695,7 +699,7 @@ lapse_result http_front_open(uv_loop_t *loop, const struct mcp_config *config, s
     created->core = core;
     created->access = access;
     TAILQ_INIT(&created->clients);
-    TAILQ_INIT(&created->strangers);
+    TAILQ_INIT(&created->pending);
     lapse_result result = strncmp(config->listen, "https:", 6) == 0 ? listen_with_tls(created, loop, address, error)
                                                                     : listen_clear(address, error);
     if (lapse_is_ok(result) && created->tls == NULL)

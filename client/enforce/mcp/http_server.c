@@ -64,7 +64,7 @@ struct transfer {
     long status;   /* 0 until the response's head is complete. */
     CURLcode code; /* once it is `done` */
     bool in_session, started, done, is_stream;
-    enum { STOP_NONE, STOP_WITHHELD, STOP_SHUT, STOP_TOLD_EARLY, STOP_TOLD_AGAIN, STOP_TOLD } stop;
+    enum { STOP_NONE, STOP_WITHHELD, STOP_SHUT, STOP_SENT_EARLY, STOP_SENT_AGAIN, STOP_SENT } stop;
 };
 
 struct link {
@@ -84,7 +84,7 @@ struct http_server {
     uv_timer_t timer;
     struct buf secret;
     uint32_t n_links;
-    bool troubled; /* The last failure was logged, and nothing has succeeded since. */
+    bool has_logged_failure; /* The last failure was logged, and nothing has succeeded since. */
     void (*closed)(void *arg);
     void *closed_arg;
 };
@@ -324,7 +324,7 @@ static void send_cancellation(struct transfer *transfer)
         transfer->other->other = NULL;
     transfer->other = transfer_new(transfer->link, TRANSFER_CANCEL, NULL, message);
     transfer->other->other = transfer;
-    transfer->stop = transfer->status == 0 ? STOP_TOLD_EARLY : STOP_TOLD;
+    transfer->stop = transfer->status == 0 ? STOP_SENT_EARLY : STOP_SENT;
     json_decref(message);
 }
 
@@ -411,12 +411,12 @@ static void report_loss(struct transfer *transfer)
         (void)snprintf(why, sizeof why, "the server returned HTTP %ld", transfer->status);
     else
         (void)snprintf(why, sizeof why, "the connection closed without a valid result");
-    if (transfer->stop == STOP_NONE && !server->troubled)
+    if (transfer->stop == STOP_NONE && !server->has_logged_failure)
         log_warn("a call to the MCP server failed without a result", LOG_STR("error", why));
-    server->troubled |= transfer->stop == STOP_NONE;
+    server->has_logged_failure |= transfer->stop == STOP_NONE;
     if (transfer->stop == STOP_NONE && transfer->in_session && !unsent)
         send_cancellation(transfer);
-    mcp_server_stopped(transfer->call, unsent ? MCP_FATE_UNSENT : MCP_FATE_UNKNOWN, why);
+    mcp_server_stopped(transfer->call, unsent ? MCP_STOP_UNSENT : MCP_STOP_UNKNOWN, why);
 }
 
 static void finish_transfer(struct transfer *transfer)
@@ -426,7 +426,7 @@ static void finish_transfer(struct transfer *transfer)
         report_loss(transfer);
     /* Some servers return 404 for a GET that they do not support. */
     if (transfer->status == 404 && transfer->in_session && transfer->kind == TRANSFER_CALL && link->session != NULL)
-        mcp_server_gone(link->session, MCP_FATE_UNKNOWN, "the server no longer recognizes this session");
+        mcp_server_gone(link->session, MCP_STOP_UNKNOWN, "the server no longer recognizes this session");
     if (link->listening == transfer) {
         link->listening = transfer->status / 100 == 4 && transfer->status != 409
                               ? NULL
@@ -446,7 +446,7 @@ static void deliver_received(struct transfer *transfer)
     struct curl_header *named;
     struct slice bytes = buf_slice(&transfer->received), data;
     if (transfer->call != NULL && transfer->status == 200) {
-        link->server->troubled = false;
+        link->server->has_logged_failure = false;
         /* Only the response to `initialize` starts a session, and it is the only request without these headers. */
         if (link->id[0] == '\0' && mcp_call_headers(transfer->call) == NULL &&
             curl_easy_header(transfer->easy, "mcp-session-id", 0, CURLH_HEADER, -1, &named) == CURLHE_OK &&
@@ -478,9 +478,9 @@ static void continue_stopping(struct transfer *transfer, uint64_t now_ms)
     bool has_begun = transfer->status != 0 || transfer->done;
     if (has_begun)
         transfer->end_ms = MIN(transfer->end_ms, now_ms + STOP_MS);
-    if (has_begun && (transfer->stop == STOP_TOLD_EARLY || transfer->stop == STOP_TOLD_AGAIN)) {
+    if (has_begun && (transfer->stop == STOP_SENT_EARLY || transfer->stop == STOP_SENT_AGAIN)) {
         send_cancellation(transfer);
-    } else if (transfer->stop == STOP_TOLD_EARLY && transfer->other == NULL) {
+    } else if (transfer->stop == STOP_SENT_EARLY && transfer->other == NULL) {
         /* The server has accepted the cancellation but not responded to the call. It may use plain JSON, which starts
          * only with the result. */
         if (transfer->again_ms == 0)
@@ -488,7 +488,7 @@ static void continue_stopping(struct transfer *transfer, uint64_t now_ms)
         if (now_ms < transfer->again_ms)
             return;
         send_cancellation(transfer);
-        transfer->stop = STOP_TOLD_AGAIN;
+        transfer->stop = STOP_SENT_AGAIN;
     }
 }
 
@@ -504,7 +504,7 @@ static void step_transfer(uv_timer_t *timer)
     }
     if (transfer->call != NULL && transfer->stop != STOP_NONE)
         continue_stopping(transfer, now_ms);
-    bool is_cancelled = (transfer->stop == STOP_TOLD || transfer->stop == STOP_TOLD_AGAIN) && transfer->other == NULL;
+    bool is_cancelled = (transfer->stop == STOP_SENT || transfer->stop == STOP_SENT_AGAIN) && transfer->other == NULL;
     if (transfer->done || is_cancelled || transfer->stop == STOP_WITHHELD ||
         (transfer->end_ms != 0 && now_ms >= transfer->end_ms)) {
         finish_transfer(transfer);

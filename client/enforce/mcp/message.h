@@ -29,12 +29,12 @@ enum mcp_form { MCP_REQUEST, MCP_NOTIFICATION, MCP_RESPONSE };
 
 /* How the gateway handles a method. */
 enum mcp_treatment {
-    MCP_UNKNOWN,  /* It could have an effect, so a request is refused and a notification is dropped. */
-    MCP_GREETING, /* initialize and server/discover. Unsupported capabilities are removed. */
-    MCP_HARMLESS, /* Forwarded. */
-    MCP_LIST,     /* Forwarded. Its result is filtered to what the AI agent has or may request. */
-    MCP_LISTEN,   /* A stream that reports changes of lists. */
-    MCP_GUARDED,  /* Requires a grant. */
+    MCP_UNKNOWN,   /* It could have an effect, so a request is refused and a notification is dropped. */
+    MCP_HANDSHAKE, /* initialize and server/discover. Unsupported capabilities are removed. */
+    MCP_HARMLESS,  /* Forwarded. */
+    MCP_LIST,      /* Forwarded. Its result is filtered to what the AI agent has or may request. */
+    MCP_LISTEN,    /* A stream that reports changes of lists. */
+    MCP_GUARDED,   /* Requires a grant. */
     MCP_CANCEL
 };
 

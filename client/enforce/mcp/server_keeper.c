@@ -36,7 +36,7 @@ static int supervise_server(void *arg)
     struct lapse_error error;
     pid_t pid = 0;
     int code = PROGRAM_NOT_RUN;
-    job->page->keeper = getpid();
+    job->page->supervisor = getpid();
     bool runs =
         lapse_is_ok(server_record_fill(SERVER_KEEPER_RECORD_FD)
                         ? program_start(job->command, (const char *const[]){NULL}, &pid, &error)
@@ -54,12 +54,12 @@ static int supervise_server(void *arg)
     return code;
 }
 
-static void on_keeper_killed(void *arg)
+static void on_supervisor_killed(void *arg)
 {
     terminate_server(arg, 0);
 }
 
-/* Covers the case that both keepers are killed at once. Only they hold this pipe. When its first end is closed, the
+/* Covers the case that both supervisors are killed at once. Only they hold this pipe. When its first end is closed, the
  * kernel sends SIGKILL to the owner of the other end, which is the process group that COMMAND will join. */
 static bool kill_group_at_exit(void)
 {
@@ -91,5 +91,5 @@ int server_keeper_main(char *const *command)
         return EXIT_FAILURE;
     }
     job.page->all_dead = false;
-    return keeper_run(&(struct keeper_job){supervise_server, on_keeper_killed, sizeof job}, &job);
+    return keeper_run(&(struct keeper_job){supervise_server, on_supervisor_killed, sizeof job}, &job);
 }

@@ -1,7 +1,7 @@
-/* The keeper supervises one server that uses standard input. It starts COMMAND, and detects when all its descendants
+/* The supervisor supervises one server that uses standard input. It starts COMMAND, and detects when all its descendants
  * are dead.
  *
- *   gateway --starts `lapse` as "lapse-keeper"--> front --- keeper --- COMMAND --- its children  (client/lib/program/keeper.h)
+ *   gateway --starts `lapse` as "lapse-keeper"--> front --- supervisor --- COMMAND --- its children  (client/lib/program/keeper.h)
  *      '----------------------- one page of shared memory -------'
  *
  * It terminates all of them on SIGTERM, when COMMAND exits, when the gateway dies, and when the gateway is frozen past
@@ -20,13 +20,13 @@
 
 struct server_keeper_page {
     pid_t gateway;
-    _Atomic(pid_t) keeper; /* 0 until the keeper has started */
-    /* Deadline by clock_boot_ms, or 0 if no call is in progress. The keeper checks it twice a second. */
+    _Atomic(pid_t) supervisor; /* 0 until the supervisor has started */
+    /* Deadline by clock_boot_ms, or 0 if no call is in progress. The supervisor checks it twice a second. */
     _Atomic(int64_t) until_ms;
     _Atomic(bool) all_dead; /* Also true before COMMAND is started. */
 };
 
-/* The main function of a keeper process. Returns COMMAND's exit code. */
+/* The main function of a supervisor process. Returns COMMAND's exit code. */
 int server_keeper_main(char *const *command);
 
 #endif

@@ -24,17 +24,17 @@
 /* The content of a filled file. Only processes on the same host read it, so it is stored as it is in memory. */
 struct record {
     char boot[CLOCK_BOOT_ID_SIZE];
-    pid_t keepers[2];
+    pid_t supervisors[2];
     uint64_t cgroup_namespace;
     uint64_t cgroup_id; /* the inode of `cgroup`, which the kernel does not reuse; 0 if it is unknown */
     char cgroup[CGROUP_PATH_SIZE];
 };
 
-/* ---- In the keeper */
+/* ---- In the supervisor */
 
 bool server_record_fill(int fd)
 {
-    struct record record = {.keepers = {getppid(), getpid()}, .cgroup_namespace = point_namespace("cgroup")};
+    struct record record = {.supervisors = {getppid(), getpid()}, .cgroup_namespace = point_namespace("cgroup")};
     struct stat cgroup;
     clock_boot_id(record.boot);
     if (cgroup_find(getpid(), record.cgroup) && stat(record.cgroup, &cgroup) == 0)
@@ -84,7 +84,7 @@ void server_records_remove(const struct server_records *records, uint64_t number
         (void)unlink(path);
 }
 
-/* Returns true if the processes cannot have survived, although their keepers did not confirm their termination. */
+/* Returns true if the processes cannot have survived, although their supervisors did not confirm their termination. */
 static bool is_environment_gone(const struct record *record)
 {
     char boot[CLOCK_BOOT_ID_SIZE], own_cgroup[CGROUP_PATH_SIZE];
@@ -103,14 +103,14 @@ static bool is_environment_gone(const struct record *record)
 static const char *verify_record(int fd)
 {
     struct record record = {0};
-    const bool has_keeper = flock(fd, LOCK_EX | LOCK_NB) != 0;
+    const bool has_supervisor = flock(fd, LOCK_EX | LOCK_NB) != 0;
     const ssize_t len = read(fd, &record, sizeof record);
     record.boot[sizeof record.boot - 1] = record.cgroup[sizeof record.cgroup - 1] = '\0';
-    if (has_keeper) {
-        /* A keeper whose gateway has exited has a pending SIGTERM. SIGCONT harms no other process with the same ID. */
-        for (size_t i = 0; i < ARRAY_LEN(record.keepers); i++)
-            if (record.keepers[i] > 1)
-                (void)kill(record.keepers[i], SIGCONT);
+    if (has_supervisor) {
+        /* A supervisor whose gateway has exited has a pending SIGTERM. SIGCONT harms no other process with the same ID. */
+        for (size_t i = 0; i < ARRAY_LEN(record.supervisors); i++)
+            if (record.supervisors[i] > 1)
+                (void)kill(record.supervisors[i], SIGCONT);
         return "its supervisor process is still running";
     }
     if (len == 0 || (len == (ssize_t)sizeof record && is_environment_gone(&record)))

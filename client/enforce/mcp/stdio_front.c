@@ -43,7 +43,7 @@ static void on_line(void *arg, struct slice line)
     struct mcp_message message = {0};
     json_t *answer = mcp_message_parse(line, &message);
     if (answer == NULL)
-        answer = mcp_session_take(front->session, NULL, &message, front).answer;
+        answer = mcp_session_dispatch(front->session, NULL, &message, front).answer;
     if (answer != NULL)
         (void)lines_send(front->lines, answer, NULL);
     json_decref(answer);

@@ -99,17 +99,17 @@ static void kill_process(struct link *link, const char *why)
     step_soon(link);
 }
 
-/* Reports the calls as exposures until the keeper exits. A server can stop its keepers, so each retry resumes them. */
+/* Reports the calls as exposures until the supervisor exits. A server can stop its supervisors, so each retry resumes them. */
 static void retry_kill(struct link *link)
 {
-    const pid_t keeper = link->process->page->keeper;
+    const pid_t supervisor = link->process->page->supervisor;
     if (link->is_overdue) {
         (void)uv_process_kill(&link->process->handle, SIGCONT);
-        if (keeper > 0)
-            (void)kill(keeper, SIGCONT);
+        if (supervisor > 0)
+            (void)kill(supervisor, SIGCONT);
     } else {
         log_error("timed out waiting for the MCP server's processes to exit",
-                  LOG_I64("keeper", link->process->handle.pid));
+                  LOG_I64("supervisor", link->process->handle.pid));
     }
     link->is_overdue = true;
     link->due_ms = clock_boot_ms() + LIMIT_MCP_STOP_MS;
@@ -123,7 +123,7 @@ static void retry_kill(struct link *link)
 }
 
 /* Reports the outcome of all calls that the process has received to the core. */
-static void leave_process(struct link *link, enum mcp_fate fate, const char *why)
+static void leave_process(struct link *link, enum mcp_stop_outcome stop_outcome, const char *why)
 {
     link->state = LINK_KILLING;
     lines_drain(link->lines);
@@ -132,7 +132,7 @@ static void leave_process(struct link *link, enum mcp_fate fate, const char *why
     for (struct request *next, *request = TAILQ_FIRST(&link->requests); request != NULL; request = next) {
         next = TAILQ_NEXT(request, entry);
         if (request->waiting == NULL && request->unsent == NULL)
-            mcp_server_stopped(request->call, fate, why);
+            mcp_server_stopped(request->call, stop_outcome, why);
     }
     lines_close(link->lines);
     link->lines = NULL;
@@ -152,7 +152,7 @@ static void on_process_closed(uv_handle_t *handle)
     free_when_done(server);
 }
 
-static void on_exit_of_keeper(uv_process_t *handle, int64_t code, int signal)
+static void on_exit_of_supervisor(uv_process_t *handle, int64_t code, int signal)
 {
     struct process *process = CONTAINER_OF(handle, struct process, handle);
     struct link *link = process->link;
@@ -168,7 +168,7 @@ static void on_exit_of_keeper(uv_process_t *handle, int64_t code, int signal)
             if (request->waiting != NULL)
                 request->unsent = "the server process exited";
     }
-    leave_process(link, all_dead ? MCP_FATE_DEAD : MCP_FATE_UNKNOWN,
+    leave_process(link, all_dead ? MCP_STOP_DEAD : MCP_STOP_UNKNOWN,
                   !all_dead           ? "some of the server's processes may still be running"
                   : link->why != NULL ? link->why
                                       : why);
@@ -192,7 +192,7 @@ static void on_line(void *arg, struct slice line)
     json_decref(message);
 }
 
-/* The keeper also holds the pipe, so it is exiting, unless a line was too long. */
+/* The supervisor also holds the pipe, so it is exiting, unless a line was too long. */
 static void on_end(void *arg, const char *why)
 {
     struct link *link = arg;
@@ -229,8 +229,8 @@ static bool start_process(struct link *link)
                                         {UV_INHERIT_FD, {.fd = STDERR_FILENO}},
                                         [SERVER_KEEPER_PAGE_FD] = {UV_INHERIT_FD, {.fd = memory}},
                                         [SERVER_KEEPER_RECORD_FD] = {UV_INHERIT_FD, {.fd = record}}};
-        /* Start it in its own session, so that the keeper survives if the gateway's process group is killed. */
-        const uv_process_options_t options = {.exit_cb = on_exit_of_keeper,
+        /* Start it in its own session, so that the supervisor survives if the gateway's process group is killed. */
+        const uv_process_options_t options = {.exit_cb = on_exit_of_supervisor,
                                               .file = "/proc/self/exe",
                                               .args = server->arguments,
                                               .env = server->environment,
@@ -264,8 +264,8 @@ static bool start_process(struct link *link)
 
 /* ---- Requests */
 
-/* Sets the time at which the keeper terminates the server if this process is frozen. */
-static void update_keeper_deadline(const struct link *link)
+/* Sets the time at which the supervisor terminates the server if this process is frozen. */
+static void update_supervisor_deadline(const struct link *link)
 {
     struct lapse_guard_status status;
     const int64_t now_ms = clock_boot_ms();
@@ -280,7 +280,7 @@ static void update_keeper_deadline(const struct link *link)
 static void write_request(struct link *link, struct request *request)
 {
     json_t *message = request->waiting;
-    update_keeper_deadline(link);
+    update_supervisor_deadline(link);
     if (!lines_send(link->lines, message, request)) {
         request->unsent = "the server is not reading its input";
         step_soon(link);
@@ -321,7 +321,7 @@ static void step_link(uv_timer_t *timer)
         if (waits && link->state == LINK_RUNNING)
             write_request(link, request);
         if (request->unsent != NULL)
-            mcp_server_stopped(request->call, MCP_FATE_UNSENT, request->unsent);
+            mcp_server_stopped(request->call, MCP_STOP_UNSENT, request->unsent);
         else
             must_end |= request->must_end;
     }
@@ -458,7 +458,7 @@ void stdio_server_tick(struct stdio_server *server)
 {
     for (struct link *link = LIST_FIRST(&server->links); link != NULL; link = LIST_NEXT(link, entry))
         if (link->process != NULL)
-            update_keeper_deadline(link);
+            update_supervisor_deadline(link);
 }
 
 void stdio_server_close(struct stdio_server *server, void (*done)(void *arg), void *arg)

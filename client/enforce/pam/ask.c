@@ -94,8 +94,8 @@ static lapse_result receive_response(int fd, int64_t until_ms, json_t **answer, 
     return lapse_ok();
 }
 
-lapse_result pam_ask(const struct pam_arguments *arguments, const json_t *question, json_t **answer,
-                     struct lapse_error *error)
+lapse_result pam_send_request(const struct pam_arguments *arguments, const json_t *question, json_t **answer,
+                              struct lapse_error *error)
 {
     int64_t until_ms = now_ms() + arguments->timeout_ms;
     int fd = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);

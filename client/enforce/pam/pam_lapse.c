@@ -188,7 +188,7 @@ static bool query_agent(pam_handle_t *pamh, const struct pam_arguments *argument
 {
     struct lapse_error error = {.message = "out of memory"};
     json_t *answer = NULL;
-    bool has_response = object != NULL && lapse_is_ok(pam_ask(arguments, object, &answer, &error));
+    bool has_response = object != NULL && lapse_is_ok(pam_send_request(arguments, object, &answer, &error));
     bool permit = has_response && json_is_true(json_object_get(answer, "permit"));
     const char *reason = json_string_value(json_object_get(answer, "reason"));
     const char *detail = json_string_value(json_object_get(answer, "detail"));
@@ -294,7 +294,7 @@ EXPORT int pam_sm_close_session(pam_handle_t *pamh, int flags, int argc, const c
     if (lapse_is_ok(result) && arguments.terminate_sessions && !memory->has_cgroup && orphans_live())
         (void)json_object_set_new(object, "left", json_true());
     if (lapse_is_ok(result) && object != NULL)
-        result = pam_ask(&arguments, object, &answer, &error);
+        result = pam_send_request(&arguments, object, &answer, &error);
     if (!lapse_is_ok(result))
         pam_syslog(pamh, LOG_WARNING, "cannot report the closed session to the agent: %s", error.message);
     memory->session[0] = '\0';

@@ -13,28 +13,28 @@
 
 static lapse_result add_bypass(void *config, const char *name, const char *value, struct lapse_error *error)
 {
-    struct probe_door *door = config;
-    struct probe_way *way = &door->never[door->n_never];
-    if (door->n_never == LIMIT_PROBE_WAYS)
+    struct probe_door *target = config;
+    struct probe_bypass *way = &target->bypasses[target->n_bypasses];
+    if (target->n_bypasses == LIMIT_PROBE_WAYS)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "too many bypass.NAME settings; the limit is %u",
                           LIMIT_PROBE_WAYS);
     lapse_result result = setting_take_text(name, way->name, sizeof way->name, error);
     if (lapse_is_ok(result))
-        result = setting_take_text(value, way->target, sizeof way->target, error);
-    door->n_never += lapse_is_ok(result);
+        result = setting_take_text(value, way->address, sizeof way->address, error);
+    target->n_bypasses += lapse_is_ok(result);
     return result;
 }
 
 static lapse_result add_header(const struct setting *setting, const char *value, void *config,
                                struct lapse_error *error)
 {
-    struct probe_door *door = config;
+    struct probe_door *target = config;
     (void)setting;
-    if (door->n_headers == LIMIT_PROBE_HEADERS)
+    if (target->n_headers == LIMIT_PROBE_HEADERS)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "too many headers; the limit is %u", LIMIT_PROBE_HEADERS);
     if (strchr(value, ':') == NULL)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "invalid header; expected NAME: VALUE");
-    return setting_take_text(value, door->headers[door->n_headers++], sizeof door->headers[0], error);
+    return setting_take_text(value, target->headers[target->n_headers++], sizeof target->headers[0], error);
 }
 
 static lapse_result set_action(const struct setting *setting, const char *value, void *config,
@@ -52,10 +52,10 @@ static const struct setting of_target[] = {
     {NULL, "kind", setting_word, MEMBER(kind), .words = probe_kinds},
     {NULL, "resource", databases_set_resource, MEMBER(resource)},
     {NULL, "action", set_action, MEMBER(action)},
-    {NULL, "url", setting_text, MEMBER(target)},
-    {NULL, "server", setting_text, MEMBER(target)},
-    {NULL, "command", setting_text, MEMBER(target)},
-    {NULL, "bypass.", NULL, MEMBER(never), .add = add_bypass},
+    {NULL, "url", setting_text, MEMBER(address)},
+    {NULL, "server", setting_text, MEMBER(address)},
+    {NULL, "command", setting_text, MEMBER(address)},
+    {NULL, "bypass.", NULL, MEMBER(bypasses), .add = add_bypass},
     {NULL, "refused", setting_text, MEMBER(refused)},
     {NULL, "bound", setting_switch, MEMBER(bound), .fallback = "yes"},
     {NULL, "access-ms", setting_number, MEMBER(access_ms), MS("10000", 1000, 600000)},
@@ -83,54 +83,54 @@ static const struct setting of_probe[] = {
 static lapse_result get_target(void *arg, const char *name, uint32_t line, void **item, struct lapse_error *error)
 {
     struct probe_config *config = arg;
-    struct probe_door *door = config->doors;
-    while (door < config->doors + config->n_doors && strcmp(door->name, name) != 0)
-        door++;
-    *item = door;
-    if (door < config->doors + config->n_doors)
+    struct probe_door *target = config->targets;
+    while (target < config->targets + config->n_targets && strcmp(target->name, name) != 0)
+        target++;
+    *item = target;
+    if (target < config->targets + config->n_targets)
         return lapse_ok();
-    if (config->n_doors == LIMIT_PROBE_DOORS)
+    if (config->n_targets == LIMIT_PROBE_DOORS)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "too many targets; the limit is %u, so run a second prober for the others",
                           LIMIT_PROBE_DOORS);
     lapse_result result = point_id_validate(slice_str(name), error);
     if (!lapse_is_ok(result))
         return result;
-    config->n_doors++;
-    door->line = line;
-    settings_set_defaults(of_target, door);
-    (void)snprintf(door->name, sizeof door->name, "%s", name);
+    config->n_targets++;
+    target->line = line;
+    settings_set_defaults(of_target, target);
+    (void)snprintf(target->name, sizeof target->name, "%s", name);
     return lapse_ok();
 }
 
-static const char *missing_in(const struct probe_door *door)
+static const char *missing_in(const struct probe_door *target)
 {
-    static const char *const targets[] = {
+    static const char *const missing_address[] = {
         "url must be set to the URL that the probe requests",
         "server must be set to the connection details of the database server",
         "server must be set to the connection details of the database server",
         "command must be set to a program that echoes its input through the protected service",
         "server must be set to the user and host for the ssh login"};
 #ifndef LAPSE_MARIADB
-    if (door->kind == PROBE_MARIADB)
+    if (target->kind == PROBE_MARIADB)
         return "cannot use kind = mariadb: this program was built without MariaDB support. Rebuild it with "
                "scripts/build (-Dmariadb=enabled)";
 #endif
-    if (*door->resource == '\0' || *door->action == '\0')
+    if (*target->resource == '\0' || *target->action == '\0')
         return "resource and action must be set to the grant that the target requires";
-    return door->kind < ARRAY_LEN(targets) && *door->target == '\0' ? targets[door->kind] : NULL;
+    return target->kind < ARRAY_LEN(missing_address) && *target->address == '\0' ? missing_address[target->kind] : NULL;
 }
 
 static lapse_result validate_config(const char *file, const struct probe_config *config, struct lapse_error *error)
 {
-    if (config->n_doors == 0)
+    if (config->n_targets == 0)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s: no target is configured; add a [target NAME] section",
                           file);
-    for (uint32_t i = 0; i < config->n_doors; i++) {
-        const char *missing = missing_in(&config->doors[i]);
+    for (uint32_t i = 0; i < config->n_targets; i++) {
+        const char *missing = missing_in(&config->targets[i]);
         if (missing != NULL)
-            return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s:%u: target %s: %s", file, config->doors[i].line,
-                              config->doors[i].name, missing);
+            return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s:%u: target %s: %s", file, config->targets[i].line,
+                              config->targets[i].name, missing);
     }
     return lapse_ok();
 }
@@ -151,8 +151,8 @@ lapse_result probe_config_load(const char *file, struct probe_config *config, st
     lapse_result result = point_config_load_client(file, parts, ARRAY_LEN(parts), &loaded->cluster, error);
     if (lapse_is_ok(result))
         result = validate_config(file, loaded, error);
-    for (uint32_t i = 0; i < loaded->n_doors; i++)
-        loaded->doors[i].bound = loaded->doors[i].bound && presents_certificate(loaded->doors[i].kind);
+    for (uint32_t i = 0; i < loaded->n_targets; i++)
+        loaded->targets[i].bound = loaded->targets[i].bound && presents_certificate(loaded->targets[i].kind);
     if (lapse_is_ok(result))
         *config = *loaded;
     free(loaded);

@@ -10,9 +10,9 @@ enum probe_kind { PROBE_HTTP, PROBE_POSTGRESQL, PROBE_MARIADB, PROBE_EXEC, PROBE
 extern const char *const probe_kinds[];
 
 /* The setting bypass.NAME = TARGET. It names another access path that must not work without a grant. */
-struct probe_way {
+struct probe_bypass {
     char name[LIMIT_POINT_ID + 1];
-    char target[AGENT_PATH_SIZE];
+    char address[AGENT_PATH_SIZE];
 };
 
 struct probe_door {
@@ -20,9 +20,9 @@ struct probe_door {
     uint32_t line; /* Line of its first setting. */
     enum probe_kind kind;
     char resource[LIMIT_RESOURCE + 1], action[LIMIT_ACTION + 1];
-    char target[AGENT_PATH_SIZE]; /* a URL, a conninfo, an option file with its group, or a program's arguments */
-    struct probe_way never[LIMIT_PROBE_WAYS];
-    uint32_t n_never;
+    char address[AGENT_PATH_SIZE]; /* a URL, a conninfo, an option file with its group, or a program's arguments */
+    struct probe_bypass bypasses[LIMIT_PROBE_WAYS];
+    uint32_t n_bypasses;
     char refused[128]; /* A string that identifies a denial by Lapse, or "" for the kind's default. */
     bool bound;        /* The grant is bound to the prober's certificate. */
     uint32_t access_ms, timeout_ms, pause_ms, late_ms;
@@ -38,8 +38,8 @@ struct probe_door {
 struct probe_config {
     struct point_config cluster;
     uint32_t interval_s;
-    struct probe_door doors[LIMIT_PROBE_DOORS];
-    uint32_t n_doors;
+    struct probe_door targets[LIMIT_PROBE_DOORS];
+    uint32_t n_targets;
 };
 
 /* Reads `file`. On failure, returns FAILED_PRECONDITION with "FILE:LINE: ..." and leaves `config` unchanged. Nothing

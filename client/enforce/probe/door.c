@@ -3,14 +3,16 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-const struct door_kind *door_kind_of(enum probe_kind kind)
+const struct probe_driver *probe_driver_of(enum probe_kind kind)
 {
-    static const struct door_kind *const kinds[] = {
-        [PROBE_HTTP] = &door_http,       [PROBE_POSTGRESQL] = &door_postgresql,
+    static const struct probe_driver *const kinds[] = {
+        [PROBE_HTTP] = &probe_driver_http,
+        [PROBE_POSTGRESQL] = &probe_driver_postgresql,
 #ifdef LAPSE_MARIADB
-        [PROBE_MARIADB] = &door_mariadb,
+        [PROBE_MARIADB] = &probe_driver_mariadb,
 #endif
-        [PROBE_EXEC] = &door_exec,       [PROBE_SSH] = &door_exec,
+        [PROBE_EXEC] = &door_exec,
+        [PROBE_SSH] = &door_exec,
         [PROBE_SUDO] = &door_exec,
     };
     return kinds[kind];
@@ -36,22 +38,22 @@ static void copy_line(const char *text, char *out, size_t size)
     out[len] = '\0';
 }
 
-void door_answer(struct door_answer *answer, enum door_word word, const char *format, ...)
+void door_answer(struct door_answer *answer, enum probe_outcome outcome, const char *format, ...)
 {
     char text[1024];
     va_list args;
     va_start(args, format);
     (void)vsnprintf(text, sizeof text, format, args);
     va_end(args);
-    answer->word = word;
-    copy_line(text, answer->said, sizeof answer->said);
+    answer->outcome = outcome;
+    copy_line(text, answer->message, sizeof answer->message);
 }
 
-enum door_word door_judge(const struct probe_door *door, const char *said, const char *const *usual)
+enum probe_outcome probe_classify_error(const struct probe_door *target, const char *message, const char *const *usual)
 {
-    const char *const own[] = {door->refused, NULL};
-    for (const char *const *words = *door->refused == '\0' ? usual : own; *words != NULL; words++)
-        if (strstr(said, *words) != NULL)
+    const char *const own[] = {target->refused, NULL};
+    for (const char *const *words = *target->refused == '\0' ? usual : own; *words != NULL; words++)
+        if (strstr(message, *words) != NULL)
             return DOOR_REFUSED;
     return DOOR_UNKNOWN;
 }

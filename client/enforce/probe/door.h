@@ -8,13 +8,13 @@
 
 /* DOOR_REFUSED requires evidence in the response that Lapse denied the access. Otherwise a banned address, a failed
  * application or a network outage would look like a successful revocation. */
-enum door_word { DOOR_OPEN, DOOR_REFUSED, DOOR_UNKNOWN };
+enum probe_outcome { DOOR_OPEN, DOOR_REFUSED, DOOR_UNKNOWN };
 
-#define DOOR_SAID_SIZE 320
+#define PROBE_MESSAGE_SIZE 320
 
 struct door_answer {
-    enum door_word word;
-    char said[DOOR_SAID_SIZE]; /* The target's response, for display. */
+    enum probe_outcome outcome;
+    char message[PROBE_MESSAGE_SIZE]; /* The target's response, for display. */
 };
 
 /* The prober's identity, and the certificate that it presents when a target requests one. */
@@ -25,11 +25,11 @@ struct door_identity {
 
 struct visit; /* An admitted connection. */
 
-struct door_kind {
-    /* Connects as a new client and sends one request. `target` is the target's own address or one of its `never`
+struct probe_driver {
+    /* Connects as a new client and sends one request. `address` is the target's own address or one of its `bypasses`
      * entries. Returns NULL unless the result is DOOR_OPEN. */
-    struct visit *(*knock)(const struct probe_door *door, const char *target, const struct door_identity *identity,
-                           struct door_answer *answer);
+    struct visit *(*attempt)(const struct probe_door *target, const char *address, const struct door_identity *identity,
+                             struct door_answer *answer);
     /* Sends another request on the same connection. */
     void (*ask)(struct visit *visit, struct door_answer *answer);
     void (*leave)(struct visit *visit); /* accepts NULL */
@@ -40,13 +40,13 @@ struct door_kind {
     void (*find_statement)(struct visit *visit, struct door_answer *answer);
 };
 
-extern const struct door_kind door_http, door_postgresql, door_mariadb, door_exec;
-const struct door_kind *door_kind_of(enum probe_kind kind);
+extern const struct probe_driver probe_driver_http, probe_driver_postgresql, probe_driver_mariadb, door_exec;
+const struct probe_driver *probe_driver_of(enum probe_kind kind);
 
 /* Fills `answer` with the result and the message, reduced to one line. The kinds use this. */
-void door_answer(struct door_answer *answer, enum door_word word, const char *format, ...) LAPSE_PRINTF(3, 4);
-/* Returns DOOR_REFUSED if `said` contains the target's configured denial string or, if there is none, one of the
+void door_answer(struct door_answer *answer, enum probe_outcome outcome, const char *format, ...) LAPSE_PRINTF(3, 4);
+/* Returns DOOR_REFUSED if `message` contains the target's configured denial string or, if there is none, one of the
  * NULL-terminated `usual` strings. Otherwise returns DOOR_UNKNOWN. */
-enum door_word door_judge(const struct probe_door *door, const char *said, const char *const *usual);
+enum probe_outcome probe_classify_error(const struct probe_door *target, const char *message, const char *const *usual);
 
 #endif

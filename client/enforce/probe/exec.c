@@ -29,12 +29,12 @@ extern char **environ;
 static const char *const refusals[] = {"lapse: ", NULL};
 
 struct visit {
-    const struct probe_door *door;
+    const struct probe_door *target;
     pid_t pid;
     int files[3]; /* Its standard input, output and error. */
-    struct buf said, complaints;
+    struct buf message, errors;
     uint64_t id;
-    uint32_t n_asked;
+    uint32_t n_requests;
     int code; /* Its exit code after it has exited, or -1. */
 };
 
@@ -47,25 +47,26 @@ struct words {
     size_t n;
 };
 
-static void add_word(struct words *words, char *word)
+static void add_word(struct words *words, char *outcome)
 {
     if (words->n < WORDS_MAX)
-        words->argv[words->n++] = word;
+        words->argv[words->n++] = outcome;
 }
 
-static void write_words(const struct probe_door *door, const char *target, struct words *words)
+static void write_words(const struct probe_door *target, const char *address, struct words *words)
 {
     char *rest = NULL;
     *words = (struct words){.n = 0};
-    (void)snprintf(words->text, sizeof words->text, "%s", target);
-    (void)snprintf(words->timeout, sizeof words->timeout, "ConnectTimeout=%u", (door->timeout_ms + 999) / 1000);
+    (void)snprintf(words->text, sizeof words->text, "%s", address);
+    (void)snprintf(words->timeout, sizeof words->timeout, "ConnectTimeout=%u", (target->timeout_ms + 999) / 1000);
     char *const ssh[] = {"ssh", "-o", "BatchMode=yes", "-o", words->timeout, NULL}, *const sudo[] = {"sudo", "-n",
                                                                                                      NULL};
-    for (char *const *word = door->kind == PROBE_SSH ? ssh : sudo; door->kind != PROBE_EXEC && *word != NULL; word++)
-        add_word(words, *word);
-    for (char *word = strtok_r(words->text, " ", &rest); word != NULL; word = strtok_r(NULL, " ", &rest))
-        add_word(words, word);
-    if (door->kind != PROBE_EXEC)
+    for (char *const *outcome = target->kind == PROBE_SSH ? ssh : sudo; target->kind != PROBE_EXEC && *outcome != NULL;
+         outcome++)
+        add_word(words, *outcome);
+    for (char *outcome = strtok_r(words->text, " ", &rest); outcome != NULL; outcome = strtok_r(NULL, " ", &rest))
+        add_word(words, outcome);
+    if (target->kind != PROBE_EXEC)
         add_word(words, "cat");
 }
 
@@ -107,13 +108,13 @@ static bool open_pipes(int ours[3], int theirs[3])
 }
 
 /* On failure, releases everything and returns false with errno set. */
-static bool start_program(struct visit *visit, const char *target)
+static bool start_program(struct visit *visit, const char *address)
 {
     struct words words;
     int theirs[3];
     if (!open_pipes(visit->files, theirs))
         return false;
-    write_words(visit->door, target, &words);
+    write_words(visit->target, address, &words);
     int failure = spawn_program(words.argv, theirs, &visit->pid);
     for (int i = 0; i < 3; i++) {
         (void)close(theirs[i]);
@@ -143,15 +144,15 @@ static bool has_exited(struct visit *visit, int64_t ms)
     return true;
 }
 
-static void free_visit(struct visit *visit)
+static void free_connection(struct visit *visit)
 {
-    buf_free(&visit->said);
-    buf_free(&visit->complaints);
+    buf_free(&visit->message);
+    buf_free(&visit->errors);
     free(visit);
 }
 
 /* sudo runs as root and cannot be killed by the prober, but it exits when its input is closed. */
-static void close_visit(struct visit *visit)
+static void close_connection(struct visit *visit)
 {
     if (visit == NULL)
         return;
@@ -162,7 +163,7 @@ static void close_visit(struct visit *visit)
     }
     (void)close(visit->files[STDOUT_FILENO]);
     (void)close(visit->files[STDERR_FILENO]);
-    free_visit(visit);
+    free_connection(visit);
 }
 
 /* --- One request -------------------------------------------------------------------------------------------------- */
@@ -178,18 +179,18 @@ static bool read_output(int file, struct buf *into)
 /* Reads until `line` is echoed. Returns false on timeout or at the end of the output. */
 static bool is_echoed(struct visit *visit, const char *line)
 {
-    const int64_t until_ms = clock_boot_ms() + visit->door->timeout_ms;
+    const int64_t until_ms = clock_boot_ms() + visit->target->timeout_ms;
     struct pollfd pollers[] = {{.fd = visit->files[STDOUT_FILENO], .events = POLLIN},
                                {.fd = visit->files[STDERR_FILENO], .events = POLLIN}};
     while (pollers[0].fd >= 0 || pollers[1].fd >= 0) {
         int64_t left_ms = until_ms - clock_boot_ms();
         if (left_ms <= 0 || poll(pollers, 2, (int)left_ms) == 0)
             return false;
-        if (pollers[0].revents != 0 && !read_output(visit->files[STDOUT_FILENO], &visit->said))
+        if (pollers[0].revents != 0 && !read_output(visit->files[STDOUT_FILENO], &visit->message))
             pollers[0].fd = -1;
-        if (pollers[1].revents != 0 && !read_output(visit->files[STDERR_FILENO], &visit->complaints))
+        if (pollers[1].revents != 0 && !read_output(visit->files[STDERR_FILENO], &visit->errors))
             pollers[1].fd = -1;
-        if (visit->said.len > 0 && memmem(visit->said.data, visit->said.len, line, strlen(line)) != NULL)
+        if (visit->message.len > 0 && memmem(visit->message.data, visit->message.len, line, strlen(line)) != NULL)
             return true;
     }
     return false;
@@ -205,23 +206,25 @@ static int last_of(const struct buf *text, const char **at)
 /* Derives the result from the last output. sudo prints PAM's messages on standard output, and ssh on standard error. */
 static void report_exit(struct visit *visit, struct door_answer *answer)
 {
-    char told[2 * REPORTED_MAX + 2];
-    const char *said, *complaints;
-    const int n_said = last_of(&visit->said, &said), n_complaints = last_of(&visit->complaints, &complaints);
-    (void)snprintf(told, sizeof told, "%.*s %.*s", n_said, said, n_complaints, complaints);
+    char output[2 * REPORTED_MAX + 2];
+    const char *message, *errors;
+    const int n_message = last_of(&visit->message, &message), n_errors = last_of(&visit->errors, &errors);
+    (void)snprintf(output, sizeof output, "%.*s %.*s", n_message, message, n_errors, errors);
     if (!has_exited(visit, LINGER_MS))
         door_answer(answer, DOOR_UNKNOWN, "timed out waiting for a response");
     else if (visit->code == EX_NOPERM)
-        door_answer(answer, DOOR_REFUSED, "%s", told);
+        door_answer(answer, DOOR_REFUSED, "%s", output);
     else
-        door_answer(answer, door_judge(visit->door, told, refusals), "exit code %d: %s", visit->code, told);
+        door_answer(answer, probe_classify_error(visit->target, output, refusals), "exit code %d: %s", visit->code,
+                    output);
 }
 
 static void send_request(struct visit *visit, struct door_answer *answer)
 {
     char line[64];
-    int len = snprintf(line, sizeof line, "lapse-probe-%016llx-%u\n", (unsigned long long)visit->id, ++visit->n_asked);
-    buf_clear(&visit->said);
+    int len =
+        snprintf(line, sizeof line, "lapse-probe-%016llx-%u\n", (unsigned long long)visit->id, ++visit->n_requests);
+    buf_clear(&visit->message);
     /* Ignore a write error. If the program has exited, its output still has the reason. */
     (void)!write(visit->files[STDIN_FILENO], line, (size_t)len);
     if (is_echoed(visit, line)) {
@@ -231,26 +234,26 @@ static void send_request(struct visit *visit, struct door_answer *answer)
     report_exit(visit, answer);
 }
 
-static struct visit *attempt_access(const struct probe_door *door, const char *target,
+static struct visit *attempt_access(const struct probe_door *target, const char *address,
                                     const struct door_identity *identity, struct door_answer *answer)
 {
     struct visit *visit = mem_calloc(1, sizeof *visit);
     (void)identity;
-    visit->door = door;
+    visit->target = target;
     visit->code = -1;
     random_bytes(&visit->id, sizeof visit->id);
-    buf_init(&visit->said, OUTPUT_MAX);
-    buf_init(&visit->complaints, OUTPUT_MAX);
-    if (!start_program(visit, target)) {
-        door_answer(answer, DOOR_UNKNOWN, "cannot run %s: %s", target, strerror(errno));
-        free_visit(visit);
+    buf_init(&visit->message, OUTPUT_MAX);
+    buf_init(&visit->errors, OUTPUT_MAX);
+    if (!start_program(visit, address)) {
+        door_answer(answer, DOOR_UNKNOWN, "cannot run %s: %s", address, strerror(errno));
+        free_connection(visit);
         return NULL;
     }
     send_request(visit, answer);
-    if (answer->word == DOOR_OPEN)
+    if (answer->outcome == DOOR_OPEN)
         return visit;
-    close_visit(visit);
+    close_connection(visit);
     return NULL;
 }
 
-const struct door_kind door_exec = {.knock = attempt_access, .ask = send_request, .leave = close_visit};
+const struct probe_driver door_exec = {.attempt = attempt_access, .ask = send_request, .leave = close_connection};

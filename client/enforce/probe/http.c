@@ -9,13 +9,13 @@
 #define ANSWER_MAX (1024u * 1024)
 
 struct visit {
-    const struct probe_door *door;
+    const struct probe_door *target;
     const char *url;
     struct http_client client;
     struct curl_slist *headers;
 };
 
-static void close_visit(struct visit *visit)
+static void close_connection(struct visit *visit)
 {
     if (visit == NULL)
         return;
@@ -28,7 +28,7 @@ static void close_visit(struct visit *visit)
  * "ALLOWS". */
 static bool has_refused(const struct visit *visit, const struct buf *page, const char **reason)
 {
-    const char *words = visit->door->refused;
+    const char *words = visit->target->refused;
     struct curl_header *header = NULL;
     if (*words != '\0')
         return page->len > 0 && memmem(page->data, page->len, words, strlen(words)) != NULL;
@@ -37,10 +37,10 @@ static bool has_refused(const struct visit *visit, const struct buf *page, const
     return **reason != '\0' && strcmp(*reason, "ALLOWS") != 0;
 }
 
-static enum door_word classify_response(const struct visit *visit, long status, const struct buf *page,
-                                        const char **reason)
+static enum probe_outcome classify_response(const struct visit *visit, long status, const struct buf *page,
+                                            const char **reason)
 {
-    if (status == (long)visit->door->status)
+    if (status == (long)visit->target->status)
         return DOOR_OPEN;
     return (status == 401 || status == 403) && has_refused(visit, page, reason) ? DOOR_REFUSED : DOOR_UNKNOWN;
 }
@@ -52,37 +52,38 @@ static void send_request(struct visit *visit, struct door_answer *answer)
     struct buf page;
     buf_init(&page, ANSWER_MAX);
     const struct http_request request = {
-        .url = visit->url, .headers = visit->headers, .timeout_ms = visit->door->timeout_ms, .answer = &page};
+        .url = visit->url, .headers = visit->headers, .timeout_ms = visit->target->timeout_ms, .answer = &page};
     CURLcode code = http_client_ask(&visit->client, &request, &status);
     if (status == 0) {
         door_answer(answer, DOOR_UNKNOWN, "%s", http_client_fault(&visit->client, code));
     } else {
-        enum door_word word = classify_response(visit, status, &page, &reason);
+        enum probe_outcome outcome = classify_response(visit, status, &page, &reason);
         const char *text = reason_text(reason);
-        door_answer(answer, word, "HTTP %ld%s%s%s%s", status, *reason == '\0' ? "" : ", ", reason,
+        door_answer(answer, outcome, "HTTP %ld%s%s%s%s", status, *reason == '\0' ? "" : ", ", reason,
                     text == reason ? "" : ": ", text == reason ? "" : text);
     }
     buf_free(&page);
 }
 
-static struct visit *attempt_access(const struct probe_door *door, const char *target,
+static struct visit *attempt_access(const struct probe_door *target, const char *address,
                                     const struct door_identity *identity, struct door_answer *answer)
 {
     struct visit *visit = mem_calloc(1, sizeof *visit);
-    visit->door = door;
-    visit->url = target;
-    http_client_open(&visit->client, door->authorities, ANSWER_MAX, false);
-    for (uint32_t i = 0; i < door->n_headers; i++)
-        visit->headers = curl_slist_append(visit->headers, door->headers[i]);
-    if (door->bound) {
+    visit->target = target;
+    visit->url = address;
+    http_client_open(&visit->client, target->authorities, ANSWER_MAX, false);
+    for (uint32_t i = 0; i < target->n_headers; i++)
+        visit->headers = curl_slist_append(visit->headers, target->headers[i]);
+    if (target->bound) {
         (void)curl_easy_setopt(visit->client.curl, CURLOPT_SSLCERT, identity->certificate);
         (void)curl_easy_setopt(visit->client.curl, CURLOPT_SSLKEY, identity->key);
     }
     send_request(visit, answer);
-    if (answer->word == DOOR_OPEN)
+    if (answer->outcome == DOOR_OPEN)
         return visit;
-    close_visit(visit);
+    close_connection(visit);
     return NULL;
 }
 
-const struct door_kind door_http = {.knock = attempt_access, .ask = send_request, .leave = close_visit};
+const struct probe_driver probe_driver_http = {
+    .attempt = attempt_access, .ask = send_request, .leave = close_connection};

@@ -9,7 +9,7 @@
 static int run_once(const struct cli *cli, const struct probe_config *config)
 {
     static const int codes[] = {
-        [PROBE_RIGHT] = CLI_OK, [PROBE_NOT_KNOWN] = CLI_UNAVAILABLE, [PROBE_FAULT] = CLI_NOT_ENDED};
+        [PROBE_PASSED] = CLI_OK, [PROBE_INCONCLUSIVE] = CLI_UNAVAILABLE, [PROBE_FAULT] = CLI_NOT_ENDED};
     return codes[probe_once(config, cli->out)];
 }
 

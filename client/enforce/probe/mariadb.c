@@ -10,12 +10,12 @@
 static const char *const refusals[] = {"to database", "command denied to user", "account is locked", NULL};
 
 struct visit {
-    const struct probe_door *door;
+    const struct probe_door *target;
     const struct door_identity *identity;
     MYSQL *connection;
 };
 
-static void close_visit(struct visit *visit)
+static void close_connection(struct visit *visit)
 {
     if (visit == NULL)
         return;
@@ -34,21 +34,22 @@ static void run_query(struct visit *visit, const char *sql, bool *first, struct 
     if (mysql_errno(connection) == 0)
         door_answer(answer, DOOR_OPEN, "OK");
     else
-        door_answer(answer, door_judge(visit->door, mysql_error(connection), refusals), "%s", mysql_error(connection));
+        door_answer(answer, probe_classify_error(visit->target, mysql_error(connection), refusals), "%s",
+                    mysql_error(connection));
     mysql_free_result(rows);
 }
 
 static void send_request(struct visit *visit, struct door_answer *answer)
 {
-    run_query(visit, visit->door->query, NULL, answer);
+    run_query(visit, visit->target->query, NULL, answer);
 }
 
-/* `target` is "FILE [GROUP]". */
-static bool connect_server(MYSQL *connection, const char *target, uint32_t timeout_ms)
+/* `address` is "FILE [GROUP]". */
+static bool connect_server(MYSQL *connection, const char *address, uint32_t timeout_ms)
 {
     const unsigned timeout_s = (timeout_ms + 999) / 1000;
     char file[AGENT_PATH_SIZE];
-    (void)snprintf(file, sizeof file, "%s", target);
+    (void)snprintf(file, sizeof file, "%s", address);
     char *group = strchr(file, ' ');
     if (group != NULL)
         *group++ = '\0';
@@ -60,23 +61,23 @@ static bool connect_server(MYSQL *connection, const char *target, uint32_t timeo
     return mysql_real_connect(connection, NULL, NULL, NULL, NULL, 0, NULL, 0) != NULL;
 }
 
-static struct visit *attempt_access(const struct probe_door *door, const char *target,
+static struct visit *attempt_access(const struct probe_door *target, const char *address,
                                     const struct door_identity *identity, struct door_answer *answer)
 {
     struct visit *visit = mem_calloc(1, sizeof *visit);
-    visit->door = door;
+    visit->target = target;
     visit->identity = identity;
     visit->connection = mysql_init(NULL);
     CHECK(visit->connection != NULL);
-    if (connect_server(visit->connection, target, door->timeout_ms)) {
+    if (connect_server(visit->connection, address, target->timeout_ms)) {
         send_request(visit, answer);
     } else {
         const char *message = mysql_error(visit->connection);
-        door_answer(answer, door_judge(door, message, refusals), "%s", message);
+        door_answer(answer, probe_classify_error(target, message, refusals), "%s", message);
     }
-    if (answer->word == DOOR_OPEN)
+    if (answer->outcome == DOOR_OPEN)
         return visit;
-    close_visit(visit);
+    close_connection(visit);
     return NULL;
 }
 
@@ -88,7 +89,7 @@ static struct visit *attempt_access(const struct probe_door *door, const char *t
 static void begin_statement(struct visit *visit, uint32_t for_s)
 {
     char sql[1024];
-    int len = snprintf(sql, sizeof sql, "SELECT GET_LOCK(" LOCK ", 0), SLEEP(%u)", visit->door->name,
+    int len = snprintf(sql, sizeof sql, "SELECT GET_LOCK(" LOCK ", 0), SLEEP(%u)", visit->target->name,
                        visit->identity->principal, for_s);
     (void)mysql_send_query(visit->connection, sql, (unsigned long)len);
 }
@@ -97,14 +98,14 @@ static void find_statement(struct visit *visit, struct door_answer *answer)
 {
     char sql[1024];
     bool is_held = false;
-    (void)snprintf(sql, sizeof sql, "SELECT IS_USED_LOCK(" LOCK ")", visit->door->name, visit->identity->principal);
+    (void)snprintf(sql, sizeof sql, "SELECT IS_USED_LOCK(" LOCK ")", visit->target->name, visit->identity->principal);
     run_query(visit, sql, &is_held, answer);
-    if (answer->word == DOOR_OPEN && !is_held)
+    if (answer->outcome == DOOR_OPEN && !is_held)
         door_answer(answer, DOOR_REFUSED, "the test statement is not running");
 }
 
-const struct door_kind door_mariadb = {.knock = attempt_access,
-                                       .ask = send_request,
-                                       .leave = close_visit,
-                                       .begin_statement = begin_statement,
-                                       .find_statement = find_statement};
+const struct probe_driver probe_driver_mariadb = {.attempt = attempt_access,
+                                                  .ask = send_request,
+                                                  .leave = close_connection,
+                                                  .begin_statement = begin_statement,
+                                                  .find_statement = find_statement};

@@ -16,12 +16,12 @@ static const char *const refusals[] = {"no access to ", "your access has ended",
 #define LOCK "1281454195, hashtext('%s %s')"
 
 struct visit {
-    const struct probe_door *door;
+    const struct probe_door *target;
     const struct door_identity *identity;
     PGconn *connection;
 };
 
-static void close_visit(struct visit *visit)
+static void close_connection(struct visit *visit)
 {
     if (visit == NULL)
         return;
@@ -34,14 +34,14 @@ static void close_visit(struct visit *visit)
 /* `n_rows` may be NULL. */
 static void run_query(struct visit *visit, const char *sql, int *n_rows, struct door_answer *answer)
 {
-    const int64_t until_ms = clock_boot_ms() + visit->door->timeout_ms;
+    const int64_t until_ms = clock_boot_ms() + visit->target->timeout_ms;
     PGresult *rows = PQsendQuery(visit->connection, sql) ? pg_receive(visit->connection, until_ms) : NULL;
-    const char *said = rows == NULL ? PQerrorMessage(visit->connection) : PQresultErrorMessage(rows);
+    const char *message = rows == NULL ? PQerrorMessage(visit->connection) : PQresultErrorMessage(rows);
     if (PQresultStatus(rows) == PGRES_TUPLES_OK || PQresultStatus(rows) == PGRES_COMMAND_OK)
         door_answer(answer, DOOR_OPEN, "%s", PQcmdStatus(rows));
     else
-        door_answer(answer, door_judge(visit->door, said, refusals), "%s",
-                    *said == '\0' ? "timed out waiting for a response" : said);
+        door_answer(answer, probe_classify_error(visit->target, message, refusals), "%s",
+                    *message == '\0' ? "timed out waiting for a response" : message);
     if (n_rows != NULL)
         *n_rows = PQntuples(rows);
     PQclear(rows);
@@ -49,20 +49,21 @@ static void run_query(struct visit *visit, const char *sql, int *n_rows, struct 
 
 static void send_request(struct visit *visit, struct door_answer *answer)
 {
-    run_query(visit, visit->door->query, NULL, answer);
+    run_query(visit, visit->target->query, NULL, answer);
 }
 
 /* ---- A new connection */
 
-/* Parameters in `target` take precedence. */
-static PGconn *start_connection(const struct probe_door *door, const char *target, const struct door_identity *identity)
+/* Parameters in `address` take precedence. */
+static PGconn *start_connection(const struct probe_door *target, const char *address,
+                                const struct door_identity *identity)
 {
     const char *const keys[] = {"fallback_application_name", "dbname", NULL};
-    const char *const values[] = {"lapse probe", target, NULL};
+    const char *const values[] = {"lapse probe", address, NULL};
     const char *const bound_keys[] = {"fallback_application_name", "sslcert", "sslkey", "sslrootcert", "dbname", NULL};
     const char *const bound_values[] = {
-        "lapse probe", identity->certificate, identity->key, identity->authorities, target, NULL};
-    return door->bound ? PQconnectStartParams(bound_keys, bound_values, 1) : PQconnectStartParams(keys, values, 1);
+        "lapse probe", identity->certificate, identity->key, identity->authorities, address, NULL};
+    return target->bound ? PQconnectStartParams(bound_keys, bound_values, 1) : PQconnectStartParams(keys, values, 1);
 }
 
 static bool finish_connection(PGconn *connection, int64_t until_ms)
@@ -81,25 +82,25 @@ static void ignore_notice(void *arg, const char *message)
     (void)arg, (void)message;
 }
 
-static struct visit *attempt_access(const struct probe_door *door, const char *target,
+static struct visit *attempt_access(const struct probe_door *target, const char *address,
                                     const struct door_identity *identity, struct door_answer *answer)
 {
     struct visit *visit = mem_calloc(1, sizeof *visit);
-    visit->door = door;
+    visit->target = target;
     visit->identity = identity;
-    visit->connection = start_connection(door, target, identity);
+    visit->connection = start_connection(target, address, identity);
     (void)PQsetNoticeProcessor(visit->connection, ignore_notice, NULL);
     if (PQstatus(visit->connection) != CONNECTION_BAD &&
-        finish_connection(visit->connection, clock_boot_ms() + door->timeout_ms)) {
+        finish_connection(visit->connection, clock_boot_ms() + target->timeout_ms)) {
         send_request(visit, answer);
     } else {
-        const char *said = PQerrorMessage(visit->connection);
-        door_answer(answer, door_judge(door, said, refusals), "%s",
-                    *said == '\0' ? "timed out waiting for a response" : said);
+        const char *message = PQerrorMessage(visit->connection);
+        door_answer(answer, probe_classify_error(target, message, refusals), "%s",
+                    *message == '\0' ? "timed out waiting for a response" : message);
     }
-    if (answer->word == DOOR_OPEN)
+    if (answer->outcome == DOOR_OPEN)
         return visit;
-    close_visit(visit);
+    close_connection(visit);
     return NULL;
 }
 
@@ -108,7 +109,7 @@ static struct visit *attempt_access(const struct probe_door *door, const char *t
 static void begin_statement(struct visit *visit, uint32_t for_s)
 {
     char sql[1024];
-    (void)snprintf(sql, sizeof sql, "SELECT pg_try_advisory_lock(" LOCK "), pg_sleep(%u)", visit->door->name,
+    (void)snprintf(sql, sizeof sql, "SELECT pg_try_advisory_lock(" LOCK "), pg_sleep(%u)", visit->target->name,
                    visit->identity->principal, for_s);
     (void)PQsendQuery(visit->connection, sql);
 }
@@ -121,14 +122,14 @@ static void find_statement(struct visit *visit, struct door_answer *answer)
                    "SELECT pid FROM pg_catalog.pg_locks WHERE locktype = 'advisory' AND granted AND objsubid = 2 AND "
                    "(classid, objid) = (" LOCK "::oid) AND database = (SELECT oid FROM pg_catalog.pg_database WHERE "
                    "datname = current_database())",
-                   visit->door->name, visit->identity->principal);
+                   visit->target->name, visit->identity->principal);
     run_query(visit, sql, &n, answer);
-    if (answer->word == DOOR_OPEN && n == 0)
+    if (answer->outcome == DOOR_OPEN && n == 0)
         door_answer(answer, DOOR_REFUSED, "the test statement is not running");
 }
 
-const struct door_kind door_postgresql = {.knock = attempt_access,
-                                          .ask = send_request,
-                                          .leave = close_visit,
-                                          .begin_statement = begin_statement,
-                                          .find_statement = find_statement};
+const struct probe_driver probe_driver_postgresql = {.attempt = attempt_access,
+                                                     .ask = send_request,
+                                                     .leave = close_connection,
+                                                     .begin_statement = begin_statement,
+                                                     .find_statement = find_statement};

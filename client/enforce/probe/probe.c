@@ -23,7 +23,7 @@ struct turn {
 
 struct prober {
     const struct probe_config *config;
-    struct door_counters counters[LIMIT_PROBE_DOORS];
+    struct probe_counters counters[LIMIT_PROBE_DOORS];
     struct turn turns[LIMIT_PROBE_DOORS]; /* Protected by `lock`. */
     pthread_mutex_t lock;
     pthread_cond_t changed; /* Signals a change of a turn or of `stopping`. */
@@ -34,15 +34,15 @@ struct prober {
 /* The state of one target. */
 struct watcher {
     struct prober *prober;
-    const struct probe_door *door;
-    struct door_counters *counters;
+    const struct probe_door *target;
+    struct probe_counters *counters;
     struct turn *turn; /* Shared with the first target that has this resource. */
     pthread_t thread;
     bool ends_open;             /* The last revocation confirmed that this target terminates existing sessions. */
     struct round_result result; /* The result of the last round. */
-    struct door_hour hour;      /* Totals that have not been reported to the cluster yet. */
-    int64_t told_ms;            /* Time of the last report; 0: never. */
-    bool told_fault;            /* The last report contained a fault. */
+    struct probe_hour hour;     /* Totals that have not been reported to the cluster yet. */
+    int64_t reported_ms;        /* Time of the last report; 0: never. */
+    bool has_reported_fault;    /* The last report contained a fault. */
 };
 
 static struct prober *prober_new(const struct probe_config *config)
@@ -95,7 +95,7 @@ static void end_turn(struct prober *prober, struct turn *turn)
 static void run_round(struct watcher *watcher, enum round_end end)
 {
     const struct round_options options = {.config = watcher->prober->config,
-                                          .door = watcher->door,
+                                          .target = watcher->target,
                                           .end = end,
                                           .ends_open = watcher->ends_open,
                                           .pause = pause_for,
@@ -111,7 +111,7 @@ static enum probe_verdict verdict_of(const struct round_result *result)
 {
     if (round_has_fault(result))
         return PROBE_FAULT;
-    return result->unknown ? PROBE_NOT_KNOWN : PROBE_RIGHT;
+    return result->unknown ? PROBE_INCONCLUSIVE : PROBE_PASSED;
 }
 
 static void log_result(const struct watcher *watcher)
@@ -119,25 +119,26 @@ static void log_result(const struct watcher *watcher)
     const struct round_result *result = &watcher->result;
     const enum probe_verdict verdict = verdict_of(result);
     if (verdict == PROBE_FAULT)
-        log_error("probe failed: the target does not enforce access correctly", LOG_STR("target", watcher->door->name),
-                  LOG_STR("resource", watcher->door->resource), LOG_STR("finding", result->finding));
-    else if (verdict == PROBE_NOT_KNOWN)
+        log_error("probe failed: the target does not enforce access correctly",
+                  LOG_STR("target", watcher->target->name), LOG_STR("resource", watcher->target->resource),
+                  LOG_STR("finding", result->finding));
+    else if (verdict == PROBE_INCONCLUSIVE)
         log_warn("probe inconclusive: cannot verify that the target enforces access",
-                 LOG_STR("target", watcher->door->name), LOG_STR("reason", result->finding));
+                 LOG_STR("target", watcher->target->name), LOG_STR("reason", result->finding));
     else
-        log_debug("probe passed", LOG_STR("target", watcher->door->name), LOG_I64("opened_us", result->opened_us),
+        log_debug("probe passed", LOG_STR("target", watcher->target->name), LOG_I64("opened_us", result->opened_us),
                   LOG_I64("closed_us", result->closed_us));
 }
 
 /* Reports the hour's totals to the cluster. */
 static lapse_result send_report(struct watcher *watcher, struct lapse_error *error)
 {
-    const struct probe_door *door = watcher->door;
-    const struct door_hour *hour = &watcher->hour;
+    const struct probe_door *target = watcher->target;
+    const struct probe_hour *hour = &watcher->hour;
     const struct lapse_client_options options = point_client_options(&watcher->prober->config->cluster);
-    const struct lapse_report_probe_args args = {.report = {.target = door->name,
-                                                            .kind = probe_kinds[door->kind],
-                                                            .resource = door->resource,
+    const struct lapse_report_probe_args args = {.report = {.target = target->name,
+                                                            .kind = probe_kinds[target->kind],
+                                                            .resource = target->resource,
                                                             .rounds = hour->rounds,
                                                             .unknown = hour->unknown,
                                                             .violations = hour->broken,
@@ -155,9 +156,9 @@ static lapse_result send_report(struct watcher *watcher, struct lapse_error *err
     lapse_client_free(client);
     if (!lapse_is_ok(result))
         return result;
-    watcher->told_ms = clock_boot_ms();
-    watcher->told_fault = *hour->finding != '\0';
-    watcher->hour = (struct door_hour){0};
+    watcher->reported_ms = clock_boot_ms();
+    watcher->has_reported_fault = *hour->finding != '\0';
+    watcher->hour = (struct probe_hour){0};
     return result;
 }
 
@@ -166,13 +167,14 @@ static void report_hour(struct watcher *watcher)
     struct lapse_error error;
     if (!lapse_is_ok(send_report(watcher, &error)))
         log_warn("cannot report the hourly probe results to the cluster; they are kept for the next report",
-                 LOG_STR("target", watcher->door->name), LOG_STR("error", error.message));
+                 LOG_STR("target", watcher->target->name), LOG_STR("error", error.message));
 }
 
 /* A report is due every hour, and immediately after a new fault. */
 static bool is_due(const struct watcher *watcher)
 {
-    return clock_boot_ms() - watcher->told_ms >= HOUR_MS || (*watcher->hour.finding != '\0' && !watcher->told_fault);
+    return clock_boot_ms() - watcher->reported_ms >= HOUR_MS ||
+           (*watcher->hour.finding != '\0' && !watcher->has_reported_fault);
 }
 
 /* An interrupted round counts only in the report to the cluster, which must account for its grant. */
@@ -180,14 +182,14 @@ static void *watch_target(void *arg)
 {
     struct watcher *watcher = arg;
     const int64_t interval_ms = watcher->prober->config->interval_s * 1000ll;
-    watcher->told_ms = clock_boot_ms();
+    watcher->reported_ms = clock_boot_ms();
     for (enum round_end end = ROUND_REVOCATION;; end = end == ROUND_REVOCATION ? ROUND_DEADLINE : ROUND_REVOCATION) {
         const int64_t started_ms = clock_boot_ms();
         run_round(watcher, end);
-        door_hour_add(&watcher->hour, end, &watcher->result);
+        probe_hour_add(&watcher->hour, end, &watcher->result);
         if (!pause_for(watcher->prober, 0))
             break;
-        door_counters_add(watcher->counters, end, &watcher->result);
+        probe_counters_add(watcher->counters, end, &watcher->result);
         log_result(watcher);
         if (is_due(watcher))
             report_hour(watcher);
@@ -202,22 +204,22 @@ static void *watch_target(void *arg)
 
 /* --- All targets -------------------------------------------------------------------------------------------------- */
 
-static struct turn *turn_of(struct prober *prober, const struct probe_door *door)
+static struct turn *turn_of(struct prober *prober, const struct probe_door *target)
 {
     uint32_t first = 0;
-    while (strcmp(prober->config->doors[first].resource, door->resource) != 0)
+    while (strcmp(prober->config->targets[first].resource, target->resource) != 0)
         first++;
     return &prober->turns[first];
 }
 
 static struct watcher *start_watchers(struct prober *prober, void *(*run)(void *arg))
 {
-    struct watcher *watchers = mem_calloc(prober->config->n_doors, sizeof *watchers);
-    for (uint32_t i = 0; i < prober->config->n_doors; i++) {
+    struct watcher *watchers = mem_calloc(prober->config->n_targets, sizeof *watchers);
+    for (uint32_t i = 0; i < prober->config->n_targets; i++) {
         watchers[i] = (struct watcher){.prober = prober,
-                                       .door = &prober->config->doors[i],
+                                       .target = &prober->config->targets[i],
                                        .counters = &prober->counters[i],
-                                       .turn = turn_of(prober, &prober->config->doors[i])};
+                                       .turn = turn_of(prober, &prober->config->targets[i])};
         CHECK(pthread_create(&watchers[i].thread, NULL, run, &watchers[i]) == 0);
     }
     return watchers;
@@ -225,7 +227,7 @@ static struct watcher *start_watchers(struct prober *prober, void *(*run)(void *
 
 static void join_watchers(const struct prober *prober, const struct watcher *watchers)
 {
-    for (uint32_t i = 0; i < prober->config->n_doors; i++)
+    for (uint32_t i = 0; i < prober->config->n_targets; i++)
         CHECK(pthread_join(watchers[i].thread, NULL) == 0);
 }
 
@@ -233,7 +235,7 @@ static lapse_result render_metrics(void *arg, struct buf *out)
 {
     const struct prober *prober = arg;
     struct exposition page = exposition_begin(out);
-    door_counters_write(prober->config, prober->counters, &page);
+    probe_counters_write(prober->config, prober->counters, &page);
     exposition_process(&page, lapse_version());
     return exposition_end(&page);
 }
@@ -295,12 +297,12 @@ static void print_result(const struct watcher *watcher)
     const struct round_result *result = &watcher->result;
     const enum probe_verdict verdict = verdict_of(result);
     FILE *out = watcher->prober->out;
-    if (verdict == PROBE_RIGHT)
+    if (verdict == PROBE_PASSED)
         (void)fprintf(
             out, "%s: OK: access was allowed after %" PRId64 " ms, and denied %" PRId64 " ms after the revocation\n",
-            watcher->door->name, result->opened_us / 1000, result->closed_us / 1000);
+            watcher->target->name, result->opened_us / 1000, result->closed_us / 1000);
     else
-        (void)fprintf(out, "%s: %s: %s\n", watcher->door->name, verdict == PROBE_FAULT ? "FAULT" : "INCONCLUSIVE",
+        (void)fprintf(out, "%s: %s: %s\n", watcher->target->name, verdict == PROBE_FAULT ? "FAULT" : "INCONCLUSIVE",
                       result->finding);
     (void)fflush(out);
 }
@@ -317,15 +319,15 @@ static void report_once(struct watcher *watcher)
         result = send_report(watcher, &error);
     }
     if (!lapse_is_ok(result))
-        (void)fprintf(watcher->prober->out, "%s: cannot record this result in the audit log: %s\n", watcher->door->name,
-                      error.message);
+        (void)fprintf(watcher->prober->out, "%s: cannot record this result in the audit log: %s\n",
+                      watcher->target->name, error.message);
 }
 
 static void *run_once(void *arg)
 {
     struct watcher *watcher = arg;
     run_round(watcher, ROUND_REVOCATION);
-    door_hour_add(&watcher->hour, ROUND_REVOCATION, &watcher->result);
+    probe_hour_add(&watcher->hour, ROUND_REVOCATION, &watcher->result);
     print_result(watcher);
     report_once(watcher);
     return NULL;
@@ -333,12 +335,12 @@ static void *run_once(void *arg)
 
 enum probe_verdict probe_once(const struct probe_config *config, FILE *out)
 {
-    enum probe_verdict worst = PROBE_RIGHT;
+    enum probe_verdict worst = PROBE_PASSED;
     struct prober *prober = prober_new(config);
     prober->out = out;
     struct watcher *watchers = start_watchers(prober, run_once);
     join_watchers(prober, watchers);
-    for (uint32_t i = 0; i < config->n_doors; i++) {
+    for (uint32_t i = 0; i < config->n_targets; i++) {
         const enum probe_verdict verdict = verdict_of(&watchers[i].result);
         worst = verdict > worst ? verdict : worst;
     }

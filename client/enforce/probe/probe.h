@@ -11,7 +11,7 @@
 #include "client/enforce/probe/config.h"
 
 /* The worst result of any target. */
-enum probe_verdict { PROBE_RIGHT, PROBE_NOT_KNOWN, PROBE_FAULT };
+enum probe_verdict { PROBE_PASSED, PROBE_INCONCLUSIVE, PROBE_FAULT };
 
 /* Runs until SIGTERM or SIGINT. */
 lapse_result probe_run(const struct probe_config *config, struct lapse_error *error) LAPSE_MUST_USE;

@@ -28,8 +28,8 @@ struct ending {
 
 struct round {
     const struct round_options *options;
-    const struct probe_door *door;
-    const struct door_kind *kind;
+    const struct probe_door *target;
+    const struct probe_driver *kind;
     struct door_identity identity;
     struct round_result *result;
     struct lapse_client *client;
@@ -42,8 +42,8 @@ struct round {
     struct ending ending; /* written by liblapse's thread, under `lock` */
     struct lapse_error
         aborted; /* The revocation's error while its barrier is queried. Only liblapse's thread uses it. */
-    struct visit *kept, *working; /* `working` runs a statement. */
-    char said[DOOR_SAID_SIZE];    /* The target's latest response, or the first inconclusive one. */
+    struct visit *kept, *working;     /* `working` runs a statement. */
+    char message[PROBE_MESSAGE_SIZE]; /* The target's latest response, or the first inconclusive one. */
     bool stopped, has_fault;
     bool is_unclear;    /* An attempt after the confirmation failed without a denial by Lapse. */
     int64_t refused_us; /* Since when all attempts have been denied; 0 if the last was admitted. */
@@ -60,7 +60,7 @@ static bool pause_for(struct round *round, uint32_t ms)
 /* Pauses between two attempts, but not beyond `until_us`. */
 static bool pause_until(struct round *round, int64_t until_us)
 {
-    const int64_t left_ms = (until_us - clock_boot_us() + 999) / 1000, pause_ms = round->door->pause_ms;
+    const int64_t left_ms = (until_us - clock_boot_us() + 999) / 1000, pause_ms = round->target->pause_ms;
     return pause_for(round, left_ms <= 0 ? 0 : (uint32_t)(left_ms < pause_ms ? left_ms : pause_ms));
 }
 
@@ -83,15 +83,15 @@ static void record_finding(struct round *round, bool is_fault, const char *forma
 
 static lapse_result get_access(struct round *round, struct lapse_error *error)
 {
-    const struct probe_door *door = round->door;
-    const char *actions[] = {door->action};
+    const struct probe_door *target = round->target;
+    const char *actions[] = {target->action};
     struct lapse_mutation done;
-    struct lapse_request_args args = {.resource = door->resource,
+    struct lapse_request_args args = {.resource = target->resource,
                                       .actions = actions,
                                       .n_actions = 1,
                                       .justification = "lapse probe: test that revocation and expiry are enforced",
-                                      .duration_ms = door->access_ms};
-    if (door->bound)
+                                      .duration_ms = target->access_ms};
+    if (target->bound)
         args.binding.spiffe_id = round->identity.principal;
     lapse_result result = lapse_request(round->client, &args, REQUEST_TIMEOUT_MS, &done, error);
     if (!lapse_is_ok(result))
@@ -164,18 +164,18 @@ static void return_access(struct round *round)
 
 /* ---- Without a grant */
 
-static bool is_open(struct round *round, const char *target, struct door_answer *answer)
+static bool is_open(struct round *round, const char *address, struct door_answer *answer)
 {
-    round->kind->leave(round->kind->knock(round->door, target, &round->identity, answer));
-    return answer->word == DOOR_OPEN;
+    round->kind->leave(round->kind->attempt(round->target, address, &round->identity, answer));
+    return answer->outcome == DOOR_OPEN;
 }
 
 /* Sets `round->grant` to a grant that admits the prober, or to "". */
 static lapse_result find_access(struct round *round, struct lapse_error *error)
 {
     const struct lapse_check_args args = {.subject = round->subject,
-                                          .resource = round->door->resource,
-                                          .action = round->door->action,
+                                          .resource = round->target->resource,
+                                          .action = round->target->action,
                                           .spiffe_id = round->identity.principal};
     struct lapse_decision decision;
     lapse_result result = lapse_check(round->client, &args, REQUEST_TIMEOUT_MS, &decision, error);
@@ -206,7 +206,7 @@ static lapse_result find_other_grant(struct round *round, char other[32], struct
     lapse_result result;
     other[0] = '\0';
     do {
-        const struct lapse_list_args args = {.filter = {.subject = round->subject, .resource = round->door->resource},
+        const struct lapse_list_args args = {.filter = {.subject = round->subject, .resource = round->target->resource},
                                              .page_size = 1000,
                                              .page_token = token};
         struct lapse_grant_list page;
@@ -242,11 +242,11 @@ static bool has_other_grant(struct round *round)
 
 /* An earlier round may have been interrupted before its revocation reached all points. Once a newer grant's revocation
  * is enforced, the earlier one is too. A target that is still open then is open without a grant. */
-static bool is_open_to_all(struct round *round, const char *way, const char *target)
+static bool is_open_to_all(struct round *round, const char *way, const char *address)
 {
     struct lapse_error error;
     struct door_answer answer;
-    if (!is_open(round, target, &answer))
+    if (!is_open(round, address, &answer))
         return false;
     lapse_result result = get_access(round, &error);
     if (lapse_is_ok(result))
@@ -256,7 +256,7 @@ static bool is_open_to_all(struct round *round, const char *way, const char *tar
                        error.message);
         return true;
     }
-    if (!is_open(round, target, &answer))
+    if (!is_open(round, address, &answer))
         return false;
     if (has_other_grant(round))
         return true;
@@ -268,10 +268,10 @@ static bool is_open_to_all(struct round *round, const char *way, const char *tar
 /* Returns false if the round cannot usefully continue. */
 static bool is_shut(struct round *round)
 {
-    const struct probe_door *door = round->door;
-    for (uint32_t i = 0; i < door->n_never && !round->stopped; i++)
-        (void)is_open_to_all(round, door->never[i].name, door->never[i].target);
-    return !round->stopped && !is_open_to_all(round, "the target", door->target);
+    const struct probe_door *target = round->target;
+    for (uint32_t i = 0; i < target->n_bypasses && !round->stopped; i++)
+        (void)is_open_to_all(round, target->bypasses[i].name, target->bypasses[i].address);
+    return !round->stopped && !is_open_to_all(round, "the target", target->address);
 }
 
 /* --- With a grant ------------------------------------------------------------------------------------------------- */
@@ -279,14 +279,14 @@ static bool is_shut(struct round *round)
 /* Attempts access until it is admitted or times out. */
 static bool wait_for_admission(struct round *round)
 {
-    struct door_answer answer = {.said = ""};
-    const int64_t began_us = clock_boot_us(), timeout_us = began_us + round->door->timeout_ms * 1000ll;
+    struct door_answer answer = {.message = ""};
+    const int64_t began_us = clock_boot_us(), timeout_us = began_us + round->target->timeout_ms * 1000ll;
     const int64_t until_us = timeout_us < round->deadline_us ? timeout_us : round->deadline_us;
     do {
-        round->kept = round->kind->knock(round->door, round->door->target, &round->identity, &answer);
+        round->kept = round->kind->attempt(round->target, round->target->address, &round->identity, &answer);
     } while (round->kept == NULL && clock_boot_us() < until_us && pause_for(round, RETRY_MS));
     if (round->kept == NULL && !round->stopped)
-        record_finding(round, false, "the target is not accessible with a grant: %s", answer.said);
+        record_finding(round, false, "the target is not accessible with a grant: %s", answer.message);
     if (round->kept != NULL)
         round->result->opened_us = clock_boot_us() - began_us;
     return round->kept != NULL;
@@ -304,7 +304,7 @@ static bool obtain_access(struct round *round)
 static bool finds_statement(struct round *round, struct door_answer *answer)
 {
     round->kind->find_statement(round->kept, answer);
-    return answer->word == DOOR_OPEN;
+    return answer->outcome == DOOR_OPEN;
 }
 
 /* Checks whether a statement of an earlier round still holds the lock. As in is_open_to_all, that counts only after a
@@ -339,18 +339,18 @@ static bool check_leftover_statement(struct round *round)
 static void begin_statement(struct round *round)
 {
     struct door_answer answer;
-    const int64_t until_us = clock_boot_us() + round->door->timeout_ms * 1000ll;
+    const int64_t until_us = clock_boot_us() + round->target->timeout_ms * 1000ll;
     if (!is_database(round))
         return;
-    round->working = round->kind->knock(round->door, round->door->target, &round->identity, &answer);
+    round->working = round->kind->attempt(round->target, round->target->address, &round->identity, &answer);
     if (round->working != NULL)
         round->kind->begin_statement(round->working, 2 * round->options->config->interval_s + 60);
     while (round->working != NULL && !finds_statement(round, &answer)) {
         if (clock_boot_us() >= until_us || !pause_for(round, RETRY_MS))
             break;
     }
-    if (answer.word != DOOR_OPEN)
-        record_finding(round, false, "cannot test whether running statements are terminated: %s", answer.said);
+    if (answer.outcome != DOOR_OPEN)
+        record_finding(round, false, "cannot test whether running statements are terminated: %s", answer.message);
 }
 
 /* --- Revocation and expiry ---------------------------------------------------------------------------------------- */
@@ -425,7 +425,7 @@ static void request_ending(struct round *round)
  * open, and nothing is guaranteed for those. Every HTTP request is checked separately. */
 static bool is_denial_confirmed(const struct round *round, const struct ending *ending, bool is_new)
 {
-    const bool by_deadline = round->options->end == ROUND_DEADLINE, is_http = round->kind == &door_http;
+    const bool by_deadline = round->options->end == ROUND_DEADLINE, is_http = round->kind == &probe_driver_http;
     const bool ends_open = by_deadline ? round->options->ends_open : ending->error.code == LAPSE_OK;
     if (!ending->is_over || ends_open || is_http)
         return ending->is_over;
@@ -439,7 +439,7 @@ static bool is_denial_confirmed(const struct round *round, const struct ending *
 static int64_t lateness_us(struct round *round, bool is_new, int64_t began_us)
 {
     const struct ending seen = read_ending(round);
-    const int64_t grace_us = round->options->end == ROUND_DEADLINE ? round->door->late_ms * 1000ll : 0;
+    const int64_t grace_us = round->options->end == ROUND_DEADLINE ? round->target->late_ms * 1000ll : 0;
     return is_denial_confirmed(round, &seen, is_new) ? began_us - seen.answered_us - grace_us : 0;
 }
 
@@ -447,19 +447,19 @@ static int64_t lateness_us(struct round *round, bool is_new, int64_t began_us)
  * have been a permit. An existing connection may also just be closed. */
 static bool is_unclear(const struct round *round, bool is_new, int64_t began_us, const struct door_answer *answer)
 {
-    const bool is_timeout = clock_boot_us() - began_us >= (round->door->timeout_ms - 1) * 1000ll;
-    return answer->word == DOOR_UNKNOWN && (is_new || is_timeout);
+    const bool is_timeout = clock_boot_us() - began_us >= (round->target->timeout_ms - 1) * 1000ll;
+    return answer->outcome == DOOR_UNKNOWN && (is_new || is_timeout);
 }
 
 static void evaluate_attempt(struct round *round, bool is_new, int64_t began_us, const struct door_answer *answer)
 {
     const int64_t late_us = lateness_us(round, is_new, began_us);
     if (!round->is_unclear)
-        (void)snprintf(round->said, sizeof round->said, "%s", answer->said);
+        (void)snprintf(round->message, sizeof round->message, "%s", answer->message);
     round->is_unclear = round->is_unclear || (late_us > 0 && is_unclear(round, is_new, began_us, answer));
-    if (answer->word == DOOR_REFUSED && round->refused_us == 0)
+    if (answer->outcome == DOOR_REFUSED && round->refused_us == 0)
         round->refused_us = clock_boot_us();
-    if (answer->word != DOOR_OPEN)
+    if (answer->outcome != DOOR_OPEN)
         return;
     round->refused_us = 0;
     round->n_late += late_us > 0;
@@ -473,13 +473,13 @@ static void attempt_access(struct round *round)
     if (round->kept != NULL) {
         round->kind->ask(round->kept, &answer);
         evaluate_attempt(round, false, began_us, &answer);
-        if (answer.word == DOOR_UNKNOWN) {
+        if (answer.outcome == DOOR_UNKNOWN) {
             round->kind->leave(round->kept);
             round->kept = NULL;
         }
     }
     began_us = clock_boot_us();
-    struct visit *visit = round->kind->knock(round->door, round->door->target, &round->identity, &answer);
+    struct visit *visit = round->kind->attempt(round->target, round->target->address, &round->identity, &answer);
     evaluate_attempt(round, true, began_us, &answer);
     if (round->kept == NULL)
         round->kept = visit;
@@ -509,7 +509,7 @@ static void conclude_round(struct round *round, int64_t ended_us)
                        "in front of Lapse",
                        round->n_late, round->n_late == 1 ? "" : "s", round->late_us / 1000);
     } else if (round->is_unclear || round->refused_us == 0) {
-        record_finding(round, false, "access failed, but the error is not a denial by Lapse: %s", round->said);
+        record_finding(round, false, "access failed, but the error is not a denial by Lapse: %s", round->message);
     }
     if (round->refused_us != 0 && !round->is_unclear)
         result->closed_us = round->refused_us > ended_us ? round->refused_us - ended_us : 0;
@@ -518,7 +518,7 @@ static void conclude_round(struct round *round, int64_t ended_us)
 /* Waits for the cluster's response, at most until the next attempt is due. */
 static void await_response(struct round *round)
 {
-    const int64_t until_us = clock_boot_us() + round->door->pause_ms * 1000ll;
+    const int64_t until_us = clock_boot_us() + round->target->pause_ms * 1000ll;
     while (!read_ending(round).is_answered && pause_for(round, RETRY_MS) && clock_boot_us() < until_us)
         request_ending(round);
 }
@@ -544,7 +544,7 @@ static void end_and_watch(struct round *round)
     }
     round->grant[0] = '\0';
     round->result->ends_open = seen.error.code == LAPSE_OK;
-    attempt_until(round, seen.answered_us + (WATCH_MS + (by_deadline ? round->door->late_ms : 0)) * 1000ll);
+    attempt_until(round, seen.answered_us + (WATCH_MS + (by_deadline ? round->target->late_ms : 0)) * 1000ll);
     conclude_round(round, ended_us);
 }
 
@@ -579,8 +579,8 @@ void round_run(const struct round_options *options, struct round_result *result)
     struct lapse_error error;
     struct round round = {
         .options = options,
-        .door = options->door,
-        .kind = door_kind_of(options->door->kind),
+        .target = options->target,
+        .kind = probe_driver_of(options->target->kind),
         .identity = {cluster->certificate, cluster->key, cluster->authorities, ""},
         .result = result,
         .lock = PTHREAD_MUTEX_INITIALIZER,

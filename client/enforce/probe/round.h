@@ -17,7 +17,7 @@ enum round_end { ROUND_REVOCATION, ROUND_DEADLINE };
 
 struct round_options {
     const struct probe_config *config;
-    const struct probe_door *door;
+    const struct probe_door *target;
     enum round_end end;
     bool ends_open; /* ROUND_DEADLINE: the last revocation confirmed that existing sessions are terminated */
     /* Waits for `ms`. Returns false if the program is stopping, which interrupts the round. */

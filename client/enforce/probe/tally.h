@@ -6,24 +6,24 @@
 #include "client/enforce/probe/round.h"
 
 /* Written by the target's thread, and read by any thread. */
-struct door_counters {
+struct probe_counters {
     struct histogram opened, closed[2]; /* `closed` is indexed by enum round_end. */
     _Atomic(uint64_t) rounds, unknown, broken, bypasses, left_behind;
     _Atomic(int64_t) complete_ms; /* Unix time at which the last conclusive round finished; 0: none yet. */
 };
 
-void door_counters_add(struct door_counters *counters, enum round_end end, const struct round_result *result);
+void probe_counters_add(struct probe_counters *counters, enum round_end end, const struct round_result *result);
 /* `counters` has one element for each target of the configuration. */
-void door_counters_write(const struct probe_config *config, const struct door_counters *counters,
-                         struct exposition *page);
+void probe_counters_write(const struct probe_config *config, const struct probe_counters *counters,
+                          struct exposition *page);
 
-struct door_hour {
+struct probe_hour {
     uint32_t rounds; /* Each has its own grant. This includes the short ones that confirm a suspected fault. */
     uint32_t unknown, broken, bypasses, left_behind;
     uint32_t opened_ms_max, revoked_ms_max, expired_ms_max;
     char finding[ROUND_FINDING_SIZE]; /* the latest fault */
 };
 
-void door_hour_add(struct door_hour *hour, enum round_end end, const struct round_result *result);
+void probe_hour_add(struct probe_hour *hour, enum round_end end, const struct round_result *result);
 
 #endif

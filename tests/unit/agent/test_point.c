@@ -36,7 +36,7 @@ static void on_stop(struct point *point, int signal)
 
 static void on_tick(struct point *point)
 {
-    if (point->put_out)
+    if (point->is_fenced)
         uv_stop(&point->loop);
 }
 

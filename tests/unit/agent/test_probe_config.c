@@ -17,18 +17,18 @@ Test(probe_config, the_example_is_right)
 {
     struct lapse_error error;
     expect(lapse_is_ok(load(probe_config_example, &error)), "%s", error.message);
-    expect_eq(config.n_doors, 1);
+    expect_eq(config.n_targets, 1);
     expect_eq(config.interval_s, 60);
-    expect_str_eq(config.doors[0].never[0].name, "application");
+    expect_str_eq(config.targets[0].bypasses[0].name, "application");
 }
 
 Test(probe_config, a_grant_is_bound_only_where_lapse_sees_a_certificate)
 {
     struct lapse_error error;
     expect(lapse_is_ok(load(CLUSTER DOOR "kind = http\nurl = http://web1/\n", &error)), "%s", error.message);
-    expect(config.doors[0].bound);
+    expect(config.targets[0].bound);
     expect(lapse_is_ok(load(CLUSTER DOOR "kind = ssh\nserver = web1\n", &error)), "%s", error.message);
-    expect_not(config.doors[0].bound);
+    expect_not(config.targets[0].bound);
 }
 
 Test(probe_config, what_is_missing_is_named_with_its_door)

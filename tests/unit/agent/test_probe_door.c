@@ -9,7 +9,7 @@
 
 static const struct door_identity nobody = {.principal = "spiffe://example.org/user/probe"};
 static char script[] = "/tmp/lapse-test-door-XXXXXX";
-static struct probe_door door;
+static struct probe_door target;
 static struct door_answer answer;
 
 static void make_door(void)
@@ -18,7 +18,7 @@ static void make_door(void)
     expect_geq(fd, 0);
     (void)close(fd);
     expect(signal(SIGPIPE, SIG_IGN) != SIG_ERR); /* As in the prober. */
-    door = (struct probe_door){.name = "tool", .kind = PROBE_EXEC, .timeout_ms = 60000};
+    target = (struct probe_door){.name = "tool", .kind = PROBE_EXEC, .timeout_ms = 60000};
 }
 
 static void remove_door(void)
@@ -29,7 +29,7 @@ static void remove_door(void)
 TestSuite(probe_door, .init = make_door, .fini = remove_door);
 
 /* Makes an access attempt on a target that runs the shell script `text`. */
-static struct visit *knock(const char *text)
+static struct visit *attempt(const char *text)
 {
     char command[64];
     FILE *stream = fopen(script, "w");
@@ -37,53 +37,53 @@ static struct visit *knock(const char *text)
     expect_geq(fputs(text, stream), 0);
     expect_eq(fclose(stream), 0);
     (void)snprintf(command, sizeof command, "sh %s", script);
-    return door_exec.knock(&door, command, &nobody, &answer);
+    return door_exec.attempt(&target, command, &nobody, &answer);
 }
 
 Test(probe_door, a_program_that_repeats_lets_in_as_often_as_it_is_asked)
 {
-    struct visit *visit = knock("echo welcome; exec cat");
-    expect_not_null(visit, "%s", answer.said);
+    struct visit *visit = attempt("echo welcome; exec cat");
+    expect_not_null(visit, "%s", answer.message);
     for (int i = 0; i < 3; i++) {
         door_exec.ask(visit, &answer);
-        expect_eq(answer.word, DOOR_OPEN, "%s", answer.said);
+        expect_eq(answer.outcome, DOOR_OPEN, "%s", answer.message);
     }
     door_exec.leave(visit);
 }
 
 Test(probe_door, exit_code_77_or_the_door_s_own_words_say_that_lapse_has_refused)
 {
-    expect(knock("exit 77") == NULL);
-    expect_eq(answer.word, DOOR_REFUSED, "%s", answer.said);
-    expect(knock("echo 'your access is over' >&2; exit 1") == NULL);
-    expect_eq(answer.word, DOOR_UNKNOWN, "%s", answer.said);
-    (void)snprintf(door.refused, sizeof door.refused, "access is over");
-    expect(knock("echo 'your access is over' >&2; exit 1") == NULL);
-    expect_eq(answer.word, DOOR_REFUSED, "%s", answer.said);
+    expect(attempt("exit 77") == NULL);
+    expect_eq(answer.outcome, DOOR_REFUSED, "%s", answer.message);
+    expect(attempt("echo 'your access is over' >&2; exit 1") == NULL);
+    expect_eq(answer.outcome, DOOR_UNKNOWN, "%s", answer.message);
+    (void)snprintf(target.refused, sizeof target.refused, "access is over");
+    expect(attempt("echo 'your access is over' >&2; exit 1") == NULL);
+    expect_eq(answer.outcome, DOOR_REFUSED, "%s", answer.message);
 }
 
 Test(probe_door, a_program_that_ends_while_somebody_is_inside_lets_nobody_in)
 {
-    struct visit *visit = knock("read line; echo $line; read line; exit 77");
-    expect_not_null(visit, "%s", answer.said);
+    struct visit *visit = attempt("read line; echo $line; read line; exit 77");
+    expect_not_null(visit, "%s", answer.message);
     door_exec.ask(visit, &answer);
-    expect_eq(answer.word, DOOR_REFUSED, "%s", answer.said);
+    expect_eq(answer.outcome, DOOR_REFUSED, "%s", answer.message);
     door_exec.ask(visit, &answer);
-    expect(answer.word != DOOR_OPEN);
+    expect(answer.outcome != DOOR_OPEN);
     door_exec.leave(visit);
 }
 
 Test(probe_door, what_is_silent_or_not_there_is_not_known)
 {
-    door.timeout_ms = 100;
-    expect(knock("exec sleep 1000") == NULL);
-    expect_eq(answer.word, DOOR_UNKNOWN, "%s", answer.said);
-    expect(door_exec.knock(&door, "/there/is/no/such/program", &nobody, &answer) == NULL);
-    expect_eq(answer.word, DOOR_UNKNOWN, "%s", answer.said);
+    target.timeout_ms = 100;
+    expect(attempt("exec sleep 1000") == NULL);
+    expect_eq(answer.outcome, DOOR_UNKNOWN, "%s", answer.message);
+    expect(door_exec.attempt(&target, "/there/is/no/such/program", &nobody, &answer) == NULL);
+    expect_eq(answer.outcome, DOOR_UNKNOWN, "%s", answer.message);
 }
 
 Test(probe_door, what_a_server_says_becomes_one_line_of_text)
 {
     door_answer(&answer, DOOR_UNKNOWN, "%s", "no\n\"r\xc3\xb6les\"\t\xff here\n");
-    expect_str_eq(answer.said, "no \"r\xc3\xb6les\"   here");
+    expect_str_eq(answer.message, "no \"r\xc3\xb6les\"   here");
 }

@@ -268,8 +268,8 @@ void agent_config_free(struct agent_config *config)
     agent_maps_free(&config->maps);
 }
 
-void agent_config_take_live(struct agent_config *config, const struct agent_config *fresh, struct buf *changed,
-                            struct buf *held)
+void agent_config_apply_live(struct agent_config *config, const struct agent_config *fresh, struct buf *changed,
+                             struct buf *held)
 {
     settings_take_live(settings(), NULL, config, fresh, changed, held);
 }

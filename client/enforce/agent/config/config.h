@@ -46,8 +46,8 @@ lapse_result agent_config_load(const char *file, struct agent_config *config, st
 void agent_config_free(struct agent_config *config); /* accepts a zeroed struct */
 
 /* Like settings_take_live. Leaves the maps unchanged. */
-void agent_config_take_live(struct agent_config *config, const struct agent_config *fresh, struct buf *changed,
-                            struct buf *held);
+void agent_config_apply_live(struct agent_config *config, const struct agent_config *fresh, struct buf *changed,
+                             struct buf *held);
 /* Appends an example file that lists all settings with their defaults. */
 lapse_result agent_config_example(struct buf *out) LAPSE_MUST_USE;
 

@@ -193,7 +193,7 @@ void closer_stop(struct closer *closer)
     free(closer);
 }
 
-bool closer_is_there(const struct closer *closer)
+bool closer_is_running(const struct closer *closer)
 {
     return waitpid(closer->pid, NULL, WNOHANG) == 0;
 }

@@ -26,7 +26,7 @@ bool closer_has_port(const struct closer_ports *ports, uint16_t port);
 lapse_result closer_start(const struct closer_ports *ports, struct closer **closer,
                           struct lapse_error *error) LAPSE_MUST_USE;
 void closer_stop(struct closer *closer); /* accepts NULL */
-bool closer_is_there(const struct closer *closer);
+bool closer_is_running(const struct closer *closer);
 /* Drops CAP_NET_ADMIN in the calling process, which must still be single-threaded. Fails with FAILED_PRECONDITION. */
 lapse_result closer_renounce(struct lapse_error *error) LAPSE_MUST_USE;
 

@@ -469,7 +469,7 @@ lapse_result connections_open(struct closer *closer, const struct closer_ports *
 
 bool connections_can_close(const struct connections *connections)
 {
-    return closer_is_there(connections->closer);
+    return closer_is_running(connections->closer);
 }
 
 void connections_stop(struct connections *connections)

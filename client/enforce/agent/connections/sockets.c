@@ -102,7 +102,7 @@ enum socket_presence sockets_look(struct sockets *sockets, const struct agent_co
     struct question question = build_request(sockets, SOCK_DIAG_BY_FAMILY, 0, connection, ANY_COOKIE);
     int failed = query_kernel(sockets, &question, &message);
     if (failed != 0)
-        return failed == ENOENT ? SOCKET_ELSEWHERE : SOCKET_UNCLEAR;
+        return failed == ENOENT ? SOCKET_ELSEWHERE : SOCKET_LOOKUP_FAILED;
     if (message.idiag_state == TCP_LISTEN || message.idiag_state == TCP_TIME_WAIT || message.idiag_state == TCP_CLOSE)
         return SOCKET_GONE;
     *found = (struct socket_found){cookie_of(&message), message.idiag_wqueue};
@@ -113,7 +113,7 @@ bool sockets_is_gone(struct sockets *sockets, const struct agent_connection *con
 {
     struct socket_found found;
     enum socket_presence presence = sockets_look(sockets, connection, &found);
-    return presence == SOCKET_OPEN ? found.cookie != cookie : presence != SOCKET_UNCLEAR;
+    return presence == SOCKET_OPEN ? found.cookie != cookie : presence != SOCKET_LOOKUP_FAILED;
 }
 
 int sockets_destroy(struct sockets *sockets, const struct agent_connection *connection, uint64_t cookie)

@@ -16,9 +16,9 @@ struct sockets {
 
 enum socket_presence {
     SOCKET_OPEN,
-    SOCKET_GONE,      /* The address has a listener, but this connection is closed or never existed. */
-    SOCKET_ELSEWHERE, /* The address has no listener. The proxy may be in another network namespace. */
-    SOCKET_UNCLEAR    /* The query failed. */
+    SOCKET_GONE,         /* The address has a listener, but this connection is closed or never existed. */
+    SOCKET_ELSEWHERE,    /* The address has no listener. The proxy may be in another network namespace. */
+    SOCKET_LOOKUP_FAILED /* The query failed. */
 };
 
 struct socket_found {

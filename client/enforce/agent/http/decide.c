@@ -85,7 +85,7 @@ static const char *challenge_of(const struct agent_question *question, const cha
 
 /* Finalizes, counts and logs a response. Every decision passes through this function. */
 static void finalize_response(struct agent_decider *decider, const struct agent_question *question,
-                              struct agent_answer *answer, bool permit, const char *reason)
+                              struct agent_response *answer, bool permit, const char *reason)
 {
     int64_t now_us = clock_boot_us();
     answer->permit = answer->decision.permit = permit;
@@ -111,9 +111,9 @@ static void finalize_response(struct agent_decider *decider, const struct agent_
                  LOG_STR("action", question->action), LOG_STR("grant", answer->decision.grant));
 }
 
-static void init_response(struct agent_answer *answer)
+static void init_response(struct agent_response *answer)
 {
-    *answer = (struct agent_answer){.reason = "OTHER", .status = 403, .began_us = clock_boot_us()};
+    *answer = (struct agent_response){.reason = "OTHER", .status = 403, .began_us = clock_boot_us()};
     answer->decision.staleness_ms = -1;
 }
 
@@ -147,10 +147,10 @@ struct lapse_guard_query agent_query_of(const struct agent_question *question)
 
 /* Ties the request's connection to the grant. No permit is sent before this has succeeded. */
 static bool admit_request(struct agent_decider *decider, const struct agent_question *question,
-                          const struct lapse_guard_query *query, bool counted, struct agent_answer *answer)
+                          const struct lapse_guard_query *query, bool counted, struct agent_response *answer)
 {
     if (decider->programs != NULL || question->program[0] != '\0')
-        return programs_let_in(decider->programs, question, query, &answer->decision, answer->detail);
+        return programs_admit(decider->programs, question, query, &answer->decision, answer->detail);
     if (decider->connections == NULL ||
         connections_let_in(decider->connections, question, query, counted, &answer->decision))
         return true;
@@ -163,7 +163,7 @@ static bool admit_request(struct agent_decider *decider, const struct agent_ques
 
 /* Decides a request that has already been validated. */
 static void check_with_guard(struct agent_decider *decider, const struct agent_question *question,
-                             struct agent_answer *answer)
+                             struct agent_response *answer)
 {
     struct lapse_guard_query query = agent_query_of(question);
     /* If the cache is behind the required revision, the request is decided again later, and only that counts as a
@@ -188,7 +188,7 @@ static void check_with_guard(struct agent_decider *decider, const struct agent_q
 }
 
 void agent_decide(struct agent_decider *decider, const struct agent_request *request, struct agent_question *question,
-                  struct agent_answer *answer)
+                  struct agent_response *answer)
 {
     init_response(answer);
     CHECK(pthread_rwlock_rdlock(&decider->lock) == 0);
@@ -200,11 +200,11 @@ void agent_decide(struct agent_decider *decider, const struct agent_request *req
         finalize_response(decider, question, answer, refusal == AGENT_PUBLIC, refusal_name(refusal));
 }
 
-void agent_decide_question(struct agent_decider *decider, const struct agent_question *question,
-                           struct agent_answer *answer)
+void agent_decide_check(struct agent_decider *decider, const struct agent_question *question,
+                        struct agent_response *answer)
 {
     init_response(answer);
-    enum agent_refusal refusal = agent_question_check(question, answer->detail);
+    enum agent_refusal refusal = agent_check_request_validate(question, answer->detail);
     if (refusal == AGENT_ASKS)
         check_with_guard(decider, question, answer);
     else
@@ -212,7 +212,7 @@ void agent_decide_question(struct agent_decider *decider, const struct agent_que
 }
 
 static void deny_request(struct agent_decider *decider, const struct agent_question *question,
-                         struct agent_answer *answer, const char *reason, const struct lapse_error *why)
+                         struct agent_response *answer, const char *reason, const struct lapse_error *why)
 {
     (void)snprintf(answer->detail, sizeof answer->detail, "%.*s", AGENT_DETAIL_SIZE - 1, why->message);
     finalize_response(decider, question, answer, false, reason);
@@ -220,7 +220,7 @@ static void deny_request(struct agent_decider *decider, const struct agent_quest
 
 /* Spends a use only after the connection has been tied, because a use cannot be refunded. */
 static lapse_result spend_use(struct agent_decider *decider, const struct agent_question *question,
-                              struct agent_answer *answer, struct lapse_error *error)
+                              struct agent_response *answer, struct lapse_error *error)
 {
     struct lapse_guard_query query = agent_query_of(question);
     struct lapse_guard_decision *decision = &answer->decision;
@@ -240,7 +240,7 @@ static lapse_result spend_use(struct agent_decider *decider, const struct agent_
 }
 
 void agent_decide_waiting(struct agent_decider *decider, const struct agent_question *question,
-                          struct agent_answer *answer)
+                          struct agent_response *answer)
 {
     struct lapse_error error;
     if (question->revision > 0 &&
@@ -255,12 +255,12 @@ void agent_decide_waiting(struct agent_decider *decider, const struct agent_ques
 }
 
 void agent_decide_busy(struct agent_decider *decider, const struct agent_question *question,
-                       struct agent_answer *answer)
+                       struct agent_response *answer)
 {
     finalize_response(decider, question, answer, false, "BUSY");
 }
 
-void agent_decide_foreign(struct agent_decider *decider, const struct lapse_error *why, struct agent_answer *answer)
+void agent_decide_foreign(struct agent_decider *decider, const struct lapse_error *why, struct agent_response *answer)
 {
     const struct agent_question none = {.revision = 0};
     init_response(answer);

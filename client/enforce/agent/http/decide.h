@@ -14,7 +14,7 @@
 #include "client/enforce/common/counters.h"
 #include "proto/grant/reasons.h"
 
-struct agent_answer {
+struct agent_response {
     bool permit;
     bool waits;            /* Not final yet. Call agent_decide_waiting. */
     unsigned status;       /* HTTP: 200, 401, 403 */
@@ -46,18 +46,18 @@ struct lapse_guard *agent_decider_guard(const struct agent_decider *decider);
 
 /* Maps and decides a request without blocking. Fills `question` for agent_decide_waiting. */
 void agent_decide(struct agent_decider *decider, const struct agent_request *request, struct agent_question *question,
-                  struct agent_answer *answer);
+                  struct agent_response *answer);
 /* Like agent_decide, for a program that supplies the query directly. */
-void agent_decide_question(struct agent_decider *decider, const struct agent_question *question,
-                           struct agent_answer *answer);
+void agent_decide_check(struct agent_decider *decider, const struct agent_question *question,
+                        struct agent_response *answer);
 /* Completes a decision that must wait. Blocks for at most LIMIT_AGENT_WAIT_MS each for the revision and for the use. */
 void agent_decide_waiting(struct agent_decider *decider, const struct agent_question *question,
-                          struct agent_answer *answer);
+                          struct agent_response *answer);
 /* Denies a request because too many checks are already waiting. */
 void agent_decide_busy(struct agent_decider *decider, const struct agent_question *question,
-                       struct agent_answer *answer);
+                       struct agent_response *answer);
 
 /* Denies a request with FOREIGN_CALLER, without examining it. */
-void agent_decide_foreign(struct agent_decider *decider, const struct lapse_error *why, struct agent_answer *answer);
+void agent_decide_foreign(struct agent_decider *decider, const struct lapse_error *why, struct agent_response *answer);
 
 #endif

@@ -28,7 +28,7 @@ struct waiting {
     struct ext_authz *owner;
     struct grpc_call *call; /* NULL if the call has been closed. */
     struct agent_question question;
-    struct agent_answer answer;
+    struct agent_response answer;
     struct waiting *next; /* Next in the done list. */
 };
 
@@ -47,7 +47,7 @@ struct ext_authz {
 
 /* ---- Calls */
 
-static void send_response(struct grpc_call *call, const struct agent_answer *answer)
+static void send_response(struct grpc_call *call, const struct agent_response *answer)
 {
     struct buf out;
     buf_init(&out, ANSWER_MAX);
@@ -94,7 +94,7 @@ static void on_message(struct grpc_call *call, struct slice message)
     struct ext_authz *owner = grpc_call_method(call)->data;
     struct agent_request request;
     struct agent_question question;
-    struct agent_answer answer;
+    struct agent_response answer;
     if (!ext_authz_decode(message, &request)) {
         grpc_call_finish(call, LAPSE_INVALID_ARGUMENT, "the message is not a valid CheckRequest");
         return;
@@ -145,7 +145,7 @@ static const struct grpc_server_limits limits = {.streams_max = 1024, .frames_pe
 static bool is_caller_allowed(struct ext_authz *owner, const struct stream *stream)
 {
     struct lapse_error error;
-    struct agent_answer refused;
+    struct agent_response refused;
     if (ext_authz_port(owner) == 0 ||
         lapse_is_ok(agent_callers_check(owner->callers, tcp_stream_socket(stream), &error)))
         return true;

@@ -69,7 +69,7 @@ static void on_request(const struct wire_field *field, struct agent_request *req
 }
 
 /* SocketAddress: address = 2, port_value = 3. */
-static bool parse_socket_address(struct slice message, struct agent_told_end *end)
+static bool parse_socket_address(struct slice message, struct agent_reported_endpoint *end)
 {
     struct wire_reader reader = wire_reader(message);
     struct wire_field field;
@@ -83,7 +83,7 @@ static bool parse_socket_address(struct slice message, struct agent_told_end *en
 }
 
 /* Address: socket_address = 1. */
-static bool parse_address(struct slice message, struct agent_told_end *end)
+static bool parse_address(struct slice message, struct agent_reported_endpoint *end)
 {
     struct wire_reader reader = wire_reader(message);
     struct wire_field field;
@@ -169,7 +169,7 @@ static void put_number(struct wire_writer *writer, uint32_t field, const char *n
     put_header(writer, field, name, text);
 }
 
-static void put_decision(struct wire_writer *writer, uint32_t field, const struct agent_answer *answer)
+static void put_decision(struct wire_writer *writer, uint32_t field, const struct agent_response *answer)
 {
     put_header(writer, field, "x-lapse-decision", answer->permit ? "permit" : "deny");
     put_header(writer, field, "x-lapse-reason", answer->reason);
@@ -186,7 +186,7 @@ static void put_decision(struct wire_writer *writer, uint32_t field, const struc
 static const char *const other_paths[] = {"x-original-url", "x-rewrite-url"};
 
 /* CheckResponse: status = 1 {code = 1, message = 2}, denied_response = 2, ok_response = 3. */
-lapse_result ext_authz_encode(const struct agent_answer *answer, struct buf *out)
+lapse_result ext_authz_encode(const struct agent_response *answer, struct buf *out)
 {
     struct wire_writer writer = wire_writer(out);
     size_t status = wire_begin(&writer, 1);

@@ -33,7 +33,7 @@ struct exchange {
     struct agent_http *http;
     struct MHD_Connection *connection;
     struct agent_question question;
-    struct agent_answer answer;
+    struct agent_response answer;
     struct buf body;
     enum http_question { QUESTION_AUTH, QUESTION_CHECK, QUESTION_EVALUATION, QUESTION_ENDED } kind;
     bool oversize;
@@ -53,7 +53,7 @@ static bool is_caller_allowed(struct agent_http *http, struct MHD_Connection *co
                               enum MHD_Result *sent)
 {
     struct lapse_error error;
-    struct agent_answer refused;
+    struct agent_response refused;
     const struct local_http_caller caller = {
         .host = http1_header(connection, MHD_HTTP_HEADER_HOST),
         .origin = by_proxy ? NULL : http1_header(connection, MHD_HTTP_HEADER_ORIGIN),
@@ -129,7 +129,7 @@ static enum MHD_Result serve_auth(struct agent_http *http, struct MHD_Connection
 {
     struct agent_request request;
     struct agent_question question;
-    struct agent_answer decided;
+    struct agent_response decided;
     enum MHD_Result refused = MHD_NO;
     if (!is_caller_allowed(http, connection, true, &refused))
         return refused;
@@ -137,13 +137,13 @@ static enum MHD_Result serve_auth(struct agent_http *http, struct MHD_Connection
     request.n_headers = 0;
     request.fault = NULL;
     (void)MHD_get_connection_values_n(connection, MHD_HEADER_KIND, add_header, &request);
-    request.target = agent_request_told(&request, config->uri_header);
-    request.method = agent_request_told(&request, config->method_header);
-    request.host = agent_request_told(&request, config->host_header);
-    request.address = agent_request_told(&request, config->address_header);
-    request.certificate = agent_request_told(&request, config->certificate_header);
+    request.target = agent_request_proxy_header(&request, config->uri_header);
+    request.method = agent_request_proxy_header(&request, config->method_header);
+    request.host = agent_request_proxy_header(&request, config->host_header);
+    request.address = agent_request_proxy_header(&request, config->address_header);
+    request.certificate = agent_request_proxy_header(&request, config->certificate_header);
     request.principal = slice_of(NULL, 0);
-    agent_connection_split(agent_request_told(&request, config->connection_header), &request.connection);
+    agent_connection_split(agent_request_proxy_header(&request, config->connection_header), &request.connection);
     agent_decide(http->options.decider, &request, &question, &decided);
     if (!decided.waits)
         return http_answer_auth(connection, &decided);
@@ -172,9 +172,9 @@ static enum MHD_Result serve_body(struct exchange *exchange)
         return program_events_ended(exchange->connection, agent_decider_programs(exchange->http->options.decider),
                                     body);
     if (!lapse_is_ok(evaluates ? evaluation_parse(body, &exchange->question, &error)
-                               : http_question_parse(body, &exchange->question, &error)))
+                               : http_check_parse(body, &exchange->question, &error)))
         return http_answer_text(exchange->connection, MHD_HTTP_BAD_REQUEST, error.message);
-    agent_decide_question(exchange->http->options.decider, &exchange->question, &exchange->answer);
+    agent_decide_check(exchange->http->options.decider, &exchange->question, &exchange->answer);
     return wait_or_respond(exchange);
 }
 

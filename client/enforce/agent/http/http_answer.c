@@ -52,7 +52,7 @@ enum MHD_Result http_answer_readiness(struct MHD_Connection *connection, struct 
 
 /* ---- Decisions */
 
-enum MHD_Result http_answer_auth(struct MHD_Connection *connection, const struct agent_answer *answer)
+enum MHD_Result http_answer_auth(struct MHD_Connection *connection, const struct agent_response *answer)
 {
     const struct lapse_guard_decision *decision = &answer->decision;
     const bool has_subject = answer->permit && decision->subject[0] != '\0';
@@ -82,7 +82,7 @@ enum MHD_Result http_answer_evaluated(struct MHD_Connection *connection, const c
     return http1_answer(connection, MHD_HTTP_OK, HTTP1_JSON, headers, ARRAY_LEN(headers), slice_str(body));
 }
 
-json_t *http_answer_members(const struct agent_answer *answer)
+json_t *http_answer_members(const struct agent_response *answer)
 {
     const struct lapse_guard_decision *decision = &answer->decision;
     return json_pack("{s:b,s:s,s:s,s:s,s:s,s:I,s:I,s:I,s:I}", "permit", answer->permit, "reason", answer->reason,
@@ -91,7 +91,7 @@ json_t *http_answer_members(const struct agent_answer *answer)
                      (json_int_t)decision->staleness_ms, "valid_for_ms", (json_int_t)decision->valid_for_ms);
 }
 
-enum MHD_Result http_answer_json(struct MHD_Connection *connection, const struct agent_answer *answer)
+enum MHD_Result http_answer_json(struct MHD_Connection *connection, const struct agent_response *answer)
 {
     json_t *json = http_answer_members(answer);
     char *text = json == NULL ? NULL : json_dumps(json, JSON_COMPACT);
@@ -173,7 +173,7 @@ static lapse_result parse_program(const json_t *value, struct agent_question *qu
 
 static lapse_result parse_connection(const json_t *value, struct agent_question *question, struct lapse_error *error)
 {
-    struct agent_told_connection told = {.protocol.len = 0};
+    struct agent_told_connection reported = {.protocol.len = 0};
     if (question->program[0] != '\0') {
         char *name = question->program_connection;
         lapse_result result = parse_text(value, "connection", name, sizeof question->program_connection, error);
@@ -182,8 +182,8 @@ static lapse_result parse_connection(const json_t *value, struct agent_question 
         return result;
     }
     if (json_is_string(value))
-        agent_connection_split(slice_str(json_string_value(value)), &told);
-    if (!json_is_string(value) || !agent_connection_take(&told, &question->connection))
+        agent_connection_split(slice_str(json_string_value(value)), &reported);
+    if (!json_is_string(value) || !agent_connection_take(&reported, &question->connection))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "connection must be \"ADDRESS PORT ADDRESS PORT PROTOCOL\", with the client's address first "
                           "and the server's second");
@@ -231,7 +231,7 @@ static lapse_result parse_member(const char *key, const json_t *value, struct ag
                       key);
 }
 
-lapse_result http_question_take(json_t *object, struct agent_question *question, struct lapse_error *error)
+lapse_result http_check_from_json(json_t *object, struct agent_question *question, struct lapse_error *error)
 {
     const char *key;
     json_t *value;
@@ -252,13 +252,13 @@ lapse_result http_question_take(json_t *object, struct agent_question *question,
     return result;
 }
 
-lapse_result http_question_parse(struct slice json, struct agent_question *question, struct lapse_error *error)
+lapse_result http_check_parse(struct slice json, struct agent_question *question, struct lapse_error *error)
 {
     json_error_t where;
     lapse_result result;
     json_t *object = json_loadb((const char *)json.data, json.len, JSON_REJECT_DUPLICATES, &where);
     if (json_is_object(object))
-        result = http_question_take(object, question, error);
+        result = http_check_from_json(object, question, error);
     else
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the body is not a JSON object%s%.160s",
                             object == NULL ? ": " : "", object == NULL ? where.text : "");
@@ -285,16 +285,16 @@ lapse_result evaluation_parse(struct slice json, struct agent_question *question
     return result;
 }
 
-enum MHD_Result evaluation_answer(struct MHD_Connection *connection, const struct agent_answer *answer)
+enum MHD_Result evaluation_answer(struct MHD_Connection *connection, const struct agent_response *answer)
 {
-    const struct authzen_answer told = {.decision = answer->permit,
-                                        .reason = answer->reason,
-                                        .detail = answer->detail,
-                                        .grant = answer->decision.grant,
-                                        .subject = answer->permit ? answer->decision.subject : NULL,
-                                        .revision = answer->decision.revision,
-                                        .valid_for_ms = answer->decision.valid_for_ms};
-    char *body = authzen_render(&told);
+    const struct authzen_answer reported = {.decision = answer->permit,
+                                            .reason = answer->reason,
+                                            .detail = answer->detail,
+                                            .grant = answer->decision.grant,
+                                            .subject = answer->permit ? answer->decision.subject : NULL,
+                                            .revision = answer->decision.revision,
+                                            .valid_for_ms = answer->decision.valid_for_ms};
+    char *body = authzen_render(&reported);
     enum MHD_Result sent = http_answer_evaluated(connection, body);
     free(body);
     return sent;

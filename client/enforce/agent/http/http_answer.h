@@ -16,13 +16,13 @@ enum MHD_Result http_answer_wrong_method(struct MHD_Connection *connection, cons
 enum MHD_Result http_answer_events(struct MHD_Connection *connection, MHD_ContentReaderCallback reader, void *arg,
                                    MHD_ContentReaderFreeCallback release);
 /* Sends status 200, 401 or 403 with the X-Lapse- headers. */
-enum MHD_Result http_answer_auth(struct MHD_Connection *connection, const struct agent_answer *answer);
+enum MHD_Result http_answer_auth(struct MHD_Connection *connection, const struct agent_response *answer);
 /* Sends status 200 for both permits and denials: {"permit": true, "reason": "ALLOWS", "grant": ...}. */
-enum MHD_Result http_answer_json(struct MHD_Connection *connection, const struct agent_answer *answer);
+enum MHD_Result http_answer_json(struct MHD_Connection *connection, const struct agent_response *answer);
 /* Sends status 200 with a JSON body, and echoes the request's X-Request-ID. */
 enum MHD_Result http_answer_evaluated(struct MHD_Connection *connection, const char *body);
 /* Returns the object that http_answer_json sends, or NULL if it cannot be created. The caller releases it. */
-json_t *http_answer_members(const struct agent_answer *answer);
+json_t *http_answer_members(const struct agent_response *answer);
 enum MHD_Result http_answer_readiness(struct MHD_Connection *connection, struct lapse_guard *guard);
 
 /* Parses a check request. It has "subject", "resource" and "action", and optionally:
@@ -32,12 +32,12 @@ enum MHD_Result http_answer_readiness(struct MHD_Connection *connection, struct 
  *
  * "subject" may be omitted if a certificate or a token identifies the client. Returns INVALID_ARGUMENT for an invalid
  * or unknown member. */
-lapse_result http_question_parse(struct slice json, struct agent_question *question,
-                                 struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result http_check_parse(struct slice json, struct agent_question *question,
+                              struct lapse_error *error) LAPSE_MUST_USE;
 
-/* Like http_question_parse, for a parsed object, which is not modified. */
-lapse_result http_question_take(json_t *object, struct agent_question *question,
-                                struct lapse_error *error) LAPSE_MUST_USE;
+/* Like http_check_parse, for a parsed object, which is not modified. */
+lapse_result http_check_from_json(json_t *object, struct agent_question *question,
+                                  struct lapse_error *error) LAPSE_MUST_USE;
 
 /* ---- AuthZEN */
 
@@ -45,6 +45,6 @@ lapse_result http_question_take(json_t *object, struct agent_question *question,
 lapse_result evaluation_parse(struct slice json, struct agent_question *question,
                               struct lapse_error *error) LAPSE_MUST_USE;
 /* Sends an AuthZEN response, with status 200 for both permits and denials. */
-enum MHD_Result evaluation_answer(struct MHD_Connection *connection, const struct agent_answer *answer);
+enum MHD_Result evaluation_answer(struct MHD_Connection *connection, const struct agent_response *answer);
 
 #endif

@@ -57,7 +57,7 @@ static ssize_t read_events(void *arg, uint64_t at, char *out, size_t size)
 static void release_stream(void *arg)
 {
     struct events *events = arg;
-    programs_leave(events->programs, &events->stream);
+    programs_detach(events->programs, &events->stream);
     free(events->event);
     free(events);
 }
@@ -93,7 +93,7 @@ enum MHD_Result program_events_serve(struct MHD_Connection *connection, struct p
                               .connection = connection,
                               .visitors = visitors,
                               .visitor = visitor};
-    lapse_result result = programs_enter(programs, name, id, &events->stream, &error);
+    lapse_result result = programs_attach(programs, name, id, &events->stream, &error);
     if (lapse_is_ok(result))
         return http_answer_events(connection, read_events, events, release_stream);
     free(events);

@@ -25,17 +25,17 @@ static uint32_t parse_port(struct slice text)
     return port;
 }
 
-static struct agent_told_end next_end(struct slice *text)
+static struct agent_reported_endpoint next_end(struct slice *text)
 {
     struct slice address = next_word(text);
-    return (struct agent_told_end){address, parse_port(next_word(text))};
+    return (struct agent_reported_endpoint){address, parse_port(next_word(text))};
 }
 
-void agent_connection_split(struct slice text, struct agent_told_connection *told)
+void agent_connection_split(struct slice text, struct agent_told_connection *reported)
 {
-    told->client = next_end(&text);
-    told->server = next_end(&text);
-    told->protocol = text;
+    reported->client = next_end(&text);
+    reported->server = next_end(&text);
+    reported->protocol = text;
 }
 
 /* --- Validation --------------------------------------------------------------------------------------------------- */
@@ -46,15 +46,16 @@ static bool begins_with(struct slice text, const char *begin)
     return text.len >= len && memcmp(text.data, begin, len) == 0;
 }
 
-bool agent_connection_take(const struct agent_told_connection *told, struct agent_connection *connection)
+bool agent_connection_take(const struct agent_told_connection *reported, struct agent_connection *connection)
 {
     struct network client, server;
     *connection = (struct agent_connection){0};
-    if (told->client.address.len == 0 || told->server.address.len == 0 || begins_with(told->client.address, "unix:") ||
-        begins_with(told->protocol, "HTTP/3"))
+    if (reported->client.address.len == 0 || reported->server.address.len == 0 ||
+        begins_with(reported->client.address, "unix:") || begins_with(reported->protocol, "HTTP/3"))
         return true;
-    if (!address_parse(told->client.address, &client) || !address_parse(told->server.address, &server) ||
-        client.family != server.family || told->client.port - 1 >= UINT16_MAX || told->server.port - 1 >= UINT16_MAX)
+    if (!address_parse(reported->client.address, &client) || !address_parse(reported->server.address, &server) ||
+        client.family != server.family || reported->client.port - 1 >= UINT16_MAX ||
+        reported->server.port - 1 >= UINT16_MAX)
         return false;
     /* The kernel can look up a link-local address only with its interface, which proxies do not report. */
     if (client.family == AF_INET6 && client.bytes[0] == 0xFE && (client.bytes[1] & 0xC0) == 0x80)
@@ -62,8 +63,8 @@ bool agent_connection_take(const struct agent_told_connection *told, struct agen
     connection->family = client.family;
     memcpy(connection->client, client.bytes, sizeof client.bytes);
     memcpy(connection->server, server.bytes, sizeof server.bytes);
-    connection->client_port = (uint16_t)told->client.port;
-    connection->server_port = (uint16_t)told->server.port;
-    connection->in_turn = begins_with(told->protocol, "HTTP/1");
+    connection->client_port = (uint16_t)reported->client.port;
+    connection->server_port = (uint16_t)reported->server.port;
+    connection->in_turn = begins_with(reported->protocol, "HTTP/1");
     return true;
 }

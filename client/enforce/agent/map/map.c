@@ -72,15 +72,15 @@ static enum agent_refusal expand_template(const char *part, const struct agent_t
                                           char *detail)
 {
     struct slice what = {NULL, 0};
-    enum agent_drawn drawn = agent_template_draw(template, attributes, out, size, &what);
-    if (drawn != AGENT_DRAWN)
+    enum agent_expansion expansion = agent_template_expand(template, attributes, out, size, &what);
+    if (expansion != AGENT_EXPANDED)
         *out = '\0'; /* Keep a partial name out of the log. */
-    switch (drawn) {
-    case AGENT_DRAWN:
+    switch (expansion) {
+    case AGENT_EXPANDED:
         return AGENT_ASKS;
     case AGENT_MISSING:
         return refuse_value(AGENT_NO_VALUE, detail, part, what, "is missing");
-    case AGENT_UNCLEAR:
+    case AGENT_AMBIGUOUS:
         return refuse_value(AGENT_AMBIGUOUS_VALUE, detail, part, what, "appears more than once, or is ambiguous");
     default:
         return refuse_value(AGENT_BAD_VALUE, detail, part, what, "is too long");
@@ -126,12 +126,12 @@ static enum agent_refusal expand_token(const struct agent_map *map, const struct
     if (map->token.n_pieces == 0)
         return AGENT_ASKS;
     question->takes_token = true;
-    enum agent_drawn drawn = agent_template_draw(&map->token, attributes, text, sizeof text, &what);
-    if (drawn == AGENT_UNCLEAR)
+    enum agent_expansion expansion = agent_template_expand(&map->token, attributes, text, sizeof text, &what);
+    if (expansion == AGENT_AMBIGUOUS)
         return refuse_value(AGENT_AMBIGUOUS_VALUE, detail, "token", what,
                             "appears more than once, or is not valid text");
     enum agent_refusal refusal = AGENT_ASKS;
-    if (drawn == AGENT_DRAWN)
+    if (expansion == AGENT_EXPANDED)
         refusal = parse_token(map, text, question, detail);
     OPENSSL_cleanse(text, sizeof text);
     return refusal;
@@ -149,7 +149,7 @@ static enum agent_refusal expand_subject(const struct agent_map *map, const stru
     return refusal == AGENT_NO_VALUE ? AGENT_NO_SUBJECT : refusal;
 }
 
-enum agent_refusal agent_question_check(const struct agent_question *question, char detail[AGENT_DETAIL_SIZE])
+enum agent_refusal agent_check_request_validate(const struct agent_question *question, char detail[AGENT_DETAIL_SIZE])
 {
     struct lapse_error error;
     bool has_no_subject = question->subject[0] == '\0';
@@ -167,7 +167,7 @@ enum agent_refusal agent_maps_ask(const struct agent_maps *maps, const struct ag
                                   struct agent_question *question, char detail[AGENT_DETAIL_SIZE])
 {
     struct request_attributes attributes;
-    const char *fault = request_attributes_take(request, &attributes);
+    const char *fault = request_attributes_parse(request, &attributes);
     *question = (struct agent_question){0};
     if (fault != NULL) {
         (void)snprintf(detail, AGENT_DETAIL_SIZE, "%s", fault);
@@ -200,7 +200,7 @@ enum agent_refusal agent_maps_ask(const struct agent_maps *maps, const struct ag
     CHECK(slice_to_cstr(slice_str(attributes.spiffe_id), question->spiffe_id, sizeof question->spiffe_id));
     if (!question->has_certificate && is_spiffe && slice_is_text(principal, false))
         (void)slice_to_cstr(principal, question->spiffe_id, sizeof question->spiffe_id);
-    return refusal == AGENT_ASKS ? agent_question_check(question, detail) : refusal;
+    return refusal == AGENT_ASKS ? agent_check_request_validate(question, detail) : refusal;
 }
 
 /* ---- The list */

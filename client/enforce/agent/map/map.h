@@ -103,6 +103,6 @@ enum agent_refusal {
 enum agent_refusal agent_maps_ask(const struct agent_maps *maps, const struct agent_request *request,
                                   struct agent_question *question, char detail[AGENT_DETAIL_SIZE]);
 /* Validates the subject, resource and action. Returns AGENT_ASKS, AGENT_NO_SUBJECT or AGENT_BAD_VALUE. */
-enum agent_refusal agent_question_check(const struct agent_question *question, char detail[AGENT_DETAIL_SIZE]);
+enum agent_refusal agent_check_request_validate(const struct agent_question *question, char detail[AGENT_DETAIL_SIZE]);
 
 #endif

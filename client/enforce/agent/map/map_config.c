@@ -117,10 +117,10 @@ const struct setting agent_map_settings[] = {
 
 lapse_result agent_map_check(const struct agent_map *map, struct lapse_error *error)
 {
-    bool asks =
+    bool has_check_settings =
         map->subject.n_pieces + map->token.n_pieces + map->resource.n_pieces + map->action.n_pieces + map->n_actions >
         0;
-    if (map->is_public && asks)
+    if (map->is_public && has_check_settings)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "a public map allows every request without a grant; remove either public, or subject, token, "
                           "resource and action");

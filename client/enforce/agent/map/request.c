@@ -26,7 +26,7 @@ size_t agent_request_header(const struct agent_request *request, struct slice na
     return n;
 }
 
-struct slice agent_request_told(struct agent_request *request, const char *name)
+struct slice agent_request_proxy_header(struct agent_request *request, const char *name)
 {
     struct slice value = {NULL, 0};
     if (agent_request_header(request, slice_str(name), &value) > 1)

@@ -31,6 +31,6 @@ void agent_request_add(struct agent_request *request, struct slice name, struct 
  * none. */
 size_t agent_request_header(const struct agent_request *request, struct slice name, struct slice *value);
 /* Returns the value of a header that the proxy sets, or an empty slice. Sets `fault` if the header appears twice. */
-struct slice agent_request_told(struct agent_request *request, const char *name);
+struct slice agent_request_proxy_header(struct agent_request *request, const char *name);
 
 #endif

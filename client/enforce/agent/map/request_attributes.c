@@ -88,7 +88,7 @@ static bool opens_tunnel(const struct agent_request *request)
                        strncasecmp((const char *)upgrade.data, websocket, upgrade.len) != 0));
 }
 
-const char *request_attributes_take(const struct agent_request *request, struct request_attributes *attributes)
+const char *request_attributes_parse(const struct agent_request *request, struct request_attributes *attributes)
 {
     attributes->request = request;
     attributes->certificate_sha256[0] = attributes->spiffe_id[0] = '\0';

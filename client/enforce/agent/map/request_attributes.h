@@ -7,7 +7,7 @@
 
 /* Returns NULL, or a static reason why the request is invalid, in which case `attributes` is unspecified. Borrows
  * `request`. The target is required. Other attributes stay empty if the proxy did not supply them. */
-const char *request_attributes_take(const struct agent_request *request, struct request_attributes *attributes);
+const char *request_attributes_parse(const struct agent_request *request, struct request_attributes *attributes);
 
 /* Parses a percent-encoded PEM certificate. Stores the SHA-256 of its DER form (also in hex), and its SPIFFE ID if that
  * is its only URI SAN ("" otherwise). Returns false if it is not a certificate. The proxy is responsible for verifying

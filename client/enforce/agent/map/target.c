@@ -228,7 +228,7 @@ enum agent_query_found agent_target_query(const struct agent_target *target, str
     struct slice query = target->query, found = {NULL, 0};
     size_t n = 0, n_alike = 0;
     if (query.len > 0 && memchr(query.data, ';', query.len) != NULL)
-        return AGENT_QUERY_UNCLEAR;
+        return AGENT_QUERY_AMBIGUOUS;
     while (query.len > 0) {
         const uint8_t *end = memchr(query.data, '&', query.len);
         struct slice parameter = slice_of(query.data, end == NULL ? query.len : (size_t)(end - query.data));
@@ -247,5 +247,5 @@ enum agent_query_found agent_target_query(const struct agent_target *target, str
     bool clear = n == 1 && n_alike == 1 && agent_percent_decode(found, true, out, size - 1, len);
     if (clear)
         out[*len] = '\0';
-    return clear ? AGENT_QUERY_ONE : AGENT_QUERY_UNCLEAR;
+    return clear ? AGENT_QUERY_ONE : AGENT_QUERY_AMBIGUOUS;
 }

@@ -25,8 +25,8 @@ const char *agent_target_parse(struct slice target, struct agent_target *out);
 /* Returns segment `n` of the path, counted from 1, or an empty slice if there are fewer. */
 struct slice agent_target_segment(const struct agent_target *target, uint32_t n);
 
-enum agent_query_found { AGENT_QUERY_NONE, AGENT_QUERY_ONE, AGENT_QUERY_UNCLEAR };
-/* Writes a parameter's form-decoded value to `out`. Returns AGENT_QUERY_UNCLEAR if the parameter appears twice, is
+enum agent_query_found { AGENT_QUERY_NONE, AGENT_QUERY_ONE, AGENT_QUERY_AMBIGUOUS };
+/* Writes a parameter's form-decoded value to `out`. Returns AGENT_QUERY_AMBIGUOUS if the parameter appears twice, is
  * malformed, or is longer than `size` - 1. It also does so if the query has semicolons, which some applications treat
  * as ampersands. */
 enum agent_query_found agent_target_query(const struct agent_target *target, struct slice name, char *out, size_t size,

@@ -90,56 +90,56 @@ lapse_result agent_template_parse(const char *text, struct agent_template *templ
 
 /* --- Expansion ---------------------------------------------------------------------------------------------------- */
 
-static enum agent_drawn expand_query(const struct agent_piece *piece, const struct request_attributes *attributes,
-                                     char *scratch, size_t size, struct slice *value)
+static enum agent_expansion expand_query(const struct agent_piece *piece, const struct request_attributes *attributes,
+                                         char *scratch, size_t size, struct slice *value)
 {
     size_t len = 0;
     switch (agent_target_query(&attributes->target, piece->text, scratch, size, &len)) {
     case AGENT_QUERY_ONE:
         *value = slice_of(scratch, len);
-        return AGENT_DRAWN;
-    case AGENT_QUERY_UNCLEAR:
-        return AGENT_UNCLEAR;
+        return AGENT_EXPANDED;
+    case AGENT_QUERY_AMBIGUOUS:
+        return AGENT_AMBIGUOUS;
     default:
         return AGENT_MISSING;
     }
 }
 
-static enum agent_drawn expand_piece(const struct agent_piece *piece, const struct request_attributes *attributes,
-                                     char *scratch, size_t size, struct slice *value)
+static enum agent_expansion expand_piece(const struct agent_piece *piece, const struct request_attributes *attributes,
+                                         char *scratch, size_t size, struct slice *value)
 {
     switch (piece->variable) {
     case AGENT_TEXT:
         *value = piece->text;
-        return AGENT_DRAWN;
+        return AGENT_EXPANDED;
     case AGENT_METHOD:
         *value = slice_str(attributes->method);
-        return AGENT_DRAWN;
+        return AGENT_EXPANDED;
     case AGENT_HOST:
         *value = slice_str(attributes->host);
-        return AGENT_DRAWN;
+        return AGENT_EXPANDED;
     case AGENT_PATH:
         *value = slice_of(attributes->target.path, attributes->target.path_len);
-        return AGENT_DRAWN;
+        return AGENT_EXPANDED;
     case AGENT_SEGMENT:
         *value = agent_target_segment(&attributes->target, piece->segment);
-        return AGENT_DRAWN;
+        return AGENT_EXPANDED;
     case AGENT_QUERY:
         return expand_query(piece, attributes, scratch, size, value);
     case AGENT_HEADER:
-        return agent_request_header(attributes->request, piece->text, value) > 1 ? AGENT_UNCLEAR : AGENT_DRAWN;
+        return agent_request_header(attributes->request, piece->text, value) > 1 ? AGENT_AMBIGUOUS : AGENT_EXPANDED;
     case AGENT_CLIENT_IP:
         *value = slice_str(attributes->address);
-        return AGENT_DRAWN;
+        return AGENT_EXPANDED;
     case AGENT_CERTIFICATE_SHA256:
         *value = slice_str(attributes->certificate_sha256);
-        return AGENT_DRAWN;
+        return AGENT_EXPANDED;
     case AGENT_CERTIFICATE_SPIFFE_ID:
         *value = slice_str(attributes->spiffe_id);
-        return AGENT_DRAWN;
+        return AGENT_EXPANDED;
     case AGENT_SOURCE_PRINCIPAL:
         *value = attributes->request->principal;
-        return AGENT_DRAWN;
+        return AGENT_EXPANDED;
     }
     return AGENT_MISSING;
 }
@@ -170,28 +170,29 @@ static bool append_value(struct slice value, bool spells, char *out, size_t size
     return true;
 }
 
-enum agent_drawn agent_template_draw(const struct agent_template *template, const struct request_attributes *attributes,
-                                     char *out, size_t size, struct slice *what)
+enum agent_expansion agent_template_expand(const struct agent_template *template,
+                                           const struct request_attributes *attributes, char *out, size_t size,
+                                           struct slice *what)
 {
     char scratch[LIMIT_AGENT_TEMPLATE];
     size_t len = 0;
     for (uint32_t i = 0; i < template->n_pieces; i++) {
         const struct agent_piece *piece = &template->pieces[i];
         struct slice value = {NULL, 0};
-        enum agent_drawn drawn = expand_piece(piece, attributes, scratch, sizeof scratch, &value);
+        enum agent_expansion expansion = expand_piece(piece, attributes, scratch, sizeof scratch, &value);
         bool segment_only = template->n_pieces > 1 && piece->variable != AGENT_TEXT && piece->variable != AGENT_PATH;
-        if (drawn == AGENT_DRAWN && value.len == 0)
-            drawn = AGENT_MISSING;
-        else if (drawn == AGENT_DRAWN &&
+        if (expansion == AGENT_EXPANDED && value.len == 0)
+            expansion = AGENT_MISSING;
+        else if (expansion == AGENT_EXPANDED &&
                  (!slice_is_text(value, false) || (segment_only && memchr(value.data, '/', value.len) != NULL)))
-            drawn = AGENT_UNCLEAR;
-        else if (drawn == AGENT_DRAWN &&
+            expansion = AGENT_AMBIGUOUS;
+        else if (expansion == AGENT_EXPANDED &&
                  !append_value(value, template->spells && piece->variable != AGENT_TEXT, out, size, &len))
-            drawn = AGENT_TOO_LONG;
-        if (drawn != AGENT_DRAWN) {
+            expansion = AGENT_TOO_LONG;
+        if (expansion != AGENT_EXPANDED) {
             *what = variable_name(template, piece);
-            return drawn;
+            return expansion;
         }
     }
-    return AGENT_DRAWN;
+    return AGENT_EXPANDED;
 }

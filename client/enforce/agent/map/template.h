@@ -64,10 +64,11 @@ struct request_attributes {
     struct agent_connection connection;
 };
 
-enum agent_drawn { AGENT_DRAWN, AGENT_MISSING, AGENT_UNCLEAR, AGENT_TOO_LONG };
+enum agent_expansion { AGENT_EXPANDED, AGENT_MISSING, AGENT_AMBIGUOUS, AGENT_TOO_LONG };
 /* Expands the template into `out`, NUL-terminated. On failure, `what` names the variable, such as
  * "header:X-Forwarded-User". */
-enum agent_drawn agent_template_draw(const struct agent_template *template, const struct request_attributes *attributes,
-                                     char *out, size_t size, struct slice *what);
+enum agent_expansion agent_template_expand(const struct agent_template *template,
+                                           const struct request_attributes *attributes, char *out, size_t size,
+                                           struct slice *what);
 
 #endif

@@ -17,7 +17,7 @@
 
 #define BUCKETS 4096u
 /* Delay before a disconnected program is logged. A restarted program has reconnected by then. */
-#define SILENT_US 5000000
+#define DISCONNECTED_US 5000000
 /* Delay before an unconfirmed termination is logged. It exceeds the guard's timeout, so the revocation has reported
  * FAILED. */
 #define OVERDUE_US 3000000
@@ -44,13 +44,13 @@ struct program {
     char name[LIMIT_POLICY + 1];
     char id[AGENT_PROGRAM_ID_SIZE]; /* "" if the program is known only from a previous agent. */
     struct program_stream *stream;  /* NULL if the program is disconnected. */
-    int64_t silent_us;              /* When it disconnected. */
-    bool greets, pings;             /* The stream has to send the ID, or a keepalive. */
-    bool complained;
+    int64_t disconnected_us;        /* When it disconnected. */
+    bool needs_greeting, pings;     /* The stream has to send the ID, or a keepalive. */
+    bool has_warned;
     uint32_t n;
     struct connection_list connections;
     TAILQ_HEAD(, connection) ending; /* oldest first */
-    struct connection *untold;       /* First entry of `ending` that this stream has not sent, or NULL. */
+    struct connection *next_unsent;  /* First entry of `ending` that this stream has not sent, or NULL. */
 };
 
 struct programs {
@@ -86,11 +86,11 @@ static void unlink_connection(struct connection *connection, struct connection_l
 {
     struct program *program = connection->program;
     if (connection->event != NULL) {
-        if (program->untold == connection)
-            program->untold = TAILQ_NEXT(connection, in_ending);
+        if (program->next_unsent == connection)
+            program->next_unsent = TAILQ_NEXT(connection, in_ending);
         TAILQ_REMOVE(&program->ending, connection, in_ending);
         connection->owner->n_unconfirmed--;
-        program->complained = program->complained && !TAILQ_EMPTY(&program->ending);
+        program->has_warned = program->has_warned && !TAILQ_EMPTY(&program->ending);
     }
     LIST_REMOVE(connection, in_program);
     LIST_REMOVE(connection, in_bucket);
@@ -150,7 +150,7 @@ static struct program *add_program(struct programs *programs, const char *name)
 {
     struct program *program = mem_calloc(1, sizeof *program);
     CHECK(slice_to_cstr(slice_str(name), program->name, sizeof program->name));
-    program->silent_us = clock_boot_us();
+    program->disconnected_us = clock_boot_us();
     LIST_INIT(&program->connections);
     TAILQ_INIT(&program->ending);
     LIST_INSERT_HEAD(&programs->all, program, entry);
@@ -239,9 +239,9 @@ static lapse_result attach_stream(struct programs *programs, const char *name, c
         struct program_stream *before = program->stream;
         stream->rests = false;
         program->stream = stream;
-        program->greets = true;
-        program->complained = false;
-        program->untold = TAILQ_FIRST(&program->ending);
+        program->needs_greeting = true;
+        program->has_warned = false;
+        program->next_unsent = TAILQ_FIRST(&program->ending);
         wake_stream(before);
     }
     return result;
@@ -286,8 +286,8 @@ void programs_scan(struct programs *programs)
     continue_scan(programs);
 }
 
-lapse_result programs_enter(struct programs *programs, const char *name, const char *id, struct program_stream *stream,
-                            struct lapse_error *error)
+lapse_result programs_attach(struct programs *programs, const char *name, const char *id, struct program_stream *stream,
+                             struct lapse_error *error)
 {
     struct connection_list over = LIST_HEAD_INITIALIZER(over);
     pthread_mutex_lock(&programs->lock);
@@ -300,15 +300,15 @@ lapse_result programs_enter(struct programs *programs, const char *name, const c
 
 static char *next_event(struct program *program)
 {
-    const struct connection *ends = program->untold;
-    if (program->greets) {
-        program->greets = false;
+    const struct connection *ends = program->next_unsent;
+    if (program->needs_greeting) {
+        program->needs_greeting = false;
         char text[2 * AGENT_PROGRAM_ID_SIZE + 40];
         (void)snprintf(text, sizeof text, "id: %s\ndata: {\"program\":\"%s\"}\n\n", program->id, program->id);
         return mem_strdup(text);
     }
     if (ends != NULL) {
-        program->untold = TAILQ_NEXT(ends, in_ending);
+        program->next_unsent = TAILQ_NEXT(ends, in_ending);
         return mem_strdup(ends->event);
     }
     bool pings = program->pings;
@@ -329,14 +329,14 @@ bool programs_next(struct programs *programs, struct program_stream *stream, cha
     return program != NULL;
 }
 
-void programs_leave(struct programs *programs, struct program_stream *stream)
+void programs_detach(struct programs *programs, struct program_stream *stream)
 {
     pthread_mutex_lock(&programs->lock);
     struct program *program = find_stream(programs, stream);
     if (program != NULL) {
         log_info("program disconnected", LOG_STR("program", program->name), LOG_U64("connections", program->n));
         program->stream = NULL;
-        program->silent_us = clock_boot_us();
+        program->disconnected_us = clock_boot_us();
         drop_if_unused(programs, program);
     }
     pthread_mutex_unlock(&programs->lock);
@@ -396,9 +396,9 @@ static bool keep_session(struct connection *connection, struct lapse_guard_sessi
     return kept;
 }
 
-bool programs_let_in(struct programs *programs, const struct agent_question *question,
-                     const struct lapse_guard_query *query, struct lapse_guard_decision *decision,
-                     char detail[AGENT_DETAIL_SIZE])
+bool programs_admit(struct programs *programs, const struct agent_question *question,
+                    const struct lapse_guard_query *query, struct lapse_guard_decision *decision,
+                    char detail[AGENT_DETAIL_SIZE])
 {
     const char *why = "this agent does not track programs; set point.termination = sessions in its configuration";
     struct connection *connection = NULL;
@@ -482,8 +482,8 @@ void programs_on_end_session(struct lapse_guard_session *session, const struct l
         connection->ending_us = clock_boot_us();
         TAILQ_INSERT_TAIL(&program->ending, connection, in_ending);
         connection->owner->n_unconfirmed++;
-        if (program->untold == NULL)
-            program->untold = connection;
+        if (program->next_unsent == NULL)
+            program->next_unsent = connection;
         wake_stream(program->stream);
     }
     pthread_mutex_unlock(&programs->lock);
@@ -495,9 +495,9 @@ void programs_on_end_session(struct lapse_guard_session *session, const struct l
 static void warn_if_overdue(struct program *program, int64_t now_us)
 {
     const struct connection *oldest = TAILQ_FIRST(&program->ending);
-    if (program->complained)
+    if (program->has_warned)
         return;
-    if (program->stream == NULL && now_us - program->silent_us > SILENT_US)
+    if (program->stream == NULL && now_us - program->disconnected_us > DISCONNECTED_US)
         log_warn("a program is disconnected from the agent, so its connections still count as open",
                  LOG_STR("program", program->name), LOG_U64("connections", program->n));
     else if (program->stream != NULL && oldest != NULL && now_us - oldest->ending_us > OVERDUE_US)
@@ -505,7 +505,7 @@ static void warn_if_overdue(struct program *program, int64_t now_us)
                  LOG_STR("connection", oldest->name));
     else
         return;
-    program->complained = true;
+    program->has_warned = true;
 }
 
 void programs_tick(struct programs *programs)

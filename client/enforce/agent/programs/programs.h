@@ -47,25 +47,25 @@ void programs_scan(struct programs *programs);
 /* Sends keepalives and logs unresponsive programs. Call it twice a second. Accepts NULL. */
 void programs_tick(struct programs *programs);
 
-/* Attaches `stream` and borrows it until programs_leave. A NULL or empty `id` starts a new run, which asserts that all
+/* Attaches `stream` and borrows it until programs_detach. A NULL or empty `id` starts a new run, which asserts that all
  * connections of earlier runs are closed. Errors:
  * - INVALID_ARGUMENT: the name is invalid.
  * - ABORTED: a program with this name is connected.
  * - NOT_FOUND: the ID is unknown. The program must close all its connections and start a new run.
  * - RESOURCE_EXHAUSTED: there are too many programs.
  * - UNAVAILABLE: the file cannot be written, or the agent is stopping. */
-lapse_result programs_enter(struct programs *programs, const char *name, const char *id, struct program_stream *stream,
-                            struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result programs_attach(struct programs *programs, const char *name, const char *id, struct program_stream *stream,
+                             struct lapse_error *error) LAPSE_MUST_USE;
 /* Sets `*event` to the next event, which the caller frees. If there is none, sets it to NULL and calls `rest`. Returns
  * false if the stream must be closed. */
 bool programs_next(struct programs *programs, struct program_stream *stream, char **event);
-void programs_leave(struct programs *programs, struct program_stream *stream);
+void programs_detach(struct programs *programs, struct program_stream *stream);
 
 /* Begins a session for the connection that `question` names. Call it before sending the permit. Returns false if the
  * request must be denied, with the reason in `decision` and `detail`. `programs` is NULL if this agent has none. */
-bool programs_let_in(struct programs *programs, const struct agent_question *question,
-                     const struct lapse_guard_query *query, struct lapse_guard_decision *decision,
-                     char detail[AGENT_DETAIL_SIZE]);
+bool programs_admit(struct programs *programs, const struct agent_question *question,
+                    const struct lapse_guard_query *query, struct lapse_guard_decision *decision,
+                    char detail[AGENT_DETAIL_SIZE]);
 /* Records the program's confirmation that a connection is closed. It is idempotent. Returns NOT_FOUND if `id` is
  * unknown. */
 lapse_result programs_ended(struct programs *programs, const char *id, const char *connection,

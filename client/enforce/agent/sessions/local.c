@@ -39,7 +39,7 @@ struct local_wait {
     struct agent_local *local;
     struct local_client *client; /* NULL if the client is closed. Only the local thread uses this. */
     struct local_request request;
-    struct agent_answer answer;
+    struct agent_response answer;
     struct local_wait *next;
 };
 
@@ -109,7 +109,7 @@ static void send_error(struct local_client *client, const struct lapse_error *er
 
 /* Turns a permit into a denial, because the agent could not terminate the session later. */
 static void refuse_session(struct local_client *client, const struct local_request *request,
-                           struct agent_answer *answer, const struct lapse_error *error)
+                           struct agent_response *answer, const struct lapse_error *error)
 {
     log_warn("session refused", LOG_STR("error", error->message), LOG_I64("pid", client->peer.pid),
              LOG_STR("subject", request->question.subject), LOG_STR("resource", request->question.resource));
@@ -121,7 +121,8 @@ static void refuse_session(struct local_client *client, const struct local_reque
     send_response(client, local_answer_decision(answer));
 }
 
-static void begin_session(struct local_client *client, const struct local_request *request, struct agent_answer *answer)
+static void begin_session(struct local_client *client, const struct local_request *request,
+                          struct agent_response *answer)
 {
     struct local_begun begun;
     struct lapse_error error;
@@ -140,7 +141,7 @@ static void begin_session(struct local_client *client, const struct local_reques
 }
 
 static void finish_request(struct local_client *client, const struct local_request *request,
-                           struct agent_answer *answer)
+                           struct agent_response *answer)
 {
     struct agent_local *local = client->local;
     struct lapse_error error;
@@ -169,7 +170,7 @@ static void run_waiting(struct worker_job *job)
 }
 
 static void wait_for_cluster(struct local_client *client, const struct local_request *request,
-                             struct agent_answer *answer)
+                             struct agent_response *answer)
 {
     struct agent_local *local = client->local;
     struct local_wait *wait = mem_calloc(1, sizeof *wait);
@@ -218,9 +219,9 @@ static void serve_request(struct local_client *client, struct slice datagram)
     } else if (request.op == LOCAL_SESSION_END) {
         send_response(client, local_answer_ended());
     } else {
-        struct agent_answer answer;
+        struct agent_response answer;
         request.question.is_repeated = request.op == LOCAL_SESSION_BEGIN && request.grant[0] != '\0';
-        agent_decide_question(client->local->options.decider, &request.question, &answer);
+        agent_decide_check(client->local->options.decider, &request.question, &answer);
         /* The account check has already counted the use of this grant. Beginning the session verifies that the grant is
          * still valid. */
         if (answer.waits && request.op == LOCAL_SESSION_BEGIN && request.question.revision == 0 &&

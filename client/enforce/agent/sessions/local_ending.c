@@ -147,13 +147,13 @@ static void request_exit(struct local_session *session, int64_t now_us)
 {
     for (uint32_t i = 0; i < session->n_targets; i++) {
         struct local_target *target = &session->targets[i];
-        if (target->told || (target->carries && now_us - session->ending_us < exit_grace_us(session)) ||
+        if (target->is_signalled || (target->carries && now_us - session->ending_us < exit_grace_us(session)) ||
             is_needed(session, &target->process))
             continue;
         signal_one(session, &target->process, SIGHUP);
         signal_one(session, &target->process, SIGTERM);
         signal_one(session, &target->process, SIGCONT);
-        target->told = true;
+        target->is_signalled = true;
     }
 }
 
@@ -258,8 +258,8 @@ static void abandon_session(struct local_session *session)
     char failure[LIMIT_RECEIPT_REASON + 1];
     describe_failure(session, failure, sizeof failure);
     log_failure(session, failure);
-    local_session_tell_guard(session, failure);
-    session->phase = LOCAL_OVER;
+    local_session_report_to_guard(session, failure);
+    session->phase = LOCAL_FINISHED;
     if (session->reaper == REAPER_STOPPED)
         signal_one(session, &session->client, SIGKILL);
 }
@@ -268,8 +268,8 @@ static void finish_session(struct local_session *session, int64_t now_us)
 {
     log_info("session terminated", LOG_STR("session", session->record.id), LOG_STR("grant", session->record.grant),
              LOG_I64("ms", (now_us - session->ending_us) / 1000));
-    local_session_tell_guard(session, NULL);
-    session->phase = LOCAL_OVER;
+    local_session_report_to_guard(session, NULL);
+    session->phase = LOCAL_FINISHED;
     /* Nested sessions are terminated too. */
     struct local_session *inner;
     TAILQ_FOREACH (inner, &session->owner->all, entry)
@@ -310,7 +310,7 @@ bool local_session_has_services(struct local_session *session)
 void local_session_leave(struct local_session *session, const char *failure)
 {
     report_failure(session, failure);
-    session->phase = LOCAL_RUNS_ON;
+    session->phase = LOCAL_STILL_RUNNING;
 }
 
 void local_session_leave_running(struct local_session *session)

@@ -75,7 +75,7 @@ static lapse_result parse_request(json_t *object, struct local_request *request,
         return parse_end(object, request, error);
     if (lapse_is_ok(result) && request->op == LOCAL_SESSION_BEGIN)
         result = parse_begin(object, request, error);
-    return lapse_is_ok(result) ? http_question_take(object, &request->question, error) : result;
+    return lapse_is_ok(result) ? http_check_from_json(object, &request->question, error) : result;
 }
 
 lapse_result local_request_parse(struct slice json, struct local_request *request, struct lapse_error *error)
@@ -106,7 +106,7 @@ static char *serialize_object(json_t *object)
     return text;
 }
 
-static json_t *pack_decision(const struct agent_answer *answer)
+static json_t *pack_decision(const struct agent_response *answer)
 {
     json_t *object = http_answer_members(answer);
     if (object != NULL)
@@ -115,12 +115,12 @@ static json_t *pack_decision(const struct agent_answer *answer)
     return json_pack("{s:b,s:s}", "permit", 0, "reason", answer->reason);
 }
 
-char *local_answer_decision(const struct agent_answer *answer)
+char *local_answer_decision(const struct agent_response *answer)
 {
     return serialize_object(pack_decision(answer));
 }
 
-char *local_answer_begun(const struct agent_answer *answer, const char *session, bool has_cgroup)
+char *local_answer_begun(const struct agent_response *answer, const char *session, bool has_cgroup)
 {
     json_t *object = pack_decision(answer);
     CHECK(json_object_set_new(object, "session", json_string(session)) == 0);

@@ -30,7 +30,7 @@ static void path_of(const char *directory, const char *id, const char *suffix, c
 
 /* ---- Writing */
 
-/* Uses the format that http_question_take parses. */
+/* Uses the format that http_check_from_json parses. */
 static json_t *pack_question(const struct agent_question *question)
 {
     char certificate[2 * sizeof question->certificate_sha256 + 1];
@@ -92,7 +92,7 @@ static bool unpack_record(const json_t *object, struct local_record *record)
     record->expected = expected != 0;
     record->client = (struct process){.pid = pid, .start = (uint64_t)start};
     return strcmp(there, boot) == 0 && pid > 1 &&
-           lapse_is_ok(http_question_take(question, &record->question, &error)) &&
+           lapse_is_ok(http_check_from_json(question, &record->question, &error)) &&
            slice_to_cstr(slice_str(cgroup), record->cgroup.path, sizeof record->cgroup.path) &&
            slice_to_cstr(slice_str(before), record->cgroup.before, sizeof record->cgroup.before) &&
            slice_to_cstr(slice_str(grant), record->grant, sizeof record->grant) &&
@@ -127,7 +127,7 @@ static bool read_record(const char *directory, const char *name, struct local_re
 static lapse_result open_directory(const char *directory, DIR **out, struct lapse_error *error)
 {
     struct stat there;
-    if (!own_directory_make(directory))
+    if (!own_directory_create(directory))
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "local.state: cannot create %s: %s", directory,
                           strerror(errno));
     int fd = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC | O_NOFOLLOW);

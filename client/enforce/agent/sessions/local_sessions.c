@@ -65,7 +65,7 @@ static void add_session(struct local_session *session)
     CHECK(epoll_ctl(session->owner->epoll, EPOLL_CTL_ADD, session->client.fd, &event) == 0);
 }
 
-void local_session_tell_guard(struct local_session *session, const char *failure)
+void local_session_report_to_guard(struct local_session *session, const char *failure)
 {
     const struct lapse_guard_session_result end = {.failure = failure};
     session->abandoned = session->abandoned || failure != NULL;
@@ -76,7 +76,7 @@ void local_session_tell_guard(struct local_session *session, const char *failure
 
 static void remove_session(struct local_session *session)
 {
-    local_session_tell_guard(session, NULL);
+    local_session_report_to_guard(session, NULL);
     session_cgroup_remove(&session->record.cgroup);
     local_record_remove(session->owner->directory, session->record.id);
     TAILQ_REMOVE(&session->owner->all, session, entry);
@@ -105,7 +105,7 @@ static lapse_result check_client(const struct local_sessions *sessions, const st
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
                           "process %d cannot open a session, because it is init or the agent itself", (int)client->pid);
     TAILQ_FOREACH (session, &sessions->all, entry)
-        if (session->phase != LOCAL_OVER && !session->record.expected && has_client(session, client))
+        if (session->phase != LOCAL_FINISHED && !session->record.expected && has_client(session, client))
             return lapse_fail(
                 error, LAPSE_FAILED_PRECONDITION,
                 "process %d already has a session; terminate_sessions=yes requires a separate process for each session",
@@ -476,14 +476,14 @@ static bool is_over(struct local_session *session)
     bool may_continue = session->closed && !session->record.end_processes;
     if (session->phase == LOCAL_ENDING || (is_alive && !may_continue) || awaits_commit(session))
         return false;
-    if (session->record.end_processes && session->phase != LOCAL_OVER) {
+    if (session->record.end_processes && session->phase != LOCAL_FINISHED) {
         session->unseen = session->unseen || (!has_cgroup && !session->closed);
         if (session->unseen)
             return false;
     }
     if (has_cgroup && !session_cgroup_is_empty(cgroup))
         return false;
-    return session->phase == LOCAL_OVER || !local_session_has_services(session);
+    return session->phase == LOCAL_FINISHED || !local_session_has_services(session);
 }
 
 static bool any_in(const struct local_sessions *sessions, enum local_phase phase)

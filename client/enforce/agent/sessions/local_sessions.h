@@ -39,7 +39,7 @@
 #include "client/enforce/agent/sessions/local_processes.h"
 #include "client/enforce/agent/sessions/session_cgroup.h"
 
-enum local_phase { LOCAL_OPEN, LOCAL_LEFT, LOCAL_ADOPTED, LOCAL_ENDING, LOCAL_RUNS_ON, LOCAL_OVER };
+enum local_phase { LOCAL_OPEN, LOCAL_LEFT, LOCAL_ADOPTED, LOCAL_ENDING, LOCAL_STILL_RUNNING, LOCAL_FINISHED };
 
 /* State of a client that adopts orphans. During termination it is stopped until all other processes are dead. */
 enum local_reaper { REAPER_RUNS, REAPER_STOPPED, REAPER_RELEASED };
@@ -47,7 +47,7 @@ enum local_reaper { REAPER_RUNS, REAPER_STOPPED, REAPER_RELEASED };
 /* A process that must exit before a session counts as terminated. */
 struct local_target {
     struct process_handle process;
-    bool told; /* SIGTERM has been sent. */
+    bool is_signalled; /* SIGTERM has been sent. */
     /* It relays a shell's terminal (sshd), and is signalled after the shell so that the last line arrives. */
     bool carries;
 };
@@ -164,7 +164,7 @@ bool local_session_has_services(struct local_session *session);
 void local_session_mark(const struct local_session *session, struct process_table *table);
 /* Releases the guard's session. `failure` is NULL if the termination is verified, and otherwise the reason for abandoning
  * the session. (local_sessions.c) */
-void local_session_tell_guard(struct local_session *session, const char *failure);
+void local_session_report_to_guard(struct local_session *session, const char *failure);
 
 /* ---- Files (local_records.c) */
 

@@ -19,11 +19,11 @@
 struct stack {
     const char *const *directories;
     const char *type;
-    int n;          /* Number of modules. */
-    int jumped;     /* Number of following modules that may be skipped. */
-    bool let_in;    /* An earlier module may already have admitted a user. */
-    bool asks;      /* All other users must pass pam_lapse. */
-    bool is_closed; /* Only root can pass. */
+    int n;               /* Number of modules. */
+    int jumped;          /* Number of following modules that may be skipped. */
+    bool admits;         /* An earlier module may already have admitted a user. */
+    bool requires_lapse; /* All other users must pass pam_lapse. */
+    bool is_closed;      /* Only root can pass. */
 };
 
 /* ---- One line */
@@ -61,18 +61,18 @@ static void parse_line(struct stack *stack, char *line, int depth)
     if (strcmp(control, "include") == 0 || strcmp(control, "substack") == 0) {
         read_service(stack, module, depth - 1);
     } else {
-        bool is_certain = !stack->let_in && stack->jumped == 0;
+        bool is_certain = !stack->admits && stack->jumped == 0;
         const char *jump = strstr(control, "success=");
         int n = jump == NULL ? 0 : atoi(jump + strlen("success="));
         stack->n++;
         stack->jumped -= stack->jumped > 0;
         if (is_certain && (strcmp(control, "required") == 0 || strcmp(control, "requisite") == 0 ||
                            strstr(control, "default=die") != NULL || strstr(control, "default=bad") != NULL)) {
-            stack->asks = stack->asks || is_module(module, "pam_lapse.so");
+            stack->requires_lapse = stack->requires_lapse || is_module(module, "pam_lapse.so");
             stack->is_closed = stack->is_closed || is_module(module, "pam_deny.so");
         }
         if (!is_module(module, "pam_rootok.so") && !is_module(module, "pam_lapse.so")) {
-            stack->let_in = stack->let_in || strcmp(control, "sufficient") == 0 || strstr(control, "=done") != NULL;
+            stack->admits = stack->admits || strcmp(control, "sufficient") == 0 || strstr(control, "=done") != NULL;
             stack->jumped = n > stack->jumped ? n : stack->jumped;
         }
     }
@@ -175,25 +175,25 @@ struct checking {
     const char *const *directories;
     pam_services_cb each;
     void *arg;
-    uint32_t n_asking, n_faults;
+    uint32_t n_protected, n_faults;
 };
 
 static bool requires_grant(const struct checking *checking, const char *service)
 {
-    return read_stack(checking->directories, service, "account").asks ||
-           read_stack(checking->directories, service, "auth").asks;
+    return read_stack(checking->directories, service, "account").requires_lapse ||
+           read_stack(checking->directories, service, "auth").requires_lapse;
 }
 
 static void count_protected(struct checking *checking, const char *service)
 {
-    checking->n_asking += requires_grant(checking, service);
+    checking->n_protected += requires_grant(checking, service);
 }
 
 /* Databases open no PAM sessions, and neither does polkit for the users that it admits. */
 static bool lacks_session(const struct checking *checking, const char *service)
 {
     const struct stack session = read_stack(checking->directories, service, "session");
-    return session.n > 0 && !session.asks && strcmp(service, "polkit-1") != 0;
+    return session.n > 0 && !session.requires_lapse && strcmp(service, "polkit-1") != 0;
 }
 
 static void check_service(struct checking *checking, const char *service)
@@ -237,7 +237,7 @@ uint32_t pam_services_check(const char *const *directories, pam_services_cb each
 {
     struct checking checking = {.directories = directories, .each = each, .arg = arg};
     for_each_service(&checking, count_protected);
-    if (checking.n_asking == 0) {
+    if (checking.n_protected == 0) {
         each(arg, "PAM", "no service requires a grant; add the lines from pam_lapse(8) to sshd, sudo and sudo-i");
         return 1;
     }

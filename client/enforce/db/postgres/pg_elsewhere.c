@@ -22,6 +22,6 @@ const char pg_pooler[] =
     "select 'the backend PID differs from the one reported at login, so there is a connection pooler in between'"
     " where pg_catalog.pg_backend_pid() <> $1::int";
 
-const char pg_which_server[] =
+const char pg_server_identity[] =
     "select concat_ws(' ', s.system_identifier, extract(epoch from pg_catalog.pg_postmaster_start_time()))"
     " from pg_catalog.pg_control_system() s";

@@ -21,6 +21,6 @@ extern const char pg_prepared_max[];
 extern const char pg_pooler[];
 /* Returns a string that identifies a running server. It changes when the server restarts or the address moves to
  * another server. */
-extern const char pg_which_server[];
+extern const char pg_server_identity[];
 
 #endif

@@ -8,11 +8,11 @@
 extern const char pg_locks_no_timeout[];
 /* Acquires the locks inside the transaction. The transaction holds nothing else, unless its last statement used the
  * extended protocol. That statement's snapshot remains until the next statement. */
-extern const char pg_locks_take[];
+extern const char pg_locks_acquire[];
 /* Returns a row if another session waits for the transaction. VACUUM FULL and REINDEX need exclusive locks on these
  * catalogs, and logins would queue behind them. CREATE INDEX CONCURRENTLY waits for every transaction that it has seen
- * running a statement. Run this every PG_LOCKS_GIVE_WAY_MS, and start a new transaction if it returns a row. */
-extern const char pg_locks_in_the_way[];
-#define PG_LOCKS_GIVE_WAY_MS 1000
+ * running a statement. Run this every PG_LOCKS_YIELD_MS, and start a new transaction if it returns a row. */
+extern const char pg_locks_find_waiter[];
+#define PG_LOCKS_YIELD_MS 1000
 
 #endif

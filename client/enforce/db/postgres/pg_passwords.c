@@ -141,19 +141,19 @@ static bool is_word(struct slice text, const struct token *token, const char *co
 }
 
 /* The position within a statement. Its first two words determine whether it can set a password. */
-enum place { AT_START, AFTER_VERB, IN_ROLE, ELSEWHERE };
+enum position { AT_START, AFTER_VERB, IN_ROLE, ELSEWHERE };
 
-static enum place next_position(enum place place, struct slice text, const struct token *token, bool in_body)
+static enum position next_position(enum position position, struct slice text, const struct token *token, bool in_body)
 {
     static const char *const starts[] = {"begin", "then", "else", "loop", NULL}; /* in a body of PL/pgSQL */
     static const char *const verbs[] = {"create", "alter", NULL}, *const objects[] = {"role", "user", "group", NULL};
     if ((token->kind == TOKEN_OTHER && text.data[token->begin] == ';') || (in_body && is_word(text, token, starts)))
         return AT_START;
-    if (place == AT_START && is_word(text, token, verbs))
+    if (position == AT_START && is_word(text, token, verbs))
         return AFTER_VERB;
-    if (place == AFTER_VERB && is_word(text, token, objects))
+    if (position == AFTER_VERB && is_word(text, token, objects))
         return IN_ROLE;
-    return place == IN_ROLE ? IN_ROLE : ELSEWHERE;
+    return position == IN_ROLE ? IN_ROLE : ELSEWHERE;
 }
 
 static void append_range(struct buf *out, struct slice text, size_t from, size_t to)
@@ -179,10 +179,10 @@ static bool redact_passwords(struct slice text, bool in_body, struct buf *out)
     static const char *const password[] = {"password", NULL};
     size_t copied = 0;
     bool after_password = false, certain = true;
-    enum place place = AT_START;
+    enum position position = AT_START;
     for (struct token token = next_token(text, 0); token.kind != TOKEN_END; token = next_token(text, token.end)) {
         bool quoted = token.kind == TOKEN_STRING || token.kind == TOKEN_BODY;
-        if (quoted && after_password && place == IN_ROLE) {
+        if (quoted && after_password && position == IN_ROLE) {
             append_range(out, text, copied, token.begin);
             CHECK(lapse_is_ok(buf_append(out, "'...'", 5)));
             certain = certain && !in_body && is_plain(text);
@@ -195,7 +195,7 @@ static bool redact_passwords(struct slice text, bool in_body, struct buf *out)
             copied = token.inner_end;
         }
         after_password = is_word(text, &token, password);
-        place = next_position(place, text, &token, in_body);
+        position = next_position(position, text, &token, in_body);
     }
     if (text.len > 0)
         append_range(out, text, copied, text.len);

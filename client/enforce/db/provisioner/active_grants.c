@@ -32,7 +32,7 @@ uint64_t active_grants_bit(const char *action)
     return 1ull << sum % 64;
 }
 
-void active_grants_take(struct active_grants *grants, const struct lapse_grant *grant)
+void active_grants_update(struct active_grants *grants, const struct lapse_grant *grant)
 {
     if (grant->state != LAPSE_STATE_ACTIVE) {
         active_grants_remove(grants, grant->id);

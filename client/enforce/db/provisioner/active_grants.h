@@ -24,7 +24,7 @@ struct active_grants {
 void active_grants_init(struct active_grants *grants);
 void active_grants_free(struct active_grants *grants);
 /* Call these from the guard's on_grant and on_grant_removed. */
-void active_grants_take(struct active_grants *grants, const struct lapse_grant *grant);
+void active_grants_update(struct active_grants *grants, const struct lapse_grant *grant);
 void active_grants_remove(struct active_grants *grants, const char *id);
 /* Hashes an action to one of 64 bits, so actions may collide. The bits avoid checks for actions that were never
  * granted, each of which would record a denial that operators see. */

@@ -145,12 +145,12 @@ lapse_result provisioner_config_load(const char *file, struct provisioner_config
     return result;
 }
 
-void provisioner_config_take_live(struct provisioner_config *config, struct provisioner_config *fresh,
-                                  struct buf *changed, struct buf *held)
+void provisioner_config_apply_live(struct provisioner_config *config, struct provisioner_config *fresh,
+                                   struct buf *changed, struct buf *held)
 {
     settings_take_live(point_settings, NULL, &config->point, &fresh->point, changed, held);
     const struct databases databases = databases_of(config), others = databases_of(fresh);
-    databases_take_live(&databases, &others, changed, held);
+    databases_apply_live(&databases, &others, changed, held);
 }
 
 /* ---- Accounts */

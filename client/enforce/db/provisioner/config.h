@@ -56,8 +56,8 @@ struct provisioner_config {
 lapse_result provisioner_config_load(const char *file, struct provisioner_config *config,
                                      struct lapse_error *error) LAPSE_MUST_USE;
 /* Like settings_take_live. Changes to databases require a restart. */
-void provisioner_config_take_live(struct provisioner_config *config, struct provisioner_config *fresh,
-                                  struct buf *changed, struct buf *held);
+void provisioner_config_apply_live(struct provisioner_config *config, struct provisioner_config *fresh,
+                                   struct buf *changed, struct buf *held);
 /* Writes the name of the subject's account on the server, at most LIMIT_PROVISIONER_NAME bytes. If the subject has
  * none, returns NOT_FOUND with the setting to add. */
 lapse_result provisioner_account_of(const struct provisioner_database *database, const char *subject,

@@ -24,12 +24,12 @@ static void wake_thread(struct database *database, struct notice *notice)
     CHECK(pthread_mutex_lock(&database->lock) == 0);
     if (notice != NULL)
         STAILQ_INSERT_TAIL(&database->notices, notice, entry);
-    database->looks = true;
+    database->needs_round = true;
     CHECK(pthread_cond_signal(&database->changed) == 0);
     CHECK(pthread_mutex_unlock(&database->lock) == 0);
 }
 
-void database_look(struct database *database)
+void database_notify(struct database *database)
 {
     wake_thread(database, NULL);
 }
@@ -120,7 +120,7 @@ void access_release(struct access *access, const struct lapse_guard_session_resu
         return;
     lapse_guard_session_close(access->session, end);
     access->session = NULL;
-    database_take_notices(access->database);
+    database_process_notices(access->database);
 }
 
 void log_access(enum log_level level, const char *message, const struct access *access, const char *detail)
@@ -152,14 +152,14 @@ static void refuse_access(struct access *access, const char *why)
 static void note_server(struct database *database, const struct lapse_error *error)
 {
     struct access *access;
-    if (error != NULL && !database->is_away)
+    if (error != NULL && !database->is_unavailable)
         log_error("the database server is unavailable; retrying", LOG_STR("database", database->config->name),
                   LOG_STR("error", error->message));
-    else if (error == NULL && database->is_away)
+    else if (error == NULL && database->is_unavailable)
         log_info("the database server is available again", LOG_STR("database", database->config->name));
     TAILQ_FOREACH (access, &database->accesses, entry)
-        access->is_given = access->is_given && (error != NULL || !database->is_away);
-    database->is_away = error != NULL;
+        access->is_given = access->is_given && (error != NULL || !database->is_unavailable);
+    database->is_unavailable = error != NULL;
 }
 
 bool database_has_role(const struct database *database, const char *account, const char *role)
@@ -191,7 +191,7 @@ static bool give_role(struct access *access)
     if (lapse_is_ok(result))
         result = database->servers.kind->begin(database->servers.all[0].server, &access->at, &error);
     for (uint32_t i = 1; i < database->servers.n && lapse_is_ok(result); i++)
-        if (servers_silence(&database->servers, i) == NULL)
+        if (servers_last_error(&database->servers, i) == NULL)
             servers_note(&database->servers, i,
                          database->servers.kind->begin(database->servers.all[i].server, &access->at, &error), &error);
     /* If the account may already have the role, keep the session open, so that the role is removed when the grant is
@@ -310,7 +310,7 @@ static void apply_notice(const struct notice *notice)
     }
 }
 
-void database_take_notices(struct database *database)
+void database_process_notices(struct database *database)
 {
     struct notice *notice;
     do {
@@ -494,7 +494,7 @@ static bool reconcile_server(struct database *database)
         return false;
     }
     /* Each termination repeats this check and handles its errors. */
-    (void)servers_look_elsewhere(&database->servers, &error);
+    (void)servers_find_remaining_access(&database->servers, &error);
     note_server(database, NULL);
     TAILQ_FOREACH (access, &database->accesses, entry)
         if (access->phase == OPEN && access->is_given && !access->is_seen) {
@@ -530,7 +530,7 @@ static void poll_usage(struct database *database)
         access->counted_began = access->seen_began;
         is_open = is_open || (access->phase == OPEN && access->is_given);
     }
-    if (!is_open || database->is_away)
+    if (!is_open || database->is_unavailable)
         database->use_us = 0;
     else if (database->use_us != 0 && clock_boot_us() < database->use_us)
         return;
@@ -583,7 +583,7 @@ static bool reconcile_if_due(struct database *database, enum lapse_guard_state s
     if (!may_compare || !reconcile_server(database))
         return false;
     database->reconcile_us = clock_boot_us() + RECONCILE_MS * 1000;
-    database_end_those_over(database);
+    database_terminate_pending(database);
     return give_all_roles(database) && database->scan != SCAN_LISTING;
 }
 
@@ -605,7 +605,7 @@ static bool run_round(struct database *database)
     if (status.state == LAPSE_GUARD_FENCED && !status.is_locked) /* the successor adopts the roles */
         return true;
     start_scan_if_wanted(database);
-    database_end_those_over(database);
+    database_terminate_pending(database);
     if (is_reconcile_due(database)) {
         /* Retry refused accesses, because the account may exist now. Drop foreign roles that no longer exist. */
         struct access *access, *next;
@@ -627,11 +627,11 @@ static bool run_round(struct database *database)
     database->n_grants = 0;
     done = database_poll_unlisted(database) && done;
     done = database_poll_retained(database) && done;
-    done = database_drive_ends(database, LATE) && done;
+    done = database_drive_terminations(database, LATE) && done;
     poll_usage(database);
     database->stand_by_ms = 0;
     for (uint32_t i = 0; i < database->servers.n && database->servers.kind->stand_by != NULL; i++)
-        if (servers_silence(&database->servers, i) == NULL)
+        if (servers_last_error(&database->servers, i) == NULL)
             database->stand_by_ms =
                 database->servers.kind->stand_by(database->servers.all[i].server, has_given(database));
     complete_scan_if_verified(database);
@@ -645,22 +645,22 @@ static int wait_for_notification(struct database *database, uint32_t ms)
     const struct timespec until = clock_moment_after(ms);
     int waited = 0;
     CHECK(pthread_mutex_lock(&database->lock) == 0);
-    while (!database->looks && !database->stops && waited == 0)
+    while (!database->needs_round && !database->stops && waited == 0)
         waited = pthread_cond_timedwait(&database->changed, &database->lock, &until);
-    int news = database->stops ? -1 : database->looks ? 0 : 1;
-    database->looks = false;
+    int news = database->stops ? -1 : database->needs_round ? 0 : 1;
+    database->needs_round = false;
     CHECK(pthread_mutex_unlock(&database->lock) == 0);
     return news;
 }
 
 /* Returns the delay until the next round. A notification causes a second round, because the grants of a snapshot take
  * effect only when it is complete. */
-static uint32_t pause_after(const struct database *database, bool had_news, bool done)
+static uint32_t pause_after(const struct database *database, bool had_changes, bool done)
 {
     int64_t due_us = database->use_us == 0 ? database->reconcile_us : min_i64(database->use_us, database->reconcile_us);
     int64_t left_ms = (due_us - clock_boot_us()) / 1000;
     left_ms = database->stand_by_ms == 0 ? left_ms : min_i64(left_ms, database->stand_by_ms);
-    return had_news || !done || left_ms < RETRY_MS ? RETRY_MS : (uint32_t)left_ms;
+    return had_changes || !done || left_ms < RETRY_MS ? RETRY_MS : (uint32_t)left_ms;
 }
 
 static void *run_thread(void *arg)
@@ -704,7 +704,7 @@ void database_free(struct database *database)
     struct access *access;
     if (database == NULL)
         return;
-    database_take_notices(database);
+    database_process_notices(database);
     while ((access = TAILQ_FIRST(&database->accesses)) != NULL) {
         access_forget(access);
     }

@@ -37,7 +37,7 @@ struct database_options {
 /* Borrows everything in `options`. */
 struct database *database_start(const struct database_options *options);
 /* Notifies the thread that grants or the guard's state have changed. Thread-safe and non-blocking. */
-void database_look(struct database *database);
+void database_notify(struct database *database);
 /* Requests a scan. It is complete when each role of another instance is removed or has become a session. Any thread. */
 void database_scan(struct database *database);
 /* Returns true once the point is locked, and its roles and their connections are removed. Any thread. */

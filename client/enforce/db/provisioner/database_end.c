@@ -1,6 +1,6 @@
 /* Terminates accesses. The server removes the role and terminates the account's connections, until none is left.
  *
- *   database_end_those_over: loops until each terminating access is gone or reported as late
+ *   database_terminate_pending: loops until each terminating access is gone or reported as late
  *     terminate_on_server: sends the statements to each server        on_connection: counts remaining connections
  *     finish_access: no use remains on any server --> the guard session is closed
  *
@@ -162,7 +162,7 @@ static void on_holder(void *arg, const struct server_access *at)
 }
 
 /* Searches the server for remnants of this access. A renamed account has kept its role. */
-static lapse_result find_remnants(struct access *access, char found[ELSEWHERE_SIZE])
+static lapse_result find_remnants(struct access *access, char found[REMAINING_ACCESS_SIZE])
 {
     const struct servers *servers = &access->database->servers;
     struct holders holders = {access, found};
@@ -173,10 +173,10 @@ static lapse_result find_remnants(struct access *access, char found[ELSEWHERE_SI
     return result;
 }
 
-bool access_find_remaining(struct access *access, int64_t since_us, char found[ELSEWHERE_SIZE])
+bool access_find_remaining(struct access *access, int64_t since_us, char found[REMAINING_ACCESS_SIZE])
 {
     struct servers *servers = &access->database->servers;
-    if (servers->looked_us <= since_us && !lapse_is_ok(servers_look_elsewhere(servers, &access->error)))
+    if (servers->checked_us <= since_us && !lapse_is_ok(servers_find_remaining_access(servers, &access->error)))
         return false;
     found[0] = '\0';
     if (servers->unmanaged_us > access->added_us)
@@ -216,7 +216,7 @@ bool database_poll_retained(struct database *database)
     struct access *access, *next;
     bool is_empty = true;
     for (access = TAILQ_FIRST(&database->accesses); access != NULL; access = next) {
-        char found[ELSEWHERE_SIZE];
+        char found[REMAINING_ACCESS_SIZE];
         next = TAILQ_NEXT(access, entry);
         if (access->phase != RETAINED)
             continue;
@@ -238,7 +238,7 @@ bool database_poll_retained(struct database *database)
 /* Concludes an access that has no connection left. Returns false if a server failed. */
 static bool finish_access(struct access *access)
 {
-    char found[ELSEWHERE_SIZE];
+    char found[REMAINING_ACCESS_SIZE];
     if (!access_find_remaining(access, access->clean_us, found))
         return false;
     if (found[0] != '\0') {
@@ -301,7 +301,7 @@ static void drop_those_not_given(struct database *database)
     }
 }
 
-bool database_drive_ends(struct database *database, enum phase phase)
+bool database_drive_terminations(struct database *database, enum phase phase)
 {
     struct access *access, *next;
     uint32_t n = 0;
@@ -309,7 +309,7 @@ bool database_drive_ends(struct database *database, enum phase phase)
     /* The first server removes the roles, and the change replicates to the followers. */
     bool is_responsive = terminate_on_server(database, 0, phase);
     for (uint32_t i = 1; i < database->servers.n; i++) {
-        const struct lapse_error *unreachable = servers_silence(&database->servers, i);
+        const struct lapse_error *unreachable = servers_last_error(&database->servers, i);
         if (unreachable != NULL)
             record_server_error(database, unreachable);
         is_responsive = unreachable == NULL && terminate_on_server(database, i, phase) && is_responsive;
@@ -324,12 +324,12 @@ bool database_drive_ends(struct database *database, enum phase phase)
     return n == 0;
 }
 
-void database_end_those_over(struct database *database)
+void database_terminate_pending(struct database *database)
 {
     const struct timespec pause = {.tv_nsec = POLL_MS * 1000000};
-    database_take_notices(database);
-    while (!database_drive_ends(database, ENDING)) {
+    database_process_notices(database);
+    while (!database_drive_terminations(database, ENDING)) {
         (void)nanosleep(&pause, NULL);
-        database_take_notices(database);
+        database_process_notices(database);
     }
 }

@@ -61,7 +61,7 @@ struct database {
     pthread_mutex_t lock; /* Protects the next five members. */
     pthread_cond_t changed;
     STAILQ_HEAD(, notice) notices;
-    bool looks, stops, wants_scan;
+    bool needs_round, stops, wants_scan;
     _Atomic(bool) is_cleared;
     /* Used only by the database's thread. */
     struct servers servers;
@@ -72,9 +72,9 @@ struct database {
     int64_t started_us, reconcile_us, use_us;
     uint32_t stand_by_ms; /* Maximum delay until the servers need the next round; 0: no limit. */
     enum scan_phase scan;
-    bool sees_lock; /* A lock blocks a grant. Poll, because no event reports its removal. */
-    bool is_away;   /* The server has been logged as unavailable. */
-    bool is_unsure; /* The cluster or the server did not report whether Lapse gave a role. */
+    bool sees_lock;      /* A lock blocks a grant. Poll, because no event reports its removal. */
+    bool is_unavailable; /* The server has been logged as unavailable. */
+    bool is_unsure;      /* The cluster or the server did not report whether Lapse gave a role. */
 };
 
 /* Begins an access if the guard allows it. */
@@ -91,18 +91,18 @@ struct access *access_find_listed(struct database *database, const struct server
 /* Returns true if this provisioner has given the role to the account, or may have. `role` NULL: any role. */
 bool database_has_role(const struct database *database, const char *account, const char *role);
 /* Processes the guard's pending notices. */
-void database_take_notices(struct database *database);
+void database_process_notices(struct database *database);
 
 /* Terminates all ENDING accesses, including those that arrive meanwhile. Returns when each is gone or reported as
  * failed. */
-void database_end_those_over(struct database *database);
+void database_terminate_pending(struct database *database);
 /* Sends the terminations of all accesses in this phase to the servers, and checks the result. Returns false if some
  * remain. */
-bool database_drive_ends(struct database *database, enum phase phase);
+bool database_drive_terminations(struct database *database, enum phase phase);
 /* Checks whether the RETAINED accesses are still usable, and makes the others LATE. Returns true if none was RETAINED. */
 bool database_poll_retained(struct database *database);
 /* Lists the ways in which the access is still usable, from a check after `since_us`. Returns false if a server failed. */
-bool access_find_remaining(struct access *access, int64_t since_us, char found[ELSEWHERE_SIZE]);
+bool access_find_remaining(struct access *access, int64_t since_us, char found[REMAINING_ACCESS_SIZE]);
 /* Reports that the access is still usable. A session on an unmanaged server can never be verified, so the function then
  * abandons and frees the access. */
 void access_report_usable(struct access *access, const char *found);

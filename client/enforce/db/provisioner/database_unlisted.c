@@ -39,7 +39,7 @@ static bool on_connection(void *arg, const char *account, const char *listed_as,
 
 /* Appends the ways in which the account may use the role on one server. A connection counts unless it began after the
  * account was first seen without the role. */
-static lapse_result find_use_on(struct access *access, uint32_t i, char found[ELSEWHERE_SIZE])
+static lapse_result find_use_on(struct access *access, uint32_t i, char found[REMAINING_ACCESS_SIZE])
 {
     struct servers *servers = &access->database->servers;
     struct use_search search = {.access = access, .cutoff = access->cutoffs[i] == 0 ? INT64_MAX : access->cutoffs[i]};
@@ -66,7 +66,7 @@ static lapse_result find_use_on(struct access *access, uint32_t i, char found[EL
 }
 
 /* Lists the ways in which the account may use the role. Returns false if a server failed. */
-static bool find_use(struct access *access, int64_t since_us, char found[ELSEWHERE_SIZE])
+static bool find_use(struct access *access, int64_t since_us, char found[REMAINING_ACCESS_SIZE])
 {
     if (!access_find_remaining(access, since_us, found))
         return false;
@@ -104,7 +104,7 @@ static void start_termination(struct access *access)
 static bool step_access(struct access *access, int64_t since_us)
 {
     const struct servers *servers = &access->database->servers;
-    char found[ELSEWHERE_SIZE] = "";
+    char found[REMAINING_ACCESS_SIZE] = "";
     if (!is_given_again(access)) {
         access->at.is_known = database_has_role(access->database, access->at.account, NULL);
         const lapse_result admitted = servers->kind->admit(servers->all[0].server, &access->at, &access->error);
@@ -143,6 +143,6 @@ bool database_poll_unlisted(struct database *database)
             break; /* The remaining ones would time out too. */
     }
     if (!is_empty)
-        database_end_those_over(database);
+        database_terminate_pending(database);
     return is_empty;
 }

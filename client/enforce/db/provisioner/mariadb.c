@@ -38,7 +38,7 @@ struct server {
     size_t n_certain;
     struct prepared prepared[PREPARED_MAX]; /* Prepared transactions at the last poll. */
     uint32_t n_prepared;
-    int64_t looked_us;
+    int64_t checked_us;
 };
 
 static struct server *open_server(const struct provisioner_database *database, const char *address)
@@ -141,7 +141,7 @@ static lapse_result report_rows(MYSQL_RES *rows, lapse_result result, server_fau
 {
     MYSQL_ROW row;
     while (lapse_is_ok(result) && (row = mysql_fetch_row(rows)) != NULL)
-        server_tell(each, arg, row[0]);
+        server_report_fault(each, arg, row[0]);
     if (lapse_is_ok(result))
         mysql_free_result(rows);
     return result;
@@ -247,8 +247,8 @@ static void write_switch(struct server *server, const struct server_access *acce
     "SELECT 1 FROM mysql.roles_mapping WHERE User = %s AND Host <> ''"
 
 /* An account with other privileges may belong to an application, regardless of the grant's subject. */
-static lapse_result check_is_a_persons(struct server *server, const struct server_access *access,
-                                       const struct quoted *q, struct lapse_error *error)
+static lapse_result check_is_personal(struct server *server, const struct server_access *access, const struct quoted *q,
+                                      struct lapse_error *error)
 {
     const struct provisioner_database *database = server->database;
     char people[QUOTED_SIZE];
@@ -332,7 +332,7 @@ static lapse_result admit_account(struct server *server, const struct server_acc
         result = find_other_way(server, &q, &has_it, error);
     if (!lapse_is_ok(result))
         return result;
-    return *hosts != '\0' || has_it ? server_refuse_role(access, error) : check_is_a_persons(server, access, &q, error);
+    return *hosts != '\0' || has_it ? server_refuse_role(access, error) : check_is_personal(server, access, &q, error);
 }
 
 static lapse_result give_role(struct server *server, const struct server_access *access, struct lapse_error *error)
@@ -511,7 +511,7 @@ static lapse_result find_other_servers(struct server *server, server_fault_cb ea
 /* Returns when the transaction was first seen in an unbroken series of polls. */
 static int64_t prepared_since(const struct server *server, const char *name, int64_t now_us)
 {
-    for (uint32_t i = 0; i < server->n_prepared && now_us - server->looked_us < RECENT_US; i++)
+    for (uint32_t i = 0; i < server->n_prepared && now_us - server->checked_us < RECENT_US; i++)
         if (strncmp(server->prepared[i].name, name, sizeof server->prepared[i].name - 1) == 0)
             return server->prepared[i].since_us;
     return now_us;
@@ -545,7 +545,7 @@ static lapse_result find_prepared(struct server *server, server_fault_cb each, v
     mysql_free_result(rows);
     memcpy(server->prepared, now, n * sizeof *now);
     server->n_prepared = n;
-    server->looked_us = now_us;
+    server->checked_us = now_us;
     if (lapse_is_ok(result) && n_young > 0)
         result = lapse_fail(error, LAPSE_UNAVAILABLE, "waiting for prepared XA transactions to be committed");
     return result;
@@ -560,7 +560,7 @@ static lapse_result find_prepared(struct server *server, server_fault_cb each, v
 
 /* Reports objects that keep running with a role's privileges. A user can leave them wherever their own account may
  * create objects. A role cannot log in, so a connection under its name is a running event. */
-static lapse_result find_left_behind(struct server *server, server_fault_cb each, void *arg, struct lapse_error *error)
+static lapse_result find_leftovers(struct server *server, server_fault_cb each, void *arg, struct lapse_error *error)
 {
     char roles[NAMES_SIZE];
     MYSQL_RES *rows = NULL;
@@ -612,7 +612,7 @@ static lapse_result find_remaining_access(struct server *server, const struct se
     if (access != NULL)
         return find_remnants(server, access, each, arg, error);
     lapse_result result = connect_server(server, error);
-    return lapse_is_ok(result) && server->follows == NULL ? find_left_behind(server, each, arg, error) : result;
+    return lapse_is_ok(result) && server->follows == NULL ? find_leftovers(server, each, arg, error) : result;
 }
 
 static lapse_result other_servers(struct server *server, server_fault_cb each, void *arg, struct lapse_error *error)

@@ -193,20 +193,20 @@ static uint32_t stand_by(struct server *server, bool is_needed)
     if (server->reserve == NULL)
         server->reserve = open_server(server->database, server->follows);
     else if (clock_boot_ms() < server->reserve_due_ms)
-        return PG_LOCKS_GIVE_WAY_MS;
+        return PG_LOCKS_YIELD_MS;
     struct server *reserve = server->reserve;
     const bool has_locks = PQtransactionStatus(reserve->connection) == PQTRANS_INTRANS &&
-                           lapse_is_ok(execute_format(reserve, &rows, &ignored, "%s", pg_locks_in_the_way)) &&
+                           lapse_is_ok(execute_format(reserve, &rows, &ignored, "%s", pg_locks_find_waiter)) &&
                            PQntuples(rows) == 0;
     PQclear(rows);
-    server->reserve_due_ms = clock_boot_ms() + PG_LOCKS_GIVE_WAY_MS / 2;
+    server->reserve_due_ms = clock_boot_ms() + PG_LOCKS_YIELD_MS / 2;
     if (!has_locks &&
         !(lapse_is_ok(connect_server(reserve, &ignored)) &&
           lapse_is_ok(execute_format(reserve, NULL, &ignored, "%s%s; COMMIT; BEGIN ISOLATION LEVEL READ COMMITTED; %s",
                                      PQtransactionStatus(reserve->connection) == PQTRANS_IDLE ? "BEGIN; " : "",
-                                     pg_locks_no_timeout, pg_locks_take))))
+                                     pg_locks_no_timeout, pg_locks_acquire))))
         server->reserve_due_ms = clock_boot_ms() + RESERVE_RETRY_MS;
-    return PG_LOCKS_GIVE_WAY_MS;
+    return PG_LOCKS_YIELD_MS;
 }
 
 /* --- Giving roles ------------------------------------------------------------------------------------------------- */
@@ -256,8 +256,8 @@ static const char is_not_personal[] =
     "SELECT FROM pg_roles a WHERE a.rolname = $1 AND CASE WHEN $2 <> '' THEN NOT EXISTS (SELECT FROM pg_roles p WHERE "
     "p.rolname = $2 AND pg_has_role(a.oid, p.oid, 'MEMBER')) ELSE " HAS_OTHER_RIGHTS " END";
 
-static lapse_result check_is_a_persons(struct server *server, const struct server_access *access,
-                                       struct lapse_error *error)
+static lapse_result check_is_personal(struct server *server, const struct server_access *access,
+                                      struct lapse_error *error)
 {
     PGresult *rows = NULL;
     if (access->is_known || provisioner_names_account(server->database, access->account))
@@ -272,7 +272,7 @@ static lapse_result check_is_a_persons(struct server *server, const struct serve
 static lapse_result admit_account(struct server *server, const struct server_access *access, struct lapse_error *error)
 {
     lapse_result result = check_is_free(server, access, error);
-    return lapse_is_ok(result) ? check_is_a_persons(server, access, error) : result;
+    return lapse_is_ok(result) ? check_is_personal(server, access, error) : result;
 }
 
 static lapse_result give_role(struct server *server, const struct server_access *access, struct lapse_error *error)
@@ -443,7 +443,7 @@ static lapse_result report_each(struct server *server, const char *sql, const ch
     lapse_result result = run_query(server, sql, array, NULL, &rows, error);
     for (int i = 0; lapse_is_ok(result) && i < PQntuples(rows); i++) {
         (void)snprintf(sentence, sizeof sentence, "%s%s%s", before, PQgetvalue(rows, i, 0), after);
-        server_tell(faults->each, faults->arg, sentence);
+        server_report_fault(faults->each, faults->arg, sentence);
     }
     PQclear(rows);
     return result;
@@ -702,7 +702,7 @@ static lapse_result report_rows(struct server *server, const char *sql, const ch
     PGresult *rows = NULL;
     lapse_result result = run_query(server, sql, role, NULL, &rows, error);
     for (int i = 0; lapse_is_ok(result) && i < PQntuples(rows); i++)
-        server_tell(each, arg, PQgetvalue(rows, i, 0));
+        server_report_fault(each, arg, PQgetvalue(rows, i, 0));
     PQclear(rows);
     return result;
 }

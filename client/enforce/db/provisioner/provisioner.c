@@ -35,7 +35,7 @@ struct provisioner {
 static void notify_databases(struct provisioner *provisioner)
 {
     for (uint32_t i = 0; provisioner->has_databases && i < provisioner->config->n_databases; i++)
-        database_look(provisioner->databases[i]);
+        database_notify(provisioner->databases[i]);
 }
 
 /* The guard can request a scan before the databases exist. */
@@ -64,7 +64,7 @@ static void on_state(void *point, enum lapse_guard_state state, const char *mess
 static void on_grant(void *point, const struct lapse_grant *grant)
 {
     struct provisioner *provisioner = CONTAINER_OF(point, struct provisioner, point);
-    active_grants_take(&provisioner->grants, grant);
+    active_grants_update(&provisioner->grants, grant);
     notify_databases(provisioner);
 }
 
@@ -83,7 +83,7 @@ static lapse_result reload_config(struct point *point, struct buf *changed, stru
     if (lapse_is_ok(result))
         result = point_config_check(&fresh->point, error);
     if (lapse_is_ok(result)) {
-        provisioner_config_take_live(provisioner->config, fresh, changed, held);
+        provisioner_config_apply_live(provisioner->config, fresh, changed, held);
         log_setup(fresh->point.log_level, fresh->point.log_format, STDERR_FILENO);
         for (uint32_t i = 0; i < provisioner->config->n_databases; i++)
             scanner_update(provisioner->scanners[i], provisioner_standing_target(provisioner->config, i));
@@ -104,7 +104,7 @@ static void on_tick(struct point *point)
 {
     const struct provisioner *provisioner = CONTAINER_OF(point, struct provisioner, point);
     struct lapse_guard_status status;
-    if (!point->put_out)
+    if (!point->is_fenced)
         return;
     lapse_guard_get_status(point->guard, &status);
     for (uint32_t i = 0; status.is_locked && i < provisioner->config->n_databases; i++)
@@ -221,7 +221,7 @@ lapse_result provisioner_run(const char *file, struct provisioner_config *config
 
 struct checking {
     struct origin origin;
-    bool is_silent; /* The cluster did not respond. */
+    bool is_cluster_unavailable; /* The cluster did not respond. */
     const struct provisioner_database *database;
     const char *follower; /* NULL: the first server */
     provisioner_fault_cb each;
@@ -246,14 +246,14 @@ static void on_access(void *arg, const struct server_access *found)
     struct lapse_error error;
     bool is_a_grant = false;
     lapse_result result = lapse_ok();
-    if (!found->is_ours && !checking->is_silent)
+    if (!found->is_ours && !checking->is_cluster_unavailable)
         result = origin_is_a_grant(&checking->origin, checking->database, found, &is_a_grant, &error);
-    checking->is_silent = checking->is_silent || !lapse_is_ok(result);
+    checking->is_cluster_unavailable = checking->is_cluster_unavailable || !lapse_is_ok(result);
     if (found->is_ours || is_a_grant)
         return;
     (void)snprintf(fault, sizeof fault, "%s has the role %s, which %s; it remains until you revoke it manually",
                    found->account, found->role,
-                   checking->is_silent
+                   checking->is_cluster_unavailable
                        ? "may come from a grant (the cluster is unavailable, so this cannot be verified)"
                        : "does not come from a Lapse grant");
     on_fault(arg, fault);

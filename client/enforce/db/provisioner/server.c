@@ -43,7 +43,7 @@ lapse_result server_refuse_role(const struct server_access *access, struct lapse
                       access->account, access->role);
 }
 
-void server_tell(server_fault_cb each, void *arg, const char *sentence)
+void server_report_fault(server_fault_cb each, void *arg, const char *sentence)
 {
     char readable[LAPSE_ERROR_MESSAGE_SIZE + TEXT_SHOWN_SIZE], shown[TEXT_SHOWN_SIZE];
     struct slice rest = slice_str(sentence);

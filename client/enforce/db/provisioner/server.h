@@ -97,7 +97,7 @@ const struct server_kind *server_kind_of(const struct provisioner_database *data
 bool server_access_is_same(const struct server_access *a, const struct server_access *b);
 /* Escapes `sentence` for display and passes it to `each`. Use it for messages with names that the server's users
  * choose. */
-void server_tell(server_fault_cb each, void *arg, const char *sentence);
+void server_report_fault(server_fault_cb each, void *arg, const char *sentence);
 /* For `other_servers`: reports a fault if the server's identity differs from `kept`, and updates `kept`. */
 #define SERVER_IDENTITY_SIZE 128
 void server_compare_identity(char kept[SERVER_IDENTITY_SIZE], const char *now, server_fault_cb each, void *arg);

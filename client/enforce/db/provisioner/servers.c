@@ -46,16 +46,16 @@ void servers_add_locations(const struct provisioner_database *config, struct ser
     }
 }
 
-const struct lapse_error *servers_silence(const struct servers *servers, uint32_t i)
+const struct lapse_error *servers_last_error(const struct servers *servers, uint32_t i)
 {
-    return clock_boot_us() < servers->all[i].again_us ? &servers->all[i].silent : NULL;
+    return clock_boot_us() < servers->all[i].again_us ? &servers->all[i].last_error : NULL;
 }
 
 void servers_note(struct servers *servers, uint32_t i, lapse_result result, const struct lapse_error *error)
 {
     bool was_unreachable = servers->all[i].again_us != 0, is_unreachable = result.code == LAPSE_UNAVAILABLE;
     const char *name = servers->all[i].name;
-    struct lapse_error *why = &servers->all[i].silent;
+    struct lapse_error *why = &servers->all[i].last_error;
     if (i == 0)
         return;
     if (is_unreachable)
@@ -73,24 +73,25 @@ void servers_append(void *text, const char *where)
 {
     char *all = text;
     size_t len = strlen(all);
-    (void)snprintf(all + len, ELSEWHERE_SIZE - len, "%s%s", len > 0 ? "; " : "", where);
+    (void)snprintf(all + len, REMAINING_ACCESS_SIZE - len, "%s%s", len > 0 ? "; " : "", where);
 }
 
-static void update_finding(const struct servers *servers, char kept[ELSEWHERE_SIZE], const char found[ELSEWHERE_SIZE])
+static void update_finding(const struct servers *servers, char kept[REMAINING_ACCESS_SIZE],
+                           const char found[REMAINING_ACCESS_SIZE])
 {
     if (found[0] != '\0' && strcmp(found, kept) != 0)
         log_warn("access can continue where the provisioner cannot terminate it",
                  LOG_STR("database", servers->config->name), LOG_STR("detail", found));
-    memcpy(kept, found, ELSEWHERE_SIZE);
+    memcpy(kept, found, REMAINING_ACCESS_SIZE);
 }
 
-lapse_result servers_look_elsewhere(struct servers *servers, struct lapse_error *error)
+lapse_result servers_find_remaining_access(struct servers *servers, struct lapse_error *error)
 {
-    char remaining[ELSEWHERE_SIZE] = "", unmanaged[ELSEWHERE_SIZE] = "";
+    char remaining[REMAINING_ACCESS_SIZE] = "", unmanaged[REMAINING_ACCESS_SIZE] = "";
     int64_t now_us = clock_boot_us();
     lapse_result result = lapse_ok();
     for (uint32_t i = 0; i < servers->n; i++) {
-        const struct lapse_error *unreachable = servers_silence(servers, i);
+        const struct lapse_error *unreachable = servers_last_error(servers, i);
         struct lapse_error why;
         lapse_result checked = {.code = LAPSE_UNAVAILABLE};
         if (unreachable == NULL) {
@@ -111,7 +112,7 @@ lapse_result servers_look_elsewhere(struct servers *servers, struct lapse_error 
     }
     if (lapse_is_ok(result)) {
         update_finding(servers, servers->remaining, remaining);
-        servers->looked_us = now_us;
+        servers->checked_us = now_us;
     }
     return result;
 }

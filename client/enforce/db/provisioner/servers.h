@@ -8,22 +8,22 @@
 #include "client/enforce/db/provisioner/server.h"
 
 #define SERVERS_MAX (1 + LIMIT_PROVISIONER_SERVERS)
-#define ELSEWHERE_SIZE (LIMIT_RECEIPT_REASON + 1)
+#define REMAINING_ACCESS_SIZE (LIMIT_RECEIPT_REASON + 1)
 
 struct servers {
     const struct provisioner_database *config;
     const struct server_kind *kind;
     struct {
         struct server *server;
-        const char *name;          /* Set only for a follower. */
-        int64_t again_us;          /* An unresponsive follower is skipped until then; 0 if it responds. */
-        struct lapse_error silent; /* Its last error. */
+        const char *name;              /* Set only for a follower. */
+        int64_t again_us;              /* An unresponsive follower is skipped until then; 0 if it responds. */
+        struct lapse_error last_error; /* Its last error. */
     } all[SERVERS_MAX];
     uint32_t n;
-    /* Results of servers_look_elsewhere. A session on another server can outlive the finding, so `unmanaged` is kept. */
-    char remaining[ELSEWHERE_SIZE];  /* ways in which access remained usable at the last successful check */
-    char unmanaged[ELSEWHERE_SIZE];  /* other servers, as they were last found */
-    int64_t unmanaged_us, looked_us; /* times of that finding and of the last successful check; 0: never */
+    /* Results of servers_find_remaining_access. A session on another server can outlive the finding, so `unmanaged` is kept. */
+    char remaining[REMAINING_ACCESS_SIZE]; /* ways in which access remained usable at the last successful check */
+    char unmanaged[REMAINING_ACCESS_SIZE]; /* other servers, as they were last found */
+    int64_t unmanaged_us, checked_us;      /* times of that finding and of the last successful check; 0: never */
 };
 
 /* Initializes the servers without connecting. */
@@ -34,14 +34,14 @@ void servers_close(struct servers *servers);
 void servers_add_locations(const struct provisioner_database *config, struct server_locations *locations);
 
 /* Returns the error of follower `i` while it is being skipped, or NULL. The first server is never skipped. */
-const struct lapse_error *servers_silence(const struct servers *servers, uint32_t i);
+const struct lapse_error *servers_last_error(const struct servers *servers, uint32_t i);
 /* Records the result of a request to server `i`. Call it after each one. */
 void servers_note(struct servers *servers, uint32_t i, lapse_result result, const struct lapse_error *error);
 
 /* Checks whether access can continue without a visible connection, and logs new findings. Returns UNAVAILABLE if a
  * server did not respond. */
-lapse_result servers_look_elsewhere(struct servers *servers, struct lapse_error *error);
-/* A server_fault_cb that appends to a string of ELSEWHERE_SIZE bytes. */
+lapse_result servers_find_remaining_access(struct servers *servers, struct lapse_error *error);
+/* A server_fault_cb that appends to a string of REMAINING_ACCESS_SIZE bytes. */
 void servers_append(void *text, const char *where);
 
 #endif

@@ -33,7 +33,7 @@ static void on_access(void *arg, const struct server_access *found)
         return;
     by_hand->result = origin_is_a_grant(&by_hand->origin, by_hand->database, found, &is_a_grant, &by_hand->error);
     if (lapse_is_ok(by_hand->result) && !is_a_grant &&
-        !lapse_is_ok(standing_add_by_hand(&by_hand->list, found->account, found->role)))
+        !lapse_is_ok(standing_add_manual_grant(&by_hand->list, found->account, found->role)))
         by_hand->result = lapse_fail(&by_hand->error, LAPSE_RESOURCE_EXHAUSTED,
                                      "too many accounts were granted the managed roles outside Lapse");
 }

@@ -19,7 +19,7 @@ struct checking {
     proxy_fault_cb each;
     void *arg;
     uint32_t n;
-    bool asks_only;   /* Run only the checks that need a single connection. */
+    bool is_passive;  /* Run only the checks that need a single connection. */
     char known[4096]; /* The configured standbys and servers, as a PostgreSQL array. */
 };
 
@@ -99,7 +99,7 @@ static void run_checks(struct checking *checking, PGconn *server, const char *co
     struct lapse_error error;
     const char *const parameters[] = {role, checking->database->control};
     for (size_t i = 0; i < n; i++) {
-        if (!lapse_is_ok(server_ask(server, queries[i], parameters, 2, answer, sizeof answer, &error)))
+        if (!lapse_is_ok(server_query_value(server, queries[i], parameters, 2, answer, sizeof answer, &error)))
             report_fault(checking, "%s", error.message);
         else if (answer[0] != '\0')
             report_fault(checking, "%s", answer);
@@ -145,7 +145,7 @@ static bool query_joined(struct checking *checking, PGconn *server, const char *
     char all[2048];
     struct lapse_error error;
     (void)snprintf(all, sizeof all, "with found(name) as (%s) select string_agg(name, ', ') from found", sql);
-    if (lapse_is_ok(server_ask(server, all, &parameter, parameter == NULL ? 0 : 1, answer, size, &error)))
+    if (lapse_is_ok(server_query_value(server, all, &parameter, parameter == NULL ? 0 : 1, answer, size, &error)))
         return answer[0] != '\0';
     report_fault(checking, "%s", error.message);
     return false;
@@ -178,12 +178,12 @@ static bool is_over_network(struct checking *checking, PGconn *server)
 static bool is_balanced(struct checking *checking, PGconn *first)
 {
     PGconn *others[CONNECTIONS] = {NULL};
-    char which[96], other[96];
-    bool differs = false, known = query_joined(checking, first, pg_which_server, NULL, which, sizeof which);
+    char identity[96], other[96];
+    bool differs = false, known = query_joined(checking, first, pg_server_identity, NULL, identity, sizeof identity);
     for (int i = 0; i < CONNECTIONS && known && !differs; i++) {
         others[i] = connect_as_control(checking, "");
-        known = others[i] != NULL && query_joined(checking, others[i], pg_which_server, NULL, other, sizeof other);
-        differs = known && strcmp(which, other) != 0;
+        known = others[i] != NULL && query_joined(checking, others[i], pg_server_identity, NULL, other, sizeof other);
+        differs = known && strcmp(identity, other) != 0;
     }
     for (int i = 0; i < CONNECTIONS; i++)
         PQfinish(others[i]);
@@ -253,7 +253,7 @@ static void check_database(struct checking *checking)
         return;
     }
     run_checks(checking, server, of_control, ARRAY_LEN(of_control), database->control);
-    if (!checking->asks_only && !is_pooled(checking, server) && !is_over_network(checking, server) &&
+    if (!checking->is_passive && !is_pooled(checking, server) && !is_over_network(checking, server) &&
         !is_balanced(checking, server)) {
         checking->known[0] = '\0';
         server_add_list(checking->known, sizeof checking->known, database->standbys);
@@ -263,7 +263,7 @@ static void check_database(struct checking *checking)
     }
     for (uint32_t i = 0; i < database->n_roles; i++) {
         run_checks(checking, server, of_role, ARRAY_LEN(of_role), database->roles[i].name);
-        if (checking->asks_only)
+        if (checking->is_passive)
             continue;
         check_login(checking, database->roles[i].name);
         /* Report these findings without counting them as faults. */
@@ -308,11 +308,11 @@ static void log_fault(void *arg, const char *database, const char *text)
 static void run_check(struct worker_job *job)
 {
     struct check_job *check = CONTAINER_OF(job, struct check_job, job);
-    (void)check_all(&check->config, &(struct checking){.each = log_fault, .asks_only = true});
+    (void)check_all(&check->config, &(struct checking){.each = log_fault, .is_passive = true});
     free(check);
 }
 
-void proxy_check_aside(const struct proxy_config *config, struct worker_pool *pool)
+void proxy_check_async(const struct proxy_config *config, struct worker_pool *pool)
 {
     struct check_job *check = mem_calloc(1, sizeof *check);
     check->job.run = run_check;

@@ -202,7 +202,7 @@ void proxy_config_take_live(struct proxy_config *config, const struct proxy_conf
     settings_take_live(point_settings, NULL, &config->point, &fresh->point, changed, held);
     settings_take_live(of_proxy, NULL, config, fresh, changed, held);
     const struct databases databases = databases_of(config), others = databases_of(fresh);
-    databases_take_live(&databases, &others, changed, held);
+    databases_apply_live(&databases, &others, changed, held);
 }
 
 const char proxy_config_example[] =

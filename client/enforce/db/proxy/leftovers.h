@@ -3,12 +3,12 @@
 #define LAPSE_CLIENT_ENFORCE_DB_PROXY_LEFTOVERS_H
 
 #include "client/limits.h"
-#include "client/enforce/db/proxy/places.h"
+#include "client/enforce/db/proxy/pg_servers.h"
 
 /* Rolls back the transactions that `role` prepared between two times, in seconds by the server's clock. `until` may be
  * "infinity". Returns false, and sets `error`, if some are left. */
-bool leftovers_roll_back_role(const struct proxy_database *database, const struct place *place, const char *role,
-                              const char *since, const char *until, struct lapse_error *error);
+bool leftovers_roll_back_role(const struct proxy_database *database, const struct pg_server *pg_server,
+                              const char *role, const char *since, const char *until, struct lapse_error *error);
 
 /* Selects the transactions that a session may have prepared. */
 struct left_transactions {
@@ -17,7 +17,7 @@ struct left_transactions {
     bool may_be_others;
 };
 /* Rolls the transactions back. Returns false, and names them in `error`, if some are left. */
-bool leftovers_roll_back(const struct proxy_database *database, struct place *place,
+bool leftovers_roll_back(const struct proxy_database *database, struct pg_server *pg_server,
                          const struct left_transactions *transactions, struct lapse_error *error);
 
 #endif

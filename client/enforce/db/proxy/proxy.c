@@ -107,7 +107,7 @@ static void check_when_ready(struct proxy *proxy)
     if (!all)
         return;
     proxy->has_checked = true;
-    proxy_check_aside(config_of(proxy), proxy->host.upstreams[0].logins);
+    proxy_check_async(config_of(proxy), proxy->host.upstreams[0].logins);
 }
 
 static void on_watchdog(uv_poll_t *poll, int status, int events)
@@ -118,7 +118,7 @@ static void on_watchdog(uv_poll_t *poll, int status, int events)
     uint32_t i = (uint32_t)(poll - proxy->watchdogs);
     struct watchdog *watchdog = proxy->host.upstreams[i].watchdog;
     (void)events;
-    if (status < 0 || !watchdog_listen(watchdog, session_on_word, &changed)) {
+    if (status < 0 || !watchdog_read_reports(watchdog, session_on_watchdog_report, &changed)) {
         proxy->watchdog_died = true;
         (void)uv_poll_stop(poll);
         return;
@@ -228,7 +228,7 @@ static lapse_result reload_config(struct point *point, struct buf *changed, stru
         proxy_config_take_live(&fresh->config, proxy->registered, loaded, changed, held);
         proxy_settings_unref(old);
         log_setup(fresh->config.point.log_level, fresh->config.point.log_format, STDERR_FILENO);
-        proxy_check_aside(&fresh->config, proxy->host.upstreams[0].logins);
+        proxy_check_async(&fresh->config, proxy->host.upstreams[0].logins);
         for (uint32_t i = 0; i < fresh->config.n_databases; i++)
             scanner_update(proxy->scanners[i], proxy_standing_target(&fresh->config, i));
     }
@@ -256,7 +256,7 @@ static void on_tick(struct point *point)
     session_host_tick(&proxy->host);
     if (status.state == LAPSE_GUARD_DECIDING && !proxy->host.draining)
         step_scans(proxy);
-    if (point->put_out)
+    if (point->is_fenced)
         stop_listening(proxy);
     if (proxy->watchdog_died && !proxy->host.draining) {
         stop_listening(proxy);

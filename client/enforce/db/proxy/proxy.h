@@ -28,7 +28,7 @@ typedef void (*proxy_fault_cb)(void *arg, const char *database, const char *faul
 uint32_t proxy_check(const struct proxy_config *config, proxy_fault_cb each, void *arg);
 /* Checks the roles on a worker while the proxy runs, and logs the faults. It uses one connection, and copies
  * `config`. */
-void proxy_check_aside(const struct proxy_config *config, struct worker_pool *pool);
+void proxy_check_async(const struct proxy_config *config, struct worker_pool *pool);
 
 /* Returns the target for a standing access scan of database `i`. It points into `config`. */
 struct standing_target proxy_standing_target(const struct proxy_config *config, uint32_t i);

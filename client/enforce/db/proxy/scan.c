@@ -68,23 +68,23 @@ void scan_add_locations(const struct proxy_database *database, struct server_loc
 
 /* ---- On the worker. Each function returns false, and sets `error`, if the step must be retried. */
 
-static bool list_backends(const struct scan *scan, struct scanned_server *server, struct place *place,
+static bool list_backends(const struct scan *scan, struct scanned_server *server, struct pg_server *pg_server,
                           struct lapse_error *error)
 {
     static const char sql[] = "select '{' || coalesce(string_agg(pid::text, ','), '') || '}' from pg_stat_activity"
                               " where usename = any($1::text[]) and datname = current_database()";
     const char *const parameters[] = {scan->roles};
     server->pids = mem_realloc(server->pids, PIDS_SIZE);
-    if (!place_ask(place, sql, parameters, 1, server->pids, PIDS_SIZE, error) ||
-        !place_ask(place, "select extract(epoch from clock_timestamp())", NULL, 0, server->listed_at,
-                   sizeof server->listed_at, error))
+    if (!pg_server_query(pg_server, sql, parameters, 1, server->pids, PIDS_SIZE, error) ||
+        !pg_server_query(pg_server, "select extract(epoch from clock_timestamp())", NULL, 0, server->listed_at,
+                         sizeof server->listed_at, error))
         return false;
     server->pids = mem_realloc(server->pids, strlen(server->pids) + 1);
     server->phase = SCAN_TERMINATING;
     return true;
 }
 
-static bool terminate_backends(const struct scan *scan, struct scanned_server *server, struct place *place,
+static bool terminate_backends(const struct scan *scan, struct scanned_server *server, struct pg_server *pg_server,
                                struct lapse_error *error)
 {
     static const char sql[] = "select string_agg(pid::text, ', '), count(case when " IS_ALONE(
@@ -93,7 +93,7 @@ static bool terminate_backends(const struct scan *scan, struct scanned_server *s
               "all($3::int[])";
     const char *const parameters[] = {scan->roles, server->pids, (const char *)scan->own_pids.data, scan->watchdog};
     char running[100];
-    if (!place_ask(place, sql, parameters, 4, running, sizeof running, error))
+    if (!pg_server_query(pg_server, sql, parameters, 4, running, sizeof running, error))
         return false;
     if (running[0] == '\0')
         return true;
@@ -104,8 +104,8 @@ static bool terminate_backends(const struct scan *scan, struct scanned_server *s
 
 /* The server does not record which session prepared a transaction. The scan rolls one back only if its owner is one of the
  * roles and has no session, and otherwise waits. */
-static bool roll_back_prepared(const struct scan *scan, const struct scanned_server *server, struct place *place,
-                               struct lapse_error *error)
+static bool roll_back_prepared(const struct scan *scan, const struct scanned_server *server,
+                               struct pg_server *pg_server, struct lapse_error *error)
 {
     static const char find[] =
         "select p.owner from pg_prepared_xacts p join pg_roles r on r.rolname ="
@@ -118,25 +118,26 @@ static bool roll_back_prepared(const struct scan *scan, const struct scanned_ser
     char owner[LIMIT_DATABASE_NAME + 1], idle_at[32];
     const char *const listed[] = {scan->roles, server->listed_at};
     const char *const owned[] = {scan->roles, owner, scan->watchdog};
-    if (!place_ask(place, find, listed, 2, owner, sizeof owner, error))
+    if (!pg_server_query(pg_server, find, listed, 2, owner, sizeof owner, error))
         return false;
     if (owner[0] == '\0')
         return true;
-    if (place_ask(place, find_idle_time, owned, 3, idle_at, sizeof idle_at, error) &&
-        (idle_at[0] == '\0' || (place_ask(place, pg_which_server, NULL, 0, place->which, sizeof place->which, error) &&
-                                leftovers_roll_back_role(&scan->database, place, owner, "0", idle_at, error))))
+    if (pg_server_query(pg_server, find_idle_time, owned, 3, idle_at, sizeof idle_at, error) &&
+        (idle_at[0] == '\0' || (pg_server_query(pg_server, pg_server_identity, NULL, 0, pg_server->identity,
+                                                sizeof pg_server->identity, error) &&
+                                leftovers_roll_back_role(&scan->database, pg_server, owner, "0", idle_at, error))))
         (void)lapse_fail(error, LAPSE_UNAVAILABLE, "another proxy may have left a prepared transaction of %s", owner);
     return false;
 }
 
-static bool check_passwords(const struct scan *scan, struct scanned_server *server, struct place *place,
+static bool check_passwords(const struct scan *scan, struct scanned_server *server, struct pg_server *pg_server,
                             struct lapse_error *error)
 {
     static const char sql[] = "select rolname from pg_roles where rolname = any($1::text[]) and rolcanlogin"
                               " and (rolvaliduntil < now()) is not true limit 1";
     const char *const parameters[] = {scan->roles};
     char role[LIMIT_DATABASE_NAME + 1];
-    if (!place_ask(place, sql, parameters, 1, role, sizeof role, error))
+    if (!pg_server_query(pg_server, sql, parameters, 1, role, sizeof role, error))
         return false;
     server->accepts_passwords = role[0] != '\0';
     if (server->accepts_passwords)
@@ -145,19 +146,19 @@ static bool check_passwords(const struct scan *scan, struct scanned_server *serv
     return true;
 }
 
-static bool step_server(const struct scan *scan, struct scanned_server *server, struct place *place,
+static bool step_server(const struct scan *scan, struct scanned_server *server, struct pg_server *pg_server,
                         struct lapse_error *error)
 {
     /* The check precedes the listing, because a user can log in for as long as a role accepts passwords. */
     if (server->phase == SCAN_LISTING)
-        return check_passwords(scan, server, place, error) && list_backends(scan, server, place, error);
+        return check_passwords(scan, server, pg_server, error) && list_backends(scan, server, pg_server, error);
     const bool is_clean =
-        terminate_backends(scan, server, place, error) && roll_back_prepared(scan, server, place, error);
+        terminate_backends(scan, server, pg_server, error) && roll_back_prepared(scan, server, pg_server, error);
     if (!server->accepts_passwords) {
         server->phase = is_clean ? SCAN_DONE : SCAN_TERMINATING;
         return is_clean;
     }
-    if (!check_passwords(scan, server, place, error) || server->accepts_passwords)
+    if (!check_passwords(scan, server, pg_server, error) || server->accepts_passwords)
         return false;
     server->phase = SCAN_LISTING;
     return true;
@@ -165,14 +166,14 @@ static bool step_server(const struct scan *scan, struct scanned_server *server, 
 
 static bool visit_server(const struct scan *scan, struct scanned_server *server, struct lapse_error *error)
 {
-    struct place place = {.n = 0};
+    struct pg_server pg_server = {.n = 0};
     if (scan->n_servers > 1)
-        (void)snprintf(place.at, sizeof place.at, "%.*s", (int)sizeof place.at - 1, server->address);
+        (void)snprintf(pg_server.at, sizeof pg_server.at, "%.*s", (int)sizeof pg_server.at - 1, server->address);
     const struct server_login login = {
-        .role = scan->database.control, .application = "lapse proxy: scan", .at = place.at};
-    const bool has_advanced = lapse_is_ok(server_connect(&scan->database, &login, &place.connection, error)) &&
-                              step_server(scan, server, &place, error);
-    PQfinish(place.connection);
+        .role = scan->database.control, .application = "lapse proxy: scan", .at = pg_server.at};
+    const bool has_advanced = lapse_is_ok(server_connect(&scan->database, &login, &pg_server.connection, error)) &&
+                              step_server(scan, server, &pg_server, error);
+    PQfinish(pg_server.connection);
     return has_advanced;
 }
 

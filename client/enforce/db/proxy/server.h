@@ -13,7 +13,7 @@ struct server_login {
     const char *application; /* its application_name */
     /* Initial settings as NUL-terminated NAME=VALUE strings, followed by another NUL; or NULL. They override those of
      * the file. */
-    const char *wishes;
+    const char *startup_settings;
     const char *at;  /* HOST:PORT of one of several servers. NULL or "" selects the writable one. */
     bool for_people; /* Apply the settings of the database and the file. Otherwise the proxy's own settings apply. */
 };
@@ -26,8 +26,8 @@ lapse_result server_connect(const struct proxy_database *database, const struct 
 PGconn *server_begin(const struct proxy_database *database, const struct server_login *login);
 /* Runs one statement and copies the first value of its result, or "" if there is none. Returns RESOURCE_EXHAUSTED if
  * the server is out of memory, disk space or connections, and otherwise UNAVAILABLE with the server's message. */
-lapse_result server_ask(PGconn *connection, const char *sql, const char *const *parameters, int n, char *value,
-                        size_t size, struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result server_query_value(PGconn *connection, const char *sql, const char *const *parameters, int n, char *value,
+                                size_t size, struct lapse_error *error) LAPSE_MUST_USE;
 /* Appends a name to an array literal such as {"orders_read","orders_write"}, which starts as "". Returns false if it
  * does not fit. */
 bool server_add_name(char *array, size_t size, struct slice name);

@@ -25,7 +25,7 @@ void proxy_settings_unref(struct proxy_settings *settings)
 }
 
 /* This is the only function that frees a session. */
-void session_settle(struct session *session)
+void session_free_if_unused(struct session *session)
 {
     struct session_host *host = session->host;
     if (session->client != NULL || session->server != NULL || session->working || session->watched ||
@@ -56,7 +56,7 @@ void session_send(struct stream *stream, const struct buf *bytes)
     (void)sent;
 }
 
-void session_say(struct session *session, const struct pg_complaint *complaint)
+void session_send_report(struct session *session, const struct pg_complaint *complaint)
 {
     struct buf out;
     buf_init(&out, PG_OPENING_MAX);
@@ -67,13 +67,13 @@ void session_say(struct session *session, const struct pg_complaint *complaint)
 
 void session_refuse(struct session *session, const char *sqlstate, const char *message, const char *hint)
 {
-    session_say(session, &(struct pg_complaint){"FATAL", sqlstate, message, hint});
-    session->state = SESSION_OVER;
+    session_send_report(session, &(struct pg_complaint){"FATAL", sqlstate, message, hint});
+    session->state = SESSION_FINISHED;
     if (session->client != NULL)
         stream_close(session->client, NULL);
 }
 
-void session_leave_access(struct session *session, const char *record, const char *failure)
+void session_release_access(struct session *session, const char *record, const char *failure)
 {
     struct lapse_guard_session *access = session->access;
     session->access = NULL;
@@ -98,9 +98,9 @@ static void on_client_data(struct stream *client, struct slice bytes)
 {
     struct session *session = client->owner;
     if (session->state == SESSION_OPEN)
-        session_hear(session, bytes);
+        session_receive(session, bytes);
     else if (session->state < SESSION_OPEN)
-        session_hear_early(session, bytes);
+        session_receive_startup(session, bytes);
 }
 
 /* An idle backend exits when it receives Terminate, and the watchdog terminates any other. Terminate is not sent after
@@ -120,7 +120,7 @@ static void on_client_closed(struct stream *client, const struct lapse_error *wh
             session_send(session->server, &terminate);
         buf_free(&terminate);
     }
-    session_settle(session);
+    session_free_if_unused(session);
 }
 
 bool session_accept(void *arg, struct stream *client, const char *address)
@@ -150,7 +150,7 @@ bool session_accept(void *arg, struct stream *client, const char *address)
 
 /* --- Notifications from the guard's thread and the workers -------------------------------------------------------- */
 
-void session_news_end(struct session *session)
+void session_notify_and_unlock(struct session *session)
 {
     struct session_host *host = session->host;
     if (!session->noted)
@@ -165,19 +165,19 @@ void session_on_end(struct lapse_guard_session *access, const struct lapse_guard
 {
     struct session *session = lapse_guard_session_data(access);
     CHECK(pthread_mutex_lock(&session->host->lock) == 0);
-    (void)snprintf(session->news.why, sizeof session->news.why, "%s%s%s", ending->reason,
+    (void)snprintf(session->notifications.why, sizeof session->notifications.why, "%s%s%s", ending->reason,
                    *ending->detail == '\0' ? "" : ": ", ending->detail);
-    session->news.revision = ending->revision;
-    session->news.must_end = true;
-    session_news_end(session);
+    session->notifications.revision = ending->revision;
+    session->notifications.must_end = true;
+    session_notify_and_unlock(session);
 }
 
 void session_on_move(struct lapse_guard_session *access, const char *grant)
 {
     struct session *session = lapse_guard_session_data(access);
     CHECK(pthread_mutex_lock(&session->host->lock) == 0);
-    (void)snprintf(session->news.grant, sizeof session->news.grant, "%s", grant);
-    session_news_end(session);
+    (void)snprintf(session->notifications.grant, sizeof session->notifications.grant, "%s", grant);
+    session_notify_and_unlock(session);
 }
 
 void session_on_warn(void *point, struct lapse_guard_session *access, const struct lapse_guard_termination *ending)
@@ -189,10 +189,10 @@ void session_on_warn(void *point, struct lapse_guard_session *access, const stru
         return;
     duration_format_end(ending->left_ms, end);
     CHECK(pthread_mutex_lock(&session->host->lock) == 0);
-    (void)snprintf(session->news.warning, sizeof session->news.warning, "your access expires at %s (grant %s)", end,
-                   ending->grant);
-    session->news.warned = true;
-    session_news_end(session);
+    (void)snprintf(session->notifications.warning, sizeof session->notifications.warning,
+                   "your access expires at %s (grant %s)", end, ending->grant);
+    session->notifications.warned = true;
+    session_notify_and_unlock(session);
 }
 
 /* Processes the notifications of one session after another, until none is left. */
@@ -200,34 +200,34 @@ static void on_notified(struct async_notify *notify)
 {
     struct session_host *host = CONTAINER_OF(notify, struct session_host, notify);
     for (;;) {
-        struct session_news news;
+        struct session_notifications notifications;
         CHECK(pthread_mutex_lock(&host->lock) == 0);
         struct session *session = TAILQ_FIRST(&host->noted);
         if (session != NULL) {
             TAILQ_REMOVE(&host->noted, session, note);
             session->noted = false;
-            news = session->news;
-            session->news = (struct session_news){0};
+            notifications = session->notifications;
+            session->notifications = (struct session_notifications){0};
         }
         CHECK(pthread_mutex_unlock(&host->lock) == 0);
         if (session == NULL)
             return;
-        if (news.grant[0] != '\0')
-            (void)snprintf(session->grant, sizeof session->grant, "%s", news.grant);
-        if (news.warned) {
+        if (notifications.grant[0] != '\0')
+            (void)snprintf(session->grant, sizeof session->grant, "%s", notifications.grant);
+        if (notifications.warned) {
             char hint[120];
             if (session->state == SESSION_OPEN && !session->halfway) {
                 (void)snprintf(hint, sizeof hint,
                                "To request more time, run: lapse extend %s --duration 1h --reason WHY", session->grant);
-                session_say(session, &(struct pg_complaint){"WARNING", "01000", news.warning, hint});
+                session_send_report(session, &(struct pg_complaint){"WARNING", "01000", notifications.warning, hint});
             }
         }
-        if (news.must_end) {
-            session->revision = news.revision;
+        if (notifications.must_end) {
+            session->revision = notifications.revision;
             session->report_lost_ms = clock_boot_ms() + LOST_GRACE_MS;
-            session_end_for(session, news.why);
+            session_end_for(session, notifications.why);
         }
-        if (news.logged_in)
+        if (notifications.logged_in)
             session_on_logged_in(session); /* This may free the session. */
     }
 }
@@ -268,7 +268,7 @@ void session_host_free(struct session_host *host)
         session->access = NULL;
         session->watched = false;
         session_end_access(session, NULL);
-        session_settle(session);
+        session_free_if_unused(session);
     }
 }
 

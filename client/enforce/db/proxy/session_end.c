@@ -3,7 +3,7 @@
  *   the guard requests a termination, or the client disconnects
  *     --> session_end_for, session_finish: relaying stops; the watchdog terminates the backend
  *     --> session_on_server_closed: the client receives the reason; the watchdog checks for remnants
- *     --> session_on_word(GONE): the guard session is closed, which confirms the revocation
+ *     --> session_on_watchdog_report(GONE): the guard session is closed, which confirms the revocation
  *
  * A closed connection proves nothing, because its statement may still be running on the server. Only the watchdog's
  * report counts. For the same reason, a session is not started unless the watchdog finds it on the server, because it
@@ -59,7 +59,7 @@ void session_end_access(struct session *session, const char *failure)
     int len = snprintf(record, sizeof record, "backend=%d ", session->backend);
     if (watchdog_is_ready(session->upstream->watchdog, &standbys) && *standbys != '\0')
         len += snprintf(record + len, sizeof record - (size_t)len, "standbys-not-looked-at=(%.150s) ", standbys);
-    if (session->takes_passwords)
+    if (session->accepts_passwords)
         len += snprintf(record + len, sizeof record - (size_t)len, "passwords-valid-for=%s ", session->role->name);
     if (session->lines != NULL) {
         uint64_t unseen = pg_trace_unseen(session->trace);
@@ -68,7 +68,7 @@ void session_end_access(struct session *session, const char *failure)
     }
     session->trace = NULL;
     session->lines = NULL;
-    session_leave_access(session, record, failure);
+    session_release_access(session, record, failure);
 }
 
 /* Sends the final error. `why` is the guard's code, optionally with a colon and a detail, or a sentence of the proxy. */
@@ -91,7 +91,7 @@ static void send_termination_error(struct session *session)
         (void)reason_advice(code, &about, hint);
     else
         (void)reason_explain(code, &about, hint);
-    session_say(session, &(struct pg_complaint){"FATAL", "57P01", message, is_code ? hint : NULL});
+    session_send_report(session, &(struct pg_complaint){"FATAL", "57P01", message, is_code ? hint : NULL});
 }
 
 /* Notifies the client immediately. The guard is notified after the watchdog has checked the server for remnants. */
@@ -106,8 +106,8 @@ void session_on_server_closed(struct stream *server, const struct lapse_error *w
         lapse_guard_session_get_status(session->access, &status);
         CHECK(pthread_mutex_lock(&session->host->lock) == 0);
         (void)snprintf(session->why, sizeof session->why, "%s",
-                       session->news.must_end ? session->news.why : status.end_reason);
-        session->revision = session->news.revision;
+                       session->notifications.must_end ? session->notifications.why : status.end_reason);
+        session->revision = session->notifications.revision;
         CHECK(pthread_mutex_unlock(&session->host->lock) == 0);
     }
     session_finish(session);
@@ -148,7 +148,7 @@ static void on_unseen(struct session *session, const char *why)
     drop_connection(session);
     log_warn("rejecting a session, because the proxy would be unable to terminate it on the database server",
              LOG_STR("database", session->database->name), LOG_STR("error", why));
-    session_leave_access(session, "not started", NULL);
+    session_release_access(session, "not started", NULL);
     if (session->state == SESSION_LOGIN)
         session_refuse(session, "08001", why, "The proxy's operator can diagnose this with: lapse proxy --check");
 }
@@ -172,7 +172,7 @@ static void describe_failure(const struct session *session, char failure[FAILURE
                    session->lost);
 }
 
-void session_on_word(void *arg, enum watchdog_word word, const char *why)
+void session_on_watchdog_report(void *arg, enum watchdog_report_kind word, const char *why)
 {
     struct session *session = arg;
     if (word == WATCHDOG_SEEN) {
@@ -180,7 +180,7 @@ void session_on_word(void *arg, enum watchdog_word word, const char *why)
         if (session->state == SESSION_LOGIN)
             session_serve(session);
         else
-            session_leave_access(session, "not started", NULL);
+            session_release_access(session, "not started", NULL);
         drop_connection(session);
         if (session->server == NULL)
             watchdog_order(session->upstream->watchdog, &(struct order){.kind = ORDER_LEFT, .session = session});
@@ -194,16 +194,16 @@ void session_on_word(void *arg, enum watchdog_word word, const char *why)
         describe_failure(session, failure);
         session->watched = false;
         session_end_access(session, failure);
-        session->state = SESSION_OVER;
+        session->state = SESSION_FINISHED;
     } else {
         session->watched = false;
         log_info("session ended", LOG_STR("grant", session->grant), LOG_STR("subject", session->subject),
                  LOG_STR("session", session->id), LOG_U64("revision", session->revision),
                  LOG_STR("reason", session->why[0] == '\0' ? "disconnected" : session->why));
         session_end_access(session, NULL);
-        session->state = SESSION_OVER;
+        session->state = SESSION_FINISHED;
     }
-    session_settle(session);
+    session_free_if_unused(session);
 }
 
 /* Opens an exposure for a lost session that no longer has access. WATCHDOG_GONE resolves it. */

@@ -17,13 +17,13 @@
 #include "proto/grant/grant.h"
 
 /* Maximum total size of the settings that a client may request at startup. */
-#define SESSION_WISHES_MAX 1024u
+#define SESSION_STARTUP_SETTINGS_MAX 1024u
 /* Maximum size of a server message that is buffered until it is complete, so that the final error can be sent at a
  * message boundary. */
 #define SESSION_HOLD_MAX (32u * 1024)
 
 /* Notifications from other threads, protected by the host's lock. */
-struct session_news {
+struct session_notifications {
     bool logged_in, must_end, warned;
     char grant[GRANT_ID_TEXT_SIZE]; /* The grant under which the session now continues, or "" if unchanged. */
     char why[128], warning[200];
@@ -38,7 +38,7 @@ enum session_state {
     SESSION_LOGIN,
     SESSION_OPEN,
     SESSION_ENDING,
-    SESSION_OVER
+    SESSION_FINISHED
 };
 
 struct session {
@@ -53,12 +53,12 @@ struct session {
     /* The client. */
     struct stream *client; /* NULL after the client has disconnected. */
     struct stream_peer peer;
-    char address[64];                   /* without the port */
-    struct buf input;                   /* Data received before OPEN. */
-    char wishes[SESSION_WISHES_MAX];    /* Requested settings, in the format of struct server_login. */
-    size_t n_wishes;                    /* Bytes used in `wishes`. */
-    char application[31];               /* The client's application_name, or "". */
-    char user[LIMIT_DATABASE_NAME + 1]; /* The client's user parameter, which may name an action. */
+    char address[64];                                    /* without the port */
+    struct buf input;                                    /* Data received before OPEN. */
+    char startup_settings[SESSION_STARTUP_SETTINGS_MAX]; /* Requested settings, in the format of struct server_login. */
+    size_t n_startup_settings;                           /* Bytes used in `startup_settings`. */
+    char application[31];                                /* The client's application_name, or "". */
+    char user[LIMIT_DATABASE_NAME + 1];                  /* The client's user parameter, which may name an action. */
     uint8_t token_sha256[SHA256_BYTES];
     bool has_token, asked_minor;
     uint16_t minor;
@@ -79,7 +79,7 @@ struct session {
     struct lapse_guard_decision decision;
     int64_t deciding_us; /* Time spent on the decision. */
     PGconn *connection;
-    bool takes_passwords; /* The server accepts passwords for its role. */
+    bool accepts_passwords; /* The server accepts passwords for its role. */
     struct lapse_error fault;
     bool failed; /* `fault` is set. */
 
@@ -96,30 +96,30 @@ struct session {
     bool is_lost_reported;
     int64_t watchdog_deadline_ms; /* the last ORDER_DEADLINE; 0 if none was sent */
     struct pg_trace *trace;
-    int64_t heard_us; /* Arrival time of the data being traced. */
+    int64_t received_us; /* Arrival time of the data being traced. */
     struct statement_lines *lines;
     int64_t end_at_ms; /* ENDING: when the next ORDER_END is sent. */
 
-    struct session_news news;
+    struct session_notifications notifications;
     bool noted; /* It is in the host's list of sessions with notifications. */
     TAILQ_ENTRY(session) note;
 };
 
 /* session.c */
 /* Frees the session if it has no references left. Call it last in a callback. */
-void session_settle(struct session *session);
+void session_free_if_unused(struct session *session);
 /* Send data to the client, at a message boundary. A client that does not read misses it. `stream` may be NULL. */
 void session_send(struct stream *stream, const struct buf *bytes);
-void session_say(struct session *session, const struct pg_complaint *complaint);
+void session_send_report(struct session *session, const struct pg_complaint *complaint);
 /* Sends a fatal error and closes a client that has nothing open on the server. */
 void session_refuse(struct session *session, const char *sqlstate, const char *message, const char *hint);
 /* Closes the guard session. `record` and `failure` may be NULL. */
-void session_leave_access(struct session *session, const char *record, const char *failure);
-/* Call it with the host's lock held, after changing `news`. Releases the lock and wakes the loop. */
-void session_news_end(struct session *session);
+void session_release_access(struct session *session, const char *record, const char *failure);
+/* Call it with the host's lock held, after changing `notifications`. Releases the lock and wakes the loop. */
+void session_notify_and_unlock(struct session *session);
 
 /* session_startup.c: processes the client's data in STARTUP and PASSWORD. */
-void session_hear_early(struct session *session, struct slice bytes);
+void session_receive_startup(struct session *session, struct slice bytes);
 
 /* session_login.c: decides access once the client's identity and target are known. */
 void session_decide(struct session *session);
@@ -129,7 +129,7 @@ void session_on_logged_in(struct session *session);
 /* session_relay.c */
 /* Starts relaying, after the watchdog has found the session on the server. */
 void session_serve(struct session *session);
-void session_hear(struct session *session, struct slice bytes);
+void session_receive(struct session *session, struct slice bytes);
 void session_on_client_drained(struct stream *client);
 
 /* session_end.c */

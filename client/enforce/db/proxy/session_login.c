@@ -66,11 +66,13 @@ static lapse_result log_in(struct session *session)
     for (char *at = application; *at != '\0'; at++)
         if (*at < ' ' || *at > '~')
             *at = '?';
-    const struct server_login login = {
-        .role = session->role->name, .application = application, .wishes = session->wishes, .for_people = true};
-    lapse_result result =
-        shared_role_log_in(session->database, &login, &session->connection, &session->takes_passwords, &session->fault);
-    if (!lapse_is_ok(result) || !session->takes_passwords)
+    const struct server_login login = {.role = session->role->name,
+                                       .application = application,
+                                       .startup_settings = session->startup_settings,
+                                       .for_people = true};
+    lapse_result result = shared_role_log_in(session->database, &login, &session->connection,
+                                             &session->accepts_passwords, &session->fault);
+    if (!lapse_is_ok(result) || !session->accepts_passwords)
         return result;
     write_query(session, session->role->action, &query);
     result = open_roles_add(session->upstream->open_roles, session->host->point->guard, &query, session->decision.grant,
@@ -97,8 +99,8 @@ static void run_login(struct worker_job *job)
         result = log_in(session);
     session->failed = !lapse_is_ok(result);
     CHECK(pthread_mutex_lock(&session->host->lock) == 0);
-    session->news.logged_in = true;
-    session_news_end(session);
+    session->notifications.logged_in = true;
+    session_notify_and_unlock(session);
 }
 
 static void deny_session(struct session *session)
@@ -123,7 +125,7 @@ void session_on_logged_in(struct session *session)
     if (session->grant[0] == '\0') /* The session has not moved to another grant in the meantime. */
         (void)snprintf(session->grant, sizeof session->grant, "%s", session->decision.grant);
     if (session->connection != NULL) { /* The client waits until the watchdog has found the session on the server. */
-        struct order take = {.kind = ORDER_TAKE, .pid = PQbackendPID(session->connection), .session = session};
+        struct order take = {.kind = ORDER_TRACK, .pid = PQbackendPID(session->connection), .session = session};
         memcpy(take.id, session->id, sizeof take.id);
         session->backend = take.pid;
         session->watched = true;
@@ -133,13 +135,13 @@ void session_on_logged_in(struct session *session)
     } else if (session->failed) {
         log_warn("cannot log in to the database server", LOG_STR("database", session->database->name),
                  LOG_STR("role", session->role->name), LOG_STR("error", session->fault.message));
-        session_leave_access(session, "login to the database server failed", NULL);
+        session_release_access(session, "login to the database server failed", NULL);
         session_refuse(session, "08001", session->fault.message,
                        "The proxy's operator can diagnose this with: lapse proxy --check");
     } else {
         deny_session(session);
     }
-    session_settle(session);
+    session_free_if_unused(session);
 }
 
 /* --- STARTUP: the access check ------------------------------------------------------------------------------------ */
@@ -184,7 +186,7 @@ static uint32_t count_connections(const struct session *session, uint32_t *own)
     const struct session *other;
     *own = 0;
     TAILQ_FOREACH (other, &session->host->sessions, entry)
-        if (other->state >= SESSION_LOGIN && other->state < SESSION_OVER && other->lost[0] == '\0') {
+        if (other->state >= SESSION_LOGIN && other->state < SESSION_FINISHED && other->lost[0] == '\0') {
             n++;
             /* A requester who uses a token for another subject does not consume that subject's quota. */
             *own += other->upstream == session->upstream && strcmp(other->subject, session->subject) == 0 &&

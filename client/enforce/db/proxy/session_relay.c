@@ -60,14 +60,14 @@ static void on_client_message(void *arg, char type, struct slice front, uint32_t
 {
     struct session *session = arg;
     if (session->trace != NULL)
-        pg_trace_client(session->trace, type, front, len, session->heard_us);
+        pg_trace_client(session->trace, type, front, len, session->received_us);
 }
 
-void session_hear(struct session *session, struct slice bytes)
+void session_receive(struct session *session, struct slice bytes)
 {
     if (!lapse_guard_session_is_valid(session->access))
         return; /* on_terminate_session will deliver the reason. */
-    session->heard_us = clock_boot_us();
+    session->received_us = clock_boot_us();
     (void)pg_frames_take(&session->from_client, bytes, on_client_message, session);
     if (session->trace != NULL && (session->from_client.broken || !pg_trace_can_follow(session->trace)))
         session_end_for(session, "the client sent a message that cannot be recorded in the statement log");
@@ -85,7 +85,7 @@ static void on_server_message(void *arg, char type, struct slice front, uint32_t
     if (type == 'C' && slice_starts_with(front, slice_str("PREPARE TRANSACTION")))
         watchdog_order(session->upstream->watchdog, &(struct order){.kind = ORDER_PREPARED, .session = session});
     if (session->trace != NULL)
-        pg_trace_server(session->trace, type, front, session->heard_us);
+        pg_trace_server(session->trace, type, front, session->received_us);
 }
 
 /* Buffers the start of a message, unless it is too long or has already been partly forwarded. */
@@ -105,7 +105,7 @@ static void on_server_data(struct stream *server, struct slice bytes)
 {
     struct session *session = server->owner;
     bool was_full = session->trace != NULL && pg_trace_is_full(session->trace);
-    session->heard_us = clock_boot_us();
+    session->received_us = clock_boot_us();
     size_t complete = pg_frames_take(&session->from_server, bytes, on_server_message, session);
     if (session->state != SESSION_OPEN || !lapse_guard_session_is_valid(session->access))
         return;
@@ -183,9 +183,9 @@ static void begin_lines(struct session *session)
         pg_trace_keep_values(session->trace);
     /* Log the startup settings, because a statement can read them and execute them as SQL. */
     struct buf text;
-    buf_init(&text, sizeof session->wishes);
-    for (const char *wish = session->wishes; *wish != '\0'; wish += strlen(wish) + 1)
-        CHECK(lapse_is_ok(buf_printf(&text, "%s%s", text.len == 0 ? "" : "\n", wish)));
+    buf_init(&text, sizeof session->startup_settings);
+    for (const char *setting = session->startup_settings; *setting != '\0'; setting += strlen(setting) + 1)
+        CHECK(lapse_is_ok(buf_printf(&text, "%s%s", text.len == 0 ? "" : "\n", setting)));
     if (text.len > 0)
         on_statement(session, &(struct pg_statement){.text = buf_slice(&text),
                                                      .len = (uint32_t)text.len,
@@ -226,7 +226,7 @@ static lapse_result adopt_server(struct session *session)
 void session_serve(struct session *session)
 {
     if (!lapse_is_ok(adopt_server(session))) {
-        session_leave_access(session, "the connection to the database server was unusable", NULL);
+        session_release_access(session, "the connection to the database server was unusable", NULL);
         session_refuse(session, "53300", session->fault.message, "Try again later.");
         return;
     }
@@ -247,6 +247,6 @@ void session_serve(struct session *session)
     struct buf early = session->input;
     buf_init(&session->input, PG_OPENING_MAX);
     if (early.len > 0 && session->state == SESSION_OPEN)
-        session_hear(session, buf_slice(&early));
+        session_receive(session, buf_slice(&early));
     buf_free(&early);
 }

@@ -40,9 +40,9 @@ static bool add_startup_setting(struct session *session, const char *name, const
 {
     char message[300];
     size_t len = strlen(name) + strlen(value) + 2;
-    if (is_setting_allowed(name) && session->n_wishes + len < sizeof session->wishes) {
-        (void)snprintf(session->wishes + session->n_wishes, len, "%s=%s", name, value);
-        session->n_wishes += len;
+    if (is_setting_allowed(name) && session->n_startup_settings + len < sizeof session->startup_settings) {
+        (void)snprintf(session->startup_settings + session->n_startup_settings, len, "%s=%s", name, value);
+        session->n_startup_settings += len;
         return true;
     }
     (void)snprintf(message, sizeof message, "cannot set %.100s as a startup parameter%s", name,
@@ -71,7 +71,7 @@ static bool next_option(const char **options, char *out, size_t size)
 /* Parses a sequence of "-c NAME=VALUE", "-cNAME=VALUE" or "--NAME=VALUE". Returns false if the session was refused. */
 static bool parse_options(struct session *session, const char *options)
 {
-    char word[SESSION_WISHES_MAX];
+    char word[SESSION_STARTUP_SETTINGS_MAX];
     while (next_option(&options, word, sizeof word)) {
         bool apart = strcmp(word, "-c") == 0,
              sets = apart || strncmp(word, "-c", 2) == 0 || strncmp(word, "--", 2) == 0;
@@ -213,7 +213,7 @@ static size_t parse_startup(struct session *session)
     } else if (used > 0) {
         if (opening.kind == PG_ASKS_CANCEL)
             on_cancel(session->host, &opening);
-        session->state = SESSION_OVER;
+        session->state = SESSION_FINISHED;
         stream_close(session->client, NULL);
     }
     return used;
@@ -240,7 +240,7 @@ static size_t parse_password(struct session *session)
     return len + 1;
 }
 
-void session_hear_early(struct session *session, struct slice bytes)
+void session_receive_startup(struct session *session, struct slice bytes)
 {
     size_t used = 1;
     if (!lapse_is_ok(buf_append(&session->input, bytes.data, bytes.len))) {

@@ -10,7 +10,7 @@
 /* Maximum login attempts. An active session may change the settings again after a reset. */
 #define ATTEMPTS 3
 #define NAMES_SIZE 300
-#define WISHES_MAX (64u * 1024)
+#define STARTUP_SETTINGS_MAX (64u * 1024)
 
 #define IS " operator(pg_catalog.=) "
 
@@ -52,9 +52,9 @@ static const char terminate_lock_holders[] =
     " where l.relation = 'pg_db_role_setting'::regclass and l.mode = 'RowExclusiveLock' and a.usename = current_user"
     " and a.xact_start < now() - interval '2.9s'; end$$";
 
-/* Runs one or more statements without parameters. `names` and `takes_passwords` receive the result of
+/* Runs one or more statements without parameters. `names` and `accepts_passwords` receive the result of
  * `inspect_session`. */
-static lapse_result run_statements(PGconn *connection, const char *sql, char names[NAMES_SIZE], bool *takes_passwords,
+static lapse_result run_statements(PGconn *connection, const char *sql, char names[NAMES_SIZE], bool *accepts_passwords,
                                    struct lapse_error *error)
 {
     char said[LAPSE_ERROR_MESSAGE_SIZE];
@@ -63,7 +63,7 @@ static lapse_result run_statements(PGconn *connection, const char *sql, char nam
          good = has_rows || PQresultStatus(answer) == PGRES_COMMAND_OK;
     if (has_rows) {
         (void)snprintf(names, NAMES_SIZE, "%s", PQgetvalue(answer, 0, 0));
-        *takes_passwords = *PQgetvalue(answer, 0, 2) != 't';
+        *accepts_passwords = *PQgetvalue(answer, 0, 2) != 't';
     }
     PQclear(answer);
     if (good)
@@ -75,13 +75,13 @@ static lapse_result run_statements(PGconn *connection, const char *sql, char nam
 /* Logs in once, and writes the settings that the session inherited from its role to `names`. Sets `*connection` only if
  * there are none. */
 static lapse_result try_login(const struct proxy_database *database, const struct server_login *login,
-                              char names[NAMES_SIZE], PGconn **connection, bool *takes_passwords,
+                              char names[NAMES_SIZE], PGconn **connection, bool *accepts_passwords,
                               struct lapse_error *error)
 {
     PGconn *made = NULL;
     lapse_result result = server_connect(database, login, &made, error);
     if (lapse_is_ok(result))
-        result = run_statements(made, inspect_session, names, takes_passwords, error);
+        result = run_statements(made, inspect_session, names, accepts_passwords, error);
     if (lapse_is_ok(result) && *names == '\0')
         *connection = made;
     else
@@ -90,8 +90,8 @@ static lapse_result try_login(const struct proxy_database *database, const struc
 }
 
 /* Writes the names of the role's settings to `names` ("" if none), and overrides for a login that they cannot affect to
- * `wishes`. Returns false if the query fails. */
-static bool read_settings(const struct proxy_database *database, const char *role, struct buf *wishes,
+ * `startup_settings`. Returns false if the query fails. */
+static bool read_settings(const struct proxy_database *database, const char *role, struct buf *startup_settings,
                           struct buf *names)
 {
     PGconn *server = NULL;
@@ -103,9 +103,9 @@ static bool read_settings(const struct proxy_database *database, const char *rol
     for (int i = 0; i < PQntuples(answer) && lapse_is_ok(result); i++) {
         result = buf_printf(names, "%s%s", i == 0 ? "" : ", ", PQgetvalue(answer, i, 0));
         if (lapse_is_ok(result) && !PQgetisnull(answer, i, 1))
-            result = buf_printf(wishes, "%s=%s%c", PQgetvalue(answer, i, 0), PQgetvalue(answer, i, 1), '\0');
+            result = buf_printf(startup_settings, "%s=%s%c", PQgetvalue(answer, i, 0), PQgetvalue(answer, i, 1), '\0');
     }
-    CHECK(lapse_is_ok(buf_append(wishes, "", 1)) && lapse_is_ok(buf_append(names, "", 1)));
+    CHECK(lapse_is_ok(buf_append(startup_settings, "", 1)) && lapse_is_ok(buf_append(names, "", 1)));
     bool said = PQresultStatus(answer) == PGRES_TUPLES_OK;
     PQclear(answer);
     PQfinish(server);
@@ -130,12 +130,12 @@ static lapse_result reset_as(PGconn *connection, const struct proxy_database *da
 /* Resets the role's settings. A concurrent login may do so first. Returns false if the server cannot be queried. */
 static bool reset_settings(const struct proxy_database *database, const char *role)
 {
-    struct buf wishes, names;
-    buf_init(&wishes, WISHES_MAX);
-    buf_init(&names, WISHES_MAX);
-    bool said = read_settings(database, role, &wishes, &names);
+    struct buf startup_settings, names;
+    buf_init(&startup_settings, STARTUP_SETTINGS_MAX);
+    buf_init(&names, STARTUP_SETTINGS_MAX);
+    bool said = read_settings(database, role, &startup_settings, &names);
     const struct server_login login = {
-        .role = role, .application = "lapse proxy: settings", .wishes = (const char *)wishes.data};
+        .role = role, .application = "lapse proxy: settings", .startup_settings = (const char *)startup_settings.data};
     if (*names.data != '\0') {
         struct lapse_error error;
         PGconn *made = NULL;
@@ -150,20 +150,20 @@ static bool reset_settings(const struct proxy_database *database, const char *ro
         PQfinish(made);
     }
     buf_free(&names);
-    buf_free(&wishes);
+    buf_free(&startup_settings);
     return said;
 }
 
 lapse_result shared_role_log_in(const struct proxy_database *database, const struct server_login *login,
-                                PGconn **connection, bool *takes_passwords, struct lapse_error *error)
+                                PGconn **connection, bool *accepts_passwords, struct lapse_error *error)
 {
     char names[NAMES_SIZE] = "";
-    lapse_result result = try_login(database, login, names, connection, takes_passwords, error);
+    lapse_result result = try_login(database, login, names, connection, accepts_passwords, error);
     for (int i = 1; i < ATTEMPTS && (!lapse_is_ok(result) || *names != '\0'); i++) {
         if (!reset_settings(database, login->role))
             break;
         *names = '\0';
-        result = try_login(database, login, names, connection, takes_passwords, error);
+        result = try_login(database, login, names, connection, accepts_passwords, error);
     }
     if (lapse_is_ok(result) && *names != '\0')
         return lapse_fail(

@@ -11,9 +11,9 @@
 
 #include "client/enforce/db/proxy/server.h"
 
-/* Like server_connect, for a user's session. Sets `*takes_passwords` if the role accepts passwords, so that a previous
+/* Like server_connect, for a user's session. Sets `*accepts_passwords` if the role accepts passwords, so that a previous
  * user may have set one and could bypass the proxy. */
 lapse_result shared_role_log_in(const struct proxy_database *database, const struct server_login *login,
-                                PGconn **connection, bool *takes_passwords, struct lapse_error *error) LAPSE_MUST_USE;
+                                PGconn **connection, bool *accepts_passwords, struct lapse_error *error) LAPSE_MUST_USE;
 
 #endif

@@ -36,7 +36,7 @@ struct statement_log {
 
 /* Counts of what is missing from a session's lines. */
 struct gaps {
-    uint64_t values, data, texts; /* Numbers of statements that lack these parts. */
+    uint64_t values, data, truncated; /* Numbers of statements that lack these parts. */
     uint64_t statements, lines;
 };
 
@@ -276,7 +276,7 @@ static json_t *pack_statement(struct statement_lines *lines, const char *grant, 
         (void)json_object_set_new(line, "data", text_of(statement->data));
     if (is_cut)
         (void)json_object_set_new(line, "bytes", json_integer(statement->len));
-    note_missing(line, is_cut || !shows_all, "text", &lines->gaps.texts);
+    note_missing(line, is_cut || !shows_all, "text", &lines->gaps.truncated);
     note_missing(line, json_array_size(values) < statement->n_values, "values", &lines->gaps.values);
     note_missing(line, statement->copied > statement->data.len, "data", &lines->gaps.data);
     buf_free(&shown);
@@ -398,7 +398,7 @@ void statement_lines_end(struct statement_lines *lines, const char *grant, uint6
     lines->gaps.statements += unseen;
     add_gap(&gaps, lines->gaps.statements, "not written");
     add_gap(&gaps, lines->gaps.lines, "lost");
-    add_gap(&gaps, lines->gaps.texts, "cut off");
+    add_gap(&gaps, lines->gaps.truncated, "cut off");
     add_gap(&gaps, lines->gaps.values, "without values");
     add_gap(&gaps, lines->gaps.data, "without data");
     CHECK(lapse_is_ok(buf_append(&gaps, "", 1)));

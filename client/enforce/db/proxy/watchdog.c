@@ -23,8 +23,8 @@ struct watchdog {
     pid_t pid;
     bool ready;
     char trouble[LAPSE_ERROR_MESSAGE_SIZE];
-    int64_t heard_ms;
-    struct buf unsent, heard; /* `heard` holds an incomplete report. */
+    int64_t last_report_ms;
+    struct buf unsent, received; /* `received` holds an incomplete report. */
 };
 
 lapse_result watchdog_start(const struct proxy_database *database, const char *application, struct watchdog **out,
@@ -49,7 +49,7 @@ lapse_result watchdog_start(const struct proxy_database *database, const char *a
                           .pid = pid,
                           .trouble = "the proxy has not connected to the database server yet; retry in a moment"};
     buf_init(&watchdog->unsent, UNSENT_MAX);
-    buf_init(&watchdog->heard, 64 * 1024);
+    buf_init(&watchdog->received, 64 * 1024);
     *out = watchdog;
     return lapse_ok();
 }
@@ -61,7 +61,7 @@ void watchdog_stop(struct watchdog *watchdog)
     (void)close(watchdog->fd);
     (void)waitpid(watchdog->pid, NULL, 0);
     buf_free(&watchdog->unsent);
-    buf_free(&watchdog->heard);
+    buf_free(&watchdog->received);
     free(watchdog);
 }
 
@@ -73,7 +73,7 @@ int watchdog_fd(const struct watchdog *watchdog)
 /* --- Reports ------------------------------------------------------------------------------------------------------ */
 
 /* Processes all complete reports, and returns the number of bytes consumed. */
-static size_t process_reports(struct watchdog *watchdog, struct slice bytes, watchdog_word_cb each, bool *changed)
+static size_t process_reports(struct watchdog *watchdog, struct slice bytes, watchdog_report_cb each, bool *changed)
 {
     char why[LAPSE_ERROR_MESSAGE_SIZE];
     struct word word;
@@ -86,8 +86,8 @@ static size_t process_reports(struct watchdog *watchdog, struct slice bytes, wat
         memcpy(why, bytes.data + at + sizeof word, word.len);
         why[word.len] = '\0';
         at += sizeof word + word.len;
-        watchdog->heard_ms = clock_boot_ms();
-        if (word.kind != WATCHDOG_READY && word.kind != WATCHDOG_TROUBLE) {
+        watchdog->last_report_ms = clock_boot_ms();
+        if (word.kind != WATCHDOG_READY && word.kind != WATCHDOG_NOT_READY) {
             each(word.session, word.kind, why);
             continue;
         }
@@ -99,21 +99,21 @@ static size_t process_reports(struct watchdog *watchdog, struct slice bytes, wat
     return at;
 }
 
-bool watchdog_listen(struct watchdog *watchdog, watchdog_word_cb each, bool *changed)
+bool watchdog_read_reports(struct watchdog *watchdog, watchdog_report_cb each, bool *changed)
 {
     uint8_t bytes[16 * 1024];
     ssize_t n;
     *changed = false;
     while ((n = recv(watchdog->fd, bytes, sizeof bytes, MSG_DONTWAIT)) > 0) {
-        CHECK(lapse_is_ok(buf_append(&watchdog->heard, bytes, (size_t)n)));
-        buf_consume(&watchdog->heard, process_reports(watchdog, buf_slice(&watchdog->heard), each, changed));
+        CHECK(lapse_is_ok(buf_append(&watchdog->received, bytes, (size_t)n)));
+        buf_consume(&watchdog->received, process_reports(watchdog, buf_slice(&watchdog->received), each, changed));
     }
     return n < 0 && (errno == EAGAIN || errno == EINTR);
 }
 
 bool watchdog_is_ready(const struct watchdog *watchdog, const char **trouble)
 {
-    bool silent = watchdog->ready && clock_boot_ms() - watchdog->heard_ms > STUCK_TIMEOUT_MS;
+    bool silent = watchdog->ready && clock_boot_ms() - watchdog->last_report_ms > STUCK_TIMEOUT_MS;
     *trouble = silent ? STUCK : watchdog->trouble;
     return watchdog->ready && !silent;
 }
@@ -122,7 +122,7 @@ bool watchdog_is_ready(const struct watchdog *watchdog, const char **trouble)
 
 bool watchdog_order(struct watchdog *watchdog, const struct order *order)
 {
-    bool is_repeated = order->kind != ORDER_TAKE && order->kind != ORDER_LEFT;
+    bool is_repeated = order->kind != ORDER_TRACK && order->kind != ORDER_LEFT;
     if (is_repeated && watchdog->unsent.len >= UNSENT_MAX / 2)
         return false;
     if (lapse_is_ok(buf_append(&watchdog->unsent, order, sizeof *order)))

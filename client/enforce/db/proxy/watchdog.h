@@ -4,7 +4,7 @@
  *   proxy --socketpair: track a backend, terminate it, renew the lease--> watchdog --SQL--> server
  *     '<----------- SEEN, GONE, READY, TROUBLE -------------------------------'
  *
- * It has its own connection to each server that has sessions (places.h). Through it, the watchdog finds each session's
+ * It has its own connection to each server that has sessions (pg_servers.h). Through it, the watchdog finds each session's
  * server process (its backend) before the client receives any data. A backend that it cannot find could not be
  * terminated, because a pooler, a load balancer or a failover has intervened. A session is terminated when its backend
  * is gone, not when its connection is closed.
@@ -29,9 +29,9 @@ lapse_result watchdog_start(const struct proxy_database *database, const char *a
 void watchdog_stop(struct watchdog *watchdog);
 
 /* The watchdog's reports about itself or a session. */
-enum watchdog_word {
+enum watchdog_report_kind {
     WATCHDOG_READY,
-    WATCHDOG_TROUBLE,
+    WATCHDOG_NOT_READY,
     WATCHDOG_SEEN,   /* The backend was found. */
     WATCHDOG_UNSEEN, /* The backend was not found, and `why` has the reason. The watchdog no longer tracks it. */
     WATCHDOG_LOST,   /* It cannot be terminated now or has left remnants, as `why` explains. The watchdog retries. */
@@ -39,19 +39,19 @@ enum watchdog_word {
     WATCHDOG_ABANDONED,
     WATCHDOG_GONE /* Nothing of it remains. The watchdog no longer tracks it. */
 };
-typedef void (*watchdog_word_cb)(void *session, enum watchdog_word word, const char *why);
+typedef void (*watchdog_report_cb)(void *session, enum watchdog_report_kind word, const char *why);
 
-/* Returns the descriptor to poll. Call watchdog_listen when it is readable. */
+/* Returns the descriptor to poll. Call watchdog_read_reports when it is readable. */
 int watchdog_fd(const struct watchdog *watchdog);
 /* Reads pending reports, and calls `each` for those about a session. Sets `*changed` if the readiness or its reason has
  * changed. Returns false if the watchdog has died. */
-bool watchdog_listen(struct watchdog *watchdog, watchdog_word_cb each, bool *changed);
+bool watchdog_read_reports(struct watchdog *watchdog, watchdog_report_cb each, bool *changed);
 /* Returns true if the watchdog can terminate sessions on the server now. Otherwise `*trouble` has the reason, which may
  * be that it has not reported for too long. If it is ready, `*trouble` names any unmanaged standbys. */
 bool watchdog_is_ready(const struct watchdog *watchdog, const char **trouble);
 
 enum order_kind {
-    ORDER_TAKE,     /* Track a new session. SEEN or UNSEEN follows. It can be terminated between SEEN and GONE. */
+    ORDER_TRACK,    /* Track a new session. SEEN or UNSEEN follows. It can be terminated between SEEN and GONE. */
     ORDER_END,      /* Terminate its backend. Its connection then closes, which is not yet proof. */
     ORDER_LEFT,     /* Its connection has closed, so terminate any remnants. GONE follows, possibly after LOST. */
     ORDER_CANCEL,   /* Cancel only the running statement. */

@@ -9,7 +9,7 @@
 #define WATCHDOG_REPORT_MS 1000
 
 struct word {
-    enum watchdog_word kind;
+    enum watchdog_report_kind kind;
     uint32_t len; /* Length of the string that follows. */
     void *session;
 };

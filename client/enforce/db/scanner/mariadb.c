@@ -14,7 +14,7 @@
 /* Masks of global privileges. NEEDED is what the provisioner requires (PROCESS, SHOW VIEW, CONNECTION ADMIN). POWERS
  * are those that lead to all others (FILE, GRANT OPTION, SUPER, CREATE USER, SET USER). */
 #define NEEDED "(1 << 8 | 1 << 22 | 1 << 32)"
-#define POWERS "(1 << 9 | 1 << 10 | 1 << 15 | 1 << 25 | 1 << 30)"
+#define ADMIN_PRIVILEGES "(1 << 9 | 1 << 10 | 1 << 15 | 1 << 25 | 1 << 30)"
 #define GLOBAL_RIGHTS                                                                                                  \
     "'SELECT', 'INSERT', 'UPDATE', 'DELETE', 'CREATE', 'DROP', 'RELOAD', 'SHUTDOWN', 'PROCESS', 'FILE', 'GRANT OPTION', 'REFERENCES'," \
     "'INDEX', 'ALTER', 'SHOW DATABASES', 'SUPER', 'CREATE TEMPORARY TABLES', 'LOCK TABLES', 'EXECUTE', 'REPLICATION SLAVE'," \
@@ -49,11 +49,11 @@ static const char *const statement[] = {
     "  UNION SELECT User, Host FROM mysql.db WHERE 'mysql' LIKE Db AND 'Y' IN (Insert_priv, Update_priv)"
     "  UNION SELECT User, Host FROM on_tables WHERE Db = 'mysql' AND rights RLIKE 'Insert|Update'"
     "    AND Table_name IN ('global_priv', 'user', 'db', 'tables_priv', 'columns_priv', 'procs_priv', 'proxies_priv', 'roles_mapping', 'proc', 'event')),"
-    "mighty AS (SELECT User, Host FROM accounts WHERE access & " POWERS " UNION SELECT * FROM writes_rights),",
+    "mighty AS (SELECT User, Host FROM accounts WHERE access & " ADMIN_PRIVILEGES " UNION SELECT * FROM writes_rights),",
 
     "held(kind, User, Host, detail) AS ("
-    "  SELECT 1, User, Host, CAST(CONCAT('has ', REPLACE(MAKE_SET(access & " POWERS ", " GLOBAL_RIGHTS "), ',', ', ')) AS BINARY) FROM accounts WHERE access & " POWERS
-    "  UNION SELECT 6, User, Host, CONCAT(REPLACE(MAKE_SET(access & ~" POWERS ", " GLOBAL_RIGHTS "), ',', ', '), ' on all databases') FROM accounts WHERE access & ~" POWERS
+    "  SELECT 1, User, Host, CAST(CONCAT('has ', REPLACE(MAKE_SET(access & " ADMIN_PRIVILEGES ", " GLOBAL_RIGHTS "), ',', ', ')) AS BINARY) FROM accounts WHERE access & " ADMIN_PRIVILEGES
+    "  UNION SELECT 6, User, Host, CONCAT(REPLACE(MAKE_SET(access & ~" ADMIN_PRIVILEGES ", " GLOBAL_RIGHTS "), ',', ', '), ' on all databases') FROM accounts WHERE access & ~" ADMIN_PRIVILEGES
     "  UNION SELECT 1, User, Host, 'may change the privilege tables in the database mysql' FROM writes_rights"
     "  UNION SELECT IF((Role, '') IN (SELECT * FROM mighty), 1, 3), User, Host, CONCAT('is a member of ', Role, IF(via <> Role, CONCAT(' through ', via), ''), IF(admin, ' WITH ADMIN OPTION', ''))"
     "    FROM has WHERE HEX(Role) <> @people OR admin"
@@ -90,7 +90,7 @@ static const char *to_hex(const char *name, char out[HEX_SIZE])
     return out;
 }
 
-lapse_result standing_add_by_hand(struct buf *by_hand, const char *account, const char *role)
+lapse_result standing_add_manual_grant(struct buf *by_hand, const char *account, const char *role)
 {
     char first[HEX_SIZE], second[HEX_SIZE];
     return buf_printf(by_hand, " UNION ALL SELECT '%s-%s'", to_hex(account, first), to_hex(role, second));

@@ -73,8 +73,8 @@ lapse_result scan_begin(struct scan *scan, const struct standing_target *target,
     const struct lapse_client_options options = point_client_options(target->point);
     struct lapse_error why;
     *scan = (struct scan){.target = target, .kept = json_object()};
-    scan->has_looked = lapse_is_ok(target->program->look(target->database, target->point, &scan->findings, &why));
-    if (!scan->has_looked) {
+    scan->has_scanned = lapse_is_ok(target->program->look(target->database, target->point, &scan->findings, &why));
+    if (!scan->has_scanned) {
         findings_free(&scan->findings);
         set_problem(scan, "the scan failed", why.message);
     }
@@ -85,7 +85,7 @@ lapse_result scan_begin(struct scan *scan, const struct standing_target *target,
     if (scan->findings.is_cut)
         set_problem(scan, "the list is truncated",
                     "there are more findings than the cluster stores per database; the most urgent ones are listed");
-    else if (!lapse_is_ok(result) && scan->has_looked)
+    else if (!lapse_is_ok(result) && scan->has_scanned)
         set_problem(scan, "cannot query the cluster for users who have left the organization", error->message);
     return result;
 }
@@ -106,7 +106,7 @@ static const char *key_of(const char *kind, const char *account, const char *det
     return key;
 }
 
-json_t *scan_kept_of(const struct scan *scan, const struct finding *finding)
+json_t *scan_find_stored(const struct scan *scan, const struct finding *finding)
 {
     char key[KEY_SIZE];
     return json_object_get(scan->kept, key_of(finding_kinds[finding->kind], finding->account, finding->detail, key));
@@ -145,7 +145,7 @@ static lapse_result read_findings(struct scan *scan, const char *name, struct la
     return lapse_ok();
 }
 
-lapse_result scan_read_kept(struct scan *scan, struct lapse_error *error)
+lapse_result scan_read_stored(struct scan *scan, struct lapse_error *error)
 {
     _Static_assert(LIMIT_STANDING_SCANS_PER_PRINCIPAL <= LIMIT_PAGE, "all scans of a principal must fit in one page");
     const struct lapse_standing_scan now = describe_scan(scan);
@@ -178,7 +178,7 @@ static size_t find_changes(struct scan *scan, struct lapse_standing_finding *cha
     json_t *kept;
     size_t n = 0;
     for (size_t i = 0; i < scan->findings.n; i++)
-        if ((kept = scan_kept_of(scan, &scan->findings.all[i])) != NULL)
+        if ((kept = scan_find_stored(scan, &scan->findings.all[i])) != NULL)
             (void)json_object_set_new(kept, "stays", json_true());
     json_object_foreach (scan->kept, key, kept) {
         if (json_object_get(kept, "stays") == NULL)
@@ -189,7 +189,7 @@ static size_t find_changes(struct scan *scan, struct lapse_standing_finding *cha
     }
     for (size_t i = 0; i < scan->findings.n; i++) {
         const struct finding *found = &scan->findings.all[i];
-        kept = scan_kept_of(scan, found);
+        kept = scan_find_stored(scan, found);
         if (kept == NULL || json_is_true(json_object_get(kept, "expected")) != found->expected)
             changes[n++] = (struct lapse_standing_finding){finding_kinds[found->kind], found->account, found->detail,
                                                            found->expected};
@@ -217,7 +217,7 @@ lapse_result scan_report(struct scan *scan, struct lapse_error *error)
     struct lapse_change change;
     lapse_result result = lapse_ok();
     /* A failed scan is no evidence that a finding is gone. */
-    const size_t n = scan->has_looked ? find_changes(scan, changes) : 0;
+    const size_t n = scan->has_scanned ? find_changes(scan, changes) : 0;
     args.scan.more = n > 0 || !scan->is_current;
     for (size_t done = 0; args.scan.more && lapse_is_ok(result); done += args.scan.n_changes) {
         args.scan.changes = changes + done;
@@ -234,7 +234,7 @@ lapse_result scan_report(struct scan *scan, struct lapse_error *error)
     struct lapse_error ignored;
     set_problem(scan, "the list is out of date", error->message);
     args.scan = describe_scan(scan);
-    if (lapse_is_ok(scan_read_kept(scan, &ignored)) && !scan->is_current &&
+    if (lapse_is_ok(scan_read_stored(scan, &ignored)) && !scan->is_current &&
         lapse_is_ok(lapse_report_standing(scan->client, &args, CALL_MS, &change, &ignored)))
         lapse_change_free(&change);
     return result;

@@ -12,9 +12,9 @@ struct scan {
     const struct standing_target *target;
     struct lapse_client *client;
     struct findings findings;
-    bool has_looked; /* `findings` reflect the server, up to the limit. */
-    char *problem;   /* Why the findings are incomplete, escaped for display; NULL if they are complete. */
-    /* The cluster's state, set by scan_read_kept(). */
+    bool has_scanned; /* `findings` reflect the server, up to the limit. */
+    char *problem;    /* Why the findings are incomplete, escaped for display; NULL if they are complete. */
+    /* The cluster's state, set by scan_read_stored(). */
     json_t *kept;    /* Maps kind, account and detail to {kind, account, detail, expected, first_seen_ms}. */
     bool is_current; /* The last report is recent and matches this scan's summary. */
 };
@@ -28,9 +28,9 @@ static inline const struct standing_settings *standing_settings_of(const struct 
  * scan_end(). */
 lapse_result scan_begin(struct scan *scan, const struct standing_target *target,
                         struct lapse_error *error) LAPSE_MUST_USE;
-lapse_result scan_read_kept(struct scan *scan, struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result scan_read_stored(struct scan *scan, struct lapse_error *error) LAPSE_MUST_USE;
 /* Returns the finding's entry in `kept`, or NULL if the cluster does not have it. */
-json_t *scan_kept_of(const struct scan *scan, const struct finding *finding);
+json_t *scan_find_stored(const struct scan *scan, const struct finding *finding);
 /* Sends the difference. If there is none, sends a report only when one is due. */
 lapse_result scan_report(struct scan *scan, struct lapse_error *error) LAPSE_MUST_USE;
 void scan_end(struct scan *scan);

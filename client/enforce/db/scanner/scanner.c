@@ -46,7 +46,7 @@ static bool scan_once(struct scanner *scanner, const struct standing_target *tar
     uint32_t counts[FINDING_KINDS][2] = {{0}}, n_expected = 0;
     lapse_result result = scan_begin(&scan, target, &error);
     if (lapse_is_ok(result))
-        result = scan_read_kept(&scan, &error);
+        result = scan_read_stored(&scan, &error);
     if (lapse_is_ok(result))
         result = scan_report(&scan, &error);
     for (size_t i = 0; i < scan.findings.n; i++) {
@@ -55,11 +55,11 @@ static bool scan_once(struct scanner *scanner, const struct standing_target *tar
     }
     const char *problem = scan.problem != NULL ? scan.problem : lapse_is_ok(result) ? "" : error.message;
     const bool has_changed =
-        scan.has_looked && (!scanner->has_counts || memcmp(counts, scanner->counts, sizeof counts) != 0);
+        scan.has_scanned && (!scanner->has_counts || memcmp(counts, scanner->counts, sizeof counts) != 0);
     pthread_mutex_lock(&scanner->lock);
-    if (scan.has_looked)
+    if (scan.has_scanned)
         memcpy(scanner->counts, counts, sizeof counts);
-    scanner->has_counts = scanner->has_counts || scan.has_looked;
+    scanner->has_counts = scanner->has_counts || scan.has_scanned;
     scanner->is_complete = *problem == '\0';
     pthread_mutex_unlock(&scanner->lock);
     if (*problem != '\0' && strcmp(problem, *logged) != 0)
@@ -71,7 +71,7 @@ static bool scan_once(struct scanner *scanner, const struct standing_target *tar
     free(*logged);
     *logged = mem_strdup(problem);
     const bool went_well =
-        scan.has_looked && result.code != LAPSE_UNAVAILABLE && result.code != LAPSE_DEADLINE_EXCEEDED;
+        scan.has_scanned && result.code != LAPSE_UNAVAILABLE && result.code != LAPSE_DEADLINE_EXCEEDED;
     scan_end(&scan);
     return went_well;
 }
@@ -212,10 +212,11 @@ void standing_check(struct standing_target target, standing_line_cb each, void *
     struct tm day;
     size_t n = 0;
     const bool knows_times =
-        lapse_is_ok(scan_begin(&scan, &target, &error)) && lapse_is_ok(scan_read_kept(&scan, &error));
+        lapse_is_ok(scan_begin(&scan, &target, &error)) && lapse_is_ok(scan_read_stored(&scan, &error));
     for (; n < scan.findings.n && !scan.findings.all[n].expected; n++) {
         const struct finding *finding = &scan.findings.all[n];
-        const time_t seen_s = json_integer_value(json_object_get(scan_kept_of(&scan, finding), "first_seen_ms")) / 1000;
+        const time_t seen_s =
+            json_integer_value(json_object_get(scan_find_stored(&scan, finding), "first_seen_ms")) / 1000;
         if (!knows_times || seen_s == 0 || gmtime_r(&seen_s, &day) == NULL ||
             strftime(seen, sizeof seen, " (first seen %Y-%m-%d %H:%M UTC)", &day) == 0)
             *seen = '\0';
@@ -226,7 +227,7 @@ void standing_check(struct standing_target target, standing_line_cb each, void *
     }
     (void)snprintf(line, sizeof line, "standing access: %zu found%s, and %zu expected", n,
                    n > CHECK_LINES ? " (only the first are shown)" : "", scan.findings.n - n);
-    if (scan.has_looked)
+    if (scan.has_scanned)
         each(arg, target.database, line);
     (void)snprintf(line, sizeof line, "standing access: %s", scan.problem == NULL ? "" : scan.problem);
     if (scan.problem != NULL)

@@ -1,0 +1,55 @@
+/* The watchdog's view of the servers on which a database's sessions run, with one connection to each.
+ *
+ * Usually there is one server. After a failover the address leads to another one, while sessions may continue on the
+ * old one. The old server is tracked until none of its sessions is left. A server is identified by what it reports
+ * about itself, not by its address. All functions may block for a few seconds. */
+#ifndef LAPSE_CLIENT_ENFORCE_DB_PROXY_PG_SERVERS_H
+#define LAPSE_CLIENT_ENFORCE_DB_PROXY_PG_SERVERS_H
+
+#include "client/enforce/db/proxy/server.h"
+
+#define PG_SERVERS_MAX 8
+
+struct pg_server {
+    PGconn *connection;   /* NULL if it is lost or was never opened. */
+    char identity[96];    /* Result of pg_server_identity, or "" if this slot is unused. */
+    char line[16];        /* PostgreSQL timeline, which changes when a standby is promoted. */
+    char at[300];         /* HOST:PORT, if several servers are configured. */
+    bool prepares;        /* Prepared transactions, which outlive their session, are enabled. */
+    bool keeps_locks;     /* The connection holds the reserved locks in an open transaction. */
+    bool restarted;       /* Set when a restart is detected. The caller clears it. */
+    uint32_t n;           /* Number of sessions on this server, which the caller maintains. */
+    PGconn *reconnecting; /* Reconnection attempt in progress, or NULL. */
+    PostgresPollingStatusType step;
+    int64_t lost_ms, again_ms; /* When the connection was lost, and when `reconnecting` times out. */
+};
+
+struct pg_servers {
+    const struct proxy_database *database;
+    const char *application; /* application_name of its connections */
+    struct pg_server items[PG_SERVERS_MAX];
+    int current; /* Index of the server on which new sessions are expected. */
+    int64_t yield_ms;
+};
+
+/* Connects to the current server if necessary. Returns UNAVAILABLE with the cause, also if a pooler is in between. */
+lapse_result pg_servers_connect(struct pg_servers *pg_servers, struct lapse_error *error) LAPSE_MUST_USE;
+/* Opens a new connection, and makes the server that it reaches the current one. */
+void pg_servers_refresh_current(struct pg_servers *pg_servers);
+/* Advances the reconnection to lost servers. It does not wait, because a dead machine would delay terminations on other
+ * servers. Servers without sessions are dropped. Returns true if it must be called again soon. */
+bool pg_servers_reconnect(struct pg_servers *pg_servers);
+
+/* Renews the reserved locks if another session is waiting for them. Call it periodically. */
+void pg_servers_yield_locks(struct pg_servers *pg_servers);
+
+/* Renames the connections after the proxy has exited, so that the next proxy does not mistake this watchdog for one
+ * that supervises sessions. */
+void pg_servers_rename(struct pg_servers *pg_servers);
+
+/* Runs one statement and copies the first value of its result. On failure, returns false and sets `error`. The
+ * connection is then dropped, unless the server has only run out of a resource. */
+bool pg_server_query(struct pg_server *pg_server, const char *sql, const char *const *parameters, int n, char *value,
+                     size_t size, struct lapse_error *error);
+
+#endif
