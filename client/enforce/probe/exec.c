@@ -32,7 +32,7 @@ struct visit {
     const struct probe_door *target;
     pid_t pid;
     int files[3]; /* Its standard input, output and error. */
-    struct buf message, errors;
+    struct buf output, errors;
     uint64_t id;
     uint32_t n_requests;
     int code; /* Its exit code after it has exited, or -1. */
@@ -47,10 +47,10 @@ struct words {
     size_t n;
 };
 
-static void add_word(struct words *words, char *outcome)
+static void add_word(struct words *words, char *word)
 {
     if (words->n < WORDS_MAX)
-        words->argv[words->n++] = outcome;
+        words->argv[words->n++] = word;
 }
 
 static void write_words(const struct probe_door *target, const char *address, struct words *words)
@@ -61,11 +61,11 @@ static void write_words(const struct probe_door *target, const char *address, st
     (void)snprintf(words->timeout, sizeof words->timeout, "ConnectTimeout=%u", (target->timeout_ms + 999) / 1000);
     char *const ssh[] = {"ssh", "-o", "BatchMode=yes", "-o", words->timeout, NULL}, *const sudo[] = {"sudo", "-n",
                                                                                                      NULL};
-    for (char *const *outcome = target->kind == PROBE_SSH ? ssh : sudo; target->kind != PROBE_EXEC && *outcome != NULL;
-         outcome++)
-        add_word(words, *outcome);
-    for (char *outcome = strtok_r(words->text, " ", &rest); outcome != NULL; outcome = strtok_r(NULL, " ", &rest))
-        add_word(words, outcome);
+    for (char *const *word = target->kind == PROBE_SSH ? ssh : sudo; target->kind != PROBE_EXEC && *word != NULL;
+         word++)
+        add_word(words, *word);
+    for (char *word = strtok_r(words->text, " ", &rest); word != NULL; word = strtok_r(NULL, " ", &rest))
+        add_word(words, word);
     if (target->kind != PROBE_EXEC)
         add_word(words, "cat");
 }
@@ -146,7 +146,7 @@ static bool has_exited(struct visit *visit, int64_t ms)
 
 static void free_connection(struct visit *visit)
 {
-    buf_free(&visit->message);
+    buf_free(&visit->output);
     buf_free(&visit->errors);
     free(visit);
 }
@@ -186,11 +186,11 @@ static bool is_echoed(struct visit *visit, const char *line)
         int64_t left_ms = until_ms - clock_boot_ms();
         if (left_ms <= 0 || poll(pollers, 2, (int)left_ms) == 0)
             return false;
-        if (pollers[0].revents != 0 && !read_output(visit->files[STDOUT_FILENO], &visit->message))
+        if (pollers[0].revents != 0 && !read_output(visit->files[STDOUT_FILENO], &visit->output))
             pollers[0].fd = -1;
         if (pollers[1].revents != 0 && !read_output(visit->files[STDERR_FILENO], &visit->errors))
             pollers[1].fd = -1;
-        if (visit->message.len > 0 && memmem(visit->message.data, visit->message.len, line, strlen(line)) != NULL)
+        if (visit->output.len > 0 && memmem(visit->output.data, visit->output.len, line, strlen(line)) != NULL)
             return true;
     }
     return false;
@@ -208,7 +208,7 @@ static void report_exit(struct visit *visit, struct door_answer *answer)
 {
     char output[2 * REPORTED_MAX + 2];
     const char *message, *errors;
-    const int n_message = last_of(&visit->message, &message), n_errors = last_of(&visit->errors, &errors);
+    const int n_message = last_of(&visit->output, &message), n_errors = last_of(&visit->errors, &errors);
     (void)snprintf(output, sizeof output, "%.*s %.*s", n_message, message, n_errors, errors);
     if (!has_exited(visit, LINGER_MS))
         door_answer(answer, DOOR_UNKNOWN, "timed out waiting for a response");
@@ -224,7 +224,7 @@ static void send_request(struct visit *visit, struct door_answer *answer)
     char line[64];
     int len =
         snprintf(line, sizeof line, "lapse-probe-%016llx-%u\n", (unsigned long long)visit->id, ++visit->n_requests);
-    buf_clear(&visit->message);
+    buf_clear(&visit->output);
     /* Ignore a write error. If the program has exited, its output still has the reason. */
     (void)!write(visit->files[STDIN_FILENO], line, (size_t)len);
     if (is_echoed(visit, line)) {
@@ -242,7 +242,7 @@ static struct visit *attempt_access(const struct probe_door *target, const char 
     visit->target = target;
     visit->code = -1;
     random_bytes(&visit->id, sizeof visit->id);
-    buf_init(&visit->message, OUTPUT_MAX);
+    buf_init(&visit->output, OUTPUT_MAX);
     buf_init(&visit->errors, OUTPUT_MAX);
     if (!start_program(visit, address)) {
         door_answer(answer, DOOR_UNKNOWN, "cannot run %s: %s", address, strerror(errno));

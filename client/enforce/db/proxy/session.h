@@ -79,7 +79,7 @@ void session_on_move(struct lapse_guard_session *session, const char *grant);
 void session_on_warn(void *point, struct lapse_guard_session *session, const struct lapse_guard_termination *ending);
 
 /* A watchdog_report_cb that handles a watchdog's report about a session. */
-void session_on_watchdog_report(void *session, enum watchdog_report_kind word, const char *why);
+void session_on_watchdog_report(void *session, enum watchdog_report_kind report, const char *why);
 
 /* Retries pending terminations. Call it periodically. */
 void session_host_tick(struct session_host *host);

@@ -172,10 +172,10 @@ static void describe_failure(const struct session *session, char failure[FAILURE
                    session->lost);
 }
 
-void session_on_watchdog_report(void *arg, enum watchdog_report_kind word, const char *why)
+void session_on_watchdog_report(void *arg, enum watchdog_report_kind report, const char *why)
 {
     struct session *session = arg;
-    if (word == WATCHDOG_SEEN) {
+    if (report == WATCHDOG_SEEN) {
         update_deadline(session);
         if (session->state == SESSION_LOGIN)
             session_serve(session);
@@ -184,11 +184,11 @@ void session_on_watchdog_report(void *arg, enum watchdog_report_kind word, const
         drop_connection(session);
         if (session->server == NULL)
             watchdog_order(session->upstream->watchdog, &(struct order){.kind = ORDER_LEFT, .session = session});
-    } else if (word == WATCHDOG_UNSEEN) {
+    } else if (report == WATCHDOG_UNSEEN) {
         on_unseen(session, why);
-    } else if (word == WATCHDOG_LOST) {
+    } else if (report == WATCHDOG_LOST) {
         on_lost(session, why);
-    } else if (word == WATCHDOG_ABANDONED) {
+    } else if (report == WATCHDOG_ABANDONED) {
         char failure[FAILURE_SIZE];
         on_lost(session, why);
         describe_failure(session, failure);

@@ -76,25 +76,25 @@ int watchdog_fd(const struct watchdog *watchdog)
 static size_t process_reports(struct watchdog *watchdog, struct slice bytes, watchdog_report_cb each, bool *changed)
 {
     char why[LAPSE_ERROR_MESSAGE_SIZE];
-    struct word word;
+    struct watchdog_report report;
     size_t at = 0;
-    while (bytes.len - at >= sizeof word) {
-        memcpy(&word, bytes.data + at, sizeof word);
-        CHECK(word.len < sizeof why);
-        if (bytes.len - at < sizeof word + word.len)
+    while (bytes.len - at >= sizeof report) {
+        memcpy(&report, bytes.data + at, sizeof report);
+        CHECK(report.len < sizeof why);
+        if (bytes.len - at < sizeof report + report.len)
             break;
-        memcpy(why, bytes.data + at + sizeof word, word.len);
-        why[word.len] = '\0';
-        at += sizeof word + word.len;
+        memcpy(why, bytes.data + at + sizeof report, report.len);
+        why[report.len] = '\0';
+        at += sizeof report + report.len;
         watchdog->last_report_ms = clock_boot_ms();
-        if (word.kind != WATCHDOG_READY && word.kind != WATCHDOG_NOT_READY) {
-            each(word.session, word.kind, why);
+        if (report.kind != WATCHDOG_READY && report.kind != WATCHDOG_NOT_READY) {
+            each(report.session, report.kind, why);
             continue;
         }
-        bool ready = word.kind == WATCHDOG_READY;
+        bool ready = report.kind == WATCHDOG_READY;
         *changed = *changed || watchdog->ready != ready || strcmp(watchdog->trouble, why) != 0;
         watchdog->ready = ready;
-        memcpy(watchdog->trouble, why, word.len + 1);
+        memcpy(watchdog->trouble, why, report.len + 1);
     }
     return at;
 }

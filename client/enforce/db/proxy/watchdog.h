@@ -39,7 +39,7 @@ enum watchdog_report_kind {
     WATCHDOG_ABANDONED,
     WATCHDOG_GONE /* Nothing of it remains. The watchdog no longer tracks it. */
 };
-typedef void (*watchdog_report_cb)(void *session, enum watchdog_report_kind word, const char *why);
+typedef void (*watchdog_report_cb)(void *session, enum watchdog_report_kind report, const char *why);
 
 /* Returns the descriptor to poll. Call watchdog_read_reports when it is readable. */
 int watchdog_fd(const struct watchdog *watchdog);

@@ -83,9 +83,9 @@ static void flush_reports(struct state *state)
 
 static void queue_report(struct state *state, enum watchdog_report_kind kind, void *session, const char *why)
 {
-    const struct word word = {.kind = kind, .len = (uint32_t)strlen(why), .session = session};
-    CHECK(lapse_is_ok(buf_append(&state->unsent_reports, &word, sizeof word)));
-    CHECK(lapse_is_ok(buf_append(&state->unsent_reports, why, word.len)));
+    const struct watchdog_report report = {.kind = kind, .len = (uint32_t)strlen(why), .session = session};
+    CHECK(lapse_is_ok(buf_append(&state->unsent_reports, &report, sizeof report)));
+    CHECK(lapse_is_ok(buf_append(&state->unsent_reports, why, report.len)));
 }
 
 /* ---- Backends */

@@ -1,5 +1,5 @@
 /* The proxy and its watchdogs are the same program, so they exchange raw structs: orders (watchdog.h) and reports
- * (struct word). */
+ * (struct watchdog_report). */
 #ifndef LAPSE_CLIENT_ENFORCE_DB_PROXY_WATCHDOG_WIRE_H
 #define LAPSE_CLIENT_ENFORCE_DB_PROXY_WATCHDOG_WIRE_H
 
@@ -8,7 +8,7 @@
 /* Interval of the watchdog's status reports. After a few seconds without a report, it counts as stuck. */
 #define WATCHDOG_REPORT_MS 1000
 
-struct word {
+struct watchdog_report {
     enum watchdog_report_kind kind;
     uint32_t len; /* Length of the string that follows. */
     void *session;
