@@ -201,9 +201,11 @@ void calls_serve(struct exchange *exchange)
     if (method == NULL)
         exchange_refuse(exchange, MHD_HTTP_NOT_FOUND, LAPSE_UNIMPLEMENTED, "there is no such method");
     else if (method->schema->client_streams)
-        exchange_fail(exchange, LAPSE_UNIMPLEMENTED, "its client streams, too: call it by gRPC, at a node");
+        exchange_fail(exchange, LAPSE_UNIMPLEMENTED,
+                      "the console does not support client-streaming methods; call this method on a node with gRPC");
     else if (!exchange->is_posted && !method->schema->reads_only)
-        exchange_refuse(exchange, MHD_HTTP_METHOD_NOT_ALLOWED, LAPSE_UNIMPLEMENTED, "POST the message");
+        exchange_refuse(exchange, MHD_HTTP_METHOD_NOT_ALLOWED, LAPSE_UNIMPLEMENTED,
+                        "this method requires a POST request");
     else
         serve_method(exchange, method);
 }

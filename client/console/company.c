@@ -128,7 +128,7 @@ void company_serve_login(struct company *company, struct exchange *exchange)
     if (known != NULL)
         memcpy(id, known, sizeof id);
     if (!reserve_login_slot(company, id)) {
-        exchange_fail(exchange, LAPSE_RESOURCE_EXHAUSTED, "too many people are logging in here: try again later");
+        exchange_fail(exchange, LAPSE_RESOURCE_EXHAUSTED, "too many logins are in progress; retry later");
         return;
     }
     struct session *session = session_new(&company->sessions, id);
@@ -174,7 +174,7 @@ static void run_enter(struct worker_job *job)
         session_read_times(session);
         session->used_ms = clock_boot_ms();
         session_enter(session);
-        log_info("somebody logged in", LOG_STR("subject", done.subject));
+        log_info("a user logged in", LOG_STR("subject", done.subject));
     }
     finish_login_step(task, lapse_is_ok(result) ? json_object() : NULL, &error);
 }
@@ -184,7 +184,8 @@ void company_serve_session(struct company *company, struct exchange *exchange, c
     struct session *session =
         code == NULL || state == NULL ? NULL : session_find_attempt(&company->sessions, exchange, state);
     if (session == NULL) {
-        exchange_fail(exchange, LAPSE_UNAUTHENTICATED, "this login was not begun here, or is over: log in again");
+        exchange_fail(exchange, LAPSE_UNAUTHENTICATED,
+                      "this login attempt has expired or was not started in this browser; log in again");
         return;
     }
     session->busy = true;

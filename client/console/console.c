@@ -64,7 +64,7 @@ static void on_signal(uv_signal_t *handle, int signal)
 static void start_main_loop(struct main_loop *main_loop, struct console *console)
 {
     static const int termination_signals[] = {SIGINT, SIGTERM, SIGHUP}; /* SIGHUP means that the terminal was closed. */
-    _Static_assert(ARRAY_LEN(termination_signals) == ARRAY_LEN(main_loop->signals), "a handle for each");
+    _Static_assert(ARRAY_LEN(termination_signals) == ARRAY_LEN(main_loop->signals), "each signal needs a handle");
     const struct console_credentials *credentials = &console->options->credentials;
     /* A shared console has no certificate of its own. */
     const struct tls_files files = {
@@ -107,12 +107,12 @@ static lapse_result check_address(const char *address, struct lapse_error *error
 {
     const struct local_http_caller caller = {.host = address};
     if (!has_port(address))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "\"%.100s\" is not an address: for example 127.0.0.1:7405",
-                          address);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "invalid listen address \"%.100s\": expected host:port, for example 127.0.0.1:7405", address);
     if (!lapse_is_ok(local_http_check(&caller, "", NULL)))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "others could reach the console at %.100s, and act as you: it listens on loopback only, as "
-                          "127.0.0.1:7405. From another machine: ssh -L 7405:127.0.0.1:7405 HOST",
+                          "cannot listen on %.100s, because others could act as you; the console listens on loopback "
+                          "only, such as 127.0.0.1:7405. For remote access, run: ssh -L 7405:127.0.0.1:7405 HOST",
                           address);
     return lapse_ok();
 }
@@ -148,7 +148,7 @@ static bool join_other(const struct console_options *options)
     (void)entry_path(options->directory, port_of(options->address), path);
     if (options->company.url != NULL || !entry_is_alive(path, make_title(options, title)))
         return false;
-    fprintf(stderr, "The console runs already, at http://%s. To log in, open this file:\n\n    %s\n\n",
+    fprintf(stderr, "The console is already running at http://%s. To log in, open this file:\n\n    %s\n\n",
             options->address, path);
     open_browser(options, path);
     return true;
@@ -243,7 +243,7 @@ lapse_result console_run(const struct console_options *options, struct lapse_err
     if (!lapse_is_ok(listen_open(options->address, &fd, &taken)))
         return join_other(options)
                    ? lapse_ok()
-                   : lapse_fail(error, taken.code, "%.200s; for any port that is free: --listen 127.0.0.1:0",
+                   : lapse_fail(error, taken.code, "%.200s; use --listen 127.0.0.1:0 to select a free port",
                                 taken.message);
     CHECK(signal(SIGPIPE, SIG_IGN) != SIG_ERR);
     feeds_init(&console.feeds);

@@ -123,7 +123,7 @@ static void generate_document(struct worker_job *job)
     if (out.len > 0 && exit_code >= 0)
         exchange_answer(exchange, MHD_HTTP_OK, document->type, out);
     else {
-        struct lapse_error error = {.code = LAPSE_INTERNAL, .message = "the document could not be made"};
+        struct lapse_error error = {.code = LAPSE_INTERNAL, .message = "the document could not be generated"};
         const char *message;
         int code;
         json_t *reported = json_loadb((const char *)err.data, err.len, JSON_DISABLE_EOF_CHECK, NULL);
@@ -201,7 +201,7 @@ static void submit_document(struct document *document)
     exchange_wait(exchange);
     if (worker_pool_submit(document->documents->pool, &document->job))
         return;
-    exchange_fail(exchange, LAPSE_UNAVAILABLE, "too many documents are being made: try again");
+    exchange_fail(exchange, LAPSE_UNAVAILABLE, "too many documents are being generated; retry later");
     exchange_resume(exchange);
 }
 
@@ -233,7 +233,8 @@ void documents_serve_who(struct exchange *exchange)
 {
     const char *resource = exchange_argument(exchange, "resource");
     if (resource == NULL) {
-        exchange_fail(exchange, LAPSE_INVALID_ARGUMENT, "name the resource: ?resource=db/prod/orders");
+        exchange_fail(exchange, LAPSE_INVALID_ARGUMENT,
+                      "the query parameter \"resource\" is required, for example ?resource=db/prod/orders");
         return;
     }
     struct document *document = document_new(exchange, "audit", "who");

@@ -77,7 +77,7 @@ static lapse_result write_page(const struct entry *entry, struct lapse_error *er
     OPENSSL_cleanse(page, len);
     free(page);
     if (!written)
-        return lapse_fail(error, LAPSE_UNAVAILABLE, "can't write %s: %s", entry->path, strerror(errno));
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot write %s: %s", entry->path, strerror(errno));
     return lapse_ok();
 }
 
@@ -85,10 +85,10 @@ static lapse_result open_file(struct entry *entry, struct lapse_error *error)
 {
     entry->fd = open(entry->path, O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
     if (entry->fd < 0 || fchmod(entry->fd, 0600) != 0)
-        return lapse_fail(error, LAPSE_UNAVAILABLE, "can't write %s: %s", entry->path, strerror(errno));
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot write %s: %s", entry->path, strerror(errno));
     if (flock(entry->fd, LOCK_EX | LOCK_NB) != 0)
-        return lapse_fail(error, LAPSE_UNAVAILABLE, "%s is another console's, which is about to end: try again",
-                          entry->path);
+        return lapse_fail(error, LAPSE_UNAVAILABLE,
+                          "%s is locked by another console that is shutting down; retry in a moment", entry->path);
     entry->is_ours = true;
     return lapse_ok();
 }
@@ -145,9 +145,10 @@ bool entry_is_alive(const char *path, const char *title)
 lapse_result entry_take_code(struct entry *entry, const char *code, const char **token, struct lapse_error *error)
 {
     if (!is_secret(code, entry->code))
-        return lapse_fail(error, LAPSE_UNAUTHENTICATED,
-                          "this link was used already, or is another console's: run `lapse console` again, or open %s",
-                          entry->path);
+        return lapse_fail(
+            error, LAPSE_UNAUTHENTICATED,
+            "this login link was already used or belongs to another console; run `lapse console` again, or open %s",
+            entry->path);
     entry_make_secret(entry->code);
     lapse_result result = write_page(entry, error);
     if (lapse_is_ok(result))

@@ -27,17 +27,17 @@ static lapse_result check_company(const struct console_options *options, struct 
     const char *url = options->company.url, *host = url == NULL ? "" : url + strlen(scheme);
     if (url == NULL &&
         (options->company.login != NULL || options->company.ca_file != NULL || options->company.issuer != NULL))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "--login, --trust and --issuer are for a console with --public URL");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--login, --trust and --issuer require --public URL");
     if (url == NULL)
         return lapse_ok();
     if (strncmp(url, scheme, strlen(scheme)) != 0 || *host == '\0' || strpbrk(host, "/?# @") != NULL)
-        return lapse_fail(
-            error, LAPSE_INVALID_ARGUMENT,
-            "--public %.100s: it is the address that browsers use, without a path: https://console.example.org", url);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "invalid --public URL %.100s: expected the HTTPS address that browsers use, without a path, "
+                          "such as https://console.example.org",
+                          url);
     if (options->company.login == NULL)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "--public needs --login ADDRESS, the cluster's login port: people log in there");
+                          "--public needs --login ADDRESS, the address of the cluster's login port");
     return lapse_ok();
 }
 

@@ -132,11 +132,11 @@ void person_explain(const struct person *person, struct lapse_error *error)
         return;
     if (credentials->kind == CONSOLE_CERTIFICATE)
         (void)lapse_fail(error, LAPSE_UNAUTHENTICATED,
-                         "the cluster doesn't take your certificate: put a new one at %.200s, and go on here",
+                         "the cluster rejected your certificate: replace the file %.200s, and this page will resume",
                          credentials->certificate);
     else if (credentials->kind == CONSOLE_LOGIN)
         (void)lapse_fail(error, LAPSE_UNAUTHENTICATED,
-                         "your login has ended: run `lapse login%s%s` in a terminal, and go on here",
+                         "your login has ended: run `lapse login%s%s` in a terminal, and this page will resume",
                          named ? " --profile " : "", named ? credentials->profile : "");
     else
         (void)lapse_fail(error, LAPSE_UNAUTHENTICATED, "your login has ended: log in again");

@@ -62,14 +62,15 @@ static lapse_result check_page(const struct exchange *exchange, bool for_page, s
     const char *origin = exchange_header(exchange, MHD_HTTP_HEADER_ORIGIN);
     const char *site = exchange_header(exchange, "Sec-Fetch-Site");
     if (!is_own_host(console, host))
-        return lapse_fail(error, LAPSE_PERMISSION_DENIED, "the console is at %s, not at \"%.60s\"", console->host,
-                          host == NULL ? "" : host);
+        return lapse_fail(error, LAPSE_PERMISSION_DENIED, "invalid Host header: the console is at %s, not at \"%.60s\"",
+                          console->host, host == NULL ? "" : host);
     /* The value "none" means that the user typed the address or used a bookmark. */
     bool is_foreign = site != NULL && strcmp(site, "same-origin") != 0 && strcmp(site, "none") != 0;
     if (!for_page && (is_foreign || !is_own_page(console, origin, host)))
-        return lapse_fail(error, LAPSE_PERMISSION_DENIED,
-                          "this request came from another site (%.60s): the console only answers its own pages",
-                          origin == NULL ? site : origin);
+        return lapse_fail(
+            error, LAPSE_PERMISSION_DENIED,
+            "this request came from another site (%.60s); the console accepts requests only from its own pages",
+            origin == NULL ? site : origin);
     return lapse_ok();
 }
 
@@ -133,7 +134,8 @@ static void serve_logout(struct exchange *exchange)
     if (exchange->console->company != NULL)
         company_serve_logout(exchange->console->company, exchange);
     else
-        exchange_fail(exchange, LAPSE_UNIMPLEMENTED, "end `lapse console`, or: lapse logout");
+        exchange_fail(exchange, LAPSE_UNIMPLEMENTED,
+                      "this console has no logout; stop `lapse console`, or run `lapse logout`");
 }
 
 /* --- Routes ------------------------------------------------------------------------------------------------------- */
@@ -172,22 +174,24 @@ static void serve_route(struct exchange *exchange, const struct route *route, co
     exchange->person = person == NULL ? NULL : person_ref(person);
     if (person == NULL && !route->is_open) {
         bool company = exchange->console->company != NULL;
-        exchange_fail(exchange, LAPSE_UNAUTHENTICATED,
-                      company
-                          ? "log in first"
-                          : "the header Lapse-Token is missing, or of an earlier console: run `lapse console` again");
+        exchange_fail(
+            exchange, LAPSE_UNAUTHENTICATED,
+            company ? "log in first"
+                    : "the Lapse-Token header is missing or belongs to an earlier console; run `lapse console` again");
         if (company)
             company_greet(exchange);
         else
             exchange_add_header(exchange, MHD_HTTP_HEADER_WWW_AUTHENTICATE, "Bearer");
     } else if (route->method != NULL && strcmp(method, route->method) != 0)
         exchange_refuse(exchange, MHD_HTTP_METHOD_NOT_ALLOWED, LAPSE_UNIMPLEMENTED,
-                        route->method[0] == 'P' ? "POST it" : "GET it");
+                        route->method[0] == 'P' ? "this path requires a POST request"
+                                                : "this path requires a GET request");
     else if (exchange->is_posted && !authzen_is_json(exchange_header(exchange, MHD_HTTP_HEADER_CONTENT_TYPE)))
         exchange_refuse(exchange, MHD_HTTP_UNSUPPORTED_MEDIA_TYPE, LAPSE_INVALID_ARGUMENT,
                         "the Content-Type must be application/json");
     else if (exchange->oversize)
-        exchange_refuse(exchange, MHD_HTTP_CONTENT_TOO_LARGE, LAPSE_RESOURCE_EXHAUSTED, "the message is too long");
+        exchange_refuse(exchange, MHD_HTTP_CONTENT_TOO_LARGE, LAPSE_RESOURCE_EXHAUSTED,
+                        "the request body is too large");
     else
         route->serve(exchange);
 }
@@ -205,7 +209,7 @@ static void route(struct exchange *exchange, const char *method)
     else if (route != NULL)
         serve_route(exchange, route, method);
     else
-        exchange_fail(exchange, LAPSE_NOT_FOUND, "there is no such page: start at /");
+        exchange_fail(exchange, LAPSE_NOT_FOUND, "page not found; the console starts at /");
 }
 
 void routes_serve(struct exchange *exchange, const char *method)
@@ -213,7 +217,7 @@ void routes_serve(struct exchange *exchange, const char *method)
     struct console *console = exchange->console;
     CHECK(pthread_mutex_lock(&console->gate) == 0);
     if (console->closed)
-        exchange_fail(exchange, LAPSE_UNAVAILABLE, "the console is ending");
+        exchange_fail(exchange, LAPSE_UNAVAILABLE, "the console is shutting down");
     else
         route(exchange, method);
     CHECK(pthread_mutex_unlock(&console->gate) == 0);

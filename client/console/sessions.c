@@ -183,7 +183,7 @@ bool session_submit(struct session *session, void (*run)(struct worker_job *job)
     if (!taken)
         session_task_free(task);
     if (!taken && exchange != NULL) {
-        exchange_fail(exchange, LAPSE_UNAVAILABLE, "too many people are logging in: try again");
+        exchange_fail(exchange, LAPSE_UNAVAILABLE, "too many logins are in progress; retry later");
         exchange_resume(exchange);
     }
     return taken;

@@ -81,7 +81,8 @@ void lapse_request_id_generate(char id[LAPSE_REQUEST_ID_SIZE])
 static const char token_prefix[] = TOKEN_PREFIX;
 #define TOKEN_BYTES 32
 #define TOKEN_TEXT 43 /* Length of TOKEN_BYTES in base64url without padding. */
-_Static_assert(sizeof token_prefix - 1 + TOKEN_TEXT + 1 == LAPSE_TOKEN_SIZE, "as the header says");
+_Static_assert(sizeof token_prefix - 1 + TOKEN_TEXT + 1 == LAPSE_TOKEN_SIZE,
+               "LAPSE_TOKEN_SIZE must match the token format");
 
 void lapse_token_make(char token[LAPSE_TOKEN_SIZE])
 {
@@ -98,7 +99,8 @@ void lapse_token_make(char token[LAPSE_TOKEN_SIZE])
 lapse_result lapse_token_hash(const char *token, uint8_t sha256[32], struct lapse_error *error)
 {
     if (!token_hash(slice_str(token), sha256))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "not a token: \"lps_\" and %d characters", TOKEN_TEXT);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "invalid token: expected \"lps_\" followed by %d characters",
+                          TOKEN_TEXT);
     return lapse_ok();
 }
 
@@ -120,7 +122,7 @@ static lapse_result fetch_chunk(struct lapse_client *client, uint32_t timeout_ms
         return result;
     place->backup_id = chunk.backup_id;
     if (chunk.data.len > 0 && !on_chunk(arg, &chunk))
-        result = lapse_fail(error, LAPSE_CANCELLED, "no more was wanted");
+        result = lapse_fail(error, LAPSE_CANCELLED, "the caller cancelled the backup");
     place->offset += chunk.data.len;
     *is_complete = chunk.size > 0 && place->offset >= chunk.size;
     codec_release(&schema_backup_chunk, &chunk);

@@ -109,9 +109,9 @@ static void finish_late(struct lapse_call *call)
     struct lapse_error error;
     const char *advice = "";
     if (call->perhaps_sent && call->method->request_id_offset != CALL_NO_REQUEST_ID)
-        advice = "; the outcome is not known: repeat with the same request_id, or look at the grant";
-    (void)lapse_fail(&error, LAPSE_DEADLINE_EXCEEDED, "no answer within %" PRIu32 " ms%s%s%s", call->timeout_ms,
-                     call->trouble.message[0] != '\0' ? " (last: " : "", call->trouble.message,
+        advice = "; the outcome is unknown: retry with the same request_id, or check the grant";
+    (void)lapse_fail(&error, LAPSE_DEADLINE_EXCEEDED, "timeout: no response within %" PRIu32 " ms%s%s%s",
+                     call->timeout_ms, call->trouble.message[0] != '\0' ? " (last: " : "", call->trouble.message,
                      call->trouble.message[0] != '\0' ? ")" : "");
     size_t len = strlen(error.message);
     snprintf(error.message + len, sizeof error.message - len, "%s", advice);
@@ -155,8 +155,7 @@ static void finish_attempt(struct lapse_call *call, enum lapse_code code, const 
     else if (code == LAPSE_OK && call->result == NULL &&
              (call->callback.deliver_message == NULL || call->trouble.code == LAPSE_INTERNAL))
         finish_with(call, LAPSE_INTERNAL,
-                    call->trouble.code == LAPSE_INTERNAL ? call->trouble.message
-                                                         : "the node answered without a result");
+                    call->trouble.code == LAPSE_INTERNAL ? call->trouble.message : "the node's response has no result");
     else if (code == LAPSE_DEADLINE_EXCEEDED && !is_pending_revocation(code, message))
         finish_late(call);
     else
@@ -315,7 +314,9 @@ static lapse_result reserve_call_slot(struct lapse_client *client, struct lapse_
     if (atomic_fetch_add(&client->calls_open, 1) < client->calls_max)
         return lapse_ok();
     atomic_fetch_sub(&client->calls_open, 1);
-    return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "%" PRIu32 " calls are open: wait for one, or raise calls_max",
+    return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
+                      "the limit of %" PRIu32
+                      " concurrent calls is reached; wait for a call to finish, or raise calls_max",
                       client->calls_max);
 }
 
@@ -323,7 +324,7 @@ static lapse_result call_new(struct lapse_client *client, const struct call_meth
                              uint32_t timeout_ms, struct lapse_call **out, struct lapse_error *error)
 {
     if (timeout_ms > LIMIT_CALL_MS)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "timeout_ms is above %u", LIMIT_CALL_MS);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "timeout_ms must be at most %u", LIMIT_CALL_MS);
     lapse_result result = reserve_call_slot(client, error);
     if (!lapse_is_ok(result))
         return result;

@@ -75,14 +75,14 @@ lapse_result client_thread_new(struct client_thread **out, struct lapse_error *e
     int failed = uv_loop_init(&thread->loop);
     if (failed != 0) {
         free(thread);
-        return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "can't start an event loop: %s", uv_strerror(failed));
+        return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "cannot start an event loop: %s", uv_strerror(failed));
     }
     CHECK(pthread_mutex_init(&thread->lock, NULL) == 0);
     TAILQ_INIT(&thread->due);
     thread->refs = 1;
     if (!async_notify_init(&thread->wake, &thread->loop, on_wake)) {
         free_thread(thread);
-        return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "can't start an event loop: too many open files");
+        return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "cannot start an event loop: too many open files");
     }
     CHECK(uv_timer_init(&thread->loop, &thread->soon) == 0);
     failed = thread_start(&thread->id, thread_main, thread);
@@ -90,7 +90,7 @@ lapse_result client_thread_new(struct client_thread **out, struct lapse_error *e
         thread->refs = 0;
         run_turns(thread);
         free_thread(thread);
-        return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "can't start a thread: %s", strerror(failed));
+        return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "cannot start a thread: %s", strerror(failed));
     }
     *out = thread;
     return lapse_ok();

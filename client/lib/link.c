@@ -65,7 +65,8 @@ lapse_result link_endpoint_add(struct link *link, struct slice text, bool is_see
 {
     struct endpoint parsed = {.references = 1, .is_seed = is_seed, .is_fallback = !is_seed};
     if (is_seed && link->n_seeds == LINK_ENDPOINTS_MAX)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "more than %d endpoints", LINK_ENDPOINTS_MAX);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "more than %d endpoints are configured; list fewer nodes",
+                          LINK_ENDPOINTS_MAX);
     lapse_result result = link_endpoint_parse(text, parsed.host, &parsed.port, error);
     if (!lapse_is_ok(result))
         return result;
@@ -172,7 +173,7 @@ static lapse_result copy_settings(struct link *link, const struct lapse_client_o
     link->backoff_min_ms = or_default(options->backoff_min_ms, 20);
     link->backoff_max_ms = or_default(options->backoff_max_ms, 1000);
     if (link->backoff_max_ms < link->backoff_min_ms)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "backoff_max_ms is below backoff_min_ms");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "backoff_max_ms must be at least backoff_min_ms");
     return endpoints_parse(link, options->endpoints, error);
 }
 

@@ -243,7 +243,7 @@ static void on_trial_over(struct grpc_request *request, enum lapse_code code, co
         code == LAPSE_DEADLINE_EXCEEDED && scout->serves && !scout->retired && grpc_channel_is_ready(scout->channel);
     int64_t current_us = current != NULL && link_has_others(link) ? link_round_trip_us(current) : 0;
     if (!has_passed || !is_much_nearer(link_round_trip_us(scout), current_us) ||
-        !link->handler.on_move(link->arg, current_us, "a nearer node serves")) {
+        !link->handler.on_move(link->arg, current_us, "a node with a lower latency is available")) {
         link_retire(scout);
         return;
     }

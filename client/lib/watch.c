@@ -104,7 +104,7 @@ static void cancel_stream(struct lapse_watch *watch, const char *why)
 {
     if (watch->fault.code != LAPSE_OK)
         return;
-    (void)lapse_fail(&watch->fault, LAPSE_INTERNAL, "left %s: %s", watch->endpoint, why);
+    (void)lapse_fail(&watch->fault, LAPSE_INTERNAL, "disconnected from %s: %s", watch->endpoint, why);
     grpc_request_cancel(watch->running);
 }
 
@@ -158,9 +158,9 @@ static void handle_event(struct lapse_watch *watch, const struct watch_message *
 {
     uint64_t revision = message->event.revision;
     if (watch->in_snapshot || message->epoch != watch->options.epoch) {
-        cancel_stream(watch, "an event that doesn't connect to what was seen before");
+        cancel_stream(watch, "the node sent an event that does not follow the previous one");
     } else if (revision <= watch->stream_revision) {
-        cancel_stream(watch, "events out of order");
+        cancel_stream(watch, "the node sent events out of order");
     } else {
         watch->stream_revision = revision;
         if (revision <= watch->options.revision)
@@ -175,7 +175,7 @@ static void handle_progress(struct lapse_watch *watch, const struct watch_messag
     if (watch->in_snapshot || message->progress.revision < watch->options.revision)
         return; /* The mark only shows that the node is alive. */
     if (message->epoch != watch->options.epoch) {
-        cancel_stream(watch, "another epoch without a resync");
+        cancel_stream(watch, "the node changed to another epoch without a resync");
         return;
     }
     move_to(watch, message->epoch, message->progress.revision);
@@ -185,7 +185,7 @@ static void handle_progress(struct lapse_watch *watch, const struct watch_messag
 static void handle_snapshot_item(struct lapse_watch *watch, const struct watch_message *message)
 {
     if (!watch->in_snapshot) {
-        cancel_stream(watch, "a snapshot that nobody asked for");
+        cancel_stream(watch, "the node sent an unexpected snapshot");
         return;
     }
     watch->snapshot_partial = true;
@@ -199,7 +199,7 @@ static void handle_snapshot_end(struct lapse_watch *watch, const struct watch_me
 {
     const struct watch_position *end = &message->snapshot_end;
     if (!watch->in_snapshot) {
-        cancel_stream(watch, "the end of a snapshot that never began");
+        cancel_stream(watch, "the node sent the end of a snapshot that it had not started");
         return;
     }
     watch->in_snapshot = watch->snapshot_partial = false;
@@ -226,7 +226,7 @@ static void handle_message(struct lapse_watch *watch, const struct watch_message
             report_progress(watch, message->epoch, &message->created);
         }
     } else if (!watch->created) {
-        cancel_stream(watch, "it didn't say first where the stream begins");
+        cancel_stream(watch, "the node did not send the stream's start position first");
     } else if (message->has_event) {
         handle_event(watch, message);
     } else if (message->has_progress) {
@@ -282,7 +282,7 @@ static void on_end(struct grpc_request *request, enum lapse_code code, const cha
         why = watch->fault;
     else
         (void)lapse_fail(&why, code, "%s: %s", watch->endpoint,
-                         code == LAPSE_OK ? "the node ended the stream" : message);
+                         code == LAPSE_OK ? "the node closed the stream" : message);
     watch->running = NULL;
     uv_timer_stop(&watch->silence);
     link_call_ended(watch->connection, code != LAPSE_UNAVAILABLE && watch->fault.code == LAPSE_OK);
@@ -416,12 +416,13 @@ static lapse_result options_check(const struct lapse_watch_options *options, str
 {
     struct buf encoded;
     if (options->progress_ms != 0 && (options->progress_ms < PROGRESS_MIN_MS || options->progress_ms > PROGRESS_MAX_MS))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "progress_ms is not in %d to %d", PROGRESS_MIN_MS,
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "progress_ms must be between %d and %d", PROGRESS_MIN_MS,
                           PROGRESS_MAX_MS);
     if (options->epoch == 0 && options->revision != 0)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a revision to resume from needs its epoch");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "resuming from a revision requires its epoch");
     if (options->epoch != 0 && options->snapshot)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "resume from a point or begin with a snapshot, not both");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "a watch can resume from a revision or start with a snapshot, but not both");
     buf_init(&encoded, LIMIT_MESSAGE_IN);
     lapse_result result = codec_encode(&schema_watch_options, options, &encoded);
     buf_free(&encoded);

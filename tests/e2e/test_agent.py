@@ -417,7 +417,7 @@ action.* = write
         eventually("it says so", lambda: fetch(port, "/readyz")[0] == 503)
         time.sleep(2)  # longer than another agent takes to end
         self.assertIsNone(first.process.poll())
-        self.assertIn("another process has registered under this id", fetch(port, "/readyz")[2])
+        self.assertIn("another process has registered with the same ID", fetch(port, "/readyz")[2])
         self.assertEqual(first.stop(), 5)
 
     @unittest.skipUnless(os.geteuid() == 0, "machines with names of their own need root")

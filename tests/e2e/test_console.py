@@ -105,7 +105,7 @@ class Entry(WithCluster):
             self.assertIn("for example 127.0.0.1:7405", self.cluster.said("dev1", "console", "--listen", address, code=USAGE), address)
         with socket.create_server(("127.0.0.1", 0)) as other:
             taken = f"127.0.0.1:{other.getsockname()[1]}"
-            self.assertIn("Address already in use; for any port that is free: --listen 127.0.0.1:0", self.cluster.said("dev1", "console", "--listen", taken, code=4))
+            self.assertIn("Address already in use; use --listen 127.0.0.1:0 to select a free port", self.cluster.said("dev1", "console", "--listen", taken, code=4))
 
     def test_a_second_one_opens_the_browser_with_the_first(self):
         browser, opened = self.cluster.dir / "browser", self.cluster.dir / "opened"
@@ -114,7 +114,7 @@ class Entry(WithCluster):
         console = self.console("dev1")
         environment = self.cluster.environment("dev1") | {"BROWSER": str(browser)}
         done = subprocess.run([*console.command[:-1]], env=environment, capture_output=True, text=True, check=True)
-        self.assertIn("runs already", done.stderr)
+        self.assertIn("is already running", done.stderr)
         eventually("the browser was opened", lambda: opened.exists() and opened.read_text() == f"file://{console.file}\n")
         self.assertIn("already in use", self.cluster.said("dev2", "console", "--listen", console.host, code=4))
 
@@ -152,7 +152,7 @@ class Calls(WithCluster):
         for path, body, status, words in (
                 ("Grants/Get", b"{", 400, "JSON"), ("Grants/Get", b"[]", 400, "object"), ("Grants/Get", {"grant": "x"}, 400, "grant"), ("Grants/Request", {"request_id": 7}, 400, "request_id"),
                 ("Grants/Get", {"grant_id": "01JD8Z5M3N0V6Q2R4T8W9X1Y7Z"}, 404, "check the id"), ("Grants/Nothing", {}, 404, "no such method"),
-                ("Enforcement/Subscribe", {}, 501, "gRPC"), ("Grants/Get", b" " * 600_000, 413, "too long")):
+                ("Enforcement/Subscribe", {}, 501, "gRPC"), ("Grants/Get", b" " * 600_000, 413, "too large")):
             answer = console.ask(f"/lapse.v1.{path}", body)
             self.assertEqual(answer.status, status, answer.body)
             self.assertIn(words, answer.json["message"])

@@ -26,7 +26,7 @@ class Exposures(unittest.TestCase):
     def evidence(self, grant, code, user="auditor"):
         """Returns whether the evidence is complete, and its checks of exposures."""
         document = json.loads(self.lapse("evidence", grant.id, "--format", "json", user=user, code=code).stdout)
-        return document["complete"], [(check["standing"], check["detail"]) for check in document["checks"] if check["what"] == "Exposure"]
+        return document["complete"], [(check["status"], check["detail"]) for check in document["checks"] if check["what"] == "Exposure"]
 
     def abandon(self, name):
         """Stops the point `name`, which guards `name`/*, with sessions left open. Returns the ID of its exposure."""

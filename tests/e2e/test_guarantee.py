@@ -110,7 +110,7 @@ class Guarantee(WithProbes):
     def pending_by_command(self, grant, request_id, stopped):
         done = cli(self.cluster, "operator", "revoke", grant.id, "--reason", "over", "--request-id", request_id, "--timeout", "2s")
         self.assertEqual(done.returncode, 4, done.stderr)
-        self.assertRegex(done.stderr, f"PENDING.*{stopped.name}|the outcome is not known")  # see test_barrier.py
+        self.assertRegex(done.stderr, f"PENDING.*{stopped.name}|the outcome is unknown")  # see test_barrier.py
 
     # --- G5, while processes die
 

@@ -97,7 +97,7 @@ class Sessions(unittest.TestCase):
         def answer():
             late = cli(self.cluster, "operator", "sessions", "terminate", session, "--timeout", "3s")
             self.assertEqual(late.returncode, 4, late.stderr)
-            return "no answer within" not in late.stderr and late.stderr
+            return "no response within" not in late.stderr and late.stderr
         self.assertIn("PENDING: edge-2", eventually("the node answers before the command's own deadline", answer))
         self.assertIn(session, self.lapse("operator", "sessions"))
 

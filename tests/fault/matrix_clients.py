@@ -124,7 +124,7 @@ class IsolatedCommand(Client):
             assert "REVOKED" in assert_succeeds(process)
             return "continues"
         output, errors = process.communicate()
-        assert (process.returncode, output) == (EXIT_UNAVAILABLE, "") and "no answer within 2000 ms" in errors, (process.returncode, output, errors)
+        assert (process.returncode, output) == (EXIT_UNAVAILABLE, "") and "no response within 2000 ms" in errors, (process.returncode, output, errors)
         return "exit code 4"
 
 

@@ -46,7 +46,7 @@ static lapse_result directory_open(struct directory *directory, const char *path
     /* versionsort orders numbers of any length. */
     directory->n = scandir(path, &directory->files, is_archive, versionsort);
     if (directory->n < 0)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "can't read %s: %s", path, strerror(errno));
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "cannot read %s: %s", path, strerror(errno));
     if (directory->n > 0)
         return lapse_ok();
     free(directory->files);
@@ -71,7 +71,7 @@ static lapse_result on_beginning(void *time_ms, const char *text, size_t len, st
         return result;
     if (line.kind == AUDIT_LINE_RECORD) {
         *(int64_t *)time_ms = audit_number(line.readable, "time_ms");
-        result = lapse_fail(error, LAPSE_CANCELLED, "no more of this file is needed");
+        result = lapse_fail(error, LAPSE_CANCELLED, "stopped reading after the first record");
     }
     audit_line_release(&line);
     return result;

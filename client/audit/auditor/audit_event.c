@@ -15,7 +15,7 @@ json_t *audit_event_json(struct slice event, bool *newer, struct lapse_error *er
 {
     json_t *json = json_value_of_message("lapse.v1.Event", event, newer);
     if (json == NULL)
-        (void)lapse_fail(error, LAPSE_DATA_LOSS, "its bytes are not a valid event");
+        (void)lapse_fail(error, LAPSE_DATA_LOSS, "the record does not contain a valid event");
     return json;
 }
 
@@ -123,7 +123,10 @@ json_t *audit_base64(struct lapse_bytes bytes)
 
 const char *audit_clock(int64_t unix_ms, char out[AUDIT_CLOCK_SIZE])
 {
-    return value_format_moment(unix_ms, true, out);
+    if (unix_ms != AUDIT_BOOTSTRAP_TIME_MS)
+        return value_format_moment(unix_ms, true, out);
+    snprintf(out, AUDIT_CLOCK_SIZE, "(bootstrap)");
+    return out;
 }
 
 const char *audit_period(int64_t from_ms, int64_t to_ms, char out[AUDIT_PERIOD_SIZE])

@@ -32,10 +32,10 @@ static lapse_result read_more(struct lines *lines, struct lapse_error *error)
     int n = gzread(lines->file, lines->text + lines->end, (unsigned)(TEXT_BYTES - lines->end));
     const char *why = gzerror(lines->file, &code);
     if (code == Z_ERRNO)
-        return lapse_fail(error, LAPSE_UNAVAILABLE, "can't read %s: %s", lines->path, strerror(errno));
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot read %s: %s", lines->path, strerror(errno));
     if (n < 0 || (code != Z_OK && code != Z_STREAM_END))
-        return lapse_fail(error, LAPSE_DATA_LOSS, "%s was changed or cut off: it can't be decompressed: %s",
-                          lines->path, why);
+        return lapse_fail(error, LAPSE_DATA_LOSS, "%s is corrupt or truncated: decompression failed: %s", lines->path,
+                          why);
     lines->end += (size_t)n;
     return lapse_ok();
 }
@@ -73,7 +73,7 @@ static lapse_result read_lines(struct lines *lines, audit_file_cb on_line, void 
     for (uint64_t number = 1; lapse_is_ok(result) && !is_last; number++) {
         struct lapse_error why;
         result = line.len > LIMIT_AUDIT_LINE
-                     ? lapse_fail(&why, LAPSE_INVALID_ARGUMENT, "it is longer than %u bytes", LIMIT_AUDIT_LINE)
+                     ? lapse_fail(&why, LAPSE_INVALID_ARGUMENT, "the line is longer than %u bytes", LIMIT_AUDIT_LINE)
                  : is_blank(line) ? lapse_ok()
                                   : on_line(arg, (const char *)line.data, line.len, &why);
         if (!lapse_is_ok(result))
@@ -89,7 +89,7 @@ lapse_result audit_file_read(const char *path, audit_file_cb on_line, void *arg,
     struct lines lines = {.path = is_standard ? "standard input" : path,
                           .file = is_standard ? gzdopen(dup(STDIN_FILENO), "rb") : gzopen(path, "rbe")};
     if (lines.file == NULL)
-        return lapse_fail(error, errno == ENOENT ? LAPSE_NOT_FOUND : LAPSE_INVALID_ARGUMENT, "can't open %s: %s",
+        return lapse_fail(error, errno == ENOENT ? LAPSE_NOT_FOUND : LAPSE_INVALID_ARGUMENT, "cannot open %s: %s",
                           lines.path, strerror(errno));
     lines.text = mem_alloc(TEXT_BYTES);
     (void)gzbuffer(lines.file, READ_BYTES);

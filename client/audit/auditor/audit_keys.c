@@ -166,11 +166,11 @@ lapse_result audit_head_check(const struct audit_keys *keys, const struct lapse_
     if (!has_key(keys, head->node_id, head->public_key))
         return lapse_fail(error, LAPSE_DATA_LOSS,
                           "the head of revision %" PRIu64
-                          " is signed with a key that is not among the given ones of node %" PRIu64,
+                          " is signed with a key that is not a trusted key of node %" PRIu64,
                           head->revision, head->node_id);
     if (!is_signed(head))
         return lapse_fail(error, LAPSE_DATA_LOSS,
-                          "the signature of the head of revision %" PRIu64 " is not by node %" PRIu64, head->revision,
+                          "the head of revision %" PRIu64 " has an invalid signature for node %" PRIu64, head->revision,
                           head->node_id);
     return lapse_ok();
 }

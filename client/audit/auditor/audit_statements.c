@@ -87,7 +87,7 @@ lapse_result audit_statements_read(struct audit_statements *statements, const ch
     ssize_t len;
     FILE *input = fopen(file, "re");
     if (input == NULL)
-        return lapse_fail(error, LAPSE_NOT_FOUND, "%s can't be read: %s", file, strerror(errno));
+        return lapse_fail(error, LAPSE_NOT_FOUND, "cannot read %s: %s", file, strerror(errno));
     while ((len = getline(&line, &size, input)) > 0)
         add_line(statements, line, (size_t)len);
     free(line);
@@ -147,9 +147,8 @@ lapse_result audit_statements_end(const struct audit_statements *statements, str
 {
     if (statements->bad[0] != '\0')
         return lapse_fail(error, LAPSE_DATA_LOSS,
-                          "the statements of session %s are not as they were written: %" PRIu64
-                          " lines, and there were "
-                          "%" PRIu64 "; if the files were rotated, give all of them, the oldest first",
+                          "the statement log of session %s does not match its audit record: found %" PRIu64
+                          " lines, expected %" PRIu64 "; if the log was rotated, pass all of its files, oldest first",
                           statements->bad, statements->bad_lines, statements->bad_expected);
     *verdict = statements->verdict;
     for (uint32_t i = 0; i < statements->n; i++)

@@ -18,8 +18,9 @@
 #include "proto/grant/chain.h"
 #include "proto/lapse/v1/grant.pb.h"
 
-_Static_assert(CHAIN_HASH_BYTES == LAPSE_AUDIT_HASH_BYTES, "they are the same hashes");
-_Static_assert(sizeof((struct audit_verdict *)0)->cluster == LIMIT_CLUSTER + 1, "a cluster's name fits");
+_Static_assert(CHAIN_HASH_BYTES == LAPSE_AUDIT_HASH_BYTES, "chain hashes and audit hashes must have the same size");
+_Static_assert(sizeof((struct audit_verdict *)0)->cluster == LIMIT_CLUSTER + 1,
+               "the verdict must have space for a cluster name");
 
 enum state { BEGIN, RECORDS, END, NEXT };
 
@@ -102,7 +103,8 @@ static lapse_result ahead_add(struct audit_verify *verify, const struct ahead *a
 {
     if (verify->n_ahead >= LIMIT_AUDIT_HEADS)
         return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
-                          "more than %u heads are ahead of their records: give the newest one of each file",
+                          "more than %u signed heads refer to records that have not been read yet; pass only the "
+                          "newest head of each file",
                           LIMIT_AUDIT_HEADS);
     verify->ahead = mem_realloc(verify->ahead, (verify->n_ahead + 1) * sizeof *verify->ahead);
     verify->ahead[verify->n_ahead++] = *ahead;
@@ -115,20 +117,20 @@ static lapse_result compare_head(struct audit_verify *verify, const struct ahead
 {
     if (strcmp(head->cluster, verify->verdict.cluster) != 0)
         return lapse_fail(error, LAPSE_DATA_LOSS,
-                          "the head of revision %" PRIu64 " from %s is of cluster \"%s\", the export of \"%s\"",
+                          "the head of revision %" PRIu64
+                          " from %s belongs to cluster \"%s\", but the export belongs to \"%s\"",
                           head->revision, head->from, head->cluster, verify->verdict.cluster);
     if (head->epoch != record->epoch)
         return lapse_fail(error, LAPSE_DATA_LOSS,
-                          "record %" PRIu64 ": it is of epoch %" PRIu64 ", but node %" PRIu64
-                          " signed (%s) the one of epoch %" PRIu64
-                          ": the cluster was set up anew or restored from a backup since",
+                          "record %" PRIu64 ": its epoch is %" PRIu64 ", but the head signed by node %" PRIu64
+                          " (%s) has epoch %" PRIu64 "; the cluster was recreated or restored from a backup",
                           head->revision, record->epoch, head->node_id, head->from, head->epoch);
     if (!chain_head_equal(&head->hash, &record->hash))
-        return lapse_fail(error, LAPSE_DATA_LOSS,
-                          "record %" PRIu64 ": node %" PRIu64
-                          " signed (%s) another hash for it: this record or one before it is "
-                          "not what was signed, as after a restored backup",
-                          head->revision, head->node_id, head->from);
+        return lapse_fail(
+            error, LAPSE_DATA_LOSS,
+            "record %" PRIu64 ": its hash differs from the head signed by node %" PRIu64
+            " (%s); this record or an earlier one was modified, or the cluster was restored from a backup",
+            head->revision, head->node_id, head->from);
     if (head->node_id < 64)
         verify->nodes |= 1ull << head->node_id;
     verify->verdict.expected_met += head->expected;
@@ -191,9 +193,9 @@ static lapse_result check_header(const struct audit_header *header, struct lapse
     static const uint8_t nothing[CHAIN_HASH_BYTES];
     if (header->from_revision == 0 || header->to_revision + 1 < header->from_revision ||
         strlen(header->cluster) > LIMIT_CLUSTER)
-        return lapse_fail(error, LAPSE_DATA_LOSS, "the header's revisions or cluster can't be");
+        return lapse_fail(error, LAPSE_DATA_LOSS, "the header has an invalid revision range or cluster name");
     if (header->from_revision == 1 && memcmp(header->previous.data, nothing, sizeof nothing) != 0)
-        return lapse_fail(error, LAPSE_DATA_LOSS, "record 1: the hash before it must be zero");
+        return lapse_fail(error, LAPSE_DATA_LOSS, "record 1: the previous hash must be zero");
     return lapse_ok();
 }
 
@@ -211,8 +213,9 @@ static lapse_result check_cluster(const struct audit_verify *verify, const struc
     if (verify->cluster == NULL || (strcmp(header->cluster, verify->cluster) == 0 && !is_later))
         return lapse_ok();
     return lapse_fail(error, LAPSE_DATA_LOSS,
-                      "this is of cluster \"%s\", epoch %" PRIu64 ", not of \"%s\", epoch %" PRIu64, header->cluster,
-                      header->epoch, verify->cluster, verify->epoch);
+                      "the export belongs to cluster \"%s\", epoch %" PRIu64 "; expected cluster \"%s\", epoch %" PRIu64
+                      " or earlier",
+                      header->cluster, header->epoch, verify->cluster, verify->epoch);
 }
 
 /* The first header determines the cluster and the first revision for all exports. */
@@ -238,13 +241,12 @@ static lapse_result check_joins(const struct audit_verify *verify, const struct 
 {
     if (header->from_revision > verify->told + 1)
         return lapse_fail(error, LAPSE_DATA_LOSS,
-                          "records %" PRIu64 " to %" PRIu64
-                          " are missing: they lie between what came before and this file",
+                          "records %" PRIu64 " to %" PRIu64 " are missing between the previous file and this file",
                           verify->told + 1, header->from_revision - 1);
     if (header->to_revision < verify->told)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "its records, up to %" PRIu64 ", have all come before: give the oldest file first, and leave "
-                          "out what others have",
+                          "all records of this file (up to %" PRIu64
+                          ") were already read; pass the files oldest first, and omit duplicates",
                           header->to_revision);
     return lapse_ok();
 }
@@ -254,9 +256,11 @@ static lapse_result check_overlap(const struct audit_verify *verify, uint64_t re
 {
     if (revision != verify->told || chain_head_equal(&verify->chain, &verify->told_hash))
         return lapse_ok();
-    return lapse_fail(error, LAPSE_DATA_LOSS,
-                      "record %" PRIu64 ": its hash is not the one that came before: these files are of two histories",
-                      revision);
+    return lapse_fail(
+        error, LAPSE_DATA_LOSS,
+        "record %" PRIu64
+        ": its hash differs from the same record in the previous file; the files belong to different histories",
+        revision);
 }
 
 lapse_result audit_verify_begin(struct audit_verify *verify, const struct audit_header *header,
@@ -287,15 +291,15 @@ static lapse_result check_order(const struct audit_verify *verify, uint64_t revi
     if (revision == verify->next)
         return lapse_ok();
     if (revision == verify->next + 1)
-        return lapse_fail(error, LAPSE_DATA_LOSS, "record %" PRIu64 " is missing: %" PRIu64 " stands in its place",
+        return lapse_fail(error, LAPSE_DATA_LOSS, "record %" PRIu64 " is missing: found record %" PRIu64 " instead",
                           verify->next, revision);
     if (revision > verify->next)
         return lapse_fail(error, LAPSE_DATA_LOSS,
-                          "records %" PRIu64 " to %" PRIu64 " are missing: %" PRIu64 " stands in their place",
+                          "records %" PRIu64 " to %" PRIu64 " are missing: found record %" PRIu64 " instead",
                           verify->next, revision - 1, revision);
     return lapse_fail(error, LAPSE_DATA_LOSS,
-                      "record %" PRIu64 " stands where %" PRIu64 " must: it was moved or put in", revision,
-                      verify->next);
+                      "record %" PRIu64 " is out of order: expected record %" PRIu64 "; it was moved or inserted",
+                      revision, verify->next);
 }
 
 /* Returns whether all known fields of an event with unknown fields match the readable form. An unknown enum value is a
@@ -331,8 +335,8 @@ static lapse_result check_readable(const struct lapse_audit_record *record, cons
                                    const json_t *readable, struct lapse_error *error)
 {
     if (readable != NULL && !(newer ? is_within(event, readable) : json_equal(readable, event)))
-        return lapse_fail(error, LAPSE_DATA_LOSS, "record %" PRIu64 ": its readable form is not what its bytes say",
-                          record->revision);
+        return lapse_fail(error, LAPSE_DATA_LOSS,
+                          "record %" PRIu64 ": its readable form does not match its encoded event", record->revision);
     return lapse_ok();
 }
 
@@ -355,12 +359,13 @@ static lapse_result check_epoch(struct audit_verify *verify, const struct lapse_
     bool begins = event_number(record, lapse_v1_Event_type_tag) == LAPSE_EVENT_EPOCH_STARTED;
     if (record->epoch > verify->epoch)
         return lapse_fail(error, LAPSE_DATA_LOSS,
-                          "record %" PRIu64 ": it is of epoch %" PRIu64 ", the export's header says %" PRIu64,
+                          "record %" PRIu64 ": its epoch %" PRIu64 " is later than epoch %" PRIu64
+                          " in the export's header",
                           record->revision, record->epoch, verify->epoch);
     if (before != 0 && record->epoch != before && !(begins && record->epoch > before))
         return lapse_fail(error, LAPSE_DATA_LOSS,
-                          "record %" PRIu64 ": it is of epoch %" PRIu64 ", behind one of epoch %" PRIu64
-                          ", and nothing says that an epoch began",
+                          "record %" PRIu64 ": it has epoch %" PRIu64 " and follows a record of epoch %" PRIu64
+                          ", but no event starts a later epoch",
                           record->revision, record->epoch, before);
     verify->record_epoch = record->epoch;
     return lapse_ok();
@@ -370,7 +375,7 @@ static lapse_result check_revision(const struct lapse_audit_record *record, stru
 {
     uint64_t revision = event_number(record, lapse_v1_Event_revision_tag);
     if (revision != record->revision)
-        return lapse_fail(error, LAPSE_DATA_LOSS, "record %" PRIu64 ": its bytes are those of revision %" PRIu64,
+        return lapse_fail(error, LAPSE_DATA_LOSS, "record %" PRIu64 ": its encoded event has revision %" PRIu64,
                           record->revision, revision);
     return lapse_ok();
 }
@@ -382,7 +387,7 @@ static lapse_result check_hash(struct audit_verify *verify, const struct lapse_a
     chain_extend(&head, record->epoch, event_of(record));
     if (record->hash.len != sizeof head.hash || memcmp(head.hash, record->hash.data, sizeof head.hash) != 0)
         return lapse_fail(error, LAPSE_DATA_LOSS,
-                          "record %" PRIu64 ": its hash is not that of its bytes behind the record before",
+                          "record %" PRIu64 ": its hash does not match its content and the previous record's hash",
                           record->revision);
     verify->chain = head;
     return lapse_ok();
@@ -471,11 +476,12 @@ lapse_result audit_verify_trailer(struct audit_verify *verify, const struct audi
     verify->state = END;
     if (trailer->records != verify->records || verify->next != verify->to + 1)
         return lapse_fail(error, LAPSE_DATA_LOSS,
-                          "record %" PRIu64 " is missing: the export says that it has records up to %" PRIu64
-                          ", %" PRIu64 " in all",
+                          "record %" PRIu64 " is missing: the export declares records up to %" PRIu64 ", %" PRIu64
+                          " in total",
                           verify->next, verify->to, trailer->records);
     if (trailer->heads != verify->heads)
-        return lapse_fail(error, LAPSE_DATA_LOSS, "%" PRIu64 " signed heads are there, the export says %" PRIu64,
+        return lapse_fail(error, LAPSE_DATA_LOSS,
+                          "wrong number of signed heads: found %" PRIu64 ", but the trailer declares %" PRIu64,
                           verify->heads, trailer->heads);
     return lapse_ok();
 }
@@ -484,12 +490,12 @@ static lapse_result verify_parsed_line(struct audit_verify *verify, const struct
                                        struct lapse_error *error)
 {
     if (verify->state == END)
-        return lapse_fail(error, LAPSE_DATA_LOSS, "something stands behind the trailer, at record %" PRIu64,
+        return lapse_fail(error, LAPSE_DATA_LOSS, "unexpected data after the trailer, at record %" PRIu64,
                           verify->next);
     if (is_before_header(verify) != (line->kind == AUDIT_LINE_HEADER))
         return lapse_fail(error, LAPSE_DATA_LOSS,
-                          is_before_header(verify) ? "an export begins with a header"
-                                                   : "a second header: this is two exports");
+                          is_before_header(verify) ? "the export does not start with a header"
+                                                   : "unexpected second header: the file contains two exports");
     switch (line->kind) {
     case AUDIT_LINE_HEADER:
         return audit_verify_begin(verify, &line->header, error);
@@ -500,7 +506,7 @@ static lapse_result verify_parsed_line(struct audit_verify *verify, const struct
     case AUDIT_LINE_TRAILER:
         return audit_verify_trailer(verify, &line->trailer, error);
     default:
-        return lapse_fail(error, LAPSE_DATA_LOSS, "a key has no place in an export");
+        return lapse_fail(error, LAPSE_DATA_LOSS, "unexpected public key in an export; pass key files with --keys");
     }
 }
 
@@ -514,7 +520,7 @@ lapse_result audit_verify_line(void *arg, const char *text, size_t len, struct l
         return verify_exact_record(verify, &record, error);
     lapse_result result = audit_line_parse(text, len, &line, &why);
     if (!lapse_is_ok(result) && is_before_header(verify))
-        return lapse_fail(error, LAPSE_DATA_LOSS, "the header: %s", why.message);
+        return lapse_fail(error, LAPSE_DATA_LOSS, "invalid header: %s", why.message);
     if (!lapse_is_ok(result))
         return lapse_fail(error, LAPSE_DATA_LOSS, "record %" PRIu64 ": %s", verify->next, why.message);
     result = verify_parsed_line(verify, &line, error);
@@ -526,8 +532,7 @@ lapse_result audit_verify_next(struct audit_verify *verify, struct lapse_error *
 {
     if (verify->state == RECORDS)
         return lapse_fail(error, LAPSE_DATA_LOSS,
-                          "record %" PRIu64 " is missing: the export ends without a trailer, it was cut off",
-                          verify->next);
+                          "record %" PRIu64 " is missing: the export is truncated and has no trailer", verify->next);
     if (verify->state != END)
         return lapse_fail(error, LAPSE_DATA_LOSS, "not an audit export, or truncated: the header is missing");
     verify->state = NEXT;
@@ -552,13 +557,13 @@ lapse_result audit_verify_end(struct audit_verify *verify, struct audit_verdict 
         return result;
     if (missing != NULL && strcmp(missing->cluster, verify->verdict.cluster) != 0)
         return lapse_fail(error, LAPSE_DATA_LOSS,
-                          "the head of revision %" PRIu64 " (%s) is of cluster \"%s\", the export of \"%s\"",
+                          "the head of revision %" PRIu64
+                          " (%s) belongs to cluster \"%s\", but the export belongs to \"%s\"",
                           missing->revision, missing->from, missing->cluster, verify->verdict.cluster);
     if (missing != NULL)
         return lapse_fail(error, LAPSE_DATA_LOSS,
-                          "records %" PRIu64 " to %" PRIu64 " are missing: node %" PRIu64
-                          " signed (%s) that they were there; the end was "
-                          "cut off, or the cluster was restored from a backup",
+                          "records %" PRIu64 " to %" PRIu64 " are missing, although node %" PRIu64
+                          " signed them (%s); the export is truncated, or the cluster was restored from a backup",
                           verify->next, missing->revision, missing->node_id, missing->from);
     verify->verdict.last = verify->next - 1;
     verify->verdict.nodes = (uint32_t)__builtin_popcountll(verify->nodes);

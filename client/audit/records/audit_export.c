@@ -107,7 +107,9 @@ static lapse_result write_all(struct writing *writing, struct lapse_error *error
     if (!lapse_is_ok(result))
         return result;
     if (writing->trailer.records != export->to - export->from + 1)
-        return lapse_fail(error, LAPSE_DATA_LOSS, "the node has only %" PRIu64 " of records %" PRIu64 " to %" PRIu64,
+        return lapse_fail(error, LAPSE_DATA_LOSS,
+                          "the export is incomplete: the node returned only %" PRIu64 " of records %" PRIu64
+                          " to %" PRIu64,
                           writing->trailer.records, export->from, export->to);
     write_head(writing, &export->newest->head);
     if (!export->ocsf)

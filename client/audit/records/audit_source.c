@@ -28,8 +28,8 @@ lapse_result audit_source_behind(const struct audit_verify *verify, const struct
     if (newest->revision + 1 >= next)
         return lapse_ok();
     return lapse_fail(error, LAPSE_DATA_LOSS,
-                      "the archive has records up to %" PRIu64 ", the cluster only up to %" PRIu64
-                      ": it was restored from a backup, or set up anew",
+                      "the archive has records up to %" PRIu64 ", but the cluster only up to %" PRIu64
+                      "; the cluster was recreated or restored from a backup",
                       next - 1, newest->revision);
 }
 
@@ -87,7 +87,7 @@ static void describe_proof(const struct audit_source *source, struct audit_proof
     if (!proof->with_keys)
         snprintf(proof->text, sizeof proof->text,
                  "records %" PRIu64 " to %" PRIu64
-                 " form one chain; no keys were given, so nothing shows that they are the cluster's",
+                 " form one chain; no keys were given, so their origin is not verified",
                  v->first, v->last);
     else if (v->signed_to < v->last)
         snprintf(proof->text, sizeof proof->text,

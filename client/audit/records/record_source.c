@@ -119,7 +119,7 @@ lapse_result record_source_previous(struct lapse_client *client, uint32_t timeou
     lapse_result result = lapse_audit_tail(client, &args, timeout_ms, &callbacks, &previous, error);
     if (lapse_is_ok(result) && previous.revision != from - 1)
         return lapse_fail(error, LAPSE_NOT_FOUND,
-                          "the node has no hash of record %" PRIu64 ", which must stand before record %" PRIu64,
+                          "the node has no hash of record %" PRIu64 ", which is required to verify record %" PRIu64,
                           from - 1, from);
     return result;
 }

@@ -19,6 +19,7 @@
 #include "base/bytes.h"
 #include "base/check.h"
 #include "base/duration.h"
+#include "client/audit/auditor/audit_event.h"
 #include "client/audit/auditor/audit_match.h"
 #include "client/limits.h"
 
@@ -100,9 +101,9 @@ static void check_dormancy(struct analysis *a, const struct lapse_eligibility *e
     if (about.number < a->limits->dormant_ms)
         return;
     if (e->uses == 0)
-        add_finding(a, about, "never used since it was put %s ago", format_span(about.number, text));
+        add_finding(a, about, "never used since it was set %s ago", format_span(about.number, text));
     else
-        add_finding(a, about, "not used for %s; %" PRIu64 " uses before", format_span(about.number, text), e->uses);
+        add_finding(a, about, "not used for %s; earlier uses: %" PRIu64, format_span(about.number, text), e->uses);
 }
 
 static void check_expiry(struct analysis *a, const struct lapse_eligibility *e, struct review_finding about)
@@ -111,7 +112,7 @@ static void check_expiry(struct analysis *a, const struct lapse_eligibility *e, 
     about.kind = REVIEW_ENDS_SOON;
     about.number = e->expires_ms - a->facts->now_ms;
     if (about.number <= a->limits->expires_ms)
-        add_finding(a, about, "ends in %s; certify it if it is needed",
+        add_finding(a, about, "expires in %s; certify it if it is still needed",
                     format_span(about.number > 0 ? about.number : 1, text));
 }
 
@@ -119,11 +120,11 @@ static void check_breadth(struct analysis *a, const struct lapse_eligibility *e,
 {
     about.kind = REVIEW_BROAD;
     if (review_member_is_wide(e->member))
-        add_finding(a, about, "for everybody whose name begins so");
+        add_finding(a, about, "applies to every name with this prefix");
     for (size_t i = 0; i < e->n_resources; i++)
         if (audit_resource_is_wide(e->resources[i])) {
             about.what = e->resources[i];
-            add_finding(a, about, "may be requested whole, %s",
+            add_finding(a, about, "the whole subtree may be requested, %s",
                         e->n_actions == 0 ? "for any action" : "for some actions");
         }
 }
@@ -149,7 +150,8 @@ static void check_role(struct analysis *a, const struct lapse_role_binding *bind
     for (size_t i = 0; i < binding->n_roles && at < sizeof roles; i++)
         at += (size_t)snprintf(roles + at, sizeof roles - at, "%s%s", i == 0 ? "" : ",", binding->roles[i]);
     add_finding(a, (struct review_finding){.kind = REVIEW_WIDE_ROLE, .who = binding->member, .what = roles},
-                wide ? "for everybody whose name begins so" : "whoever gets a certificate with such a name has this");
+                wide ? "applies to every name with this prefix"
+                     : "any certificate with a matching name has these roles");
 }
 
 /* --- Grants ------------------------------------------------------------------------------------------------------- */
@@ -180,7 +182,8 @@ static struct review_finding about_group(enum review_kind kind, struct group gro
 static void check_broad_grants(struct analysis *a, struct group group)
 {
     if (audit_resource_is_wide(group.spans->resource))
-        add_finding(a, about_group(REVIEW_BROAD, group, (int64_t)group.n), "granted whole, %zu times", group.n);
+        add_finding(a, about_group(REVIEW_BROAD, group, (int64_t)group.n), "the whole subtree was granted %zu time%s",
+                    group.n, audit_plural((int64_t)group.n));
 }
 
 static void check_long_grants(struct analysis *a, struct group group)
@@ -193,8 +196,9 @@ static void check_long_grants(struct analysis *a, struct group group)
         longest_ms = group.spans[i].length_ms > longest_ms ? group.spans[i].length_ms : longest_ms;
     }
     if (n > 0)
-        add_finding(a, about_group(REVIEW_LONG, group, longest_ms), "%zu grants for more than %s, the longest for %s",
-                    n, format_span(a->limits->long_ms, limit_text), format_span(longest_ms, longest_text));
+        add_finding(a, about_group(REVIEW_LONG, group, longest_ms), "%zu grant%s for more than %s, the longest for %s",
+                    n, audit_plural((int64_t)n), format_span(a->limits->long_ms, limit_text),
+                    format_span(longest_ms, longest_text));
 }
 
 static void check_tickets(struct analysis *a, struct group group)
@@ -203,16 +207,16 @@ static void check_tickets(struct analysis *a, struct group group)
     for (size_t i = 0; i < group.n; i++)
         n += *group.spans[i].ticket == '\0';
     if (n > 0)
-        add_finding(a, about_group(REVIEW_NO_TICKET, group, (int64_t)n), "%zu of %zu grants without a ticket", n,
-                    group.n);
+        add_finding(a, about_group(REVIEW_NO_TICKET, group, (int64_t)n), "%zu of %zu grant%s without a ticket", n,
+                    group.n, audit_plural((int64_t)group.n));
 }
 
 static void end_run(struct analysis *a, struct group run, int64_t until_ms)
 {
     char text[32];
     if (run.n >= a->limits->in_a_row)
-        add_finding(a, about_group(REVIEW_RENEWED, run, (int64_t)run.n), "%zu grants in a row, %s in all", run.n,
-                    format_span(until_ms - run.spans->begin_ms, text));
+        add_finding(a, about_group(REVIEW_RENEWED, run, (int64_t)run.n), "%zu consecutive grant%s, %s in total", run.n,
+                    audit_plural((int64_t)run.n), format_span(until_ms - run.spans->begin_ms, text));
 }
 
 static void check_runs(struct analysis *a, struct group group)
@@ -245,7 +249,7 @@ static void check_share(struct analysis *a, struct group group)
     }
     int64_t percent = (int64_t)((double)ms * 100 / (double)period_ms);
     if (percent > a->limits->standing_share)
-        add_finding(a, about_group(REVIEW_STANDING, group, percent), "had it %" PRId64 "%% of the time: %s of %s",
+        add_finding(a, about_group(REVIEW_STANDING, group, percent), "had access %" PRId64 "%% of the time: %s of %s",
                     percent, format_span(ms, covered), format_span(period_ms, period));
 }
 
@@ -272,7 +276,8 @@ static bool is_probe_group(const struct analysis *a, struct group group)
 static void report_probe_grants(struct analysis *a, struct group group)
 {
     add_finding(a, about_group(REVIEW_PROBE, group, (int64_t)group.n),
-                "%zu short grants, as a probe has; `lapse report` compares them with what it has tested", group.n);
+                "%zu short grant%s of a prober; compare with the probe results in `lapse report`", group.n,
+                audit_plural((int64_t)group.n));
 }
 
 /* --- The analysis ------------------------------------------------------------------------------------------------- */

@@ -26,7 +26,8 @@ struct reading {
 static lapse_result begin_run(struct reading *reading, uint64_t revision)
 {
     if (reading->verify != NULL || reading->before != revision - 1)
-        return lapse_fail(&reading->error, LAPSE_UNIMPLEMENTED, "the node doesn't sign for record %" PRIu64, revision);
+        return lapse_fail(&reading->error, LAPSE_UNIMPLEMENTED, "the node sent no signature for record %" PRIu64,
+                          revision);
     reading->first = reading->first == 0 ? revision : reading->first;
     reading->last = reading->last < revision ? revision : reading->last;
     reading->trailer = (struct audit_trailer){.heads = 1};
@@ -111,7 +112,7 @@ lapse_result signed_records_read(const struct signed_records *wanted, audit_reco
             ? read_revisions(wanted, &reading, error)
             : lapse_audit_evidence(wanted->client, &evidence_args, wanted->timeout_ms, &callbacks, &reading, error);
     if (lapse_is_ok(result) && reading.error.code == LAPSE_OK && (reading.verify != NULL || reading.n == 0))
-        (void)lapse_fail(&reading.error, LAPSE_UNIMPLEMENTED, "the node doesn't sign for single records").code;
+        (void)lapse_fail(&reading.error, LAPSE_UNIMPLEMENTED, "the node did not sign the individual records").code;
     if (lapse_is_ok(result) && reading.error.code != LAPSE_OK)
         result = lapse_fail(error, reading.error.code, "%s", reading.error.message);
     if (lapse_is_ok(result)) {
@@ -119,8 +120,8 @@ lapse_result signed_records_read(const struct signed_records *wanted, audit_reco
         proof->verdict.first = reading.first;
         snprintf(proof->text, sizeof proof->text, "node %" PRIu64 " signed each of these %" PRIu64 " records at %s%s%s",
                  reading.verdict.signed_by, reading.n, audit_clock(reading.verdict.signed_ms, clock),
-                 wanted->keys != NULL ? "" : ", with the key that the cluster says is its own",
-                 wanted->grant_id != NULL ? "" : "; with --keys all records between them are verified, too");
+                 wanted->keys != NULL ? "" : ", with a key that the cluster itself supplied",
+                 wanted->grant_id != NULL ? "" : "; pass --keys to also verify the records between them");
     }
     audit_verify_free(reading.verify);
     audit_keys_free(own);

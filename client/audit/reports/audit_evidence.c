@@ -248,7 +248,7 @@ static void handle_grant(struct evidence *evidence, const struct lapse_audit_rec
         add_approval_entry(evidence, record, event);
         evidence->approvals_told += *audit_text(event, "actor") != '\0';
     } else if (strcmp(type, "EVENT_ACTIVATED") == 0) {
-        add_entry(evidence, record, event, "access", "Access began", "");
+        add_entry(evidence, record, event, "access", "Access started", "");
         evidence->activated = true;
     } else if (strcmp(type, "EVENT_USED") == 0) {
         add_use_entry(evidence, record, event);
@@ -298,13 +298,13 @@ static void handle_session(struct evidence *evidence, const struct lapse_audit_r
         return;
     }
     if (*tool_call_outcome(session) != '\0')
-        snprintf(title, sizeof title, "A call %s at %s", call_may_go_on(session) ? "was asked to stop" : "ended",
-                 audit_text(session, "point"));
+        snprintf(title, sizeof title, "A tool call %s at %s",
+                 call_may_go_on(session) ? "received a cancellation request" : "ended", audit_text(session, "point"));
     else if (*failure != '\0')
         snprintf(title, sizeof title, "The termination of a session at %s was not verified",
                  audit_text(session, "point"));
     else if (*other == '\0')
-        snprintf(title, sizeof title, "A session %s at %s", began ? "began" : "ended", audit_text(session, "point"));
+        snprintf(title, sizeof title, "A session %s at %s", began ? "started" : "ended", audit_text(session, "point"));
     else
         snprintf(title, sizeof title,
                  began ? "A session moved from grant %s, at %s" : "A session continues under grant %s, at %s", other,

@@ -50,8 +50,8 @@ struct evidence_proof {
     int64_t signed_ms;
 };
 
-/* Returns the document as a new object. `made_ms` is its creation time. */
-json_t *evidence_document(const struct evidence *evidence, const struct evidence_proof *proof, int64_t made_ms);
+/* Returns the document as a new object. `generated_ms` is its creation time. */
+json_t *evidence_document(const struct evidence *evidence, const struct evidence_proof *proof, int64_t generated_ms);
 
 /* Lays out a result of evidence_document. It is a layout_builder. */
 void evidence_layout(struct layout *layout, const json_t *document);

@@ -28,7 +28,7 @@ struct checks {
 
 static void check_add(struct checks *checks, const char *what, const char *standing, const char *detail)
 {
-    json_array_append_new(checks->array, json_pack("{s:s, s:s, s:o}", "what", what, "standing", standing, "detail",
+    json_array_append_new(checks->array, json_pack("{s:s, s:s, s:o}", "what", what, "status", standing, "detail",
                                                    audit_cut_text(detail)));
     if (strcmp(standing, "MISSING") == 0 || strcmp(standing, "OPEN") == 0)
         checks->complete = false;
@@ -40,7 +40,7 @@ static void check_request(struct checks *checks, const struct evidence *evidence
 {
     const char *why = audit_text(evidence->grant, "justification");
     if (!evidence->requested)
-        check_add(checks, "Request", "MISSING", "the record is not among the available records");
+        check_add(checks, "Request", "MISSING", "the request is not among the available audit records");
     else if (*why == '\0')
         check_add(checks, "Request", "MISSING", "the request has no reason");
     else
@@ -99,10 +99,11 @@ static void check_access(struct checks *checks, const struct evidence *evidence)
 {
     bool began = audit_number(evidence->grant, "activated_ms") != 0;
     if (began)
-        check_add(checks, "Beginning", evidence->activated ? "PRESENT" : "MISSING",
-                  evidence->activated ? "the activation is recorded" : "the record is not among the available records");
+        check_add(checks, "Activation", evidence->activated ? "PRESENT" : "MISSING",
+                  evidence->activated ? "the activation is recorded"
+                                      : "the activation is not among the available audit records");
     else
-        check_add(checks, "Beginning", evidence->end != NULL ? "NOT_NEEDED" : "OPEN", "the grant was never activated");
+        check_add(checks, "Activation", evidence->end != NULL ? "NOT_NEEDED" : "OPEN", "the grant was never activated");
 }
 
 static void check_end(struct checks *checks, const struct evidence *evidence)
@@ -475,9 +476,9 @@ static json_t *receipts_json(const struct evidence *evidence)
 static const char *via_of(const struct evidence *evidence)
 {
     if (strcmp(audit_text(evidence->end, "reason"), AUDIT_PARENT_ENDED) == 0)
-        return "the end of a grant above it";
+        return "the end of a parent grant";
     /* The ID of a bulk revocation's barrier is the revision at which the bulk revocation started. */
-    return evidence->barrier < evidence->end_revision ? "a revocation of many" : "its own end";
+    return evidence->barrier < evidence->end_revision ? "a bulk revocation" : "the end of this grant";
 }
 
 static json_t *enforcement_json(const struct evidence *evidence)
@@ -557,7 +558,7 @@ static json_t *proof_json(const struct evidence_proof *proof)
                      (json_int_t)proof->signed_ms);
 }
 
-json_t *evidence_document(const struct evidence *evidence, const struct evidence_proof *proof, int64_t made_ms)
+json_t *evidence_document(const struct evidence *evidence, const struct evidence_proof *proof, int64_t generated_ms)
 {
     static void (*const all[])(struct checks *, const struct evidence *) = {
         check_request, check_policy,     check_decision,    check_access,    check_end,    check_sessions,
@@ -571,7 +572,7 @@ json_t *evidence_document(const struct evidence *evidence, const struct evidence
                              (json_int_t)evidence->uses_first_ms, "last_ms", (json_int_t)evidence->uses_last_ms);
     json_t *document =
         json_pack("{s:s, s:I, s:b, s:b, s:O, s:o, s:o, s:o, s:o, s:o, s:O, s:O, s:O, s:o, s:o, s:o}", "evidence",
-                  evidence->id, "made_ms", (json_int_t)made_ms, "complete", checks.complete, "not_ended",
+                  evidence->id, "generated_ms", (json_int_t)generated_ms, "complete", checks.complete, "not_ended",
                   checks.not_ended, "grant", evidence->grant, "policy", policy_json(evidence), "approvals",
                   approvals_json(evidence), "sessions", sessions_json(evidence), "uses", uses, "enforcement",
                   enforcement_json(evidence), "review", evidence->review == NULL ? json_null() : evidence->review,

@@ -102,7 +102,7 @@ static void add_sessions(struct layout *layout, const json_t *sessions)
                                            {"Session", "description"},
                                            {"Started", "started_ms", field_time},
                                            {"Ended", "ended_ms", format_session_end},
-                                           {"After the grant", "after_end_ms", format_overrun},
+                                           {"Outlived grant by", "after_end_ms", format_overrun},
                                            {"Result", "verdict"},
                                            {0}};
     layout_titled_table(layout, BLOCK_SECTION, "Sessions", sessions, columns);
@@ -221,7 +221,7 @@ static void add_spans(struct layout *layout, const json_t *document)
     const json_t *grant = audit_member(document, "grant");
     const int64_t approved_ms = audit_number(grant, "approved_ms"), activated_ms = audit_number(grant, "activated_ms");
     const int64_t ended_ms = audit_number(grant, "ended_ms");
-    const int64_t last_ms = ended_ms != 0 ? ended_ms : audit_number(document, "made_ms");
+    const int64_t last_ms = ended_ms != 0 ? ended_ms : audit_number(document, "generated_ms");
     size_t i;
     json_t *session;
     layout_add(layout, BLOCK_SPANS, "The phases of the grant");
@@ -321,7 +321,7 @@ static void add_verdict(struct layout *layout, const json_t *document)
     layout_add(layout, BLOCK_VERDICT, "The evidence is %scomplete.", is_complete ? "" : "not ")->style =
         is_complete ? "good" : "bad";
     json_array_foreach (audit_member(document, "checks"), i, check) {
-        const char *status = audit_text(check, "standing");
+        const char *status = audit_text(check, "status");
         if (strcmp(status, "PRESENT") != 0 && strcmp(status, "NOT_NEEDED") != 0)
             layout_cell(layout, "%s%s: %s", audit_text(check, "what"),
                         strcmp(status, "OPEN") == 0 ? " (in progress)" : "", audit_text(check, "detail"));
@@ -331,7 +331,7 @@ static void add_verdict(struct layout *layout, const json_t *document)
 static void add_checks(struct layout *layout, const json_t *document)
 {
     static const struct field columns[] = {
-        {"Check", "what"}, {"Status", "standing", format_status, style_of_status}, {"Detail", "detail"}, {0}};
+        {"Check", "what"}, {"Status", "status", format_status, style_of_status}, {"Detail", "detail"}, {0}};
     char advice[REASON_MESSAGE_SIZE];
     layout_titled_table(layout, BLOCK_SECTION, "Completeness checks", audit_member(document, "checks"), columns);
     if (json_is_true(audit_member(document, "not_ended")) &&
@@ -385,5 +385,5 @@ void evidence_layout(struct layout *layout, const json_t *document)
     add_receipts(layout, audit_member(document, "enforcement.receipts"));
     add_checks(layout, document);
     add_proof(layout, document);
-    layout_footer(layout, audit_number(document, "made_ms"), "See lapse-audit(5) for the limits of the proof.");
+    layout_footer(layout, audit_number(document, "generated_ms"), "See lapse-audit(5) for the limits of the proof.");
 }

@@ -25,17 +25,17 @@ bool call_may_go_on(const json_t *session)
 
 const char *tool_call_outcome(const json_t *session)
 {
-    return has_ended(session) ? "ended" : call_may_go_on(session) ? "asked to stop" : "";
+    return has_ended(session) ? "ended" : call_may_go_on(session) ? "cancellation requested" : "";
 }
 
 const char *call_detail(const json_t *session)
 {
     const char *record = audit_text(session, "record");
     return *record != '\0'                               ? record
-           : has_outcome(session, "TOOL_CALL_COMPLETED") ? "its result has arrived"
-           : has_outcome(session, "TOOL_CALL_KILLED")    ? "all processes of the server are dead"
-           : has_outcome(session, "TOOL_CALL_NOT_SENT")  ? "it never reached the server"
-           : call_may_go_on(session)                     ? "no result has arrived"
+           : has_outcome(session, "TOOL_CALL_COMPLETED") ? "the server returned a result"
+           : has_outcome(session, "TOOL_CALL_KILLED")    ? "all processes of the server have exited"
+           : has_outcome(session, "TOOL_CALL_NOT_SENT")  ? "the call was never sent to the server"
+           : call_may_go_on(session)                     ? "the server has not returned a result"
                                                          : "";
 }
 
@@ -51,7 +51,7 @@ const char *call_sum_text(const struct call_sum *sum, char text[CALL_SUM_SIZE])
 {
     int len = snprintf(text, CALL_SUM_SIZE, "%zu call%s ended", sum->ended, sum->ended == 1 ? " has" : "s have");
     if (sum->asked > 0)
-        (void)snprintf(text + len, CALL_SUM_SIZE - (size_t)len, ", %zu %s asked to stop and may go on", sum->asked,
-                       sum->asked == 1 ? "was" : "were");
+        (void)snprintf(text + len, CALL_SUM_SIZE - (size_t)len,
+                       ", %zu may still be running after a cancellation request", sum->asked);
     return text;
 }

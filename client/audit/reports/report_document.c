@@ -77,7 +77,7 @@ static json_t *activity_json(const struct grant_counts *counts, int64_t from_ms,
         for (size_t j = 0; j < counts->revoked.n; j++)
             revoked += counts->revoked.values[j] >= at && counts->revoked.values[j] < at + steps[i];
         json_array_append_new(array, json_pack("{s:I, s:I, s:I, s:I}", "from_ms", (json_int_t)at, "step_ms",
-                                               (json_int_t)steps[i], "began", began, "revoked", revoked));
+                                               (json_int_t)steps[i], "activated", began, "revoked", revoked));
     }
     return array;
 }
@@ -203,13 +203,13 @@ static json_t *values_of(const json_t *table)
     return array;
 }
 
-static json_t *period_json(const struct record_range *records, int64_t from_ms, int64_t to_ms, int64_t made_ms)
+static json_t *period_json(const struct record_range *records, int64_t from_ms, int64_t to_ms, int64_t generated_ms)
 {
     return json_pack("{s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:b, s:s}", "cluster", records->cluster, "from_ms",
-                     (json_int_t)from_ms, "to_ms", (json_int_t)to_ms, "made_ms", (json_int_t)made_ms, "records",
-                     (json_int_t)(records->last == 0 ? 0 : records->last + 1 - records->first), "first_revision",
-                     (json_int_t)records->first, "last_revision", (json_int_t)records->last, "from_start",
-                     records->first == 1, "proof", records->proof);
+                     (json_int_t)from_ms, "to_ms", (json_int_t)to_ms, "generated_ms", (json_int_t)generated_ms,
+                     "records", (json_int_t)(records->last == 0 ? 0 : records->last + 1 - records->first),
+                     "first_revision", (json_int_t)records->first, "last_revision", (json_int_t)records->last,
+                     "from_start", records->first == 1, "proof", records->proof);
 }
 
 /* Counts the sessions whose grant has no record. That is meaningful only if the records start at revision 1. */
@@ -222,7 +222,7 @@ static void count_ownerless(const struct report *report, json_t *counts, json_t 
         json_array_foreach (events, i, event) {
             if (strcmp(audit_text(event, "type"), "EVENT_SESSION_STARTED") == 0 &&
                 report_in_period(report, audit_number(event, "time_ms")))
-                report_odd_session(counts, odd_sessions, event, "without_owner", 0);
+                report_odd_session(counts, odd_sessions, event, "without_grant", 0);
         }
     }
 }
@@ -236,7 +236,7 @@ static json_t *unused_json(struct report *report, int64_t from_ms, int64_t to_ms
     return json_pack("{s:I, s:o}", "count", count, "findings", findings);
 }
 
-json_t *report_document(struct report *report, const struct record_range *records, int64_t made_ms)
+json_t *report_document(struct report *report, const struct record_range *records, int64_t generated_ms)
 {
     int64_t from_ms = report->from_ms > records->first_ms ? report->from_ms : records->first_ms;
     int64_t to_ms = report->to_ms == INT64_MAX ? records->until_ms + 1 : report->to_ms;
@@ -246,15 +246,15 @@ json_t *report_document(struct report *report, const struct record_range *record
         count_ownerless(report, all, odd_sessions);
     json_t *document = json_pack(
         "{s:o, s:o, s:o, s:o, s:{s:I, s:O}, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:O, s:O, s:o}",
-        "report", period_json(records, from_ms, to_ms, made_ms), "doors", report_doors_json(report, from_ms, to_ms),
-        "probes", report_probes_json(counts->probes), "counts", all, "in_force", "count", counts->n_in_force, "grants",
-        counts->in_force, "by_rule", rows_json(counts->by_rule, "in_force"), "by_resource",
-        rows_json(counts->by_resource, "in_force"), "durations",
+        "report", period_json(records, from_ms, to_ms, generated_ms), "probe_targets",
+        report_doors_json(report, from_ms, to_ms), "probes", report_probes_json(counts->probes), "counts", all,
+        "active", "count", counts->n_in_force, "grants", counts->in_force, "by_rule",
+        rows_json(counts->by_rule, "active"), "by_resource", rows_json(counts->by_resource, "active"), "durations",
         numbers_json(&counts->durations, duration_bounds, ARRAY_LEN(duration_bounds)), "evidence",
         report_evidence(report, counts, records->first), "revocation_to_last_point",
         numbers_json(&report->barriers, latency_bounds, ARRAY_LEN(latency_bounds)), "revocation_to_each_point",
         numbers_json(&report->receipts, latency_bounds, ARRAY_LEN(latency_bounds)), "activity",
-        activity_json(counts, from_ms, to_ms), "odd_sessions", odd_sessions, "standing",
+        activity_json(counts, from_ms, to_ms), "session_findings", odd_sessions, "standing",
         standing_json(report, counts, to_ms), "locks", values_of(report->locks), "reviews_open",
         values_of(report->reviews), "misused", report->misused, "offboarded", report->offboarded, "not_ended_at",
         values_of(report->not_ended));
@@ -263,7 +263,7 @@ json_t *report_document(struct report *report, const struct record_range *record
                         json_pack("{s:I, s:o, s:O}", "count", (json_int_t)json_object_size(report->exposures), "open",
                                   values_of(report->exposures), "attestations", report->attestations));
     json_object_set_new(document, "unused", unused_json(report, from_ms, to_ms));
-    json_object_set_new(document, "beside_lapse", report_standing_json(report, from_ms, to_ms));
+    json_object_set_new(document, "database_scans", report_standing_json(report, from_ms, to_ms));
     grant_counts_free(counts);
     return document;
 }

@@ -107,15 +107,15 @@ void report_count_probes(const struct report *report, json_t *probes, const stru
     json_t *entry = report_row_of(probes, key);
     if (json_object_size(entry) == 0)
         json_object_update_new(entry, json_pack("{s:s, s:s, s:{}, s:i, s:i, s:I}", "prober", grant->subject, "resource",
-                                                grant->resource, "actions", "grants", 0, "held_ms", 0, "more",
-                                                (json_int_t)-audit_number(tested, "rounds")));
+                                                grant->resource, "actions", "grants", 0, "duration_ms", 0,
+                                                "unreported_grants", (json_int_t)-audit_number(tested, "rounds")));
     json_object_set_new(audit_member(entry, "actions"), grant->own_actions, json_true());
     report_count_in(entry, "grants");
-    json_object_set_new(entry, "held_ms",
-                        json_integer(audit_number(entry, "held_ms") + report_end_of(grant) - grant->activated_ms));
+    json_object_set_new(entry, "duration_ms",
+                        json_integer(audit_number(entry, "duration_ms") + report_end_of(grant) - grant->activated_ms));
     if (grant->activated_ms > audit_number(tested, "first_ms") &&
         grant->activated_ms <= audit_number(tested, "last_ms"))
-        report_count_in(entry, "more");
+        report_count_in(entry, "unreported_grants");
 }
 
 /* Closes a stream of open_memstream(), and returns its content as a JSON string. */
@@ -138,15 +138,15 @@ static json_t *probe_summary(const json_t *probe)
     CHECK(out != NULL);
     fprintf(out, "%s had %" PRId64 " short grant%s, %s in total, to test %s", audit_text(probe, "prober"),
             audit_number(probe, "grants"), audit_plural(audit_number(probe, "grants")),
-            audit_duration(audit_number(probe, "held_ms"), held), audit_text(probe, "resource"));
+            audit_duration(audit_number(probe, "duration_ms"), held), audit_text(probe, "resource"));
     json_object_foreach (audit_member(probe, "actions"), action, value) {
         fprintf(out, "%s%s", before, action);
         before = ", ";
     }
     /* Allow one extra grant, for the round that was in progress when the last report was written. */
-    if (audit_number(probe, "more") > 1)
+    if (audit_number(probe, "unreported_grants") > 1)
         fprintf(out, "; %" PRId64 " MORE than it has reported: check whether its certificate is compromised",
-                audit_number(probe, "more"));
+                audit_number(probe, "unreported_grants"));
     return finish_string(out, &text);
 }
 
@@ -167,14 +167,14 @@ json_t *report_probes_json(json_t *probes)
 static const char *verdict_of(const json_t *target, int64_t end_ms)
 {
     if (audit_number(target, "violations") > 0)
-        return "BROKEN";
+        return "ACCESS_AFTER_REVOCATION";
     if (audit_number(target, "bypasses") > 0)
-        return "OPEN";
+        return "ACCESS_WITHOUT_GRANT";
     if (audit_number(target, "leftovers") > 0)
-        return "LEFT";
+        return "NOT_TERMINATED";
     if (end_ms - audit_number(target, "tested_ms") > REPORT_DOOR_SILENT_MS)
-        return "SILENT";
-    return audit_number(target, "unknown") > 0 ? "UNKNOWN" : "CLOSED";
+        return "STALE";
+    return audit_number(target, "unknown") > 0 ? "INCONCLUSIVE" : "ENFORCED";
 }
 
 /* Returns a summary of a target: its faults, the number of rounds, and the longest time until access was denied. */
@@ -182,9 +182,9 @@ static json_t *target_summary(const json_t *target, const char *verdict)
 {
     static const struct {
         const char *number, *words;
-    } faults[] = {{"violations", "BROKEN PROMISE (%" PRId64 "): let in after access was over; "},
-                  {"bypasses", "OPENS WITHOUT A GRANT (%" PRId64 "); "},
-                  {"leftovers", "LEFT RUNNING after access was over (%" PRId64 "); "}};
+    } faults[] = {{"violations", "ACCESS AFTER REVOCATION OR EXPIRY (%" PRId64 "); "},
+                  {"bypasses", "ACCESS WITHOUT A GRANT (%" PRId64 "); "},
+                  {"leftovers", "STILL RUNNING after revocation or expiry (%" PRId64 "); "}};
     const int64_t revoked_ms = audit_number(target, "revoked_ms_max"),
                   expired_ms = audit_number(target, "expired_ms_max");
     char *text = NULL, clock[AUDIT_CLOCK_SIZE];
@@ -198,21 +198,22 @@ static json_t *target_summary(const json_t *target, const char *verdict)
             fprintf(out, faults[i].words, n);
         has_fault |= n > 0;
     }
-    if (strcmp(verdict, "SILENT") == 0)
+    if (strcmp(verdict, "STALE") == 0)
         fprintf(out, "NOT TESTED since %s; ", audit_clock(audit_number(target, "tested_ms"), clock));
     const int64_t rounds = audit_number(target, "rounds");
     fprintf(out, "tested %" PRId64 " time%s", rounds, rounds == 1 ? "" : "s");
     if (revoked_ms > 0 || expired_ms > 0)
-        fprintf(out, ", %sclosed within %s", has_fault ? "otherwise " : "",
+        fprintf(out, ", %saccess ended within %s", has_fault ? "otherwise " : "",
                 audit_duration(revoked_ms > expired_ms ? revoked_ms : expired_ms, clock));
     if (audit_number(target, "unknown") > 0)
-        fprintf(out, ", %" PRId64 " not known", audit_number(target, "unknown"));
+        fprintf(out, ", %" PRId64 " inconclusive", audit_number(target, "unknown"));
     return finish_string(out, &text);
 }
 
 json_t *report_doors_json(const struct report *report, int64_t from_ms, int64_t end_ms)
 {
-    static const char *const verdicts[] = {"BROKEN", "OPEN", "LEFT", "SILENT", "UNKNOWN", "CLOSED"};
+    static const char *const verdicts[] = {
+        "ACCESS_AFTER_REVOCATION", "ACCESS_WITHOUT_GRANT", "NOT_TERMINATED", "STALE", "INCONCLUSIVE", "ENFORCED"};
     json_t *array = json_array(), *target;
     const char *key;
     for (size_t i = 0; i < ARRAY_LEN(verdicts); i++)

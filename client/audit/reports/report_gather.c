@@ -425,7 +425,7 @@ static void handle_event(struct report *report, const json_t *event)
         json_t *binding = json_object_get(report->roles, audit_text(roles, "member"));
         if (audit_member(event, "role_expiry") != NULL && audit_member(event, "role_expiry.ended") == NULL) {
             binding = json_copy(binding);
-            json_object_set(binding, "term", audit_member(event, "role_expiry"));
+            json_object_set(binding, "expiry", audit_member(event, "role_expiry"));
             json_object_set_new(report->roles, audit_text(roles, "member"), binding);
         }
     } else if (lock != NULL) {

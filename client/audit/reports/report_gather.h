@@ -47,7 +47,7 @@ struct unused *report_unused(struct report *report);
 /* Returns the revision of a malformed record, or 0 if there was none. */
 uint64_t report_malformed(const struct report *report);
 /* Returns the document as a new object. `records` is the whole range that was searched, including skipped records. */
-json_t *report_document(struct report *report, const struct record_range *records, int64_t made_ms);
+json_t *report_document(struct report *report, const struct record_range *records, int64_t generated_ms);
 
 /* Returns the smallest of the `n` sorted values that at least `percent` percent of them do not exceed, or 0 if `n` is
  * 0. */

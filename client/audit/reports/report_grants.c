@@ -52,7 +52,7 @@ static void count_request(struct grant_counts *counts, struct counted *counted)
         const char *name;
     } marks[] = {{true, "requested"},
                  {grant->automatic, "automatic"},
-                 {grant->held, "held"},
+                 {grant->held, "manual_approval"},
                  {grant->break_glass, "break_glass"},
                  {!grant->has_ticket, "without_ticket"}};
     if (!in_period(counts, grant->requested_ms))
@@ -127,7 +127,7 @@ static void count_in_force(struct grant_counts *counts, struct counted *counted)
     int64_t ended_ms = report_end_of(grant);
     if (grant->activated_ms == 0 || grant->activated_ms >= counts->to_ms || ended_ms <= counts->from_ms)
         return;
-    count_in_rows(counts, counted, "in_force");
+    count_in_rows(counts, counted, "active");
     if (counts->n_in_force++ < REPORT_LIST)
         json_array_append_new(counts->in_force,
                               json_pack("{s:s, s:s, s:s, s:I, s:I, s:b}", "grant", grant->id, "subject", grant->subject,

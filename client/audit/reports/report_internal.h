@@ -96,7 +96,7 @@ json_t *report_row_of(json_t *rows, const char *key);
 struct grant_counts {
     int64_t from_ms, to_ms; /* The period, limited to the available records. */
     json_t *counts;         /* Counters such as "requested" and "expired". */
-    /* Map "policy / rule" and resources to counters: {"in_force": 3, "requested": 1, ...}. */
+    /* Map "policy / rule" and resources to counters: {"active": 3, "requested": 1, ...}. */
     json_t *by_rule, *by_resource;
     json_t *probes;   /* See report_count_probes. */
     json_t *renewals; /* Maps "subject resource" to {"ended_ms", "chain", "longest"}. */

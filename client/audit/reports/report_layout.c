@@ -45,7 +45,7 @@ static void add_probes(struct layout *layout, const json_t *document)
                                            {0}};
     size_t i;
     json_t *probe;
-    if (!layout_titled_table(layout, BLOCK_SECTION, "Probe results", audit_member(document, "doors"), columns))
+    if (!layout_titled_table(layout, BLOCK_SECTION, "Probe results", audit_member(document, "probe_targets"), columns))
         return;
     json_array_foreach (audit_member(document, "probes"), i, probe)
         layout_add(layout, BLOCK_PARAGRAPH, "%s", audit_text(probe, "summary"));
@@ -105,14 +105,14 @@ static void add_activity(struct layout *layout, const json_t *buckets)
         /* The label is the "MM-DD" or the "hh:mm" of the timestamp. */
         const size_t offset = audit_number(bucket, "step_ms") >= DAY_MS ? 5 : 11;
         const char *time = audit_clock(audit_number(bucket, "from_ms"), clock);
-        layout_cell(layout, "%.5s", strlen(time) > offset ? time + offset : "")->to = audit_number(bucket, "began");
+        layout_cell(layout, "%.5s", strlen(time) > offset ? time + offset : "")->to = audit_number(bucket, "activated");
     }
 }
 
 static void add_breakdown(struct layout *layout, const char *title, const char *key, const json_t *rows)
 {
     const struct field columns[] = {{key, "name"},
-                                    {"Active", "in_force", field_number},
+                                    {"Active", "active", field_number},
                                     {"Requested", "requested", field_number},
                                     {"Activated", "activated", field_number},
                                     {"Ended", "ended", field_number},
@@ -124,7 +124,7 @@ static void add_grants(struct layout *layout, const json_t *document)
 {
     static const struct field counts[] = {{"Requested", "requested", field_number},
                                           {"Approved automatically", "automatic", field_number},
-                                          {"Sent to manual approval", "held", field_number},
+                                          {"Sent to manual approval", "manual_approval", field_number},
                                           {"Denied", "denied", field_number},
                                           {"Timed out without a decision", "timed_out", field_number},
                                           {"Cancelled", "cancelled", field_number},
@@ -205,14 +205,14 @@ static char *format_session_finding(const json_t *session, const char *path)
     if (strcmp(finding, "outlived_grant") == 0)
         return field_printf("outlived its grant by %s",
                             audit_duration(audit_number(session, "after_end_ms"), duration));
-    return mem_strdup(strcmp(finding, "without_owner") == 0 ? "its grant is not recorded" : "its grant has no reason");
+    return mem_strdup(strcmp(finding, "without_grant") == 0 ? "its grant is not recorded" : "its grant has no reason");
 }
 
 static void add_sessions(struct layout *layout, const json_t *document)
 {
     static const struct field counts[] = {
         {"Total", "sessions", field_number},
-        {"Without a recorded grant", "without_owner", field_number},
+        {"Without a recorded grant", "without_grant", field_number},
         {"Without a reason", "without_reason", field_number},
         {"Outlived the grant and the time allowed for termination", "outlived_grant", field_number},
         {0}};
@@ -224,7 +224,7 @@ static void add_sessions(struct layout *layout, const json_t *document)
                                            {0}};
     layout_add(layout, BLOCK_SECTION, "Sessions");
     layout_facts(layout, audit_member(document, "counts"), counts);
-    layout_table(layout, audit_member(document, "odd_sessions"), columns);
+    layout_table(layout, audit_member(document, "session_findings"), columns);
 }
 
 /* --- Standing access ---------------------------------------------------------------------------------------------- */
@@ -232,18 +232,18 @@ static void add_sessions(struct layout *layout, const json_t *document)
 static char *format_role_note(const json_t *binding, const char *path)
 {
     (void)path;
-    return mem_strdup(audit_number(binding, "term.kept_until_ms") != 0 ? "EXPIRED, but retained to prevent a lockout"
-                      : json_is_true(audit_member(binding, "wide"))    ? "matches many principals"
-                                                                       : "");
+    return mem_strdup(audit_number(binding, "expiry.kept_until_ms") != 0 ? "EXPIRED, but retained to prevent a lockout"
+                      : json_is_true(audit_member(binding, "wide"))      ? "matches many principals"
+                                                                         : "");
 }
 
 static void add_standing_access(struct layout *layout, const json_t *document)
 {
     static const struct field roles[] = {{"Member", "member"},
                                          {"Roles", "roles", field_list},
-                                         {"Expiring roles", "term.roles", field_list},
-                                         {"Owner", "term.owner"},
-                                         {"Expires", "term.expires_ms", field_time},
+                                         {"Expiring roles", "expiry.roles", field_list},
+                                         {"Owner", "expiry.owner"},
+                                         {"Expires", "expiry.expires_ms", field_time},
                                          {"Note", "", format_role_note},
                                          {0}};
     static const struct field eligibility[] = {{"Name", "name"},
@@ -297,7 +297,7 @@ static void add_databases(struct layout *layout, const json_t *databases)
 {
     static const struct field facts[] = {{"Result", "summary"},
                                          {"Reported by", "reported_by"},
-                                         {"Removed in the period", "gone_count", field_number},
+                                         {"Removed in the period", "removed_count", field_number},
                                          {0}};
     static const struct field removed[] = {{"Kind", "kind"},
                                            {"Account", "account"},
@@ -314,14 +314,15 @@ static void add_databases(struct layout *layout, const json_t *databases)
             ? "Unknown: no proxy or provisioner has reported a database scan."
             : "Databases do not record when a privilege was granted. \"First seen\" is when a scan first found it.");
     json_array_foreach (databases, i, database) {
-        const json_t *gone = audit_member(database, "gone");
+        const json_t *gone = audit_member(database, "removed");
         layout_add(layout, BLOCK_SUBSECTION, "%s", audit_text(database, "resource"));
         layout_facts(layout, database, facts);
         add_database_findings(layout, database, false);
         add_database_findings(layout, database, true);
         if (json_array_size(gone) > 0)
             layout_add(layout, BLOCK_PARAGRAPH, "Removed in the period%s:",
-                       audit_number(database, "gone_count") > (int64_t)json_array_size(gone) ? " (partial list)" : "");
+                       audit_number(database, "removed_count") > (int64_t)json_array_size(gone) ? " (partial list)"
+                                                                                                : "");
         layout_table(layout, gone, removed);
     }
 }
@@ -381,13 +382,13 @@ void report_layout(struct layout *layout, const json_t *document)
                   (size_t)audit_number(document, "unused.count"));
     add_probes(layout, document);
     add_exposures(layout, document);
-    add_active_grants(layout, audit_member(document, "in_force"));
+    add_active_grants(layout, audit_member(document, "active"));
     add_grants(layout, document);
     add_revocations(layout, document);
     add_evidence(layout, audit_member(document, "evidence"));
     add_sessions(layout, document);
     add_standing_access(layout, document);
-    add_databases(layout, audit_member(document, "beside_lapse"));
+    add_databases(layout, audit_member(document, "database_scans"));
     add_exceptions(layout, document);
-    layout_footer(layout, audit_number(report, "made_ms"), "");
+    layout_footer(layout, audit_number(report, "generated_ms"), "");
 }

@@ -87,21 +87,21 @@ static json_t *sort_findings(json_t *findings)
     return array;
 }
 
-/* Returns the state of a scan: "COMPLETE", "INCOMPLETE" or "SILENT". Unless it is complete, writes the reason to
+/* Returns the state of a scan: "COMPLETE", "INCOMPLETE" or "STALE". Unless it is complete, writes the reason to
  * `why`. */
 static const char *classify_scan(const json_t *scan, size_t n_known, int64_t end_ms, char *why, size_t size)
 {
     char clock[AUDIT_CLOCK_SIZE];
     if (end_ms - audit_number(scan, "reported_ms") > 2 * audit_number(scan, "interval_ms")) {
-        snprintf(why, size, "nothing has been reported since %s",
+        snprintf(why, size, "no scan has been reported since %s",
                  audit_clock(audit_number(scan, "reported_ms"), clock));
-        return "SILENT";
+        return "STALE";
     }
     snprintf(why, size, "%s",
              *audit_text(scan, "problem") != '\0'       ? audit_text(scan, "problem")
-             : json_is_true(audit_member(scan, "more")) ? "only a part of the changes has been reported"
+             : json_is_true(audit_member(scan, "more")) ? "the scan has reported only some of its changes"
              : audit_number(scan, "findings") != (int64_t)n_known
-                 ? "some findings were reported before the first of these records"
+                 ? "some findings are older than the first available audit record"
                  : "");
     return *why == '\0' ? "COMPLETE" : "INCOMPLETE";
 }
@@ -119,15 +119,16 @@ static json_t *database_json(const json_t *entry, int64_t end_ms)
     const int64_t complete_ms = audit_number(scan, "complete_ms");
     json_t *summary =
         *why == '\0'
-            ? json_sprintf("%zu found, and %zu expected; reported %s", n, n_expected, audit_clock(complete_ms, clock))
-            : json_sprintf("NOT KNOWN: %s. Listed so far: %zu, and %zu expected; last complete: %s", why, n, n_expected,
-                           complete_ms == 0 ? "never" : audit_clock(complete_ms, clock));
+            ? json_sprintf("%zu unexpected, %zu expected; scanned at %s", n, n_expected,
+                           audit_clock(complete_ms, clock))
+            : json_sprintf("UNKNOWN: %s. Findings so far: %zu unexpected, %zu expected; last complete scan: %s", why, n,
+                           n_expected, complete_ms == 0 ? "never" : audit_clock(complete_ms, clock));
     return json_pack("{s:s, s:s, s:s, s:s, s:s, s:o?, s:I, s:I, s:I, s:I, s:o, s:I, s:o}", "resource",
                      audit_text(scan, "resource"), "database", audit_text(scan, "database"), "program",
                      audit_text(scan, "program"), "reported_by", audit_text(scan, "reported_by"), "state", state,
                      "summary", summary, "reported_ms", (json_int_t)audit_number(scan, "reported_ms"), "complete_ms",
                      (json_int_t)complete_ms, "found", (json_int_t)n, "expected", (json_int_t)n_expected, "findings",
-                     findings, "gone_count", (json_int_t)audit_number(entry, "n_gone"), "gone",
+                     findings, "removed_count", (json_int_t)audit_number(entry, "n_gone"), "removed",
                      sort_findings(audit_member(entry, "gone")));
 }
 

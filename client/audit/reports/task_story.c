@@ -50,7 +50,7 @@ uint64_t task_story_first(const struct task_story *story)
 /* --- Collecting --------------------------------------------------------------------------------------------------- */
 
 /* Appends an entry to `refused`. `about` is a refusal or a grant, and `what` is "refused" or
- * "held". */
+ * "manual_approval". */
 static void note_refused(struct task_story *story, const json_t *event, const json_t *about, const char *what,
                          const char *reason)
 {
@@ -71,7 +71,7 @@ static void handle_task(struct task_story *story, const struct lapse_audit_recor
     json_decref(story->task);
     story->task = json_deep_copy(task);
     if (strcmp(type, "EVENT_TASK_STARTED") == 0) {
-        snprintf(title, sizeof title, "The task of %s began", audit_text(task, "agent"));
+        snprintf(title, sizeof title, "The task of %s started", audit_text(task, "agent"));
         entry = evidence_entry(record, event, "request", title, audit_text(task, "description"));
     } else if (strcmp(type, "EVENT_TASK_ENDED") == 0) {
         snprintf(title, sizeof title, "The task ended: %s%s%s", audit_word(task, "state"), *by == '\0' ? "" : " by ",
@@ -122,7 +122,7 @@ static void handle_grant(const struct evidence *first, const struct lapse_audit_
         if (strcmp(id, task_id) != 0 && find_grant(story, id) == NULL)
             add_grant(first, id);
         if (json_is_true(audit_member(grant, "needs_manual_approval")))
-            note_refused(story, event, grant, "held",
+            note_refused(story, event, grant, "manual_approval",
                          *audit_text(grant, "manual_approval_reason") != '\0'
                              ? audit_text(grant, "manual_approval_reason")
                              : "the subject has made many requests recently");
@@ -177,7 +177,7 @@ static void add_check(struct joining *joining, const char *what, const char *sta
     /* The check of the chain stays last. */
     json_array_insert_new(
         checks, json_array_size(checks) - 1,
-        json_pack("{s:s, s:s, s:o}", "what", what, "standing", standing, "detail", audit_cut_text(detail)));
+        json_pack("{s:s, s:s, s:o}", "what", what, "status", standing, "detail", audit_cut_text(detail)));
     joining->complete = joining->complete && strcmp(standing, "MISSING") != 0 && strcmp(standing, "OPEN") != 0;
 }
 
@@ -241,7 +241,7 @@ static void join_checks(struct joining *joining, const json_t *of_grant)
     joining->complete = joining->complete && json_is_true(audit_member(of_grant, "complete"));
     joining->not_ended = joining->not_ended || json_is_true(audit_member(of_grant, "not_ended"));
     json_array_foreach (audit_member(of_grant, "checks"), i, check) {
-        const char *standing = audit_text(check, "standing"), *what = audit_text(check, "what");
+        const char *standing = audit_text(check, "status"), *what = audit_text(check, "what");
         if ((strcmp(standing, "PRESENT") == 0 && strcmp(what, "Enforcement") != 0) ||
             strcmp(standing, "NOT_NEEDED") == 0 || strcmp(what, "Calls") == 0 ||
             (is_live && strcmp(standing, "OPEN") == 0) || is_duplicate(joining, check) ||
@@ -258,7 +258,7 @@ static void begin_checks(struct joining *joining)
     json_t *checks = audit_member(joining->document, "checks");
     for (size_t i = json_array_size(checks); i-- > 0;) {
         const json_t *check = json_array_get(checks, i);
-        if (strcmp(audit_text(check, "standing"), "NOT_NEEDED") == 0 || strcmp(audit_text(check, "what"), "Calls") == 0)
+        if (strcmp(audit_text(check, "status"), "NOT_NEEDED") == 0 || strcmp(audit_text(check, "what"), "Calls") == 0)
             json_array_remove(checks, i);
         else
             (void)is_duplicate(joining, check);
@@ -320,7 +320,7 @@ void task_story_extend(const struct task_story *story, const struct evidence_pro
     begin_checks(&joining);
     join_grant(&joining, document);
     for (size_t i = 0; i < story->n; i++) {
-        json_t *of_grant = evidence_document(story->grants[i], proof, audit_number(document, "made_ms"));
+        json_t *of_grant = evidence_document(story->grants[i], proof, audit_number(document, "generated_ms"));
         join_grant(&joining, of_grant);
         join_checks(&joining, of_grant);
         /* The first grant may have ended long before the task. */

@@ -307,7 +307,7 @@ static const struct kind kinds[] = {
      describe_issuer,
      restore_issuer},
     {"account ", "account", "name", "EVENT_ACCOUNT_REMOVED", {"person"}, describe_account, restore_account},
-    {"own domains", "domains", NULL, "", {NULL}, describe_domains, restore_domains}};
+    {"local domains", "domains", NULL, "", {NULL}, describe_domains, restore_domains}};
 
 struct undo *undo_new(const json_t *actors, int64_t from_ms, int64_t to_ms)
 {

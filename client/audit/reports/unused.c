@@ -10,7 +10,7 @@
 #include "proto/policy/eligibility.h"
 #include "proto/policy/power.h"
 
-enum verdict { NEVER_USED, NEVER_ASKED, NO_USE_ON_RECORD, USED };
+enum verdict { NEVER_USED, NEVER_REQUESTED, NO_USE_ON_RECORD, USED };
 
 /* The data that is kept for one grant. There may be a million grants. */
 struct known_grant {
@@ -205,7 +205,7 @@ struct findings {
 /* Appends a finding, and takes ownership of `json`. */
 static void add_finding(struct findings *findings, enum verdict verdict, bool is_active, json_t *json)
 {
-    static const char *const names[] = {"NEVER_USED", "NEVER_ASKED", "NO_USE_ON_RECORD", "USED"};
+    static const char *const names[] = {"NEVER_USED", "NEVER_REQUESTED", "NO_USE_ON_RECORD", "USED"};
     CHECK(json != NULL);
     json_object_set_new(json, "finding", json_string(names[verdict]));
     ARRAY_GROW(findings->all, findings->n, findings->capacity);
@@ -320,9 +320,9 @@ static enum verdict classify_eligibility(const struct unused *unused, const stru
     const bool has_all = unused->is_listed ? e->requests >= e->it.uses : unused->basis_since_ms <= e->it.put_ms;
     const enum verdict verdict = e->verdicts[USED] > 0                       ? USED
                                  : !has_all || e->verdicts[NO_USE_ON_RECORD] ? NO_USE_ON_RECORD
-                                 : e->requests == 0                          ? NEVER_ASKED
+                                 : e->requests == 0                          ? NEVER_REQUESTED
                                                                              : NEVER_USED;
-    if (verdict == NEVER_ASKED)
+    if (verdict == NEVER_REQUESTED)
         snprintf(detail, size, "never requested since it was set at %s", audit_clock(e->it.put_ms, clock));
     else if (verdict == USED)
         snprintf(detail, size, "grants that were used: %" PRIu64 " of %" PRIu64, e->verdicts[USED], e->grants);

@@ -8,7 +8,7 @@
  * "who", "what", "number" (of grants) and "detail". The findings are in this order:
  *
  *   NEVER_USED          proven, because every point in scope has reported; grants come first, active ones on top
- *   NEVER_ASKED         an eligibility that no request has needed
+ *   NEVER_REQUESTED         an eligibility that no request has needed
  *   NO_USE_ON_RECORD    a point may have admitted a use without recording it; "detail" names the point
  *   USED                only for eligibilities, and only in a campaign's list
  */

@@ -109,7 +109,7 @@ void use_gaps_add_event(struct use_gaps *gaps, const struct lapse_event *event)
     } else if (event->type == LAPSE_EVENT_POINT_REGISTERED && !gaps->is_listed) {
         put_point(gaps, &event->point, 0);
     } else if (event->type == LAPSE_EVENT_EPOCH_STARTED) {
-        begin_at(gaps, event->time_ms, "the cluster was restored since it began");
+        begin_at(gaps, event->time_ms, "the cluster was restored after the grant was activated");
     } else if (event->type == LAPSE_EVENT_INITIALIZED && !gaps->is_listed) {
         gaps->has_all = true;
     }
@@ -119,7 +119,7 @@ void use_gaps_listed(struct use_gaps *gaps, int64_t since_ms, int64_t now_ms)
 {
     gaps->has_all = gaps->is_listed = true;
     gaps->until_ms = now_ms;
-    begin_at(gaps, since_ms, "it began before the oldest record");
+    begin_at(gaps, since_ms, "the grant was activated before the oldest record");
 }
 
 /* --- Queries ------------------------------------------------------------------------------------------------------ */
@@ -155,12 +155,12 @@ static const char *describe_gap(const struct point_usage *point_usage, int64_t f
     if (point_usage->registered_ms > to_ms || (point_usage->ended_ms != 0 && point_usage->ended_ms < from_ms))
         return NULL;
     if (point_usage->lost_ms >= from_ms)
-        return "has dropped uses";
+        return "has dropped usage records";
     if (point_usage->is_complete || point_usage->through_ms >= to_ms)
         return NULL;
     if (point_usage->through_ms == 0)
         return "has not declared that it reports all use";
-    return point_usage->ended_ms != 0 ? "ended without its last report" : NULL;
+    return point_usage->ended_ms != 0 ? "stopped without sending its last usage report" : NULL;
 }
 
 int64_t use_gaps_known_until(struct use_gaps *gaps, const struct use_span *span, char why[USE_WHY_SIZE])
@@ -168,7 +168,7 @@ int64_t use_gaps_known_until(struct use_gaps *gaps, const struct use_span *span,
     char clock[AUDIT_CLOCK_SIZE];
     const char *lack = power_role_of(slice_str(span->resource)) != 0
                            ? "no enforcement point reports the use of a Lapse role"
-                       : !gaps->has_all                      ? "the enforcement points are not all known here"
+                       : !gaps->has_all ? "the list of enforcement points is incomplete in these records"
                        : span->activated_ms < gaps->since_ms ? gaps->before
                                                              : NULL;
     if (lack != NULL) {

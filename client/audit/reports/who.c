@@ -277,26 +277,26 @@ static json_t *missing_of(const struct who *who, const struct record_range *reco
     audit_clock(records->first_ms, first);
     audit_clock(records->until_ms, until);
     if (records->first > 1 && records->first_ms > who->from_ms)
-        json_array_append_new(missing, json_sprintf("access that ended before %s: these records begin then", first));
+        json_array_append_new(missing, json_sprintf("access that ended before %s, when these records start", first));
     if (records->first > 1 && !who->knows_live && records->first_ms > who->from_ms - LIMIT_DURATION_MS_MAX &&
         records->until_ms - records->first_ms < LIMIT_DURATION_MS_MAX)
         json_array_append_new(missing,
-                              json_sprintf("access that began before %s and had not ended by %s", first, until));
+                              json_sprintf("access that started before %s and had not ended by %s", first, until));
     if (who->to_ms != INT64_MAX && records->until_ms < who->to_ms)
-        json_array_append_new(missing, json_sprintf("access that began after %s: these records end then", until));
+        json_array_append_new(missing, json_sprintf("access that started after %s, when these records end", until));
     return missing;
 }
 
-json_t *who_document(const struct who *who, const struct record_range *records, int64_t made_ms)
+json_t *who_document(const struct who *who, const struct record_range *records, int64_t generated_ms)
 {
     json_int_t subjects = 0;
     json_t *access = all_access(who, &subjects);
     json_t *document = json_pack(
         "{s:{s:s, s:I, s:I, s:I, s:s, s:s, s:I, s:I}, s:o, s:I, s:o}", "who", "resource", who->resource, "from_ms",
         (json_int_t)who->from_ms, "to_ms", (json_int_t)(who->to_ms == INT64_MAX ? records->until_ms : who->to_ms),
-        "made_ms", (json_int_t)made_ms, "cluster", records->cluster, "proof", records->proof, "first_revision",
-        (json_int_t)records->first, "last_revision", (json_int_t)records->last, "missing", missing_of(who, records),
-        "subjects", subjects, "access", access);
+        "generated_ms", (json_int_t)generated_ms, "cluster", records->cluster, "proof", records->proof,
+        "first_revision", (json_int_t)records->first, "last_revision", (json_int_t)records->last, "missing",
+        missing_of(who, records), "subjects", subjects, "access", access);
     CHECK(document != NULL);
     return document;
 }

@@ -32,7 +32,7 @@ json_t *who_grants(const struct who *who);
 uint64_t who_first(const struct who *who);
 
 /* Returns the document as a new object. Its member "missing" describes access that the records cannot show. */
-json_t *who_document(const struct who *who, const struct record_range *records, int64_t made_ms);
+json_t *who_document(const struct who *who, const struct record_range *records, int64_t generated_ms);
 
 /* Lays out a result of who_document. It is a layout_builder. */
 void who_layout(struct layout *layout, const json_t *document);

@@ -120,5 +120,5 @@ void who_layout(struct layout *layout, const json_t *document)
                    audit_plural(subjects), grants, audit_plural(grants));
     json_array_foreach (audit_member(document, "access"), i, item)
         add_access(layout, item);
-    layout_footer(layout, audit_number(query, "made_ms"), "");
+    layout_footer(layout, audit_number(query, "generated_ms"), "");
 }

@@ -104,7 +104,7 @@ static void print_record(void *arg, const struct lapse_audit_record *record)
         fputc('\n', cli->out);
         json_decref(event);
     } else {
-        fprintf(cli->out, "%8" PRIu64 "  %s  %-21s ", record->revision,
+        fprintf(cli->out, "%8" PRIu64 "  %-24s  %-21s ", record->revision,
                 audit_clock(audit_number(event, "time_ms"), clock), type_of(event, number));
         output_text(cli->out, *audit_text(event, "actor") == '\0' ? "(clock)" : audit_text(event, "actor"));
         print_about(cli->out, event);

@@ -54,6 +54,6 @@ EXAMPLES(campaign_show_examples) = {
     {"what is left to decide; what nobody has used comes first", "lapse campaign show 2026-q1", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_campaign_show = {
     "campaign show", "NAME", 1, 1, "show what a campaign still waits for, the unused first",
-    "Lists the eligibility in its scope that nobody has certified since it began: first what was asked for and never used (NEVER_USED), then what was never asked for (NEVER_ASKED), what has no use on record (NO_USE_ON_RECORD), and what was used (USED). Needs the role operator or auditor.",
+    "Lists the eligibility in its scope that nobody has certified since it began: first what was asked for and never used (NEVER_USED), then what was never asked for (NEVER_REQUESTED), what has no use on record (NO_USE_ON_RECORD), and what was used (USED). Needs the role operator or auditor.",
     campaign_show_flags, campaign_show_examples, cmd_campaign_show, true, .reads = true};
 /* clang-format on */

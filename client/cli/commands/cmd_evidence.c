@@ -212,7 +212,7 @@ static int exit_code_of(const json_t *document)
     size_t i;
     json_t *check;
     json_array_foreach (audit_member(document, "checks"), i, check)
-        if (strcmp(audit_text(check, "standing"), "MISSING") == 0 || strcmp(audit_text(check, "standing"), "OPEN") == 0)
+        if (strcmp(audit_text(check, "status"), "MISSING") == 0 || strcmp(audit_text(check, "status"), "OPEN") == 0)
             return CLI_CONFLICT;
     return json_is_true(audit_member(document, "not_ended"))  ? CLI_NOT_ENDED
            : json_is_true(audit_member(document, "complete")) ? CLI_OK

@@ -34,8 +34,8 @@ struct reporting {
 /* Returns whether a probe found a violation. Probe targets with a violation are listed first. */
 static bool has_probe_violation(const json_t *document)
 {
-    static const char *const faults[] = {"BROKEN", "OPEN", "LEFT"};
-    const char *verdict = audit_text(json_array_get(audit_member(document, "doors"), 0), "verdict");
+    static const char *const faults[] = {"ACCESS_AFTER_REVOCATION", "ACCESS_WITHOUT_GRANT", "NOT_TERMINATED"};
+    const char *verdict = audit_text(json_array_get(audit_member(document, "probe_targets"), 0), "verdict");
     return strcmp(verdict, faults[0]) == 0 || strcmp(verdict, faults[1]) == 0 || strcmp(verdict, faults[2]) == 0;
 }
 

@@ -27,7 +27,8 @@
 #define TIMER_SLACK_MS 2          /* Allowance for rounding. */
 #define LONG_LEASE_MS 5000        /* Longer leases use a longer keepalive interval. */
 
-_Static_assert(LAPSE_GUARD_HEAD_MAX == LIMIT_SIGNED_HEAD, "what is told can be kept");
+_Static_assert(LAPSE_GUARD_HEAD_MAX == LIMIT_SIGNED_HEAD,
+               "the public and internal limits of a signed head must be equal");
 
 void guard_wake(struct lapse_guard *guard)
 {
@@ -464,7 +465,7 @@ static void run_reload(struct client_task *task)
     if (guard->closing)
         return;
     link_renew(guard->client->link);
-    guard_stream_leave(guard, "the certificate is read anew");
+    guard_stream_leave(guard, "the certificate was reloaded");
     guard->pending.not_before_ms = 0;
     client_look(guard->client);
 }
@@ -525,11 +526,12 @@ static lapse_result copy_termination_options(struct guard_settings *settings, co
             "max_stale_ms must be at most %u, and 0 with terminate_when_stale or LAPSE_TERMINATION_ALWAYS",
             LIMIT_MAX_STALE_MS);
     if (options->pause_ms > LIMIT_POINT_PAUSE_MS)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "pause_ms: at most %u", LIMIT_POINT_PAUSE_MS);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "pause_ms must be at most %u", LIMIT_POINT_PAUSE_MS);
     if (always && settings->terminate_timeout_ms > LIMIT_POINT_END_MS)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "terminate_timeout_ms: at most %u, since revocations wait for it when this point is silent",
-                          LIMIT_POINT_END_MS);
+        return lapse_fail(
+            error, LAPSE_INVALID_ARGUMENT,
+            "terminate_timeout_ms must be at most %u, because revocations wait that long if this point is unresponsive",
+            LIMIT_POINT_END_MS);
     return lapse_ok();
 }
 
@@ -539,10 +541,11 @@ static lapse_result copy_options(struct guard_settings *settings, const struct l
     const struct slice id = slice_str(options->id), address = slice_str(options->address);
     const struct slice advisory = slice_str(options->advisory);
     if (id.len == 0 || !slice_to_cstr(id, settings->id, sizeof settings->id))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "id: 1 to %d bytes, for example edge-eu-1", LIMIT_POINT_ID);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "id must have 1 to %d bytes, for example edge-eu-1",
+                          LIMIT_POINT_ID);
     settings->lease_ms = options->lease_ms == 0 ? LIMIT_LEASE_MS_DEFAULT : options->lease_ms;
     if (settings->lease_ms < LIMIT_LEASE_MS_MIN || settings->lease_ms > LIMIT_LEASE_MS_MAX)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "lease_ms is not in %u to %u", LIMIT_LEASE_MS_MIN,
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "lease_ms must be between %u and %u", LIMIT_LEASE_MS_MIN,
                           LIMIT_LEASE_MS_MAX);
     settings->grants_max = options->grants_max == 0 ? LIMIT_GUARD_GRANTS_DEFAULT : options->grants_max;
     settings->incomplete_usage = options->incomplete_usage || advisory.len > 0;
@@ -557,7 +560,7 @@ static lapse_result copy_options(struct guard_settings *settings, const struct l
     CHECK(slice_to_cstr(address, settings->address, sizeof settings->address));
     CHECK(slice_to_cstr(advisory, settings->advisory, sizeof settings->advisory));
     if (options->n_scope < 1 || options->n_scope > LIMIT_SCOPE_PATTERNS)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "scope: 1 to %d resources, paths or subtrees",
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "scope must have 1 to %d resources, paths or subtrees",
                           LIMIT_SCOPE_PATTERNS);
     for (; settings->n_scope < options->n_scope && lapse_is_ok(result); settings->n_scope++) {
         const struct slice pattern = slice_str(options->scope[settings->n_scope]);
@@ -578,12 +581,14 @@ static lapse_result copy_locations(struct guard_settings *settings, const struct
         while (k < settings->n_scope && !slice_equal(pattern, slice_str(settings->scope[k])))
             k++;
         if (k == settings->n_scope || name.len == 0)
-            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "locations: each needs a pattern of the scope and a name");
+            return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                              "locations: each location requires a name and a pattern from the scope");
         lapse_result result = printable_validate(name, LIMIT_LOCATION_NAME, "locations", error);
         if (!lapse_is_ok(result))
             return result;
         if (!location_append(&settings->locations, pattern, name))
-            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "locations: at most %u bytes in total", LIMIT_LOCATIONS);
+            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "locations must have at most %u bytes in total",
+                              LIMIT_LOCATIONS);
     }
     return lapse_ok();
 }
@@ -661,9 +666,9 @@ lapse_result guard_open_on(struct client_thread *thread, const struct lapse_guar
     lapse_result result = copy_options(&settings, options, ends_sessions, error);
     if (lapse_is_ok(result) && options->head.len > 0 &&
         !guard_head_read(slice_of(options->head.data, options->head.len), &head))
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                            "head: not what on_head has given; leave it out to accept "
-                            "whatever history the cluster has");
+        result = lapse_fail(
+            error, LAPSE_INVALID_ARGUMENT,
+            "head: invalid value; pass the bytes from on_head, or omit it to accept the cluster's current history");
     buf_init(&settings.locations, LIMIT_LOCATIONS);
     if (lapse_is_ok(result))
         result = copy_locations(&settings, options, error);

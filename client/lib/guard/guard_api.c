@@ -8,14 +8,16 @@
 #include "client/lib/guard/guard_internal.h"
 #include "proto/grant/identifiers.h"
 
-#define FORKED "this process was forked from the guard's: fork first, then open a guard in each child"
+#define FORKED "a guard cannot be used in a forked process; fork first, then open a guard in each child"
 
 lapse_result guard_may_call(const struct lapse_guard *guard, bool waits, struct lapse_error *error)
 {
     if (guard_is_forked(guard))
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION, FORKED);
     if (waits && client_is_own_thread(guard->client))
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "from a callback it would wait for itself");
+        return lapse_fail(
+            error, LAPSE_FAILED_PRECONDITION,
+            "a callback cannot call this blocking function, because it would deadlock; use another thread");
     return lapse_ok();
 }
 
@@ -50,8 +52,9 @@ lapse_result lapse_guard_wait_ready(struct lapse_guard *guard, uint32_t timeout_
     while ((state = state_now(guard)) != LAPSE_GUARD_DECIDING && state != LAPSE_GUARD_FENCED && waited != ETIMEDOUT)
         waited = pthread_cond_timedwait(&guard->changed, &guard->lock, &until);
     if (state != LAPSE_GUARD_DECIDING)
-        result = lapse_fail(error, LAPSE_UNAVAILABLE, "the guard is %s after %u ms%s%s", lapse_guard_state_name(state),
-                            timeout_ms, guard->message[0] == '\0' ? "" : ": ", guard->message);
+        result =
+            lapse_fail(error, LAPSE_UNAVAILABLE, "the guard is still %s after %u ms%s%s", lapse_guard_state_name(state),
+                       timeout_ms, guard->message[0] == '\0' ? "" : ": ", guard->message);
     pthread_mutex_unlock(&guard->lock);
     return result;
 }
@@ -71,7 +74,8 @@ lapse_result lapse_guard_wait_revision(struct lapse_guard *guard, uint64_t revis
     pthread_mutex_unlock(&guard->lock);
     if (now >= revision)
         return result;
-    return lapse_fail(error, LAPSE_DEADLINE_EXCEEDED, "the guard has revision %llu after %u ms, not %llu",
+    return lapse_fail(error, LAPSE_DEADLINE_EXCEEDED,
+                      "timeout: the guard has revision %llu after %u ms, and has not reached revision %llu",
                       (unsigned long long)now, timeout_ms, (unsigned long long)revision);
 }
 
@@ -115,7 +119,8 @@ static lapse_result start_session(struct lapse_guard *guard, const struct lapse_
         grant.deadline_ms = entry != NULL ? entry->deadline_ms : now.ms;
         session = guard_sessions_begin(&guard->sessions, &grant, &terms, now.ms);
         if (session == NULL)
-            return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "too many sessions are open or still to be reported");
+            return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
+                              "too many sessions are open or not yet reported to the cluster; retry later");
         session->guard = guard;
         if (adopts_denied)
             guard_sessions_end_one(&guard->sessions, session,
@@ -135,13 +140,13 @@ lapse_result lapse_guard_session_begin(struct lapse_guard *guard, const struct l
     if (!lapse_is_ok(result))
         return result;
     if (options->grant != NULL && !lapse_is_ok(grant_id_parse(slice_str(options->grant), &grant)))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "grant: not the id of a grant");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "grant: invalid grant ID");
     if (options->adopts && (options->grant == NULL || guard->callbacks.on_terminate_session == NULL))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "adopts: requires `grant` and the callback on_terminate_session");
     if (options->query.identity_only && options->query.token_sha256.len == 0)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "identity_only: without a token there is no grant for a session");
+                          "identity_only: a session requires a token, which identifies its grant");
     result = printable_validate(slice_str(options->description), LIMIT_SESSION_DESCRIPTION, "description", error);
     if (!lapse_is_ok(result))
         return result;
@@ -292,7 +297,7 @@ void lapse_guard_get_status(struct lapse_guard *guard, struct lapse_guard_status
     uint64_t refused = guard_cache_refused(guard->cache);
     if (refused > 0)
         (void)snprintf(message, LAPSE_ERROR_MESSAGE_SIZE,
-                       "%llu grants are denied since the cache holds at most %u: raise grants_max",
+                       "grants that are denied because the cache is full: %llu; the limit is %u, so raise grants_max",
                        (unsigned long long)refused, guard->settings.grants_max);
     else
         (void)snprintf(message, LAPSE_ERROR_MESSAGE_SIZE, "%s", guard->message);

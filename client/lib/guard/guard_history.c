@@ -73,21 +73,21 @@ bool guard_history_accept(struct lapse_guard *guard, uint64_t epoch, const struc
         return true;
     case GUARD_HISTORY_ANEW:
         guard_begin_anew(guard, false);
-        guard_stream_leave(guard, "the cluster was restored, and its recovery key has signed that: registering anew");
+        guard_stream_leave(guard,
+                           "the cluster was restored, and its recovery key has signed the restore; registering again");
         return false;
     case GUARD_HISTORY_EARLIER:
-        guard_stream_leave(guard, "it is in an epoch that a restore has ended: stop the cluster's old nodes");
+        guard_stream_leave(guard, "the node is in an epoch that ended with a restore; stop the cluster's old nodes");
         return false;
     case GUARD_HISTORY_UNSIGNED:
         break;
     }
     /* These messages are short, because they are displayed after a state and an address. */
-    const char *why =
-        is_zero(guard->history.recovery_key)
-            ? "the cluster was restored, and this point knows no recovery key: look into it, then start the "
-              "point with --accept-new-history"
-            : "the cluster was restored, and its recovery key has not signed that: lapse cluster open "
-              "--recovery-key FILE";
+    const char *why = is_zero(guard->history.recovery_key)
+                          ? "the cluster was restored, and this point has no recovery key to verify that; investigate, "
+                            "then start the point with --accept-new-history"
+                          : "the cluster was restored, and its recovery key has not signed the restore; run: lapse "
+                            "cluster open --recovery-key FILE";
     guard_set_message(guard, why);
     guard_history_lost(guard);
     guard_stream_leave(guard, why);

@@ -112,7 +112,7 @@ static lapse_result reaper_start(struct guard_reaper **out, struct lapse_error *
     int failed = thread_start(&reaper->thread, reaper_main, reaper);
     if (failed != 0) {
         reaper_release(reaper);
-        return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "can't start a thread: %s", strerror(failed));
+        return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "cannot start a thread: %s", strerror(failed));
     }
     *out = reaper;
     return lapse_ok();

@@ -37,7 +37,8 @@ void guard_stream_leave(struct lapse_guard *guard, const char *why)
     struct guard_stream *stream = &guard->stream;
     if (stream->request == NULL || stream->fault.code != LAPSE_OK)
         return;
-    (void)lapse_fail(&stream->fault, LAPSE_INTERNAL, "left %s: %s", link_connection_endpoint(stream->connection), why);
+    (void)lapse_fail(&stream->fault, LAPSE_INTERNAL, "disconnected from %s: %s",
+                     link_connection_endpoint(stream->connection), why);
     grpc_request_cancel(stream->request);
 }
 
@@ -116,7 +117,7 @@ static void handle_grant_event(struct lapse_guard *guard, const struct lapse_eve
         on_ended(&ending, ending.id);
     pthread_mutex_unlock(&guard->lock);
     if (!taken)
-        refuse_event(guard, "an event with a grant that can't be");
+        refuse_event(guard, "the node sent an event with an invalid grant");
     else if (guard->callbacks.on_grant != NULL)
         guard->callbacks.on_grant(guard->arg, grant);
 }
@@ -134,7 +135,7 @@ static void handle_lock_event(struct lapse_guard *guard, const struct lapse_even
     if (event->type == LAPSE_EVENT_UNLOCKED) {
         guard_locks_lift(guard->locks, event->lock.name, event->revision);
     } else if (!guard_locks_put(guard->locks, &event->lock)) {
-        refuse_event(guard, "an event with a lock that can't be");
+        refuse_event(guard, "the node sent an event with an invalid lock");
         return;
     }
     guard_publish_locks(guard, event);
@@ -172,7 +173,7 @@ static void handle_event(struct lapse_guard *guard, const struct guard_message *
     if (guard->stream.unconfirmed_us == 0)
         guard->stream.unconfirmed_us = guard_now_us(guard);
     if (!follows)
-        guard_stream_leave(guard, "an event that doesn't connect to what was seen before");
+        guard_stream_leave(guard, "the node sent an event that does not follow the previous one");
     else if (event->type == LAPSE_EVENT_LOCKED || event->type == LAPSE_EVENT_UNLOCKED)
         handle_lock_event(guard, event);
     else if (event->type == LAPSE_EVENT_SESSION_ENDING)
@@ -197,7 +198,7 @@ static void drop_staging(struct lapse_guard *guard)
 static bool begin_staging(struct lapse_guard *guard)
 {
     if (guard->state.complete && !guard->state.resyncing) {
-        guard_stream_leave(guard, "a snapshot that nobody asked for");
+        guard_stream_leave(guard, "the node sent an unexpected snapshot");
         return false;
     }
     if (guard->staging == NULL) {
@@ -222,7 +223,7 @@ static void handle_snapshot_grant(struct lapse_guard *guard, const struct lapse_
     if (!begin_staging(guard))
         return;
     if (!guard_cache_put(guard->staging, grant, NULL, NULL))
-        guard_stream_leave(guard, "a snapshot with a grant that can't be");
+        guard_stream_leave(guard, "the node sent a snapshot with an invalid grant");
     else if (guard->callbacks.on_grant != NULL)
         guard->callbacks.on_grant(guard->arg, grant);
 }
@@ -230,7 +231,7 @@ static void handle_snapshot_grant(struct lapse_guard *guard, const struct lapse_
 static void handle_snapshot_lock(struct lapse_guard *guard, const struct lapse_lock *lock)
 {
     if (begin_staging(guard) && !guard_locks_put(guard->staging_locks, lock))
-        guard_stream_leave(guard, "a snapshot with a lock that can't be");
+        guard_stream_leave(guard, "the node sent a snapshot with an invalid lock");
 }
 
 static void handle_snapshot_end(struct lapse_guard *guard, const struct guard_message *message)
@@ -239,7 +240,7 @@ static void handle_snapshot_end(struct lapse_guard *guard, const struct guard_me
     if (!begin_staging(guard))
         return;
     if (!guard_state_snapshot_end(&guard->state, message->epoch, message->snapshot_end.revision)) {
-        guard_stream_leave(guard, "a snapshot that is older than what was seen before");
+        guard_stream_leave(guard, "the node sent a snapshot that is older than the cache");
         return;
     }
     store_hash(guard, message, message->snapshot_end.revision);
@@ -254,7 +255,7 @@ static void handle_progress(struct lapse_guard *guard, const struct guard_messag
     if (!guard->state.complete || guard->state.resyncing)
         return;
     if (!guard_state_progress(&guard->state, message->epoch, revision))
-        guard_stream_leave(guard, "a mark below what was seen before, or of another epoch");
+        guard_stream_leave(guard, "the node sent a progress mark for an older revision or another epoch");
     store_hash(guard, message, revision);
 }
 
@@ -299,9 +300,11 @@ static void handle_ended(struct lapse_guard *guard, const struct guard_ended *en
     guard->is_locked = is_locked;
     pthread_mutex_unlock(&guard->lock);
     guard_begin_anew(guard, fenced || is_locked);
-    guard_stream_leave(guard, *ended->reason != '\0' ? ended->reason : "the cluster has ended this instance");
+    guard_stream_leave(guard, *ended->reason != '\0' ? ended->reason : "the cluster has deregistered this instance");
     if (fenced)
-        guard_set_message(guard, "another process has registered under this id: give each its own, and restart");
+        guard_set_message(
+            guard,
+            "another process has registered with the same ID; give each process its own ID, and restart this one");
 }
 
 /* --- Heads of the audit log --------------------------------------------------------------------------------------- */
@@ -330,7 +333,7 @@ static void handle_head(struct lapse_guard *guard, struct lapse_bytes bytes)
 {
     struct guard_head head;
     if (!guard_head_read(slice_of(bytes.data, bytes.len), &head)) {
-        guard_stream_leave(guard, "a malformed head of the audit log");
+        guard_stream_leave(guard, "the node sent a malformed head of the audit log");
     } else if (is_newer(&head, &guard->head)) {
         guard->head = head;
         if (guard->callbacks.on_head != NULL)
@@ -356,7 +359,7 @@ static void handle_message(struct lapse_guard *guard, const struct guard_message
     else if (message->has_registered)
         handle_registered(guard, message->epoch, &message->registered);
     else if (!guard->stream.admitted)
-        guard_stream_leave(guard, "it spoke before it had registered this point");
+        guard_stream_leave(guard, "the node sent data before it registered this point");
     else if (message->has_event)
         handle_event(guard, message);
     else if (message->has_progress)
@@ -468,7 +471,7 @@ static void record_close_reason(struct lapse_guard *guard, enum lapse_code code,
         (void)lapse_fail(&why, stream->fault.code, "%s", stream->fault.message);
     else
         (void)lapse_fail(&why, code, "%s: %s", link_connection_endpoint(stream->connection),
-                         *message == '\0' ? "the node ended the stream" : message);
+                         *message == '\0' ? "the node closed the stream" : message);
     guard_set_message(guard, why.message);
 }
 
@@ -569,18 +572,18 @@ static int64_t compute_timeout(const struct lapse_guard *guard, const char **why
     const struct guard_stream *stream = &guard->stream;
     /* A move gets half of the remaining lease. The other half is reserved for returning to the previous node. */
     if (stream->promise_by_us != 0) {
-        *why = "it did not renew the lease in time after a move";
+        *why = "timeout waiting for a lease renewal after switching nodes";
         return stream->promise_by_us;
     }
     if (!stream->admitted) {
-        *why = "it did not register this point in time";
+        *why = "timeout waiting for the node to register this point";
         return stream->opened_us + guard_patience_admission_us(&guard->patience, lease_us(guard));
     }
     if (!guard->state.complete || guard->state.resyncing) {
-        *why = "its snapshot has stopped";
+        *why = "timeout waiting for the rest of the snapshot";
         return stream->heard_us + lease_us(guard);
     }
-    *why = "it makes no promises";
+    *why = "timeout waiting for a lease renewal";
     int64_t at_us = stream->promised_us + guard_patience_promise_us(&guard->patience, lease_us(guard));
     /* Allow extra time after an event. A node with many points is then busy with their acknowledgements, but still
      * healthy. */

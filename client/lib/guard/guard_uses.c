@@ -111,9 +111,9 @@ static void wait_done(struct lapse_guard *guard, struct guard_use *use, const st
         return;
     if (use->ever_sent)
         (void)lapse_fail(&use->outcome, LAPSE_DEADLINE_EXCEEDED,
-                         "no answer from the cluster in time: it is not known whether the use was spent");
+                         "timeout waiting for the cluster; it is unknown whether the use was consumed");
     else
-        (void)lapse_fail(&use->outcome, LAPSE_UNAVAILABLE, "no connection to the cluster in time%s%s",
+        (void)lapse_fail(&use->outcome, LAPSE_UNAVAILABLE, "timeout connecting to the cluster%s%s",
                          guard->message[0] == '\0' ? "" : ": ", guard->message);
 }
 
@@ -127,7 +127,7 @@ static lapse_result consume_uses(struct lapse_guard *guard, struct guard_use *us
     lapse_result result = lapse_ok();
     pthread_mutex_lock(&guard->lock);
     if (guard->n_uses == LIMIT_GUARD_USES) {
-        result = lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "%u uses wait for the cluster already: try again",
+        result = lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "%u uses are already waiting for the cluster; retry later",
                             LIMIT_GUARD_USES);
     } else {
         TAILQ_INSERT_TAIL(&guard->uses, use, entry);

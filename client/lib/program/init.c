@@ -26,7 +26,7 @@ void init_stand_in_front(void)
         return;
     }
     if (command < 0) {
-        fprintf(stderr, "lapse: can't start a process: %s; raise the container's limit\n", strerror(errno));
+        fprintf(stderr, "lapse: cannot start a process: %s; raise the container's process limit\n", strerror(errno));
         _exit(1);
     }
     int code = 0, status;

@@ -86,7 +86,7 @@ int keeper_run(const struct keeper_job *job, const void *arg)
     if (supervisor > 0)
         return front_run(supervisor, &signals, job, shared);
     if (supervisor < 0) {
-        perror("lapse: can't start a process");
+        perror("lapse: cannot start a process");
         return EXIT_FAILURE;
     }
     init_supervisor(front);

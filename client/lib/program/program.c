@@ -88,7 +88,7 @@ lapse_result program_start(char *const *argv, const char *const *variables, pid_
         (void)sigprocmask(SIG_SETMASK, &original_mask, NULL);
         execvpe(argv[0], argv, environment);
         int cause = errno;
-        write_stderr("lapse: can't run ");
+        write_stderr("lapse: cannot run ");
         write_stderr(argv[0]);
         write_stderr(": ");
         write_stderr(strerrordesc_np(cause));
@@ -97,7 +97,7 @@ lapse_result program_start(char *const *argv, const char *const *variables, pid_
     }
     free(environment);
     if (child < 0)
-        return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "can't start a process: %s", strerror(errno));
+        return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "cannot start a process: %s", strerror(errno));
     *pid = child;
     return lapse_ok();
 }

@@ -56,7 +56,8 @@ static bool has_size(struct lapse_bytes bytes, size_t size, const char *name, st
 static bool check_header(const struct audit_line *line, struct lapse_error *error)
 {
     if (line->header.format != AUDIT_FORMAT) {
-        (void)lapse_fail(error, LAPSE_INVALID_ARGUMENT, "its format is %u, this program reads %d: use a newer one",
+        (void)lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                         "the export has format %u, but this program supports format %d; upgrade lapse",
                          line->header.format, AUDIT_FORMAT);
         return false;
     }

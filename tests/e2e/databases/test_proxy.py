@@ -474,7 +474,7 @@ class ProxyTest(ProxyCase):
         text = self.proxy.statements.read_text()
         for other in (text.replace("find me", "find ME"), "".join(line for line in text.splitlines(True) if "find me" not in line)):
             changed.write_text(other)
-            self.assertIn(f"the statements of session {session} are not as they were written", verify(changed, 2).stderr)
+            self.assertIn(f"the statement log of session {session} does not match its audit record", verify(changed, 2).stderr)
 
     def test_each_statement_is_written_down_and_the_record_has_their_digest(self):
         grant = self.grant()

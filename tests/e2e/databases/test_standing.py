@@ -53,7 +53,7 @@ def report(*args):
 
 
 def reported(resource, *args):
-    return next(entry for entry in json.loads(report("--output", "json", *args))["beside_lapse"] if entry["resource"] == resource)
+    return next(entry for entry in json.loads(report("--output", "json", *args))["database_scans"] if entry["resource"] == resource)
 
 
 class WithAPoint(unittest.TestCase):
@@ -141,7 +141,7 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
         self.grant(self.has_role)
         self.lists([])
         self.assertEqual(lines(self.resource, expected=True), {"superuser postgres is a superuser", "login app may log in", "privilege app SELECT on table public.orders"})
-        self.assertIn("0 found, and 3 expected", reported(self.resource)["summary"])
+        self.assertIn("0 unexpected, 3 expected", reported(self.resource)["summary"])
 
         self.sql(PLANTED)
         before = self.sql(CATALOGS)
@@ -157,7 +157,7 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
         self.sql("DROP ROLE boss")
         self.lists(FOUND - {"superuser boss is a superuser"})
         entry = reported(self.resource)
-        self.assertEqual((entry["state"], entry["found"], [gone["account"] for gone in entry["gone"]]), ("COMPLETE", len(FOUND) - 1, ["boss"]))
+        self.assertEqual((entry["state"], entry["found"], [gone["account"] for gone in entry["removed"]]), ("COMPLETE", len(FOUND) - 1, ["boss"]))
         for form in ("text", "html"):
             self.assertIn("is a member of pg_read_all_data through analysts", report("--format", form))
         for command in documents.commands(documents.block("docs/guides/lifecycle.md", "STANDING_SCANNED")):
@@ -250,7 +250,7 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
                 with contextlib.suppress(ProcessLookupError):
                     os.kill(pid, signal.SIGCONT)
             self.assertEqual(lines(self.resource), {"superuser boss is a superuser"})
-            self.assertRegex(reported(self.resource)["summary"], "^NOT KNOWN: the scan failed")
+            self.assertRegex(reported(self.resource)["summary"], "^UNKNOWN: the scan failed")
         self.point.start().wait_settled(2)
         self.lists({"superuser boss is a superuser"})
 
@@ -373,8 +373,8 @@ class AtTheCluster(unittest.TestCase):
 
     def test_a_point_that_has_fallen_silent_is_not_a_clean_database(self):
         self.report("proxy1", "db/other/silent", interval_ms=1)
-        entry = eventually("it counts as silent", lambda: (entry := reported("db/other/silent"))["state"] == "SILENT" and entry)
-        self.assertRegex(entry["summary"], "^NOT KNOWN: nothing has been reported since")
+        entry = eventually("it counts as silent", lambda: (entry := reported("db/other/silent"))["state"] == "STALE" and entry)
+        self.assertRegex(entry["summary"], "^UNKNOWN: no scan has been reported since")
 
 
 if __name__ == "__main__":

@@ -92,7 +92,7 @@ class Responsible(unittest.TestCase):
             self.assertEqual([story["task"][name] for name in ("agent", "responsible", "state")], [AGENTS + "one", "user:dev1", "TASK_REVOKED"])
             self.assertEqual([(each["id"], each["state"], each["sessions"]) for each in story["task"]["grants"]],
                              [(task, "REVOKED", 0), (echo, "REVOKED", 1), (held, "CANCELLED", 0)])
-            self.assertEqual([(each["what"], each["resource"]) for each in story["task"]["refused"]], [("refused", "mcp/db/drop_db"), ("held", "mcp/db/wipe_db")])
+            self.assertEqual([(each["what"], each["resource"]) for each in story["task"]["refused"]], [("refused", "mcp/db/drop_db"), ("manual_approval", "mcp/db/wipe_db")])
             self.assertEqual([(each["subject"], each["tool_call_outcome"]) for each in story["sessions"]], [(AGENTS + "one-helper", "TOOL_CALL_COMPLETED")])
             self.assertEqual([(each["point"], each["level"]) for each in story["enforcement"]["receipts"]], [("gateway", "RECEIPT_ENFORCED")])
             self.assertEqual(sum(each["type"] == "EVENT_RECEIPTS" for each in story["timeline"]), 1)
@@ -106,7 +106,7 @@ class Responsible(unittest.TestCase):
 
         # The agent may not read what its helper asked for, and its story says so.
         partly = json.loads(run(LAPSE, "evidence", task, "--format", "json", check=False, env=agent.environment()).stdout)
-        self.assertIn("grants of the task: 3, in the available records: 2", [check["detail"] for check in partly["checks"] if check["standing"] == "MISSING"])
+        self.assertIn("grants of the task: 3, in the available records: 2", [check["detail"] for check in partly["checks"] if check["status"] == "MISSING"])
 
     def test_G5_offboarding_the_person_ends_the_access_of_their_agents_before_it_returns(self):
         self.cluster.said("operator", "cluster", "roles", "set", "user:dev3", "requester", "--yes")

@@ -357,10 +357,10 @@ class Url(unittest.TestCase):
         done = revoke(grant, 7)
         self.assertEqual(self.server.events("ended", tag="asked"), [])
         self.assertRegex(done.stderr, rf"NOT ENDED: mcp-url: {ASKED}")
-        self.assertRegex(done.stdout, rf"stubborn.* {grant} +mcp-url +asked to stop +\d+ m?s ")
+        self.assertRegex(done.stdout, rf"stubborn.* {grant} +mcp-url +cancellation requested +\d+ m?s ")
         self.assertEqual([call["tool_call_outcome"] for call in ended_by(grant, 7)], ["TOOL_CALL_CANCEL_REQUESTED"])
         checks = checks_of(grant)
-        self.assertEqual([checks[part]["standing"] for part in ("Calls", "Gateway")], ["NOT_ENDED", "ADVISORY"])
+        self.assertEqual([checks[part]["status"] for part in ("Calls", "Gateway")], ["NOT_ENDED", "ADVISORY"])
         self.assertIn("server.secret-file is not set", checks["Gateway"]["detail"])
 
     def test_G5_a_call_that_was_asked_to_stop_is_attested_when_the_maximum_duration_has_passed(self):

@@ -108,7 +108,7 @@ class Helpers(unittest.TestCase):
         self.assertIn(f"task {task} has ended, with", said.stdout)
         for door in doors if code == NOT_ENDED else []:
             self.assertIn(f"mcp-{door.name}", said.stderr)
-            self.assertRegex(said.stdout, rf"mcp/{door.name}/.* asked to stop")
+            self.assertRegex(said.stdout, rf"mcp/{door.name}/.* cancellation requested")
 
         report = [json.loads(line) for line in cluster.lapse("operator", "sessions", "--terminated-by", task, "--output", "json", code=code).stdout.splitlines()]
         calls = [each for each in report if not each["description"].endswith("/echo")]
@@ -132,7 +132,7 @@ class Helpers(unittest.TestCase):
         return alive
 
     def test_G5_at_a_url_each_call_is_asked_to_stop_and_named_and_none_begins_afterwards(self):
-        self.revoke_under_load("url", gateways, server, HELPERS, NOT_ENDED, "TOOL_CALL_CANCEL_REQUESTED", "asked to stop")
+        self.revoke_under_load("url", gateways, server, HELPERS, NOT_ENDED, "TOOL_CALL_CANCEL_REQUESTED", "cancellation requested")
         server.wait("cancelled", count=CALLS, tag="url")
         server.wait("ended", count=CALLS // 2, tag="url", tool="slow")
         self.assertEqual(server.events("ended", tag="url", tool="stubborn"), [], "so OK would have been a lie")

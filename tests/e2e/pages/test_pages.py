@@ -273,7 +273,7 @@ class Access(Pages):
         operator.go("evidence?resource=db/prod/orders&from=-1d")
         operator.sees("1 time, last", "Campaign")
         operator.press("2026-q1")
-        eventually("the list is there", lambda: "NEVER_ASKED" in operator.browser.execute_script("return document.querySelector('iframe')?.srcdoc ?? ''"))
+        eventually("the list is there", lambda: "NEVER_REQUESTED" in operator.browser.execute_script("return document.querySelector('iframe')?.srcdoc ?? ''"))
 
     def test_doors_tell_first_where_access_goes_on(self):
         cluster = self.cluster_of(1)

@@ -35,7 +35,7 @@ class Doors(unittest.TestCase):
 
     def test_the_report_names_faults_first_and_its_exit_code_says_so(self):
         text = self.cluster.lapse("auditor", "report", code=7).stdout
-        self.assertRegex(text, r"(?m)^web +\S+ +user:dev2 +BROKEN PROMISE \(1\)(?s:.*)^orders-db +\S+ +user:dev2 +tested 60 times, closed within 9 ms")
+        self.assertRegex(text, r"(?m)^web +\S+ +user:dev2 +ACCESS AFTER REVOCATION OR EXPIRY \(1\)(?s:.*)^orders-db +\S+ +user:dev2 +tested 60 times, access ended within 9 ms")
         self.assertIn("a page was still shown", text)
         page = self.cluster.lapse("auditor", "report", "--format", "html", code=7).stdout
         self.assertIn("Probe results", page)

@@ -33,7 +33,7 @@ class Evidence(unittest.TestCase):
         return json.loads(self.lapse("evidence", grant.id, "--format", "json", *args, user=user, code=code))
 
     def standing(self, document):
-        return {check["what"]: check["standing"] for check in document["checks"]}
+        return {check["what"]: check["status"] for check in document["checks"]}
 
     def revoked_at_two_points(self):
         with Point(self.cluster, "edge-1") as one, Point(self.cluster, "edge-2", node=self.cluster.nodes[1]) as two:
@@ -153,7 +153,7 @@ class Evidence(unittest.TestCase):
             self.lapse("revoke", *terms, "--reason", "key leaked", user="operator")
             for user in ("dev1", "auditor"):
                 story = self.document(grant, user=user)
-                self.assertEqual(story["enforcement"]["via"], "a revocation of many")
+                self.assertEqual(story["enforcement"]["via"], "a bulk revocation")
                 self.assertIn("points", story["enforcement"], "also when there are none")
 
 

@@ -179,7 +179,7 @@ class Use(unittest.TestCase):
         agent = self.agent("shop")
         used, planted = self.grant("shop/a-used"), self.grant("shop/c-unused")
         self.assertIn("shop has not declared that it reports all use", self.use(planted)["summary"], "it may have been used a moment ago")
-        expected = [("NEVER_USED", planted), ("NEVER_USED", "c-unused"), ("NEVER_ASKED", "b-unasked")]
+        expected = [("NEVER_USED", planted), ("NEVER_USED", "c-unused"), ("NEVER_REQUESTED", "b-unasked")]
         eventually("the agent has reported", lambda: self.visit(agent, "/a-used", 1) or self.verdicts("shop/") == expected, pause_s=0.5)
         self.assertEqual(self.review("shop/")[0]["grant"], planted)
         self.assertIn("NEVER_USED", self.documented("lapse review --since 7d").splitlines()[1])
@@ -192,7 +192,7 @@ class Use(unittest.TestCase):
         self.assertIn(f"active grant {planted}: never used, up to", section)
         self.assertNotIn(used, section)
 
-        items = [("NEVER_USED", "c-unused"), ("NEVER_ASKED", "b-unasked"), ("USED", "a-used")]
+        items = [("NEVER_USED", "c-unused"), ("NEVER_REQUESTED", "b-unasked"), ("USED", "a-used")]
         with Console(self.dir, self.cluster.environment("auditor")) as console:
             console.log_in()
             self.assertEqual([(item["finding"], item["eligibility"]) for item in console.ask("/console/campaign/2026-q1?format=json").json["items"]], items)
@@ -222,7 +222,7 @@ class Use(unittest.TestCase):
         eventually("it is known", lambda: self.visit(agent, "/used", 1) or self.verdicts("killed/") == [("NEVER_USED", unused)], pause_s=0.5)
         agent.stop(signal.SIGKILL)
         self.cluster.grants("operator", "Revoke", grant_id=unused, reason="enough", wait=1)
-        eventually("it was waited out", lambda: "killed ended without its last report" in self.use(unused)["summary"], pause_s=0.5)
+        eventually("it was waited out", lambda: "killed stopped without sending its last usage report" in self.use(unused)["summary"], pause_s=0.5)
         self.assertEqual(self.verdicts("killed/"), [("NO_USE_ON_RECORD", unused)])
 
     def test_tokens_authzen_and_counted_grants_are_uses_and_a_second_look_is_not(self):

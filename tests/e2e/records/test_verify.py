@@ -103,13 +103,13 @@ class Verify(unittest.TestCase):
 
     def test_swapped_records_are_named(self):
         change = lambda lines: lines[:6] + [lines[7], lines[6]] + lines[8:]
-        self.assertIn("record 6 is missing: 7 stands in its place", self.verify(self.tampered(change), code=2))
+        self.assertIn("record 6 is missing: found record 7 instead", self.verify(self.tampered(change), code=2))
 
     def test_an_inserted_record_is_named(self):
-        self.assertIn("record 6 stands where 7 must", self.verify(self.tampered(lambda lines: lines[:7] + [lines[6]] + lines[7:]), code=2))
+        self.assertIn("record 6 is out of order: expected record 7", self.verify(self.tampered(lambda lines: lines[:7] + [lines[6]] + lines[7:]), code=2))
 
     def test_a_cut_file_is_named(self):
-        self.assertIn("cut off", self.verify(self.tampered(lambda lines: lines[:9]), code=2))
+        self.assertIn("truncated", self.verify(self.tampered(lambda lines: lines[:9]), code=2))
 
     def test_a_carefully_truncated_tail_is_found_by_a_later_head(self):
         last = int(json.loads(self.lapse("audit", "head"))["head"]["revision"])
@@ -128,7 +128,7 @@ class Verify(unittest.TestCase):
         bad = self.save("bad.json", json.dumps(line) + "\n")
         self.assertIn("signature", self.verify(self.export, "--head", bad, code=2))
         line["head"]["public_key"] = base64.b64encode(b"1" * 32).decode()
-        self.assertIn("not among the given ones", self.verify(self.export, "--head", self.save("bad.json", json.dumps(line) + "\n"), code=2))
+        self.assertIn("not a trusted key", self.verify(self.export, "--head", self.save("bad.json", json.dumps(line) + "\n"), code=2))
 
     def archive(self, name, *args, code=0, lapse=None):
         """Of files of five records, so that a small cluster fills some. Its files, the oldest first."""
@@ -179,12 +179,12 @@ class Verify(unittest.TestCase):
             aside.rename(files[2])
         ways = {
             "": flip,
-            "cut off": lambda files: files[1].write_bytes(files[1].read_bytes()[:-40]),
+            "truncated": lambda files: files[1].write_bytes(files[1].read_bytes()[:-40]),
             "record 8 is missing": lines(lambda text: text[:3] + text[4:]),
             "record 7: its readable form": lines(lambda text: [*text[:2], text[2].replace('"actor":"', '"actor":"x'), *text[3:]]),
-            "ends without a trailer": lines(lambda text: text[:-1]),
+            "has no trailer": lines(lambda text: text[:-1]),
             "records 6 to 10 are missing": lambda files: files[1].unlink(),
-            "are missing: they lie between": swap,
+            "are missing between": swap,
         }
         files = self.archive("whole")
         for found, tamper in ways.items():
@@ -233,14 +233,14 @@ class Verify(unittest.TestCase):
                 old.request_active(resource="db/other")
             export = self.save("restored.jsonl", old.lapse("auditor", "audit", "export").stdout)
             self.verify(export, "--keys", keys)
-            self.assertIn("another hash", self.verify(export, "--keys", keys, "--head", head, code=2))
+            self.assertIn("its hash differs from the head signed", self.verify(export, "--keys", keys, "--head", head, code=2))
             self.assertGreater(len(before), 0)
             self.archive("before-loss", code=2, lapse=lambda *args, code: old.lapse("auditor", *args, code=code))
             mine, theirs = self.archive("mine"), self.archive("theirs", lapse=lambda *args, code: old.lapse("auditor", *args, code=code))
-            self.assertIn("this is of cluster", old.lapse("auditor", "audit", "archive", "--out", self.dir / "mine", code=2).stderr)
-            self.assertIn("not among the given ones", self.verify(theirs[0], code=2))
+            self.assertIn("the export belongs to cluster", old.lapse("auditor", "audit", "archive", "--out", self.dir / "mine", code=2).stderr)
+            self.assertIn("not a trusted key", self.verify(theirs[0], code=2))
             shutil.copy(theirs[1], mine[1])
-            self.assertIn("this is of cluster", self.verify(self.dir / "mine", "--keys", keys, code=2))
+            self.assertIn("the export belongs to cluster", self.verify(self.dir / "mine", "--keys", keys, code=2))
 
     def test_ocsf_has_an_event_for_each_record(self):
         events = [json.loads(line) for line in self.lapse("audit", "export", "--format", "ocsf").splitlines()]

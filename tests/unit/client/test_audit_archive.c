@@ -124,7 +124,8 @@ Test(audit_archive, finds_a_file_that_lies_about_its_time_to_be_left_out)
     for (uint64_t file = 3; file <= 4; file++) {
         write_file(file, file == 3 ? 1 : INT64_MAX);
         expect(!read_span(file == 3 ? 2 : 3, 4, &is_whole), "file %" PRIu64 " was believed", file);
-        expect_not_null(strstr(error.message, "its readable form is not what its bytes say"), "%s", error.message);
+        expect_not_null(strstr(error.message, "its readable form does not match its encoded event"), "%s",
+                        error.message);
         write_file(file, 0);
     }
 }

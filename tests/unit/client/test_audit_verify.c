@@ -149,7 +149,7 @@ Test(audit_verify, finds_a_flipped_byte_in_the_bytes_of_every_record)
 Test(audit_verify, finds_a_flipped_digit_in_a_hash)
 {
     text_flip(5, "hash", 17, other(5, "hash", 17));
-    must_be_bad(NULL, "record 5: its hash is not that of its bytes");
+    must_be_bad(NULL, "record 5: its hash does not match its content");
 }
 
 Test(audit_verify, finds_a_changed_word_in_the_readable_form)
@@ -157,7 +157,7 @@ Test(audit_verify, finds_a_changed_word_in_the_readable_form)
     json_t *json = line_json(6), *readable = json_object_get(json_object_get(json, "record"), "readable");
     json_object_set_new(readable, "actor", json_string("user:someone"));
     line_put(6, json);
-    must_be_bad(NULL, "record 6: its readable form is not what its bytes say");
+    must_be_bad(NULL, "record 6: its readable form does not match its encoded event");
 }
 
 Test(audit_verify, finds_a_readable_form_with_something_left_out)
@@ -184,7 +184,7 @@ Test(audit_verify, finds_a_dropped_record_whose_successors_were_numbered_anew)
     number_put(0, "to_revision", (json_int_t)fixture.n - 1);
     number_put(HEAD_LINE, "revision", (json_int_t)fixture.n - 1);
     number_put(TRAILER_LINE, "records", (json_int_t)fixture.n - 1);
-    must_be_bad(NULL, "record 4: its hash is not that of its bytes");
+    must_be_bad(NULL, "record 4: its hash does not match its content");
 }
 
 Test(audit_verify, finds_two_swapped_records)
@@ -192,7 +192,7 @@ Test(audit_verify, finds_two_swapped_records)
     char *first = lines.lines[5];
     lines.lines[5] = lines.lines[6];
     lines.lines[6] = first;
-    must_be_bad(NULL, "record 5 is missing: 6 stands in its place");
+    must_be_bad(NULL, "record 5 is missing: found record 6 instead");
 }
 
 Test(audit_verify, finds_an_inserted_record)
@@ -201,7 +201,7 @@ Test(audit_verify, finds_an_inserted_record)
     memmove(&lines.lines[6], &lines.lines[5], (lines.n - 5) * sizeof *lines.lines);
     lines.lines[6] = strdup(lines.lines[5]);
     lines.n++;
-    must_be_bad(NULL, "record 5 stands where 6 must");
+    must_be_bad(NULL, "record 5 is out of order: expected record 6");
 }
 
 /* An attacker can compute a new hash chain, but cannot sign its head. */
@@ -219,7 +219,7 @@ Test(audit_verify, finds_a_history_that_was_hashed_anew)
     lines = fixture_export(&fixture, &node1, 1, fixture.n);
     free(lines.lines[HEAD_LINE]);
     lines.lines[HEAD_LINE] = signed_head;
-    must_be_bad(NULL, "node 1 signed (the export) another hash for it");
+    must_be_bad(NULL, "its hash differs from the head signed by node 1 (the export)");
 }
 
 /* The chain is recomputed with one record omitted and the others renumbered. Each encoded event still contains its
@@ -236,16 +236,16 @@ Test(audit_verify, finds_records_under_other_numbers_than_their_own)
     }
     fixture_lines_free(&lines);
     lines = fixture_export(&fixture, &node1, 1, fixture.n);
-    must_be_bad(NULL, "record 5: its bytes are those of revision 6");
+    must_be_bad(NULL, "record 5: its encoded event has revision 6");
 }
 
 Test(audit_verify, finds_a_cut_end_by_the_trailer)
 {
     line_drop(TRAILER_LINE);
-    must_be_bad(NULL, "cut off");
+    must_be_bad(NULL, "truncated");
     for (size_t n = lines.n; n > 1; n--) {
         lines.n = n;
-        must_be_bad(NULL, "the export ends without a trailer");
+        must_be_bad(NULL, "the export is truncated and has no trailer");
     }
     lines.n = 0;
     must_be_bad(NULL, "the header is missing");
@@ -260,8 +260,9 @@ Test(audit_verify, finds_a_truncated_tail_by_a_later_head_from_elsewhere)
     fixture_lines_free(&lines);
     lines = fixture_export(&fixture, &node1, 1, fixture.n - 3);
     expect(verify_with(NULL), "%s", error.message);
-    char what[64];
-    snprintf(what, sizeof what, "records %zu to %zu are missing: node 1 signed (a point)", fixture.n - 2, fixture.n);
+    char what[128];
+    snprintf(what, sizeof what, "records %zu to %zu are missing, although node 1 signed them (a point)", fixture.n - 2,
+             fixture.n);
     must_be_bad(later, what);
 }
 
@@ -277,7 +278,7 @@ Test(audit_verify, finds_a_restored_backup_by_a_head_from_elsewhere)
     fixture_lines_free(&lines);
     lines = fixture_export(&restored, &node1, 1, restored.n);
     expect(verify_with(NULL), "%s", error.message);
-    must_be_bad(before, "signed (a point) another hash for it");
+    must_be_bad(before, "(a point); this record or an earlier one was modified");
     export_fixture_free(&restored);
 }
 
@@ -286,7 +287,7 @@ Test(audit_verify, finds_a_cluster_that_was_set_up_anew)
     fixture_sign(&node1, &fixture, 3);
     node1.head.epoch = 6;
     fixture_sign_again(&node1);
-    must_be_bad(&node1.head, "record 3: it is of epoch 7, but node 1 signed (a point) the one of epoch 6");
+    must_be_bad(&node1.head, "record 3: its epoch is 7, but the head signed by node 1 (a point) has epoch 6");
 }
 
 Test(audit_verify, finds_the_head_of_another_cluster)
@@ -294,7 +295,7 @@ Test(audit_verify, finds_the_head_of_another_cluster)
     fixture_sign(&node1, &fixture, 3);
     node1.head.cluster = "other";
     fixture_sign_again(&node1);
-    must_be_bad(&node1.head, "is of cluster \"other\"");
+    must_be_bad(&node1.head, "belongs to cluster \"other\"");
 }
 
 Test(audit_verify, takes_heads_from_elsewhere_that_fit)
@@ -311,13 +312,13 @@ Test(audit_verify, takes_heads_from_elsewhere_that_fit)
 Test(audit_verify, finds_a_head_whose_signature_is_not_good)
 {
     text_flip(HEAD_LINE, "signature", 3, other(HEAD_LINE, "signature", 3));
-    must_be_bad(NULL, "is not by node 1");
+    must_be_bad(NULL, "has an invalid signature for node 1");
 }
 
 Test(audit_verify, finds_a_head_that_says_another_time_than_was_signed)
 {
     number_put(HEAD_LINE, "time_ms", T0 - 1);
-    must_be_bad(NULL, "is not by node 1");
+    must_be_bad(NULL, "has an invalid signature for node 1");
 }
 
 Test(audit_verify, finds_a_head_with_an_unknown_key)
@@ -326,7 +327,7 @@ Test(audit_verify, finds_a_head_with_an_unknown_key)
     struct lapse_node_key key = fixture_signer_key(&node2);
     audit_keys_add(others, &key);
     keys = others;
-    must_be_bad(NULL, "is signed with a key that is not among the given ones of node 1");
+    must_be_bad(NULL, "is signed with a key that is not a trusted key of node 1");
     keys = mine;
     must_be_bad(fixture_sign(&node2, &fixture, 3), "of node 2");
     audit_keys_free(others);
@@ -338,7 +339,7 @@ Test(audit_verify, finds_a_head_that_names_another_node)
     fixture_sign(&node1, &fixture, 3);
     node1.head.node_id = 2;
     fixture_sign_again(&node1);
-    must_be_bad(&node1.head, "not among the given ones of node 2");
+    must_be_bad(&node1.head, "not a trusted key of node 2");
 }
 
 Test(audit_verify, says_how_far_signatures_reach)
@@ -363,7 +364,7 @@ Test(audit_verify, says_how_far_signatures_reach)
 Test(audit_verify, finds_heads_that_were_taken_out)
 {
     line_drop(HEAD_LINE);
-    must_be_bad(NULL, "0 signed heads are there, the export says 1");
+    must_be_bad(NULL, "signed heads: found 0, but the trailer declares 1");
 }
 
 Test(audit_verify, refuses_what_is_no_line_of_an_export)
@@ -400,11 +401,11 @@ Test(audit_verify, refuses_lines_in_wrong_places)
 {
     char *header = lines.lines[0];
     lines.lines[0] = lines.lines[1];
-    must_be_bad(NULL, "an export begins with a header");
+    must_be_bad(NULL, "the export does not start with a header");
     lines.lines[0] = header;
     char *record = lines.lines[1];
     lines.lines[1] = header;
-    must_be_bad(NULL, "a second header");
+    must_be_bad(NULL, "unexpected second header");
     lines.lines[1] = record;
     char *last = lines.lines[HEAD_LINE];
     lines.lines[HEAD_LINE] = lines.lines[TRAILER_LINE];
@@ -415,13 +416,13 @@ Test(audit_verify, refuses_lines_in_wrong_places)
 Test(audit_verify, refuses_headers_that_can_not_be)
 {
     number_put(0, "format", 2);
-    must_be_bad(NULL, "its format is 2, this program reads 1: use a newer one");
+    must_be_bad(NULL, "has format 2, but this program supports format 1; upgrade lapse");
     number_put(0, "format", 1);
     number_put(0, "from_revision", 0);
-    must_be_bad(NULL, "can't be");
+    must_be_bad(NULL, "invalid revision range");
     number_put(0, "from_revision", 1);
     text_flip(0, "previous_hash", 0, '1');
-    must_be_bad(NULL, "record 1: the hash before it must be zero");
+    must_be_bad(NULL, "record 1: the previous hash must be zero");
 }
 
 /* An event from a newer cluster is hashed unchanged. It is not compared with its readable form, which this build cannot
@@ -492,7 +493,7 @@ Test(audit_verify, passes_each_record_on_once_when_exports_overlap)
     expect_eq(verdict.records, fixture.n - 1);
     const uint64_t backwards[][2] = {{6, 9}, {2, 5}};
     expect(!verify_ranges(backwards, 2, NONE));
-    expect_not_null(strstr(error.message, "give the oldest file first"), "%s", error.message);
+    expect_not_null(strstr(error.message, "pass the files oldest first"), "%s", error.message);
 }
 
 Test(audit_verify, finds_what_is_missing_between_exports)
@@ -506,7 +507,8 @@ Test(audit_verify, finds_an_export_of_another_history)
 {
     const uint64_t ranges[][2] = {{1, 4}, {5, fixture.n}};
     expect(!verify_ranges(ranges, 2, 1));
-    expect_not_null(strstr(error.message, "record 4: its hash is not the one that came before"), "%s", error.message);
+    expect_not_null(strstr(error.message, "record 4: its hash differs from the same record in the previous file"), "%s",
+                    error.message);
 }
 
 /* ---- Keys and files */
@@ -552,7 +554,7 @@ Test(audit_verify, reads_a_nodes_own_key_file)
     expect(lapse_is_ok(audit_keys_load(keys, path, &error)), "%s", error.message);
     expect(verify_with(NULL), "%s", error.message);
     expect_eq(verdict.signed_to, fixture.n);
-    must_be_bad(fixture_sign(&node2, &fixture, 3), "not among the given ones");
+    must_be_bad(fixture_sign(&node2, &fixture, 3), "not a trusted key");
     audit_keys_free(keys);
     keys = mine;
     unlink(path);
@@ -608,7 +610,7 @@ Test(audit_verify, takes_no_bytes_that_are_no_event)
 Test(audit_verify, finds_a_header_that_names_an_earlier_epoch)
 {
     number_put(0, "epoch", 6);
-    must_be_bad(NULL, "record 1: it is of epoch 7, the export's header says 6");
+    must_be_bad(NULL, "record 1: its epoch 7 is later than epoch 6 in the export's header");
 }
 
 Test(audit_verify, finds_records_of_another_epoch_behind_those_of_this_one)
@@ -619,7 +621,7 @@ Test(audit_verify, finds_records_of_another_epoch_behind_those_of_this_one)
     fixture.records[fixture.n - 1].hash = head;
     fixture_lines_free(&lines);
     lines = fixture_export(&fixture, &node1, 1, fixture.n);
-    must_be_bad(NULL, "it is of epoch 8, the export's header says 7");
+    must_be_bad(NULL, "its epoch 8 is later than epoch 7 in the export's header");
 }
 
 Test(audit_verify, finds_a_changed_word_beside_bytes_of_a_newer_cluster)
@@ -635,7 +637,7 @@ Test(audit_verify, finds_a_changed_word_beside_bytes_of_a_newer_cluster)
     json_t *json = line_json(fixture.n), *readable = json_object_get(json_object_get(json, "record"), "readable");
     json_object_set_new(json_object_get(readable, "grant"), "ended_by", json_string("user:someone"));
     line_put(fixture.n, json);
-    must_be_bad(NULL, "its readable form is not what its bytes say");
+    must_be_bad(NULL, "its readable form does not match its encoded event");
 }
 
 Test(audit_verify, takes_no_number_for_another_and_no_member_twice)

@@ -255,7 +255,7 @@ Test(watch, leaves_a_node_that_changes_the_epoch_without_a_resync)
     fake_cluster_publish(f.cluster, 1);
     WAIT_FOR(&f.seen, f.seen.n_failures > 0);
     expect_eq(f.seen.n_events, 0);
-    expect_not_null(strstr(f.seen.failure, "doesn't connect"), "%s", f.seen.failure);
+    expect_not_null(strstr(f.seen.failure, "does not follow the previous one"), "%s", f.seen.failure);
     fake_node_set_mode(f.cluster->nodes[0], FAKE_SERVES);
     WAIT_FOR(&f.seen, f.seen.revision == 1);
     assert_dense(&f, 1, 1);

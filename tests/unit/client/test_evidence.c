@@ -15,7 +15,7 @@ static const char *standing(const json_t *document, const char *what)
     json_t *check;
     json_array_foreach (audit_member(document, "checks"), i, check) {
         if (strcmp(audit_text(check, "what"), what) == 0)
-            return audit_text(check, "standing");
+            return audit_text(check, "status");
     }
     return "no such check";
 }

@@ -67,7 +67,7 @@ static const char *standing(const json_t *document, const char *what)
     json_t *check;
     json_array_foreach (audit_member(document, "checks"), i, check) {
         if (strcmp(audit_text(check, "what"), what) == 0)
-            return audit_text(check, "standing");
+            return audit_text(check, "status");
     }
     return "no such check";
 }
@@ -525,18 +525,18 @@ Test(report, finds_what_was_in_force_though_it_began_before_and_ended_after)
     export_fixture_do(&fixture, fixture_about(COMMAND_REVOKE, 1, "user:ops"));
     export_fixture_grant(&fixture, 2);
     json_t *document = report_of(from, to, 1);
-    expect_eq(audit_number(document, "in_force.count"), 1);
-    const json_t *found = json_array_get(audit_member(document, "in_force.grants"), 0);
+    expect_eq(audit_number(document, "active.count"), 1);
+    const json_t *found = json_array_get(audit_member(document, "active.grants"), 0);
     expect_str_eq(audit_text(found, "grant"), grant_text(1));
     const json_t *row = json_array_get(audit_member(document, "by_resource"), 0);
     expect_str_eq(audit_text(row, "name"), "db/prod/orders");
-    expect_eq(audit_number(row, "in_force"), 1);
+    expect_eq(audit_number(row, "active"), 1);
     char *text = render(layout_print_text, report_layout, document);
     expect_not_null(strstr(text, grant_text(1)));
     free(text);
     json_decref(document);
     document = report_of(fixture.now_ms + 3600000, fixture.now_ms + 7200000, 1);
-    expect_eq(audit_number(document, "in_force.count"), 0, "past its deadline, though no record says so");
+    expect_eq(audit_number(document, "active.count"), 0, "past its deadline, though no record says so");
     json_decref(document);
 }
 
@@ -549,7 +549,7 @@ Test(report, counts_an_end_when_it_was_not_when_it_was_recorded)
     json_decref(document);
     document = report_of(fixture.now_ms - 300000, INT64_MAX, 1);
     must_count(document, "expired", 0);
-    expect_eq(audit_number(document, "in_force.count"), 0);
+    expect_eq(audit_number(document, "active.count"), 0);
     json_decref(document);
 }
 
@@ -608,8 +608,8 @@ Test(report, names_sessions_that_outlived_their_grant)
     json_t *document = report_of(0, INT64_MAX, 1);
     must_count(document, "sessions", 1);
     must_count(document, "outlived_grant", 1);
-    must_count(document, "without_owner", 0);
-    expect_eq(json_array_size(audit_member(document, "odd_sessions")), 1u);
+    must_count(document, "without_grant", 0);
+    expect_eq(json_array_size(audit_member(document, "session_findings")), 1u);
     json_decref(document);
 }
 
@@ -652,7 +652,7 @@ Test(report, counts_sessions_without_a_reason_or_an_owner)
             "id\":\"B\"}}");
     json_t *document = document_of_odd(report, 1, T0 + 1000);
     must_count(document, "without_reason", 1);
-    must_count(document, "without_owner", 1);
+    must_count(document, "without_grant", 1);
     json_decref(document);
     report_free(report);
 }
@@ -726,7 +726,7 @@ Test(report, blames_nobody_for_what_earlier_records_would_tell)
             "{\"type\":\"EVENT_SESSION_STARTED\",\"revision\":3,\"time_ms\":7,\"session\":{\"id\":\"2A==\",\"grant_"
             "id\":\"B\"}}");
     json_t *document = document_of_odd(report, 3, T0 + 1000);
-    must_count(document, "without_owner", 0);
+    must_count(document, "without_grant", 0);
     expect(json_is_false(audit_member(document, "report.from_start")));
     json_decref(document);
     report_free(report);

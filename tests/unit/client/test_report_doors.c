@@ -105,12 +105,14 @@ Test(report_doors, names_faults_first)
     report("user:probe", open);
     report("user:probe", broken);
     json_t *document = document_until(INT64_MAX);
-    says(document, "doors", 0,
-         "BROKEN PROMISE (2): let in after access was over; tested 60 times, otherwise closed within 9 ms");
-    says(document, "doors", 1, "OPENS WITHOUT A GRANT (1); tested 60 times, otherwise closed within 9 ms");
-    says(document, "doors", 2, "tested 60 times, closed within 9 ms, 3 not known");
-    says(document, "doors", 3, "tested 60 times, closed within 9 ms");
-    expect_str_eq(audit_text(json_array_get(audit_member(document, "doors"), 0), "finding"), "a session went on");
+    says(document, "probe_targets", 0,
+         "ACCESS AFTER REVOCATION OR EXPIRY (2); tested 60 times, otherwise access ended within 9 ms");
+    says(document, "probe_targets", 1,
+         "ACCESS WITHOUT A GRANT (1); tested 60 times, otherwise access ended within 9 ms");
+    says(document, "probe_targets", 2, "tested 60 times, access ended within 9 ms, 3 inconclusive");
+    says(document, "probe_targets", 3, "tested 60 times, access ended within 9 ms");
+    expect_str_eq(audit_text(json_array_get(audit_member(document, "probe_targets"), 0), "finding"),
+                  "a session went on");
     json_decref(document);
 }
 
@@ -125,9 +127,9 @@ Test(report_doors, lets_nobody_speak_for_another_probe)
         fixture.now_ms += HOUR_MS / 2;
     }
     json_t *document = document_until(INT64_MAX);
-    says(document, "doors", 0,
-         "BROKEN PROMISE (1): let in after access was over; tested 60 times, otherwise closed within 9 ms");
-    says(document, "doors", 1, "tested 180 times, closed within 9 ms");
+    says(document, "probe_targets", 0,
+         "ACCESS AFTER REVOCATION OR EXPIRY (1); tested 60 times, otherwise access ended within 9 ms");
+    says(document, "probe_targets", 1, "tested 180 times, access ended within 9 ms");
     json_decref(document);
 }
 
@@ -135,10 +137,11 @@ Test(report_doors, says_when_a_door_is_not_tested_any_more)
 {
     report("user:probe", sound("orders-db"));
     json_t *document = document_until(fixture.now_ms + REPORT_DOOR_SILENT_MS);
-    says(document, "doors", 0, "tested 60 times, closed within 9 ms");
+    says(document, "probe_targets", 0, "tested 60 times, access ended within 9 ms");
     json_decref(document);
     document = document_until(fixture.now_ms + REPORT_DOOR_SILENT_MS + 1);
-    says(document, "doors", 0, "NOT TESTED since 2026-01-01T00:00:00.000Z; tested 60 times, closed within 9 ms");
+    says(document, "probe_targets", 0,
+         "NOT TESTED since 2026-01-01T00:00:00.000Z; tested 60 times, access ended within 9 ms");
     json_decref(document);
 }
 
@@ -154,7 +157,7 @@ Test(report_doors, counts_a_probes_grants_apart)
     report("user:probe", five);
     json_t *document = document_until(INT64_MAX);
     says(document, "probes", 0, "user:probe had 5 short grants, 0 ms in total, to test db/prod/orders: read");
-    expect_eq(audit_number(document, "in_force.count"), 1);
+    expect_eq(audit_number(document, "active.count"), 1);
     expect_eq(audit_number(document, "counts.activated"), 1);
     expect_eq(json_array_size(audit_member(document, "standing.renewed")), 0u);
     json_decref(document);
@@ -168,7 +171,7 @@ Test(report_doors, hides_no_access_behind_a_probe)
     grant(3, "user:other", "db/prod/orders", MINUTE_MS);      /* Has the role, but sends no reports. */
     report("user:probe", sound("orders-db"));
     json_t *document = document_until(INT64_MAX);
-    expect_eq(audit_number(document, "in_force.count"), 3);
+    expect_eq(audit_number(document, "active.count"), 3);
     expect_eq(json_array_size(audit_member(document, "probes")), 0u);
     json_decref(document);
 }
@@ -182,7 +185,7 @@ Test(report_doors, hides_no_access_behind_a_probe_that_has_fallen_silent)
     fixture.now_ms += REPORT_DOOR_SILENT_MS + HOUR_MS;
     report("user:probe", sound("orders-db"));
     json_t *document = document_until(INT64_MAX);
-    expect_eq(audit_number(document, "in_force.count"), 5);
+    expect_eq(audit_number(document, "active.count"), 5);
     expect_eq(json_array_size(audit_member(document, "probes")), 0u);
     json_decref(document);
 }

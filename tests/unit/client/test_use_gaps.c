@@ -76,10 +76,11 @@ Test(use_gaps, a_point_that_lapsed_or_dropped_uses_leaves_a_gap_and_one_that_lef
     struct lapse_point left = point(12 * HOUR), dropped = point(NOW);
     left.use_complete = true;
     dropped.use_lost_ms = 11 * HOUR;
-    expect_says(gaps_with(point(12 * HOUR), 13 * HOUR), expired, "edge-1 ended without its last report");
+    expect_says(gaps_with(point(12 * HOUR), 13 * HOUR), expired,
+                "edge-1 stopped without sending its last usage report");
     expect_says(gaps_with(point(21 * HOUR), 22 * HOUR), expired, "never used");
     expect_says(gaps_with(left, 13 * HOUR), expired, "never used");
-    expect_says(gaps_with(dropped, 0), expired, "edge-1 has dropped uses");
+    expect_says(gaps_with(dropped, 0), expired, "edge-1 has dropped usage records");
 }
 
 Test(use_gaps, nothing_is_known_of_the_time_before_a_restore_or_the_oldest_record)
@@ -89,5 +90,5 @@ Test(use_gaps, nothing_is_known_of_the_time_before_a_restore_or_the_oldest_recor
     expect_says(restored, expired, "restored");
     use_gaps_listed(forgetful, 11 * HOUR, NOW);
     expect_says(forgetful, expired, "oldest record");
-    expect_says(use_gaps_new(), expired, "not all known");
+    expect_says(use_gaps_new(), expired, "list of enforcement points is incomplete");
 }
