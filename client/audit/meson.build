@@ -9,8 +9,8 @@ audit_lib = static_library('lapse-audit',
     'reports/audit_evidence.c', 'reports/audit_evidence_barrier.c', 'reports/audit_evidence_document.c',
     'reports/audit_evidence_layout.c', 'reports/layout.c', 'reports/layout_html.c', 'reports/layout_text.c',
     'reports/unused.c', 'reports/use_gaps.c', 'reports/use_sum.c',
-    'reports/task_story.c',
-    'reports/html_page.c', 'reports/html_plot.c', 'reports/record_range.c', 'reports/report_document.c', 'reports/report_doors.c', 'reports/report_gather.c', 'reports/report_grants.c',
+    'reports/task_timeline.c',
+    'reports/html_page.c', 'reports/html_plot.c', 'reports/record_range.c', 'reports/report_document.c', 'reports/report_probes.c', 'reports/report_gather.c', 'reports/report_grants.c',
     'reports/report_layout.c', 'reports/report_standing.c', 'reports/calls.c', 'reports/exposure_trail.c', 'reports/session_end.c', 'reports/undo.c', 'reports/who.c', 'reports/who_layout.c'),
   implicit_include_directories: false, dependencies: audit_deps)
 audit_dep = declare_dependency(link_with: audit_lib, dependencies: audit_deps)

@@ -56,13 +56,13 @@ static void on_answer(void (*callback)(void), void *arg, const void *result, con
     const struct call_message *message = result;
     struct lapse_error error = *failed;
     (void)callback;
-    person_explain(call->person, &error);
+    person_explain_error(call->person, &error);
     if (error.code == LAPSE_OK) {
         struct buf text;
         buf_init(&text, LIMIT_JSON_OUT);
         if (lapse_is_ok(
                 json_call_write(call->method->schema, slice_of(message->bytes.data, message->bytes.len), &text)))
-            exchange_answer(call->exchange, MHD_HTTP_OK, EXCHANGE_JSON, buf_slice(&text));
+            exchange_respond(call->exchange, MHD_HTTP_OK, EXCHANGE_JSON, buf_slice(&text));
         else
             exchange_fail(call->exchange, LAPSE_INTERNAL, "the node sent a malformed message");
         buf_free(&text);
@@ -80,7 +80,7 @@ static void on_message(void (*each)(void), void *arg, const void *message)
     const struct call_message *bytes = message;
     (void)each;
     (void)feed_add_message(call->feed, &call->stream, slice_of(bytes->bytes.data, bytes->bytes.len),
-                           (struct feed_place){0, 0});
+                           (struct feed_position){0, 0});
 }
 
 static void on_stream_end(void (*callback)(void), void *arg, const void *result, const struct lapse_error *failed)
@@ -88,7 +88,7 @@ static void on_stream_end(void (*callback)(void), void *arg, const void *result,
     struct call *call = arg;
     struct lapse_error error = *failed;
     (void)callback, (void)result;
-    person_explain(call->person, &error);
+    person_explain_error(call->person, &error);
     feed_end(call->feed, &error);
 }
 
@@ -170,7 +170,7 @@ static void dispatch_call(struct exchange *exchange, const struct method *method
     }
     const struct call_message message = {{bytes->data, bytes->len}, request_id};
     if (strcmp(method->call.path, WATCH) == 0)
-        watches_answer(exchange->person->watches, &stream, buf_slice(bytes), exchange);
+        watches_respond(exchange->person->watches, &stream, buf_slice(bytes), exchange);
     else if (streams)
         begin_stream(exchange, method, &stream, &message);
     else

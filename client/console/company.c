@@ -30,13 +30,13 @@ static void set_cookie(struct exchange *exchange, const char *id)
     OPENSSL_cleanse(cookie, sizeof cookie);
 }
 
-void company_greet(struct exchange *exchange)
+void company_set_initial_cookie(struct exchange *exchange)
 {
     const char *site = exchange_header(exchange, "Sec-Fetch-Site");
     char id[ENTRY_SECRET_SIZE];
     if (site == NULL || strcmp(site, "same-origin") != 0 || session_cookie(exchange) != NULL)
         return;
-    entry_make_secret(id);
+    entry_generate_secret(id);
     set_cookie(exchange, id);
 }
 
@@ -52,7 +52,7 @@ static void finish_login_step(struct session_task *task, json_t *body, const str
     session->busy = false;
     if (body != NULL) {
         char *text = json_dumps(body, JSON_COMPACT);
-        exchange_answer(exchange, MHD_HTTP_OK, EXCHANGE_JSON, slice_str(text));
+        exchange_respond(exchange, MHD_HTTP_OK, EXCHANGE_JSON, slice_str(text));
         if (session->person != NULL || session_cookie(exchange) == NULL)
             set_cookie(exchange, session->id);
         free(text);
@@ -124,7 +124,7 @@ void company_serve_login(struct company *company, struct exchange *exchange)
 {
     const char *known = session_cookie(exchange);
     char id[ENTRY_SECRET_SIZE];
-    entry_make_secret(id);
+    entry_generate_secret(id);
     if (known != NULL)
         memcpy(id, known, sizeof id);
     if (!reserve_login_slot(company, id)) {
@@ -173,7 +173,7 @@ static void run_enter(struct worker_job *job)
         (void)snprintf(session->subject, sizeof session->subject, "%s", done.subject);
         session_read_times(session);
         session->used_ms = clock_boot_ms();
-        session_enter(session);
+        session_complete_login(session);
         log_info("a user logged in", LOG_STR("subject", done.subject));
     }
     finish_login_step(task, lapse_is_ok(result) ? json_object() : NULL, &error);
@@ -205,7 +205,7 @@ struct person *company_find(struct company *company, const struct exchange *exch
 void company_serve_logout(struct company *company, struct exchange *exchange)
 {
     session_retire(session_find(&company->sessions, exchange));
-    exchange_answer(exchange, MHD_HTTP_OK, EXCHANGE_JSON, slice_str("{}"));
+    exchange_respond(exchange, MHD_HTTP_OK, EXCHANGE_JSON, slice_str("{}"));
 }
 
 /* --- Lifecycle ---------------------------------------------------------------------------------------------------- */
@@ -244,7 +244,7 @@ void company_free(struct company *company)
     free(company);
 }
 
-void company_keep(struct company *company)
+void company_maintain(struct company *company)
 {
-    sessions_keep(&company->sessions);
+    sessions_maintain(&company->sessions);
 }

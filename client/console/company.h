@@ -21,12 +21,12 @@ struct company *company_new(struct console *console);
 /* Terminates all sessions. Call it without holding `gate`. Accepts NULL. */
 void company_free(struct company *company);
 /* Renews certificates and terminates expired sessions. Call it periodically, without holding `gate`. */
-void company_keep(struct company *company);
+void company_maintain(struct company *company);
 
 /* Returns the user that the request's cookie identifies (borrowed), or NULL if the browser is not logged in. */
 struct person *company_find(struct company *company, const struct exchange *exchange);
 /* Sets a cookie in the response to a rejected request that had none, so that tabs that log in concurrently share it. */
-void company_greet(struct exchange *exchange);
+void company_set_initial_cookie(struct exchange *exchange);
 void company_serve_login(struct company *company, struct exchange *exchange);
 /* Completes a login with the issuer's response. `code` and `state` are NULL if the request lacks them. */
 void company_serve_session(struct company *company, struct exchange *exchange, const char *code, const char *state);

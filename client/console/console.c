@@ -43,7 +43,7 @@ static void on_logins(uv_timer_t *timer)
 {
     struct main_loop *main_loop = timer->data;
     if (main_loop->console->company != NULL)
-        company_keep(main_loop->console->company);
+        company_maintain(main_loop->console->company);
 }
 
 /* Runs when the certificate was renewed or belongs to a new login, possibly of another user. */
@@ -127,7 +127,7 @@ static void open_browser(const struct console_options *options, const char *path
         browser_open(url);
 }
 
-static const char *make_title(const struct console_options *options, char title[TITLE_SIZE])
+static const char *format_title(const struct console_options *options, char title[TITLE_SIZE])
 {
     const struct console_credentials *credentials = &options->credentials;
     (void)snprintf(title, TITLE_SIZE, "%.120s, %.120s",
@@ -146,7 +146,7 @@ static bool join_other(const struct console_options *options)
 {
     char path[ENTRY_PATH_SIZE], title[TITLE_SIZE];
     (void)entry_path(options->directory, port_of(options->address), path);
-    if (options->company.url != NULL || !entry_is_alive(path, make_title(options, title)))
+    if (options->company.url != NULL || !entry_is_alive(path, format_title(options, title)))
         return false;
     fprintf(stderr, "The console is already running at http://%s. To log in, open this file:\n\n    %s\n\n",
             options->address, path);
@@ -159,7 +159,7 @@ static lapse_result start_local_console(struct console *console, struct lapse_er
     const struct console_options *options = console->options;
     char title[TITLE_SIZE];
     const struct entry_options entry = {.directory = options->directory,
-                                        .title = make_title(options, title),
+                                        .title = format_title(options, title),
                                         .port = port_of(console->host),
                                         .host = console->host};
     lapse_result result = entry_open(&entry, &console->entry, error);

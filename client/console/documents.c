@@ -121,7 +121,7 @@ static void generate_document(struct worker_job *job)
     int exit_code = start_process(document) ? wait_for(document) : -1;
     struct slice out = map_file(document->out), err = map_file(document->err);
     if (out.len > 0 && exit_code >= 0)
-        exchange_answer(exchange, MHD_HTTP_OK, document->type, out);
+        exchange_respond(exchange, MHD_HTTP_OK, document->type, out);
     else {
         struct lapse_error error = {.code = LAPSE_INTERNAL, .message = "the document could not be generated"};
         const char *message;
@@ -130,7 +130,7 @@ static void generate_document(struct worker_job *job)
         if (json_unpack(reported, "{s:i, s:s}", "code", &code, "message", &message) == 0)
             (void)lapse_fail(&error, (enum lapse_code)code, "%s", message);
         json_decref(reported);
-        person_explain(exchange->person, &error);
+        person_explain_error(exchange->person, &error);
         exchange_fail(exchange, error.code, error.message);
     }
     unmap_file(out);

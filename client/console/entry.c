@@ -27,7 +27,7 @@ const char *entry_path(const char *directory, uint16_t port, char path[ENTRY_PAT
     return path;
 }
 
-void entry_make_secret(char secret[ENTRY_SECRET_SIZE])
+void entry_generate_secret(char secret[ENTRY_SECRET_SIZE])
 {
     uint8_t bytes[ENTRY_SECRET_SIZE / 2];
     CHECK(RAND_bytes(bytes, sizeof bytes) == 1);
@@ -49,7 +49,7 @@ void entry_link(const struct entry *entry, char link[ENTRY_LINK_SIZE])
 }
 
 /* Returns the page, which the caller frees. If `link` is NULL, it returns only the page's constant prefix. */
-static char *make_page(const char *title, const char *link)
+static char *create_page(const char *title, const char *link)
 {
     char *page = NULL;
     size_t len;
@@ -71,7 +71,7 @@ static lapse_result write_page(const struct entry *entry, struct lapse_error *er
 {
     char link[ENTRY_LINK_SIZE];
     entry_link(entry, link);
-    char *page = make_page(entry->title, link);
+    char *page = create_page(entry->title, link);
     size_t len = strlen(page);
     bool written = pwrite(entry->fd, page, len, 0) == (ssize_t)len && ftruncate(entry->fd, (off_t)len) == 0;
     OPENSSL_cleanse(page, len);
@@ -100,8 +100,8 @@ lapse_result entry_open(const struct entry_options *options, struct entry **out,
     entry->title = mem_strdup(options->title);
     entry->host = mem_strdup(options->host);
     (void)entry_path(options->directory, options->port, entry->path);
-    entry_make_secret(entry->code);
-    entry_make_secret(entry->token);
+    entry_generate_secret(entry->code);
+    entry_generate_secret(entry->token);
     lapse_result result = open_file(entry, error);
     if (lapse_is_ok(result))
         result = write_page(entry, error);
@@ -129,7 +129,7 @@ void entry_close(struct entry *entry)
 
 bool entry_is_alive(const char *path, const char *title)
 {
-    char *beginning = make_page(title, NULL), there[1024];
+    char *beginning = create_page(title, NULL), there[1024];
     size_t len = strlen(beginning);
     int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
     bool alive = fd >= 0 && flock(fd, LOCK_SH | LOCK_NB) != 0 && len <= sizeof there &&
@@ -142,14 +142,14 @@ bool entry_is_alive(const char *path, const char *title)
 
 /* --- Codes and the token ------------------------------------------------------------------------------------------ */
 
-lapse_result entry_take_code(struct entry *entry, const char *code, const char **token, struct lapse_error *error)
+lapse_result entry_redeem_code(struct entry *entry, const char *code, const char **token, struct lapse_error *error)
 {
     if (!is_secret(code, entry->code))
         return lapse_fail(
             error, LAPSE_UNAUTHENTICATED,
             "this login link was already used or belongs to another console; run `lapse console` again, or open %s",
             entry->path);
-    entry_make_secret(entry->code);
+    entry_generate_secret(entry->code);
     lapse_result result = write_page(entry, error);
     if (lapse_is_ok(result))
         *token = entry->token;

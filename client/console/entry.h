@@ -28,7 +28,7 @@ struct entry_options {
 };
 
 /* Generates a random secret. */
-void entry_make_secret(char secret[ENTRY_SECRET_SIZE]);
+void entry_generate_secret(char secret[ENTRY_SECRET_SIZE]);
 
 /* Writes "DIRECTORY/console-PORT.html" to `path`, and returns it. */
 const char *entry_path(const char *directory, uint16_t port, char path[ENTRY_PATH_SIZE]);
@@ -44,7 +44,7 @@ bool entry_is_alive(const char *path, const char *title);
 void entry_link(const struct entry *entry, char link[ENTRY_LINK_SIZE]);
 /* Exchanges the current code for the token, and replaces the code. For any other code it returns UNAUTHENTICATED, with
  * instructions for getting a new one. */
-lapse_result entry_take_code(struct entry *entry, const char *code, const char **token,
+lapse_result entry_redeem_code(struct entry *entry, const char *code, const char **token,
                              struct lapse_error *error) LAPSE_MUST_USE;
 /* Returns whether `token` is this console's token. Accepts NULL. */
 bool entry_has_token(const struct entry *entry, const char *token);

@@ -25,7 +25,7 @@ void exchange_resume(struct exchange *exchange)
     MHD_resume_connection(exchange->connection);
 }
 
-void exchange_answer_with(struct exchange *exchange, unsigned status, struct MHD_Response *response)
+void exchange_respond_with(struct exchange *exchange, unsigned status, struct MHD_Response *response)
 {
     CHECK(exchange->response == NULL && response != NULL);
     exchange->status = status;
@@ -37,10 +37,10 @@ void exchange_add_header(struct exchange *exchange, const char *name, const char
     (void)MHD_add_response_header(exchange->response, name, value);
 }
 
-void exchange_answer(struct exchange *exchange, unsigned status, const char *type, struct slice body)
+void exchange_respond(struct exchange *exchange, unsigned status, const char *type, struct slice body)
 {
     /* libmicrohttpd copies the body, although its parameter is not const. */
-    exchange_answer_with(
+    exchange_respond_with(
         exchange, status,
         MHD_create_response_from_buffer(body.len, (void *)(uintptr_t)body.data, MHD_RESPMEM_MUST_COPY));
     exchange_add_header(exchange, MHD_HTTP_HEADER_CONTENT_TYPE, type);
@@ -52,7 +52,7 @@ void exchange_refuse(struct exchange *exchange, unsigned status, enum lapse_code
     struct buf text;
     buf_init(&text, LIMIT_JSON_OUT);
     CHECK(lapse_is_ok(json_call_status(code, message, &text)));
-    exchange_answer(exchange, status, EXCHANGE_JSON, buf_slice(&text));
+    exchange_respond(exchange, status, EXCHANGE_JSON, buf_slice(&text));
     buf_free(&text);
 }
 

@@ -1,7 +1,7 @@
 /* One HTTP request and its response.
  *
- *   body read --> handler --exchange_answer...--> response sent
- *                    \-- exchange_wait --> another thread: exchange_answer..., exchange_resume --> response sent
+ *   body read --> handler --exchange_respond...--> response sent
+ *                    \-- exchange_wait --> another thread: exchange_respond..., exchange_resume --> response sent
  *
  * A suspended exchange stays valid until it is resumed, even if the browser has closed the connection. */
 #ifndef LAPSE_CLIENT_CONSOLE_EXCHANGE_H
@@ -47,13 +47,13 @@ void exchange_resume(struct exchange *exchange);
 /* --- Responses: set exactly one, from any thread ------------------------------------------------------------------ */
 
 /* Responds with a copy of `body`. `type` is EXCHANGE_JSON or EXCHANGE_HTML. */
-void exchange_answer(struct exchange *exchange, unsigned status, const char *type, struct slice body);
+void exchange_respond(struct exchange *exchange, unsigned status, const char *type, struct slice body);
 /* Responds with an error in the API's format, and the matching HTTP status (proto/api/json_call.h). */
 void exchange_fail(struct exchange *exchange, enum lapse_code code, const char *message);
 /* Like exchange_fail, with an explicit HTTP status. */
 void exchange_refuse(struct exchange *exchange, unsigned status, enum lapse_code code, const char *message);
 /* Responds with a stream or a page, and takes ownership of `response`. */
-void exchange_answer_with(struct exchange *exchange, unsigned status, struct MHD_Response *response);
+void exchange_respond_with(struct exchange *exchange, unsigned status, struct MHD_Response *response);
 /* Adds a header to the response. It is omitted if the value is invalid in a header. */
 void exchange_add_header(struct exchange *exchange, const char *name, const char *value);
 

@@ -11,11 +11,11 @@
 
 #define CHUNK (32u * 1024)
 
-static const struct feed_place nowhere = {0, 0};
+static const struct feed_position nowhere = {0, 0};
 
 struct event {
     struct blob *text;
-    struct feed_place place;
+    struct feed_position place;
 };
 
 struct reader {
@@ -25,7 +25,7 @@ struct reader {
     struct blob *greeting; /* It is sent first, and is NULL afterwards. */
     uint64_t next;         /* Number of the next event to send. */
     size_t offset;         /* Position in that event, or in the greeting. */
-    struct feed_place seen;
+    struct feed_position seen;
     bool waits; /* The connection is suspended. */
 };
 
@@ -42,8 +42,8 @@ struct feed {
     struct event *events;
     size_t n, capacity, bytes;
     uint64_t first;
-    struct feed_place newest;
-    struct feed_place from; /* The feed is complete after this position; epoch 0 if unknown. */
+    struct feed_position newest;
+    struct feed_position from; /* The feed is complete after this position; epoch 0 if unknown. */
     uint64_t from_number;   /* Number of the event after `from`. */
     bool broken;            /* True between feed_break and feed_begin. */
     bool silent;            /* Nothing was added since the last feeds_keep_alive. */
@@ -150,7 +150,7 @@ static void drop_old(struct feed *feed)
     memmove(feed->events, feed->events + drop, feed->n * sizeof *feed->events);
 }
 
-void feed_begin(struct feed *feed, struct feed_place place)
+void feed_begin(struct feed *feed, struct feed_position place)
 {
     CHECK(pthread_mutex_lock(&feed->lock) == 0);
     feed->from = place;
@@ -168,7 +168,7 @@ void feed_break(struct feed *feed)
 
 /* --- Readers ------------------------------------------------------------------------------------------------------ */
 
-bool feed_reaches(struct feed *feed, struct feed_place place)
+bool feed_reaches(struct feed *feed, struct feed_position place)
 {
     CHECK(pthread_mutex_lock(&feed->lock) == 0);
     bool reaches = !feed->ended && !feed->left && !feed->broken &&
@@ -193,7 +193,7 @@ static size_t copy_pending(struct reader *reader, char *out, size_t max)
     const struct blob *text;
     size_t taken = 0;
     while (taken < max && (text = text_of(reader)) != NULL) {
-        struct feed_place place = reader->greeting != NULL ? nowhere : feed->events[reader->next - feed->first].place;
+        struct feed_position place = reader->greeting != NULL ? nowhere : feed->events[reader->next - feed->first].place;
         /* Skip the events that the reader received before it joined. */
         bool seen = place.epoch != 0 && place.epoch == reader->seen.epoch && place.revision <= reader->seen.revision;
         size_t left = seen ? 0 : text->len - reader->offset;
@@ -269,13 +269,13 @@ static void attach_reader(struct feed *feed, const struct reader *reader, struct
     added->feed = feed;
     added->connection = exchange->connection;
     TAILQ_INSERT_TAIL(&feed->readers, added, entry);
-    exchange_answer_with(exchange, MHD_HTTP_OK,
+    exchange_respond_with(exchange, MHD_HTTP_OK,
                          MHD_create_response_from_callback(MHD_SIZE_UNKNOWN, CHUNK, on_read, added, on_response_freed));
     exchange_add_header(exchange, MHD_HTTP_HEADER_CONTENT_TYPE, "text/event-stream");
     exchange_add_header(exchange, MHD_HTTP_HEADER_CACHE_CONTROL, "no-store");
 }
 
-void feed_answer(struct feed *feed, struct feed_place place, struct slice greeting, struct exchange *exchange)
+void feed_respond(struct feed *feed, struct feed_position place, struct slice greeting, struct exchange *exchange)
 {
     CHECK(pthread_mutex_lock(&feed->lock) == 0);
     const struct reader reader = {.greeting = greeting.len == 0 ? NULL : blob_new(greeting),
@@ -286,10 +286,10 @@ void feed_answer(struct feed *feed, struct feed_place place, struct slice greeti
     CHECK(pthread_mutex_unlock(&feed->lock) == 0);
 }
 
-struct feed_place feed_newest(struct feed *feed)
+struct feed_position feed_newest(struct feed *feed)
 {
     CHECK(pthread_mutex_lock(&feed->lock) == 0);
-    struct feed_place newest = feed->newest;
+    struct feed_position newest = feed->newest;
     CHECK(pthread_mutex_unlock(&feed->lock) == 0);
     return newest;
 }
@@ -304,7 +304,7 @@ static struct exchange *take_first(struct feed *feed)
     return first;
 }
 
-void feed_add(struct feed *feed, struct slice text, struct feed_place place)
+void feed_add(struct feed *feed, struct slice text, struct feed_position place)
 {
     CHECK(pthread_mutex_lock(&feed->lock) == 0);
     struct exchange *first = take_first(feed);
@@ -322,7 +322,7 @@ void feed_add(struct feed *feed, struct slice text, struct feed_place place)
         exchange_resume(first);
 }
 
-bool feed_add_message(struct feed *feed, struct json_stream *stream, struct slice message, struct feed_place place)
+bool feed_add_message(struct feed *feed, struct json_stream *stream, struct slice message, struct feed_position place)
 {
     struct buf text;
     buf_init(&text, LIMIT_JSON_OUT);

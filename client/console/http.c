@@ -26,7 +26,7 @@ struct console_http {
 /* --- Responses ---------------------------------------------------------------------------------------------------- */
 
 /* The policy allows no inline code except the style of reports. */
-static void make_policy(char policy[POLICY_SIZE])
+static void create_policy(char policy[POLICY_SIZE])
 {
     uint8_t digest[SHA256_BYTES];
     char base64[BASE64_SIZE(SHA256_BYTES)];
@@ -114,13 +114,13 @@ lapse_result console_http_start(struct console *console, int fd, struct console_
 {
     struct console_http *http = mem_calloc(1, sizeof *http);
     http->console = console;
-    make_policy(http->policy);
+    create_policy(http->policy);
     const struct http1_options options = {
         .thread = "http",
         .on_request = on_request,
         .on_completed = on_completed,
         .arg = http,
-        .connections = LIMIT_CONSOLE_STRANGERS,
+        .connections = LIMIT_CONSOLE_UNAUTHENTICATED,
         /* One network may use half of this number, and a reverse proxy counts as one network. */
         .working = 2 * LIMIT_CONSOLE_CONNECTIONS,
         .idle_s = LIMIT_CONSOLE_IDLE_S,

@@ -41,7 +41,7 @@ static void set_problem(struct info *info, struct lapse_error error)
 {
     struct buf text;
     buf_init(&text, LIMIT_JSON_OUT);
-    person_explain(info->person, &error);
+    person_explain_error(info->person, &error);
     CHECK(lapse_is_ok(json_call_status(error.code, error.message, &text)));
     set_member(info, "problem", json_loadb((const char *)text.data, text.len, 0, NULL));
     buf_free(&text);
@@ -54,7 +54,7 @@ static void send_info(struct info *info, const struct lapse_error *error)
         set_problem(info, *error);
     char *text = json_dumps(info->json, JSON_COMPACT);
     CHECK(text != NULL);
-    exchange_answer(exchange, MHD_HTTP_OK, EXCHANGE_JSON, slice_str(text));
+    exchange_respond(exchange, MHD_HTTP_OK, EXCHANGE_JSON, slice_str(text));
     free(text);
     exchange_resume(exchange);
 }

@@ -5,7 +5,7 @@
 /* Maximum number of connections to the console. Each browser has a stream and a few requests. */
 #define LIMIT_CONSOLE_CONNECTIONS 4096u
 /* Maximum number of idle or unauthenticated connections to the console. */
-#define LIMIT_CONSOLE_STRANGERS 1024u
+#define LIMIT_CONSOLE_UNAUTHENTICATED 1024u
 /* Maximum memory of one connection to the console. */
 #define LIMIT_CONSOLE_CONNECTION_BYTES (64u * 1024)
 /* Idle timeout of a connection to the console. */

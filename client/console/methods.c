@@ -37,7 +37,7 @@ const struct method *methods_find(struct methods *methods, const char *path)
                                         .output = &call_message_codec,
                                         .request_id_offset = changes ? CALL_MESSAGE_REQUEST_ID : CALL_NO_REQUEST_ID,
                                         .takes_time = changes,
-                                        .tells_once = schema->server_streams && !changes};
+                                        .delivers_once = schema->server_streams && !changes};
     STAILQ_INSERT_TAIL(methods, method, entry);
     return method;
 }

@@ -124,7 +124,7 @@ struct validity person_validity(const struct person *person, int64_t *login_ends
     return validity;
 }
 
-void person_explain(const struct person *person, struct lapse_error *error)
+void person_explain_error(const struct person *person, struct lapse_error *error)
 {
     const struct console_credentials *credentials = &person->credentials;
     bool named = credentials->profile != NULL;

@@ -38,6 +38,6 @@ void person_renew(struct person *person);
  * it has none. All values are 0 if the file cannot be read. */
 struct validity person_validity(const struct person *person, int64_t *login_ends_s);
 /* Replaces the message of an UNAUTHENTICATED error with instructions for this user. Other errors are unchanged. */
-void person_explain(const struct person *person, struct lapse_error *error);
+void person_explain_error(const struct person *person, struct lapse_error *error);
 
 #endif

@@ -17,7 +17,7 @@ static void serve_page(struct exchange *exchange, const struct page *page)
 {
     const char *known = exchange_header(exchange, MHD_HTTP_HEADER_IF_NONE_MATCH);
     bool same = known != NULL && strstr(known, page->etag) != NULL;
-    exchange_answer_with(
+    exchange_respond_with(
         exchange, same ? MHD_HTTP_NOT_MODIFIED : MHD_HTTP_OK,
         MHD_create_response_from_buffer(same ? 0 : page->len, (void *)(uintptr_t)page->bytes, MHD_RESPMEM_PERSISTENT));
     exchange_add_header(exchange, MHD_HTTP_HEADER_CONTENT_TYPE, page->type);
@@ -110,12 +110,12 @@ static void serve_code(struct exchange *exchange, const char *code)
     char text[ENTRY_SECRET_SIZE + 16];
     struct lapse_error error;
     const char *token = NULL;
-    if (!lapse_is_ok(entry_take_code(exchange->console->entry, code, &token, &error))) {
+    if (!lapse_is_ok(entry_redeem_code(exchange->console->entry, code, &token, &error))) {
         exchange_fail(exchange, error.code, error.message);
         return;
     }
     (void)snprintf(text, sizeof text, "{\"token\":\"%s\"}", token);
-    exchange_answer(exchange, MHD_HTTP_OK, EXCHANGE_JSON, slice_str(text));
+    exchange_respond(exchange, MHD_HTTP_OK, EXCHANGE_JSON, slice_str(text));
 }
 
 static void serve_session(struct exchange *exchange)
@@ -179,7 +179,7 @@ static void serve_route(struct exchange *exchange, const struct route *route, co
             company ? "log in first"
                     : "the Lapse-Token header is missing or belongs to an earlier console; run `lapse console` again");
         if (company)
-            company_greet(exchange);
+            company_set_initial_cookie(exchange);
         else
             exchange_add_header(exchange, MHD_HTTP_HEADER_WWW_AUTHENTICATE, "Bearer");
     } else if (route->method != NULL && strcmp(method, route->method) != 0)

@@ -66,7 +66,7 @@ struct session *session_new(struct sessions *sessions, const char *id)
 {
     struct session *session = mem_calloc(1, sizeof *session);
     char name[ENTRY_SECRET_SIZE];
-    entry_make_secret(name);
+    entry_generate_secret(name);
     (void)snprintf(session->id, sizeof session->id, "%s", id);
     session->sessions = sessions;
     session->used_ms = clock_boot_ms();
@@ -128,19 +128,19 @@ struct session *session_find_attempt(struct sessions *sessions, const struct exc
 /* Replaces the browser's earlier session. It is terminated immediately if it belongs to another user. */
 static void replace_session(struct session *before, const struct session *now)
 {
-    entry_make_secret(before->id);
+    entry_generate_secret(before->id);
     if (strcmp(before->subject, now->subject) == 0)
         before->replaced_s = clock_wall_ms() / 1000;
     else
         session_retire(before);
 }
 
-void session_enter(struct session *session)
+void session_complete_login(struct session *session)
 {
     char id[ENTRY_SECRET_SIZE], fresh[ENTRY_SECRET_SIZE];
     struct session *other, *next;
     memcpy(id, session->id, sizeof id);
-    entry_make_secret(fresh);
+    entry_generate_secret(fresh);
     for (other = TAILQ_FIRST(&session->sessions->all); other != NULL; other = next) {
         next = TAILQ_NEXT(other, entry);
         if (!session_has_id(other, id))
@@ -196,7 +196,7 @@ static void run_end(struct worker_job *job)
     session_task_free(task);
 }
 
-/* If the workers' queue is full, the session stays in the table, and sessions_keep retries. */
+/* If the workers' queue is full, the session stays in the table, and sessions_maintain retries. */
 void session_retire(struct session *session)
 {
     struct sessions *sessions = session->sessions;
@@ -245,7 +245,7 @@ static bool is_renewal_due(const struct session *session)
            (session->attempted_s + RENEW_RETRY_S <= now_s && login_is_signer_removed(session->directory));
 }
 
-void sessions_keep(struct sessions *sessions)
+void sessions_maintain(struct sessions *sessions)
 {
     struct session *session, *next;
     sessions_lock(sessions);

@@ -56,7 +56,7 @@ void sessions_init(struct sessions *sessions, const char *directory, pthread_mut
 /* Terminates all sessions. Call it without holding `gate`. */
 void sessions_destroy(struct sessions *sessions);
 /* Renews certificates and terminates expired sessions. Call it periodically, without holding `gate`. */
-void sessions_keep(struct sessions *sessions);
+void sessions_maintain(struct sessions *sessions);
 
 /* Updates `renew_s` and `ends_s` from the certificate file. */
 void session_read_times(struct session *session);
@@ -78,7 +78,7 @@ struct session *session_find(struct sessions *sessions, const struct exchange *e
 struct session *session_find_attempt(struct sessions *sessions, const struct exchange *exchange, const char *state);
 /* Completes a login. The session replaces the browser's earlier session, and gets a new cookie, which the browser's
  * other unfinished logins share. */
-void session_enter(struct session *session);
+void session_complete_login(struct session *session);
 /* Submits a task to a worker. `exchange` (may be NULL) is suspended until the task responds. If the workers' queue is
  * full, it gets an error and the function returns false. `code` (may be NULL) is copied. `run` must free the task. */
 bool session_submit(struct session *session, void (*run)(struct worker_job *job), struct exchange *exchange,

@@ -19,7 +19,7 @@ struct watch {
     struct buf options; /* The WatchRequest without its position. Tabs with equal requests can share a watch. */
     struct lapse_watch *watch;
     struct feed *feed;
-    struct feed_place place; /* The start position. Epoch 0 means the current revision or a snapshot. */
+    struct feed_position place; /* The start position. Epoch 0 means the current revision or a snapshot. */
     /* The remaining members belong to liblapse's thread. */
     struct json_stream stream;
     bool created; /* The first message was sent. */
@@ -47,13 +47,13 @@ static void add_message(struct watch *watch, const struct watch_message *message
 {
     struct buf bytes = encode_message(message);
     CHECK(feed_add_message(watch->feed, &watch->stream, buf_slice(&bytes),
-                           (struct feed_place){revision == 0 ? 0 : message->epoch, revision}));
+                           (struct feed_position){revision == 0 ? 0 : message->epoch, revision}));
     buf_free(&bytes);
 }
 
 /* Sends a stream's first message, with its start position. For a watch from the current revision, liblapse reports that
  * position as progress. */
-static void send_created(struct watch *watch, struct feed_place place, int64_t time_ms)
+static void send_created(struct watch *watch, struct feed_position place, int64_t time_ms)
 {
     watch->created = true;
     feed_begin(watch->feed, place);
@@ -72,7 +72,7 @@ static void on_progress(void *arg, uint64_t epoch, uint64_t revision, int64_t ti
 {
     struct watch *watch = arg;
     if (!watch->created) {
-        send_created(watch, (struct feed_place){epoch, revision}, time_ms);
+        send_created(watch, (struct feed_position){epoch, revision}, time_ms);
         return;
     }
     add_message(watch, &(struct watch_message){.epoch = epoch, .has_progress = true, .progress = {revision, time_ms}},
@@ -103,7 +103,7 @@ static void on_snapshot_end(void *arg, uint64_t epoch, uint64_t revision, int64_
                 &(struct watch_message){.epoch = epoch, .has_snapshot_end = true, .snapshot_end = {revision, time_ms}},
                 revision);
     watch->created = true;
-    feed_begin(watch->feed, (struct feed_place){epoch, revision});
+    feed_begin(watch->feed, (struct feed_position){epoch, revision});
 }
 
 /* Reports each loss and each recovery of the connection once. */
@@ -157,7 +157,7 @@ static struct buf encode_scope(const struct lapse_watch_options *options)
     return text;
 }
 
-static struct watch *find_watch(struct watches *watches, struct slice options, struct feed_place place)
+static struct watch *find_watch(struct watches *watches, struct slice options, struct feed_position place)
 {
     struct watch *watch;
     TAILQ_FOREACH (watch, &watches->all, entry)
@@ -174,7 +174,7 @@ static void start_watch(struct watches *watches, const struct json_stream *strea
     struct lapse_error error;
     (void)person_ref(watches->person);
     watch->watches = watches;
-    watch->place = (struct feed_place){options->epoch, options->revision};
+    watch->place = (struct feed_position){options->epoch, options->revision};
     watch->stream = *stream;
     watch->options = encode_scope(options);
     watch->feed = feed_new(watches->feeds, &source, watch, exchange);
@@ -187,7 +187,7 @@ static void start_watch(struct watches *watches, const struct json_stream *strea
 
 /* Adds a tab to a shared watch. A tab without a position starts after the latest event. As in every stream, its first
  * message has the start position. */
-static void join_watch(struct watch *watch, struct json_stream *stream, struct feed_place place,
+static void join_watch(struct watch *watch, struct json_stream *stream, struct feed_position place,
                        struct exchange *exchange)
 {
     struct buf greeting;
@@ -199,11 +199,11 @@ static void join_watch(struct watch *watch, struct json_stream *stream, struct f
         CHECK(lapse_is_ok(json_stream_event(stream, buf_slice(&message), &greeting)));
         buf_free(&message);
     }
-    feed_answer(watch->feed, place, buf_slice(&greeting), exchange);
+    feed_respond(watch->feed, place, buf_slice(&greeting), exchange);
     buf_free(&greeting);
 }
 
-void watches_answer(struct watches *watches, struct json_stream *stream, struct slice message,
+void watches_respond(struct watches *watches, struct json_stream *stream, struct slice message,
                     struct exchange *exchange)
 {
     struct lapse_watch_options options;
@@ -212,7 +212,7 @@ void watches_answer(struct watches *watches, struct json_stream *stream, struct 
         exchange_fail(exchange, LAPSE_INVALID_ARGUMENT, "the message is not a valid WatchRequest");
         return;
     }
-    const struct feed_place place = {options.epoch, options.revision};
+    const struct feed_position place = {options.epoch, options.revision};
     struct buf described = encode_scope(&options);
     struct watch *shared = options.snapshot ? NULL : find_watch(watches, buf_slice(&described), place);
     if (shared != NULL)

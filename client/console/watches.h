@@ -13,7 +13,7 @@ struct watches *watches_new(struct person *person, struct feeds *feeds);
 /* Accepts NULL. */
 void watches_free(struct watches *watches);
 /* Responds with an event stream. `message` is the encoded WatchRequest of `stream`. */
-void watches_answer(struct watches *watches, struct json_stream *stream, struct slice message,
+void watches_respond(struct watches *watches, struct json_stream *stream, struct slice message,
                     struct exchange *exchange);
 
 #endif

@@ -164,7 +164,7 @@ static void finish_attempt(struct lapse_call *call, enum lapse_code code, const 
 
 static bool is_partial_stream(const struct lapse_call *call)
 {
-    return call->method->tells_once && call->result != NULL;
+    return call->method->delivers_once && call->result != NULL;
 }
 
 bool call_has_partial_stream(const struct lapse_client *client)
@@ -198,7 +198,7 @@ static void on_end(struct grpc_request *request, enum lapse_code code, const cha
     } else {
         finish_attempt(call, code, message);
     }
-    client_look(client); /* The connection has capacity for another call. */
+    client_process_queue(client); /* The connection has capacity for another call. */
 }
 
 static const struct grpc_request_handler request_handler = {on_message, on_end, NULL};

@@ -38,7 +38,7 @@ bool client_post(struct lapse_client *client, struct client_task *task)
         client->tasks_tail = &task->next;
     }
     pthread_mutex_unlock(&client->lock);
-    client_thread_ask(client->thread, &client->turn);
+    client_thread_schedule(client->thread, &client->turn);
     return fresh;
 }
 
@@ -74,7 +74,7 @@ static void run_renew(struct client_task *task)
     if (client->ending)
         return;
     link_renew(client->link);
-    client_look(client);
+    client_process_queue(client);
 }
 
 void client_renew(struct lapse_client *client)
@@ -86,7 +86,7 @@ void client_renew(struct lapse_client *client)
 
 static void on_timer(uv_timer_t *timer)
 {
-    client_look(timer->data);
+    client_process_queue(timer->data);
 }
 
 void client_wait(struct lapse_client *client, struct pending *pending)
@@ -152,7 +152,7 @@ static int64_t check_pending(struct lapse_client *client, struct pending *pendin
 /* Makes one pass over the queue; operations that are added meanwhile wait for the next pass. Starting or failing one
  * operation may remove others, so the pass holds no pointer into the queue. It rotates the queue until it reaches a
  * marker. */
-void client_look(struct lapse_client *client)
+void client_process_queue(struct lapse_client *client)
 {
     struct pending *pending;
     int64_t now = clock_boot_ms(), again = INT64_MAX;
@@ -176,7 +176,7 @@ void client_look(struct lapse_client *client)
 
 static void on_link_ready(void *arg)
 {
-    client_look(arg);
+    client_process_queue(arg);
 }
 
 static int64_t on_link_wanted_ms(void *arg)
@@ -236,7 +236,7 @@ static void run_tasks(struct lapse_client *client, bool *stop)
 static void on_timer_closed(uv_handle_t *handle)
 {
     struct lapse_client *client = handle->data;
-    client_thread_forget(client->thread, &client->turn);
+    client_thread_unschedule(client->thread, &client->turn);
     CHECK(sem_post(&client->closed) == 0);
 }
 
@@ -270,7 +270,7 @@ static void on_turn(struct client_turn *turn)
     run_tasks(client, &stop);
     if (!TAILQ_EMPTY(&client->waiting)) {
         CHECK(uv_timer_stop(&client->timer) == 0);
-        client_look(client);
+        client_process_queue(client);
     }
     if (stop && !client->ending) {
         struct lapse_error cancelled;
@@ -327,7 +327,7 @@ void lapse_client_free(struct lapse_client *client)
      * scheduled. */
     pthread_mutex_lock(&client->lock);
     client->stop = true;
-    client_thread_ask(client->thread, &client->turn);
+    client_thread_schedule(client->thread, &client->turn);
     pthread_mutex_unlock(&client->lock);
     while (sem_wait(&client->closed) != 0)
         CHECK(errno == EINTR);

@@ -102,7 +102,7 @@ void client_wait_again(struct lapse_client *client, struct pending *pending);
 void client_wait_idle(struct lapse_client *client, struct pending *pending, int64_t ms);
 void client_wait_end(struct lapse_client *client, struct pending *pending);
 /* Processes the queue after a change that may affect the waiting operations. */
-void client_look(struct lapse_client *client);
+void client_process_queue(struct lapse_client *client);
 
 /* Cancel the running calls (call.c) and watches (watch.c) at shutdown. The client itself cancels the waiting ones. */
 void call_end_all(struct lapse_client *client);

@@ -129,7 +129,7 @@ bool client_thread_is_self(const struct client_thread *thread)
     return pthread_equal(pthread_self(), thread->id);
 }
 
-void client_thread_ask(struct client_thread *thread, struct client_turn *turn)
+void client_thread_schedule(struct client_thread *thread, struct client_turn *turn)
 {
     pthread_mutex_lock(&thread->lock);
     if (!turn->is_due) {
@@ -144,7 +144,7 @@ void client_thread_ask(struct client_thread *thread, struct client_turn *turn)
         CHECK(uv_timer_start(&thread->soon, on_soon, 0, 0) == 0);
 }
 
-void client_thread_forget(struct client_thread *thread, struct client_turn *turn)
+void client_thread_unschedule(struct client_thread *thread, struct client_turn *turn)
 {
     pthread_mutex_lock(&thread->lock);
     if (turn->is_due)

@@ -35,8 +35,8 @@ bool client_thread_is_self(const struct client_thread *thread);
 
 /* Schedules `turn` on the thread; it never runs within this call. Several requests before it starts result in one run.
  * Any thread may call it. */
-void client_thread_ask(struct client_thread *thread, struct client_turn *turn);
+void client_thread_schedule(struct client_thread *thread, struct client_turn *turn);
 /* Cancels a scheduled turn. Call it on the thread. */
-void client_thread_forget(struct client_thread *thread, struct client_turn *turn);
+void client_thread_unschedule(struct client_thread *thread, struct client_turn *turn);
 
 #endif

@@ -301,7 +301,7 @@ static void schedule_attempt(struct link *link, bool is_round_over)
     CHECK(uv_timer_start(&link->pause, on_pause_over, delay_ms, 0) == 0);
 }
 
-bool link_is_hopeless(enum lapse_code code)
+bool link_is_permanent_failure(enum lapse_code code)
 {
     return code == LAPSE_UNAUTHENTICATED || code == LAPSE_INVALID_ARGUMENT;
 }
@@ -313,8 +313,8 @@ static void note_failure(struct link *link, struct endpoint *endpoint, enum laps
         if (link->endpoints[i] == endpoint)
             link->next = (i + 1) % link->n_endpoints;
     /* A fallback that is down must not hide that all members reject the certificate. */
-    if (link_is_hopeless(code) || !endpoint->is_fallback)
-        link->hopeless = link_is_hopeless(code) ? link->hopeless + 1 : 0;
+    if (link_is_permanent_failure(code) || !endpoint->is_fallback)
+        link->hopeless = link_is_permanent_failure(code) ? link->hopeless + 1 : 0;
     schedule_attempt(link, link->only != NULL || next_endpoint(link) == NULL);
 }
 
@@ -514,7 +514,7 @@ static void dial_next_endpoint(struct link *link)
     /* The link has been idle since the last failure, so the nearest node may merely have closed an idle connection. */
     if (clock_boot_ms() - link->failed_ms > 2 * (int64_t)link->backoff_max_ms + SHARE_MS_MIN) {
         begin_round(link);
-        link_near_calm(link);
+        link_near_reset_failures(link);
     }
     if (next_endpoint(link) == NULL) /* The membership has changed in this round. */
         begin_round(link);

@@ -16,7 +16,7 @@ struct endpoint {
     bool is_fallback;             /* It is not the primary endpoint of a member, so it is tried last. */
     uint64_t node;                /* The node that is expected there, or was found there last; 0 if unknown. */
     bool has_failed;              /* It has failed in this round of attempts. */
-    bool was_left;                /* It has failed since the last link_near_calm, so the first scouts skip it. */
+    bool was_left;                /* It has failed since the last link_near_reset_failures, so the first scouts skip it. */
     int64_t trip_us, measured_ms; /* The last round-trip time and when it was measured; 0 if it never was. */
     int64_t barred_until_ms;      /* The link does not move to it before this time. */
     uint32_t bars;                /* Number of consecutive moves to it that were followed by an early failure. */
@@ -53,7 +53,7 @@ struct link_vote {
 
 struct link_poll {
     uint32_t n_open;     /* Number of its connections; 0 if no poll is in progress. */
-    uint32_t n_hopeless; /* Number of endpoints that have rejected the client's certificate. */
+    uint32_t n_permanent_failures; /* Number of endpoints that have rejected the client's certificate. */
     bool is_blocking;    /* The link knows no member, and connects only after this poll. */
     bool has_succeeded;
     struct link_vote *votes;
@@ -134,7 +134,7 @@ void link_leave(struct link_connection *connection);
 /* Reports that all endpoints have failed, and retries after the backoff. */
 void link_round_failed(struct link *link, const struct lapse_error *why, bool is_hopeless);
 /* Returns whether a connection that has failed with this code would fail again. */
-bool link_is_hopeless(enum lapse_code code);
+bool link_is_permanent_failure(enum lapse_code code);
 
 /* --- link_members.c --- */
 void link_endpoint_unref(struct endpoint *endpoint); /* Accepts NULL. */
@@ -178,6 +178,6 @@ void link_near_opened(struct link_connection *connection);
 /* Call it when the current connection has failed. */
 void link_near_failed(struct link_connection *connection);
 /* Allows scouts to try all endpoints again. Call it after a period without failures. */
-void link_near_calm(struct link *link);
+void link_near_reset_failures(struct link *link);
 
 #endif

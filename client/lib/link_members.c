@@ -135,7 +135,7 @@ void link_members_load(struct link *link)
         update_endpoints(link);
 }
 
-bool link_take_membership(struct link_connection *connection, struct slice bytes)
+bool link_apply_membership(struct link_connection *connection, struct slice bytes)
 {
     struct membership received;
     if (!membership_decode(bytes, &received))
@@ -279,12 +279,12 @@ static void finish_poll(struct link *link)
             "cannot confirm the cluster's membership: %u of %u configured endpoints agree, and %u must. %s",
             poll.most_votes, link->n_seeds, link->n_seeds / 2 + 1,
             poll.error.code != LAPSE_OK ? poll.error.message : "List each node once");
-    link_round_failed(link, &error, poll.n_hopeless == link->n_endpoints);
+    link_round_failed(link, &error, poll.n_permanent_failures == link->n_endpoints);
 }
 
 static void record_poll_failure(struct link *link, const struct endpoint *endpoint, const struct lapse_error *why)
 {
-    link->poll.n_hopeless += link_is_hopeless(why->code);
+    link->poll.n_permanent_failures += link_is_permanent_failure(why->code);
     (void)lapse_fail(&link->poll.error, why->code, "%s: %s", endpoint->text, why->message);
 }
 

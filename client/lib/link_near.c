@@ -268,7 +268,7 @@ void link_near_opened(struct link_connection *connection)
         link_retire(connection);
 }
 
-void link_near_calm(struct link *link)
+void link_near_reset_failures(struct link *link)
 {
     for (uint32_t i = 0; i < link->n_endpoints; i++)
         link->endpoints[i]->was_left = false;
@@ -281,7 +281,7 @@ void link_near_failed(struct link_connection *connection)
     int64_t now_ms = clock_boot_ms(), proof_ms = (int64_t)link->survey_ms << DOUBLINGS_MAX;
     if (connection->since_ms != 0 && now_ms - connection->since_ms >= proof_ms) {
         link->surveys = endpoint->bars = 0;
-        link_near_calm(link);
+        link_near_reset_failures(link);
     } else if (connection->was_moved_to) {
         endpoint->barred_until_ms = now_ms + (proof_ms << endpoint->bars);
         endpoint->bars += endpoint->bars < BARS_MAX;

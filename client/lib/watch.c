@@ -294,7 +294,7 @@ static void on_end(struct grpc_request *request, enum lapse_code code, const cha
         client_wait_again(client, &watch->pending);
         report_status(watch, false, why.message);
     }
-    client_look(client);
+    client_process_queue(client);
 }
 
 /* Leaves the stream if the silence timeout has expired, and otherwise sets the timer to its expiry. A frozen node cannot

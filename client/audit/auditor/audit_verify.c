@@ -49,7 +49,7 @@ struct audit_verify {
     uint64_t next, to;       /* The next revision, and the last revision according to the header. */
     uint64_t records, heads; /* Counts since the header. */
     uint64_t told;           /* The last revision passed to `on_record`. It may exceed `next` when exports overlap. */
-    struct chain_head told_hash; /* Its hash, which must be the same in all exports. */
+    struct chain_head previous_end_hash; /* Its hash, which must be the same in all exports. */
     const char *cluster;         /* The cluster of all exports; if NULL, the first header determines it. */
     uint64_t epoch;              /* The latest allowed epoch, from the newest header. */
     uint64_t record_epoch;       /* Epoch of the last record; 0 before the first. */
@@ -223,7 +223,7 @@ static void begin_chain(struct audit_verify *verify, const struct audit_header *
 {
     verify->cluster = verify->verdict.cluster;
     verify->told = header->from_revision - 1;
-    memcpy(verify->told_hash.hash, header->previous.data, sizeof verify->told_hash.hash);
+    memcpy(verify->previous_end_hash.hash, header->previous.data, sizeof verify->previous_end_hash.hash);
     verify->verdict.first = header->from_revision;
     snprintf(verify->verdict.cluster, sizeof verify->verdict.cluster, "%s", header->cluster);
     for (size_t i = 0; i < verify->n_ahead;) {
@@ -254,7 +254,7 @@ static lapse_result check_joins(const struct audit_verify *verify, const struct 
 /* Checks that adjacent or overlapping exports have the same hash at the last delivered revision. */
 static lapse_result check_overlap(const struct audit_verify *verify, uint64_t revision, struct lapse_error *error)
 {
-    if (revision != verify->told || chain_head_equal(&verify->chain, &verify->told_hash))
+    if (revision != verify->told || chain_head_equal(&verify->chain, &verify->previous_end_hash))
         return lapse_ok();
     return lapse_fail(
         error, LAPSE_DATA_LOSS,
@@ -409,7 +409,7 @@ static void deliver_record(struct audit_verify *verify, const struct lapse_audit
                            bool newer)
 {
     verify->told = record->revision;
-    verify->told_hash = verify->chain;
+    verify->previous_end_hash = verify->chain;
     verify->verdict.records++;
     verify->verdict.newer += newer;
     verify->verdict.last_ms = (int64_t)event_number(record, lapse_v1_Event_time_ms_tag);
@@ -541,7 +541,7 @@ lapse_result audit_verify_next(struct audit_verify *verify, struct lapse_error *
 
 uint64_t audit_verify_place(const struct audit_verify *verify, uint8_t hash[LAPSE_AUDIT_HASH_BYTES])
 {
-    memcpy(hash, verify->told_hash.hash, LAPSE_AUDIT_HASH_BYTES);
+    memcpy(hash, verify->previous_end_hash.hash, LAPSE_AUDIT_HASH_BYTES);
     return verify->told + 1;
 }
 

@@ -13,7 +13,7 @@
 #include "client/audit/reports/calls.h"
 #include "client/audit/reports/exposure_trail.h"
 #include "client/audit/reports/session_end.h"
-#include "client/audit/reports/task_story.h"
+#include "client/audit/reports/task_timeline.h"
 #include "client/audit/reports/use_sum.h"
 #include "client/lib/text/message_json.h"
 #include "proto/grant/grant.h"
@@ -55,7 +55,7 @@ void evidence_free(struct evidence *evidence)
                            evidence->exposures};
     for (size_t i = 0; i < ARRAY_LEN(all); i++)
         json_decref(all[i]);
-    task_story_free(evidence->task);
+    task_timeline_free(evidence->task);
     free(evidence->id);
     free(evidence);
 }
@@ -68,7 +68,7 @@ bool evidence_found(const struct evidence *evidence)
 uint64_t evidence_first(const struct evidence *evidence)
 {
     if (evidence->task != NULL)
-        return task_story_first(evidence->task);
+        return task_timeline_first(evidence->task);
     return (uint64_t)audit_number(json_array_get(evidence->timeline, 0), "revision");
 }
 
@@ -103,7 +103,7 @@ static void add_entry(struct evidence *evidence, const struct lapse_audit_record
                       const char *kind, const char *title, const char *detail)
 {
     if (json_array_size(evidence->timeline) >= ENTRIES_MAX) {
-        evidence->untold++;
+        evidence->n_omitted++;
         return;
     }
     json_array_append_new(evidence->timeline, evidence_entry(record, event, kind, title, detail));
@@ -143,13 +143,13 @@ static void add_use_entry(struct evidence *evidence, const struct lapse_audit_re
 {
     char title[64];
     evidence->uses_last_ms = audit_number(event, "time_ms");
-    if (evidence->uses_told == 0)
+    if (evidence->uses_seen == 0)
         evidence->uses_first_ms = evidence->uses_last_ms;
-    if (++evidence->uses_told > USES_SHOWN)
+    if (++evidence->uses_seen > USES_SHOWN)
         return;
     snprintf(title, sizeof title, "Used (%" PRId64 " in total)", audit_number(event, "grant.uses"));
     add_entry(evidence, record, event, "access", title,
-              evidence->uses_told == USES_SHOWN ? "further uses are counted, not shown" : "");
+              evidence->uses_seen == USES_SHOWN ? "further uses are counted, not shown" : "");
 }
 
 /* Adds uses to the sum. Only the first use at each point gets a timeline entry. */
@@ -174,7 +174,7 @@ static bool scope_has(const json_t *scope, const char *resource)
 
 /* Remembers the first point in scope that could be bypassed. It runs for each point that terminates while the grant is
  * active, or is registered when the grant ends. Accepts NULL. */
-static void note_advisory(struct evidence *evidence, json_t *point)
+static void record_advisory(struct evidence *evidence, json_t *point)
 {
     if (evidence->advisory == NULL && evidence->activated && *audit_text(point, "advisory") != '\0' &&
         scope_has(audit_member(point, "scope"), audit_text(evidence->grant, "resource")))
@@ -230,7 +230,7 @@ static void add_end_entry(struct evidence *evidence, const struct lapse_audit_re
     evidence->points_in_scope = 0;
     json_object_foreach (evidence->points, instance, point) {
         evidence->points_in_scope += scope_has(audit_member(point, "scope"), audit_text(event, "grant.resource"));
-        note_advisory(evidence, point);
+        record_advisory(evidence, point);
     }
 }
 
@@ -246,7 +246,7 @@ static void handle_grant(struct evidence *evidence, const struct lapse_audit_rec
         evidence->requested = true;
     } else if (strcmp(type, "EVENT_APPROVED") == 0) {
         add_approval_entry(evidence, record, event);
-        evidence->approvals_told += *audit_text(event, "actor") != '\0';
+        evidence->approvals_seen += *audit_text(event, "actor") != '\0';
     } else if (strcmp(type, "EVENT_ACTIVATED") == 0) {
         add_entry(evidence, record, event, "access", "Access started", "");
         evidence->activated = true;
@@ -299,7 +299,7 @@ static void handle_session(struct evidence *evidence, const struct lapse_audit_r
     }
     if (*tool_call_outcome(session) != '\0')
         snprintf(title, sizeof title, "A tool call %s at %s",
-                 call_may_go_on(session) ? "received a cancellation request" : "ended", audit_text(session, "point"));
+                 call_may_be_running(session) ? "received a cancellation request" : "ended", audit_text(session, "point"));
     else if (*failure != '\0')
         snprintf(title, sizeof title, "The termination of a session at %s was not verified",
                  audit_text(session, "point"));
@@ -338,7 +338,7 @@ static void handle_barrier_completed(struct evidence *evidence, const struct lap
 {
     const json_t *barrier = audit_member(event, "barrier");
     char title[160];
-    if (!evidence_take_barrier(evidence, event))
+    if (!evidence_add_barrier_completion(evidence, event))
         return;
     snprintf(title, sizeof title, "All enforcement points deny access: %" PRId64 " of %" PRId64 " confirmed",
              audit_number(barrier, "enforced"), audit_number(barrier, "points"));
@@ -415,8 +415,8 @@ static void handle_point(struct evidence *evidence, const json_t *event)
 {
     const char *type = audit_text(event, "type"), *instance = audit_text(event, "point.instance");
     if (evidence->end == NULL)
-        note_advisory(evidence, json_object_get(evidence->points, instance));
-    session_end_note(evidence->leases, event);
+        record_advisory(evidence, json_object_get(evidence->points, instance));
+    session_end_record_lease(evidence->leases, event);
     if (strcmp(type, "EVENT_POINT_REGISTERED") == 0)
         json_object_set(evidence->points, instance, audit_member(event, "point"));
     else if (strcmp(type, "EVENT_POINT_ENDED") == 0)
@@ -480,10 +480,10 @@ void evidence_add(void *arg, const struct lapse_audit_record *record, const json
 {
     struct evidence *evidence = arg;
     const char *type = audit_text(event, "type");
-    evidence_take_family(evidence, event);
-    task_story_add(evidence, record, event);
+    evidence_add_ancestry(evidence, event);
+    task_timeline_add(evidence, record, event);
     if (strcmp(type, "EVENT_RECEIPTS") == 0)
-        evidence_take_receipts(evidence, record, event);
+        evidence_add_receipts(evidence, record, event);
     else if (strcmp(type, "EVENT_BARRIER_COMPLETED") == 0)
         handle_barrier_completed(evidence, record, event);
     else if (audit_member(event, "exposure") != NULL)
@@ -503,7 +503,7 @@ void evidence_add(void *arg, const struct lapse_audit_record *record, const json
     else if (audit_member(event, "point") != NULL)
         handle_point(evidence, event);
     else if (audit_member(event, "bulk_revocation") != NULL)
-        evidence_take_bulk_revocation(evidence, event);
+        evidence_add_bulk_revocation(evidence, event);
     else if (audit_member(event, "policy") != NULL)
         handle_policy(evidence, event);
     else if (audit_member(event, "lock") != NULL)

@@ -5,7 +5,7 @@
  *
  * The document (lapse-audit(5)) has the members "grant" (its last state), "policy", "approvals", "sessions", "uses",
  * "use", "enforcement" (with the receipts), "exposures", "review", "timeline", "checks" (which evidence is present or
- * missing), "complete" and "proof". It also has "task" if the grant started a task (task_story.h). */
+ * missing), "complete" and "proof". It also has "task" if the grant started a task (task_timeline.h). */
 #ifndef LAPSE_CLIENT_AUDIT_REPORTS_AUDIT_EVIDENCE_H
 #define LAPSE_CLIENT_AUDIT_REPORTS_AUDIT_EVIDENCE_H
 

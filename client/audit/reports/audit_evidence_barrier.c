@@ -27,7 +27,7 @@ static const char *key_of(uint64_t id, char key[KEY_SIZE])
 }
 
 /* Returns whether `grant_id` is the grant or one of its ancestors. */
-static bool is_of_family(const struct evidence *evidence, const char *grant_id)
+static bool is_self_or_ancestor(const struct evidence *evidence, const char *grant_id)
 {
     const char *at = evidence->id;
     for (int depth = 0; depth < DEPTH_MAX && at != NULL; depth++) {
@@ -51,7 +51,7 @@ static bool is_named(const struct evidence *evidence, uint64_t barrier)
 }
 
 /* Records how many points the barrier waits for. BARRIER_COMPLETED replaces this entry later. */
-static void note_points(struct evidence *evidence, const json_t *event)
+static void record_points(struct evidence *evidence, const json_t *event)
 {
     json_t *id = audit_member(event, "barrier_id"), *points = audit_member(event, "barrier_points");
     char key[KEY_SIZE];
@@ -63,13 +63,13 @@ static void note_points(struct evidence *evidence, const json_t *event)
         json_pack("{s:O, s:O, s:b}", "id", id, "points", points, "done", json_integer_value(points) == 0));
 }
 
-void evidence_take_family(struct evidence *evidence, const json_t *event)
+void evidence_add_ancestry(struct evidence *evidence, const json_t *event)
 {
     const char *grant_id = audit_text(event, "grant.id"), *parent = audit_text(event, "grant.parent");
     bool revoked = strcmp(audit_text(event, "type"), "EVENT_REVOKED") == 0;
     if (*parent != '\0')
         json_object_set(evidence->parents, grant_id, audit_member(event, "grant.parent"));
-    if ((!revoked && audit_member(event, "barrier_id") == NULL) || !is_of_family(evidence, grant_id))
+    if ((!revoked && audit_member(event, "barrier_id") == NULL) || !is_self_or_ancestor(evidence, grant_id))
         return;
     /* A grant that ended together with its parent has the parent's barrier. `id` is NULL if no barrier is recorded. */
     json_t *id = audit_member(event, "barrier_id");
@@ -80,15 +80,15 @@ void evidence_take_family(struct evidence *evidence, const json_t *event)
     json_object_set(evidence->named, grant_id, id);
     if (strcmp(grant_id, evidence->id) == 0)
         evidence->barrier = (uint64_t)audit_value(id);
-    note_points(evidence, event);
+    record_points(evidence, event);
 }
 
-void evidence_take_bulk_revocation(struct evidence *evidence, const json_t *event)
+void evidence_add_bulk_revocation(struct evidence *evidence, const json_t *event)
 {
-    note_points(evidence, event);
+    record_points(evidence, event);
 }
 
-bool evidence_take_barrier(struct evidence *evidence, const json_t *event)
+bool evidence_add_barrier_completion(struct evidence *evidence, const json_t *event)
 {
     json_t *barrier = audit_member(event, "barrier"), *exposure;
     uint64_t id = (uint64_t)audit_number(barrier, "id");
@@ -161,7 +161,7 @@ static void note_receipt(struct evidence *evidence, const json_t *event, const j
     json_object_set_new(barrier, "done_ms", json_integer(audit_number(event, "time_ms")));
 }
 
-void evidence_take_receipts(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event)
+void evidence_add_receipts(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event)
 {
     size_t i;
     json_t *receipt;

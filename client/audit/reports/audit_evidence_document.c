@@ -15,7 +15,7 @@
 #include "client/audit/reports/calls.h"
 #include "client/audit/reports/exposure_trail.h"
 #include "client/audit/reports/session_end.h"
-#include "client/audit/reports/task_story.h"
+#include "client/audit/reports/task_timeline.h"
 #include "proto/api/schema_index.h"
 
 #define DETAIL 512
@@ -87,8 +87,8 @@ static void check_decision(struct checks *checks, const struct evidence *evidenc
         check_add(checks, "Decision", "OPEN", "the request is waiting for an approver");
     } else {
         snprintf(detail, sizeof detail, "%zu of %zu required approval%s, %zu recorded separately", have, needed,
-                 audit_plural((int64_t)needed), evidence->approvals_told);
-        check_add(checks, "Decision", have >= needed && evidence->approvals_told >= have ? "PRESENT" : "MISSING",
+                 audit_plural((int64_t)needed), evidence->approvals_seen);
+        check_add(checks, "Decision", have >= needed && evidence->approvals_seen >= have ? "PRESENT" : "MISSING",
                   detail);
     }
 }
@@ -218,7 +218,7 @@ static void check_calls(struct checks *checks, const struct evidence *evidence)
     bool may_be_running = false;
     json_object_foreach (evidence->sessions, id, session) {
         call_sum_add(&sum, session);
-        may_be_running |= call_may_go_on(session) && !is_resolved(evidence, session);
+        may_be_running |= call_may_be_running(session) && !is_resolved(evidence, session);
     }
     if (sum.ended + sum.asked > 0)
         check_add(checks, "Calls", may_be_running ? "NOT_ENDED" : "PRESENT", call_sum_text(&sum, detail));
@@ -382,10 +382,10 @@ static void check_exposures(struct checks *checks, const struct evidence *eviden
 static void check_timeline(struct checks *checks, const struct evidence *evidence)
 {
     char detail[DETAIL];
-    if (evidence->untold == 0)
+    if (evidence->n_omitted == 0)
         return;
     snprintf(detail, sizeof detail, "%" PRIu64 " more record%s not shown; see lapse audit query --grant",
-             evidence->untold, evidence->untold == 1 ? " is" : "s are");
+             evidence->n_omitted, evidence->n_omitted == 1 ? " is" : "s are");
     check_add(checks, "Timeline", "MISSING", detail);
 }
 
@@ -582,6 +582,6 @@ json_t *evidence_document(const struct evidence *evidence, const struct evidence
     json_object_set(document, "use", evidence->use);
     json_object_set_new(document, "exposures", exposures_json(evidence));
     if (evidence->task != NULL)
-        task_story_extend(evidence->task, proof, document);
+        task_timeline_extend(evidence->task, proof, document);
     return document;
 }

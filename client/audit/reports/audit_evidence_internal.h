@@ -9,15 +9,15 @@ struct evidence {
     bool from_start;
     json_t *grant;    /* As of its last record; NULL before the first record. */
     json_t *timeline; /* Entries in revision order. */
-    uint64_t untold;  /* Number of entries that were omitted from `timeline`. */
+    uint64_t n_omitted;  /* Number of entries that were omitted from `timeline`. */
     json_t *sessions; /* The latest state of each session, by session ID and point. */
     json_t *review;   /* The latest state of the review; NULL if there is none. */
     json_t *end;      /* The grant's final event; NULL if it has not ended. */
     json_t *policy;   /* The policy version that allowed the grant; NULL if it was not found. */
     json_t *locks;    /* The locks that denied the grant. */
     bool requested, activated;
-    size_t approvals_told;
-    uint64_t uses_told;
+    size_t approvals_seen;
+    uint64_t uses_seen;
     int64_t uses_first_ms, uses_last_ms;
     json_t *use; /* The use at all points (use_sum.h). Without any use, it also has "never_used" and "summary". */
     /* The enforcement of the revocation. */
@@ -35,7 +35,7 @@ struct evidence {
     json_t *advisory;        /* A point that enforced the grant but could be bypassed; NULL if none is recorded. */
     json_t *leases;          /* The lease of each point, by ID. */
     json_t *policies;        /* The newest version of each policy, by name. */
-    struct task_story *task; /* NULL if the grant has not started a task. */
+    struct task_timeline *task; /* NULL if the grant has not started a task. */
 };
 
 /* Returns a new timeline entry. `kind` is "request", "decision", "access", "end", "enforcement", "review" or "lock". */
@@ -49,11 +49,11 @@ int evidence_compare_sessions(const void *a, const void *b);
 
 /* Records the parent of the event's grant, and the barriers of this grant and its ancestors. Call it for every
  * event. */
-void evidence_take_family(struct evidence *evidence, const json_t *event);
-void evidence_take_bulk_revocation(struct evidence *evidence, const json_t *event);
-void evidence_take_receipts(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event);
+void evidence_add_ancestry(struct evidence *evidence, const json_t *event);
+void evidence_add_bulk_revocation(struct evidence *evidence, const json_t *event);
+void evidence_add_receipts(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event);
 /* Handles a BARRIER_COMPLETED event. Returns false if the barrier belongs to another grant. */
-bool evidence_take_barrier(struct evidence *evidence, const json_t *event);
+bool evidence_add_barrier_completion(struct evidence *evidence, const json_t *event);
 /* Returns the current outcome of a barrier in `barriers`, such as "OUTCOME_FAILED", or "" if the records lack it. */
 const char *evidence_outcome(const struct evidence *evidence, const json_t *barrier);
 

@@ -17,7 +17,7 @@ static bool has_ended(const json_t *session)
 }
 
 /* An unknown outcome from a later release also counts as possibly running. */
-bool call_may_go_on(const json_t *session)
+bool call_may_be_running(const json_t *session)
 {
     return audit_member(session, "tool_call_outcome") != NULL && !has_outcome(session, "TOOL_CALL_UNSPECIFIED") &&
            !has_ended(session);
@@ -25,7 +25,7 @@ bool call_may_go_on(const json_t *session)
 
 const char *tool_call_outcome(const json_t *session)
 {
-    return has_ended(session) ? "ended" : call_may_go_on(session) ? "cancellation requested" : "";
+    return has_ended(session) ? "ended" : call_may_be_running(session) ? "cancellation requested" : "";
 }
 
 const char *call_detail(const json_t *session)
@@ -35,14 +35,14 @@ const char *call_detail(const json_t *session)
            : has_outcome(session, "TOOL_CALL_COMPLETED") ? "the server returned a result"
            : has_outcome(session, "TOOL_CALL_KILLED")    ? "all processes of the server have exited"
            : has_outcome(session, "TOOL_CALL_NOT_SENT")  ? "the call was never sent to the server"
-           : call_may_go_on(session)                     ? "the server has not returned a result"
+           : call_may_be_running(session)                     ? "the server has not returned a result"
                                                          : "";
 }
 
 void call_sum_add(struct call_sum *sum, const json_t *session)
 {
     sum->ended += has_ended(session);
-    sum->asked += call_may_go_on(session);
+    sum->asked += call_may_be_running(session);
     if (sum->advisory == NULL && *audit_text(session, "advisory") != '\0')
         sum->advisory = audit_text(session, "advisory");
 }

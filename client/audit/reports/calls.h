@@ -12,7 +12,7 @@
 const char *tool_call_outcome(const json_t *session);
 /* Returns the evidence for the outcome, such as "the server returned a result". The string is borrowed. */
 const char *call_detail(const json_t *session);
-bool call_may_go_on(const json_t *session);
+bool call_may_be_running(const json_t *session);
 
 /* Counts of tool calls. Initialize it with zeros. */
 struct call_sum {

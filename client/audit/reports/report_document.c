@@ -213,7 +213,7 @@ static json_t *period_json(const struct record_range *records, int64_t from_ms, 
 }
 
 /* Counts the sessions whose grant has no record. That is meaningful only if the records start at revision 1. */
-static void count_ownerless(const struct report *report, json_t *counts, json_t *odd_sessions)
+static void count_ownerless(const struct report *report, json_t *counts, json_t *session_findings)
 {
     const char *grant;
     json_t *events, *event;
@@ -222,7 +222,7 @@ static void count_ownerless(const struct report *report, json_t *counts, json_t 
         json_array_foreach (events, i, event) {
             if (strcmp(audit_text(event, "type"), "EVENT_SESSION_STARTED") == 0 &&
                 report_in_period(report, audit_number(event, "time_ms")))
-                report_odd_session(counts, odd_sessions, event, "without_grant", 0);
+                report_add_session_finding(counts, session_findings, event, "without_grant", 0);
         }
     }
 }
@@ -240,21 +240,21 @@ json_t *report_document(struct report *report, const struct record_range *record
 {
     int64_t from_ms = report->from_ms > records->first_ms ? report->from_ms : records->first_ms;
     int64_t to_ms = report->to_ms == INT64_MAX ? records->until_ms + 1 : report->to_ms;
-    json_t *all = json_deep_copy(report->counts), *odd_sessions = json_copy(report->odd_sessions);
+    json_t *all = json_deep_copy(report->counts), *session_findings = json_copy(report->session_findings);
     struct grant_counts *counts = grant_counts_new(report, records, all);
     if (records->first == 1)
-        count_ownerless(report, all, odd_sessions);
+        count_ownerless(report, all, session_findings);
     json_t *document = json_pack(
         "{s:o, s:o, s:o, s:o, s:{s:I, s:O}, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:O, s:O, s:o}",
         "report", period_json(records, from_ms, to_ms, generated_ms), "probe_targets",
-        report_doors_json(report, from_ms, to_ms), "probes", report_probes_json(counts->probes), "counts", all,
+        report_probe_targets_json(report, from_ms, to_ms), "probes", report_probes_json(counts->probes), "counts", all,
         "active", "count", counts->n_in_force, "grants", counts->in_force, "by_rule",
         rows_json(counts->by_rule, "active"), "by_resource", rows_json(counts->by_resource, "active"), "durations",
         numbers_json(&counts->durations, duration_bounds, ARRAY_LEN(duration_bounds)), "evidence",
         report_evidence(report, counts, records->first), "revocation_to_last_point",
         numbers_json(&report->barriers, latency_bounds, ARRAY_LEN(latency_bounds)), "revocation_to_each_point",
         numbers_json(&report->receipts, latency_bounds, ARRAY_LEN(latency_bounds)), "activity",
-        activity_json(counts, from_ms, to_ms), "session_findings", odd_sessions, "standing",
+        activity_json(counts, from_ms, to_ms), "session_findings", session_findings, "standing",
         standing_json(report, counts, to_ms), "locks", values_of(report->locks), "reviews_open",
         values_of(report->reviews), "misused", report->misused, "offboarded", report->offboarded, "not_ended_at",
         values_of(report->not_ended));

@@ -26,7 +26,7 @@ struct report *report_new(int64_t from_ms, int64_t to_ms)
                                 &report->scans,     &report->exposures,     &report->exposed_points};
     for (size_t i = 0; i < ARRAY_LEN(objects); i++)
         *objects[i] = json_object();
-    report->odd_sessions = json_array();
+    report->session_findings = json_array();
     report->offboarded = json_array();
     report->misused = json_array();
     report->attestations = json_array();
@@ -52,7 +52,7 @@ void report_free(struct report *report)
     json_t *const all[] = {report->counts,        report->by_id,        report->confirmed,     report->reviewed,
                            report->leases,        report->roles,        report->eligibility,   report->locks,
                            report->reviews,       report->campaigns,    report->sessions,      report->ownerless,
-                           report->odd_sessions,  report->offboarded,   report->misused,       report->not_ended,
+                           report->session_findings,  report->offboarded,   report->misused,       report->not_ended,
                            report->open_receipts, report->doors,        report->tested,        report->scans,
                            report->exposures,     report->attestations, report->exposed_points};
     for (size_t i = 0; i < ARRAY_LEN(all); i++)
@@ -93,7 +93,7 @@ void numbers_add(struct numbers *numbers, int64_t value)
     numbers->values[numbers->n++] = value;
 }
 
-void report_count_in(json_t *counts, const char *name)
+void report_increment(json_t *counts, const char *name)
 {
     json_t *number = json_object_get(counts, name);
     if (number == NULL)
@@ -106,7 +106,7 @@ void report_count_in(json_t *counts, const char *name)
 static void count_event(struct report *report, const json_t *event, const char *name)
 {
     if (report_in_period(report, audit_number(event, "time_ms")))
-        report_count_in(report->counts, name);
+        report_increment(report->counts, name);
 }
 
 static bool has_type(const json_t *event, const char *type)
@@ -124,13 +124,13 @@ static json_t *array_of(json_t *object, const char *key)
 
 /* --- Sessions ----------------------------------------------------------------------------------------------------- */
 
-void report_odd_session(json_t *counts, json_t *odd_sessions, const json_t *event, const char *what, int64_t late_ms)
+void report_add_session_finding(json_t *counts, json_t *session_findings, const json_t *event, const char *what, int64_t late_ms)
 {
     const json_t *session = audit_member(event, "session");
-    report_count_in(counts, what);
-    if (json_array_size(odd_sessions) < REPORT_LIST)
+    report_increment(counts, what);
+    if (json_array_size(session_findings) < REPORT_LIST)
         json_array_append_new(
-            odd_sessions,
+            session_findings,
             json_pack("{s:s, s:s, s:s, s:s, s:I, s:I}", "what", what, "point", audit_text(session, "point"), "grant",
                       audit_text(session, "grant_id"), "description", audit_text(session, "description"), "time_ms",
                       (json_int_t)audit_number(event, "time_ms"), "after_end_ms", (json_int_t)late_ms));
@@ -145,7 +145,7 @@ static void check_session(struct report *report, struct grant_history *grant, co
         begins ? 0 : session_end_late_ms(report->leases, audit_member(event, "session"), report_end_of(grant));
     const char *what = begins && !grant->has_reason ? "without_reason" : late_ms != 0 ? "outlived_grant" : NULL;
     if (what != NULL && report_in_period(report, audit_number(event, "time_ms")))
-        report_odd_session(report->counts, report->odd_sessions, event, what, late_ms);
+        report_add_session_finding(report->counts, report->session_findings, event, what, late_ms);
 }
 
 static void handle_session(struct report *report, const json_t *event)
@@ -259,9 +259,9 @@ static void handle_grant(struct report *report, const struct lapse_audit_record 
         return;
     }
     if (event.type == LAPSE_EVENT_USED && report_in_period(report, event.time_ms))
-        report_count_in(report->counts, "uses");
+        report_increment(report->counts, "uses");
     else if (event.type == LAPSE_EVENT_TOKEN_SET && report_in_period(report, event.time_ms))
-        report_count_in(report->counts, "tokens");
+        report_increment(report->counts, "tokens");
     unused_add_event(report->unused, &event);
     struct grant_history *history = keep_grant(report, &event.grant);
     if (history != NULL) {
@@ -416,7 +416,7 @@ static void handle_event(struct report *report, const json_t *event)
     } else if (has_type(event, "EVENT_OFFBOARDED")) {
         handle_offboarded(report, event);
     } else if (point != NULL) {
-        session_end_note(report->leases, event);
+        session_end_record_lease(report->leases, event);
     } else if (audit_member(event, "bulk_revocation") != NULL) {
         handle_bulk_revocation(report, event);
     } else if (roles != NULL) {
@@ -440,9 +440,9 @@ static void handle_event(struct report *report, const json_t *event)
         update_table(report->campaigns, audit_text(campaign, "name"), campaign,
                      has_type(event, "EVENT_CAMPAIGN_ENDED"));
     } else if (has_type(event, "EVENT_STANDING_SCANNED")) {
-        report_take_standing(report, event);
+        report_add_standing_scan(report, event);
     } else if (has_type(event, "EVENT_PROBE_RESULT")) {
-        report_take_door(report, event);
+        report_add_probe_result(report, event);
     } else if (audit_member(event, "policy") != NULL) {
         count_event(report, event, "policy_changes");
     }

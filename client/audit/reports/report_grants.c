@@ -38,8 +38,8 @@ static void count_in_rows(struct grant_counts *counts, struct counted *counted, 
         counted->rule = report_row_of(counts->by_rule, counted->grant->rule);
         counted->resource = report_row_of(counts->by_resource, counted->grant->resource);
     }
-    report_count_in(counted->rule, name);
-    report_count_in(counted->resource, name);
+    report_increment(counted->rule, name);
+    report_increment(counted->resource, name);
 }
 
 /* --- One grant ---------------------------------------------------------------------------------------------------- */
@@ -59,7 +59,7 @@ static void count_request(struct grant_counts *counts, struct counted *counted)
         return;
     for (size_t i = 0; i < ARRAY_LEN(marks); i++)
         if (marks[i].is)
-            report_count_in(counts->counts, marks[i].name);
+            report_increment(counts->counts, marks[i].name);
     count_in_rows(counts, counted, "requested");
 }
 
@@ -92,12 +92,12 @@ static void count_beginning(struct grant_counts *counts, struct counted *counted
     const struct grant_history *grant = counted->grant;
     for (uint32_t i = 0; i < grant->n_approvals; i++)
         if (in_period(counts, grant->approvals_ms[i]))
-            report_count_in(counts->counts, "approvals");
+            report_increment(counts->counts, "approvals");
     if (grant->activated_ms != 0)
         count_renewal(counts, grant);
     if (!in_period(counts, grant->activated_ms))
         return;
-    report_count_in(counts->counts, "activated");
+    report_increment(counts->counts, "activated");
     count_in_rows(counts, counted, "activated");
     numbers_add(&counts->began, grant->activated_ms);
 }
@@ -112,7 +112,7 @@ static void count_end(struct grant_counts *counts, struct counted *counted)
     if (!in_period(counts, grant->ended_ms))
         return;
     if ((size_t)grant->state < ARRAY_LEN(names) && names[grant->state] != NULL)
-        report_count_in(counts->counts, names[grant->state]);
+        report_increment(counts->counts, names[grant->state]);
     if (grant->activated_ms != 0)
         numbers_add(&counts->durations, grant->ended_ms - grant->activated_ms);
     if (grant->state == LAPSE_STATE_REVOKED)
@@ -165,7 +165,7 @@ static void sort_grants(struct grant_counts *counts, const struct report *report
     struct sort_item *items = mem_calloc(report->n_histories + 1, sizeof *items);
     for (size_t i = 0; i < report->n_histories; i++) {
         const struct grant_history *grant = &report->histories[i];
-        if (report_is_probes(report, grant))
+        if (report_is_probe_grant(report, grant))
             count_probes(counts, report, grant);
         else
             items[n++] = (struct sort_item){grant->activated_ms, grant};
@@ -292,7 +292,7 @@ json_t *report_evidence(const struct report *report, const struct grant_counts *
         complete += what == NULL;
         if (what == NULL)
             continue;
-        report_count_in(missing, what);
+        report_increment(missing, what);
         if (json_array_size(incomplete) < REPORT_LIST)
             json_array_append_new(incomplete, json_pack("{s:s, s:s, s:s, s:s}", "grant", grant->id, "subject",
                                                         grant->subject, "resource", grant->resource, "missing", what));

@@ -45,7 +45,7 @@ struct report {
     json_t *roles, *eligibility, *locks, *reviews, *campaigns; /* The current objects, by name. */
     json_t *sessions;                                          /* The open sessions, by ID and point. */
     json_t *ownerless;                           /* Session events whose grant is not known yet, by grant. */
-    json_t *odd_sessions, *offboarded, *misused; /* Arrays. */
+    json_t *session_findings, *offboarded, *misused; /* Arrays. */
     struct numbers barriers, receipts;           /* Latencies in milliseconds. */
     json_t *not_ended;                           /* Check-only points that may have kept sessions open, by ID. */
     json_t *exposed_points; /* IDs of the points whose unverified sessions are recorded as exposures. */
@@ -61,29 +61,29 @@ bool report_in_period(const struct report *report, int64_t time_ms);
 /* Returns the history of a grant, or NULL if it is unknown. */
 struct grant_history *report_find(const struct report *report, const char *grant_id);
 /* Increments a counter. */
-void report_count_in(json_t *counts, const char *name);
+void report_increment(json_t *counts, const char *name);
 /* Records a session that an auditor should check. `what` names its counter, and `late_ms` is how long it outlived its
  * grant. */
-void report_odd_session(json_t *counts, json_t *odd_sessions, const json_t *event, const char *what, int64_t late_ms);
+void report_add_session_finding(json_t *counts, json_t *session_findings, const json_t *event, const char *what, int64_t late_ms);
 
-/* --- client/audit/reports/report_doors.c -------------------------------------------------------------------------- */
+/* --- client/audit/reports/report_probes.c ------------------------------------------------------------------------- */
 
 #define REPORT_PROBE_KEY (LIMIT_PRINCIPAL + LIMIT_RESOURCE + LIMIT_POLICY + 4)
 
 /* Handles a PROBE_RESULT event. */
-void report_take_door(struct report *report, const json_t *event);
+void report_add_probe_result(struct report *report, const json_t *event);
 /* Returns whether a prober had this grant to test a target. Such a grant is counted only in `probes`. Call it after all
  * records were added. */
-bool report_is_probes(const struct report *report, const struct grant_history *grant);
+bool report_is_probe_grant(const struct report *report, const struct grant_history *grant);
 void report_count_probes(const struct report *report, json_t *probes, const struct grant_history *grant);
 /* These return new arrays for the document. */
 json_t *report_probes_json(json_t *probes);
-json_t *report_doors_json(const struct report *report, int64_t from_ms, int64_t end_ms);
+json_t *report_probe_targets_json(const struct report *report, int64_t from_ms, int64_t end_ms);
 
 /* --- client/audit/reports/report_standing.c ----------------------------------------------------------------------- */
 
 /* Handles a STANDING_SCANNED event. */
-void report_take_standing(struct report *report, const json_t *event);
+void report_add_standing_scan(struct report *report, const json_t *event);
 /* Returns a new array for the document. */
 json_t *report_standing_json(const struct report *report, int64_t from_ms, int64_t end_ms);
 

@@ -20,7 +20,7 @@ static json_t *finding_json(const json_t *finding)
                      (json_int_t)audit_number(finding, "first_seen_ms"));
 }
 
-void report_take_standing(struct report *report, const json_t *event)
+void report_add_standing_scan(struct report *report, const json_t *event)
 {
     json_t *scan = audit_member(event, "standing"), *change;
     json_t *entry = report_row_of(report->scans, audit_text(scan, "name"));
@@ -45,7 +45,7 @@ void report_take_standing(struct report *report, const json_t *event)
         /* A finding may leave a truncated list merely to free capacity, so count removals only for scans without a
          * problem. */
         if (report_in_period(report, time_ms) && *audit_text(scan, "problem") == '\0') {
-            report_count_in(entry, "n_gone");
+            report_increment(entry, "n_gone");
             if (json_object_size(gone) < REPORT_LIST)
                 json_object_set(gone, key, finding);
         }

@@ -5,7 +5,7 @@
 #include "base/limits.h"
 #include "client/audit/auditor/audit_event.h"
 
-void session_end_note(json_t *leases, const json_t *event)
+void session_end_record_lease(json_t *leases, const json_t *event)
 {
     if (strcmp(audit_text(event, "type"), "EVENT_POINT_REGISTERED") == 0)
         json_object_set_new(leases, audit_text(event, "point.id"),

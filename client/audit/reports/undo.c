@@ -120,7 +120,7 @@ static void copy_role_expiry(json_t *to, const json_t *event)
 
 /* Returns whether `event` merely gives the binding of `last` its first expiry or retains it. Neither is a user's
  * decision. */
-static bool is_upkeep(const json_t *last, const json_t *event)
+static bool is_expiry_maintenance(const json_t *last, const json_t *event)
 {
     return audit_member(event, "role_expiry") != NULL &&
            json_equal(audit_member(last, "roles.roles"), audit_member(event, "roles.roles")) &&
@@ -364,7 +364,7 @@ void undo_add(struct undo *undo, const json_t *event)
             continue;
         json_t *known = known_of(undo, i, object), *last = json_object_get(known, "theirs");
         last = last != NULL ? last : json_object_get(known, "before");
-        if (is_upkeep(last, event)) {
+        if (is_expiry_maintenance(last, event)) {
             copy_role_expiry(last, event);
             continue;
         }

@@ -1,8 +1,8 @@
-// Agents: the tasks and workloads that I answer for. One click ends each; operators and auditors see all tasks.
+// The AI agents page: tasks and workloads that the user is responsible for, each with a Stop button. Operators and auditors see all tasks.
 
 import { html, useState } from './preact.js';
 import { change } from './api.js';
-import { useAnswer, useGrants } from './data.js';
+import { useQuery, useGrants } from './data.js';
 import { useValue } from './observable.js';
 import { Receipts } from './receipts.js';
 import { go, link } from './route.js';
@@ -13,38 +13,38 @@ import { Badge, Button, Countdown, Empty, Facts, Failure, Loading, PageHead, Rea
 
 const CHANGES = ['EVENT_TASK_STARTED', 'EVENT_TASK_REFUSED', 'EVENT_TASK_ENDED'];
 const LIVE = ['PENDING', 'APPROVED', 'ACTIVE'];
-const ENDS = { TASK_EXPIRED: 'Ran out', TASK_REVOKED: 'Stopped', TASK_COMPLETED: 'Done' };
+const END_LABELS = { TASK_EXPIRED: 'Expired', TASK_REVOKED: 'Stopped', TASK_COMPLETED: 'Completed' };
 const REASON = 'stopped in the console';
 const isActive = task => task.state === 'TASK_ACTIVE';
 
-/** The live grants that this person answers for; null until they are known. */
-const useAnswered = me => useGrants({ responsible: me.name, states: LIVE }, grant => grant.responsible === me.name && LIVE.includes(grant.state));
+/** Returns the live grants that the user is responsible for. `grants` is null while they are loading. */
+const useResponsibleGrants = me => useGrants({ responsible: me.name, states: LIVE }, grant => grant.responsible === me.name && LIVE.includes(grant.state));
 
-/** How many tasks and other grants this person answers for now. */
+/** Returns the number of tasks and other grants that the user is currently responsible for. */
 export function useAgentCount(me) {
-  return new Set((useAnswered(me).grants ?? []).map(grant => grant.task_id || grant.id)).size;
+  return new Set((useResponsibleGrants(me).grants ?? []).map(grant => grant.task_id || grant.id)).size;
 }
 
 export function Agents({ path }) {
   const me = useValue(info), [, id] = path;
-  // Only those who see everything hear of tasks, and nobody hears of each use.
-  const { answer, error } = useAnswer('Tasks/List', id ? { prefix: id } : {}, { list: 'tasks', eachMs: 3000, after: CHANGES });
-  const others = (useAnswered(me).grants ?? []).filter(grant => !id && !grant.task_id);
+  // Only operators and auditors receive task events, and not every use has an event, so the list is also polled.
+  const { response, error } = useQuery('Tasks/List', id ? { prefix: id } : {}, { list: 'tasks', eachMs: 3000, after: CHANGES });
+  const others = (useResponsibleGrants(me).grants ?? []).filter(grant => !id && !grant.task_id);
   const seesAll = id || hasRole(me, 'operator', 'auditor');
-  const tasks = (answer?.tasks ?? []).filter(task => seesAll || [task.responsible, task.requester].includes(me.name)).reverse();
+  const tasks = (response?.tasks ?? []).filter(task => seesAll || [task.responsible, task.requester].includes(me.name)).reverse();
   const [firstTasks, moreTasks] = useFirst(tasks, 'task'), [firstOthers, moreOthers] = useFirst(others, 'grant');
   return html`
-    <${PageHead} title="Agents" lead="What works in your name. Stopping a task ends all that its agent and its helpers have." />
+    <${PageHead} title="AI agents" lead="Tasks and workloads that you are responsible for. Stopping a task revokes all grants of its AI agent and helpers." />
     <${Failure} error=${error} />
-    ${!answer && !error && html`<${Loading} />`}
-    ${answer && tasks.length + others.length === 0 && (id
-    ? html`<${Empty} icon="agents" title="This task is not here">It ended long ago, or is not yours. <a href=${link('evidence', id)}>Its story</a> is in the records.<//>`
-    : html`<${Empty} icon="agents" title="No agent works for you now">When one gets access in your name, it shows here.<//>`)}
+    ${!response && !error && html`<${Loading} />`}
+    ${response && tasks.length + others.length === 0 && (id
+    ? html`<${Empty} icon="agents" title="Task not found">The task ended long ago, or you may not view it. Search for <a href=${link('evidence', id)}>its timeline</a> in the audit log.<//>`
+    : html`<${Empty} icon="agents" title="You have no AI agent tasks">A task appears here when an AI agent receives access on your behalf.<//>`)}
     ${tasks.length > 0 && html`
       <section class="first"><h2 class="visually-hidden">Tasks</h2>
         <ul class="cards">${firstTasks.map(task => html`<${Task} key=${task.id} task=${task} me=${me} isOpen=${Boolean(id)} />`)}</ul>${moreTasks}</section>`}
     ${others.length > 0 && html`
-      <section><h2>Other workloads that you answer for</h2>
+      <section><h2>Other workloads that you are responsible for</h2>
         <ul class="cards">${firstOthers.map(grant => html`<${Workload} key=${grant.id} grant=${grant} />`)}</ul>${moreOthers}</section>`}`;
 }
 
@@ -56,37 +56,37 @@ function Task({ task, me, isOpen }) {
     await change('Grants/Revoke', { grant_id: task.id, reason: REASON });
     setStopped(true);
   });
-  const goesOn = isActive(task) && !isStopped;
+  const isRunning = isActive(task) && !isStopped;
   const mayStop = hasRole(me, 'operator') || [task.responsible, task.requester].includes(me.name);
   const last = task.refusals?.at(-1);
   const facts = [
-    ['Responsible', task.responsible ? person(task.responsible) : 'nobody'],
-    ['Began', ago(task.started_ms)],
+    ['Responsible', task.responsible ? person(task.responsible) : 'none'],
+    ['Started', ago(task.started_ms)],
     ['Uses', spent(task, 'uses')], ['Helpers', spent(task, 'helpers')], ['Requests', spent(task, 'requests')],
-    ['Refused', last && html`${count(task.refused, 'time')}, last ${shown(last.resource)}`],
+    ['Refused', last && html`${count(task.refused, 'time')}, most recently for ${shown(last.resource)}`],
     ['Ended', task.ended_ms > 0 && html`${moment(task.ended_ms)}${task.ended_by && html` by ${person(task.ended_by)}`}`],
   ];
   return html`
     <li class="card">
       <div class="access-head">
         <h3><a href=${link('agents', task.id)}>${shown(task.agent)}</a></h3>
-        ${goesOn ? html`<${Countdown} until=${task.deadline_ms} />` : html`<${Badge}>${ENDS[task.state] ?? 'Stopped'}<//>`}
+        ${isRunning ? html`<${Countdown} until=${task.deadline_ms} />` : html`<${Badge}>${END_LABELS[task.state] ?? 'Stopped'}<//>`}
       </div>
       <blockquote>${shown(task.description)}</blockquote>
       <${Facts} of=${facts} />
       <details class="history" open=${shows} onToggle=${event => setShows(event.target.open)}>
-        <summary>What it has asked for</summary>${shows && html`<${Asked} id=${task.id} />`}
+        <summary>Requests of this task</summary>${shows && html`<${TaskRequests} id=${task.id} />`}
       </details>
-      ${isStopped && html`<${Receipts} question=${{ grant_id: task.id }} />`}
+      ${isStopped && html`<${Receipts} query=${{ grant_id: task.id }} />`}
       <${Failure} error=${error} />
       <div class="buttons">
-        ${goesOn && mayStop && html`<${Button} kind="danger" busy=${busy} onClick=${run} aria-label="Stop the task of ${plain(task.agent)}">Stop<//>`}
-        <a class="button quiet" href=${link('evidence', task.id)}>The whole story</a>
+        ${isRunning && mayStop && html`<${Button} kind="danger" busy=${busy} onClick=${run} aria-label="Stop the task of ${plain(task.agent)}">Stop<//>`}
+        <a class="button quiet" href=${link('evidence', task.id)}>Full timeline</a>
       </div>
     </li>`;
 }
 
-function Asked({ id }) {
+function TaskRequests({ id }) {
   const { grants, error } = useGrants({ task_id: id }, grant => grant.task_id === id);
   const [first, more] = useFirst(grants ?? [], 'grant');
   if (!grants) return error ? html`<${Failure} error=${error} />` : html`<${Loading} />`;
@@ -94,7 +94,7 @@ function Asked({ id }) {
     <ul class="rows">${first.map(grant => html`
       <li key=${grant.id}>
         <span class="row-main"><${Resource} grant=${grant} /></span>
-        <span class="soft">${person(grant.subject)}</span><${Badge}>${grant.needs_manual_approval && grant.state === 'PENDING' ? 'Held' : STATES[grant.state]}<//>
+        <span class="soft">${person(grant.subject)}</span><${Badge}>${grant.needs_manual_approval && grant.state === 'PENDING' ? 'Needs manual approval' : STATES[grant.state]}<//>
       </li>`)}</ul>${more}`;
 }
 
@@ -102,7 +102,7 @@ function Workload({ grant }) {
   const isPending = grant.state === 'PENDING';
   const { run, busy, error } = useAction(async () => {
     await change(isPending ? 'Grants/Cancel' : 'Grants/Revoke', { grant_id: grant.id, reason: REASON });
-    if (!isPending) go('revoke', grant.id); // which shows who has confirmed
+    if (!isPending) go('revoke', grant.id); // That page shows which enforcement points have confirmed.
   });
   return html`
     <li class="card">

@@ -1,128 +1,127 @@
-// Calls of lapse.v1 in JSON. The messages are those of proto/lapse/v1/*.proto, with their names.
+// Calls the lapse.v1 API with JSON. Messages and field names are those of proto/lapse/v1/*.proto.
 //
-// Nothing is lost by a leader that dies or a login that ends: whatever has no certain outcome is asked for again, and what
-// changes something has a request id, by which the cluster knows the repetition. In an outage nothing waits for long: reads are
-// answered by one node, and changes fail.
+// A call with an unknown outcome is retried, for example after the leader has failed or the login has expired. Every write has a
+// request ID, so the cluster applies a retry only once. During an outage, a single node serves reads, and writes fail quickly.
 
 import { observable } from './observable.js';
-import { CallError, ask, errorOf, knownAgain } from './session.js';
-import { noteClusterTime, pause } from './time.js';
+import { CallError, authenticatedFetch, errorOf, waitForLogin } from './session.js';
+import { updateClusterTime, pause } from './time.js';
 
-const READ_MS = 60_000, CHANGE_MS = 15_000, PAUSE_MS = 250; // until it is given up; between attempts
-const ATTEMPT_MS = 2000, PULSE_MS = 3000, CONSOLE_MS = 500; // of one attempt; and for the console to say that it has failed
-const OUTAGE_READS = 4; // attempts: not all can be read without a quorum
-const RECOVERY_MS = 1000; // that a change waits for the end of an outage
+const READ_MS = 60_000, CHANGE_MS = 15_000, PAUSE_MS = 250; // Timeouts of a read and of a write, and the pause between attempts.
+const ATTEMPT_MS = 2000, PULSE_MS = 3000, CONSOLE_MS = 500; // Timeouts of an attempt and of a quorum check, and the extra time for the console to report a failure.
+const OUTAGE_READS = 4; // Maximum attempts of a read during an outage. Some reads require a quorum.
+const RECOVERY_MS = 1000; // How long a write waits for an outage to end.
 const WITHOUT_OUTCOME = new Set(['unavailable', 'unknown', 'deadline_exceeded']);
 const COUNTS = new Set(['revision', 'epoch', 'version', 'policy_version', 'id', 'barrier', 'barrier_id', 'grants', 'uses']);
 
-/** 64-bit numbers come as strings. Those of Lapse fit into a double, and are known by their names. */
+/** Converts 64-bit numbers, which arrive as strings, and are recognized by their field names. All of them fit into a double. */
 function withNumbers(name, value) {
   const isCount = COUNTS.has(name) || /_(ms|id|index|revision|grants|bytes)$/.test(name);
   return isCount && typeof value === 'string' && /^-?\d{1,16}$/.test(value) ? Number(value) : value;
 }
 
-/** Why the cluster decides nothing now, as outage.js has found it; null: it does. */
+/** The current outage as diagnosed by outage.js, or null if the cluster is available. */
 export const outage = observable(null);
 
-let noteBeginning;
-/** Where the first answer stood, as a stream's Last-Event-ID: who watches from there on misses nothing that an answer left out. */
-export const beginning = new Promise(resolve => { noteBeginning = resolve; });
+let setStartPosition;
+/** The position of the first response, as a Last-Event-ID. A stream that starts there contains every later change. */
+export const startPosition = new Promise(resolve => { setStartPosition = resolve; });
 
 const parse = text => JSON.parse(text, withNumbers);
 
 async function post(path, message, headers, signal) {
   const options = { method: 'POST', headers: { 'Content-Type': 'application/json', ...headers }, body: JSON.stringify(message), signal };
   try {
-    return await ask(path, options);
+    return await authenticatedFetch(path, options);
   } catch (error) {
     if (error instanceof CallError || error.name === 'AbortError') throw error;
-    const silent = new CallError('unavailable', 'the console doesn\'t answer: is `lapse console` still running?');
-    throw Object.assign(silent, { isOfConsole: true });
+    const failure = new CallError('unavailable', 'the console is not responding; check that `lapse console` is still running');
+    throw Object.assign(failure, { isOfConsole: true });
   }
 }
 
-/** One attempt. `node`: the endpoint that answers alone, without a quorum. `timeoutMs` holds also when the console is silent. */
-async function once(method, message, { signal, node, timeoutMs }) {
+/** Makes one attempt. If `node` is set, that endpoint responds without a quorum. `timeoutMs` also applies if the console hangs. */
+async function attempt(method, message, { signal, node, timeoutMs }) {
   const headers = { ...(node && { 'Lapse-Node': node }), ...(timeoutMs && { 'Connect-Timeout-Ms': Math.round(timeoutMs) }) };
   const signals = [signal, timeoutMs && AbortSignal.timeout(Math.round(timeoutMs) + CONSOLE_MS)].filter(Boolean);
-  const answer = await post(`/lapse.v1.${method}`, message, headers, AbortSignal.any(signals));
-  if (!answer.ok) throw await errorOf(answer);
-  const body = parse(await answer.text().catch(() => { throw new CallError('unavailable', 'the answer broke off'); }));
-  if (body.time_ms && !node) noteClusterTime(body.time_ms);
+  const response = await post(`/lapse.v1.${method}`, message, headers, AbortSignal.any(signals));
+  if (!response.ok) throw await errorOf(response);
+  const body = parse(await response.text().catch(() => { throw new CallError('unavailable', 'the response was interrupted'); }));
+  if (body.time_ms && !node) updateClusterTime(body.time_ms);
   return body;
 }
 
-/** Waits for what makes it worth asking again; throws what doesn't. */
-async function recover(error, mayRepeat) {
-  if (error.code === 'unauthenticated') return knownAgain(error);
-  if (!WITHOUT_OUTCOME.has(error.code) || !mayRepeat) throw error;
+/** Waits until the call can be retried. Throws the error if it cannot be retried. */
+async function recover(error, mayRetry) {
+  if (error.code === 'unauthenticated') return waitForLogin(error);
+  if (!WITHOUT_OUTCOME.has(error.code) || !mayRetry) throw error;
   return pause(PAUSE_MS);
 }
 
-/** One attempt to read. An outage that begins ends it: a browser has few connections, and they must not all wait. */
+/** Makes one attempt to read. It is aborted when an outage starts, so that waiting reads do not use up the browser's connections. */
 async function read(method, message, signal) {
   const node = outage.get()?.endpoint;
-  const unread = new CallError('unavailable', 'This can\'t be read while the cluster doesn\'t answer. The page goes on by itself.');
-  if (outage.get() && !node) throw unread;
-  const begun = new AbortController();
-  const end = outage.listen(found => found && !node && begun.abort());
+  const unavailable = new CallError('unavailable', 'This data cannot be read while the cluster is unavailable. The page retries automatically.');
+  if (outage.get() && !node) throw unavailable;
+  const outageAbort = new AbortController();
+  const end = outage.listen(found => found && !node && outageAbort.abort());
   try {
-    return await once(method, message, { signal: AbortSignal.any([signal, begun.signal].filter(Boolean)), node, timeoutMs: node && ATTEMPT_MS });
+    return await attempt(method, message, { signal: AbortSignal.any([signal, outageAbort.signal].filter(Boolean)), node, timeoutMs: node && ATTEMPT_MS });
   } catch (error) {
-    throw !signal?.aborted && (begun.signal.aborted || (node && WITHOUT_OUTCOME.has(error.code))) ? unread : error;
+    throw !signal?.aborted && (outageAbort.signal.aborted || (node && WITHOUT_OUTCOME.has(error.code))) ? unavailable : error;
   } finally {
     end();
   }
 }
 
 /**
- * Asks for something: call('Grants/List', {page_size: 10}).
- * @returns {Promise<object>} the answer; throws CallError.
+ * Calls a read-only method, with retries: call('Grants/List', {page_size: 10}).
+ * @returns {Promise<object>} The response. Throws CallError.
  */
 export async function call(method, message = {}, { signal } = {}) {
   const untilMs = performance.now() + READ_MS;
   for (let inOutage = 0; ;) {
     try {
-      const answer = await read(method, message, signal);
-      if (answer.revision) noteBeginning(`${answer.epoch}-${answer.revision}`);
-      return answer;
+      const response = await read(method, message, signal);
+      if (response.revision) setStartPosition(`${response.epoch}-${response.revision}`);
+      return response;
     } catch (error) {
       await recover(error, !signal?.aborted && (!outage.get() || ++inOutage < OUTAGE_READS) && performance.now() < untilMs);
     }
   }
 }
 
-const undecided = new Map(); // request ids of changes whose outcome isn't known, by what they asked for
+const undecided = new Map(); // Maps each write with an unknown outcome to its request ID.
 
-/** The same for what changes something: once, however often it must be asked for, also by the person after a failure. */
+/** Calls a method that writes. The write is applied at most once, even if the user retries it after an unknown outcome. */
 export async function change(method, message) {
   const what = JSON.stringify([method, message]), request_id = undecided.get(what) ?? crypto.randomUUID();
   if (outage.get()) await pause(RECOVERY_MS);
-  if (outage.get()) throw new CallError('unavailable', 'Nothing was sent: the cluster doesn\'t answer. Try again when it is back.');
+  if (outage.get()) throw new CallError('unavailable', 'Nothing was sent, because the cluster is unavailable. Retry when it has recovered.');
   undecided.delete(what);
   const untilMs = performance.now() + CHANGE_MS;
   for (;;) {
     try {
-      return await once(method, { request_id, ...message }, { timeoutMs: ATTEMPT_MS });
+      return await attempt(method, { request_id, ...message }, { timeoutMs: ATTEMPT_MS });
     } catch (error) {
-      const mayRepeat = !outage.get() && performance.now() < untilMs;
-      if (WITHOUT_OUTCOME.has(error.code) && !mayRepeat) {
+      const mayRetry = !outage.get() && performance.now() < untilMs;
+      if (WITHOUT_OUTCOME.has(error.code) && !mayRetry) {
         undecided.set(what, request_id);
-        throw new CallError('unknown', 'The cluster has not answered, and may still do this when it is back. You can try again: it is done only once.');
+        throw new CallError('unknown', 'The cluster did not respond, and may still apply this change. It is safe to retry: the change is applied only once.');
       }
-      await recover(error, mayRepeat);
+      await recover(error, mayRetry);
     }
   }
 }
 
-/** Asks this node alone, an endpoint of the profile, once: it says what it has, or that it doesn't answer. */
-export const callNode = (node, method, { signal, timeoutMs = ATTEMPT_MS } = {}) => once(method, {}, { signal, node, timeoutMs });
+/** Calls one endpoint of the profile, once. The node responds from its local state. */
+export const callNode = (node, method, { signal, timeoutMs = ATTEMPT_MS } = {}) => attempt(method, {}, { signal, node, timeoutMs });
 
-/** Whether a quorum answers in time, by a read that costs it next to nothing. A refusal is an answer, too. */
-export const hasQuorum = () => once('Policies/List', { prefix: 'zzzz', page_size: 1 }, { timeoutMs: PULSE_MS })
+/** Returns whether a quorum responds to a cheap read in time. A refusal also counts as a response. */
+export const hasQuorum = () => attempt('Policies/List', { prefix: 'zzzz', page_size: 1 }, { timeoutMs: PULSE_MS })
   .then(() => true, error => !WITHOUT_OUTCOME.has(error.code));
 
-/** A list's answers, page by page. */
+/** Yields the responses of a list method, page by page. */
 export async function* pages(method, message, options) {
   let page_token = '';
   do {
@@ -134,7 +133,7 @@ export async function* pages(method, message, options) {
 
 // ---- Streams
 
-/** Server-sent events from the pieces in which they arrive. */
+/** Parses server-sent events from the chunks of a response body. */
 async function* readEvents(body) {
   const reader = body.pipeThrough(new TextDecoderStream()).getReader();
   let rest = '';
@@ -145,7 +144,7 @@ async function* readEvents(body) {
       yield* blocks.map(readEvent).filter(event => event.data !== undefined);
     }
   } finally {
-    reader.cancel(); // who stops listening leaves nothing behind that is still sent
+    reader.cancel(); // Close the stream when the caller stops reading.
   }
 }
 
@@ -159,32 +158,32 @@ function readEvent(block) {
 }
 
 /**
- * Messages of a stream, as {id, message}, until it ends: throws CallError unless it was over. {connected} tells in between whether
- * a node answers; nothing is missed meanwhile. `lastId`: goes on behind this one.
+ * Yields the messages of a stream as {id, message}. Throws CallError unless the stream ends normally. It also yields {connected} when
+ * the console loses or regains its connection to a node; no message is lost meanwhile. The stream resumes after `lastId`.
  */
 export async function* stream(method, message, { lastId, signal } = {}) {
   const headers = { Accept: 'text/event-stream', ...(lastId && { 'Last-Event-ID': lastId }) };
-  const answer = await post(`/lapse.v1.${method}`, message, headers, signal);
-  if (!answer.ok) throw await errorOf(answer);
-  for await (const { event, id, data } of readEvents(answer.body)) {
+  const response = await post(`/lapse.v1.${method}`, message, headers, signal);
+  if (!response.ok) throw await errorOf(response);
+  for await (const { event, id, data } of readEvents(response.body)) {
     const content = parse(data);
     if (event === 'status') yield { connected: content.connected };
     else if (event !== 'end') yield { id, message: content };
     else if (content.code !== 'ok') throw new CallError(content.code, content.message);
     else return;
   }
-  throw new CallError('unavailable', 'the stream broke');
+  throw new CallError('unavailable', 'the stream was interrupted');
 }
 
-/** A document of the console itself: /console/who and the like. */
+/** Fetches a document that the console generates, such as /console/who. */
 export async function fetchDocument(path, query) {
-  if (outage.get()) throw new CallError('unavailable', 'This can\'t be made while the cluster doesn\'t answer. Open it again when it is back.');
-  const answer = await ask(`/console/${path}?${new URLSearchParams(query)}`);
-  if (!answer.ok) {
-    const error = await errorOf(answer);
+  if (outage.get()) throw new CallError('unavailable', 'This document cannot be generated while the cluster is unavailable. Open it again when the cluster has recovered.');
+  const response = await authenticatedFetch(`/console/${path}?${new URLSearchParams(query)}`);
+  if (!response.ok) {
+    const error = await errorOf(response);
     if (error.code !== 'unauthenticated') throw error;
-    await knownAgain(error);
+    await waitForLogin(error);
     return fetchDocument(path, query);
   }
-  return query.format === 'json' ? answer.json() : answer.text();
+  return query.format === 'json' ? response.json() : response.text();
 }

@@ -1,10 +1,10 @@
-// The console: a frame with the way to each page, and the page.
+// The console's entry point: renders the navigation and the current page.
 //
-//   text, time, observable          what all of it is written with
-//   session --> api --> live --> data     who one is; calls; events; what pages show of the cluster
-//   outage                          whether the cluster decides at all
-//   ui, route, policy, unusual      parts of pages; where one is; what policies will say; what stands out
-//   my_access, request, ...         a page each
+//   text, time, observable                  basic utilities
+//   session --> api --> live --> data       the user's identity; calls; the event stream; live data for pages
+//   outage                                  detects that the cluster is unavailable
+//   ui, route, policy, unusual              components; routing; policy predictions; unusual requests
+//   my_access, request, ...                 one page each
 
 import { html, render, useEffect, useErrorBoundary, useLayoutEffect } from './preact.js';
 import { outage } from './api.js';
@@ -18,7 +18,7 @@ import { person, plain } from './text.js';
 import { Button, Command, Failure, Icon, Loading, Notices, ignoreSecondClicks, useAction } from './ui.js';
 import { Agents, useAgentCount } from './agents.js';
 import { Cluster } from './cluster.js';
-import { Doors } from './doors.js';
+import { Probes } from './probes.js';
 import { Evidence } from './evidence.js';
 import { Exposures, useExposureCount } from './exposures.js';
 import { useHoldCount } from './holds.js';
@@ -29,31 +29,31 @@ import { Revoke } from './revoke.js';
 import { Standing } from './standing.js';
 import { OneRequest, WithWaiting, useWaiting } from './waiting.js';
 
-/** `roles`: who has something to do there. Others can open it all the same, and are told by the cluster what they may not. */
+/** `roles` lists the roles that see a page in the navigation. Other users can still open it, and the cluster checks their permissions. */
 const PAGES = [
   { path: '', name: 'My access', short: 'Access', icon: 'access', page: MyAccess },
-  { path: 'agents', name: 'Agents', icon: 'agents', page: Agents, roles: ['operator', 'auditor'] },
+  { path: 'agents', name: 'AI agents', short: 'Agents', icon: 'agents', page: Agents, roles: ['operator', 'auditor'] },
   { path: 'waiting', name: 'Waiting for me', short: 'Waiting', icon: 'waiting', page: Queue, roles: ['approver'] },
   { path: 'revoke', name: 'Revoke', icon: 'revoke', page: Revoke, roles: ['operator', 'approver'] },
   { path: 'exposures', name: 'Exposures', short: 'Open', icon: 'exposures', page: Exposures, roles: ['operator', 'auditor'] },
   { path: 'cluster', name: 'Cluster', icon: 'cluster', page: Cluster, roles: ['operator', 'auditor'] },
-  { path: 'doors', name: 'Doors', icon: 'doors', page: Doors, roles: ['operator', 'auditor', 'approver'] },
+  { path: 'probes', name: 'Probes', icon: 'probes', page: Probes, roles: ['operator', 'auditor', 'approver'] },
   { path: 'standing', name: 'Standing access', short: 'Standing', icon: 'standing', page: Standing, roles: ['operator', 'auditor'] },
   { path: 'evidence', name: 'Evidence', icon: 'evidence', page: Evidence, roles: ['operator', 'auditor'] },
 ];
-/** One that there is, by its id, or a new one. */
+/** Shows an existing request if the path has an ID, and otherwise the form for a new request. */
 const AnyRequest = ({ path, query }) => (path[1] ? html`<${OneRequest} id=${path[1]} />` : html`<${Request} query=${query} />`);
 
 function App() {
   const state = useValue(session.state), me = useValue(session.info);
   if (state === session.OUT) return html`<${LockedOut} />`;
   if (state === session.STARTING || !me) return html`<${Starting} />`;
-  return me.name ? html`<${Frame} key=${me.name} me=${me} />` : html`<${NotKnown} me=${me} />`;
+  return me.name ? html`<${Frame} key=${me.name} me=${me} />` : html`<${UnknownUser} me=${me} />`;
 }
 
 const Brand = ({ profile = '' }) => html`<p class="brand"><img src="icon.svg" alt="" width="24" height="24" /><b>Lapse</b><span>${plain(profile)}</span></p>`;
 
-/** The frame, empty. index.html has the same, so that it is there before this program is. */
+/** The empty frame. index.html has the same markup, so that it appears before the scripts have loaded. */
 const Starting = () => html`<header class="side"><${Brand} /></header><main><${Loading} /></main>`;
 
 function Frame({ me }) {
@@ -63,12 +63,12 @@ function Frame({ me }) {
   return html`
     <${WithWaiting} me=${me}>
       <${Side} me=${me} at=${isLanding ? null : path[0]} />
-      <main><${Trouble} /><${Outage} /><${Safe} key=${path[0]}><${Page} path=${path} query=${query} /><//></main>
+      <main><${ProblemBanner} /><${Outage} /><${ErrorBoundary} key=${path[0]}><${Page} path=${path} query=${query} /><//></main>
       <${Notices} />
     <//>`;
 }
 
-/** An approver who opens the console lands where their work is, and so does one who can't ask for anything. */
+/** Sends an approver to the approval queue if it has entries, or if the approver may not request access. */
 function Landing() {
   const { waiting, reviews, error } = useWaiting();
   const hasWork = waiting?.length > 0 || reviews?.length > 0 || !session.hasRole(session.info.get(), 'requester');
@@ -86,12 +86,12 @@ function Side({ me, at }) {
   const { waiting = [], reviews = [] } = useWaiting();
   const counts = { waiting: waiting.length + reviews.length, revoke: useHoldCount(me), agents: useAgentCount(me), exposures: useExposureCount(me) };
   useEffect(() => live.listen(({ event }) => {
-    if (event?.grant?.subject === me.name && event.grant.resource.startsWith(ROLES)) session.learn(); // a role begins or ends
+    if (event?.grant?.subject === me.name && event.grant.resource.startsWith(ROLES)) session.refreshInfo(); // One of the user's roles was granted or has ended.
   }), [me.name]);
   const pages = PAGES.filter(page => !page.roles || session.hasRole(me, ...page.roles) || (page.path === 'agents' && (counts.agents > 0 || at === 'agents')));
   return html`
     <header class="side">
-      <a class="skip" href="#" onClick=${toContent}>To the page's content</a>
+      <a class="skip" href="#" onClick=${toContent}>Skip to content</a>
       <${Brand} profile=${me.profile} />
       <nav aria-label="Pages"><ul>${pages.map(page => html`
         <li key=${page.path}>
@@ -114,53 +114,53 @@ function Me({ me }) {
     </div>`;
 }
 
-/** One page that fails leaves the way to the others. */
-function Safe({ children }) {
+/** An error boundary: the navigation keeps working when a page fails. */
+function ErrorBoundary({ children }) {
   const [error, again] = useErrorBoundary();
   if (!error) return children;
   return html`
-    <div class="empty"><h2>This page has failed</h2><p>${plain(error.message)}</p><${Button} onClick=${again}>Try again<//></div>`;
+    <div class="empty"><h2>This page could not be displayed</h2><p>${plain(error.message)}</p><${Button} onClick=${again}>Retry<//></div>`;
 }
 
-// ---- Not in, or not any more
+// ---- Login and authentication problems
 
-/** A message, and beside it the command that it names, to take along. */
+/** Shows a message, and the command that it mentions with a Copy button. */
 function Advice({ message }) {
   const command = message.match(/`([^`]+)`/)?.[1];
   return html`<p>${plain(message[0].toUpperCase() + message.slice(1))}.</p>${command && html`<${Command} text=${command} />`}`;
 }
 
-/** What was typed stays, and what was asked for is asked for again when this is over. */
-function Trouble() {
+/** Shows an authentication or connection problem. Form input is kept, and rejected calls are retried when the problem is resolved. */
+function ProblemBanner() {
   const problem = useValue(session.problem), isOut = useValue(outage);
   return problem && !isOut && html`<div class="banner" role="alert"><${Advice} message=${problem.message} /></div>`;
 }
 
-const Alone = ({ title, children }) => html`
+const Standalone = ({ title, children }) => html`
   <main class="alone"><img src="icon.svg" alt="" width="40" height="40" /><h1>${title}</h1>${children}</main>`;
 
 function LockedOut() {
   const { canLogIn, error } = useValue(session.entry);
   if (canLogIn) return html`<${LogIn} before=${error} />`;
   return html`
-    <${Alone} title="Open the console from a terminal">
-      <p>This page doesn't know who you are. The command opens it anew, as you:</p><${Command} text="lapse console" />
+    <${Standalone} title="Open the console from a terminal">
+      <p>You are not logged in. Run this command to open the console with your identity:</p><${Command} text="lapse console" />
     <//>`;
 }
 
 function LogIn({ before }) {
   const { run, busy, error } = useAction(session.logIn);
   return html`
-    <${Alone} title="Lapse">
-      <p>Access that ends by itself.</p>
+    <${Standalone} title="Lapse">
+      <p>Temporary access that expires automatically.</p>
       <${Failure} error=${error ?? before} />
       <div class="buttons"><${Button} kind="primary" busy=${busy} onClick=${run}>Log in<//></div>
     <//>`;
 }
 
-const NotKnown = ({ me }) => html`
-  <${Alone} title="The cluster can't say who you are">
-    ${me.problem && html`<${Advice} message=${me.problem.message} />`}<p class="soft">This page goes on by itself.</p>
+const UnknownUser = ({ me }) => html`
+  <${Standalone} title="The cluster could not identify you">
+    ${me.problem && html`<${Advice} message=${me.problem.message} />`}<p class="soft">This page retries automatically.</p>
     <${Outage} />
   <//>`;
 

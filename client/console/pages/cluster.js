@@ -1,101 +1,101 @@
-// The cluster: whether all is well, in words; its nodes, the enforcement points, and how long revocations take.
+// The Cluster page: health warnings, nodes, enforcement points and revocation latency.
 
 import { html, useEffect, useState } from './preact.js';
 import { callNode, outage } from './api.js';
-import { useAnswer } from './data.js';
-import { probeAlarms, useProbeResults } from './doors.js';
+import { useQuery } from './data.js';
+import { probeAlarms, useProbeResults } from './probes.js';
 import { exposureAlarms, useExposures } from './exposures.js';
 import { useValue } from './observable.js';
 import { endpoints } from './outage.js';
-import { Power, termAlarms, useTerms } from './power.js';
+import { AdminRoles, roleExpiryAlarms, useRoleExpiries } from './admin_roles.js';
 import { count, list, plain, prose, shown } from './text.js';
 import { date, duration, moment, now } from './time.js';
 import { Badge, Facts, Failure, Icon, Loading, PageHead, useFirst } from './ui.js';
 
 const STATUS_EACH_MS = 3000, LATENCY_EACH_MS = 60_000, HOUR = 3600_000, SOON = 14 * 24 * HOUR;
-const OUT = 'The cluster doesn\'t answer. What stands here may be out of date.';
-const LATELY = { filter: { types: [17] }, descending: true, page_size: 1000 }; // lapse.v1.EVENT_BARRIER_COMPLETED
+const OUT = 'The cluster is unavailable. The data on this page may be out of date.';
+const RECENT_BARRIERS = { filter: { types: [17] }, descending: true, page_size: 1000 }; // lapse.v1.EVENT_BARRIER_COMPLETED
 const POINTS = ['EVENT_POINT_REGISTERED', 'EVENT_POINT_FENCED', 'EVENT_POINT_ENDED', 'EVENT_SESSION_STARTED', 'EVENT_SESSION_ENDED', 'EVENT_EXPOSURE_RESOLVED'];
 
 export function Cluster() {
-  const { answer: status, error } = useAnswer('Cluster/Status', {}, { eachMs: STATUS_EACH_MS });
-  const { answer } = useAnswer('Enforcement/ListPoints', {}, { list: 'points', after: POINTS, eachMs: 10 * STATUS_EACH_MS });
+  const { response: status, error } = useQuery('Cluster/Status', {}, { eachMs: STATUS_EACH_MS });
+  const { response } = useQuery('Enforcement/ListPoints', {}, { list: 'points', after: POINTS, eachMs: 10 * STATUS_EACH_MS });
   const each = useEachNode();
   const exposures = useExposures(), probes = useProbeResults();
-  const terms = useTerms(), out = useValue(outage);
+  const expiries = useRoleExpiries(), out = useValue(outage);
   if (!status) return html`<${PageHead} title="Cluster" />${error ? html`<${Failure} error=${error} />` : html`<${Loading} />`}`;
-  const points = answer?.points ?? [], silence = error ? [`The cluster doesn't answer: ${plain(error.message)}`] : [];
-  const alarms = out ? [OUT] : [...silence, ...exposureAlarms(exposures), ...probeAlarms(probes), ...alarmsOf(status, each)];
+  const points = response?.points ?? [], errors = error ? [`The cluster status could not be read: ${plain(error.message)}`] : [];
+  const alarms = out ? [OUT] : [...errors, ...exposureAlarms(exposures), ...probeAlarms(probes), ...alarmsOf(status, each)];
   return html`
     <${PageHead} title="Cluster" lead=${plain(status.cluster)} />
-    <${Alarms} of=${[...alarms, ...termAlarms(terms)]} isComplete=${Boolean(exposures.answer && probes.answer)} />
+    <${Alarms} of=${[...alarms, ...roleExpiryAlarms(expiries)]} isComplete=${Boolean(exposures.response && probes.response)} />
     <${Figures} status=${status} points=${points} />
     <${Nodes} status=${status} each=${out ? {} : each} out=${out} />
-    ${answer && html`<${Points} points=${points} />`}
-    <${Power} terms=${terms} />`;
+    ${response && html`<${Points} points=${points} />`}
+    <${AdminRoles} expiries=${expiries} />`;
 }
 
-/** Calls `ask` now and every `ms` in which somebody looks, until the component is gone. */
-function useEvery(ms, ask) {
+/** Calls `poll` now, and then every `ms` while the tab is visible, until the component is unmounted. */
+function useEvery(ms, poll) {
   useEffect(() => {
     const abort = new AbortController();
-    ask(abort.signal);
-    const timer = setInterval(() => document.hidden || ask(abort.signal), ms);
+    poll(abort.signal);
+    const timer = setInterval(() => document.hidden || poll(abort.signal), ms);
     return () => { clearInterval(timer); abort.abort(); };
   }, []);
 }
 
-/** What each node says of itself, by its id: its log and its disk. Those that don't answer are left out. */
+/** Returns the status that each node reports about its own log and disk, by node ID. Nodes that do not respond are omitted. */
 function useEachNode() {
   const [each, setEach] = useState({});
   useEvery(STATUS_EACH_MS, async signal => {
-    if (outage.get()) return; // they are asked already
-    const answers = await Promise.all(endpoints().map(endpoint => callNode(endpoint, 'Cluster/Status', { signal }).catch(() => null)));
-    if (!signal.aborted) setEach(Object.fromEntries(answers.filter(Boolean).map(answer => [answer.node_id, answer])));
+    if (outage.get()) return; // outage.js is already polling the nodes.
+    const responses = await Promise.all(endpoints().map(endpoint => callNode(endpoint, 'Cluster/Status', { signal }).catch(() => null)));
+    if (!signal.aborted) setEach(Object.fromEntries(responses.filter(Boolean).map(response => [response.node_id, response])));
   });
   return each;
 }
 
-// ---- Alarms in words
+// ---- Health warnings
 
-function certificateAlarm(whose, endsMs) {
-  if (!endsMs || endsMs - now() > SOON) return [];
-  const when = endsMs < now() ? `ended ${moment(endsMs)}` : `ends in ${duration(endsMs - now())}`;
-  return [`${whose} certificate ${when}: renew it.`];
+function certificateAlarm(owner, expiresMs) {
+  if (!expiresMs || expiresMs - now() > SOON) return [];
+  const when = expiresMs < now() ? `expired ${moment(expiresMs)}` : `expires in ${duration(expiresMs - now())}`;
+  return [`${owner} certificate ${when}. Renew it.`];
 }
 
 function timeAlarms({ cluster_time: time, epoch_start: start }) {
-  const inDoubt = 'The cluster doesn\'t know what time it is, so nobody is let in: see to the nodes\' clocks, or run `lapse cluster set-time`.';
-  const closed = 'The cluster was restored, and serves operators only, until `lapse cluster open`.';
-  return [...(time?.unverified ? [inDoubt] : []), ...(start && !start.opened_ms ? [closed] : [])];
+  const unverified = 'Cluster time is unverified, so all access is denied. Fix the nodes\' clocks, or run `lapse cluster set-time`.';
+  const closed = 'The cluster was restored, and serves only operators until one of them runs `lapse cluster open`.';
+  return [...(time?.unverified ? [unverified] : []), ...(start && !start.opened_ms ? [closed] : [])];
 }
 
 function nodeAlarms({ nodes, leader_id: leader, warnings }, each) {
   const lost = nodes.filter(node => node.link === 'unreachable'), voters = nodes.filter(node => node.role === 'voter').length;
   const left = voters - lost.filter(node => node.role === 'voter').length;
-  const advice = left - 1 > voters / 2 ? 'The others do without it.' : left > voters / 2 ? 'The loss of another one would stop the cluster.' : 'Start it again.';
+  const advice = left - 1 > voters / 2 ? 'The other nodes still have a quorum.' : left > voters / 2 ? 'The cluster loses its quorum if one more voter fails.' : 'Restart it.';
   const full = Object.values(each).filter(node => node.disk_is_low);
-  const isAsked = Object.keys(each).length > 0; // one has answered, so all others have been asked
-  const silent = nodes.filter(node => isAsked && node.link !== 'unreachable' && !each[node.id]);
+  const hasPolled = Object.keys(each).length > 0; // All nodes are polled together, so one response means that the poll is complete.
+  const silent = nodes.filter(node => hasPolled && node.link !== 'unreachable' && !each[node.id]);
   return [
-    ...(leader ? [] : ['No node leads: nobody gets access, and nothing can be revoked. See whether a majority of the nodes runs.']),
+    ...(leader ? [] : ['The cluster has no leader, so access cannot be granted or revoked. Check that a majority of the nodes is running.']),
     ...(warnings ?? []).map(warning => `${warning[0].toUpperCase()}${warning.slice(1)}.`),
-    ...lost.map(node => `Node ${node.id} is not reached. ${advice}`),
-    ...full.map(node => `The disk of node ${node.node_id} is nearly full. Make room there.`),
-    ...silent.map(node => `Whether the disk of node ${node.id} is full is not known here: name all nodes in the profile's endpoints.`),
+    ...lost.map(node => `Node ${node.id} is unreachable. ${advice}`),
+    ...full.map(node => `The disk of node ${node.node_id} is nearly full. Free disk space on that node.`),
+    ...silent.map(node => `The disk usage of node ${node.id} is unknown. List all nodes in the profile's endpoints.`),
   ];
 }
 
-/** What somebody should know, the worst first. */
+/** Returns the health warnings, most severe first. */
 function alarmsOf(status, each) {
   const versions = new Set(status.nodes.map(node => node.version).filter(Boolean));
   return [
     ...nodeAlarms(status, each),
     ...timeAlarms(status),
     ...status.nodes.flatMap(node => certificateAlarm(`Node ${node.id}'s`, node.certificate_expires_ms)),
-    ...certificateAlarm('The authority\'s', status.ca_expires_ms),
+    ...certificateAlarm('The CA', status.ca_expires_ms),
     ...(status.certificates ?? []).flatMap(({ name, expires_ms }) => certificateAlarm(`The offline operator ${plain(name)}'s`, expires_ms)),
-    ...(versions.size > 1 ? ['The nodes run different versions: finish the upgrade.'] : []),
+    ...(versions.size > 1 ? ['The nodes run different versions. Finish the upgrade.'] : []),
   ];
 }
 
@@ -114,30 +114,30 @@ function Figures({ status, points }) {
   const sessions = points.reduce((sum, point) => sum + (point.sessions ?? 0), 0);
   return html`
     <dl class="figures">
-      <${Figure} value=${(status.live_grants ?? 0).toLocaleString('en')}>grants in force or asked for<//>
+      <${Figure} value=${(status.live_grants ?? 0).toLocaleString('en')}>active or requested grants<//>
       <${Figure} value=${sessions.toLocaleString('en')}>open connections<//>
       <${Latency} />
     </dl>`;
 }
 
-/** How long revocations took in the last hour: the newest of them, by the records of their last confirmation. */
+/** Shows the latency of the latest revocations of the last hour, from their BARRIER_COMPLETED records. */
 function Latency() {
-  const { answer } = useAnswer('Audit/Query', LATELY, { eachMs: LATENCY_EACH_MS });
-  const isLate = ({ barrier }) => barrier.done_ms > now() - HOUR;
-  const confirmed = (answer?.records ?? []).map(record => record.readable).filter(isLate);
+  const { response } = useQuery('Audit/Query', RECENT_BARRIERS, { eachMs: LATENCY_EACH_MS });
+  const isRecent = ({ barrier }) => barrier.done_ms > now() - HOUR;
+  const confirmed = (response?.records ?? []).map(record => record.readable).filter(isRecent);
   const took = confirmed.map(({ barrier }) => barrier.done_ms - barrier.time_ms).sort((a, b) => a - b);
   if (took.length === 0) return html`<${Figure} value="–">no revocation in the last hour<//>`;
   return html`
     <${Figure} value="${took[Math.floor((took.length - 1) / 2)]} ms">
-      until each point had confirmed a revocation or its lease had expired, median of the last hour; ${took.at(-1)} ms at most
+      median revocation latency in the last hour, until each point confirmed or its lease expired (maximum: ${took.at(-1)} ms)
     <//>`;
 }
 
 // ---- Nodes and points
 
-const Dot = ({ isWell }) => html`<span class="dot ${isWell ? '' : 'open'}"></span>`;
+const Dot = ({ isHealthy }) => html`<span class="dot ${isHealthy ? '' : 'open'}"></span>`;
 
-/** How much of the log a node has still to apply. */
+/** Returns the number of log entries that a node has not applied yet, as text. */
 function lagOf(node, each) {
   const furthest = Math.max(...Object.values(each).map(other => other.commit_index ?? 0));
   const entries = furthest - (node.applied_index ?? 0);
@@ -154,12 +154,12 @@ const Nodes = ({ status, each, out }) => html`
         isPreferred=${status.preference?.nodes?.some(({ id }) => id === node.id)} />`)}</ul>
   </section>`;
 
-/** `node`: as another one sees it; `each`: what all say themselves; `out`: the outage, which knows better. */
+/** `node` is the node as a peer reports it, and `each` has the nodes' own reports. The outage `out` takes precedence over both. */
 function Node({ node, each, out, isLeader, isPreferred }) {
   const own = each[node.id];
   const isReached = node.link !== 'unreachable' && (!out || (out.endpoint && !out.away.some(away => away.id === node.id)));
   const facts = [
-    ['Link', html`<${Dot} isWell=${isReached} />${!isReached ? 'Not reached' : out ? 'Answers' : 'Connected'}`],
+    ['Link', html`<${Dot} isHealthy=${isReached} />${!isReached ? 'Unreachable' : out ? 'Responding' : 'Connected'}`],
     ['Lag', own && lagOf(own, each)],
     ['Disk', own?.disk_free_bytes && spaceOf(own.disk_free_bytes)],
     ['Role', node.role !== 'voter' && node.role],
@@ -171,7 +171,7 @@ function Node({ node, each, out, isLeader, isPreferred }) {
     <li class="card"><h3>Node ${node.id} ${isLeader && html`<${Badge} tone="accent">Leader<//>`} ${isPreferred && html`<${Badge}>Preferred<//>`}</h3><${Facts} of=${facts} /></li>`;
 }
 
-/** [[scope, points]] of all that guard the same. */
+/** Groups enforcement points by scope, as [[scope, points]]. */
 function byScope(points) {
   const scopes = new Map();
   for (const point of points) {
@@ -186,7 +186,7 @@ function Points({ points }) {
   return html`
     <section>
       <h2>Enforcement points</h2>
-      ${points.length === 0 && html`<p class="soft">None is registered: grants are decided, and nobody enforces them.</p>`}
+      ${points.length === 0 && html`<p class="soft">No enforcement point is registered, so grants are not enforced.</p>`}
       ${byScope(first).map(([scope, members]) => html`
         <h3 class="scope">${scope}</h3>
         <ul class="rows">${members.map(point => html`<${Point} key=${point.instance} point=${point} />`)}</ul>`)}
@@ -196,7 +196,7 @@ function Points({ points }) {
 
 const Point = ({ point }) => html`
   <li>
-    <span class="row-main"><${Dot} isWell=${!point.absent_since_ms} /><b>${shown(point.id)}</b></span>
+    <span class="row-main"><${Dot} isHealthy=${!point.absent_since_ms} /><b>${shown(point.id)}</b></span>
     <span class="soft">${count(point.sessions ?? 0, 'open connection')}</span>
     <span class="soft">${point.absent_since_ms ? `absent since ${moment(point.absent_since_ms)}` : `since ${moment(point.registered_ms)}`}</span>
   </li>`;

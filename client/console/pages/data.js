@@ -1,13 +1,13 @@
-// What pages show of the cluster, kept true by its events.
+// Hooks that load cluster data for pages, and keep it current with the cluster's events.
 
 import { useEffect, useState } from './preact.js';
 import { call, pages } from './api.js';
 import { listen } from './live.js';
 
-const GATHER_MS = 40; // events come in bursts: the page is drawn once for all of them
+const GATHER_MS = 40; // Events arrive in bursts, and the page is rendered once for each burst.
 
 /** Calls `action` once for all calls within GATHER_MS. */
-function gathered(action) {
+function debounced(action) {
   let timer = null;
   const later = () => { timer ??= setTimeout(() => { timer = null; action(); }, GATHER_MS); };
   later.cancel = () => clearTimeout(timer);
@@ -15,17 +15,17 @@ function gathered(action) {
 }
 
 /**
- * Grants that match `filter` (lapse.v1.Filter) and `wanted`, newest first, from now until stop().
- * An event about a grant has all of it, so the newest one holds, whichever comes first: it, or the answer of the list.
+ * Tracks the grants that match `filter` (lapse.v1.Filter) and `wanted`, newest first, until stop() is called.
+ * An event contains the complete grant, so the highest revision wins, whether the event or the list response arrives first.
  */
 class LiveGrants {
   constructor(filter, wanted, show) {
     Object.assign(this, { filter, wanted, show });
     this.grants = new Map(); // by id
-    this.loading = 0; // until then also those that have ended stay, so that an older answer doesn't bring them back
-    this.isWhole = false;
-    this.publish = gathered(() => this.show({ grants: this.inOrder(), isWhole: this.isWhole }));
-    this.stopListening = listen(news => this.hear(news));
+    this.loading = 0; // Loads in progress. Ended grants are kept meanwhile, so that an older response cannot restore them.
+    this.isComplete = false;
+    this.publish = debounced(() => this.show({ grants: this.inOrder(), isComplete: this.isComplete }));
+    this.stopListening = listen(update => this.handleUpdate(update));
     this.load();
   }
 
@@ -38,42 +38,42 @@ class LiveGrants {
     return [...this.grants.values()].filter(this.wanted).sort((a, b) => (a.id < b.id ? 1 : -1));
   }
 
-  take(grant) {
+  store(grant) {
     if ((this.grants.get(grant.id)?.revision ?? 0) <= grant.revision) this.grants.set(grant.id, grant);
     if (this.loading === 0 && !this.wanted(this.grants.get(grant.id))) this.grants.delete(grant.id);
   }
 
-  hear({ event, anew }) {
-    if (anew) this.load();
+  handleUpdate({ event, resync }) {
+    if (resync) this.load();
     if (!event?.grant || (!this.wanted(event.grant) && !this.grants.has(event.grant.id) && this.loading === 0)) return;
-    this.take(event.grant);
+    this.store(event.grant);
     this.publish();
   }
 
   load() {
     this.loading++;
-    this.readAll().catch(error => this.isWhole || this.show({ grants: null, error })).finally(() => this.loading--);
+    this.readAll().catch(error => this.isComplete || this.show({ grants: null, error })).finally(() => this.loading--);
   }
 
   async readAll() {
     const listed = new Set();
-    let upTo; // what is older than this, and not listed, has ended unseen
+    let upTo; // The list's revision. An older grant that is not listed has ended.
     for await (const page of pages('Grants/List', { filter: this.filter })) {
       upTo ??= page.revision;
       for (const grant of page.grants ?? []) {
         listed.add(grant.id);
-        this.take(grant);
+        this.store(grant);
       }
       this.publish();
     }
-    this.isWhole = true;
+    this.isComplete = true;
     for (const [id, grant] of this.grants) if (!this.wanted(grant) || (grant.revision <= upTo && !listed.has(id))) this.grants.delete(id);
   }
 }
 
 /**
- * {grants, isWhole, error}; `grants` is null until some are known, as without a filter, and has all of them once `isWhole`.
- * `wanted` says whether an event's grant is one of them.
+ * Returns {grants, isWhole, error}. `grants` is null until the first page has loaded, or if `filter` is null. It is complete when
+ * `isComplete` is true. `wanted` returns whether the grant of an event belongs in the list.
  */
 export function useGrants(filter, wanted) {
   const [view, setView] = useState({ grants: null });
@@ -84,9 +84,9 @@ export function useGrants(filter, wanted) {
   return view;
 }
 
-const MOST = 10_000; // entries of a list that a page reads
+const MOST = 10_000; // Maximum number of list entries that a page reads.
 
-/** All pages of a list as one answer, with the entries in `list`; `next_page_token` is left when there are more than MOST. */
+/** Merges all pages of a list into one response, in the field `list`. `next_page_token` remains set if MOST entries were not enough. */
 async function readList(method, message, list, options) {
   const entries = [];
   for await (const page of pages(method, message, options)) {
@@ -96,21 +96,21 @@ async function readList(method, message, list, options) {
 }
 
 /**
- * {answer, error} of a call; asked for again every `eachMs` in which somebody looks, and after events of these types ("EVENT_LOCKED", ...).
- * `method` null: not asked. `list`: the answer comes in pages, with their entries there.
+ * Returns {response, error} for a call. The call is repeated every `eachMs` while the tab is visible, and after the events in `after`
+ * ("EVENT_LOCKED", ...). Nothing is sent if `method` is null. For a paged method, `list` names the field with the entries.
  */
-export function useAnswer(method, message = {}, { list = null, eachMs = 0, after = [] } = {}) {
+export function useQuery(method, message = {}, { list = null, eachMs = 0, after = [] } = {}) {
   const [view, setView] = useState({});
   useEffect(() => {
     setView({});
     if (!method) return undefined;
     const abort = new AbortController();
-    const ask = options => (list ? readList(method, message, list, options) : call(method, message, options));
-    const load = () => ask({ signal: abort.signal }).then(
-      answer => setView({ answer }),
+    const send = options => (list ? readList(method, message, list, options) : call(method, message, options));
+    const load = () => send({ signal: abort.signal }).then(
+      response => setView({ response }),
       error => error.name === 'AbortError' || setView(before => ({ ...before, error })));
-    const again = gathered(load);
-    const end = listen(({ event, anew }) => (anew || after.includes(event?.type)) && again());
+    const again = debounced(load);
+    const end = listen(({ event, resync }) => (resync || after.includes(event?.type)) && again());
     const timer = eachMs && setInterval(() => document.hidden || load(), eachMs);
     load();
     return () => { abort.abort(); end(); again.cancel(); clearInterval(timer); };
@@ -118,11 +118,11 @@ export function useAnswer(method, message = {}, { list = null, eachMs = 0, after
   return view;
 }
 
-/** One grant, as it is now: {grant, extendedBy, error}. */
+/** Returns the current state of one grant, as {grant, extendedBy, error}. */
 export function useGrant(id) {
-  const { answer, error } = useAnswer('Grants/Get', { grant_id: id });
+  const { response, error } = useQuery('Grants/Get', { grant_id: id });
   const [changed, setChanged] = useState(null);
   useEffect(() => listen(({ event }) => event?.grant?.id === id && setChanged(event.grant)), [id]);
-  const grant = changed?.id === id && changed.revision > (answer?.grant?.revision ?? 0) ? changed : answer?.grant;
-  return { grant, extendedBy: answer?.extended_by, error };
+  const grant = changed?.id === id && changed.revision > (response?.grant?.revision ?? 0) ? changed : response?.grant;
+  return { grant, extendedBy: response?.extended_by, error };
 }

@@ -1,9 +1,9 @@
-// Evidence and reports. Who had access to what, and when, is asked here; the documents for an auditor come from the console, as the
-// commands `lapse evidence` and `lapse report` write them.
+// The Evidence page: searches for the users who had access to a resource, and shows the documents that `lapse evidence` and
+// `lapse report` generate for auditors.
 
 import { html, useEffect, useState } from './preact.js';
 import { fetchDocument } from './api.js';
-import { useAnswer } from './data.js';
+import { useQuery } from './data.js';
 import { NotFound } from './preview.js';
 import { go, link } from './route.js';
 import { count, list, person, plain, shown } from './text.js';
@@ -15,17 +15,17 @@ const PERIODS = [['-1d', 'Last day'], ['-7d', 'Last 7 days'], ['-30d', 'Last 30 
 export function Evidence({ path, query }) {
   if (path[1] === 'report') return html`<${Report} query=${query} />`;
   if (path[1] === 'campaign') return html`<${Campaign} name=${query.get('name') ?? ''} />`;
-  if (path[1]) return html`<${Story} grant=${path[1]} />`;
+  if (path[1]) return html`<${Timeline} grant=${path[1]} />`;
   return html`
-    <${PageHead} title="Evidence" lead="Who had access, from records that nobody can change unnoticed.">
+    <${PageHead} title="Evidence" lead="Search the tamper-evident audit log for the users who had access to a resource.">
       <a class="button" href=${link('evidence', 'report', { from: '-30d' })}>Report of the last 30 days</a>
     <//>
     <${Campaigns} />
     <${Search} key=${query} query=${query} />
-    ${query.get('resource') && html`<${Who} key=${`answer ${query}`} query=${query} />`}`;
+    ${query.get('resource') && html`<${AccessHistory} key=${`response ${query}`} query=${query} />`}`;
 }
 
-/** {content, error} of one of the console's documents. */
+/** Returns {content, error} for a document that the console generates. */
 function useDocument(name, query) {
   const [view, setView] = useState({});
   useEffect(() => {
@@ -38,19 +38,19 @@ function useDocument(name, query) {
   return view;
 }
 
-// ---- Who had access to X between T1 and T2
+// ---- Access to a resource in a period
 
 function Search({ query }) {
   const [resource, setResource] = useState(query.get('resource') ?? '');
   const [from, setFrom] = useState(query.get('from') ?? PERIODS[0][0]), [to, setTo] = useState(query.get('to') ?? '');
   const period = from.startsWith('-') ? from : '';
-  const ask = event => {
+  const search = event => {
     event.preventDefault();
     go('evidence', { resource: resource.trim(), from, ...(!period && to && { to }) });
   };
   return html`
-    <form class="card question" onSubmit=${ask} role="search">
-      <${Field} label="Resource" required placeholder="db/prod/orders" hint="Or all below one: db/prod/*" spellcheck="false"
+    <form class="card question" onSubmit=${search} role="search">
+      <${Field} label="Resource" required placeholder="db/prod/orders" hint="A resource, or a subtree such as db/prod/*" spellcheck="false"
         value=${resource} onValue=${setResource} />
       <${Choice} label="When" options=${PERIODS} isChosen=${value => value === period} onValue=${setFrom} />
       ${!period && html`
@@ -62,42 +62,42 @@ function Search({ query }) {
     </form>`;
 }
 
-/** What a browser's field gives is local time without a zone; the console wants to know which one. */
+/** Converts the local time of a datetime-local field, which has no time zone, to UTC. */
 const inZone = text => (text.includes('T') ? new Date(text).toISOString().replace(/\.\d+/, '') : text);
 
-function Who({ query }) {
+function AccessHistory({ query }) {
   const times = ['from', 'to'].filter(name => query.get(name)).map(name => [name, inZone(query.get(name))]);
   const { content, error } = useDocument('who', { resource: query.get('resource'), ...Object.fromEntries(times), format: 'json' });
   if (!content) return error ? html`<${Failure} error=${error} />` : html`<${Loading} />`;
-  return html`<${Had} ...${content} />`;
+  return html`<${AccessTable} ...${content} />`;
 }
 
-function Had({ access, subjects, who: asked, missing }) {
+function AccessTable({ access, subjects, who: request, missing }) {
   const [first, more] = useFirst(access, 'grant');
-  if (access.length === 0) return html`<${Nobody} resource=${asked.resource} />`;
+  if (access.length === 0) return html`<${NoAccess} resource=${request.resource} />`;
   return html`
     <section>
       <h2>${count(subjects, 'person', 'people')}, ${count(access.length, 'grant')}</h2>
-      ${missing.length > 0 && html`<p class="failure">Not known: ${list(missing.map(plain))}</p>`}
-      <div class="table-frame" tabindex="0" role="region" aria-label="Who had access">
+      ${missing.length > 0 && html`<p class="failure">This list is incomplete. Missing: ${list(missing.map(plain))}</p>`}
+      <div class="table-frame" tabindex="0" role="region" aria-label="Users who had access">
         <table>
-          <thead><tr><th>Who</th><th>Resource</th><th>From</th><th>To</th><th>Used</th><th><span class="visually-hidden">Evidence</span></th></tr></thead>
-          <tbody>${first.map(each => html`<${HadOne} key=${each.grant.id} ...${each} />`)}</tbody>
+          <thead><tr><th>Subject</th><th>Resource</th><th>From</th><th>To</th><th>Used</th><th><span class="visually-hidden">Evidence</span></th></tr></thead>
+          <tbody>${first.map(each => html`<${AccessRow} key=${each.grant.id} ...${each} />`)}</tbody>
         </table>
       </div>
       ${more}
     </section>`;
 }
 
-/** A mistyped name must not look like an answer. */
-function Nobody({ resource }) {
-  const { answer: found } = useAnswer('Cluster/Find', { kind: 'LOCK_RESOURCE', name: resource });
+/** Shows an empty result. It also checks that the resource exists, so that a mistyped name is not mistaken for no access. */
+function NoAccess({ resource }) {
+  const { response: found } = useQuery('Cluster/Find', { kind: 'LOCK_RESOURCE', name: resource });
   return html`
-    <${Empty} icon="evidence" title="Nobody had access">To ${shown(resource)} in this time, as far as the records say.<//>
+    <${Empty} icon="evidence" title="No access found">The audit log has no grant for ${shown(resource)} in this period.<//>
     ${found && !found.known && html`<div class="preview"><${NotFound} found=${found} /></div>`}`;
 }
 
-const HadOne = ({ grant, started_ms, ended_ms, live, use }) => html`
+const AccessRow = ({ grant, started_ms, ended_ms, live, use }) => html`
   <tr>
     <td><b>${person(grant.subject)}</b></td>
     <td>${shown(grant.resource)} <span class="soft">${plain(grant.actions.join(', '))}</span></td>
@@ -109,35 +109,35 @@ const HadOne = ({ grant, started_ms, ended_ms, live, use }) => html`
 
 // ---- Documents
 
-function Story({ grant }) {
+function Timeline({ grant }) {
   const view = useDocument(`evidence/${encodeURIComponent(grant)}`, { format: 'html' });
   return html`
-    <${PageHead} title="Evidence" lead="The whole story of one grant or task, verified."><${Save} ...${view} name="evidence-${grant}.html" /><//>
+    <${PageHead} title="Evidence" lead="The complete history of one grant or task, from verified audit records."><${Save} ...${view} name="evidence-${grant}.html" /><//>
     <${Page} ...${view} title="Evidence" />`;
 }
 
 function Report({ query }) {
   const view = useDocument('report', { ...Object.fromEntries(query), format: 'html' });
   return html`
-    <${PageHead} title="Report" lead="Everything that an access review asks for."><${Save} ...${view} name="lapse-report.html" /><//>
+    <${PageHead} title="Report" lead="A summary of grants, revocations and standing access for an access review."><${Save} ...${view} name="lapse-report.html" /><//>
     <${Page} ...${view} title="Report" />`;
 }
 
-/** Those that are under way, for whoever may list them. */
+/** Lists the campaigns in progress, if the user may list them. */
 function Campaigns() {
-  const { answer } = useAnswer('Eligibilities/ListCampaigns', {}, { list: 'campaigns', after: ['EVENT_CAMPAIGN_STARTED', 'EVENT_CAMPAIGN_ENDED'] });
-  return (answer?.campaigns ?? []).map(({ name, due_ms }) => html`
+  const { response } = useQuery('Eligibilities/ListCampaigns', {}, { list: 'campaigns', after: ['EVENT_CAMPAIGN_STARTED', 'EVENT_CAMPAIGN_ENDED'] });
+  return (response?.campaigns ?? []).map(({ name, due_ms }) => html`
     <p key=${name}>Campaign <a href=${link('evidence', 'campaign', { name })}>${shown(name)}</a> is due ${moment(due_ms)}.</p>`);
 }
 
 function Campaign({ name }) {
   const view = useDocument(`campaign/${encodeURIComponent(name)}`, { format: 'html' });
   return html`
-    <${PageHead} title="Campaign" lead="What is left to certify. What was never used comes first."><${Save} ...${view} name="campaign-${name}.html" /><//>
+    <${PageHead} title="Campaign" lead="Eligibilities that still need certification. Unused ones come first."><${Save} ...${view} name="campaign-${name}.html" /><//>
     <${Page} ...${view} title="Campaign" />`;
 }
 
-/** A whole page with a style of its own and without script, in a frame that may run none. It is as high as what is in it. */
+/** Shows a complete HTML document in a frame that cannot run scripts. The frame grows to the height of the document. */
 function Page({ content, error, title }) {
   if (!content) return error ? html`<${Failure} error=${error} />` : html`<${Loading} />`;
   const fit = ({ target }) => { target.style.height = `${target.contentDocument.documentElement.scrollHeight + 8}px`; };

@@ -3,13 +3,13 @@
 
 import { html, useState } from './preact.js';
 import { change, outage } from './api.js';
-import { useAnswer } from './data.js';
+import { useQuery } from './data.js';
 import { useValue } from './observable.js';
 import { link } from './route.js';
 import { hasRole, info } from './session.js';
 import { count, people, person, plain, shown } from './text.js';
 import { moment } from './time.js';
-import { Badge, Button, Command, Empty, Facts, Failure, Field, Loading, PageHead, say, useAction, useFirst } from './ui.js';
+import { Badge, Button, Command, Empty, Facts, Failure, Field, Loading, PageHead, notify, useAction, useFirst } from './ui.js';
 
 // The reason of an exposure can change without an event, so the list is also polled.
 const REFRESH = { after: ['EVENT_EXPOSURE_OPENED', 'EVENT_EXPOSURE_RESOLVED'], eachMs: 10_000 };
@@ -35,29 +35,29 @@ const RESOLUTIONS = {
 };
 
 /** Returns {answer, error} for the open exposures. Sends no request unless `isWanted`. */
-export const useExposures = (isWanted = true) => useAnswer(isWanted && 'Enforcement/ListExposures', {}, { list: 'exposures', ...REFRESH });
+export const useExposures = (isWanted = true) => useQuery(isWanted && 'Enforcement/ListExposures', {}, { list: 'exposures', ...REFRESH });
 
 /** Returns the number of open exposures for the side bar. */
-export const useExposureCount = me => useExposures(hasRole(me, 'operator', 'auditor')).answer?.exposures.length ?? 0;
+export const useExposureCount = me => useExposures(hasRole(me, 'operator', 'auditor')).response?.exposures.length ?? 0;
 
 /** Returns the warnings for the result of useExposures. */
-export function exposureAlarms({ answer, error }) {
+export function exposureAlarms({ response, error }) {
   if (error) return [`Exposures could not be listed, so access may be open: ${plain(error.message)}`];
-  const n = answer?.exposures.length ?? 0;
+  const n = response?.exposures.length ?? 0;
   return n === 0 ? [] : [`${count(n, 'exposure is', 'exposures are')} open: access may be usable without a grant. See the Exposures page.`];
 }
 
 export function Exposures() {
-  const { answer, error } = useExposures(), isOut = useValue(outage);
-  const exposures = [...answer?.exposures ?? []].sort((a, b) => a.id - b.id);
+  const { response, error } = useExposures(), isOut = useValue(outage);
+  const exposures = [...response?.exposures ?? []].sort((a, b) => a.id - b.id);
   return html`
     <${PageHead} title="Exposures" lead="Access that may still be usable although no grant allows it." />
-    ${error ? html`<${Failure} error=${error} />` : !answer && html`<${Loading} />`}
-    ${answer && !error && !isOut && exposures.length === 0 && html`
+    ${error ? html`<${Failure} error=${error} />` : !response && html`<${Loading} />`}
+    ${response && !error && !isOut && exposures.length === 0 && html`
       <${Empty} icon="check" title="No exposure is open">The cluster has no record of access that outlasts its grant.<//>`}
     <${ExposureList} exposures=${exposures} />
-    ${answer?.next_page_token && html`<p class="soft">This list is incomplete. <code>lapse exposures</code> prints all exposures.</p>`}
-    ${answer && html`<${Resolutions} />`}`;
+    ${response?.next_page_token && html`<p class="soft">This list is incomplete. <code>lapse exposures</code> prints all exposures.</p>`}
+    ${response && html`<${Resolutions} />`}`;
 }
 
 /** Shows complete exposures, or the summaries that a barrier has. */
@@ -112,7 +112,7 @@ function Attestation({ id }) {
   const [reason, setReason] = useState('');
   const { run, busy, error } = useAction(async () => {
     await change('Enforcement/ResolveExposure', { id, reason: reason.trim() });
-    say(`Attested exposure ${id}`);
+    notify(`Attested exposure ${id}`);
   });
   return html`
     <form class="decision" onSubmit=${run}>
@@ -123,8 +123,8 @@ function Attestation({ id }) {
 }
 
 function Resolutions() {
-  const { answer, error } = useAnswer('Audit/Query', LATEST_RESOLUTIONS, REFRESH);
-  const events = (answer?.records ?? []).map(record => record.readable);
+  const { response, error } = useQuery('Audit/Query', LATEST_RESOLUTIONS, REFRESH);
+  const events = (response?.records ?? []).map(record => record.readable);
   return (error || events.length > 0) && html`
     <section>
       <h2>Latest resolutions</h2>

@@ -1,61 +1,61 @@
-// One event stream for all tabs.
+// One event stream that all tabs share.
 //
-//   cluster --> console --> the tab that holds the lock --BroadcastChannel--> all tabs --> whoever listens
+//   cluster --> console --> the tab that holds the lock --BroadcastChannel--> all tabs --> listeners
 //
-// A browser opens six connections to a host at most, so a stream in each tab would use them up. When the tab with the lock is
-// closed, another one gets it and goes on behind the last event that it has seen.
+// A browser opens at most six connections to a host, so one stream for each tab would use them up. When the tab with the lock is
+// closed, another tab acquires the lock and resumes after the last event that it has received.
 //
-// The stream begins where the first answer stood, and who listens first and asks afterwards misses nothing: an answer is never
-// older than what was told before it was asked for. Listeners get {event}, or {anew: true}: events have been missed, so ask for
-// everything again.
+// The stream starts at the position of the first response. A caller that listens before it reads misses no change, because a response
+// is never older than an event that arrived before the request. Listeners receive {event}, or {resync: true} if events were missed
+// and all data must be reloaded.
 
-import { beginning, stream } from './api.js';
-import { IN, knownAgain, state } from './session.js';
+import { startPosition, stream } from './api.js';
+import { IN, waitForLogin, state } from './session.js';
 import { observable } from './observable.js';
-import { noteClusterTime, pause } from './time.js';
+import { updateClusterTime, pause } from './time.js';
 
 const PAUSE_MS = 500;
 
-/** Whether events arrive. */
+/** Whether the event stream is connected. */
 export const connected = observable(true);
 
 const channel = new BroadcastChannel('lapse-events');
 const listeners = new Set();
-let lastId; // behind which the next stream begins,
-let hasMissed = false; // unless the cluster doesn't remember what came then
+let lastId; // The next stream resumes after this event.
+let hasMissed = false; // The cluster no longer has the events after `lastId`, so the stream cannot resume.
 
-function tell(news) {
-  lastId = news.id ?? lastId;
-  if (news.connected !== undefined) connected.set(news.connected);
-  if (news.event || news.anew) for (const listener of [...listeners]) listener(news);
+function dispatch(update) {
+  lastId = update.id ?? lastId;
+  if (update.connected !== undefined) connected.set(update.connected);
+  if (update.event || update.resync) for (const listener of [...listeners]) listener(update);
 }
 
-function tellAll(news) {
-  channel.postMessage(news);
-  tell(news);
+function broadcast(update) {
+  channel.postMessage(update);
+  dispatch(update);
 }
 
-/** What a message of Grants.Watch means here. */
-function newsOf({ id, message, connected: isConnected }) {
+/** Converts a message of Grants.Watch to an update for the listeners. */
+function updateOf({ id, message, connected: isConnected }) {
   if (!message) return { connected: isConnected };
   const at = message.event ?? message.progress ?? message.created;
-  if (at?.time_ms) noteClusterTime(at.time_ms);
-  const anew = hasMissed;
+  if (at?.time_ms) updateClusterTime(at.time_ms);
+  const resync = hasMissed;
   hasMissed = false;
-  return { id, event: message.event, anew, connected: true };
+  return { id, event: message.event, resync, connected: true };
 }
 
 async function readOnce() {
   if (lastId === undefined) {
-    lastId = await beginning;
-    channel.postMessage({ anew: true }); // tabs that asked before
+    lastId = await startPosition;
+    channel.postMessage({ resync: true }); // Other tabs may have loaded their data before this position.
   }
   for await (const received of stream('Grants/Watch', {}, { lastId: hasMissed ? null : lastId })) {
     if (received.message?.resync) {
       hasMissed = true;
-      return; // all grants would follow, for each page that is open: the next stream begins now, and each list asks for its own
+      return; // A snapshot of all grants would follow. Start a new stream instead, and let each list reload its own data.
     }
-    tellAll(newsOf(received));
+    broadcast(updateOf(received));
   }
 }
 
@@ -64,22 +64,22 @@ async function readForever() {
     try {
       await readOnce();
     } catch (error) {
-      tellAll({ connected: false });
-      if (error.code === 'unauthenticated') await knownAgain(error);
+      broadcast({ connected: false });
+      if (error.code === 'unauthenticated') await waitForLogin(error);
       else await pause(PAUSE_MS);
     }
   }
 }
 
 export function begin() {
-  channel.addEventListener('message', ({ data }) => tell(data));
+  channel.addEventListener('message', ({ data }) => dispatch(data));
   navigator.locks.request('lapse-events', readForever);
 }
 
-/** Makes all lists of this tab ask again. */
-export const askAnew = () => tell({ anew: true });
+/** Makes all lists of this tab reload. */
+export const reloadAll = () => dispatch({ resync: true });
 
-/** Returns what ends it. */
+/** Adds a listener. Returns a function that removes it. */
 export function listen(listener) {
   listeners.add(listener);
   return () => listeners.delete(listener);

@@ -2,27 +2,27 @@
 
 import { html, useState } from './preact.js';
 import { change } from './api.js';
-import { useAnswer } from './data.js';
+import { useQuery } from './data.js';
 import { Preview, useTarget } from './preview.js';
 import { go } from './route.js';
 import { list, person, shown } from './text.js';
 import { moment } from './time.js';
-import { Button, Choice, Dialog, Failure, Field, Loading, say, useAction, useFirst, useSteady } from './ui.js';
+import { Button, Choice, Dialog, Failure, Field, Loading, notify, useAction, useFirst, useStableSlots } from './ui.js';
 
 const HOUR = 3600_000;
 const TIMES = [[0, 'Lifted'], [HOUR, 'In 1 h'], [8 * HOUR, 'In 8 h'], [24 * HOUR, 'In a day']];
 const KINDS = {
   LOCK_SUBJECT: {
-    name: 'A person', label: 'Who', example: 'user:dev1', of: subject => ({ filter: { subject } }),
-    effect: 'Denied everywhere, whatever grants they have.',
+    name: 'A user', label: 'User', example: 'user:dev1', of: subject => ({ filter: { subject } }),
+    effect: 'All access of this user is denied, regardless of grants.',
   },
   LOCK_RESOURCE: {
     name: 'A resource', label: 'Resource', example: 'db/prod/*', of: resource => ({ filter: { resource } }),
-    effect: 'Denied to everybody.',
+    effect: 'All access to this resource is denied.',
   },
   LOCK_POINT: {
     name: 'An enforcement point', label: 'Enforcement point', example: 'edge-eu-1', of: point => ({ point }),
-    effect: 'It lets nobody in any more. After the lock it has to be started again.',
+    effect: 'The enforcement point denies all access. Restart it after the lock is lifted.',
   },
 };
 
@@ -37,48 +37,48 @@ export function Lock() {
     await named.confirm();
     const { barrier } = await change('Locks/Lock', { lock: { kind, target: target.trim(), reason, until_ms: -forMs } });
     if (barrier) go('revoke', 'progress', String(barrier.id));
-    else say('Locked');
+    else notify('Locked');
   });
   return html`
     <form class="card" onSubmit=${run}>
-      <p>A lock denies at once, until it is lifted. Grants stay, and allow again afterwards. Those of a person's agents are revoked.</p>
+      <p>A lock denies access immediately, until it is lifted. Grants are kept and apply again afterwards, but the grants of a locked user's AI agents are revoked.</p>
       <${Choice} label="Lock" options=${KIND_NAMES} isChosen=${value => value === kind} onValue=${setKind} />
       <${Field} label=${label} required placeholder=${example} hint=${effect} spellcheck="false" value=${target} onValue=${setTarget} />
       <${Preview} target=${named} ...${named.found && of(named.found.name)} />
       <${Choice} label="Until" options=${TIMES} isChosen=${ms => ms === forMs} onValue=${setFor} />
-      <${Field} label="Reason" required placeholder="Whoever is denied reads this" value=${reason} onValue=${setReason} />
+      <${Field} label="Reason" required placeholder="Shown to users who are denied access" value=${reason} onValue=${setReason} />
       <${Failure} error=${error} />
       <div class="buttons"><${Button} kind="danger" type="submit" busy=${busy}>Lock now<//></div>
     </form>
     <${Locks} />`;
 }
 
-// ---- Those in force
+// ---- Active locks
 
 function Locks() {
-  const { answer, error } = useAnswer('Locks/List', {}, { list: 'locks', after: ['EVENT_LOCKED', 'EVENT_UNLOCKED', 'EVENT_OFFBOARDED'] });
-  const locks = (answer?.locks ?? []).map(lock => ({ ...lock, id: lock.name }));
+  const { response, error } = useQuery('Locks/List', {}, { list: 'locks', after: ['EVENT_LOCKED', 'EVENT_UNLOCKED', 'EVENT_OFFBOARDED'] });
+  const locks = (response?.locks ?? []).map(lock => ({ ...lock, id: lock.name }));
   const [first, more] = useFirst(locks, 'lock');
-  const places = useSteady(answer && locks, '', first);
-  if (!answer) return error ? html`<${Failure} error=${error} />` : html`<${Loading} />`;
+  const slots = useStableSlots(response && locks, '', first);
+  if (!response) return error ? html`<${Failure} error=${error} />` : html`<${Loading} />`;
   return html`
     <section>
-      <h2>Locks in force</h2>
-      ${places.length > 0 && html`
-        <ul class="rows">${places.map(({ id, item, isGone }) => html`<${Held} key=${id} lock=${item} isOver=${isGone} />`)}</ul>${more}`}
+      <h2>Active locks</h2>
+      ${slots.length > 0 && html`
+        <ul class="rows">${slots.map(({ id, item, isGone }) => html`<${LockRow} key=${id} lock=${item} isOver=${isGone} />`)}</ul>${more}`}
       ${locks.length === 0 && html`<p class="soft">None.</p>`}
     </section>`;
 }
 
-function Held({ lock, isOver }) {
-  const [asking, setAsking] = useState(false);
+function LockRow({ lock, isOver }) {
+  const [isConfirming, setConfirming] = useState(false);
   const until = lock.offboarded ? 'offboarded' : lock.until_ms ? `until ${moment(lock.until_ms)}` : 'until lifted';
   return html`
     <li>
       <span class="row-main"><b>${person(lock.target)}</b> <span class="soft">${shown(lock.reason)}</span></span>
       <span class="soft">${until}</span>
-      <${Button} kind="quiet small" onClick=${() => setAsking(true)} disabled=${isOver}>${isOver ? 'Lifted' : 'Lift'}<//>
-      ${asking && html`<${Lift} lock=${lock} onClose=${() => setAsking(false)} />`}
+      <${Button} kind="quiet small" onClick=${() => setConfirming(true)} disabled=${isOver}>${isOver ? 'Lifted' : 'Lift'}<//>
+      ${isConfirming && html`<${Lift} lock=${lock} onClose=${() => setConfirming(false)} />`}
     </li>`;
 }
 
@@ -86,12 +86,12 @@ function Lift({ lock, onClose }) {
   const [reason, setReason] = useState('');
   const { run, busy, error } = useAction(async () => {
     await change('Locks/Unlock', { name: lock.name, reason });
-    say('Lifted');
+    notify('Lifted');
     onClose();
   });
   return html`
     <${Dialog} title="Lift the lock" onClose=${onClose}>
-      <p>What was allowed, and has not ended since, is allowed again: <b>${person(lock.target)}</b>.</p>
+      <p>When the lock on <b>${person(lock.target)}</b> is lifted, grants that are still active allow access again.</p>
       <form onSubmit=${run}>
         <${Field} label="Reason" required value=${reason} onValue=${setReason} />
         <${Failure} error=${error} />
@@ -112,10 +112,10 @@ export function Offboard() {
   });
   return html`
     <form class="card" onSubmit=${run}>
-      <p>For somebody who has left. One step ends all that they have and takes away what they could ask with.</p>
-      <${Field} label="Who" required placeholder="user:dev1" spellcheck="false" value=${subject} onValue=${setSubject} />
+      <p>Offboard a user who has left the organization. This revokes all of the user's grants, and removes their roles and eligibilities.</p>
+      <${Field} label="User" required placeholder="user:dev1" spellcheck="false" value=${subject} onValue=${setSubject} />
       <${Preview} target=${named} filter=${found && { person: found.name }}><${Loses} roles=${found?.roles ?? []} /><//>
-      <${Field} label="Reason" required placeholder="For the record" value=${reason} onValue=${setReason} />
+      <${Field} label="Reason" required placeholder="Recorded in the audit log" value=${reason} onValue=${setReason} />
       <${Failure} error=${error} />
       <div class="buttons"><${Button} kind="danger" type="submit" busy=${busy}>Offboard now<//></div>
     </form>`;

@@ -1,8 +1,8 @@
-// My access: what I have and until when, what I wait for, and what I had.
+// The My access page: the user's active grants, pending requests and recently ended grants.
 
 import { html, useState } from './preact.js';
 import { change } from './api.js';
-import { useAnswer, useGrants } from './data.js';
+import { useQuery, useGrants } from './data.js';
 import { useValue } from './observable.js';
 import { awaitsLogin, progress } from './policy.js';
 import { link } from './route.js';
@@ -10,7 +10,7 @@ import { hasRole, info } from './session.js';
 import { deciders, people, person, shown } from './text.js';
 import { ago, duration, moment, now } from './time.js';
 import {
-  Badge, Button, Choice, Command, Countdown, Dialog, Empty, Failure, Field, Icon, Loading, PageHead, Reason, Resource, STATES, say,
+  Badge, Button, Choice, Command, Countdown, Dialog, Empty, Failure, Field, Icon, Loading, PageHead, Reason, Resource, STATES, notify,
   shellWord, useAction, useFirst,
 } from './ui.js';
 
@@ -18,11 +18,11 @@ const RECENT = 8;
 const ENDS = [5, 6, 7, 8, 9, 10, 11]; // lapse.v1.EventType, from EVENT_EXPIRED to EVENT_TIMED_OUT
 const isLive = grant => grant.state === 'ACTIVE' || grant.state === 'APPROVED';
 
-/** A grant and those that extend it are one access: [{grant: the last of them, asked: the request for more time}]. */
+/** Merges each grant with its extensions. Returns [{grant: the last grant, extension: the pending request for an extension}]. */
 function accessesOf(grants) {
   const live = grants.filter(isLive), extended = new Set(live.map(grant => grant.extends));
-  const asked = new Map(grants.filter(grant => grant.extends && grant.state === 'PENDING').map(grant => [grant.extends, grant]));
-  return live.filter(grant => !extended.has(grant.id)).map(grant => ({ grant, asked: asked.get(grant.id) }));
+  const extensions = new Map(grants.filter(grant => grant.extends && grant.state === 'PENDING').map(grant => [grant.extends, grant]));
+  return live.filter(grant => !extended.has(grant.id)).map(grant => ({ grant, extension: extensions.get(grant.id) }));
 }
 
 export function MyAccess() {
@@ -30,18 +30,18 @@ export function MyAccess() {
   const isMine = grant => grant.subject === me.name || grant.requester === me.name;
   const { grants, error } = useGrants({ person: me.name }, isMine);
   return html`
-    <${PageHead} title="My access" lead="It ends by itself. Ask for it when you need it.">
+    <${PageHead} title="My access" lead="Request access when you need it. It expires automatically.">
       ${hasRole(me, 'requester') && html`<a class="button primary" href=${link('request')}>Request access</a>`}
     <//>
     <${Failure} error=${error} />
     ${grants ? html`<${Overview} grants=${grants} />` : !error && html`<${Loading} />`}`;
 }
 
-/** What has ended, the newest first. The cluster lists it for an hour; the records have it all, and one may read one's own. */
+/** Returns the ended grants, newest first. The cluster lists them for an hour; older ones come from the user's own audit records. */
 function useEnded(grants) {
-  const { answer } = useAnswer('Audit/Query', { filter: { subject: info.get().name, types: ENDS }, descending: true, page_size: RECENT });
+  const { response } = useQuery('Audit/Query', { filter: { subject: info.get().name, types: ENDS }, descending: true, page_size: RECENT });
   const listed = grants.filter(grant => !isLive(grant) && grant.state !== 'PENDING');
-  const recorded = (answer?.records ?? []).map(record => record.readable.grant);
+  const recorded = (response?.records ?? []).map(record => record.readable.grant);
   const isListed = new Set(listed.map(grant => grant.id));
   const older = recorded.filter(grant => !isListed.has(grant.id));
   return [...listed, ...older].sort((a, b) => b.ended_ms - a.ended_ms).slice(0, RECENT);
@@ -49,70 +49,70 @@ function useEnded(grants) {
 
 function Overview({ grants }) {
   const accesses = accessesOf(grants);
-  const extensions = new Set(accesses.map(access => access.asked));
+  const extensions = new Set(accesses.map(access => access.extension));
   const waiting = grants.filter(grant => grant.state === 'PENDING' && !extensions.has(grant));
   const ended = useEnded(grants);
   const [firstAccesses, moreAccesses] = useFirst(accesses, 'grant'), [firstWaiting, moreWaiting] = useFirst(waiting, 'request');
   return html`
     ${accesses.length === 0 && waiting.length === 0 && html`
-      <${Empty} icon="access" title="You have no access, and that is how it should be">
-        Nothing of yours can be misused now. When you need something, ask for it.
+      <${Empty} icon="access" title="You have no access at the moment">
+        You have no active grants or pending requests. Request access when you need it.
       <//>`}
     ${accesses.length > 0 && html`
-      <section class="first"><h2 class="visually-hidden">What I have</h2>
+      <section class="first"><h2 class="visually-hidden">Current access</h2>
         <ul class="cards">${firstAccesses.map(access => html`<${Access} key=${access.grant.id} ...${access} />`)}</ul>${moreAccesses}</section>`}
     ${waiting.length > 0 && html`
       <section><h2>Waiting for approval</h2>
         <ul class="cards">${firstWaiting.map(grant => html`<${Waiting} key=${grant.id} grant=${grant} />`)}</ul>${moreWaiting}</section>`}
     ${ended.length > 0 && html`
-      <section><h2>Before</h2><ul class="rows">${ended.map(grant => html`<${Ended} key=${grant.id} grant=${grant} />`)}</ul></section>`}`;
+      <section><h2>Recently ended</h2><ul class="rows">${ended.map(grant => html`<${Ended} key=${grant.id} grant=${grant} />`)}</ul></section>`}`;
 }
 
-// ---- What I have
+// ---- Current access
 
-function Access({ grant, asked }) {
-  const [Open, setOpen] = useState(null); // the dialog about it
-  const hasBegun = grant.state === 'ACTIVE';
-  const mayGoOn = hasBegun && !asked && !grant.break_glass && !grant.max_uses && !grant.parent;
+function Access({ grant, extension }) {
+  const [Open, setOpen] = useState(null); // The component of the open dialog, or null.
+  const hasStarted = grant.state === 'ACTIVE';
+  const mayExtend = hasStarted && !extension && !grant.break_glass && !grant.max_uses && !grant.parent;
   return html`
     <li class="card">
       <div class="access-head">
         <h3><${Resource} grant=${grant} /></h3>
-        ${hasBegun
+        ${hasStarted
     ? html`<${Countdown} until=${grant.deadline_ms} />`
     : html`<span class="soft">from ${moment(grant.not_before_ms)}</span>`}
       </div>
-      ${hasBegun && html`<${TimeBar} grant=${grant} />`}
+      ${hasStarted && html`<${TimeBar} grant=${grant} />`}
       <${Reason} grant=${grant} />
       <div class="buttons">
-        ${hasBegun && html`<${Button} onClick=${() => setOpen(() => Connect)}>Connect<//>`}
-        ${mayGoOn && html`<${Button} onClick=${() => setOpen(() => Extend)}>More time<//>`}
-        <${Button} kind="quiet" onClick=${() => setOpen(() => Finish)}>${hasBegun ? 'I\'m done' : 'Withdraw'}<//>
-        ${asked && html`<span class="soft">${duration(asked.duration_ms)} more: waits for approval</span>`}
+        ${hasStarted && html`<${Button} onClick=${() => setOpen(() => Connect)}>Connect<//>`}
+        ${mayExtend && html`<${Button} onClick=${() => setOpen(() => Extend)}>Extend<//>`}
+        <${Button} kind="quiet" onClick=${() => setOpen(() => Finish)}>${hasStarted ? 'I\'m done' : 'Withdraw'}<//>
+        ${extension && html`<span class="soft">${duration(extension.duration_ms)} extension is waiting for approval</span>`}
       </div>
       ${Open && html`<${Open} grant=${grant} onClose=${() => setOpen(null)} />`}
     </li>`;
 }
 
-/** How much of it is left, drawn when something else changes: the countdown has the seconds. */
+/** Shows the remaining time as a bar. It is updated only when the page renders again; the countdown shows the seconds. */
 function TimeBar({ grant }) {
   const total = grant.deadline_ms - (grant.access_started_ms || grant.activated_ms);
   return html`<progress max=${total} value=${Math.max(0, grant.deadline_ms - now())} aria-hidden="true" />`;
 }
 
 function Connect({ grant, onClose }) {
-  const { answer, error } = useAnswer('Enforcement/FindPoints', { grant_id: grant.id });
-  const addresses = [...new Set(answer?.points?.map(point => point.address))];
+  const { response, error } = useQuery('Enforcement/FindPoints', { grant_id: grant.id });
+  const addresses = [...new Set(response?.points?.map(point => point.address))];
   const others = addresses.filter(address => !address.startsWith('postgresql://'));
   const isDatabase = others.length < addresses.length;
   return html`
     <${Dialog} title="How to connect" onClose=${onClose}>
       <${Failure} error=${error} />
-      ${!answer && !error && html`<${Loading} />`}
+      ${!response && !error && html`<${Loading} />`}
       ${isDatabase && html`<${ConnectToDatabase} grant=${grant} />`}
-      ${others.length > 0 && html`<p>You reach it at:</p>${others.map(address => html`<${Command} key=${address} text=${address} />`)}`}
-      ${answer && !isDatabase && html`
-        <p>Use ${shown(grant.resource)} as you always do. You are let in until ${moment(grant.deadline_ms)}, and need nothing else.</p>`}
+      ${others.length > 0 && html`<p>Connect to:</p>${others.map(address => html`<${Command} key=${address} text=${address} />`)}`}
+      ${response && !isDatabase && html`
+        <p>Use ${shown(grant.resource)} as usual. You have access until ${moment(grant.deadline_ms)}, and no further setup is required.</p>`}
       <div class="buttons end"><${Button} onClick=${onClose}>Close<//></div>
     <//>`;
 }
@@ -123,7 +123,7 @@ function ConnectToDatabase({ grant }) {
   return html`
     <p>In a terminal, with <code>psql</code>:</p><${Command} text=${command} />
     <p>For DBeaver, DataGrip and others:</p><${Command} text=${`${command} --listen 5432`} />
-    <p class="soft">You need no password and no address. Whatever is open ends with your access.</p>`;
+    <p class="soft">You do not need a password or a server address. Open connections are terminated when your access ends.</p>`;
 }
 
 const MORE = [[15, '15 min'], [30, '30 min'], [60, '1 h'], [120, '2 h']].map(([minutes, text]) => [minutes * 60_000, text]);
@@ -133,71 +133,71 @@ function Extend({ grant, onClose }) {
   const [justification, setWhy] = useState('');
   const { run, busy, error } = useAction(async () => {
     const { grant: next } = await change('Grants/Request', { extends: grant.id, duration_ms, justification });
-    say(next.state === 'PENDING' ? 'Asked for more time' : `You have access until ${moment(next.deadline_ms)}`);
+    notify(next.state === 'PENDING' ? 'Extension requested' : `You have access until ${moment(next.deadline_ms)}`);
     onClose();
   });
   return html`
-    <${Dialog} title="More time" onClose=${onClose}>
-      <p>For ${shown(grant.resource)}, from ${moment(grant.deadline_ms)} on. It is approved as any request.</p>
+    <${Dialog} title="Extend access" onClose=${onClose}>
+      <p>Extend your access to ${shown(grant.resource)} beyond ${moment(grant.deadline_ms)}. An extension is approved like any other request.</p>
       <form onSubmit=${run}>
-        <${Choice} label="How much more" options=${MORE} isChosen=${ms => ms === duration_ms} onValue=${setDuration} />
-        <${Field} label="Reason" placeholder="Why it takes longer" as="textarea" rows="2" required value=${justification} onValue=${setWhy} />
+        <${Choice} label="Additional time" options=${MORE} isChosen=${ms => ms === duration_ms} onValue=${setDuration} />
+        <${Field} label="Reason" placeholder="Why you need more time" as="textarea" rows="2" required value=${justification} onValue=${setWhy} />
         <${Failure} error=${error} />
         <div class="buttons end">
-          <${Button} onClick=${onClose}>Cancel<//><${Button} kind="primary" type="submit" busy=${busy}>Ask for more time<//>
+          <${Button} onClick=${onClose}>Cancel<//><${Button} kind="primary" type="submit" busy=${busy}>Request extension<//>
         </div>
       </form>
     <//>`;
 }
 
-/** Ends access that has begun, and withdraws what hasn't. */
+/** A dialog that completes an active grant, or withdraws a request or a grant that has not started. */
 function Finish({ grant, onClose }) {
-  const hasBegun = grant.state === 'ACTIVE';
+  const hasStarted = grant.state === 'ACTIVE';
   const { run, busy, error } = useAction(async () => {
-    const [method, reason] = hasBegun ? ['Grants/Complete', 'done'] : ['Grants/Cancel', 'not needed any more'];
+    const [method, reason] = hasStarted ? ['Grants/Complete', 'done'] : ['Grants/Cancel', 'no longer needed'];
     await change(method, { grant_id: grant.id, reason });
-    say(hasBegun ? 'Done. Your grant has ended' : 'Withdrawn');
+    notify(hasStarted ? 'Done. Your grant has ended' : 'Withdrawn');
     onClose();
   });
   return html`
-    <${Dialog} title=${hasBegun ? 'Are you done?' : 'Withdraw it?'} onClose=${onClose}>
-      <p>${hasBegun
-    ? html`Your access to ${shown(grant.resource)} ends now, and whatever is open there with it.`
+    <${Dialog} title=${hasStarted ? 'Are you done?' : 'Withdraw this request?'} onClose=${onClose}>
+      <p>${hasStarted
+    ? html`Your access to ${shown(grant.resource)} will end now, and your open sessions there will be terminated.`
     : html`You will not get access to ${shown(grant.resource)}.`}</p>
       <${Failure} error=${error} />
       <div class="buttons end">
         <${Button} onClick=${onClose}>Keep it<//>
-        <${Button} kind="primary" busy=${busy} onClick=${run}>${hasBegun ? 'I\'m done' : 'Withdraw'}<//>
+        <${Button} kind="primary" busy=${busy} onClick=${run}>${hasStarted ? 'I\'m done' : 'Withdraw'}<//>
       </div>
     <//>`;
 }
 
-// ---- What I wait for, and what I had
+// ---- Pending requests and ended grants
 
 function Waiting({ grant }) {
-  const [asking, setAsking] = useState(false);
+  const [isConfirming, setConfirming] = useState(false);
   return html`
     <li class="card">
       <div class="access-head"><h3><${Resource} grant=${grant} /></h3><span class="soft">${duration(grant.duration_ms)}</span></div>
       <${Reason} grant=${grant} />
       <${Steps} grant=${grant} />
-      <div class="buttons"><${Button} kind="quiet" onClick=${() => setAsking(true)}>Withdraw<//></div>
-      ${asking && html`<${Finish} grant=${grant} onClose=${() => setAsking(false)} />`}
+      <div class="buttons"><${Button} kind="quiet" onClick=${() => setConfirming(true)}>Withdraw<//></div>
+      ${isConfirming && html`<${Finish} grant=${grant} onClose=${() => setConfirming(false)} />`}
     </li>`;
 }
 
-/** Who has agreed, and who is still waited for. */
+/** Shows the approval steps, with the approvals so far and those that are still required. */
 export const Steps = ({ grant }) => html`
   <ol class="steps">${(grant.automatic && !grant.needs_manual_approval ? [] : progress(grant)).map(step => {
     const missing = step.count - step.by.length;
-    const agreed = people(step.by.map(approval => approval.approver));
+    const approvers = people(step.by.map(approval => approval.approver));
     return html`
       <li class=${missing === 0 ? 'done' : ''}>
         <span class="step-mark" aria-hidden="true">${missing === 0 && html`<${Icon} name="check" />`}</span>
-        <span>${missing === 0 ? html`${agreed} agreed` : html`Needs ${deciders(missing, step.approvers)}`}</span>
+        <span>${missing === 0 ? html`${approvers} approved` : html`Needs ${deciders(missing, step.approvers)}`}</span>
       </li>`;
   })}${awaitsLogin(grant) && html`
-      <li><span class="step-mark" aria-hidden="true"></span><span>Begins when ${person(grant.subject)} logs in for the first time</span></li>`}</ol>`;
+      <li><span class="step-mark" aria-hidden="true"></span><span>Starts when ${person(grant.subject)} logs in for the first time</span></li>`}</ol>`;
 
 function Ended({ grant }) {
   const again = { resource: grant.resource, actions: grant.actions.join(','), justification: grant.justification };
@@ -205,6 +205,6 @@ function Ended({ grant }) {
     <li>
       <span class="row-main"><${Resource} grant=${grant} /></span>
       <span class="soft">${ago(grant.ended_ms)}</span><${Badge}>${STATES[grant.state]}<//>
-      <a class="button quiet small" href=${link('request', again)}>Ask again</a>
+      <a class="button quiet small" href=${link('request', again)}>Request again</a>
     </li>`;
 }

@@ -1,4 +1,4 @@
-// A value that pages show, and that changes without them: who somebody is, whether the stream is there, what was just said.
+// Observable values that change independently of the pages, such as the user's identity, the stream's state and the latest notice.
 
 import { useEffect, useState } from './preact.js';
 
@@ -12,7 +12,7 @@ export function observable(value) {
       value = next;
       for (const listener of [...listeners]) listener(value);
     },
-    /** Returns what ends it. */
+    /** Adds a listener. Returns a function that removes it. */
     listen(listener) {
       listeners.add(listener);
       return () => listeners.delete(listener);
@@ -20,7 +20,7 @@ export function observable(value) {
   };
 }
 
-/** The value in a component, which is drawn again when it changes. */
+/** Returns the value of an observable, and renders the component again when it changes. */
 export function useValue(source) {
   const [value, setValue] = useState(source.get());
   useEffect(() => {

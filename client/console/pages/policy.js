@@ -1,15 +1,15 @@
-// What the policies say of a request before it is made. The cluster decides, by proto/policy/; this tells people beforehand
-// what it will ask of them, so it looks at the rules in the same order and leaves out what only the cluster knows.
+// Predicts how the policies will treat a request before it is sent. The cluster makes the decision (proto/policy/). This module
+// evaluates the rules in the same order, and omits the conditions that only the cluster can check.
 
 const DEFAULT_MAX_MS = 30 * 24 * 3600_000;
 
-/** The resources of the roles approver, operator and auditor begin so. Only a rule that names one exactly gives the role. */
+/** The prefix of the resources that grant the approver, operator and auditor roles. A rule must name such a resource exactly. */
 export const ROLES = 'lapse/roles/';
 const isRole = resource => ['approver', 'operator', 'auditor'].some(role => resource === ROLES + role);
 const ROLE_MS = 2 * 3600_000, ROLE_MAX_MS = 24 * 3600_000;
 
-/** What holds as long as there is no policy. */
-const BUILT_IN = { name: '', description: 'No policy is in force: you may ask for anything, and one approver decides.' };
+/** The rule that applies while no policy exists. */
+const BUILT_IN = { name: '', description: 'No policy exists, so you may request any resource, and one approver must approve the request.' };
 
 /** "db/prod/*" covers "db/prod/orders" and "db/prod/*". */
 export function covers(pattern, resource) {
@@ -20,12 +20,12 @@ const overlaps = (a, b) => covers(a, b) || covers(b, a);
 
 const matches = (pattern, name) => (pattern.endsWith('*') ? name.startsWith(pattern.slice(0, -1)) : pattern === name);
 
-/** Whether one of the patterns takes in this person, by name or by group; no pattern takes in everybody. */
+/** Returns whether a pattern matches the user's name or groups. An empty list of patterns matches every user. */
 export function isNamed(patterns, me, groups) {
   return patterns.length === 0 || patterns.some(pattern => [me.name, ...groups].some(name => matches(pattern, name)));
 }
 
-/** All rules in the order in which they decide, each with its policy's name. */
+/** Returns all rules in evaluation order, each with the name of its policy. */
 export function rulesOf(policies) {
   const sorted = [...policies].sort((a, b) => (a.priority ?? 0) - (b.priority ?? 0) || (a.name < b.name ? -1 : 1));
   const rules = sorted.flatMap(policy => (policy.rules ?? []).map(rule => ({ ...rule, policy: policy.name })));
@@ -49,20 +49,20 @@ function allows(rule, { resource, actions, emergency }) {
   return !rule.deny && Boolean(rule.break_glass) === emergency && isAbout && isWithin && !(rule.no_wildcards && resource.endsWith('*'));
 }
 
-/** Whether the rule of this request, as it is in force now, lets an approver decide it together with others. `rules`: of rulesOf. */
-export function goesTogether(rules, grant) {
+/** Returns whether the current version of the request's rule allows batch approval. `rules` is the result of rulesOf. */
+export function allowsBatchApproval(rules, grant) {
   const rule = rules.find(each => each.policy === grant.policy && each.name === grant.rule);
   return Boolean(rule?.approve_together) && allows(rule, { ...grant, emergency: false }) && grant.duration_ms <= longest(rule);
 }
 
-/** Whether the whole text is as a TextRule wants it. Its patterns are a part of what regular expressions are. */
+/** Returns whether `text` satisfies a TextRule. TextRule patterns are a subset of regular expressions. */
 function fits(rule, text) {
   if (!rule) return true;
   if (text.trim() === '') return !rule.required;
   return [...text.trim()].length >= (rule.min_length ?? 0) && (!rule.pattern || new RegExp(`^(?:${rule.pattern})$`).test(text));
 }
 
-/** What of the request the rule doesn't take: "duration", "justification", "ticket". */
+/** Returns the requirements of the rule that the request does not meet: "duration", "justification" or "ticket". */
 function unmet(rule, request) {
   const tests = {
     duration: request.durationMs <= longest(rule),
@@ -73,24 +73,24 @@ function unmet(rule, request) {
 }
 
 /**
- * Which rule will hold: {rule, denied, missing, quicker}. The first that is met; otherwise the first that is about it, with what is
- * missing. `quicker`: {rule, missing} by which nobody would have to agree.
- * `request`: {resource, actions, durationMs, justification, ticket, emergency}
+ * Predicts the rule that will apply, as {rule, denied, missing, quicker}. It is the first rule that the request satisfies, or else the
+ * first that covers it, with the unmet requirements in `missing`. `quicker` is the {rule, missing} of a rule with automatic approval.
+ * `request` is {resource, actions, durationMs, justification, ticket, emergency}.
  */
-export function foresee(rules, request) {
+export function predictRule(rules, request) {
   const denied = rules.find(rule => denies(rule, request));
   if (denied) return { rule: denied, denied: true, missing: [] };
   const isTaken = rules.some(rule => !rule.deny && !rule.fallback && rule.resources?.some(pattern => overlaps(pattern, request.resource)));
   const candidates = rules.filter(rule => allows(rule, request) && !(rule.fallback && isTaken));
   const rule = candidates.find(candidate => unmet(candidate, request).length === 0) ?? candidates[0];
-  const atOnce = !rule?.automatic && candidates.find(candidate => candidate.automatic);
-  const quicker = atOnce && { rule: atOnce, missing: unmet(atOnce, request) };
+  const automatic = !rule?.automatic && candidates.find(candidate => candidate.automatic);
+  const quicker = automatic && { rule: automatic, missing: unmet(automatic, request) };
   return { rule, denied: false, missing: rule ? unmet(rule, request) : [], quicker };
 }
 
-// ---- Who decides
+// ---- Approvals
 
-/** A grant's steps with who has approved: [{count, approvers, by: [Approval]}]. Approvals count for the first step that isn't complete. */
+/** Returns a grant's approval steps as [{count, approvers, by: [Approval]}]. Each approval counts for the first incomplete step. */
 export function progress(grant) {
   const namesOf = step => (step.approvers ?? '').split(' ').filter(Boolean);
   const steps = (grant.steps ?? [{}]).map(step => ({ count: step.count ?? 1, approvers: namesOf(step), by: [] }));
@@ -98,15 +98,15 @@ export function progress(grant) {
   return steps;
 }
 
-/** It has all that it takes, and begins when its subject, whom nobody has seen yet, logs in. */
+/** Returns whether the request has all approvals, and only waits for its subject's first login. */
 export const awaitsLogin = grant => grant.state === 'PENDING'
   && ((grant.automatic && !grant.needs_manual_approval) || progress(grant).every(step => step.by.length >= step.count));
 
-/** Whether it waits for this one: as far as a page can know it, since groups stand in the login. */
+/** Returns whether the request waits for this user's approval. `groups` are the groups of the user's login. */
 export function waitsFor(grant, me, groups = []) {
-  const asks = grant.requester === me.name || grant.responsible === me.name, isOwn = asks || grant.subject === me.name;
+  const isRequester = grant.requester === me.name || grant.responsible === me.name, isOwn = isRequester || grant.subject === me.name;
   const hasDecided = (grant.approvals ?? []).some(approval => approval.approver === me.name);
-  const mayDecide = me.roles.includes('approver') && (!isOwn || (grant.self_approval && asks));
+  const mayDecide = me.roles.includes('approver') && (!isOwn || (grant.self_approval && isRequester));
   const step = progress(grant).find(each => each.by.length < each.count);
   return grant.state === 'PENDING' && !awaitsLogin(grant) && mayDecide && !hasDecided && isNamed(step?.approvers ?? [], me, groups);
 }

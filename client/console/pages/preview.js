@@ -1,33 +1,33 @@
-// What ending access will end, shown before: from the same grants and sessions that the cluster will end.
+// Previews the grants and sessions that a revocation, lock or offboarding will affect.
 
 import { html, useEffect, useState } from './preact.js';
 import { call } from './api.js';
-import { useAnswer } from './data.js';
+import { useQuery } from './data.js';
 import { CallError } from './session.js';
 import { count, list, person, plain, shown } from './text.js';
 import { moment } from './time.js';
 
 const TYPED_MS = 250, SHOWN = 6;
 
-/** Connections that will be cut. `point`: it is locked, and not each one cuts what is open when its lease runs out. */
+/** Lists the connections that will be terminated. `point` is set for a lock on an enforcement point, which may be configured to keep them. */
 export function Sessions({ sessions, point }) {
-  if (sessions.length === 0) return html`<p class="soft">No open connection will be cut.</p>`;
+  if (sessions.length === 0) return html`<p class="soft">No open connection will be terminated.</p>`;
   return html`
     <div class="ends">
-      <h3>${count(sessions.length, 'open connection')} ${point ? 'there' : 'will be cut'}</h3>
-      ${point && html`<p class="soft">Cut when its lease runs out, unless it was set up to let them go on.</p>`}
+      <h3>${count(sessions.length, 'open connection')} ${point ? 'at this enforcement point' : 'will be terminated'}</h3>
+      ${point && html`<p class="soft">The point terminates its connections when its lease expires, unless it is configured to keep them.</p>`}
       <${Some} of=${sessions} each=${session => html`
         <b>${shown(session.description || 'a connection')}</b>
         ${' '}<span class="soft">at ${shown(session.point)}, since ${moment(session.started_ms)}</span>`} />
     </div>`;
 }
 
-/** The first of them, and how many more there are. */
+/** Shows the first items of a list, and the number of the remaining ones. */
 const Some = ({ of: all, each }) => html`
   <ul>${all.slice(0, SHOWN).map(one => html`<li key=${one.id}>${each(one)}</li>`)}</ul>
   ${all.length > SHOWN && html`<p class="soft">and ${(all.length - SHOWN).toLocaleString('en')} more</p>`}`;
 
-/** What was typed, when the typing has paused. */
+/** Returns `value` as of the last pause in typing. */
 function usePaused(value) {
   const [paused, setPaused] = useState(value);
   useEffect(() => {
@@ -38,54 +38,54 @@ function usePaused(value) {
 }
 
 /**
- * Whom or what the cluster takes the name for: `found` {name, known, suggestions, roles}, undefined until it has said so. A mistyped name must
- * not look like a success, so one that is not known here needs a second word, `isMeant`: `confirm` throws without it.
+ * Looks up a typed name. `found` is {name, known, suggestions, roles}, or undefined while the lookup is pending. A mistyped name must not
+ * appear to succeed, so `confirm` throws for an unknown name unless the user has confirmed it (`isMeant`).
  */
 export function useTarget(kind, typed) {
   const name = typed.trim(), paused = usePaused(name);
-  const found = useAnswer(paused && 'Cluster/Find', { kind, name: paused }).answer;
+  const found = useQuery(paused && 'Cluster/Find', { kind, name: paused }).response;
   const [meant, setMeant] = useState(null);
-  const confirm = async () => { // also of a name that was sent off before it was looked for
+  const confirm = async () => { // The form may have been submitted before the lookup.
     const { known } = await call('Cluster/Find', { kind, name });
-    if (!known && meant !== name) throw new CallError('not_found', `nothing was changed: nothing here is called "${name}". If it is right, say so above`);
+    if (!known && meant !== name) throw new CallError('not_found', `nothing was changed: "${name}" was not found. If the name is correct, confirm it above`);
   };
   return { found, confirm, isMeant: meant === name, onMeant: event => setMeant(event.target.checked ? name : null) };
 }
 
-/** `target`: of useTarget; `filter`: of the grants that it is about, or `point`: all that goes on at this enforcement point. */
+/** `target` is the result of useTarget. `filter` selects the affected grants, or `point` selects all sessions of an enforcement point. */
 export function Preview({ target, filter, point, children }) {
-  const { found } = target, isAsked = found?.known;
-  const { answer: grants } = useAnswer(isAsked && filter && 'Grants/List', { filter: { ...filter, states: ['ACTIVE'] }, page_size: 1000 });
-  const { answer: sessions } = useAnswer(isAsked && 'Enforcement/ListSessions', { filter, point }, { list: 'sessions' });
+  const { found } = target, isKnown = found?.known;
+  const { response: grants } = useQuery(isKnown && filter && 'Grants/List', { filter: { ...filter, states: ['ACTIVE'] }, page_size: 1000 });
+  const { response: sessions } = useQuery(isKnown && 'Enforcement/ListSessions', { filter, point }, { list: 'sessions' });
   if (found && !found.known) return html`<${Unknown} ...${target} />`;
-  if (!isAsked || (filter && !grants) || !sessions) return null;
+  if (!isKnown || (filter && !grants) || !sessions) return null;
   return html`
     <div class="preview" role="status">
-      ${filter && html`<${InForce} ...${grants} />`}
-      ${filter?.subject && html`<${Answered} name=${filter.subject} />`}
+      ${filter && html`<${ActiveGrants} ...${grants} />`}
+      ${filter?.subject && html`<${AgentGrants} name=${filter.subject} />`}
       <${Sessions} sessions=${sessions.sessions} point=${point} />
       ${children}
     </div>`;
 }
 
-/** What a lock on this person ends for good. */
-function Answered({ name }) {
-  const { answer } = useAnswer('Grants/List', { filter: { responsible: name, states: ['APPROVED', 'ACTIVE'] } });
-  const n = answer?.grants?.length ?? 0;
-  return n > 0 && html`<p><b>${count(n, 'grant')}${answer.next_page_token && ' and more'} of their agents will be revoked.</b></p>`;
+/** Shows the number of grants that a lock on this user revokes permanently. */
+function AgentGrants({ name }) {
+  const { response } = useQuery('Grants/List', { filter: { responsible: name, states: ['APPROVED', 'ACTIVE'] } });
+  const n = response?.grants?.length ?? 0;
+  return n > 0 && html`<p><b>${count(n, 'grant')}${response.next_page_token && ' and more'} of their AI agents will be revoked.</b></p>`;
 }
 
-const InForce = ({ grants = [], next_page_token: more }) => html`
-  <h3>${count(grants.length, 'grant')}${more && ' and more'} in force</h3>
+const ActiveGrants = ({ grants = [], next_page_token: more }) => html`
+  <h3>${count(grants.length, 'active grant')}${more && ' and more'}</h3>
   <${Some} of=${grants} each=${grant => html`
     ${person(grant.subject)} <b>${shown(grant.resource)}</b> <span class="soft">until ${moment(grant.deadline_ms)}</span>`} />`;
 
-/** `found`: an answer of Cluster.Find that knows nobody and nothing. */
+/** `found` is a response of Cluster.Find for an unknown name. */
 export const NotFound = ({ found }) => html`
-  <p role="status">Nothing here is called <b>${shown(found.name)}</b>.${found.suggestions && ` Did you mean ${list(found.suggestions.map(plain), 'or')}?`}</p>`;
+  <p role="status"><b>${shown(found.name)}</b> was not found.${found.suggestions && ` Did you mean ${list(found.suggestions.map(plain), 'or')}?`}</p>`;
 
 const Unknown = ({ found, isMeant, onMeant }) => html`
   <div class="preview">
     <${NotFound} found=${found} />
-    <label class="check"><input type="checkbox" required checked=${isMeant} onChange=${onMeant} /><span>The name is right</span></label>
+    <label class="check"><input type="checkbox" required checked=${isMeant} onChange=${onMeant} /><span>The name is correct</span></label>
   </div>`;

@@ -1,7 +1,7 @@
-// How the end of access reaches the enforcement points, each by its name.
+// Shows the progress of a revocation at each enforcement point.
 //
-// The cluster keeps a receipt of each point, with the time at which it confirmed. So the page asks for them again and again until
-// all are there, and shows the cluster's times: they are as exact if the page was slow, opened later, or the leader died meanwhile.
+// The cluster stores a receipt with the confirmation time for each point, and the page polls until all receipts exist. It shows the
+// cluster's times, which remain exact if the page is slow or is opened later, or if the leader fails meanwhile.
 
 import { html, useEffect, useState } from './preact.js';
 import { call, outage } from './api.js';
@@ -13,33 +13,33 @@ import { Badge, Failure, Icon, Loading } from './ui.js';
 
 const AGAIN_MS = 120;
 const EXPOSED_AGAIN_MS = 1000; // polling interval while a complete barrier has not succeeded
-const FEW = 12; // points that can be looked at together: they stay in their places
+const FEW = 12; // Up to this many points are sorted by name, so that they keep their positions.
 
-/** [its word, how several are counted, their number in the barrier]. Only the first is a point's own word that all has ended. */
+/** [label, label in the summary, counter in the barrier]. Only the first level confirms that the point has terminated its sessions. */
 const LEVELS = {
-  RECEIPT_ENFORCED: ['Ended', 'confirmed', 'enforced'],
-  RECEIPT_RECEIVED: ['Denies', 'can only deny', 'received'],
-  RECEIPT_FAILED: ['Could not end a connection', 'failed', 'failed'],
-  RECEIPT_LEASE_EXPIRED: ['Lease expired', 'timed out', 'lapsed'],
-  RECEIPT_LEFT: ['Had left', 'had left', 'left'],
+  RECEIPT_ENFORCED: ['Enforced', 'confirmed', 'enforced'],
+  RECEIPT_RECEIVED: ['Denies new access', 'can only deny new access', 'received'],
+  RECEIPT_FAILED: ['Termination failed', 'failed', 'failed'],
+  RECEIPT_LEASE_EXPIRED: ['Lease expired', 'timed out', 'lease_expired'],
+  RECEIPT_LEFT: ['Deregistered', 'deregistered', 'left'],
 };
 
 /** Polls the barrier until its outcome is ENFORCED. Any other outcome can change when an exposure is resolved. */
-function useBarrier(question) {
+function useBarrier(query) {
   const [view, setView] = useState({}), isOut = Boolean(useValue(outage));
   useEffect(() => {
     const abort = new AbortController();
     const follow = async () => {
       while (!abort.signal.aborted) {
-        const answer = await call('Enforcement/GetBarrier', question, abort), { barrier } = answer;
-        setView({ answer });
+        const response = await call('Enforcement/GetBarrier', query, abort), { barrier } = response;
+        setView({ response });
         if (!barrier || barrier.untracked || barrier.outcome === 'OUTCOME_ENFORCED') return;
         await pause(barrier.done ? EXPOSED_AGAIN_MS : AGAIN_MS);
       }
     };
     follow().catch(error => error.name === 'AbortError' || setView(before => ({ ...before, error })));
     return () => abort.abort();
-  }, [JSON.stringify(question), isOut]);
+  }, [JSON.stringify(query), isOut]);
   return view;
 }
 
@@ -52,11 +52,11 @@ function tally(barrier) {
   return [`${barrier.enforced ?? 0} of ${count(barrier.points, 'enforcement point')} confirmed`, ...others].join(', ');
 }
 
-/** `question`: {barrier: ID}, or {grant_id} for the newest revocation of a grant. */
-export function Receipts({ question }) {
-  const { answer, error } = useBarrier(question);
-  if (!answer) return error ? html`<${Failure} error=${error} />` : html`<${Loading} />`;
-  const { barrier = { untracked: true }, receipts = [], omitted, exposures = [] } = answer;
+/** `query` is {barrier: ID}, or {grant_id} for the newest revocation of a grant. */
+export function Receipts({ query }) {
+  const { response, error } = useBarrier(query);
+  if (!response) return error ? html`<${Failure} error=${error} />` : html`<${Loading} />`;
+  const { barrier = { untracked: true }, receipts = [], omitted, exposures = [] } = response;
   const [title, detail] = describeOutcome(barrier, receipts), unlisted = (barrier.exposures ?? 0) - exposures.length;
   if (receipts.length <= FEW) receipts.sort((a, b) => (a.point < b.point ? -1 : 1));
   return html`
@@ -95,12 +95,12 @@ function describeSuccess(barrier, receipts, counts) {
   if (barrier.first_outcome !== barrier.outcome) {
     return ['Access has ended, as verified or attested later', `${counts}The command did not succeed at first. Its exposures have been resolved since then.`];
   }
-  if (!barrier.points) return ['Nobody has confirmed it', 'The cluster no longer allows this access. No enforcement point guards this, and no exposure matches.'];
+  if (!barrier.points) return ['No enforcement point had to confirm', 'The cluster no longer allows this access. No enforcement point is in scope, and no exposure matches.'];
   const lastMs = Math.max(barrier.done_ms, ...receipts.map(receipt => receipt.time_ms ?? 0));
   return [`Access has ended everywhere in ${milliseconds(lastMs - barrier.time_ms)}`, `${counts}No exposure matches.`];
 }
 
-/** How long a silent point is waited for: then it denies by itself. */
+/** Formats the time until the lease of an unresponsive point expires, after which the point denies access. */
 const remaining = leftMs => (leftMs ? `at most ${(leftMs / 1000).toFixed(1)} s more` : 'any moment now');
 
 function One({ receipt, since }) {

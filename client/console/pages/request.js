@@ -1,30 +1,30 @@
-// Asking for access, by a form that knows the policies: what one may ask for, how long, and who will decide.
+// The request form. It uses the policies to show what the user may request, for how long, and which approvals are required.
 
 import { html, useEffect, useLayoutEffect, useState } from './preact.js';
 import { call, change, outage } from './api.js';
-import { useAnswer } from './data.js';
-import { awaitsLogin, foresee, longest, rulesOf } from './policy.js';
+import { useQuery } from './data.js';
+import { awaitsLogin, predictRule, longest, rulesOf } from './policy.js';
 import { go, link } from './route.js';
 import { IN, findDraft, info, keepDraft, state } from './session.js';
 import { count, deciders, plain, shown } from './text.js';
 import { duration, moment, parseDuration } from './time.js';
-import { Button, Choice, Failure, Field, Loading, PageHead, say, useAction } from './ui.js';
+import { Button, Choice, Failure, Field, Loading, PageHead, notify, useAction } from './ui.js';
 
 const MINUTE = 60_000;
 const TIMES = [15, 30, 60, 120, 240, 480].map(minutes => minutes * MINUTE);
 const OTHER = 'other';
-const FEW = 12; // places that are named
+const FEW = 12; // Maximum number of resources in the hint.
 const FIND_MS = 3000;
 
 export function Request({ query }) {
-  const { answer, error } = useAnswer('Policies/List', { mine: true }, { list: 'policies', after: ['EVENT_POLICY_APPLIED', 'EVENT_POLICY_REMOVED'] });
+  const { response, error } = useQuery('Policies/List', { mine: true }, { list: 'policies', after: ['EVENT_POLICY_APPLIED', 'EVENT_POLICY_REMOVED'] });
   return html`
-    <${PageHead} title="Request access" lead="For as short as will do. You can ask for more time later." />
+    <${PageHead} title="Request access" lead="Choose the shortest duration that you need. You can request an extension later." />
     <${Failure} error=${error} />
-    ${answer ? html`<${Form} rules=${rulesOf(answer.policies)} query=${query} />` : !error && html`<${Loading} />`}`;
+    ${response ? html`<${Form} rules=${rulesOf(response.policies)} query=${query} />` : !error && html`<${Loading} />`}`;
 }
 
-/** What the form begins with: "Ask again" brings what one had, and a login that ended in the middle what was typed. */
+/** Returns the form's initial values: a draft that survived an expired login, or the values from a "Request again" link. */
 const begin = query => findDraft() ?? ({
   resource: query.get('resource') ?? '', actions: (query.get('actions') ?? '').split(',').filter(Boolean), subject: '',
   durationMs: 30 * MINUTE, justification: query.get('justification') ?? '', ticket: '', emergency: false,
@@ -32,11 +32,11 @@ const begin = query => findDraft() ?? ({
 
 const isComplete = request => request.resource && request.actions.length > 0 && request.durationMs > 0 && request.justification.trim();
 
-/** Why a grant would open nothing, or what was probably meant; otherwise nothing. Nobody is kept from asking because this can't be found out. */
+/** Returns a warning if no enforcement point serves the resource and actions. A failed lookup never blocks the request. */
 async function findMissing({ resource, actions, emergency }) {
   if (emergency || outage.get()) return null;
-  const asked = call('Grants/FindOffer', { resource: resource.trim(), actions }, { signal: AbortSignal.timeout(FIND_MS) });
-  return asked.then(found => found.message, () => null);
+  const lookup = call('Grants/FindOffer', { resource: resource.trim(), actions }, { signal: AbortSignal.timeout(FIND_MS) });
+  return lookup.then(found => found.message, () => null);
 }
 
 async function submit(request) {
@@ -44,17 +44,17 @@ async function submit(request) {
     subject: request.subject || info.get().name, resource: request.resource.trim(), actions: request.actions,
     justification: request.justification, ticket: request.ticket.trim(), duration_ms: request.durationMs, break_glass: request.emergency,
   });
-  say(awaitsLogin(grant) ? 'Allowed. Access begins when they log in for the first time'
-    : grant.state === 'PENDING' ? 'Asked. You will have access as soon as it is approved' : `You have access until ${moment(grant.deadline_ms)}`);
+  notify(awaitsLogin(grant) ? 'Approved. Access starts when the user logs in for the first time'
+    : grant.state === 'PENDING' ? 'Request sent. You will have access as soon as it is approved' : `You have access until ${moment(grant.deadline_ms)}`);
   go('');
 }
 
 function Form({ rules, query }) {
   const [request, setRequest] = useState(() => begin(query));
   useLayoutEffect(() => keepDraft(request), [request]);
-  useEffect(() => () => state.get() === IN && keepDraft(null), []); // they have left the form, not been logged out
+  useEffect(() => () => state.get() === IN && keepDraft(null), []); // Discard the draft when the user leaves the form, but not after a logout.
   const set = name => value => setRequest(before => ({ ...before, [name]: value }));
-  const forecast = foresee(rules, request);
+  const forecast = predictRule(rules, request);
   const what = JSON.stringify([request.resource, request.actions]);
   const [missing, setMissing] = useState({}); // {what, message, isMeant}
   const isMissing = missing.what === what;
@@ -73,7 +73,7 @@ function Form({ rules, query }) {
           <${Failure} error=${missing} />
           <label class="check">
             <input type="checkbox" checked=${Boolean(missing.isMeant)} onChange=${event => setMissing({ ...missing, isMeant: event.target.checked })} />
-            <span>Ask for it all the same</span>
+            <span>Request it anyway</span>
           </label>`}
         <${Failure} error=${error} />
         <div class="buttons">
@@ -89,27 +89,27 @@ function Form({ rules, query }) {
 
 function What({ rules, request, set }) {
   const allowing = rules.filter(rule => !rule.deny && Boolean(rule.break_glass) === request.emergency);
-  const offers = useAnswer('Grants/ListOffers', { page_size: undefined }, { list: 'offers' }).answer?.offers ?? []; // what doors serve; pages have one size
-  const places = [...new Set([...offers.map(offer => offer.resource), ...allowing.flatMap(rule => rule.resources ?? [])])].filter(place => place !== '*').sort();
+  const offers = useQuery('Grants/ListOffers', { page_size: undefined }, { list: 'offers' }).response?.offers ?? []; // What enforcement points serve. The page size is fixed.
+  const suggestions = [...new Set([...offers.map(offer => offer.resource), ...allowing.flatMap(rule => rule.resources ?? [])])].filter(suggestion => suggestion !== '*').sort();
   const served = offers.filter(offer => offer.resource === request.resource.trim()).map(offer => offer.action);
-  const about = foresee(rules, { ...request, actions: [] }).rule;
-  const hint = request.resource && !about ? 'No policy lets you ask for this.'
-    : places.length > 0 && html`You may ask for ${places.slice(0, FEW).map((place, i) => [i > 0 && ', ', html`<code>${shown(place)}</code>`])}${
-      places.length > FEW && ` and ${count(places.length - FEW, 'other place')}`}.`;
+  const about = predictRule(rules, { ...request, actions: [] }).rule;
+  const hint = request.resource && !about ? 'No policy allows you to request this resource.'
+    : suggestions.length > 0 && html`You may request ${suggestions.slice(0, FEW).map((suggestion, i) => [i > 0 && ', ', html`<code>${shown(suggestion)}</code>`])}${
+      suggestions.length > FEW && ` and ${count(suggestions.length - FEW, 'other resource')}`}.`;
   return html`
-    <${Field} label="Resource" list="places" class="mono" required placeholder="db/prod/orders" spellcheck="false" hint=${hint}
+    <${Field} label="Resource" list="suggestions" class="mono" required placeholder="db/prod/orders" spellcheck="false" hint=${hint}
       value=${request.resource} onValue=${set('resource')} />
-    <datalist id="places">${places.map(place => html`<option value=${place.replace(/\*$/, '')} />`)}</datalist>
+    <datalist id="suggestions">${suggestions.map(suggestion => html`<option value=${suggestion.replace(/\*$/, '')} />`)}</datalist>
     <${Actions} known=${served.length > 0 ? served : about && !about.actions ? [] : allowing.flatMap(rule => rule.actions ?? [])} chosen=${request.actions} onValue=${set('actions')} />
-    ${about?.subjects && html`<${Field} label="For whom" placeholder="yourself" value=${request.subject} onValue=${set('subject')} />`}
+    ${about?.subjects && html`<${Field} label="Subject" placeholder="yourself" value=${request.subject} onValue=${set('subject')} />`}
     ${rules.some(rule => rule.break_glass) && html`
       <label class="check">
         <input type="checkbox" checked=${request.emergency} onChange=${event => set('emergency')(event.target.checked)} />
-        <span><b>It is an emergency</b><br /><span class="soft">At once, and looked at afterwards</span></span>
+        <span><b>It is an emergency</b><br /><span class="soft">Break-glass access starts immediately and is reviewed afterwards</span></span>
       </label>`}`;
 }
 
-/** Those that doors or rules name, as buttons; where none does, whatever one types. */
+/** Shows the actions that enforcement points or rules name as buttons, or a text field if there are none. */
 function Actions({ known, chosen, onValue }) {
   const label = 'Action';
   if (known.length === 0) {
@@ -122,7 +122,7 @@ function Actions({ known, chosen, onValue }) {
 }
 
 function HowLong({ rule, request, set }) {
-  const [other, setOther] = useState(() => (TIMES.includes(request.durationMs) ? null : duration(request.durationMs))); // what was typed
+  const [other, setOther] = useState(() => (TIMES.includes(request.durationMs) ? null : duration(request.durationMs))); // The typed duration, or null if a preset is selected.
   const most = rule && !rule.deny ? longest(rule) : Infinity;
   const options = [...TIMES.filter(time => time <= most).map(time => [time, duration(time)]), [OTHER, 'Other']];
   const choose = value => {
@@ -134,9 +134,9 @@ function HowLong({ rule, request, set }) {
     set('durationMs')(parseDuration(text));
   };
   return html`
-    <${Choice} label="How long" options=${options} isChosen=${value => value === (other === null ? request.durationMs : OTHER)} onValue=${choose} />
+    <${Choice} label="Duration" options=${options} isChosen=${value => value === (other === null ? request.durationMs : OTHER)} onValue=${choose} />
     ${other !== null && html`
-      <${Field} label="How long, exactly" placeholder="1h 30m" value=${other} onValue=${type}
+      <${Field} label="Custom duration" placeholder="1h 30m" value=${other} onValue=${type}
         hint=${request.durationMs > 0 ? duration(request.durationMs) : 'For example 45m, 1h 30m or 2d'} />`}`;
 }
 
@@ -144,18 +144,18 @@ function Why({ rule, quicker, request, set }) {
   const required = rule?.ticket?.required, pattern = (quicker?.rule ?? rule)?.ticket?.pattern, least = rule?.justification?.min_length;
   return html`
     <${Field} label="Reason" as="textarea" rows="3" required value=${request.justification} onValue=${set('justification')}
-      hint="${least ? `At least ${least} characters. ` : ''}Whoever decides reads this, and so does an auditor." />
-    <${Field} label=${required ? 'Ticket' : 'Ticket, if there is one'} spellcheck="false"
-      value=${request.ticket} onValue=${set('ticket')} hint=${pattern && html`Like <code>${plain(exampleOf(pattern))}</code>`} />`;
+      hint="${least ? `At least ${least} characters. ` : ''}Approvers and auditors read this reason." />
+    <${Field} label=${required ? 'Ticket' : 'Ticket (optional)'} spellcheck="false"
+      value=${request.ticket} onValue=${set('ticket')} hint=${pattern && html`For example <code>${plain(exampleOf(pattern))}</code>`} />`;
 }
 
-/** A text that such a pattern takes, for the simple ones that tickets have: "INC-[0-9]{1,8}" gives "INC-1234". */
+/** Returns an example that matches a simple ticket pattern: "INC-[0-9]{1,8}" gives "INC-1234". */
 function exampleOf(pattern) {
   const example = pattern.replace(/\[0-9\](\{[\d,]+\}|[+*])?/g, '1234');
   return new RegExp(`^(?:${pattern})$`).test(example) ? example : pattern;
 }
 
-// ---- What will become of it
+// ---- The predicted decision
 
 const MISSING = {
   duration: rule => `At most ${duration(longest(rule))} at a time`,
@@ -163,34 +163,34 @@ const MISSING = {
   ticket: rule => (rule.ticket.pattern ? html`A ticket like <code>${plain(exampleOf(rule.ticket.pattern))}</code>` : 'A ticket'),
 };
 
-/** Says beforehand what the policies say. */
+/** Shows how the policies will treat the request. */
 const Forecast = ({ rule, denied, missing, quicker, request }) => html`
-  <aside class="forecast ${request.resource ? '' : 'unasked'}" aria-live="polite" aria-label="What the policy says">
-    ${!request.resource ? html`<h2>Who decides</h2><p class="soft">Say what you need, and see here who will decide about it.</p>`
-    : denied ? html`<h2>Not allowed</h2><p>${shown(rule.description || 'A policy rules this out.')}</p><${Source} rule=${rule} />`
-      : !rule ? html`<h2>No policy allows this</h2><p class="soft">You may ask for other things, or for fewer actions.</p>`
+  <aside class="forecast ${request.resource ? '' : 'unasked'}" aria-live="polite" aria-label="Predicted decision">
+    ${!request.resource ? html`<h2>Required approvals</h2><p class="soft">Enter a resource to see which approvals the request needs.</p>`
+    : denied ? html`<h2>Not allowed</h2><p>${shown(rule.description || 'A policy denies this request.')}</p><${Source} rule=${rule} />`
+      : !rule ? html`<h2>No policy allows this</h2><p class="soft">Request another resource, or fewer actions.</p>`
         : html`<${Allowed} rule=${rule} missing=${missing} quicker=${quicker} />`}
   </aside>`;
 
 const Needs = ({ title, rule, missing }) => html`
   <h3>${title}</h3><ul>${missing.map(name => html`<li>${MISSING[name](rule)}</li>`)}</ul>`;
 
-/** `quicker`: {rule, missing}, as of foresee. */
+/** `quicker` is the {rule, missing} from predictRule. */
 const Allowed = ({ rule, missing, quicker }) => html`
-  <h2>${rule.automatic ? 'At once' : 'Needs approval'}</h2>
+  <h2>${rule.automatic ? 'Automatic approval' : 'Needs approval'}</h2>
   <p>${shown(rule.description)}</p>
   ${rule.automatic
-    ? html`<p class="soft">Nobody has to agree. ${rule.break_glass && 'Somebody looks at it afterwards.'}</p>`
+    ? html`<p class="soft">No approver is required. ${rule.break_glass && 'The access is reviewed afterwards.'}</p>`
     : html`<${Deciders} rule=${rule} />`}
-  ${missing.length > 0 && html`<${Needs} title="It still needs" rule=${rule} missing=${missing} />`}
-  ${quicker && html`<${Needs} title="At once, with" ...${quicker} />`}
-  ${rule.eligibility && html`<p class="soft">You must be eligible for it.</p>`}
+  ${missing.length > 0 && html`<${Needs} title="The request still needs" rule=${rule} missing=${missing} />`}
+  ${quicker && html`<${Needs} title="Automatic approval requires" ...${quicker} />`}
+  ${rule.eligibility && html`<p class="soft">You must be eligible for this resource.</p>`}
   <${Source} rule=${rule} />`;
 
 const Deciders = ({ rule }) => html`
   <ol class="steps">${(rule.steps ?? [{}]).map(step => html`
     <li><span class="step-mark" aria-hidden="true"></span><span>Needs ${deciders(step.count ?? 1, step.approvers)}</span></li>`)}</ol>
-  ${rule.decide_within_ms && html`<p class="soft">Within ${duration(rule.decide_within_ms)}, or the request lapses.</p>`}`;
+  ${rule.decide_within_ms && html`<p class="soft">The request times out if it is not decided within ${duration(rule.decide_within_ms)}.</p>`}`;
 
 const Source = ({ rule }) => rule.policy && html`
   <p class="soft small">Rule <code>${shown(rule.name)}</code> of the policy <code>${shown(rule.policy)}</code></p>`;

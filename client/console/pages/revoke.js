@@ -1,9 +1,9 @@
-// Ending access: of one grant, of a person or a resource for a while (a lock), of somebody who has left. What will end is shown
-// before, and then each enforcement point as it confirms.
+// The Revoke page: revokes a grant, locks a user or resource, or offboards a user. It previews the effect, and then shows the
+// confirmation of each enforcement point.
 
 import { html, useMemo, useState } from './preact.js';
 import { change } from './api.js';
-import { useAnswer, useGrant, useGrants } from './data.js';
+import { useQuery, useGrant, useGrants } from './data.js';
 import { Holds } from './holds.js';
 import { Lock, Offboard } from './lock.js';
 import { useValue } from './observable.js';
@@ -14,10 +14,10 @@ import { hasRole, info } from './session.js';
 import { count, person, plain, shown } from './text.js';
 import { moment } from './time.js';
 import {
-  Badge, Button, Countdown, Empty, Failure, Field, Loading, LongList, PageHead, Reason, Resource, Search, matcher, useAction, useSteady,
+  Badge, Button, Countdown, Empty, Failure, Field, Loading, LongList, PageHead, Reason, Resource, Search, matcher, useAction, useStableSlots,
 } from './ui.js';
 
-const TABS = { '': ['Grants', Grants], lock: ['Lock', Lock], offboard: ['Offboard', Offboard], held: ['Held', Holds] };
+const TABS = { '': ['Grants', Grants], lock: ['Lock', Lock], offboard: ['Offboard', Offboard], held: ['Holds', Holds] };
 
 export function Revoke({ path }) {
   const [, what = '', which] = path;
@@ -26,27 +26,27 @@ export function Revoke({ path }) {
   if (!TABS[what]) return html`<${RevokeOne} id=${what} />`;
   const [, Tab] = TABS[what];
   return html`
-    <${PageHead} title="Revoke" lead="Ends access everywhere, and shows who has confirmed it." />
+    <${PageHead} title="Revoke" lead="Revoke access, and see which enforcement points have confirmed the revocation." />
     ${hasRole(me, 'operator') && html`<${Tabs} at=${what} />`}
     <${Tab} />`;
 }
 
 const Tabs = ({ at }) => html`
-  <nav class="tabs" aria-label="What to end"><ul>${Object.entries(TABS).map(([name, [text]]) => html`
+  <nav class="tabs" aria-label="Revocation type"><ul>${Object.entries(TABS).map(([name, [text]]) => html`
     <li><a href=${link('revoke', name)} aria-current=${name === at ? 'page' : undefined}>${text}</a></li>`)}</ul></nav>`;
 
 const Progress = ({ barrier }) => html`
-  <${PageHead} title="Ending access" />
-  <div class="card"><${Receipts} question=${{ barrier }} /></div>
+  <${PageHead} title="Revocation progress" />
+  <div class="card"><${Receipts} query=${{ barrier }} /></div>
   <${Back} />`;
 
-const Back = () => html`<div class="buttons"><a class="button quiet" href=${link('revoke')}>To all grants</a></div>`;
+const Back = () => html`<div class="buttons"><a class="button quiet" href=${link('revoke')}>Back to all grants</a></div>`;
 
-// ---- All that is in force
+// ---- Active grants
 
 const isActive = grant => grant.state === 'ACTIVE';
 
-/** Operators may revoke everything, approvers what they approved. */
+/** Returns the grants that the user may revoke: all grants for an operator, and otherwise those that the user approved. */
 function useRevocable() {
   const me = useValue(info), isOperator = hasRole(me, 'operator');
   const isMine = grant => isOperator || (grant.approvals ?? []).some(approval => approval.approver === me.name);
@@ -57,13 +57,13 @@ function useRevocable() {
 function Grants() {
   const { grants, error } = useRevocable();
   const [text, setText] = useState('');
-  const found = useMemo(() => grants?.filter(matcher(text)), [grants, text]), places = useSteady(found, text);
+  const found = useMemo(() => grants?.filter(matcher(text)), [grants, text]), slots = useStableSlots(found, text);
   if (!grants) return error ? html`<${Failure} error=${error} />` : html`<${Loading} />`;
-  if (grants.length === 0 && places.length === 0) return html`<${Empty} icon="access" title="Nobody has access now">There is nothing to revoke.<//>`;
+  if (grants.length === 0 && slots.length === 0) return html`<${Empty} icon="access" title="No active grants">There is nothing to revoke.<//>`;
   const all = count(grants.length, 'grant');
   return html`
     <${Search} text=${text} onText=${setText} status=${found.length === grants.length ? all : `${found.length.toLocaleString('en')} of ${all}`} />
-    <${LongList} items=${places} label="Grants in force" row=${({ item, isGone }) => html`<${Row} grant=${item} isOver=${isGone} />`} />`;
+    <${LongList} items=${slots} label="Active grants" row=${({ item, isGone }) => html`<${Row} grant=${item} isOver=${isGone} />`} />`;
 }
 
 const Row = ({ grant, isOver }) => html`
@@ -93,8 +93,8 @@ function RevokeOne({ id }) {
         </div>
         <${Reason} grant=${grant} />
         ${isActive(grant) ? html`<${Confirm} grant=${grant} />`
-    : grant.state === 'REVOKED' ? html`<${Receipts} question=${{ grant_id: id }} />`
-      : html`<p>It ended by itself at ${moment(grant.ended_ms)}. There is nothing to revoke.</p>`}
+    : grant.state === 'REVOKED' ? html`<${Receipts} query=${{ grant_id: id }} />`
+      : html`<p>This grant already ended at ${moment(grant.ended_ms)}. There is nothing to revoke.</p>`}
       </div>`}
     <${Back} />`;
 }
@@ -102,13 +102,13 @@ function RevokeOne({ id }) {
 const SESSIONS = ['EVENT_SESSION_STARTED', 'EVENT_SESSION_ENDED'];
 
 function Confirm({ grant }) {
-  const { answer } = useAnswer('Enforcement/ListSessions', { filter: { subject: grant.subject } }, { list: 'sessions', after: SESSIONS });
+  const { response } = useQuery('Enforcement/ListSessions', { filter: { subject: grant.subject } }, { list: 'sessions', after: SESSIONS });
   const [reason, setReason] = useState('');
   const { run, busy, error } = useAction(() => change('Grants/Revoke', { grant_id: grant.id, reason }));
   return html`
-    ${answer && html`<${Sessions} sessions=${answer.sessions.filter(session => session.grant_id === grant.id)} />`}
+    ${response && html`<${Sessions} sessions=${response.sessions.filter(session => session.grant_id === grant.id)} />`}
     <form onSubmit=${run}>
-      <${Field} label="Reason" required placeholder="For the record" value=${reason} onValue=${setReason} />
+      <${Field} label="Reason" required placeholder="Recorded in the audit log" value=${reason} onValue=${setReason} />
       <${Failure} error=${error} />
       <div class="buttons"><${Button} kind="danger" type="submit" busy=${busy}>Revoke now<//></div>
     </form>`;

@@ -1,5 +1,4 @@
-// Where one is stands behind the # of the address: #/request/01J...?from=... So a link from elsewhere works, and the server has
-// one page.
+// Routing by the URL fragment, as in #/request/01J...?from=... External links therefore work, although the server has only one page.
 
 import { observable } from './observable.js';
 
@@ -8,7 +7,7 @@ function read() {
   return { path: path.split('/').map(decodeURIComponent), query: new URLSearchParams(query), isBare: location.hash === '' };
 }
 
-/** {path, query, isBare}; `isBare`: the address names no page. */
+/** The current route, as {path, query, isBare}. `isBare` is true if the URL names no page. */
 export const route = observable(read());
 addEventListener('hashchange', () => route.set(read()));
 
@@ -22,7 +21,7 @@ export function go(...parts) {
   location.hash = link(...parts);
 }
 
-/** As go, but instead of where one is: "back" doesn't lead there again. */
+/** Like go, but replaces the current history entry, so that Back does not return to it. */
 export function land(...parts) {
   location.replace(link(...parts));
 }

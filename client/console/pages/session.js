@@ -1,39 +1,39 @@
-// Who is in front of this page, and whether the console and the cluster still know them.
+// The user's identity, and the state of the user's authentication with the console and the cluster.
 //
-//   #login=CODE --> POST /console/session --> token --> header Lapse-Token of all that is asked for
+//   #login=CODE --> POST /console/session --> token --> the Lapse-Token header of every request
 //
-//              somebody is logged in                       the cluster: unauthenticated
+//              a user is logged in                         the cluster returns "unauthenticated"
 //   STARTING ---------------------------------> IN --------------------------------------> IN, with `problem`
 //       |                                        |        <--------------------------------------
-//       | nobody                                 | the console doesn't know us any more    logged in again
+//       | no user is logged in                   | the console rejects the session         the user logs in again
 //       '--------------> OUT <-------------------'
 //
-// On one's own machine the token lives in this tab's sessionStorage: all ports of a host share their cookies, so it is no cookie.
-// A company's console has a host of its own, and a cookie that scripts don't see. Then there is no token, and who is OUT can
+// A local console stores the token in the tab's sessionStorage, and not in a cookie, because all ports of a host share their cookies.
+// A shared company console has its own host name, and uses an HttpOnly cookie instead of a token. There, a user in state OUT can
 // log in:
 //
-//   POST /console/login --> the company's login page --> /?code=...&state=... --> POST /console/session --> IN
+//   POST /console/login --> the identity provider's login page --> /?code=...&state=... --> POST /console/session --> IN
 
 import { observable } from './observable.js';
-import { noteClusterTime, pause } from './time.js';
+import { updateClusterTime, pause } from './time.js';
 
 export const STARTING = 'starting', IN = 'in', OUT = 'out';
 const KEY = 'lapse-token', INFO = 'lapse-info', PLACE = 'lapse-place', DRAFT = 'lapse-draft', LOCKED_OUT = 'locked_out';
-const OTHER_TABS_MS = 250, ASK_AGAIN_MS = 2000, INFO_EACH_MS = 60_000;
+const OTHER_TABS_MS = 250, RETRY_MS = 2000, INFO_EACH_MS = 60_000;
 
 export const state = observable(STARTING);
-/** OUT: whether one can log in here, and why that has failed. */
+/** In state OUT: whether this console offers a login, and the error of the last attempt. */
 export const entry = observable({ canLogIn: false, error: null });
-/** GET /console/info: who one is. Kept from before while the cluster can't say it, and until a page that is loaded again has asked. */
+/** The user's identity from GET /console/info. The previous value is kept during an outage and across a page reload. */
 export const info = observable(JSON.parse(sessionStorage.getItem(INFO)));
-/** Why the cluster doesn't know us now, or doesn't answer, as {code, message}; null: it does. */
+/** The reason why the cluster rejects the user or does not respond, as {code, message}; null if there is no problem. */
 export const problem = observable(null);
 
 let token = sessionStorage.getItem(KEY);
-const tabs = new BroadcastChannel(KEY); // {wanted}: a token; {token}; {isOther}: somebody has logged in or out in this browser
-let othersAsked = false; // the other tabs, for a token
+const tabs = new BroadcastChannel(KEY); // Messages: {wanted} requests a token, {token} provides it, and {isOther} reports a login or logout.
+let hasRequestedToken = false; // Whether a token was already requested from the other tabs.
 
-/** What is wrong, as the console and the cluster say it. */
+/** An error from the console or the cluster. */
 export class CallError extends Error {
   constructor(code, message) {
     super(message);
@@ -41,23 +41,23 @@ export class CallError extends Error {
   }
 }
 
-/** The error in an answer. */
-export async function errorOf(answer) {
-  const { code, message } = await answer.json().catch(() => ({}));
-  return new CallError(code ?? 'unknown', message ?? `the console answered with status ${answer.status}`);
+/** Returns the CallError of a failed response. */
+export async function errorOf(response) {
+  const { code, message } = await response.json().catch(() => ({}));
+  return new CallError(code ?? 'unknown', message ?? `the console responded with status ${response.status}`);
 }
 
-/** fetch() as whoever is in front of this page. */
-export async function ask(path, options = {}, isFirst = true) {
-  const answer = await fetch(path, { ...options, headers: { ...options.headers, ...(token && { 'Lapse-Token': token }) } });
-  const wanted = answer.status === 401 && answer.headers.get('WWW-Authenticate');
-  if (!wanted) return answer;
-  if (wanted === 'Login' && state.get() === IN && isFirst) { // another tab may have just logged in, and changed the cookie
+/** Calls fetch() with the user's credentials. */
+export async function authenticatedFetch(path, options = {}, isFirst = true) {
+  const response = await fetch(path, { ...options, headers: { ...options.headers, ...(token && { 'Lapse-Token': token }) } });
+  const wanted = response.status === 401 && response.headers.get('WWW-Authenticate');
+  if (!wanted) return response;
+  if (wanted === 'Login' && state.get() === IN && isFirst) { // Another tab may have just logged in and changed the cookie.
     await pause(OTHER_TABS_MS);
-    return ask(path, options, false);
+    return authenticatedFetch(path, options, false);
   }
   forget(wanted === 'Login');
-  throw new CallError(LOCKED_OUT, 'the console doesn\'t know you any more');
+  throw new CallError(LOCKED_OUT, 'your console session has ended; log in again');
 }
 
 function forget(canLogIn) {
@@ -66,12 +66,12 @@ function forget(canLogIn) {
   sessionStorage.clear();
   if (draft) sessionStorage.setItem(DRAFT, draft);
   entry.set({ ...entry.get(), canLogIn });
-  state.set(othersAsked || canLogIn ? OUT : STARTING);
+  state.set(hasRequestedToken || canLogIn ? OUT : STARTING);
 }
 
-// ---- Getting in
+// ---- Logging in
 
-/** Of what is good for once nothing must stay in the address, nor in the history. */
+/** Returns the one-time login parameters from the URL, and removes them from the address bar and the history. */
 function takeFromAddress() {
   const code = new URLSearchParams(location.hash.slice(1)).get('login');
   const query = Object.fromEntries(new URLSearchParams(location.search));
@@ -83,21 +83,21 @@ function takeFromAddress() {
 
 const posted = message => ({ method: 'POST', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(message) });
 
-/** A code on one's own machine gives a token; what the company's login page gave, a cookie. */
+/** Exchanges a local login code for a token, or the identity provider's code for a cookie. */
 async function exchange(proof) {
   const refused = error => entry.set({ ...entry.get(), error });
   if (proof.error) return refused(new CallError(proof.error, proof.error_description ?? proof.error));
-  const answer = await fetch('/console/session', posted(proof));
-  if (answer.ok) {
-    token = (await answer.json()).token ?? token;
+  const response = await fetch('/console/session', posted(proof));
+  if (response.ok) {
+    token = (await response.json()).token ?? token;
     tabs.postMessage({ isOther: true });
   } else if (!proof.login) {
-    refused(await errorOf(answer)); // a page that was kept and opened again comes with a code that was used
+    refused(await errorOf(response)); // A local code's failure is ignored, because a reopened page has a used code.
   }
 }
 
-/** A link from elsewhere opens a tab without a token; another tab of this console may have one. */
-function askOtherTabs() {
+/** Requests the token from the console's other tabs. A tab that an external link opens has no token. */
+function requestTokenFromTabs() {
   return new Promise(resolve => {
     tabs.addEventListener('message', ({ data }) => data.token && resolve(data.token));
     tabs.postMessage({ wanted: true });
@@ -108,91 +108,91 @@ function askOtherTabs() {
 tabs.addEventListener('message', ({ data }) => {
   if (data.wanted && token) tabs.postMessage({ token });
   if (data.isOther && state.get() === OUT) location.reload();
-  else if (data.isOther) learn();
+  else if (data.isOther) refreshInfo();
 });
 
 export async function begin() {
   const proof = takeFromAddress();
   if (proof) await exchange(proof);
-  else if (info.get() && !sessionStorage.getItem(DRAFT)) state.set(IN); // loaded again: at once, unless a draft must not be another's
-  await learn();
+  else if (info.get() && !sessionStorage.getItem(DRAFT)) state.set(IN); // Show a reloaded page immediately, unless it has a draft that may belong to another user.
+  await refreshInfo();
   if (state.get() === STARTING) {
-    token = await askOtherTabs();
-    othersAsked = true;
-    await learn();
+    token = await requestTokenFromTabs();
+    hasRequestedToken = true;
+    await refreshInfo();
     if (state.get() === STARTING) state.set(OUT);
   }
-  othersAsked = true;
-  setInterval(() => document.visibilityState === 'visible' && state.get() === IN && learn(), INFO_EACH_MS);
+  hasRequestedToken = true;
+  setInterval(() => document.visibilityState === 'visible' && state.get() === IN && refreshInfo(), INFO_EACH_MS);
 }
 
-/** Whether this browser has been logged in meanwhile, in another tab. */
+/** Returns whether the user has meanwhile logged in in another tab. */
 const isIn = async () => {
-  const answer = await fetch('/console/info');
-  return answer.ok && !(await answer.json()).problem;
+  const response = await fetch('/console/info');
+  return response.ok && !(await response.json()).problem;
 };
 
-/** At the company's login page; it sends the browser back to where it is now. */
+/** Redirects to the identity provider's login page, which later returns to the current page. */
 export async function logIn() {
   if (await isIn()) return location.reload();
-  const answer = await fetch('/console/login', posted({}));
-  if (!answer.ok) throw await errorOf(answer);
+  const response = await fetch('/console/login', posted({}));
+  if (!response.ok) throw await errorOf(response);
   sessionStorage.setItem(PLACE, location.hash);
-  location.assign((await answer.json()).url);
+  location.assign((await response.json()).url);
 }
 
 export async function logOut() {
-  await ask('/console/logout', posted({}));
+  await authenticatedFetch('/console/logout', posted({}));
   tabs.postMessage({ isOther: true });
   keepDraft(null);
   forget(true);
 }
 
-// ---- What was typed
+// ---- Drafts
 
-/** Keeps in this tab what this person is typing, also while their login has ended; null: they have sent it, or given it up. */
+/** Saves the user's form input in this tab, so that it survives an expired login. Pass null to discard it. */
 export function keepDraft(typed) {
   if (typed === null) sessionStorage.removeItem(DRAFT);
   else sessionStorage.setItem(DRAFT, JSON.stringify({ person: info.get().name, place: location.hash, typed }));
 }
 
-/** What this person had typed at this address, if it was kept. */
+/** Returns the user's saved form input for the current page, or null. */
 export function findDraft() {
   const kept = JSON.parse(sessionStorage.getItem(DRAFT));
   return kept?.person === info.get().name && kept.place === location.hash ? kept.typed : null;
 }
 
-// ---- Who one is
+// ---- The user's identity
 
-/** Asks who we are. While the cluster can't say it, what was known stays. */
-export async function learn() {
-  const answer = await ask('/console/info').then(it => it.json()).catch(() => null);
-  if (answer === null) return;
+/** Reloads the user's identity. The previous values are kept while the cluster cannot provide them. */
+export async function refreshInfo() {
+  const response = await authenticatedFetch('/console/info').then(it => it.json()).catch(() => null);
+  if (response === null) return;
   if (token) sessionStorage.setItem(KEY, token);
   state.set(IN);
-  if (answer.time_ms) noteClusterTime(answer.time_ms);
-  info.set({ ...info.get(), problem: undefined, ...answer });
+  if (response.time_ms) updateClusterTime(response.time_ms);
+  info.set({ ...info.get(), problem: undefined, ...response });
   sessionStorage.setItem(INFO, JSON.stringify(info.get()));
   const drafted = JSON.parse(sessionStorage.getItem(DRAFT));
-  if (drafted && answer.name && answer.name !== drafted.person) keepDraft(null); // somebody else's
-  if (answer.problem) knownAgain(answer.problem);
+  if (drafted && response.name && response.name !== drafted.person) keepDraft(null); // The draft belongs to another user.
+  if (response.problem) waitForLogin(response.problem);
   else problem.set(null);
 }
 
 let waiting = null;
 
-/** Resolves when the cluster knows us again: somebody has typed `lapse login` elsewhere. All that was refused waits for this. */
-export function knownAgain(refusal) {
+/** Resolves when the cluster accepts the user again, for example after `lapse login` in a terminal. Rejected calls wait for this. */
+export function waitForLogin(refusal) {
   if (problem.get()?.message !== refusal.message) problem.set({ code: refusal.code, message: refusal.message });
   waiting ??= (async () => {
     while (problem.get() !== null && state.get() === IN) {
-      await pause(ASK_AGAIN_MS);
-      await learn();
+      await pause(RETRY_MS);
+      await refreshInfo();
     }
     waiting = null;
   })();
   return waiting;
 }
 
-/** By groups of the login, too, where there is one. */
+/** Returns whether the user has one of the roles, directly or through a group of the login. */
 export const hasRole = (me, ...roles) => roles.some(role => me?.roles?.includes(role));

@@ -1,8 +1,8 @@
-// Text that somebody wrote, as somebody else reads it.
+// Displays untrusted text safely.
 //
-// Preact writes text as text, so no markup in it is ever obeyed. What is left are characters that nobody sees: they turn a
-// sentence round, or make two names look alike. They are shown by their number, <U+202E>, as the command `lapse` shows them.
-// The same ranges as in base/text.c: tests/house/check_pages.py compares them.
+// Preact escapes all markup. Invisible characters can still reverse a sentence or make two names look alike, so they are shown as
+// code points, such as <U+202E>, as in the `lapse` command. The ranges are those of base/text.c, which
+// tests/house/check_pages.py verifies.
 
 import { html } from './preact.js';
 
@@ -14,17 +14,17 @@ const HIDDEN = [
 ];
 
 const escape = code => `\\u{${code.toString(16)}}`;
-/** All but the white space that a text of several lines has. */
+/** Matches the invisible characters, except for newlines and tabs. */
 const hidden = new RegExp(`(?![\\n\\t])[${HIDDEN.map(([first, last]) => `${escape(first)}-${escape(last)}`).join('')}]`, 'gu');
 
 const number = character => `<U+${character.codePointAt(0).toString(16).toUpperCase().padStart(4, '0')}>`;
 
-/** For places that take nothing but text: titles, labels, options. */
+/** Returns a plain string with invisible characters escaped, for titles, labels and options. */
 export function plain(text) {
   return String(text ?? '').replace(hidden, number);
 }
 
-/** For the page: hidden characters stand out, and right-to-left text doesn't move what stands around it. */
+/** Returns markup that highlights invisible characters, and isolates right-to-left text from its surroundings. */
 export function shown(text) {
   const whole = String(text ?? '');
   const parts = whole.split(hidden);
@@ -33,12 +33,12 @@ export function shown(text) {
   return html`<bdi>${parts.map((part, i) => [part, marks[i]])}</bdi>`;
 }
 
-/** A message with commands in it: what stands between backticks is code. */
+/** Renders a message, with the parts between backticks as code. */
 export function prose(message) {
   return plain(message).split('`').map((part, i) => (i % 2 === 1 ? html`<code>${part}</code>` : part));
 }
 
-/** "user:dev1" as people say it. */
+/** Renders a principal without its "user:" prefix. */
 export function person(name) {
   return shown(String(name ?? '').replace(/^user:/, ''));
 }
@@ -52,7 +52,7 @@ export function count(n, one, many = `${one}s`) {
 
 const NUMBERS = ['none', 'one', 'two', 'three', 'four', 'five'];
 
-/** "two of lead*, dba*", or "one approver": whom a step waits for. `approvers`: patterns; none: anybody with the role. */
+/** Describes the approvals that a step needs: "two of lead*, dba*" or "one approver". Empty `approvers` means any approver. */
 export function deciders(n, approvers = []) {
   const number = NUMBERS[n] ?? n;
   if (approvers.length === 0) return `${number} ${n === 1 ? 'approver' : 'approvers'}`;

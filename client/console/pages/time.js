@@ -1,15 +1,15 @@
-// Times as the cluster counts them. A laptop's clock may be wrong, and a countdown by it would promise access that has ended:
-// each answer of the cluster says what time it is there, and countdowns run by that.
+// Cluster time. The local clock may be wrong, and a countdown by it could show access that has already expired. Countdowns therefore
+// use the time in the cluster's responses.
 
 import { observable, useValue } from './observable.js';
 
 const SECOND = 1000, MINUTE = 60 * SECOND, HOUR = 60 * MINUTE, DAY = 24 * HOUR;
 
-/** How far the cluster is ahead of this machine. The one thing that this file remembers. */
+/** How far cluster time is ahead of the local clock. */
 let aheadMs = 0;
 
-/** From an answer: its time_ms. What arrives late seems to be behind, so the greatest difference of late is the truest. */
-export function noteClusterTime(timeMs) {
+/** Updates the offset from a response's time_ms. A delayed response understates the offset, so the largest recent value is used. */
+export function updateClusterTime(timeMs) {
   const difference = timeMs - Date.now();
   aheadMs = difference > aheadMs || aheadMs - difference > SECOND ? difference : aheadMs;
 }
@@ -21,7 +21,7 @@ export const pause = ms => new Promise(resolve => setTimeout(resolve, ms));
 const second = observable(0);
 setInterval(() => second.set(now()), SECOND);
 
-/** Cluster time in a component, which is drawn again with every second. */
+/** Returns the cluster time, and renders the component again every second. */
 export function useNow() {
   useValue(second);
   return now();
@@ -29,7 +29,7 @@ export function useNow() {
 
 const two = number => String(number).padStart(2, '0');
 
-/** What is left, as a clock shows it: "1:04:09", "42:17", "0:08"; from a day on "3 d 4 h". */
+/** Formats a remaining time as "1:04:09", "42:17" or "0:08", or as "3 d 4 h" if it is a day or longer. */
 export function countdown(ms) {
   const left = Math.max(0, Math.ceil(ms / SECOND)) * SECOND;
   if (left >= DAY) return duration(left);
@@ -37,7 +37,7 @@ export function countdown(ms) {
   return hours > 0 ? `${hours}:${two(minutes)}:${two(seconds)}` : `${minutes}:${two(seconds)}`;
 }
 
-/** The two greatest units: "1 h 30 min". */
+/** Formats a duration with its two largest units: "1 h 30 min". */
 export function duration(ms) {
   const units = [[DAY, 'd'], [HOUR, 'h'], [MINUTE, 'min'], [SECOND, 's']];
   const parts = [];
@@ -50,7 +50,7 @@ export function duration(ms) {
   return parts.join(' ') || `${Math.round(ms)} ms`;
 }
 
-/** "90m", "1h 30m", "2 hours": milliseconds, or 0 for what is no duration. */
+/** Parses "90m", "1h 30m" or "2 hours" to milliseconds. Returns 0 for an invalid duration. */
 export function parseDuration(text) {
   const units = { s: SECOND, m: MINUTE, h: HOUR, d: DAY };
   const part = /(\d+(?:\.\d+)?)\s*([smhd])[a-z]*\s*/gy;
@@ -64,7 +64,7 @@ const clock = new Intl.DateTimeFormat('en-GB', { hour: '2-digit', minute: '2-dig
 const day = new Intl.DateTimeFormat('en-GB', { day: 'numeric', month: 'short' });
 const dayAndYear = new Intl.DateTimeFormat('en-GB', { day: 'numeric', month: 'short', year: 'numeric' });
 
-/** "14:02", on another day "21 Dec, 14:02". */
+/** Formats a time as "14:02", or as "21 Dec, 14:02" if it is on another day. */
 export function moment(ms) {
   const then = new Date(ms), today = new Date(now());
   if (then.toDateString() === today.toDateString()) return clock.format(then);
@@ -75,7 +75,7 @@ export function moment(ms) {
 /** "21 Dec 2027" */
 export const date = ms => dayAndYear.format(new Date(ms));
 
-/** "just now", "12 min ago", then the moment. */
+/** Formats a past time as "just now" or "12 min ago", or as a clock time after two hours. */
 export function ago(ms) {
   const past = now() - ms;
   if (past < MINUTE) return 'just now';

@@ -1,5 +1,5 @@
-// The parts that all pages are made of. What a colour says, a word says, too; red is for what ends access, and green for what
-// is confirmed and over.
+// Components that all pages share. Every colour is accompanied by a label. Red marks actions that end access, and green marks
+// confirmed results.
 
 import { html, useEffect, useLayoutEffect, useMemo, useRef, useState } from './preact.js';
 import { observable } from './observable.js';
@@ -7,7 +7,7 @@ import { link } from './route.js';
 import { count, plain, prose, shown } from './text.js';
 import { countdown, useNow } from './time.js';
 
-// ---- Words
+// ---- Display components
 
 const ICONS = {
   agents: 'M3 5.5h10v8H3zM8 5.5v-3M6 9v1M10 9v1',
@@ -16,7 +16,7 @@ const ICONS = {
   revoke: 'M8 14.5a6.5 6.5 0 1 1 0-13 6.5 6.5 0 0 1 0 13M3.5 12.5l9-9',
   exposures: 'M8 2 14.5 13.5h-13zM8 6.5v3M8 11.5h.01',
   cluster: 'M2 3h12v4H2zM2 9h12v4H2zM4.5 5h.01M4.5 11h.01',
-  doors: 'M4 14V2h8v12M2 14h12M9.5 8h.01',
+  probes: 'M4 14V2h8v12M2 14h12M9.5 8h.01',
   standing: 'M5 13.5a3 3 0 1 1 0-6 3 3 0 0 1 0 6M7.2 8.3 13.5 2M11.5 4l2 2',
   evidence: 'M7 12A5 5 0 1 0 7 2a5 5 0 0 0 0 10M10.7 10.7 14 14',
   copy: 'M5.5 5.5h8v8h-8zM10.5 5.5v-3h-8v8h3',
@@ -24,42 +24,42 @@ const ICONS = {
   check: 'M3 8.5 6.5 12 13 4.5',
 };
 
-/** What a grant's state is called. */
+/** The labels of grant states. */
 export const STATES = {
-  PENDING: 'Waiting', APPROVED: 'Starts later', ACTIVE: 'Active', EXPIRED: 'Ran out', COMPLETED: 'Done', REVOKED: 'Revoked',
-  EXHAUSTED: 'Used up', DENIED: 'Denied', CANCELLED: 'Withdrawn', TIMED_OUT: 'Nobody decided',
+  PENDING: 'Waiting', APPROVED: 'Starts later', ACTIVE: 'Active', EXPIRED: 'Expired', COMPLETED: 'Completed', REVOKED: 'Revoked',
+  EXHAUSTED: 'Used up', DENIED: 'Denied', CANCELLED: 'Withdrawn', TIMED_OUT: 'Timed out',
 };
 
 export const Icon = ({ name }) => html`<svg class="icon" viewBox="0 0 16 16" aria-hidden="true"><path d=${ICONS[name]} /></svg>`;
 
 export const Badge = ({ tone = 'plain', children }) => html`<span class="badge ${tone}">${children}</span>`;
 
-/** Runs by the cluster's clock; not read out each second. */
+/** Counts down in cluster time. Screen readers do not announce each second. */
 export function Countdown({ until }) {
   const left = until - useNow();
   return html`<span class="countdown ${left < 5 * 60_000 ? 'soon' : ''}" role="timer" aria-live="off">${countdown(left)}</span>`;
 }
 
-/** An empty page says why it is empty, and what one can do. */
+/** Explains why a page is empty, and what the user can do. */
 export const Empty = ({ icon, title, children }) => html`
   <div class="empty">${icon && html`<${Icon} name=${icon} />`}<h2>${title}</h2><p>${children}</p></div>`;
 
 export const Loading = () => html`<div class="loading" role="status"><span class="visually-hidden">Loading</span></div>`;
 
-/** What went wrong, in the cluster's words. */
+/** Shows an error message. */
 export const Failure = ({ error }) => error && html`<p class="failure" role="alert">${prose(error.message)}</p>`;
 
-/** Names and what they are: [[name, value], ...]; what is not there is left out. */
+/** Shows a list of [name, value] pairs. Pairs with an empty value are omitted. */
 export function Facts({ of }) {
   const known = of.filter(([, value]) => value);
   return html`<dl class="facts">${known.map(([name, value]) => html`<div><dt>${name}</dt><dd>${value}</dd></div>`)}</dl>`;
 }
 
-/** What a grant is for, and why. */
+/** Shows a grant's justification and ticket. */
 export const Reason = ({ grant }) => html`
   <p class="why">${shown(grant.justification)} ${grant.ticket && html`<span class="ticket">${shown(grant.ticket)}</span>`}</p>`;
 
-/** "db/prod/orders connect, read", which leads to the grant. */
+/** Shows a grant's resource and actions, such as "db/prod/orders connect, read", with a link to the grant. */
 export const Resource = ({ grant }) => html`
   <a href=${link('request', grant.id)}>${shown(grant.resource)}</a> <span class="soft">${plain(grant.actions.join(', '))}</span>`;
 
@@ -67,7 +67,7 @@ export function PageHead({ title, lead, children }) {
   const heading = useRef();
   useEffect(() => {
     document.title = `${title} · Lapse`;
-    // After a click on a link, so that a screen reader says where one is; not when the page is opened.
+    // Focus the heading after navigation, but not on the first load, so that a screen reader announces the new page.
     if (document.activeElement !== document.body) heading.current.focus({ preventScroll: true });
   }, [title]);
   return html`
@@ -77,9 +77,9 @@ export function PageHead({ title, lead, children }) {
     </header>`;
 }
 
-// ---- Things to do
+// ---- Controls
 
-/** {run, busy, error}: `run` does it once at a time, and what it throws is in `error`. */
+/** Returns {run, busy, error}. `run` calls the action unless it is already running, and stores an exception in `error`. */
 export function useAction(action) {
   const [view, setView] = useState({ busy: false, error: null });
   const run = async event => {
@@ -99,7 +99,7 @@ export function useAction(action) {
 export const Button = ({ kind = 'plain', busy = false, children, ...more }) => html`
   <button type="button" class="button ${kind}" aria-busy=${busy} ...${more}>${children}</button>`;
 
-/** A command to take along. */
+/** Shows a command with a Copy button. */
 export function Command({ text }) {
   const [copied, setCopied] = useState(false);
   const copy = async () => {
@@ -116,10 +116,10 @@ export function Command({ text }) {
     </div>`;
 }
 
-/** Quotes what a shell would take for something else. */
+/** Quotes a word for the shell if it contains special characters. */
 export const shellWord = word => (/^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll('\'', '\'\\\'\'')}'`);
 
-let fields = 0; // for ids that tie a label to its input
+let fields = 0; // A counter for the IDs that associate labels with inputs.
 
 /** A labelled input; `as`: "input" or "textarea". */
 export function Field({ label, hint, as = 'input', onValue, ...more }) {
@@ -133,7 +133,7 @@ export function Field({ label, hint, as = 'input', onValue, ...more }) {
     </div>`;
 }
 
-/** Some of the values as buttons in a row; `options`: [[value, text], ...]; `isChosen(value)`; `several`: more than one at a time. */
+/** Shows `options` ([[value, text], ...]) as a row of buttons. If `several` is true, more than one can be selected. */
 export function Choice({ label, options, isChosen, onValue, several = false }) {
   const [name] = useState(() => `choice-${++fields}`);
   const type = several ? 'checkbox' : 'radio';
@@ -147,7 +147,7 @@ export function Choice({ label, options, isChosen, onValue, several = false }) {
     </fieldset>`;
 }
 
-/** Above the page; Escape and a click beside it close it. The browser keeps the focus inside. */
+/** A modal dialog. Escape or a click outside closes it, and the browser keeps the focus inside. */
 export function Dialog({ title, onClose, children }) {
   const dialog = useRef();
   useLayoutEffect(() => {
@@ -161,44 +161,44 @@ export function Dialog({ title, onClose, children }) {
     </dialog>`;
 }
 
-// ---- What has just happened
+// ---- Notices
 
-const said = observable(null);
+const currentNotice = observable(null);
 
-/** Says it for some seconds, to screen readers as well. */
-export function say(text) {
+/** Shows a notice for five seconds. Screen readers announce it. */
+export function notify(text) {
   const notice = { text };
-  said.set(notice);
-  setTimeout(() => said.get() === notice && said.set(null), 5000);
+  currentNotice.set(notice);
+  setTimeout(() => currentNotice.get() === notice && currentNotice.set(null), 5000);
 }
 
 export function Notices() {
   const [notice, setNotice] = useState(null);
-  useEffect(() => said.listen(setNotice), []);
+  useEffect(() => currentNotice.listen(setNotice), []);
   return html`<div class="notices" role="status">${notice && html`<p><${Icon} name="check" />${notice.text}</p>`}</div>`;
 }
 
-// ---- Lists that hold still
+// ---- Stable lists
 
 /**
- * For a list whose entries have buttons: nothing moves while somebody is about to press one. What has gone keeps its place, what is new
- * comes last, until the page is left or `question` is another one. `items`: each with an id; undefined while they aren't known.
- * `first`: those of them that get a place if they have none yet.
+ * Keeps the rows of a list in fixed positions, so that no button moves while the user is about to press it. Removed items keep their
+ * slots and new items are appended, until the page is closed or `query` changes. Each of the `items` has an ID, and `items` is
+ * undefined while loading. Only the items in `first` receive a new slot.
  * @returns {{id: string, item: object, isGone: boolean}[]}
  */
-export function useSteady(items, question, first = items) {
-  const places = useMemo(() => new Map(), [question]);
+export function useStableSlots(items, query, first = items) {
+  const slots = useMemo(() => new Map(), [query]);
   if (items) {
-    for (const place of places.values()) place.isGone = true;
-    for (const item of first) if (!places.has(item.id)) places.set(item.id, { id: item.id });
-    for (const item of items) if (places.has(item.id)) Object.assign(places.get(item.id), { item, isGone: false });
+    for (const slot of slots.values()) slot.isGone = true;
+    for (const item of first) if (!slots.has(item.id)) slots.set(item.id, { id: item.id });
+    for (const item of items) if (slots.has(item.id)) Object.assign(slots.get(item.id), { item, isGone: false });
   }
-  return [...places.values()];
+  return [...slots.values()];
 }
 
 /**
- * Where nothing moves, the second click of a double click still finds what the first one has opened: it is for nobody. Nor is
- * an Enter that is held down.
+ * Ignores the second click of a double click, which could hit a button that the first click has revealed. It also ignores the
+ * repetitions of an Enter key that is held down.
  */
 export function ignoreSecondClicks() {
   addEventListener('keydown', event => event.repeat && event.key === 'Enter' && event.target.closest('button, a') && event.preventDefault(), true);
@@ -213,23 +213,23 @@ export function ignoreSecondClicks() {
 
 const MORE = 20;
 
-/** Returns whether all words of `text` occur somewhere in what is known of a grant. */
+/** Returns a function that tests whether a grant's fields contain all words of `text`. */
 export function matcher(text) {
   const words = text.toLowerCase().split(/\s+/).filter(Boolean);
   const textOf = grant => [grant.subject, grant.requester, grant.resource, grant.ticket, grant.justification, ...grant.actions ?? []].join(' ').toLowerCase();
   return grant => words.every(word => textOf(grant).includes(word));
 }
 
-/** What is searched for, and how many are found: `status`. */
+/** A search field. `status` shows the number of matches. */
 export const Search = ({ text, onText, status }) => html`
   <div class="search">
-    <${Field} label="Search" type="search" placeholder="Person, resource, action, reason, ticket" value=${text} onValue=${onText} />
+    <${Field} label="Search" type="search" placeholder="User, resource, action, reason, ticket" value=${text} onValue=${onText} />
     <p class="soft" role="status">${status}</p>
   </div>`;
 
 /**
- * For entries that are too different to be a LongList: the first of them, and a button for more when there are more. What isn't on the
- * page costs nothing. `what`: one of them in a word.
+ * Returns the first items of a list, and a button that shows more. Use it if the rows are too varied for a LongList.
+ * `what` is the singular noun for an item.
  * @returns {[object[], any]}
  */
 export function useFirst(items, what) {
@@ -240,26 +240,26 @@ export function useFirst(items, what) {
   return [items.slice(0, n), more];
 }
 
-const STEP = 10; // rows; so the list is drawn anew with each tenth row that passes, not with each
+const STEP = 10; // The list is rendered again after this many rows have scrolled past.
 
 /**
- * A list of which only what is in the window exists: 10,000 rows cost as much as 50. `row(item, i)` draws one; all are as high as
- * --row-height says. Screen readers are told how many there are. `kept`: the index of one that exists wherever it is, for the focus.
+ * A virtual list that renders only the visible rows, so 10,000 rows cost as much as 50. `row(item, i)` renders a row with the height
+ * --row-height. Screen readers receive the total. The row at index `kept` is always rendered, so that it can keep the focus.
  */
 export function LongList({ items, row, label, kept }) {
   const list = useRef();
   const [{ first, last, height }, setRange] = useState({ first: 0, last: 4 * STEP, height: 0 });
   useLayoutEffect(() => {
-    const look = () => {
+    const updateRange = () => {
       const height = parseFloat(getComputedStyle(list.current).getPropertyValue('--row-height'));
       const top = Math.floor(-list.current.getBoundingClientRect().top / height / STEP) * STEP;
       const first = Math.max(0, top - STEP), last = top + Math.ceil(innerHeight / height) + 2 * STEP;
       setRange(before => (before.first === first && before.last === last && before.height === height ? before : { first, last, height }));
     };
-    look();
-    addEventListener('scroll', look, { passive: true });
-    addEventListener('resize', look);
-    return () => { removeEventListener('scroll', look); removeEventListener('resize', look); };
+    updateRange();
+    addEventListener('scroll', updateRange, { passive: true });
+    addEventListener('resize', updateRange);
+    return () => { removeEventListener('scroll', updateRange); removeEventListener('resize', updateRange); };
   }, []);
   const drawn = new Set([kept, ...Array.from({ length: Math.max(0, last - first) }, (_, i) => first + i)].filter(i => items[i]));
   return html`

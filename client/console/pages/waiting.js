@@ -1,9 +1,9 @@
-// What waits for an approver, and one request with all that a decision needs: beside their list (queue.js), and as the page to which
-// links from elsewhere lead: #/request/ID.
+// Loads an approver's pending requests, and shows the details of one request. The details appear next to the queue (queue.js), and
+// as the page #/request/ID, which external links open.
 
 import { createContext, html, useContext, useMemo, useState } from './preact.js';
 import { change } from './api.js';
-import { useAnswer, useGrant, useGrants } from './data.js';
+import { useQuery, useGrant, useGrants } from './data.js';
 import { Steps } from './my_access.js';
 import { useValue } from './observable.js';
 import { awaitsLogin, waitsFor } from './policy.js';
@@ -12,27 +12,27 @@ import { link } from './route.js';
 import { hasRole, info } from './session.js';
 import { count, person, plain, shown } from './text.js';
 import { ago, duration, moment } from './time.js';
-import { Badge, Button, Countdown, Facts, Failure, Field, Loading, PageHead, Resource, STATES, say, useAction } from './ui.js';
+import { Badge, Button, Countdown, Facts, Failure, Field, Loading, PageHead, Resource, STATES, notify, useAction } from './ui.js';
 import { unusualOf } from './unusual.js';
 
 const HISTORY = 5;
-const TURN = 5; // requests of one person before it is the others' turn
-/** What has become of a request, for those who could decide it. */
-const OUTCOMES = { ...STATES, PENDING: 'Others have to agree, too', APPROVED: 'Approved', ACTIVE: 'Approved' };
+const TURN = 5; // Number of requests of one user that are listed before other users get a turn.
+/** The labels of a request's outcome, as shown to approvers. */
+const OUTCOMES = { ...STATES, PENDING: 'Needs more approvals', APPROVED: 'Approved', ACTIVE: 'Approved' };
 
-/** "group:dba", ... of one's login: steps may name groups. Undefined until they are known. */
+/** Returns the groups of the user's login, such as "group:dba", which approval steps may name. Returns undefined while loading. */
 function useGroups(me) {
-  const { answer, error } = useAnswer(me.logged_in ? 'Logins/List' : null, { mine: true });
-  if (me.logged_in && !answer && !error) return undefined;
-  return (answer?.logins ?? []).flatMap(login => login.groups ?? []);
+  const { response, error } = useQuery(me.logged_in ? 'Logins/List' : null, { mine: true });
+  if (me.logged_in && !response && !error) return undefined;
+  return (response?.logins ?? []).flatMap(login => login.groups ?? []);
 }
 
-/** The oldest first. But who asks for much doesn't stand before everybody else: after some of theirs come those of others. */
+/** Orders requests oldest first, but in turns, so that one user's many requests cannot hide those of other users. */
 function inTurns(grants) {
-  const asked = new Map(); // how often, by requester
+  const counts = new Map(); // The number of requests so far, by requester.
   const turns = grants.map(grant => {
-    const n = asked.get(grant.requester) ?? 0;
-    asked.set(grant.requester, n + 1);
+    const n = counts.get(grant.requester) ?? 0;
+    counts.set(grant.requester, n + 1);
     return { grant, turn: Math.floor(n / TURN) };
   });
   return turns.sort((a, b) => a.turn - b.turn).map(({ grant }) => grant);
@@ -40,13 +40,13 @@ function inTurns(grants) {
 
 const ForMe = createContext();
 
-/** What waits for this person, known once for all that show it: requests and reviews; undefined: not known yet. */
+/** Loads the requests and reviews that wait for the user once, for all components. They are undefined while loading. */
 export function WithWaiting({ me, children }) {
   const groups = useGroups(me), reviews = useReviews(me, groups);
   const filter = hasRole(me, 'approver') ? { states: ['PENDING'] } : null;
-  const { grants, isWhole, error } = useGrants(filter, grant => grant.state === 'PENDING');
+  const { grants, isComplete, error } = useGrants(filter, grant => grant.state === 'PENDING');
   const waiting = useMemo(
-    () => (groups && isWhole ? inTurns(grants.filter(grant => waitsFor(grant, me, groups)).reverse()) : undefined), [grants, isWhole, me, `${groups}`]);
+    () => (groups && isComplete ? inTurns(grants.filter(grant => waitsFor(grant, me, groups)).reverse()) : undefined), [grants, isComplete, me, `${groups}`]);
   return html`<${ForMe.Provider} value=${{ waiting, reviews, error }}>${children}<//>`;
 }
 
@@ -57,17 +57,17 @@ export const useWaiting = () => useContext(ForMe);
 export function OneRequest({ id }) {
   const me = useValue(info), groups = useGroups(me), { waiting = [] } = useWaiting();
   const { grant, extendedBy, error } = useGrant(id);
-  const says = useRule(grant ?? {}), isForMe = grant && waitsFor(grant, me, groups);
+  const description = useRule(grant ?? {}), isForMe = grant && waitsFor(grant, me, groups);
   const unusual = isForMe ? unusualOf(grant, me, waiting.filter(each => each.requester === grant.requester).length) : [];
   const state = grant && html`<${Badge} tone=${grant.state === 'ACTIVE' ? 'accent' : 'plain'}>${STATES[grant.state]}<//>`;
   return html`
     <${PageHead} title=${grant && grant.state !== 'PENDING' ? 'Grant' : 'Request'} lead=${state} />
     <${Failure} error=${error} />
-    ${error?.code === 'not_found' && html`<p><a class="button" href=${link('evidence', id)}>Look in the records</a></p>`}
+    ${error?.code === 'not_found' && html`<p><a class="button" href=${link('evidence', id)}>Search the audit log</a></p>`}
     ${!grant && !error && html`<${Loading} />`}
     ${grant && html`
       <div class="card">
-        <${Asked} grant=${grant} says=${says} unusual=${unusual} />
+        <${RequestDetails} grant=${grant} description=${description} unusual=${unusual} />
         ${isForMe
     ? html`<${Decision} grant=${grant} />`
     : html`<${Outcome} grant=${grant} extendedBy=${extendedBy} me=${me} />`}
@@ -78,13 +78,13 @@ function Outcome({ grant, extendedBy, me }) {
   const hasApproved = (grant.approvals ?? []).some(approval => approval.approver === me.name);
   const mayRevoke = grant.state === 'ACTIVE' && (hasRole(me, 'operator') || hasApproved);
   const facts = [
-    ['Begins', grant.state === 'APPROVED' && moment(grant.not_before_ms)],
-    ['Began', grant.activated_ms && moment(grant.activated_ms)],
-    ['Ends', grant.deadline_ms && !grant.ended_ms && moment(grant.deadline_ms)],
+    ['Starts', grant.state === 'APPROVED' && moment(grant.not_before_ms)],
+    ['Started', grant.activated_ms && moment(grant.activated_ms)],
+    ['Expires', grant.deadline_ms && !grant.ended_ms && moment(grant.deadline_ms)],
     ['Ended', grant.ended_ms && moment(grant.ended_ms)],
     ['Ended by', grant.ended_by && person(grant.ended_by)],
-    ['Reason for the end', grant.reason && shown(grant.reason)],
-    ['Goes on as', extendedBy && html`<a href=${link('request', extendedBy)}>another grant</a>`],
+    ['End reason', grant.reason && shown(grant.reason)],
+    ['Extended by', extendedBy && html`<a href=${link('request', extendedBy)}>another grant</a>`],
   ];
   return html`
     <${Facts} of=${facts} />
@@ -94,108 +94,108 @@ function Outcome({ grant, extendedBy, me }) {
     </div>`;
 }
 
-/** What the rule says of itself that allowed the request, unless the policy is another one by now. */
-export function ruleSays(policies, { policy, policy_version, rule }) {
+/** Returns the description of the rule that allowed the request, unless its policy has changed since. */
+export function ruleDescription(policies, { policy, policy_version, rule }) {
   const found = policies?.find(each => each.name === policy && each.version === policy_version);
   return found?.rules.find(each => each.name === rule)?.description;
 }
 
 function useRule(grant) {
-  const { answer } = useAnswer(grant.policy && 'Policies/List', { prefix: grant.policy, page_size: 1 }); // the shortest name is the first
-  return ruleSays(answer?.policies, grant);
+  const { response } = useQuery(grant.policy && 'Policies/List', { prefix: grant.policy, page_size: 1 }); // The exact name sorts before all longer names.
+  return ruleDescription(response?.policies, grant);
 }
 
-/** How the request was decided that stood here. */
+/** Shows the outcome of a request that is no longer waiting. */
 export function Decided({ id }) {
   const { grant } = useGrant(id);
   return html`<${Badge}>${grant && awaitsLogin(grant) ? 'Approved' : OUTCOMES[grant?.state] ?? 'Decided'}<//>`;
 }
 
 /**
- * Who wants what, why, and what the policy `says` about it. `unusual`: of unusualOf. `isOver`: it waited for this person, and doesn't
- * any more.
+ * Shows the requester, resource and reason of a request, and the `description` of its rule. `unusual` is the result of unusualOf.
+ * `isOver` is true if the request no longer waits for this user.
  */
-export function Asked({ grant, says, unusual, isOver = false }) {
+export function RequestDetails({ grant, description, unusual, isOver = false }) {
   const isPending = grant.state === 'PENDING';
   const facts = [
     ['Action', plain(grant.actions.join(', '))],
     ['For', grant.subject !== grant.requester && person(grant.subject)],
     ['Responsible', grant.responsible && person(grant.responsible)],
-    ['Its login said', grant.claims?.length > 0 && shown(grant.claims.join(', '))],
-    ['Task', grant.task_id && html`<a href=${link('agents', grant.task_id)}>what else it has asked for</a>`],
-    ['Through', grant.requested_via && shown(grant.requested_via)],
+    ['Login claims', grant.claims?.length > 0 && shown(grant.claims.join(', '))],
+    ['Task', grant.task_id && html`<a href=${link('agents', grant.task_id)}>all requests of this task</a>`],
+    ['Requested via', grant.requested_via && shown(grant.requested_via)],
     ['Ticket', grant.ticket && shown(grant.ticket)],
-    ['More time for', grant.extends && html`<a href=${link('request', grant.extends)}>another grant</a>`],
-    ['The policy says', says && shown(says)],
-    ['Rule', grant.policy ? html`${shown(grant.rule)}<span class="soft"> of ${shown(grant.policy)}</span>` : 'none: no policy is in force'],
-    ['Asked', html`${ago(grant.requested_ms)}${isPending && html`<span class="soft">, lapses ${moment(grant.pending_until_ms)}</span>`}`],
+    ['Extends', grant.extends && html`<a href=${link('request', grant.extends)}>another grant</a>`],
+    ['Rule description', description && shown(description)],
+    ['Rule', grant.policy ? html`${shown(grant.rule)}<span class="soft"> of ${shown(grant.policy)}</span>` : 'none: no policy exists'],
+    ['Requested', html`${ago(grant.requested_ms)}${isPending && html`<span class="soft">, times out ${moment(grant.pending_until_ms)}</span>`}`],
     ['Used', grant.activated_ms > 0 && (grant.times_used ? html`${count(grant.times_used, 'time')}, last ${ago(grant.last_use_ms)}` : 'no use on record')],
-    ['Emergency', grant.break_glass && 'yes: looked at afterwards'],
-    ['Held', grant.needs_manual_approval && unusual.length === 0 && (grant.manual_approval_reason ? shown(grant.manual_approval_reason) : 'they have asked for much lately, or it would be automatic')],
+    ['Emergency', grant.break_glass && 'yes; reviewed afterwards'],
+    ['Manual approval', grant.needs_manual_approval && unusual.length === 0 && (grant.manual_approval_reason ? shown(grant.manual_approval_reason) : 'required because of many recent requests')],
   ];
   return html`
     <div class="access-head">
-      <h2><b>${person(grant.requester)}</b> <span class="soft">${isPending ? 'asks for' : 'asked for'}</span>
+      <h2><b>${person(grant.requester)}</b> <span class="soft">${isPending ? 'requests' : 'requested'}</span>
         ${' '}<a href=${link('request', grant.id)}>${shown(grant.resource)}</a></h2>
       ${isOver ? html`<${Decided} id=${grant.id} />`
     : grant.state === 'ACTIVE' ? html`<${Countdown} until=${grant.deadline_ms} />` : html`<b>${duration(grant.duration_ms)}</b>`}
     </div>
     <blockquote>${shown(grant.justification)}</blockquote>
     ${unusual.length > 0 && html`
-      <ul class="unusual" aria-label="Why it stands out">${unusual.map(([word, sentence]) => html`<li><b>${word}.</b> ${sentence}</li>`)}</ul>`}
+      <ul class="unusual" aria-label="Why this request is unusual">${unusual.map(([word, sentence]) => html`<li><b>${word}.</b> ${sentence}</li>`)}</ul>`}
     <${Facts} of=${facts} />
     ${(!grant.automatic || awaitsLogin(grant)) && html`<${Steps} grant=${grant} />`}`;
 }
 
 // ---- Deciding
 
-/** Two approvers at once: the request is decided by then, and no error. */
-function tellWhoWasFirst(error) {
+/** Shows a notice instead of an error if the request is no longer pending, for example because another approver decided first. */
+function reportAlreadyDecided(error) {
   if (error.code !== 'failed_precondition') throw error;
-  say(`Somebody was faster: ${plain(error.message)}`);
+  notify(`Your decision was not applied: ${plain(error.message)}`);
 }
 
-/** Enter in the comment decides nothing: it may be the reason for a no. */
+/** The Approve and Deny buttons. Enter in the comment field decides nothing, because the comment may explain a denial. */
 export function Decision({ grant, isOver = false }) {
   const [comment, setComment] = useState('');
   const decide = async (method, outcomeOf) => {
-    const answer = await change(method, { grant_id: grant.id, comment }).catch(tellWhoWasFirst);
-    if (answer) say(outcomeOf(answer.grant));
+    const response = await change(method, { grant_id: grant.id, comment }).catch(reportAlreadyDecided);
+    if (response) notify(outcomeOf(response.grant));
   };
-  const approved = after => (awaitsLogin(after) ? 'Approved. Access begins when they log in for the first time'
-    : after.state === 'PENDING' ? 'Approved. Others have to agree, too' : 'Approved. Access begins now');
+  const approved = after => (awaitsLogin(after) ? 'Approved. Access starts when the user logs in for the first time'
+    : after.state === 'PENDING' ? 'Approved. More approvals are required' : 'Approved. Access starts now');
   const approve = useAction(() => decide('Grants/Approve', approved));
   const deny = useAction(() => decide('Grants/Deny', () => 'Denied'));
   return html`
     <${History} name=${grant.subject} besides=${grant.id} />
     <div class="decision">
-      <${Field} label="Comment" placeholder="Comment, which they will read" value=${comment} onValue=${setComment} disabled=${isOver} data-key="c" />
+      <${Field} label="Comment" placeholder="Comment for the requester" value=${comment} onValue=${setComment} disabled=${isOver} data-key="c" />
       <${Button} busy=${deny.busy} onClick=${deny.run} disabled=${isOver} data-key="d">Deny<//>
       <${Button} kind="primary" busy=${approve.busy} onClick=${approve.run} disabled=${isOver} data-key="a">Approve<//>
       <${Failure} error=${approve.error ?? deny.error} />
     </div>`;
 }
 
-/** Asked for when it is opened: it may be as long as the list that this stands in. */
+/** Loads the user's other grants only when the section is opened, because the list may be long. */
 function History({ name, besides }) {
   const [isOpen, setOpen] = useState(false);
   return html`
     <details class="history" onToggle=${event => setOpen(event.target.open)}>
-      <summary>What else ${person(name)} has, or had in the last hour</summary>
+      <summary>Other grants of ${person(name)} in the last hour</summary>
       ${isOpen && html`<${Others} name=${name} besides=${besides} />`}
     </details>`;
 }
 
 /**
- * What else the person has, or had in the last hour, for which the cluster lists what has ended. The records go back further, and are
- * for those who answer for everybody: whoever may ask for somebody else could otherwise open them to any approver.
+ * Lists the user's other grants, including those that ended in the last hour. Older grants are in the audit log, which is restricted
+ * to operators and auditors. Otherwise a request on another user's behalf would reveal that user's history to any approver.
  */
 function Others({ name, besides }) {
-  const { grants, isWhole, error } = useGrants({ subject: name }, grant => grant.subject === name);
+  const { grants, isComplete, error } = useGrants({ subject: name }, grant => grant.subject === name);
   const others = grants?.filter(grant => grant.id !== besides) ?? [];
   const denied = others.filter(grant => grant.state === 'DENIED').length;
-  if (!isWhole) return error ? html`<${Failure} error=${error} />` : html`<${Loading} />`;
-  if (others.length === 0) return html`<p class="soft">Nothing.</p>`;
+  if (!isComplete) return error ? html`<${Failure} error=${error} />` : html`<${Loading} />`;
+  if (others.length === 0) return html`<p class="soft">No other grants.</p>`;
   return html`
     <p class="soft">${count(others.length, 'other grant')}${denied > 0 && `, ${denied.toLocaleString('en')} of them denied`}</p>
     <ul class="rows">${others.slice(0, HISTORY).map(grant => html`

@@ -32,7 +32,7 @@ _Static_assert(LAPSE_GUARD_HEAD_MAX == LIMIT_SIGNED_HEAD,
 
 void guard_wake(struct lapse_guard *guard)
 {
-    (void)client_post(guard->client, &guard->look_task);
+    (void)client_post(guard->client, &guard->wake_task);
 }
 
 void guard_set_message(struct lapse_guard *guard, const char *message)
@@ -188,7 +188,7 @@ static void report_removed_grant(void *arg, struct grant_id id)
     guard->callbacks.on_grant_removed(guard->arg, grant);
 }
 
-void guard_drop_told(struct lapse_guard *guard, struct guard_cache *told)
+void guard_drop_reported_cache(struct lapse_guard *guard, struct guard_cache *told)
 {
     if (told == NULL)
         return;
@@ -227,13 +227,13 @@ void guard_swap_cache(struct lapse_guard *guard, uint64_t missing_since)
     guard_sessions_end_those(&guard->sessions, is_without_grant, guard, &end, &now);
     struct guard_lock_set *old_locks = apply_locks(guard, missing_since, 0, "");
     if (missing_since == 1)
-        session_reports_repeat_starts(&guard->sessions);
+        session_reports_resend_starts(&guard->sessions);
     guard_request_evidence(guard, true); /* Another instance may have terminated meanwhile. */
     for (use = TAILQ_FIRST(&guard->uses); use != NULL; use = TAILQ_NEXT(use, entry))
         use->ended = use->ended || is_missing(guard, use->grant);
     pthread_mutex_unlock(&guard->lock);
     guard_publish(guard);
-    guard_drop_told(guard, old);
+    guard_drop_reported_cache(guard, old);
     /* The cache is complete again, so report the grants that have disappeared. */
     struct guard_former *former;
     while ((former = guard->former) != NULL) {
@@ -262,7 +262,7 @@ void guard_begin_anew(struct lapse_guard *guard, bool fenced)
     guard_sessions_reset(&guard->sessions);
     pthread_mutex_unlock(&guard->lock);
     guard_publish(guard);
-    guard_drop_told(guard, old);
+    guard_drop_reported_cache(guard, old);
     drop_locks(guard, old_locks);
 }
 
@@ -343,7 +343,7 @@ static int64_t check_sessions(struct lapse_guard *guard)
     const int64_t until_us = guard_view_sessions_until_us(guard_view(guard));
     guard_end_overdue(guard);
     int64_t overdue_us =
-        min_i64(guard_sessions_look(&guard->sessions, now.us), until_us > now.us ? until_us : INT64_MAX);
+        min_i64(guard_sessions_mark_overdue(&guard->sessions, now.us), until_us > now.us ? until_us : INT64_MAX);
     int64_t due_ms = guard_sessions_due_ms(&guard->sessions);
     pthread_mutex_unlock(&guard->lock);
     if (due_ms == INT64_MAX)
@@ -398,13 +398,13 @@ static void run_iteration(struct lapse_guard *guard)
     int64_t due_us = check_sessions(guard);
     report_state(guard, now_us);
     guard_state_receive(&guard->state);
-    guard_speak_acks(guard, now_us);
+    guard_send_acks(guard, now_us);
     run_session_callbacks(guard);
     confirm_sessions(guard);
     due_us = min_i64(due_us, guard->state.valid_until_us > now_us ? guard->state.valid_until_us : INT64_MAX);
-    due_us = min_i64(due_us, guard_stream_doubt(guard, now_us));
-    due_us = min_i64(due_us, guard_speak(guard, now_us));
-    due_us = min_i64(due_us, guard_history_tell(guard, now_us));
+    due_us = min_i64(due_us, guard_stream_check_timeout(guard, now_us));
+    due_us = min_i64(due_us, guard_send_due(guard, now_us));
+    due_us = min_i64(due_us, guard_history_notify(guard, now_us));
     /* The timer's clock stops while the machine is suspended, so also compare its remaining time. */
     int64_t armed_ms = (int64_t)uv_timer_get_due_in(&guard->timer);
     if (due_us != guard->due_us || !uv_is_active((uv_handle_t *)&guard->timer) ||
@@ -419,14 +419,14 @@ static void on_timer(uv_timer_t *timer)
     if (!guard->closing)
         run_iteration(guard);
     else if (guard->stream.request != NULL && guard_now_us(guard) >= guard->close_by_us)
-        guard_stream_leave(guard, "the guard is closed");
+        guard_stream_cancel(guard, "the guard is closed");
     else if (guard->stream.request != NULL)
         arm_timer(guard, guard->close_by_us);
 }
 
 static void run_iteration_task(struct client_task *task)
 {
-    struct lapse_guard *guard = CONTAINER_OF(task, struct lapse_guard, look_task);
+    struct lapse_guard *guard = CONTAINER_OF(task, struct lapse_guard, wake_task);
     if (!guard->closing)
         run_iteration(guard);
 }
@@ -465,9 +465,9 @@ static void run_reload(struct client_task *task)
     if (guard->closing)
         return;
     link_renew(guard->client->link);
-    guard_stream_leave(guard, "the certificate was reloaded");
+    guard_stream_cancel(guard, "the certificate was reloaded");
     guard->pending.not_before_ms = 0;
-    client_look(guard->client);
+    client_process_queue(guard->client);
 }
 
 lapse_result lapse_guard_reload(struct lapse_guard *guard, struct lapse_error *error)
@@ -616,7 +616,7 @@ static void guard_init(struct lapse_guard *guard, const struct lapse_guard_callb
     guard->tokens_us = guard_now_us(guard);
     guard->tokens = LIMIT_GUARD_MESSAGES_PER_SECOND / 10;
     guard->start_task.run = run_start;
-    guard->look_task.run = run_iteration_task;
+    guard->wake_task.run = run_iteration_task;
     guard->reload_task.run = run_reload;
     guard->pending.ops = &guard_pending_ops;
     guard->pending.deadline_ms = INT64_MAX;
@@ -734,7 +734,7 @@ static void run_close(struct client_task *task)
     struct lapse_guard *guard = CONTAINER_OF(task, struct lapse_guard, close_task);
     guard->closing = true;
     guard->history_due_us = 0;
-    (void)guard_history_tell(guard, guard_now_us(guard));
+    (void)guard_history_notify(guard, guard_now_us(guard));
     pthread_mutex_lock(&guard->lock);
     const bool leaves_work = guard->sessions.n > 0 || !TAILQ_EMPTY(&guard->sessions.exposures.entries);
     pthread_mutex_unlock(&guard->lock);
@@ -747,7 +747,7 @@ static void run_close(struct client_task *task)
         guard->close_by_us = guard_now_us(guard) + DEREGISTER_MS * 1000LL;
         arm_timer(guard, guard->close_by_us);
     } else {
-        guard_stream_leave(guard, "the guard is closed");
+        guard_stream_cancel(guard, "the guard is closed");
     }
 }
 

@@ -85,7 +85,7 @@ static lapse_result start_session(struct lapse_guard *guard, const struct lapse_
                                   struct grant_id named, struct lapse_guard_decision *decision,
                                   struct lapse_guard_session **out, struct lapse_error *error)
 {
-    struct guard_question question;
+    struct guard_canonical_query question;
     struct lapse_guard_decision decided;
     struct lapse_guard_session *session = NULL;
     /* The caller holds the lock. Use the current cache and locks, which may not be published yet, so that the session
@@ -284,7 +284,7 @@ void lapse_guard_get_status(struct lapse_guard *guard, struct lapse_guard_status
     if (view->lease_expiry_us != 0 && guard_view_end_reason(view, now_us) == NULL)
         status->sessions_valid_for_ms = (guard_view_sessions_until_us(view) - now_us) / 1000;
     guard_read_end();
-    for (uint32_t i = 0; i < GUARD_PLACES; i++) {
+    for (uint32_t i = 0; i < GUARD_THREAD_SLOTS; i++) {
         status->checks_permitted += atomic_load_explicit(&guard->counts[i].permitted, memory_order_relaxed);
         status->checks_denied += atomic_load_explicit(&guard->counts[i].denied, memory_order_relaxed);
     }

@@ -42,8 +42,8 @@ const char *guard_view_end_reason(const struct guard_view *view, int64_t now_us)
     return view->settings->max_stale_ms == 0 || now_us >= guard_view_sessions_until_us(view) ? "STALE" : NULL;
 }
 
-bool guard_question_of(const struct guard_view *view, const struct lapse_guard_query *query,
-                       struct guard_question *question)
+bool guard_canonicalize_query(const struct guard_view *view, const struct lapse_guard_query *query,
+                       struct guard_canonical_query *question)
 {
     struct slice local_domains =
         view->domains == NULL ? (struct slice){0} : slice_of(view->domains->text, view->domains->len);
@@ -101,7 +101,7 @@ static bool is_in_scope(const struct guard_settings *settings, struct slice reso
 
 /* Returns false if the guard does not decide, or if the query has an invalid name or certificate. */
 static bool begin_decision(const struct guard_view *view, const struct lapse_guard_query *query, int64_t now_us,
-                           struct guard_question *question, struct lapse_guard_decision *decision)
+                           struct guard_canonical_query *question, struct lapse_guard_decision *decision)
 {
     enum lapse_guard_state state = guard_view_state(view, now_us);
     decision->permit = false;
@@ -114,7 +114,7 @@ static bool begin_decision(const struct guard_view *view, const struct lapse_gua
     if (state == LAPSE_GUARD_DECIDING)
         decision->verdict = "BAD_VALUE";
     /* Convert the query even if the guard is not DECIDING, so that the denial can be attributed to its subject. */
-    if (!guard_question_of(view, query, question) || state != LAPSE_GUARD_DECIDING)
+    if (!guard_canonicalize_query(view, query, question) || state != LAPSE_GUARD_DECIDING)
         return false;
     if (!guard_is_signer_removed(&view->members, query->login_signer))
         return true;
@@ -144,7 +144,7 @@ static const struct guard_entry *decide_identity(const struct guard_view *view, 
 }
 
 const struct guard_entry *guard_decide(const struct guard_view *view, const struct lapse_guard_query *query,
-                                       int64_t now_us, struct guard_question *question,
+                                       int64_t now_us, struct guard_canonical_query *question,
                                        struct lapse_guard_decision *decision)
 {
     struct grant_query *canonical = &question->query;
@@ -191,7 +191,7 @@ static const struct guard_entry *find_named(const struct guard_view *view, struc
 
 /* The remaining uses are ignored, because the caller has already consumed a use. */
 const struct guard_entry *guard_decide_under(const struct guard_view *view, const struct lapse_guard_query *query,
-                                             struct grant_id grant, int64_t now_us, struct guard_question *question,
+                                             struct grant_id grant, int64_t now_us, struct guard_canonical_query *question,
                                              struct lapse_guard_decision *decision)
 {
     struct grant_query *canonical = &question->query;
@@ -211,10 +211,10 @@ const struct guard_entry *guard_decide_under(const struct guard_view *view, cons
     return entry;
 }
 
-/* Threads beyond GUARD_PLACES share a slot, and may then lose each other's increments. */
+/* Threads beyond GUARD_THREAD_SLOTS share a slot, and may then lose each other's increments. */
 void guard_count_decision(struct lapse_guard *guard, bool permit)
 {
-    struct guard_count *count = &guard->counts[guard_place()];
+    struct guard_count *count = &guard->counts[guard_thread_slot()];
     _Atomic(uint64_t) *at = permit ? &count->permitted : &count->denied;
     atomic_store_explicit(at, atomic_load_explicit(at, memory_order_relaxed) + 1, memory_order_relaxed);
 }
@@ -223,7 +223,7 @@ void guard_count_decision(struct lapse_guard *guard, bool permit)
  * is not recorded. Neither is a denial in a forked child, where a mutex may be locked permanently. */
 __attribute__((noinline)) /* Keep this code out of the path of permitted checks. */
 static void
-record_denial(struct lapse_guard *guard, const struct guard_question *question, int64_t now_us,
+record_denial(struct lapse_guard *guard, const struct guard_canonical_query *question, int64_t now_us,
               const struct lapse_guard_decision *decision)
 {
     struct grant_query canonical = question->query;
@@ -236,12 +236,12 @@ record_denial(struct lapse_guard *guard, const struct guard_question *question, 
 void guard_decided(struct lapse_guard *guard, const struct lapse_guard_query *query,
                    const struct lapse_guard_decision *decision)
 {
-    struct guard_question question;
+    struct guard_canonical_query question;
     guard_count_decision(guard, decision->permit);
     if (decision->permit)
         return;
     guard_read_begin();
-    bool is_named = guard_question_of(guard_view(guard), query, &question);
+    bool is_named = guard_canonicalize_query(guard_view(guard), query, &question);
     guard_read_end();
     if (is_named)
         record_denial(guard, &question, guard_now_us(guard), decision);
@@ -251,7 +251,7 @@ bool lapse_guard_check(struct lapse_guard *guard, const struct lapse_guard_query
                        struct lapse_guard_decision *decision)
 {
     int64_t now_us = guard_now_us(guard);
-    struct guard_question question;
+    struct guard_canonical_query question;
     guard_read_begin();
     (void)guard_decide(guard_view(guard), query, now_us, &question, decision);
     guard_read_end();
@@ -263,10 +263,10 @@ bool lapse_guard_check(struct lapse_guard *guard, const struct lapse_guard_query
 
 void lapse_guard_requester(struct lapse_guard *guard, const struct lapse_guard_query *query, char requester[257])
 {
-    struct guard_question question;
+    struct guard_canonical_query question;
     guard_read_begin();
     const struct guard_view *view = guard_view(guard);
-    if (guard_question_of(view, query, &question) && query->token_sha256.len > 0)
+    if (guard_canonicalize_query(view, query, &question) && query->token_sha256.len > 0)
         (void)guard_cache_find_token(view->cache, &question.query, 0);
     CHECK(slice_to_cstr(question.query.requester, requester, LIMIT_PRINCIPAL + 1));
     guard_read_end();

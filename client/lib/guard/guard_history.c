@@ -73,11 +73,11 @@ bool guard_history_accept(struct lapse_guard *guard, uint64_t epoch, const struc
         return true;
     case GUARD_HISTORY_ANEW:
         guard_begin_anew(guard, false);
-        guard_stream_leave(guard,
+        guard_stream_cancel(guard,
                            "the cluster was restored, and its recovery key has signed the restore; registering again");
         return false;
     case GUARD_HISTORY_EARLIER:
-        guard_stream_leave(guard, "the node is in an epoch that ended with a restore; stop the cluster's old nodes");
+        guard_stream_cancel(guard, "the node is in an epoch that ended with a restore; stop the cluster's old nodes");
         return false;
     case GUARD_HISTORY_UNSIGNED:
         break;
@@ -90,13 +90,13 @@ bool guard_history_accept(struct lapse_guard *guard, uint64_t epoch, const struc
                             "cluster open --recovery-key FILE";
     guard_set_message(guard, why);
     guard_history_lost(guard);
-    guard_stream_leave(guard, why);
+    guard_stream_cancel(guard, why);
     return false;
 }
 
 /* --- Storing the history ------------------------------------------------------------------------------------------ */
 
-int64_t guard_history_tell(struct lapse_guard *guard, int64_t now_us)
+int64_t guard_history_notify(struct lapse_guard *guard, int64_t now_us)
 {
     const struct guard_known *known = &guard->state.known;
     const struct lapse_guard_history *reported = &guard->history;

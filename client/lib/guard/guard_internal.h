@@ -122,9 +122,9 @@ struct guard_stream {
     bool half_closed; /* The guard has deregistered. */
     bool full;        /* Only urgent messages are sent until the stream is writable again. */
     bool has_batch;   /* A batch of uses was sent on this stream and awaits its result. */
-    /* `promised_us` is the time of the admission, or of the latest ping that renewed the lease. */
-    int64_t opened_us, heard_us, promised_us;
-    int64_t promise_by_us; /* Deadline for the first lease renewal after a move to another node; otherwise 0. */
+    /* `lease_renewed_us` is the time of the admission, or of the latest ping that renewed the lease. */
+    int64_t opened_us, heard_us, lease_renewed_us;
+    int64_t renewal_deadline_us; /* Deadline for the first lease renewal after a move to another node; otherwise 0. */
     int64_t pinged_us, ping_due_us;
     int64_t event_us; /* Arrival time of the latest event. */
     int64_t late_us;  /* The guard's own scheduling delay since the last renewal; it extends the node's timeout. */
@@ -158,13 +158,13 @@ struct lapse_guard {
     uint32_t lease_ms; /* The lease that the cluster granted; at most the requested one. */
     struct guard_patience patience;
     int64_t due_us;        /* When the next iteration is due. */
-    int64_t move_until_us; /* Between two streams, the `promise_by_us` for the next stream. */
+    int64_t move_until_us; /* Between two streams, the `renewal_deadline_us` for the next stream. */
     struct lapse_guard_callbacks callbacks;
     void *arg;
     uint32_t process; /* The value of guard_process() when the guard was opened. */
     _Atomic(struct guard_view *) view;
     _Atomic(int64_t) clock_shift_us; /* For tests: the duration of a simulated suspend. */
-    struct guard_count counts[GUARD_PLACES];
+    struct guard_count counts[GUARD_THREAD_SLOTS];
     struct guard_refusals *refusals;
     struct guard_tally *tally;
 
@@ -189,7 +189,7 @@ struct lapse_guard {
     bool closed;
 
     /* The remaining members belong to the guard's thread. */
-    struct client_task start_task, look_task, reload_task, close_task;
+    struct client_task start_task, wake_task, reload_task, close_task;
     struct pending pending;
     uv_timer_t timer;
     struct guard_state state;
@@ -243,23 +243,23 @@ static inline int64_t guard_view_sessions_until_us(const struct guard_view *view
  * continue. */
 const char *guard_view_end_reason(const struct guard_view *view, int64_t now_us);
 /* A caller's query with each name in canonical form. `query` points into this struct and to the caller's strings. */
-struct guard_question {
+struct guard_canonical_query {
     struct grant_query query;
     char subject[LIMIT_PRINCIPAL], spiffe_id[LIMIT_PRINCIPAL];
 };
 /* Converts `query` to canonical form. Returns false if the subject or SPIFFE ID is malformed. */
-bool guard_question_of(const struct guard_view *view, const struct lapse_guard_query *query,
-                       struct guard_question *question) LAPSE_MUST_USE;
+bool guard_canonicalize_query(const struct guard_view *view, const struct lapse_guard_query *query,
+                       struct guard_canonical_query *question) LAPSE_MUST_USE;
 bool guard_is_locked(const struct guard_view *view, const struct grant_query *query);
 /* Checks an access and fills `decision`. Returns the entry that the decision refers to, which is valid until
  * guard_read_end, or NULL. If access is permitted, `question` and its subject are set, and a use is counted unless the
  * query is a dry run or only verifies an identity. */
 const struct guard_entry *guard_decide(const struct guard_view *view, const struct lapse_guard_query *query,
-                                       int64_t now_us, struct guard_question *question,
+                                       int64_t now_us, struct guard_canonical_query *question,
                                        struct lapse_guard_decision *decision);
 /* Like guard_decide, but considers only `grant` and counts no use. Call it under the lock, with the current cache. */
 const struct guard_entry *guard_decide_under(const struct guard_view *view, const struct lapse_guard_query *query,
-                                             struct grant_id grant, int64_t now_us, struct guard_question *question,
+                                             struct grant_id grant, int64_t now_us, struct guard_canonical_query *question,
                                              struct lapse_guard_decision *decision);
 /* Counts the decision, and records a denial for a later report to the cluster. */
 void guard_decided(struct lapse_guard *guard, const struct lapse_guard_query *query,
@@ -282,7 +282,7 @@ void guard_publish_domains(struct lapse_guard *guard, const char *domains);
 void guard_swap_cache(struct lapse_guard *guard, uint64_t missing_since);
 /* Discards a cache whose grants were passed to on_grant. If on_grant_removed is set, the cache is kept for comparison
  * with the next complete snapshot. Accepts NULL. */
-void guard_drop_told(struct lapse_guard *guard, struct guard_cache *told);
+void guard_drop_reported_cache(struct lapse_guard *guard, struct guard_cache *told);
 /* Publishes `locks` after `event` has changed them, and terminates the sessions that they deny with the lock's
  * reason. */
 void guard_publish_locks(struct lapse_guard *guard, const struct lapse_event *event);
@@ -312,9 +312,9 @@ void guard_wake(struct lapse_guard *guard);
 
 extern const struct pending_ops guard_pending_ops;
 /* Cancels the stream, for example after a protocol violation or a timeout. */
-void guard_stream_leave(struct lapse_guard *guard, const char *why);
+void guard_stream_cancel(struct lapse_guard *guard, const char *why);
 /* Cancels the stream if it has timed out. Returns the time of its timeout, or INT64_MAX if no stream remains. */
-int64_t guard_stream_doubt(struct lapse_guard *guard, int64_t now_us);
+int64_t guard_stream_check_timeout(struct lapse_guard *guard, int64_t now_us);
 /* Implements lapse_client.on_move. Cancels the stream and returns true if enough of the lease remains to open a new
  * stream. */
 bool guard_stream_on_move(void *guard, int64_t trip_us, const char *why);
@@ -324,8 +324,8 @@ bool guard_stream_on_move(void *guard, int64_t trip_us, const char *why);
 /* Encodes the registration, which is the first message of a stream. */
 void guard_registration(const struct lapse_guard *guard, struct buf *out);
 /* Sends all messages that are due. Returns when the next message is due, or INT64_MAX if none is scheduled. */
-int64_t guard_speak(struct lapse_guard *guard, int64_t now_us);
-void guard_speak_acks(struct lapse_guard *guard, int64_t now_us);
+int64_t guard_send_due(struct lapse_guard *guard, int64_t now_us);
+void guard_send_acks(struct lapse_guard *guard, int64_t now_us);
 void guard_deregister(struct lapse_guard *guard, bool leaves_work);
 /* Handles the result of a session or exposure report. Returns false if the result is for another request. */
 bool guard_reports_result(struct lapse_guard *guard, const struct guard_write_result *result);
@@ -342,7 +342,7 @@ bool guard_history_accept(struct lapse_guard *guard, uint64_t epoch, const struc
  * history. */
 void guard_history_lost(struct lapse_guard *guard);
 /* Calls on_history if the position has changed and a call is due. Returns when the next call is due, or INT64_MAX. */
-int64_t guard_history_tell(struct lapse_guard *guard, int64_t now_us);
+int64_t guard_history_notify(struct lapse_guard *guard, int64_t now_us);
 
 /* --- guard_batches.c: the guard's thread -------------------------------------------------------------------------- */
 

@@ -4,8 +4,8 @@
  * leaves it before its lease expires. Between distant regions, however, an admission needs several round trips and can
  * take longer than a short lease. If the timeout is too short, no admission ever completes, and a brief gap in renewals
  * causes a longer reconnect. All times are in microseconds. */
-#ifndef LAPSE_CLIENT_LIB_GUARD_GUARD_PATIENCE_H
-#define LAPSE_CLIENT_LIB_GUARD_GUARD_PATIENCE_H
+#ifndef LAPSE_CLIENT_LIB_GUARD_GUARD_TIMEOUTS_H
+#define LAPSE_CLIENT_LIB_GUARD_GUARD_TIMEOUTS_H
 
 #include <stdint.h>
 

@@ -124,7 +124,7 @@ void session_reports_requeue(struct guard_sessions *sessions)
     sessions->n_in_flight = 0;
 }
 
-void session_reports_repeat_starts(struct guard_sessions *sessions)
+void session_reports_resend_starts(struct guard_sessions *sessions)
 {
     for (uint32_t i = 0; i < SESSION_BUCKETS; i++)
         for (struct session_group *group = sessions->buckets[i]; group != NULL; group = group->next) {

@@ -136,7 +136,7 @@ static bool can_confirm(const struct lapse_guard *guard)
     return guard->stream.settled && guard->state.complete && !guard->state.resyncing;
 }
 
-void guard_speak_acks(struct lapse_guard *guard, int64_t now_us)
+void guard_send_acks(struct lapse_guard *guard, int64_t now_us)
 {
     int64_t gained = (now_us - guard->tokens_us) * LIMIT_GUARD_MESSAGES_PER_SECOND / 1000000;
     if (gained > 0) {
@@ -336,12 +336,12 @@ void guard_deregister(struct lapse_guard *guard, bool leaves_work)
     guard->stream.half_closed = true;
 }
 
-int64_t guard_speak(struct lapse_guard *guard, int64_t now_us)
+int64_t guard_send_due(struct lapse_guard *guard, int64_t now_us)
 {
     const struct guard_stream *stream = &guard->stream;
     if (!is_stream_usable(guard))
         return INT64_MAX;
-    guard_speak_acks(guard, now_us);
+    guard_send_acks(guard, now_us);
     int64_t pinged_us = stream->pinged_us, due_us = send_ping(guard, now_us);
     if (stream->pinged_us != pinged_us)
         send_refusals(guard, now_us);

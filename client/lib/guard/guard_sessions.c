@@ -299,7 +299,7 @@ void guard_sessions_end_due(struct guard_sessions *sessions, const struct sessio
     }
 }
 
-int64_t guard_sessions_look(struct guard_sessions *sessions, int64_t now_us)
+int64_t guard_sessions_mark_overdue(struct guard_sessions *sessions, int64_t now_us)
 {
     struct lapse_guard_session *session;
     while ((session = TAILQ_FIRST(&sessions->ending)) != NULL) {

@@ -198,7 +198,7 @@ int64_t guard_sessions_last_deadline_ms(const struct guard_sessions *sessions,
                                         const struct lapse_guard_session *session);
 
 /* Moves the sessions that were not terminated in time to UNVERIFIED. Returns the next such time, or INT64_MAX. */
-int64_t guard_sessions_look(struct guard_sessions *sessions, int64_t now_us);
+int64_t guard_sessions_mark_overdue(struct guard_sessions *sessions, int64_t now_us);
 /* Returns the newest revision at whose arrival all closing sessions are now terminated or UNVERIFIED. */
 uint64_t guard_sessions_settled(const struct guard_sessions *sessions);
 /* Resets the revisions for a new instance, whose history may have lower revisions. */
@@ -239,7 +239,7 @@ void session_reports_conclude(struct guard_sessions *sessions, uint64_t sequence
 void session_reports_requeue(struct guard_sessions *sessions);
 /* Reports the open sessions again. Call it for a new instance, because the cluster removes sessions with their
  * instance. */
-void session_reports_repeat_starts(struct guard_sessions *sessions);
+void session_reports_resend_starts(struct guard_sessions *sessions);
 void session_reports_free(struct guard_sessions *sessions);
 
 #endif

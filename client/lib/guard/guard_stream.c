@@ -32,7 +32,7 @@ static int64_t lease_us(const struct lapse_guard *guard)
     return (int64_t)guard->lease_ms * 1000;
 }
 
-void guard_stream_leave(struct lapse_guard *guard, const char *why)
+void guard_stream_cancel(struct lapse_guard *guard, const char *why)
 {
     struct guard_stream *stream = &guard->stream;
     if (stream->request == NULL || stream->fault.code != LAPSE_OK)
@@ -52,8 +52,8 @@ static void handle_registered(struct lapse_guard *guard, uint64_t epoch, const s
     stream->admitted = true;
     if (registered->lease_ms != 0)
         guard->lease_ms = registered->lease_ms;
-    stream->promised_us = guard_now_us(guard);
-    guard->patience = (struct guard_patience){.took_us = stream->promised_us - stream->opened_us};
+    stream->lease_renewed_us = guard_now_us(guard);
+    guard->patience = (struct guard_patience){.took_us = stream->lease_renewed_us - stream->opened_us};
     guard->pending.attempts = 0;
     guard->failed = false;
     guard_state_connected(&guard->state);
@@ -99,7 +99,7 @@ static void on_ended(void *arg, struct grant_id id)
 static void refuse_event(struct lapse_guard *guard, const char *why)
 {
     guard_begin_anew(guard, false);
-    guard_stream_leave(guard, why);
+    guard_stream_cancel(guard, why);
 }
 
 /* Applies a grant's event. An inactive grant is removed with its descendants, and their sessions move or are
@@ -173,7 +173,7 @@ static void handle_event(struct lapse_guard *guard, const struct guard_message *
     if (guard->stream.unconfirmed_us == 0)
         guard->stream.unconfirmed_us = guard_now_us(guard);
     if (!follows)
-        guard_stream_leave(guard, "the node sent an event that does not follow the previous one");
+        guard_stream_cancel(guard, "the node sent an event that does not follow the previous one");
     else if (event->type == LAPSE_EVENT_LOCKED || event->type == LAPSE_EVENT_UNLOCKED)
         handle_lock_event(guard, event);
     else if (event->type == LAPSE_EVENT_SESSION_ENDING)
@@ -188,7 +188,7 @@ static void handle_event(struct lapse_guard *guard, const struct guard_message *
 
 static void drop_staging(struct lapse_guard *guard)
 {
-    guard_drop_told(guard, guard->staging);
+    guard_drop_reported_cache(guard, guard->staging);
     guard_locks_free(guard->staging_locks);
     guard->staging = NULL;
     guard->staging_locks = NULL;
@@ -198,7 +198,7 @@ static void drop_staging(struct lapse_guard *guard)
 static bool begin_staging(struct lapse_guard *guard)
 {
     if (guard->state.complete && !guard->state.resyncing) {
-        guard_stream_leave(guard, "the node sent an unexpected snapshot");
+        guard_stream_cancel(guard, "the node sent an unexpected snapshot");
         return false;
     }
     if (guard->staging == NULL) {
@@ -223,7 +223,7 @@ static void handle_snapshot_grant(struct lapse_guard *guard, const struct lapse_
     if (!begin_staging(guard))
         return;
     if (!guard_cache_put(guard->staging, grant, NULL, NULL))
-        guard_stream_leave(guard, "the node sent a snapshot with an invalid grant");
+        guard_stream_cancel(guard, "the node sent a snapshot with an invalid grant");
     else if (guard->callbacks.on_grant != NULL)
         guard->callbacks.on_grant(guard->arg, grant);
 }
@@ -231,7 +231,7 @@ static void handle_snapshot_grant(struct lapse_guard *guard, const struct lapse_
 static void handle_snapshot_lock(struct lapse_guard *guard, const struct lapse_lock *lock)
 {
     if (begin_staging(guard) && !guard_locks_put(guard->staging_locks, lock))
-        guard_stream_leave(guard, "the node sent a snapshot with an invalid lock");
+        guard_stream_cancel(guard, "the node sent a snapshot with an invalid lock");
 }
 
 static void handle_snapshot_end(struct lapse_guard *guard, const struct guard_message *message)
@@ -240,13 +240,13 @@ static void handle_snapshot_end(struct lapse_guard *guard, const struct guard_me
     if (!begin_staging(guard))
         return;
     if (!guard_state_snapshot_end(&guard->state, message->epoch, message->snapshot_end.revision)) {
-        guard_stream_leave(guard, "the node sent a snapshot that is older than the cache");
+        guard_stream_cancel(guard, "the node sent a snapshot that is older than the cache");
         return;
     }
     store_hash(guard, message, message->snapshot_end.revision);
     guard_swap_cache(guard, before + 1);
     guard_set_message(guard, "");
-    guard->stream.promised_us = guard_now_us(guard);
+    guard->stream.lease_renewed_us = guard_now_us(guard);
 }
 
 /* Applies a progress mark. During a snapshot, a mark only shows that the node is alive. */
@@ -255,7 +255,7 @@ static void handle_progress(struct lapse_guard *guard, const struct guard_messag
     if (!guard->state.complete || guard->state.resyncing)
         return;
     if (!guard_state_progress(&guard->state, message->epoch, revision))
-        guard_stream_leave(guard, "the node sent a progress mark for an older revision or another epoch");
+        guard_stream_cancel(guard, "the node sent a progress mark for an older revision or another epoch");
     store_hash(guard, message, revision);
 }
 
@@ -276,9 +276,9 @@ static void handle_pong(struct lapse_guard *guard, const struct guard_message *m
     stream->reconnect_window_ms = pong->reconnect_window_ms;
     link_set_standby(guard->client->link, pong->standby_window_ms, guard->instance);
     if (pong->ttl_ms > 0) {
-        if (stream->promised_us < guard->state.heard_us)
-            stream->promised_us = guard->state.heard_us;
-        stream->promise_by_us = stream->late_us = 0;
+        if (stream->lease_renewed_us < guard->state.heard_us)
+            stream->lease_renewed_us = guard->state.heard_us;
+        stream->renewal_deadline_us = stream->late_us = 0;
     } else {
         /* All points of a node get such a pong when the node is busiest, so points with a long remaining lease retry
          * less often. */
@@ -300,7 +300,7 @@ static void handle_ended(struct lapse_guard *guard, const struct guard_ended *en
     guard->is_locked = is_locked;
     pthread_mutex_unlock(&guard->lock);
     guard_begin_anew(guard, fenced || is_locked);
-    guard_stream_leave(guard, *ended->reason != '\0' ? ended->reason : "the cluster has deregistered this instance");
+    guard_stream_cancel(guard, *ended->reason != '\0' ? ended->reason : "the cluster has deregistered this instance");
     if (fenced)
         guard_set_message(
             guard,
@@ -333,7 +333,7 @@ static void handle_head(struct lapse_guard *guard, struct lapse_bytes bytes)
 {
     struct guard_head head;
     if (!guard_head_read(slice_of(bytes.data, bytes.len), &head)) {
-        guard_stream_leave(guard, "the node sent a malformed head of the audit log");
+        guard_stream_cancel(guard, "the node sent a malformed head of the audit log");
     } else if (is_newer(&head, &guard->head)) {
         guard->head = head;
         if (guard->callbacks.on_head != NULL)
@@ -345,8 +345,8 @@ static void handle_head(struct lapse_guard *guard, struct lapse_bytes bytes)
 
 static void handle_membership(struct lapse_guard *guard, struct lapse_bytes bytes)
 {
-    if (!link_take_membership(guard->stream.connection, slice_of(bytes.data, bytes.len)))
-        guard_stream_leave(guard, "the node is not a member of the cluster");
+    if (!link_apply_membership(guard->stream.connection, slice_of(bytes.data, bytes.len)))
+        guard_stream_cancel(guard, "the node is not a member of the cluster");
 }
 
 static void handle_message(struct lapse_guard *guard, const struct guard_message *message)
@@ -359,7 +359,7 @@ static void handle_message(struct lapse_guard *guard, const struct guard_message
     else if (message->has_registered)
         handle_registered(guard, message->epoch, &message->registered);
     else if (!guard->stream.admitted)
-        guard_stream_leave(guard, "the node sent data before it registered this point");
+        guard_stream_cancel(guard, "the node sent data before it registered this point");
     else if (message->has_event)
         handle_event(guard, message);
     else if (message->has_progress)
@@ -397,7 +397,7 @@ static void on_message(struct grpc_request *request, struct slice bytes)
         handle_message(guard, &message);
         codec_release(&schema_guard_message, &message);
     } else {
-        guard_stream_leave(guard, error.message);
+        guard_stream_cancel(guard, error.message);
     }
     guard->changed_view = true;
     guard_wake(guard);
@@ -501,7 +501,7 @@ static void on_end(struct grpc_request *request, enum lapse_code code, const cha
     guard->changed_view = true;
     if (!guard->closing)
         guard_wake(guard);
-    client_look(guard->client);
+    client_process_queue(guard->client);
 }
 
 static const struct grpc_request_handler request_handler = {on_message, on_end, on_writable};
@@ -513,7 +513,7 @@ static void open_stream(struct pending *pending)
     struct buf registration;
     buf_init(&registration, LIMIT_MESSAGE_IN);
     guard_registration(guard, &registration);
-    *stream = (struct guard_stream){.promise_by_us = guard->move_until_us};
+    *stream = (struct guard_stream){.renewal_deadline_us = guard->move_until_us};
     guard->move_until_us = 0;
     lapse_result result = link_stream(guard->client->link, SUBSCRIBE_PATH, buf_slice(&registration), &request_handler,
                                       guard, &stream->request, &stream->connection);
@@ -558,7 +558,7 @@ bool guard_stream_on_move(void *arg, int64_t trip_us, const char *why)
         (left_us > 0 && left_us < MOVE_TRIPS * trip_us))
         return false;
     guard->move_until_us = left_us > 0 ? now_us + left_us / 2 : 0;
-    guard_stream_leave(guard, why);
+    guard_stream_cancel(guard, why);
     /* A guard that has lost its stream can skip the reconnect delay, because a move requires no handshake. */
     if (guard->pending.waiting && guard->pending.is_idle)
         guard->pending.not_before_ms = 0;
@@ -571,9 +571,9 @@ static int64_t compute_timeout(const struct lapse_guard *guard, const char **why
 {
     const struct guard_stream *stream = &guard->stream;
     /* A move gets half of the remaining lease. The other half is reserved for returning to the previous node. */
-    if (stream->promise_by_us != 0) {
+    if (stream->renewal_deadline_us != 0) {
         *why = "timeout waiting for a lease renewal after switching nodes";
-        return stream->promise_by_us;
+        return stream->renewal_deadline_us;
     }
     if (!stream->admitted) {
         *why = "timeout waiting for the node to register this point";
@@ -584,15 +584,15 @@ static int64_t compute_timeout(const struct lapse_guard *guard, const char **why
         return stream->heard_us + lease_us(guard);
     }
     *why = "timeout waiting for a lease renewal";
-    int64_t at_us = stream->promised_us + guard_patience_promise_us(&guard->patience, lease_us(guard));
+    int64_t at_us = stream->lease_renewed_us + guard_patience_promise_us(&guard->patience, lease_us(guard));
     /* Allow extra time after an event. A node with many points is then busy with their acknowledgements, but still
      * healthy. */
-    if (stream->event_us > stream->promised_us)
+    if (stream->event_us > stream->lease_renewed_us)
         at_us += min_i64(stream->reconnect_window_ms * 1000ll, lease_us(guard) / 6);
     return at_us + min_i64(stream->late_us, lease_us(guard));
 }
 
-int64_t guard_stream_doubt(struct lapse_guard *guard, int64_t now_us)
+int64_t guard_stream_check_timeout(struct lapse_guard *guard, int64_t now_us)
 {
     const char *why;
     if (guard->stream.request == NULL || guard->stream.fault.code != LAPSE_OK)
@@ -601,6 +601,6 @@ int64_t guard_stream_doubt(struct lapse_guard *guard, int64_t now_us)
     if (now_us < at_us)
         return at_us;
     guard->patience.given_up += !guard->stream.admitted;
-    guard_stream_leave(guard, why);
+    guard_stream_cancel(guard, why);
     return INT64_MAX;
 }

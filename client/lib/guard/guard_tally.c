@@ -29,12 +29,12 @@ void guard_tally_free(struct guard_tally *tally)
 
 /* --- Counting ----------------------------------------------------------------------------------------------------- */
 
-uint32_t guard_place(void)
+uint32_t guard_thread_slot(void)
 {
     static _Atomic(uint32_t) n_slots;
     static _Thread_local uint32_t slot; /* The slot plus 1; 0 until it is assigned. */
     if (slot == 0)
-        slot = atomic_fetch_add_explicit(&n_slots, 1, memory_order_relaxed) % GUARD_PLACES + 1;
+        slot = atomic_fetch_add_explicit(&n_slots, 1, memory_order_relaxed) % GUARD_THREAD_SLOTS + 1;
     return slot - 1;
 }
 
@@ -43,7 +43,7 @@ void guard_tally_list(struct guard_tally *tally, struct guard_entry *entry, int6
     struct guard_back *back = guard_back(entry);
     if (atomic_exchange(&entry->is_listed, true))
         return; /* Another thread has listed the entry. */
-    _Atomic(struct guard_entry *) *first = &tally->lists[guard_place()].first;
+    _Atomic(struct guard_entry *) *first = &tally->lists[guard_thread_slot()].first;
     struct guard_entry *next = atomic_load_explicit(first, memory_order_relaxed);
     back->tally = tally;
     back->first_use_ms = time_ms;
@@ -93,7 +93,7 @@ static void assign_column(struct guard_tally *tally, struct guard_entry *entry)
     if (tally->n_taken == LIMIT_GUARD_BUSY_GRANTS)
         return;
     if (tally->cells == NULL)
-        tally->cells = mem_calloc((size_t)GUARD_PLACES * LIMIT_GUARD_BUSY_GRANTS, sizeof *tally->cells);
+        tally->cells = mem_calloc((size_t)GUARD_THREAD_SLOTS * LIMIT_GUARD_BUSY_GRANTS, sizeof *tally->cells);
     while ((tally->taken[column / 64] >> column % 64 & 1) != 0)
         column++;
     tally->taken[column / 64] |= UINT64_C(1) << column % 64;
@@ -108,7 +108,7 @@ static void collect_entry(struct guard_tally *tally, struct guard_entry *entry)
     uint64_t count = 0;
     atomic_store(&entry->is_listed, false);
     empty_cell(&entry->use, &count, &last_ms);
-    for (uint32_t slot = 0; busy != 0 && slot < GUARD_PLACES; slot++)
+    for (uint32_t slot = 0; busy != 0 && slot < GUARD_THREAD_SLOTS; slot++)
         empty_cell(&tally->cells[slot * LIMIT_GUARD_BUSY_GRANTS + busy - 1], &count, &last_ms);
     if (count == 0) /* The previous collection took the use that listed the entry. */
         return;
@@ -121,7 +121,7 @@ static void collect_entry(struct guard_tally *tally, struct guard_entry *entry)
 
 static void collect_all(struct guard_tally *tally)
 {
-    for (uint32_t slot = 0; slot < GUARD_PLACES; slot++)
+    for (uint32_t slot = 0; slot < GUARD_THREAD_SLOTS; slot++)
         for (struct guard_entry *entry = atomic_exchange(&tally->lists[slot].first, NULL), *next; entry != NULL;
              entry = next) {
             /* Read it first, because a check can list the entry again once it is collected. */
@@ -167,7 +167,7 @@ void guard_tally_collect(struct guard_tally *tally, struct guard_reaper *reaper,
 
 bool guard_tally_has_work(struct guard_tally *tally, int64_t now_ms)
 {
-    for (uint32_t slot = 0; slot < GUARD_PLACES; slot++)
+    for (uint32_t slot = 0; slot < GUARD_THREAD_SLOTS; slot++)
         if (atomic_load_explicit(&tally->lists[slot].first, memory_order_relaxed) != NULL)
             return true;
     if (pthread_mutex_trylock(&tally->lock) != 0)

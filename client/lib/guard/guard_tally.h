@@ -18,14 +18,14 @@
 #include "proto/grant/use.h"
 
 /* Number of thread slots. Each thread counts in its own slot, and further threads share slots. */
-#define GUARD_PLACES 64u
+#define GUARD_THREAD_SLOTS 64u
 
 struct guard_tally {
-    /* GUARD_PLACES rows of LIMIT_GUARD_BUSY_GRANTS cells; NULL until a grant is busy. Unwritten pages use no memory. */
+    /* GUARD_THREAD_SLOTS rows of LIMIT_GUARD_BUSY_GRANTS cells; NULL until a grant is busy. Unwritten pages use no memory. */
     struct guard_use_cell *cells;
     struct {
         _Alignas(GUARD_LINE) _Atomic(struct guard_entry *) first;
-    } lists[GUARD_PLACES];
+    } lists[GUARD_THREAD_SLOTS];
 
     /* The next members belong to the reaper's thread. */
     uint64_t taken[LIMIT_GUARD_BUSY_GRANTS / 64]; /* One bit for each column of `cells`. */
@@ -46,8 +46,8 @@ void guard_tally_free(struct guard_tally *tally);
 
 /* --- Any thread --------------------------------------------------------------------------------------------------- */
 
-/* Returns this thread's slot, which is below GUARD_PLACES. */
-uint32_t guard_place(void);
+/* Returns this thread's slot, which is below GUARD_THREAD_SLOTS. */
+uint32_t guard_thread_slot(void);
 void guard_tally_list(struct guard_tally *tally, struct guard_entry *entry, int64_t time_ms);
 
 /* Counts one use at cluster time `time_ms`, without locking or allocating. Call it between guard_read_begin and
@@ -57,7 +57,7 @@ static inline void guard_tally_count(struct guard_tally *tally, const struct gua
     struct guard_entry *entry = (struct guard_entry *)(uintptr_t)found;
     uint32_t busy = atomic_load_explicit(&entry->busy, memory_order_acquire);
     struct guard_use_cell *cell =
-        busy == 0 ? &entry->use : &tally->cells[guard_place() * LIMIT_GUARD_BUSY_GRANTS + busy - 1];
+        busy == 0 ? &entry->use : &tally->cells[guard_thread_slot() * LIMIT_GUARD_BUSY_GRANTS + busy - 1];
     atomic_store_explicit(&cell->last_ms, time_ms, memory_order_relaxed);
     /* A collection clears `is_listed` before it reads the count. So it either collects this use, or the entry is listed
      * again. */

@@ -1,7 +1,7 @@
 /* Grants with `max_uses`. The store counts their uses, so each use, or each share of several uses, costs a round trip.
  *
  *   lapse_guard_use: a share remains --> take one use from it
- *                    none remains    --> wait in `uses` --> guard_speak sends it --> WriteResult --> the caller resumes
+ *                    none remains    --> wait in `uses` --> guard_send_due sends it --> WriteResult --> the caller resumes
  *
  * A share is stored in the cache entry, where callers decrement it without the lock. A consumed use is still permitted
  * if the grant has become exhausted meanwhile, because it was one of the grant's uses. It is denied if the grant was
@@ -49,7 +49,7 @@ static bool decide_locally(struct lapse_guard *guard, const struct lapse_guard_q
                            struct lapse_guard_decision *decision, struct wanted *wanted)
 {
     int64_t now_us = guard_now_us(guard);
-    struct guard_question question;
+    struct guard_canonical_query question;
     guard_read_begin();
     const struct guard_view *view = guard_view(guard);
     const struct guard_entry *entry = guard_decide(view, query, now_us, &question, decision);
@@ -73,11 +73,11 @@ static void decide_after(struct lapse_guard *guard, const struct guard_use *use,
                          const struct wanted *wanted, struct lapse_guard_decision *decision)
 {
     int64_t now_us = guard_now_us(guard);
-    struct guard_question question;
+    struct guard_canonical_query question;
     guard_read_begin();
     const struct guard_view *view = guard_view(guard);
     enum lapse_guard_state state = guard_view_state(view, now_us);
-    bool is_named = guard_question_of(view, query, &question);
+    bool is_named = guard_canonicalize_query(view, query, &question);
     if (question.query.subject.len == 0)
         question.query.subject = slice_str(decision->subject);
     question.query.requester = slice_str(wanted->requester);

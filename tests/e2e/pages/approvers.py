@@ -66,7 +66,7 @@ class Queue(Pages):
         self.assertLess(max(took if is_machine_quiet() else work), 100)
         oncall.press("Close")
         ActionChains(oncall.browser).send_keys(Keys.HOME, "x", "j", "x", "j", "j").perform()
-        oncall.sees("also what is added later")
+        oncall.sees("including resources that are added later")
         self.nothing_serious(oncall, "500 requests")
         ActionChains(oncall.browser).send_keys("t").perform()
         self.nothing_serious(oncall, "together")
@@ -78,9 +78,9 @@ class Queue(Pages):
         grants = {"*": self.asks(cluster, "*", duration_ms=8 * HOUR, justification="?"), "write": self.asks(cluster, "write", actions=["write"]),
                   "thin": self.asks(cluster, "thin", justification="aaaaaaaaaaaa")} | {name: self.asks(cluster, name) for name in "abc"}
         oncall = self.visitor(cluster, "oncall")
-        oncall.sees("6 decisions to make", "Stand out 2", "Routine 0", "It covers everything below db/prod/", "It lasts 8 h", "Its reason says next to nothing")
+        oncall.sees("6 decisions to make", "Unusual 2", "Routine 0", "The request covers everything below db/prod/", "The access lasts 8 h", "The reason contains almost no information")
         cluster.said("operator", "policy", "apply", write_policy(cluster, TOGETHER))
-        oncall.press("Stand out 2")
+        oncall.press("Unusual 2")
         eventually("only they are left", lambda: self.lines(oncall) == ["db/prod/*", "db/prod/thin"])
         oncall.press("All 6")
         oncall.sees("Routine 3")
@@ -96,7 +96,7 @@ class Queue(Pages):
         self.assertEqual(cluster.grants("operator", "Get", grant_id=grants["c"]).grant.approvals[0].comment, "as each morning")
         oncall.press("Close")
         oncall.go(f"request/{grants['*']}")
-        oncall.sees("Request", "It covers everything below db/prod/")
+        oncall.sees("Request", "The request covers everything below db/prod/")
 
     def test_no_click_and_no_key_decides_what_was_not_meant(self):
         """Requests are decided and come while the pointer, or the focus, stays where it is."""
@@ -143,7 +143,7 @@ class Queue(Pages):
         dev.sees("You have no access")
         self.asks(cluster, "orders")
         dev.browser.get(f"http://{dev.console.host}/")
-        dev.sees("dev1 asks for db/prod/orders")
+        dev.sees("dev1 requests db/prod/orders")
         dev.press("My access")
         dev.browser.refresh()
         dev.sees("You have no access")

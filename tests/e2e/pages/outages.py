@@ -30,29 +30,29 @@ class Outages(Pages):
         grant = cluster.grants("dev1", "Request", subject=principal("dev1"), resource="db/prod/orders", actions=["read"], justification="order 4711 hangs",
                                duration_ms=60000).grant
         oncall = self.visitor(cluster, "oncall")
-        oncall.sees("dev1 asks for db/prod/orders", "Live")
+        oncall.sees("dev1 requests db/prod/orders", "Live")
         away = cluster.followers()
         self.within(2, oncall, "No quorum", lambda: [node.kill() for node in away])
-        oncall.sees(*(f"{node.id} (127.0.0.1:{node.peer_port})" for node in away), "Grants still end on time", "lapse cluster status --stale", "Not live")
+        oncall.sees(*(f"{node.id} (127.0.0.1:{node.peer_port})" for node in away), "Grants still expire on time", "lapse cluster status --stale", "Not live")
         self.within(2, oncall, "Nothing was sent", lambda: oncall.press("Deny"))
         self.nothing_serious(oncall, "no quorum")
         oncall.go("revoke")
         oncall.sees("db/prod/stock")  # by the node that is left
         oncall.go("cluster")
-        oncall.sees("Not reached", "may be out of date")
+        oncall.sees("Unreachable", "may be out of date")
         self.assertNotIn("All is well", oncall.text())
         self.assertEqual(oncall.browser.execute_script(GREEN), [])
         self.nothing_serious(oncall, "no quorum, cluster")
         oncall.go("waiting")
         oncall.browser.refresh()
-        oncall.sees("No quorum", "dev1 asks for db/prod/orders")
+        oncall.sees("No quorum", "dev1 requests db/prod/orders")
         for node in away:
             node.start()
         oncall.sees("Live")
         oncall.sees_no_more("No quorum")
         self.assertEqual(cluster.grants("operator", "Get", grant_id=grant.id).grant.state, messages("grant").PENDING, "nothing was sent")
         oncall.press("Deny")
-        oncall.sees("Nobody waits for you")
+        oncall.sees("No decisions are pending")
 
     def test_silence_is_noticed_and_what_was_under_way_is_done_once(self):
         """Nodes that stand still close no connection, as behind a cut cable."""
@@ -71,16 +71,16 @@ class Outages(Pages):
           const answer = !isCut && await ask(path, options);
           isCut ||= path.endsWith('Grants/Request') && !window.wasCut;
           if (isCut) throw new TypeError('cut'); return answer; }""")
-        self.within(4, dev, "may still do this", lambda: dev.press("Request access"))
-        dev.sees("The console doesn't answer")
+        self.within(4, dev, "may still apply this change", lambda: dev.press("Request access"))
+        dev.sees("The console is not responding")
         dev.browser.execute_script("isCut = false; wasCut = true")
         dev.sees("Live")
         dev.press("Request access")
         dev.sees("Waiting for approval")
         self.assertEqual(len(cluster.grants("dev1", "List").grants), 1)
 
-        self.within(2, dev, "No node answers", lambda: [node.kill() for node in cluster.nodes])
-        self.within(2, dev, "The console doesn't answer", dev.console.process.kill)
+        self.within(2, dev, "No node is responding", lambda: [node.kill() for node in cluster.nodes])
+        self.within(2, dev, "The console is not responding", dev.console.process.kill)
         self.nothing_serious(dev, "no console")
 
     def test_one_node_that_stands_still_stops_nothing(self):
@@ -99,7 +99,7 @@ class Outages(Pages):
         grant, other = cluster.request_active(), cluster.request_active(resource="db/test/orders")
         operator = self.visitor(cluster, "operator")
         operator.go(f"request/{grant.id}")
-        operator.sees("Active", "oncall agreed")
+        operator.sees("Active", "oncall approved")
         self.assertEqual(operator.browser.execute_script(GREEN), [])
         silent = self.enterContext(Point(cluster, "edge-2", lease_ms=5000))
         silent.acknowledges = False

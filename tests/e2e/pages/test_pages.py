@@ -73,9 +73,9 @@ class Agents(Pages):
         eventually("the gateway has them", lambda: grants | {other} <= gateway.grants.keys())
         operator = self.visitor(cluster, "operator")
         operator.go("revoke/lock")
-        operator.types("Who", "user:dev1")
-        operator.sees("3 grants of their agents will be revoked")
-        dev.press("Agents")
+        operator.types("User", "user:dev1")
+        operator.sees("3 grants of their AI agents will be revoked")
+        dev.press("AI agents")
         dev.sees("tidy the orders", "1 of 10", "mailer")
         self.nothing_serious(dev, "agents")
         dev.go(f"agents/{min(grants)}")
@@ -83,7 +83,7 @@ class Agents(Pages):
         dev.press("Stop")
         dev.sees("Access has ended everywhere", "gateway")
         self.assertEqual(gateway.grants.keys(), {other})
-        dev.press("The whole story")
+        dev.press("Full timeline")
         eventually("the story is there", lambda: "Evidence of task" in dev.browser.execute_script("return document.querySelector('iframe')?.srcdoc ?? ''"))
         dev.go("agents")
         dev.press("Stop", beside="mailer")
@@ -99,12 +99,12 @@ class Access(Pages):
         dev, oncall, operator = (self.visitor(cluster, name) for name in ("dev1", "oncall", "operator"))
         oncall.press("Waiting for me")
         self.ask(dev, "db/prod/orders")
-        oncall.sees("dev1 asks for db/prod/orders", "order 4711 hangs")
+        oncall.sees("dev1 requests db/prod/orders", "order 4711 hangs")
         oncall.types("Comment", "go ahead")
         oncall.press("Approve")
         dev.sees_no_more("Waiting for approval")
         dev.press("Connect")
-        dev.sees("Use db/prod/orders as you always do")
+        dev.sees("Use db/prod/orders as usual")
         dev.press("Close")
 
         operator.press("Revoke")
@@ -141,10 +141,10 @@ class Access(Pages):
         dev.types("Resource", "db/prod/orders")
         dev.press("read")
         dev.types("Reason", "order 4711 hangs")
-        dev.sees("At once", "It still needs", "A ticket like INC-1234")
+        dev.sees("Automatic approval", "The request still needs", "A ticket like INC-1234")
         dev.press("1 h")
         dev.types("Ticket", "INC-4711")
-        dev.sees_no_more("It still needs")
+        dev.sees_no_more("The request still needs")
         dev.press("Request access")
         dev.sees("You have access until", "Connect")
         grant, = cluster.grants("dev1", "List").grants
@@ -156,7 +156,7 @@ class Access(Pages):
         cluster.call("proxy1", "Enforcement", "SetCatalog", catalog={"point": "db-1", "entries": [{"resource": "db/prod/orders", "actions": ["read", "write"]}]})
         dev = self.visitor(cluster, "dev1")
         dev.go("request")
-        dev.sees("You may ask for db/prod/orders")
+        dev.sees("You may request db/prod/orders")
         dev.types("Resource", "db/prod/orders")
         dev.press("read")
         dev.types("Resource", "db/prod/order")
@@ -165,7 +165,7 @@ class Access(Pages):
         dev.sees("did you mean db/prod/orders?")
         self.nothing_serious(dev, "did you mean")
         self.assertEqual(len(cluster.grants("dev1", "List").grants), 0)
-        dev.press("Ask for it all the same")
+        dev.press("Request it anyway")
         dev.press("Request access")
         dev.sees("Waiting for approval")
 
@@ -175,10 +175,10 @@ class Access(Pages):
         cluster.request_active()
         operator = self.visitor(cluster, "operator")
         operator.go("revoke/lock")
-        operator.types("Who", "user:dev7")
-        operator.sees("Nothing here is called user:dev7", "Did you mean user:dev1")
-        operator.types("Who", "user:dev1")
-        operator.sees("1 grant in force", "db/prod/orders")
+        operator.types("User", "user:dev7")
+        operator.sees("user:dev7 was not found", "Did you mean user:dev1")
+        operator.types("User", "user:dev1")
+        operator.sees("1 active grant", "db/prod/orders")
         operator.types("Reason", "laptop stolen")
         operator.press("Lock now")
         operator.sees("Access has ended everywhere in", "edge-1")
@@ -190,15 +190,15 @@ class Access(Pages):
         self.assertTrue(cluster.grants("operator", "Check", subject=principal("dev1"), resource="db/prod/orders", action="read").allowed)
 
         operator.press("Offboard")
-        operator.types("Who", "user:dev1")
-        operator.sees("1 grant in force", "They lose the role requester", "no longer eligible for anything")
+        operator.types("User", "user:dev1")
+        operator.sees("1 active grant", "They lose the role requester", "no longer eligible for anything")
         operator.types("Reason", "has left")
         operator.press("Offboard now")
         operator.sees("Access has ended everywhere in", "edge-1")
         grant, = cluster.grants("operator", "List").grants
         self.assertEqual((grant.state, grant.reason), (messages("grant").REVOKED, "has left"))
         operator.press("Cluster")
-        operator.sees("had confirmed a revocation or its lease had expired, median of the last hour")
+        operator.sees("median revocation latency in the last hour, until each point confirmed or its lease expired")
 
     def test_an_operator_sees_whom_a_held_change_would_hit_and_confirms_it(self):
         cluster = self.cluster_of(1, settings=LONG_LEASES)
@@ -212,11 +212,11 @@ class Access(Pages):
             cluster.grants(name, "Request", subject=principal(name), resource="db/prod/orders", actions=["read"], justification="x", duration_ms=3600000)
         operator = self.visitor(cluster, "operator")
         operator.go("revoke/held")
-        operator.sees("Nothing is held")
+        operator.sees("No changes are on hold")
         policy.write_text(text % "dv")
         cluster.said("operator", "policy", "apply", policy)
-        operator.sees("policy:held", "would hit 2 people", "dev2", "db/prod/orders")
-        operator.press("End their access")
+        operator.sees("policy:held", "would affect 2 users", "dev2", "db/prod/orders")
+        operator.press("Revoke their access")
         operator.sees("Access has ended everywhere in", "edge-1")
 
     def test_a_name_that_nobody_has_needs_a_second_word(self):
@@ -226,17 +226,17 @@ class Access(Pages):
         for page, button in (("lock", "Lock now"), ("offboard", "Offboard now")):
             operator.go(f"revoke/{page}")
             operator.types("Reason", "has left")
-            operator.types("Who", "user:dev7")
+            operator.types("User", "user:dev7")
             operator.keys(Keys.ENTER)  # perhaps before it was looked for
-            operator.sees("Nothing here is called user:dev7. Did you mean user:dev1")
+            operator.sees("user:dev7 was not found. Did you mean user:dev1")
             operator.press(button)
             self.assertEqual(len(cluster.call("operator", "Locks", "List").locks), 0)
-        operator.press("The name is right")
+        operator.press("The name is correct")
         operator.press("Offboard now")
-        operator.sees("Nobody has confirmed it", "No enforcement point guards this")
+        operator.sees("No enforcement point had to confirm", "No enforcement point is in scope")
         self.assertEqual([lock.name for lock in cluster.call("operator", "Locks", "List").locks], ["subject:user:dev7"])
         operator.go("evidence?resource=db/prod/ordres&from=-1d")
-        operator.sees("Nobody had access", "Nothing here is called db/prod/ordres. Did you mean db/prod/orders")
+        operator.sees("No access found", "db/prod/ordres was not found. Did you mean db/prod/orders")
 
     def test_what_one_had_is_shown_after_the_cluster_has_forgotten_it(self):
         cluster = self.cluster_of(1)
@@ -245,7 +245,7 @@ class Access(Pages):
         dev = self.visitor(cluster, "dev1")
         dev.browser.execute_cdp_cmd("Page.addScriptToEvaluateOnNewDocument", {"source": FORGETFUL})
         dev.browser.refresh()
-        dev.sees("You have no access", "Before", "db/prod/orders", "Done")
+        dev.sees("You have no access", "Recently ended", "db/prod/orders", "Completed")
 
     def test_a_role_by_a_grant_opens_its_pages_and_closes_them_again(self):
         cluster = self.cluster_of(1)
@@ -255,7 +255,7 @@ class Access(Pages):
         dev.sees("You have no access")
         grant = cluster.request_active(resource="lapse/roles/auditor", actions=["use"])
         dev.press("Cluster")
-        dev.sees("Who has power over Lapse", "by a grant", "dev2", "soon")
+        dev.sees("Admin roles", "temporary grant", "dev2", "expires soon")
         self.nothing_serious(dev, "power")
         cluster.grants("oncall", "Revoke", grant_id=grant.id, reason="done")
         eventually("the role is gone", lambda: not dev.browser.execute_script("return document.querySelector('nav').textContent.includes('Evidence')"))
@@ -280,12 +280,12 @@ class Access(Pages):
         cluster.said("operator", "cluster", "roles", "set", principal("dev2"), "prober")
         tested = functools.partial(cluster.call, "dev2", "Cluster", "ReportProbe")
         oncall = self.visitor(cluster, "oncall")
-        oncall.press("Doors")
-        oncall.sees("No door is tested")
+        oncall.press("Probes")
+        oncall.sees("No probe results")
         tested(report={"target": "orders", "kind": "postgresql", "resource": "db/prod/orders", "rounds": 60, "revoked_ms_max": 9})
-        oncall.sees("Closed each time", "Tested 60 times, closed within 9 ms")
+        oncall.sees("All tests passed", "Tested 60 times, access ended within 9 ms")
         tested(report={"target": "web", "kind": "http", "resource": "web/shop", "rounds": 60, "unknown": 2, "violations": 1, "finding": "a page was still shown"})
-        oncall.sees("Let in after access was over", "a page was still shown", "What “not known” means")
+        oncall.sees("Access after revocation or expiry", "a page was still shown", "Inconclusive tests")
         self.assertLess(oncall.text().index("web/shop"), oncall.text().index("db/prod/orders"))
 
     def test_standing_access_is_shown_as_text_and_not_known_is_not_clean(self):
@@ -296,7 +296,7 @@ class Access(Pages):
         auditor.press("Standing access")
         auditor.sees("No proxy or provisioner has reported")
         scanned("billing", problem="could not look: PostgreSQL: connection refused")
-        auditor.sees("Not known", "could not look", "Last complete: never")
+        auditor.sees("Unknown", "could not look", "Last complete scan: never")
         self.assertNotIn("Nothing unexpected", auditor.text())
         app = {"kind": "login", "account": "app", "detail": "may log in", "expected": True}
         scanned("stock", changes=[app])
@@ -330,7 +330,7 @@ class Access(Pages):
         few = {**cluster.environment("operator"), "LAPSE_ENDPOINTS": ",".join(node.endpoint for node in cluster.nodes[:2])}
         operator = self.visitor(cluster, "operator", few)
         operator.go("cluster")
-        operator.sees("Whether the disk of node 3 is full is not known here")
+        operator.sees("The disk usage of node 3 is unknown")
         self.assertNotIn("All is well", operator.text())
 
     def test_connect_shows_where_programs_reach_it(self):
@@ -348,7 +348,7 @@ class Access(Pages):
             connect.terminate()
         dev.press("Close")
         dev.press("Connect", beside="web/reports")
-        dev.sees("You reach it at", "https://reports.example.org:8443")
+        dev.sees("Connect to:", "https://reports.example.org:8443")
 
     def test_a_lock_on_an_enforcement_point_shows_before_what_it_will_cut(self):
         cluster = self.cluster_of(1, settings=LONG_LEASES)
@@ -358,7 +358,7 @@ class Access(Pages):
         operator.go("revoke/lock")
         operator.press("An enforcement point")
         operator.types("Enforcement point", "edge-1")
-        operator.sees("1 open connection there", "sshd pts/3")
+        operator.sees("1 open connection at this enforcement point", "sshd pts/3")
 
     def test_an_approver_reads_what_the_policy_says(self):
         cluster = self.cluster_of(1)
@@ -366,7 +366,7 @@ class Access(Pages):
         cluster.grants("dev1", "Request", subject=principal("dev1"), resource="db/prod/orders", actions=["write"], justification="x", duration_ms=60000)
         oncall = self.visitor(cluster, "oncall")
         oncall.press("Waiting for me")
-        oncall.sees("dev1 asks for db/prod/orders", "Look at the ticket first")
+        oncall.sees("dev1 requests db/prod/orders", "Look at the ticket first")
 
     def test_two_approvers_at_once(self):
         cluster = self.cluster_of(1)
@@ -382,7 +382,7 @@ class Access(Pages):
         for each in both:
             each.join()
         for approver in approvers:
-            approver.sees("Nobody waits for you")
+            approver.sees("No decisions are pending")
         dev.sees_no_more("Waiting for approval")
         grant, = cluster.grants("dev1", "List").grants
         self.assertEqual(len(grant.approvals), 1)
@@ -414,7 +414,7 @@ class Access(Pages):
         first = oncall.browser.current_window_handle
         oncall.browser.switch_to.new_window("tab")
         oncall.browser.get(address)
-        oncall.sees("dev1 asked for db/prod/orders", "oncall agreed")
+        oncall.sees("dev1 requested db/prod/orders", "oncall approved")
         oncall.browser.switch_to.window(first)
         oncall.browser.get("about:blank")
         with Visitor("somebody else") as other:
@@ -430,14 +430,14 @@ class Access(Pages):
         dev.types("Resource", "db/prod/orders")
         dev.types("Action", "read")
         dev.types("Reason", "orders are lost")
-        dev.sees("Somebody looks at it afterwards")
+        dev.sees("The access is reviewed afterwards")
         dev.press("Request access")
         dev.sees("You have access until")
         oncall.press("Waiting for me")
-        oncall.sees("To review", "dev1 had in an emergency db/prod/orders")
+        oncall.sees("To review", "dev1 had break-glass access to db/prod/orders")
         oncall.types("Comment", "they were")
         oncall.press("Justified")
-        oncall.sees("Nobody waits for you")
+        oncall.sees("No decisions are pending")
 
     def test_hostile_texts_are_shown_and_never_obeyed(self):
         cluster = self.cluster_of(1)
@@ -490,7 +490,7 @@ class AtACompany(Accessible):
             self.assertEqual(dev.browser.current_url, f"{self.url}/#/request?resource=db/prod/orders")
             dev.browser.switch_to.new_window("tab")
             dev.browser.get(self.url)
-            dev.sees("You have no access, and that is how it should be")
+            dev.sees("You have no access at the moment")
             dev.press("Log out")
             dev.sees("Log in")
             self.nothing_serious(dev, "log in")
@@ -535,7 +535,7 @@ class AtACompany(Accessible):
             dev.press("Request access")
             dev.sees("Waiting for approval", "db/prod/orders", "order 4711 of dev2 hangs")
             dev.press("Request access")
-            dev.sees("Who decides")
+            dev.sees("Required approvals")
             self.assertEqual(dev.typed(), "", "it was sent")
 
     def test_a_page_of_the_same_host_gets_nothing_with_the_cookie(self):
@@ -582,7 +582,7 @@ class Strangers(Pages):
 class Looks(Pages):
     def routes(self, grant, barrier):
         return {"dev1": ["", "request", f"request/{grant.id}"], "oncall": ["waiting"],
-                "operator": ["revoke", f"revoke/{grant.id}", "revoke/lock", "revoke/offboard", f"revoke/progress/{barrier}", "exposures", "cluster", "doors",
+                "operator": ["revoke", f"revoke/{grant.id}", "revoke/lock", "revoke/offboard", f"revoke/progress/{barrier}", "exposures", "cluster", "probes",
                              "evidence?resource=db/prod/*&from=1d", f"evidence/{grant.id}", "evidence/report?from=-1d"]}
 
     def test_accessible_to_everybody(self):
@@ -634,7 +634,7 @@ class Looks(Pages):
         dev = self.visitor(cluster, "dev1")
         dev.tabs_to("Request access")
         dev.keys(Keys.ENTER)
-        dev.sees("Who decides")
+        dev.sees("Required approvals")
         for label, text in (("Resource", "db/prod/orders"), ("Action", "connect, read"), ("Reason", "order 4711 hangs")):
             dev.tabs_to(label)
             dev.keys(text)
@@ -643,9 +643,9 @@ class Looks(Pages):
         dev.sees("Waiting for approval", "db/prod/orders")
         dev.tabs_to("Withdraw")
         dev.keys(Keys.ENTER)
-        dev.sees("Withdraw it?")
+        dev.sees("Withdraw this request?")
         dev.keys(Keys.ESCAPE)
-        dev.sees_no_more("Withdraw it?")
+        dev.sees_no_more("Withdraw this request?")
 
     def test_the_first_page_says_how_fast_it_is(self):
         cluster = self.cluster_of(1)
@@ -672,15 +672,15 @@ class Looks(Pages):
         self.request_many(cluster, 1000)
         oncall = self.visitor(cluster, "oncall")
         oncall.press("Waiting for me")
-        oncall.sees("1,000 decisions to make", "They have 1,000 requests waiting")
+        oncall.sees("1,000 decisions to make", "The requester has 1,000 requests waiting")
         cluster.grants("dev2", "Request", subject="user:dev2", resource="db/prod/orders", actions=["read"], justification="the site is down", duration_ms=60000)
         oncall.sees("1,001 decisions to make")
-        oncall.press("Sort 1 new in")
+        oncall.press("Sort again (1 new)")
         oncall.sees("the site is down")
-        oncall.press("What else dev1 has, or had in the last hour")
+        oncall.press("Other grants of dev1 in the last hour")
         oncall.sees("999 other grants")
         oncall.types("Search", "table-0345")
-        oncall.sees("1 decision", "asks for db/table-0345")
+        oncall.sees("1 decision", "requests db/table-0345")
         oncall.press("Approve")
         oncall.sees("1,000 decisions to make", "Approved")
 

@@ -5,21 +5,21 @@
  * other grant of the task has its own evidence, which is checked like that of any grant. The document gains the member
  * "task", and its "timeline" and "sessions" cover all grants. Evidence that is missing for any grant is missing for the
  * task. */
-#ifndef LAPSE_CLIENT_AUDIT_REPORTS_TASK_STORY_H
-#define LAPSE_CLIENT_AUDIT_REPORTS_TASK_STORY_H
+#ifndef LAPSE_CLIENT_AUDIT_REPORTS_TASK_TIMELINE_H
+#define LAPSE_CLIENT_AUDIT_REPORTS_TASK_TIMELINE_H
 
 #include "client/audit/reports/audit_evidence.h"
 
-struct task_story;
+struct task_timeline;
 
 /* Adds the next record to the task that the grant `first` has started. The task's first record creates
  * `first->task`. */
-void task_story_add(struct evidence *first, const struct lapse_audit_record *record, const json_t *event);
+void task_timeline_add(struct evidence *first, const struct lapse_audit_record *record, const json_t *event);
 /* Accepts NULL. */
-void task_story_free(struct task_story *story);
+void task_timeline_free(struct task_timeline *story);
 /* Returns the revision at which the task started. */
-uint64_t task_story_first(const struct task_story *story);
+uint64_t task_timeline_first(const struct task_timeline *story);
 /* Extends the document of the task's first grant into the document of the task. */
-void task_story_extend(const struct task_story *story, const struct evidence_proof *proof, json_t *document);
+void task_timeline_extend(const struct task_timeline *story, const struct evidence_proof *proof, json_t *document);
 
 #endif

@@ -63,7 +63,7 @@ static void count_tested(struct report *report, const char *prober, const json_t
 }
 
 /* Results are kept per prober, so that one prober's reports cannot hide that another has stopped reporting. */
-void report_take_door(struct report *report, const json_t *event)
+void report_add_probe_result(struct report *report, const json_t *event)
 {
     const json_t *target = audit_member(event, "probe");
     const char *prober = audit_text(event, "actor");
@@ -84,7 +84,7 @@ void report_take_door(struct report *report, const json_t *event)
 /* --- Grants ------------------------------------------------------------------------------------------------------- */
 
 /* A prober reports every hour. If it has stopped reporting on a resource, it has no reason to have grants for it. */
-bool report_is_probes(const struct report *report, const struct grant_history *grant)
+bool report_is_probe_grant(const struct report *report, const struct grant_history *grant)
 {
     char key[REPORT_PROBE_KEY], hour[32];
     bool is_tested = false;
@@ -110,12 +110,12 @@ void report_count_probes(const struct report *report, json_t *probes, const stru
                                                 grant->resource, "actions", "grants", 0, "duration_ms", 0,
                                                 "unreported_grants", (json_int_t)-audit_number(tested, "rounds")));
     json_object_set_new(audit_member(entry, "actions"), grant->own_actions, json_true());
-    report_count_in(entry, "grants");
+    report_increment(entry, "grants");
     json_object_set_new(entry, "duration_ms",
                         json_integer(audit_number(entry, "duration_ms") + report_end_of(grant) - grant->activated_ms));
     if (grant->activated_ms > audit_number(tested, "first_ms") &&
         grant->activated_ms <= audit_number(tested, "last_ms"))
-        report_count_in(entry, "unreported_grants");
+        report_increment(entry, "unreported_grants");
 }
 
 /* Closes a stream of open_memstream(), and returns its content as a JSON string. */
@@ -210,7 +210,7 @@ static json_t *target_summary(const json_t *target, const char *verdict)
     return finish_string(out, &text);
 }
 
-json_t *report_doors_json(const struct report *report, int64_t from_ms, int64_t end_ms)
+json_t *report_probe_targets_json(const struct report *report, int64_t from_ms, int64_t end_ms)
 {
     static const char *const verdicts[] = {
         "ACCESS_AFTER_REVOCATION", "ACCESS_WITHOUT_GRANT", "NOT_TERMINATED", "STALE", "INCONCLUSIVE", "ENFORCED"};
@@ -219,7 +219,7 @@ json_t *report_doors_json(const struct report *report, int64_t from_ms, int64_t 
     for (size_t i = 0; i < ARRAY_LEN(verdicts); i++)
         json_object_foreach (report->doors, key, target) {
             if (strcmp(verdict_of(target, end_ms), verdicts[i]) != 0 ||
-                audit_number(target, "tested_ms") < from_ms - REPORT_DOOR_REMEMBERED_MS)
+                audit_number(target, "tested_ms") < from_ms - REPORT_PROBE_RETENTION_MS)
                 continue;
             json_object_set_new(target, "verdict", json_string(verdicts[i]));
             json_object_set_new(target, "summary", target_summary(target, verdicts[i]));

@@ -4,7 +4,7 @@
  *   about a barrier or a revocation ---> the evidence of each grant that has ended
  *   about the task --------------------> the task's own timeline and refusals
  */
-#include "client/audit/reports/task_story.h"
+#include "client/audit/reports/task_timeline.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -20,7 +20,7 @@
 /* Maximum number of findings of other grants that are listed individually. */
 #define FAULTS_SHOWN 20
 
-struct task_story {
+struct task_timeline {
     json_t *task;             /* As of its last record. */
     json_t *timeline;         /* The entries for the task's own records. */
     json_t *refused;          /* The requests that were refused or sent to manual approval, in order. */
@@ -29,7 +29,7 @@ struct task_story {
     size_t n, capacity;
 };
 
-void task_story_free(struct task_story *story)
+void task_timeline_free(struct task_timeline *story)
 {
     if (story == NULL)
         return;
@@ -42,7 +42,7 @@ void task_story_free(struct task_story *story)
     free(story);
 }
 
-uint64_t task_story_first(const struct task_story *story)
+uint64_t task_timeline_first(const struct task_timeline *story)
 {
     return (uint64_t)audit_number(json_array_get(story->timeline, 0), "revision");
 }
@@ -51,7 +51,7 @@ uint64_t task_story_first(const struct task_story *story)
 
 /* Appends an entry to `refused`. `about` is a refusal or a grant, and `what` is "refused" or
  * "manual_approval". */
-static void note_refused(struct task_story *story, const json_t *event, const json_t *about, const char *what,
+static void record_refused(struct task_timeline *story, const json_t *event, const json_t *about, const char *what,
                          const char *reason)
 {
     json_array_append_new(story->refused,
@@ -62,7 +62,7 @@ static void note_refused(struct task_story *story, const json_t *event, const js
                                     audit_text(about, "by"), "reason", reason));
 }
 
-static void handle_task(struct task_story *story, const struct lapse_audit_record *record, const json_t *event)
+static void handle_task(struct task_timeline *story, const struct lapse_audit_record *record, const json_t *event)
 {
     const json_t *task = audit_member(event, "task"), *refusals = audit_member(task, "refusals");
     const char *type = audit_text(event, "type"), *by = audit_text(task, "ended_by");
@@ -79,7 +79,7 @@ static void handle_task(struct task_story *story, const struct lapse_audit_recor
         entry = evidence_entry(record, event, "end", title, audit_text(task, "reason"));
     } else {
         const json_t *refusal = json_array_get(refusals, json_array_size(refusals) - 1);
-        note_refused(story, event, refusal, "refused", audit_text(refusal, "reason"));
+        record_refused(story, event, refusal, "refused", audit_text(refusal, "reason"));
         if (*audit_text(refusal, "grant_id") != '\0') /* The grant's own record follows. */
             return;
         snprintf(title, sizeof title, "%s on %s: Refused", audit_text(refusal, "subject"),
@@ -93,7 +93,7 @@ static void handle_task(struct task_story *story, const struct lapse_audit_recor
  * and exposures of the first grant. */
 static void add_grant(const struct evidence *first, const char *id)
 {
-    struct task_story *story = first->task;
+    struct task_timeline *story = first->task;
     struct evidence *grant = evidence_new(id, false);
     json_t **const own[] = {&grant->parents, &grant->points, &grant->leases, &grant->exposures};
     json_t *const shared[] = {first->parents, first->points, first->leases, first->exposures};
@@ -106,7 +106,7 @@ static void add_grant(const struct evidence *first, const char *id)
     story->grants[story->n++] = grant;
 }
 
-static struct evidence *find_grant(const struct task_story *story, const char *id)
+static struct evidence *find_grant(const struct task_timeline *story, const char *id)
 {
     const json_t *position = json_object_get(story->places, id);
     return position == NULL ? NULL : story->grants[json_integer_value(position)];
@@ -116,13 +116,13 @@ static void handle_grant(const struct evidence *first, const struct lapse_audit_
 {
     const json_t *grant = audit_member(event, "grant");
     const char *id = audit_text(grant, "id"), *task_id = first->id;
-    struct task_story *story = first->task;
+    struct task_timeline *story = first->task;
     if (strcmp(audit_text(event, "type"), "EVENT_REQUESTED") == 0 &&
         strcmp(audit_text(grant, "task_id"), task_id) == 0) {
         if (strcmp(id, task_id) != 0 && find_grant(story, id) == NULL)
             add_grant(first, id);
         if (json_is_true(audit_member(grant, "needs_manual_approval")))
-            note_refused(story, event, grant, "manual_approval",
+            record_refused(story, event, grant, "manual_approval",
                          *audit_text(grant, "manual_approval_reason") != '\0'
                              ? audit_text(grant, "manual_approval_reason")
                              : "the subject has made many requests recently");
@@ -132,19 +132,19 @@ static void handle_grant(const struct evidence *first, const struct lapse_audit_
         evidence_add(own, record, event);
     for (size_t i = 0; audit_member(event, "barrier_id") != NULL && i < story->n; i++)
         if (story->grants[i]->end == NULL && json_object_get(first->parents, story->grants[i]->id) != NULL)
-            evidence_take_family(story->grants[i], event);
+            evidence_add_ancestry(story->grants[i], event);
 }
 
-void task_story_add(struct evidence *first, const struct lapse_audit_record *record, const json_t *event)
+void task_timeline_add(struct evidence *first, const struct lapse_audit_record *record, const json_t *event)
 {
     static const char *const of_grant[] = {"session.grant_id", "use.grant_id", "review.name"};
     const char *id = first->id;
     const bool is_own = strcmp(audit_text(event, "task.id"), id) == 0;
     if (first->task == NULL && is_own && strcmp(audit_text(event, "type"), "EVENT_TASK_STARTED") == 0) {
         first->task = mem_calloc(1, sizeof *first->task);
-        *first->task = (struct task_story){.timeline = json_array(), .refused = json_array(), .places = json_object()};
+        *first->task = (struct task_timeline){.timeline = json_array(), .refused = json_array(), .places = json_object()};
     }
-    struct task_story *story = first->task;
+    struct task_timeline *story = first->task;
     if (story == NULL)
         return;
     if (is_own)
@@ -267,7 +267,7 @@ static void begin_checks(struct joining *joining)
 
 /* Checks the task. Its last record has the number of requests, which reveals a grant that is missing or hidden from the
  * reader. */
-static void check_task(struct joining *joining, const struct task_story *story)
+static void check_task(struct joining *joining, const struct task_timeline *story)
 {
     const size_t found = story->n + 1, counted = (size_t)audit_number(story->task, "requests") + 1;
     const bool ended = audit_number(story->task, "ended_ms") != 0;
@@ -308,7 +308,7 @@ static int by_revision(const void *a, const void *b)
                            : strcmp(audit_text(x, "title"), audit_text(y, "title"));
 }
 
-void task_story_extend(const struct task_story *story, const struct evidence_proof *proof, json_t *document)
+void task_timeline_extend(const struct task_timeline *story, const struct evidence_proof *proof, json_t *document)
 {
     struct joining joining = {.document = document,
                               .grants = json_array(),
