@@ -198,7 +198,7 @@ int cli_print_ended_calls(struct cli *cli, const struct lapse_get_barrier_args *
     if (!read)
         return always ? cli_fail(&error) : CLI_ERROR;
     /* No record names the barrier for tool calls that were cancelled before it, or whose gateway is gone. */
-    if (always && (code == CLI_CONFLICT || open > 0 || (code != CLI_OK && sum.asked == 0)))
+    if (always && (code == CLI_CONFLICT || open > 0 || (code != CLI_OK && sum.cancel_requested == 0)))
         fprintf(stderr, "lapse: this may not be all: see `lapse barrier` and `lapse sessions`\n");
     return code;
 }

@@ -45,7 +45,7 @@ void entry_link(const struct entry *entry, char link[ENTRY_LINK_SIZE]);
 /* Exchanges the current code for the token, and replaces the code. For any other code it returns UNAUTHENTICATED, with
  * instructions for getting a new one. */
 lapse_result entry_redeem_code(struct entry *entry, const char *code, const char **token,
-                             struct lapse_error *error) LAPSE_MUST_USE;
+                               struct lapse_error *error) LAPSE_MUST_USE;
 /* Returns whether `token` is this console's token. Accepts NULL. */
 bool entry_has_token(const struct entry *entry, const char *token);
 

@@ -15,7 +15,7 @@ static const struct feed_position nowhere = {0, 0};
 
 struct event {
     struct blob *text;
-    struct feed_position place;
+    struct feed_position position;
 };
 
 struct reader {
@@ -44,10 +44,10 @@ struct feed {
     uint64_t first;
     struct feed_position newest;
     struct feed_position from; /* The feed is complete after this position; epoch 0 if unknown. */
-    uint64_t from_number;   /* Number of the event after `from`. */
-    bool broken;            /* True between feed_break and feed_begin. */
-    bool silent;            /* Nothing was added since the last feeds_keep_alive. */
-    bool ended, left;       /* The source has finished (`ended`), and all readers have disconnected (`left`). */
+    uint64_t from_number;      /* Number of the event after `from`. */
+    bool broken;               /* True between feed_break and feed_begin. */
+    bool silent;               /* Nothing was added since the last feeds_keep_alive. */
+    bool ended, left;          /* The source has finished (`ended`), and all readers have disconnected (`left`). */
 };
 
 /* --- Lifecycle ---------------------------------------------------------------------------------------------------- */
@@ -140,8 +140,8 @@ static void drop_old(struct feed *feed)
     size_t drop = 0;
     for (; drop < feed->n && feed->first + drop < end && feed->bytes > LIMIT_CONSOLE_KEPT_BYTES / 2; drop++) {
         struct event *event = &feed->events[drop];
-        if (event->place.epoch == feed->from.epoch && event->place.revision > feed->from.revision)
-            feed->from.revision = event->place.revision;
+        if (event->position.epoch == feed->from.epoch && event->position.revision > feed->from.revision)
+            feed->from.revision = event->position.revision;
         feed->bytes -= event->text->len;
         blob_unref(event->text);
     }
@@ -150,10 +150,10 @@ static void drop_old(struct feed *feed)
     memmove(feed->events, feed->events + drop, feed->n * sizeof *feed->events);
 }
 
-void feed_begin(struct feed *feed, struct feed_position place)
+void feed_begin(struct feed *feed, struct feed_position position)
 {
     CHECK(pthread_mutex_lock(&feed->lock) == 0);
-    feed->from = place;
+    feed->from = position;
     feed->from_number = feed->first + feed->n;
     feed->broken = false;
     CHECK(pthread_mutex_unlock(&feed->lock) == 0);
@@ -168,11 +168,12 @@ void feed_break(struct feed *feed)
 
 /* --- Readers ------------------------------------------------------------------------------------------------------ */
 
-bool feed_reaches(struct feed *feed, struct feed_position place)
+bool feed_reaches(struct feed *feed, struct feed_position position)
 {
     CHECK(pthread_mutex_lock(&feed->lock) == 0);
-    bool reaches = !feed->ended && !feed->left && !feed->broken &&
-                   (place.epoch == 0 || (place.epoch == feed->from.epoch && place.revision >= feed->from.revision));
+    bool reaches =
+        !feed->ended && !feed->left && !feed->broken &&
+        (position.epoch == 0 || (position.epoch == feed->from.epoch && position.revision >= feed->from.revision));
     CHECK(pthread_mutex_unlock(&feed->lock) == 0);
     return reaches;
 }
@@ -193,9 +194,11 @@ static size_t copy_pending(struct reader *reader, char *out, size_t max)
     const struct blob *text;
     size_t taken = 0;
     while (taken < max && (text = text_of(reader)) != NULL) {
-        struct feed_position place = reader->greeting != NULL ? nowhere : feed->events[reader->next - feed->first].place;
+        struct feed_position position =
+            reader->greeting != NULL ? nowhere : feed->events[reader->next - feed->first].position;
         /* Skip the events that the reader received before it joined. */
-        bool seen = place.epoch != 0 && place.epoch == reader->seen.epoch && place.revision <= reader->seen.revision;
+        bool seen =
+            position.epoch != 0 && position.epoch == reader->seen.epoch && position.revision <= reader->seen.revision;
         size_t left = seen ? 0 : text->len - reader->offset;
         size_t fits = left < max - taken ? left : max - taken;
         memcpy(out + taken, text->data + reader->offset, fits);
@@ -269,18 +272,19 @@ static void attach_reader(struct feed *feed, const struct reader *reader, struct
     added->feed = feed;
     added->connection = exchange->connection;
     TAILQ_INSERT_TAIL(&feed->readers, added, entry);
-    exchange_respond_with(exchange, MHD_HTTP_OK,
-                         MHD_create_response_from_callback(MHD_SIZE_UNKNOWN, CHUNK, on_read, added, on_response_freed));
+    exchange_respond_with(
+        exchange, MHD_HTTP_OK,
+        MHD_create_response_from_callback(MHD_SIZE_UNKNOWN, CHUNK, on_read, added, on_response_freed));
     exchange_add_header(exchange, MHD_HTTP_HEADER_CONTENT_TYPE, "text/event-stream");
     exchange_add_header(exchange, MHD_HTTP_HEADER_CACHE_CONTROL, "no-store");
 }
 
-void feed_respond(struct feed *feed, struct feed_position place, struct slice greeting, struct exchange *exchange)
+void feed_respond(struct feed *feed, struct feed_position position, struct slice greeting, struct exchange *exchange)
 {
     CHECK(pthread_mutex_lock(&feed->lock) == 0);
     const struct reader reader = {.greeting = greeting.len == 0 ? NULL : blob_new(greeting),
                                   .next = feed->from_number > feed->first ? feed->from_number : feed->first,
-                                  .seen = place};
+                                  .seen = position};
     feed->n_readers++;
     attach_reader(feed, &reader, exchange);
     CHECK(pthread_mutex_unlock(&feed->lock) == 0);
@@ -304,14 +308,14 @@ static struct exchange *take_first(struct feed *feed)
     return first;
 }
 
-void feed_add(struct feed *feed, struct slice text, struct feed_position place)
+void feed_add(struct feed *feed, struct slice text, struct feed_position position)
 {
     CHECK(pthread_mutex_lock(&feed->lock) == 0);
     struct exchange *first = take_first(feed);
     ARRAY_GROW(feed->events, feed->n, feed->capacity);
-    feed->events[feed->n++] = (struct event){blob_new(text), place};
+    feed->events[feed->n++] = (struct event){blob_new(text), position};
     feed->bytes += text.len;
-    feed->newest = place.epoch == 0 ? feed->newest : place;
+    feed->newest = position.epoch == 0 ? feed->newest : position;
     feed->silent = false;
     if (first != NULL)
         attach_reader(feed, &(struct reader){.next = feed->first}, first);
@@ -322,13 +326,14 @@ void feed_add(struct feed *feed, struct slice text, struct feed_position place)
         exchange_resume(first);
 }
 
-bool feed_add_message(struct feed *feed, struct json_stream *stream, struct slice message, struct feed_position place)
+bool feed_add_message(struct feed *feed, struct json_stream *stream, struct slice message,
+                      struct feed_position position)
 {
     struct buf text;
     buf_init(&text, LIMIT_JSON_OUT);
     bool is_valid = lapse_is_ok(json_stream_event(stream, message, &text));
     if (is_valid)
-        feed_add(feed, buf_slice(&text), place);
+        feed_add(feed, buf_slice(&text), position);
     buf_free(&text);
     return is_valid;
 }

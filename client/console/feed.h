@@ -47,15 +47,16 @@ void feeds_keep_alive(struct feeds *feeds);
 /* Creates a feed for a new source. `exchange` is its first reader and receives all events. Its response starts with the
  * first event, or is the source's error. */
 struct feed *feed_new(struct feeds *feeds, const struct feed_source *source, void *arg, struct exchange *exchange);
-/* Declares that all events after `place` will be added from now on. */
-void feed_begin(struct feed *feed, struct feed_position place);
+/* Declares that all events after `position` will be added from now on. */
+void feed_begin(struct feed *feed, struct feed_position position);
 /* Declares a gap in the events, which lasts until feed_begin. */
 void feed_break(struct feed *feed);
-/* Adds a serialized event at `place`, which is zero for an event without a position. */
-void feed_add(struct feed *feed, struct slice text, struct feed_position place);
+/* Adds a serialized event at `position`, which is zero for an event without a position. */
+void feed_add(struct feed *feed, struct slice text, struct feed_position position);
 /* Like feed_add, for a message of `stream`, which proto/api/json_call.h serializes. Returns false if the message is
  * invalid. */
-bool feed_add_message(struct feed *feed, struct json_stream *stream, struct slice message, struct feed_position place);
+bool feed_add_message(struct feed *feed, struct json_stream *stream, struct slice message,
+                      struct feed_position position);
 /* Adds the console's own event, which reports that the connection to the cluster was lost or restored. No other event
  * is missed because of that.
  *
@@ -67,12 +68,12 @@ void feed_add_status(struct feed *feed, bool connected, const char *message);
  * stream is complete. */
 void feed_end(struct feed *feed, const struct lapse_error *why);
 
-/* Returns whether the feed has all events after `place`. With a zero `place`, returns whether it still receives
+/* Returns whether the feed has all events after `position`. With a zero `position`, returns whether it still receives
  * events. */
-bool feed_reaches(struct feed *feed, struct feed_position place);
+bool feed_reaches(struct feed *feed, struct feed_position position);
 /* Returns the latest position that was added. */
 struct feed_position feed_newest(struct feed *feed);
-/* Adds a reader, which receives `greeting` and then the events after `place`. */
-void feed_respond(struct feed *feed, struct feed_position place, struct slice greeting, struct exchange *exchange);
+/* Adds a reader, which receives `greeting` and then the events after `position`. */
+void feed_respond(struct feed *feed, struct feed_position position, struct slice greeting, struct exchange *exchange);
 
 #endif

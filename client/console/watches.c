@@ -19,7 +19,7 @@ struct watch {
     struct buf options; /* The WatchRequest without its position. Tabs with equal requests can share a watch. */
     struct lapse_watch *watch;
     struct feed *feed;
-    struct feed_position place; /* The start position. Epoch 0 means the current revision or a snapshot. */
+    struct feed_position position; /* The start position. Epoch 0 means the current revision or a snapshot. */
     /* The remaining members belong to liblapse's thread. */
     struct json_stream stream;
     bool created; /* The first message was sent. */
@@ -53,13 +53,14 @@ static void add_message(struct watch *watch, const struct watch_message *message
 
 /* Sends a stream's first message, with its start position. For a watch from the current revision, liblapse reports that
  * position as progress. */
-static void send_created(struct watch *watch, struct feed_position place, int64_t time_ms)
+static void send_created(struct watch *watch, struct feed_position position, int64_t time_ms)
 {
     watch->created = true;
-    feed_begin(watch->feed, place);
+    feed_begin(watch->feed, position);
     add_message(
-        watch, &(struct watch_message){.epoch = place.epoch, .has_created = true, .created = {place.revision, time_ms}},
-        place.revision);
+        watch,
+        &(struct watch_message){.epoch = position.epoch, .has_created = true, .created = {position.revision, time_ms}},
+        position.revision);
 }
 
 static void on_event(void *arg, uint64_t epoch, const struct lapse_watch_event *summary)
@@ -113,8 +114,8 @@ static void on_status(void *arg, const struct lapse_watch_status *status)
     if (watch->lost == status->connected)
         feed_add_status(watch->feed, status->connected, status->message);
     watch->lost = !status->connected;
-    if (status->connected && !watch->created && watch->place.epoch != 0)
-        send_created(watch, watch->place, 0);
+    if (status->connected && !watch->created && watch->position.epoch != 0)
+        send_created(watch, watch->position, 0);
 }
 
 static void on_end(void *arg, const struct lapse_error *why)
@@ -157,11 +158,11 @@ static struct buf encode_scope(const struct lapse_watch_options *options)
     return text;
 }
 
-static struct watch *find_watch(struct watches *watches, struct slice options, struct feed_position place)
+static struct watch *find_watch(struct watches *watches, struct slice options, struct feed_position position)
 {
     struct watch *watch;
     TAILQ_FOREACH (watch, &watches->all, entry)
-        if (slice_equal(buf_slice(&watch->options), options) && feed_reaches(watch->feed, place))
+        if (slice_equal(buf_slice(&watch->options), options) && feed_reaches(watch->feed, position))
             return watch;
     return NULL;
 }
@@ -174,7 +175,7 @@ static void start_watch(struct watches *watches, const struct json_stream *strea
     struct lapse_error error;
     (void)person_ref(watches->person);
     watch->watches = watches;
-    watch->place = (struct feed_position){options->epoch, options->revision};
+    watch->position = (struct feed_position){options->epoch, options->revision};
     watch->stream = *stream;
     watch->options = encode_scope(options);
     watch->feed = feed_new(watches->feeds, &source, watch, exchange);
@@ -187,24 +188,24 @@ static void start_watch(struct watches *watches, const struct json_stream *strea
 
 /* Adds a tab to a shared watch. A tab without a position starts after the latest event. As in every stream, its first
  * message has the start position. */
-static void join_watch(struct watch *watch, struct json_stream *stream, struct feed_position place,
+static void join_watch(struct watch *watch, struct json_stream *stream, struct feed_position position,
                        struct exchange *exchange)
 {
     struct buf greeting;
     buf_init(&greeting, LIMIT_JSON_OUT);
-    place = place.epoch == 0 ? feed_newest(watch->feed) : place;
-    if (place.epoch != 0) { /* Otherwise the watch's own first message is still to come. */
+    position = position.epoch == 0 ? feed_newest(watch->feed) : position;
+    if (position.epoch != 0) { /* Otherwise the watch's own first message is still to come. */
         struct buf message = encode_message(
-            &(struct watch_message){.epoch = place.epoch, .has_created = true, .created = {place.revision, 0}});
+            &(struct watch_message){.epoch = position.epoch, .has_created = true, .created = {position.revision, 0}});
         CHECK(lapse_is_ok(json_stream_event(stream, buf_slice(&message), &greeting)));
         buf_free(&message);
     }
-    feed_respond(watch->feed, place, buf_slice(&greeting), exchange);
+    feed_respond(watch->feed, position, buf_slice(&greeting), exchange);
     buf_free(&greeting);
 }
 
 void watches_respond(struct watches *watches, struct json_stream *stream, struct slice message,
-                    struct exchange *exchange)
+                     struct exchange *exchange)
 {
     struct lapse_watch_options options;
     struct lapse_error error;
@@ -212,11 +213,11 @@ void watches_respond(struct watches *watches, struct json_stream *stream, struct
         exchange_fail(exchange, LAPSE_INVALID_ARGUMENT, "the message is not a valid WatchRequest");
         return;
     }
-    const struct feed_position place = {options.epoch, options.revision};
+    const struct feed_position position = {options.epoch, options.revision};
     struct buf described = encode_scope(&options);
-    struct watch *shared = options.snapshot ? NULL : find_watch(watches, buf_slice(&described), place);
+    struct watch *shared = options.snapshot ? NULL : find_watch(watches, buf_slice(&described), position);
     if (shared != NULL)
-        join_watch(shared, stream, place, exchange);
+        join_watch(shared, stream, position, exchange);
     else
         start_watch(watches, stream, &options, exchange);
     buf_free(&described);

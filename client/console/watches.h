@@ -14,6 +14,6 @@ struct watches *watches_new(struct person *person, struct feeds *feeds);
 void watches_free(struct watches *watches);
 /* Responds with an event stream. `message` is the encoded WatchRequest of `stream`. */
 void watches_respond(struct watches *watches, struct json_stream *stream, struct slice message,
-                    struct exchange *exchange);
+                     struct exchange *exchange);
 
 #endif

@@ -113,18 +113,18 @@ static const struct call_method backup_method = {"/lapse.v1.Cluster/Backup", &sc
                                                  CALL_NO_REQUEST_ID};
 
 /* Fetches the next chunk, passes it to `on_chunk`, and advances the offset. */
-static lapse_result fetch_chunk(struct lapse_client *client, uint32_t timeout_ms, struct backup_place *place,
+static lapse_result fetch_chunk(struct lapse_client *client, uint32_t timeout_ms, struct backup_place *position,
                                 bool *is_complete, lapse_backup_cb on_chunk, void *arg, struct lapse_error *error)
 {
     struct lapse_backup_chunk chunk;
-    lapse_result result = call_blocking(client, &backup_method, place, timeout_ms, &chunk, error);
+    lapse_result result = call_blocking(client, &backup_method, position, timeout_ms, &chunk, error);
     if (!lapse_is_ok(result))
         return result;
-    place->backup_id = chunk.backup_id;
+    position->backup_id = chunk.backup_id;
     if (chunk.data.len > 0 && !on_chunk(arg, &chunk))
         result = lapse_fail(error, LAPSE_CANCELLED, "the caller cancelled the backup");
-    place->offset += chunk.data.len;
-    *is_complete = chunk.size > 0 && place->offset >= chunk.size;
+    position->offset += chunk.data.len;
+    *is_complete = chunk.size > 0 && position->offset >= chunk.size;
     codec_release(&schema_backup_chunk, &chunk);
     return result;
 }
@@ -132,14 +132,14 @@ static lapse_result fetch_chunk(struct lapse_client *client, uint32_t timeout_ms
 lapse_result lapse_backup(struct lapse_client *client, uint32_t timeout_ms, lapse_backup_cb on_chunk, void *arg,
                           struct lapse_error *error)
 {
-    struct backup_place place = {0};
+    struct backup_place position = {0};
     lapse_result result = lapse_ok();
     int attempts = 1;
     atomic_fetch_add(&client->backups, 1);
     for (bool is_complete = false; !is_complete && lapse_is_ok(result);) {
-        result = fetch_chunk(client, timeout_ms, &place, &is_complete, on_chunk, arg, error);
-        if (result.code == LAPSE_NOT_FOUND && place.backup_id != 0 && attempts++ < BACKUP_ATTEMPTS_MAX) {
-            place = (struct backup_place){0};
+        result = fetch_chunk(client, timeout_ms, &position, &is_complete, on_chunk, arg, error);
+        if (result.code == LAPSE_NOT_FOUND && position.backup_id != 0 && attempts++ < BACKUP_ATTEMPTS_MAX) {
+            position = (struct backup_place){0};
             result = lapse_ok();
         }
     }

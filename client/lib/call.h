@@ -12,7 +12,7 @@ struct call_method {
     const struct codec_message *input, *output;
     size_t request_id_offset; /* Offset in the arguments; CALL_NO_REQUEST_ID if the method has no request ID. */
     bool takes_time;          /* The method may block for long, so a slow response does not indicate a failed node. */
-    bool delivers_once;          /* The stream is not retried after its first message, so no message is delivered twice. */
+    bool delivers_once;       /* The stream is not retried after its first message, so no message is delivered twice. */
 };
 
 /* Delivers the outcome of a call exactly once, on the client's thread. `result` is the method's output struct, or NULL

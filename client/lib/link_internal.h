@@ -11,12 +11,12 @@ struct endpoint {
     char text[LINK_ENDPOINT_SIZE];
     char host[LINK_ENDPOINT_SIZE];
     uint16_t port;
-    uint32_t references;          /* The link's list and each connection hold one. */
-    bool is_seed;                 /* It is configured. */
-    bool is_fallback;             /* It is not the primary endpoint of a member, so it is tried last. */
-    uint64_t node;                /* The node that is expected there, or was found there last; 0 if unknown. */
-    bool has_failed;              /* It has failed in this round of attempts. */
-    bool was_left;                /* It has failed since the last link_near_reset_failures, so the first scouts skip it. */
+    uint32_t references; /* The link's list and each connection hold one. */
+    bool is_seed;        /* It is configured. */
+    bool is_fallback;    /* It is not the primary endpoint of a member, so it is tried last. */
+    uint64_t node;       /* The node that is expected there, or was found there last; 0 if unknown. */
+    bool has_failed;     /* It has failed in this round of attempts. */
+    bool was_left;       /* It has failed since the last link_near_reset_failures, so the first scouts skip it. */
     int64_t trip_us, measured_ms; /* The last round-trip time and when it was measured; 0 if it never was. */
     int64_t barred_until_ms;      /* The link does not move to it before this time. */
     uint32_t bars;                /* Number of consecutive moves to it that were followed by an early failure. */
@@ -52,9 +52,9 @@ struct link_vote {
 };
 
 struct link_poll {
-    uint32_t n_open;     /* Number of its connections; 0 if no poll is in progress. */
+    uint32_t n_open;               /* Number of its connections; 0 if no poll is in progress. */
     uint32_t n_permanent_failures; /* Number of endpoints that have rejected the client's certificate. */
-    bool is_blocking;    /* The link knows no member, and connects only after this poll. */
+    bool is_blocking;              /* The link knows no member, and connects only after this poll. */
     bool has_succeeded;
     struct link_vote *votes;
     uint32_t n_votes, most_votes;

@@ -48,11 +48,11 @@ struct audit_verify {
     struct chain_head chain;
     uint64_t next, to;       /* The next revision, and the last revision according to the header. */
     uint64_t records, heads; /* Counts since the header. */
-    uint64_t told;           /* The last revision passed to `on_record`. It may exceed `next` when exports overlap. */
+    uint64_t last_delivered; /* The last revision passed to `on_record`. It may exceed `next` when exports overlap. */
     struct chain_head previous_end_hash; /* Its hash, which must be the same in all exports. */
-    const char *cluster;         /* The cluster of all exports; if NULL, the first header determines it. */
-    uint64_t epoch;              /* The latest allowed epoch, from the newest header. */
-    uint64_t record_epoch;       /* Epoch of the last record; 0 before the first. */
+    const char *cluster;                 /* The cluster of all exports; if NULL, the first header determines it. */
+    uint64_t epoch;                      /* The latest allowed epoch, from the newest header. */
+    uint64_t record_epoch;               /* Epoch of the last record; 0 before the first. */
     struct audit_verdict verdict;
     uint64_t nodes;                            /* One bit for each node that has signed a head. */
     struct kept kept[LIMIT_AUDIT_HASHES_KEPT]; /* Indexed by revision modulo its size; revision 0 is unused. */
@@ -222,7 +222,7 @@ static lapse_result check_cluster(const struct audit_verify *verify, const struc
 static void begin_chain(struct audit_verify *verify, const struct audit_header *header)
 {
     verify->cluster = verify->verdict.cluster;
-    verify->told = header->from_revision - 1;
+    verify->last_delivered = header->from_revision - 1;
     memcpy(verify->previous_end_hash.hash, header->previous.data, sizeof verify->previous_end_hash.hash);
     verify->verdict.first = header->from_revision;
     snprintf(verify->verdict.cluster, sizeof verify->verdict.cluster, "%s", header->cluster);
@@ -239,11 +239,11 @@ static void begin_chain(struct audit_verify *verify, const struct audit_header *
 static lapse_result check_joins(const struct audit_verify *verify, const struct audit_header *header,
                                 struct lapse_error *error)
 {
-    if (header->from_revision > verify->told + 1)
+    if (header->from_revision > verify->last_delivered + 1)
         return lapse_fail(error, LAPSE_DATA_LOSS,
                           "records %" PRIu64 " to %" PRIu64 " are missing between the previous file and this file",
-                          verify->told + 1, header->from_revision - 1);
-    if (header->to_revision < verify->told)
+                          verify->last_delivered + 1, header->from_revision - 1);
+    if (header->to_revision < verify->last_delivered)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "all records of this file (up to %" PRIu64
                           ") were already read; pass the files oldest first, and omit duplicates",
@@ -254,7 +254,7 @@ static lapse_result check_joins(const struct audit_verify *verify, const struct 
 /* Checks that adjacent or overlapping exports have the same hash at the last delivered revision. */
 static lapse_result check_overlap(const struct audit_verify *verify, uint64_t revision, struct lapse_error *error)
 {
-    if (revision != verify->told || chain_head_equal(&verify->chain, &verify->previous_end_hash))
+    if (revision != verify->last_delivered || chain_head_equal(&verify->chain, &verify->previous_end_hash))
         return lapse_ok();
     return lapse_fail(
         error, LAPSE_DATA_LOSS,
@@ -408,7 +408,7 @@ static lapse_result accept_record(struct audit_verify *verify, const struct laps
 static void deliver_record(struct audit_verify *verify, const struct lapse_audit_record *record, json_t *event,
                            bool newer)
 {
-    verify->told = record->revision;
+    verify->last_delivered = record->revision;
     verify->previous_end_hash = verify->chain;
     verify->verdict.records++;
     verify->verdict.newer += newer;
@@ -441,7 +441,7 @@ static lapse_result verify_exact_record(struct audit_verify *verify, const struc
         result = check_revision(record, error);
     if (lapse_is_ok(result))
         result = accept_record(verify, record, error);
-    if (lapse_is_ok(result) && record->revision > verify->told)
+    if (lapse_is_ok(result) && record->revision > verify->last_delivered)
         deliver_record(verify, record, NULL, false);
     return result;
 }
@@ -462,7 +462,7 @@ lapse_result audit_verify_record(struct audit_verify *verify, const struct lapse
         result = check_readable(record, event, newer, readable, error);
     if (lapse_is_ok(result))
         result = accept_record(verify, record, error);
-    if (lapse_is_ok(result) && record->revision > verify->told)
+    if (lapse_is_ok(result) && record->revision > verify->last_delivered)
         deliver_record(verify, record, event, newer);
     json_decref(event);
     return result;
@@ -542,7 +542,7 @@ lapse_result audit_verify_next(struct audit_verify *verify, struct lapse_error *
 uint64_t audit_verify_place(const struct audit_verify *verify, uint8_t hash[LAPSE_AUDIT_HASH_BYTES])
 {
     memcpy(hash, verify->previous_end_hash.hash, LAPSE_AUDIT_HASH_BYTES);
-    return verify->told + 1;
+    return verify->last_delivered + 1;
 }
 
 lapse_result audit_verify_end(struct audit_verify *verify, struct audit_verdict *verdict, struct lapse_error *error)

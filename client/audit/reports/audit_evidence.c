@@ -299,7 +299,8 @@ static void handle_session(struct evidence *evidence, const struct lapse_audit_r
     }
     if (*tool_call_outcome(session) != '\0')
         snprintf(title, sizeof title, "A tool call %s at %s",
-                 call_may_be_running(session) ? "received a cancellation request" : "ended", audit_text(session, "point"));
+                 call_may_be_running(session) ? "received a cancellation request" : "ended",
+                 audit_text(session, "point"));
     else if (*failure != '\0')
         snprintf(title, sizeof title, "The termination of a session at %s was not verified",
                  audit_text(session, "point"));

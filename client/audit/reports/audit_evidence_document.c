@@ -26,11 +26,11 @@ struct checks {
     bool complete, not_ended;
 };
 
-static void check_add(struct checks *checks, const char *what, const char *standing, const char *detail)
+static void check_add(struct checks *checks, const char *what, const char *status, const char *detail)
 {
-    json_array_append_new(checks->array, json_pack("{s:s, s:s, s:o}", "what", what, "status", standing, "detail",
-                                                   audit_cut_text(detail)));
-    if (strcmp(standing, "MISSING") == 0 || strcmp(standing, "OPEN") == 0)
+    json_array_append_new(
+        checks->array, json_pack("{s:s, s:s, s:o}", "what", what, "status", status, "detail", audit_cut_text(detail)));
+    if (strcmp(status, "MISSING") == 0 || strcmp(status, "OPEN") == 0)
         checks->complete = false;
 }
 
@@ -220,7 +220,7 @@ static void check_calls(struct checks *checks, const struct evidence *evidence)
         call_sum_add(&sum, session);
         may_be_running |= call_may_be_running(session) && !is_resolved(evidence, session);
     }
-    if (sum.ended + sum.asked > 0)
+    if (sum.ended + sum.cancel_requested > 0)
         check_add(checks, "Calls", may_be_running ? "NOT_ENDED" : "PRESENT", call_sum_text(&sum, detail));
     checks->not_ended |= may_be_running;
     if (sum.advisory == NULL && evidence->advisory == NULL)

@@ -7,14 +7,14 @@
 struct evidence {
     char *id;
     bool from_start;
-    json_t *grant;    /* As of its last record; NULL before the first record. */
-    json_t *timeline; /* Entries in revision order. */
-    uint64_t n_omitted;  /* Number of entries that were omitted from `timeline`. */
-    json_t *sessions; /* The latest state of each session, by session ID and point. */
-    json_t *review;   /* The latest state of the review; NULL if there is none. */
-    json_t *end;      /* The grant's final event; NULL if it has not ended. */
-    json_t *policy;   /* The policy version that allowed the grant; NULL if it was not found. */
-    json_t *locks;    /* The locks that denied the grant. */
+    json_t *grant;      /* As of its last record; NULL before the first record. */
+    json_t *timeline;   /* Entries in revision order. */
+    uint64_t n_omitted; /* Number of entries that were omitted from `timeline`. */
+    json_t *sessions;   /* The latest state of each session, by session ID and point. */
+    json_t *review;     /* The latest state of the review; NULL if there is none. */
+    json_t *end;        /* The grant's final event; NULL if it has not ended. */
+    json_t *policy;     /* The policy version that allowed the grant; NULL if it was not found. */
+    json_t *locks;      /* The locks that denied the grant. */
     bool requested, activated;
     size_t approvals_seen;
     uint64_t uses_seen;
@@ -30,11 +30,11 @@ struct evidence {
     /* A trail of the exposures that concern the grant or match its barrier. The grants of a task share it. */
     json_t *exposures;
     /* Data from records that may become relevant later. */
-    json_t *parents;         /* Maps each delegated grant to its parent. */
-    json_t *points;          /* The registered points, by instance. */
-    json_t *advisory;        /* A point that enforced the grant but could be bypassed; NULL if none is recorded. */
-    json_t *leases;          /* The lease of each point, by ID. */
-    json_t *policies;        /* The newest version of each policy, by name. */
+    json_t *parents;            /* Maps each delegated grant to its parent. */
+    json_t *points;             /* The registered points, by instance. */
+    json_t *advisory;           /* A point that enforced the grant but could be bypassed; NULL if none is recorded. */
+    json_t *leases;             /* The lease of each point, by ID. */
+    json_t *policies;           /* The newest version of each policy, by name. */
     struct task_timeline *task; /* NULL if the grant has not started a task. */
 };
 

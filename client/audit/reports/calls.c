@@ -35,14 +35,14 @@ const char *call_detail(const json_t *session)
            : has_outcome(session, "TOOL_CALL_COMPLETED") ? "the server returned a result"
            : has_outcome(session, "TOOL_CALL_KILLED")    ? "all processes of the server have exited"
            : has_outcome(session, "TOOL_CALL_NOT_SENT")  ? "the call was never sent to the server"
-           : call_may_be_running(session)                     ? "the server has not returned a result"
+           : call_may_be_running(session)                ? "the server has not returned a result"
                                                          : "";
 }
 
 void call_sum_add(struct call_sum *sum, const json_t *session)
 {
     sum->ended += has_ended(session);
-    sum->asked += call_may_be_running(session);
+    sum->cancel_requested += call_may_be_running(session);
     if (sum->advisory == NULL && *audit_text(session, "advisory") != '\0')
         sum->advisory = audit_text(session, "advisory");
 }
@@ -50,8 +50,8 @@ void call_sum_add(struct call_sum *sum, const json_t *session)
 const char *call_sum_text(const struct call_sum *sum, char text[CALL_SUM_SIZE])
 {
     int len = snprintf(text, CALL_SUM_SIZE, "%zu call%s ended", sum->ended, sum->ended == 1 ? " has" : "s have");
-    if (sum->asked > 0)
+    if (sum->cancel_requested > 0)
         (void)snprintf(text + len, CALL_SUM_SIZE - (size_t)len,
-                       ", %zu may still be running after a cancellation request", sum->asked);
+                       ", %zu may still be running after a cancellation request", sum->cancel_requested);
     return text;
 }

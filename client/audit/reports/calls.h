@@ -16,7 +16,7 @@ bool call_may_be_running(const json_t *session);
 
 /* Counts of tool calls. Initialize it with zeros. */
 struct call_sum {
-    size_t ended, asked;
+    size_t ended, cancel_requested;
     const char *advisory; /* The first recorded way to bypass the gateway, or NULL; borrowed. */
 };
 /* Counts a session if it is a tool call. */

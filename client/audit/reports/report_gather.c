@@ -22,7 +22,7 @@ struct report *report_new(int64_t from_ms, int64_t to_ms)
     json_t **const objects[] = {&report->counts,    &report->by_id,         &report->confirmed,     &report->reviewed,
                                 &report->leases,    &report->roles,         &report->eligibility,   &report->locks,
                                 &report->reviews,   &report->campaigns,     &report->sessions,      &report->ownerless,
-                                &report->not_ended, &report->open_receipts, &report->doors,         &report->tested,
+                                &report->not_ended, &report->open_receipts, &report->probe_targets, &report->tested,
                                 &report->scans,     &report->exposures,     &report->exposed_points};
     for (size_t i = 0; i < ARRAY_LEN(objects); i++)
         *objects[i] = json_object();
@@ -49,12 +49,12 @@ void report_free(struct report *report)
 {
     if (report == NULL)
         return;
-    json_t *const all[] = {report->counts,        report->by_id,        report->confirmed,     report->reviewed,
-                           report->leases,        report->roles,        report->eligibility,   report->locks,
-                           report->reviews,       report->campaigns,    report->sessions,      report->ownerless,
-                           report->session_findings,  report->offboarded,   report->misused,       report->not_ended,
-                           report->open_receipts, report->doors,        report->tested,        report->scans,
-                           report->exposures,     report->attestations, report->exposed_points};
+    json_t *const all[] = {report->counts,           report->by_id,         report->confirmed,     report->reviewed,
+                           report->leases,           report->roles,         report->eligibility,   report->locks,
+                           report->reviews,          report->campaigns,     report->sessions,      report->ownerless,
+                           report->session_findings, report->offboarded,    report->misused,       report->not_ended,
+                           report->open_receipts,    report->probe_targets, report->tested,        report->scans,
+                           report->exposures,        report->attestations,  report->exposed_points};
     for (size_t i = 0; i < ARRAY_LEN(all); i++)
         json_decref(all[i]);
     for (size_t i = 0; i < report->n_histories; i++)
@@ -124,7 +124,8 @@ static json_t *array_of(json_t *object, const char *key)
 
 /* --- Sessions ----------------------------------------------------------------------------------------------------- */
 
-void report_add_session_finding(json_t *counts, json_t *session_findings, const json_t *event, const char *what, int64_t late_ms)
+void report_add_session_finding(json_t *counts, json_t *session_findings, const json_t *event, const char *what,
+                                int64_t late_ms)
 {
     const json_t *session = audit_member(event, "session");
     report_increment(counts, what);
@@ -221,7 +222,7 @@ static struct grant_history *keep_grant(struct report *report, const struct laps
                                       .rule = mem_strdup(rule),
                                       .state = grant->state,
                                       .automatic = grant->automatic,
-                                      .held = grant->needs_manual_approval,
+                                      .needs_manual_approval = grant->needs_manual_approval,
                                       .break_glass = grant->break_glass,
                                       .has_reason = *grant->justification != '\0',
                                       .has_ticket = *grant->ticket != '\0',
@@ -270,7 +271,8 @@ static void handle_grant(struct report *report, const struct lapse_audit_record 
         const bool is_deferred = event.type == LAPSE_EVENT_REVOKED && event.barrier_id == 0;
         const struct grant_history *parent = is_deferred ? report_find(report, event.grant.parent) : NULL;
         history->barrier_id = parent != NULL ? parent->barrier_id : event.barrier_id;
-        history->nobody = parent != NULL ? parent->nobody : event.has_barrier_points && event.barrier_points == 0;
+        history->has_no_points =
+            parent != NULL ? parent->has_no_points : event.has_barrier_points && event.barrier_points == 0;
     }
     codec_release(&schema_event, &event);
 }

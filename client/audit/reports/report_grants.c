@@ -52,7 +52,7 @@ static void count_request(struct grant_counts *counts, struct counted *counted)
         const char *name;
     } marks[] = {{true, "requested"},
                  {grant->automatic, "automatic"},
-                 {grant->held, "manual_approval"},
+                 {grant->needs_manual_approval, "manual_approval"},
                  {grant->break_glass, "break_glass"},
                  {!grant->has_ticket, "without_ticket"}};
     if (!in_period(counts, grant->requested_ms))
@@ -226,7 +226,7 @@ struct judging {
 static bool is_enforced(const struct judging *judging, const struct grant_history *grant)
 {
     char barrier[32];
-    if (grant->state != LAPSE_STATE_REVOKED || grant->activated_ms == 0 || grant->nobody)
+    if (grant->state != LAPSE_STATE_REVOKED || grant->activated_ms == 0 || grant->has_no_points)
         return true;
     snprintf(barrier, sizeof barrier, "%" PRIu64, grant->barrier_id);
     return json_object_get(judging->report->confirmed, barrier) != NULL;

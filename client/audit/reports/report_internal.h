@@ -17,7 +17,7 @@ struct grant_history {
     char *id, *subject, *resource;
     char *rule; /* "policy / rule" */
     enum lapse_grant_state state;
-    bool automatic, held, break_glass, has_reason, has_ticket;
+    bool automatic, needs_manual_approval, break_glass, has_reason, has_ticket;
     bool is_decided;   /* It has all required approvals, or a known rule approved it. */
     uint64_t revision; /* Revision of its last record. */
     uint64_t requested_revision;
@@ -25,7 +25,7 @@ struct grant_history {
     int64_t approvals_ms[LIMIT_APPROVALS];
     uint32_t n_approvals;
     uint64_t barrier_id; /* The barrier of its final event; 0 if there is none. */
-    bool nobody;         /* No point has to confirm its end. */
+    bool has_no_points;  /* No point has to confirm its end. */
     /* The actions of a short grant that its subject requested, which may belong to a probe; otherwise NULL. */
     char *own_actions;
     uint32_t n_sessions; /* Number of sessions that started in the period. */
@@ -44,14 +44,14 @@ struct report {
     json_t *leases;    /* The lease of each point, by ID. */
     json_t *roles, *eligibility, *locks, *reviews, *campaigns; /* The current objects, by name. */
     json_t *sessions;                                          /* The open sessions, by ID and point. */
-    json_t *ownerless;                           /* Session events whose grant is not known yet, by grant. */
+    json_t *ownerless;                               /* Session events whose grant is not known yet, by grant. */
     json_t *session_findings, *offboarded, *misused; /* Arrays. */
-    struct numbers barriers, receipts;           /* Latencies in milliseconds. */
-    json_t *not_ended;                           /* Check-only points that may have kept sessions open, by ID. */
+    struct numbers barriers, receipts;               /* Latencies in milliseconds. */
+    json_t *not_ended;                               /* Check-only points that may have kept sessions open, by ID. */
     json_t *exposed_points; /* IDs of the points whose unverified sessions are recorded as exposures. */
     json_t *exposures;      /* The open exposures, by ID. */
     json_t *attestations;   /* The first exposures that were attested in the period. */
-    json_t *doors;          /* The probe results of the period, by target, resource and prober. */
+    json_t *probe_targets;  /* The probe results of the period, by target, resource and prober. */
     json_t *scans;         /* Scans of standing access, by name: the last scan, and its current and removed findings. */
     json_t *tested;        /* Maps "PROBER RESOURCE" to first_ms, last_ms and the number of rounds between them. */
     json_t *open_receipts; /* Receipt times by barrier, until BARRIER_COMPLETED provides the start time. */
@@ -64,7 +64,8 @@ struct grant_history *report_find(const struct report *report, const char *grant
 void report_increment(json_t *counts, const char *name);
 /* Records a session that an auditor should check. `what` names its counter, and `late_ms` is how long it outlived its
  * grant. */
-void report_add_session_finding(json_t *counts, json_t *session_findings, const json_t *event, const char *what, int64_t late_ms);
+void report_add_session_finding(json_t *counts, json_t *session_findings, const json_t *event, const char *what,
+                                int64_t late_ms);
 
 /* --- client/audit/reports/report_probes.c ------------------------------------------------------------------------- */
 

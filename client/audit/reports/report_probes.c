@@ -70,7 +70,7 @@ void report_add_probe_result(struct report *report, const json_t *event)
     const int64_t time_ms = audit_number(event, "time_ms");
     char key[REPORT_PROBE_KEY];
     snprintf(key, sizeof key, "%s %s %s", audit_text(target, "target"), audit_text(target, "resource"), prober);
-    json_t *entry = report_row_of(report->doors, key);
+    json_t *entry = report_row_of(report->probe_targets, key);
     static const char *const names[] = {"target", "kind", "resource"};
     for (size_t i = 0; i < ARRAY_LEN(names); i++)
         json_object_set(entry, names[i], audit_member(target, names[i]));
@@ -130,7 +130,7 @@ static json_t *finish_string(FILE *out, char **text)
 /* Returns a summary such as "user:probe had 60 short grants, 5 min in total, to test db/prod/orders: read". */
 static json_t *probe_summary(const json_t *probe)
 {
-    char *text = NULL, held[AUDIT_CLOCK_SIZE];
+    char *text = NULL, total[AUDIT_CLOCK_SIZE];
     size_t size;
     const char *action, *before = ": ";
     json_t *value;
@@ -138,7 +138,7 @@ static json_t *probe_summary(const json_t *probe)
     CHECK(out != NULL);
     fprintf(out, "%s had %" PRId64 " short grant%s, %s in total, to test %s", audit_text(probe, "prober"),
             audit_number(probe, "grants"), audit_plural(audit_number(probe, "grants")),
-            audit_duration(audit_number(probe, "duration_ms"), held), audit_text(probe, "resource"));
+            audit_duration(audit_number(probe, "duration_ms"), total), audit_text(probe, "resource"));
     json_object_foreach (audit_member(probe, "actions"), action, value) {
         fprintf(out, "%s%s", before, action);
         before = ", ";
@@ -217,7 +217,7 @@ json_t *report_probe_targets_json(const struct report *report, int64_t from_ms, 
     json_t *array = json_array(), *target;
     const char *key;
     for (size_t i = 0; i < ARRAY_LEN(verdicts); i++)
-        json_object_foreach (report->doors, key, target) {
+        json_object_foreach (report->probe_targets, key, target) {
             if (strcmp(verdict_of(target, end_ms), verdicts[i]) != 0 ||
                 audit_number(target, "tested_ms") < from_ms - REPORT_PROBE_RETENTION_MS)
                 continue;

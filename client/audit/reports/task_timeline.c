@@ -24,37 +24,37 @@ struct task_timeline {
     json_t *task;             /* As of its last record. */
     json_t *timeline;         /* The entries for the task's own records. */
     json_t *refused;          /* The requests that were refused or sent to manual approval, in order. */
-    json_t *places;           /* Maps a grant's ID to its index in `grants`. */
+    json_t *index_by_id;      /* Maps a grant's ID to its index in `grants`. */
     struct evidence **grants; /* All grants except the first, in the order of their requests. */
     size_t n, capacity;
 };
 
-void task_timeline_free(struct task_timeline *story)
+void task_timeline_free(struct task_timeline *timeline)
 {
-    if (story == NULL)
+    if (timeline == NULL)
         return;
-    for (size_t i = 0; i < story->n; i++)
-        evidence_free(story->grants[i]);
-    json_t *const all[] = {story->task, story->timeline, story->refused, story->places};
+    for (size_t i = 0; i < timeline->n; i++)
+        evidence_free(timeline->grants[i]);
+    json_t *const all[] = {timeline->task, timeline->timeline, timeline->refused, timeline->index_by_id};
     for (size_t i = 0; i < ARRAY_LEN(all); i++)
         json_decref(all[i]);
-    free(story->grants);
-    free(story);
+    free(timeline->grants);
+    free(timeline);
 }
 
-uint64_t task_timeline_first(const struct task_timeline *story)
+uint64_t task_timeline_first(const struct task_timeline *timeline)
 {
-    return (uint64_t)audit_number(json_array_get(story->timeline, 0), "revision");
+    return (uint64_t)audit_number(json_array_get(timeline->timeline, 0), "revision");
 }
 
 /* --- Collecting --------------------------------------------------------------------------------------------------- */
 
 /* Appends an entry to `refused`. `about` is a refusal or a grant, and `what` is "refused" or
  * "manual_approval". */
-static void record_refused(struct task_timeline *story, const json_t *event, const json_t *about, const char *what,
-                         const char *reason)
+static void record_refused(struct task_timeline *timeline, const json_t *event, const json_t *about, const char *what,
+                           const char *reason)
 {
-    json_array_append_new(story->refused,
+    json_array_append_new(timeline->refused,
                           json_pack("{s:I, s:I, s:s, s:s, s:s, s:s, s:s}", "revision",
                                     (json_int_t)audit_number(event, "revision"), "time_ms",
                                     (json_int_t)audit_number(event, "time_ms"), "what", what, "subject",
@@ -62,14 +62,14 @@ static void record_refused(struct task_timeline *story, const json_t *event, con
                                     audit_text(about, "by"), "reason", reason));
 }
 
-static void handle_task(struct task_timeline *story, const struct lapse_audit_record *record, const json_t *event)
+static void handle_task(struct task_timeline *timeline, const struct lapse_audit_record *record, const json_t *event)
 {
     const json_t *task = audit_member(event, "task"), *refusals = audit_member(task, "refusals");
     const char *type = audit_text(event, "type"), *by = audit_text(task, "ended_by");
     char title[DETAIL];
     json_t *entry;
-    json_decref(story->task);
-    story->task = json_deep_copy(task);
+    json_decref(timeline->task);
+    timeline->task = json_deep_copy(task);
     if (strcmp(type, "EVENT_TASK_STARTED") == 0) {
         snprintf(title, sizeof title, "The task of %s started", audit_text(task, "agent"));
         entry = evidence_entry(record, event, "request", title, audit_text(task, "description"));
@@ -79,21 +79,21 @@ static void handle_task(struct task_timeline *story, const struct lapse_audit_re
         entry = evidence_entry(record, event, "end", title, audit_text(task, "reason"));
     } else {
         const json_t *refusal = json_array_get(refusals, json_array_size(refusals) - 1);
-        record_refused(story, event, refusal, "refused", audit_text(refusal, "reason"));
+        record_refused(timeline, event, refusal, "refused", audit_text(refusal, "reason"));
         if (*audit_text(refusal, "grant_id") != '\0') /* The grant's own record follows. */
             return;
         snprintf(title, sizeof title, "%s on %s: Refused", audit_text(refusal, "subject"),
                  audit_text(refusal, "resource"));
         entry = evidence_entry(record, event, "decision", title, audit_text(refusal, "reason"));
     }
-    json_array_append_new(story->timeline, entry);
+    json_array_append_new(timeline->timeline, entry);
 }
 
 /* Starts the evidence of another grant. It has missed the earlier records, so it shares the parents, enforcement points
  * and exposures of the first grant. */
 static void add_grant(const struct evidence *first, const char *id)
 {
-    struct task_timeline *story = first->task;
+    struct task_timeline *timeline = first->task;
     struct evidence *grant = evidence_new(id, false);
     json_t **const own[] = {&grant->parents, &grant->points, &grant->leases, &grant->exposures};
     json_t *const shared[] = {first->parents, first->points, first->leases, first->exposures};
@@ -101,38 +101,38 @@ static void add_grant(const struct evidence *first, const char *id)
         json_decref(*own[i]);
         *own[i] = json_incref(shared[i]);
     }
-    json_object_set_new(story->places, id, json_integer((json_int_t)story->n));
-    ARRAY_GROW(story->grants, story->n, story->capacity);
-    story->grants[story->n++] = grant;
+    json_object_set_new(timeline->index_by_id, id, json_integer((json_int_t)timeline->n));
+    ARRAY_GROW(timeline->grants, timeline->n, timeline->capacity);
+    timeline->grants[timeline->n++] = grant;
 }
 
-static struct evidence *find_grant(const struct task_timeline *story, const char *id)
+static struct evidence *find_grant(const struct task_timeline *timeline, const char *id)
 {
-    const json_t *position = json_object_get(story->places, id);
-    return position == NULL ? NULL : story->grants[json_integer_value(position)];
+    const json_t *position = json_object_get(timeline->index_by_id, id);
+    return position == NULL ? NULL : timeline->grants[json_integer_value(position)];
 }
 
 static void handle_grant(const struct evidence *first, const struct lapse_audit_record *record, const json_t *event)
 {
     const json_t *grant = audit_member(event, "grant");
     const char *id = audit_text(grant, "id"), *task_id = first->id;
-    struct task_timeline *story = first->task;
+    struct task_timeline *timeline = first->task;
     if (strcmp(audit_text(event, "type"), "EVENT_REQUESTED") == 0 &&
         strcmp(audit_text(grant, "task_id"), task_id) == 0) {
-        if (strcmp(id, task_id) != 0 && find_grant(story, id) == NULL)
+        if (strcmp(id, task_id) != 0 && find_grant(timeline, id) == NULL)
             add_grant(first, id);
         if (json_is_true(audit_member(grant, "needs_manual_approval")))
-            record_refused(story, event, grant, "manual_approval",
-                         *audit_text(grant, "manual_approval_reason") != '\0'
-                             ? audit_text(grant, "manual_approval_reason")
-                             : "the subject has made many requests recently");
+            record_refused(timeline, event, grant, "manual_approval",
+                           *audit_text(grant, "manual_approval_reason") != '\0'
+                               ? audit_text(grant, "manual_approval_reason")
+                               : "the subject has made many requests recently");
     }
-    struct evidence *own = find_grant(story, id);
+    struct evidence *own = find_grant(timeline, id);
     if (own != NULL)
         evidence_add(own, record, event);
-    for (size_t i = 0; audit_member(event, "barrier_id") != NULL && i < story->n; i++)
-        if (story->grants[i]->end == NULL && json_object_get(first->parents, story->grants[i]->id) != NULL)
-            evidence_add_ancestry(story->grants[i], event);
+    for (size_t i = 0; audit_member(event, "barrier_id") != NULL && i < timeline->n; i++)
+        if (timeline->grants[i]->end == NULL && json_object_get(first->parents, timeline->grants[i]->id) != NULL)
+            evidence_add_ancestry(timeline->grants[i], event);
 }
 
 void task_timeline_add(struct evidence *first, const struct lapse_audit_record *record, const json_t *event)
@@ -142,23 +142,24 @@ void task_timeline_add(struct evidence *first, const struct lapse_audit_record *
     const bool is_own = strcmp(audit_text(event, "task.id"), id) == 0;
     if (first->task == NULL && is_own && strcmp(audit_text(event, "type"), "EVENT_TASK_STARTED") == 0) {
         first->task = mem_calloc(1, sizeof *first->task);
-        *first->task = (struct task_timeline){.timeline = json_array(), .refused = json_array(), .places = json_object()};
+        *first->task =
+            (struct task_timeline){.timeline = json_array(), .refused = json_array(), .index_by_id = json_object()};
     }
-    struct task_timeline *story = first->task;
-    if (story == NULL)
+    struct task_timeline *timeline = first->task;
+    if (timeline == NULL)
         return;
     if (is_own)
-        handle_task(story, record, event);
+        handle_task(timeline, record, event);
     if (audit_member(event, "grant") != NULL)
         handle_grant(first, record, event);
     for (size_t i = 0; i < ARRAY_LEN(of_grant); i++)
-        if (find_grant(story, audit_text(event, of_grant[i])) != NULL)
-            evidence_add(find_grant(story, audit_text(event, of_grant[i])), record, event);
+        if (find_grant(timeline, audit_text(event, of_grant[i])) != NULL)
+            evidence_add(find_grant(timeline, audit_text(event, of_grant[i])), record, event);
     const bool enforces = audit_member(event, "receipts") != NULL || audit_member(event, "barrier") != NULL ||
                           audit_member(event, "bulk_revocation") != NULL;
-    for (size_t i = 0; enforces && i < story->n; i++)
-        if (json_object_size(story->grants[i]->named) > 0)
-            evidence_add(story->grants[i], record, event);
+    for (size_t i = 0; enforces && i < timeline->n; i++)
+        if (json_object_size(timeline->grants[i]->named) > 0)
+            evidence_add(timeline->grants[i], record, event);
 }
 
 /* --- Merging ------------------------------------------------------------------------------------------------------ */
@@ -166,19 +167,19 @@ void task_timeline_add(struct evidence *first, const struct lapse_audit_record *
 struct joining {
     json_t *document;
     json_t *grants, *timeline, *sessions;
-    json_t *told; /* The enforcement entries and findings already added, which many grants have in common. */
+    json_t *seen; /* The enforcement entries and findings already added, which many grants have in common. */
     size_t faults;
     bool complete, not_ended;
 };
 
-static void add_check(struct joining *joining, const char *what, const char *standing, const char *detail)
+static void add_check(struct joining *joining, const char *what, const char *status, const char *detail)
 {
     json_t *checks = audit_member(joining->document, "checks");
     /* The check of the chain stays last. */
     json_array_insert_new(
         checks, json_array_size(checks) - 1,
-        json_pack("{s:s, s:s, s:o}", "what", what, "status", standing, "detail", audit_cut_text(detail)));
-    joining->complete = joining->complete && strcmp(standing, "MISSING") != 0 && strcmp(standing, "OPEN") != 0;
+        json_pack("{s:s, s:s, s:o}", "what", what, "status", status, "detail", audit_cut_text(detail)));
+    joining->complete = joining->complete && strcmp(status, "MISSING") != 0 && strcmp(status, "OPEN") != 0;
 }
 
 /* Merges a grant's timeline. It omits tool calls, which have their own table, and the separate entry of an automatic
@@ -195,9 +196,9 @@ static void join_timeline(struct joining *joining, const json_t *of_grant)
         if (strcmp(kind, "enforcement") == 0) {
             snprintf(title, sizeof title, "%" PRId64 " %.*s", audit_number(entry, "revision"),
                      (int)strcspn(audit_text(entry, "title"), ","), audit_text(entry, "title"));
-            if (json_object_get(joining->told, title) == NULL)
+            if (json_object_get(joining->seen, title) == NULL)
                 json_array_append(joining->timeline, entry);
-            json_object_set_new_nocheck(joining->told, title, json_true());
+            json_object_set_new_nocheck(joining->seen, title, json_true());
         } else if (strcmp(type, "EVENT_TOKEN_SET") == 0 ||
                    (strcmp(kind, "access") != 0 && !(automatic && strcmp(type, "EVENT_APPROVED") == 0))) {
             snprintf(title, sizeof title, "%s on %s: %s", audit_text(grant, "subject"), audit_text(grant, "resource"),
@@ -227,8 +228,8 @@ static void join_grant(struct joining *joining, const json_t *of_grant)
 /* Returns whether another grant had the same finding, and marks it as reported. */
 static bool is_duplicate(struct joining *joining, const json_t *check)
 {
-    const bool was_reported = json_object_get(joining->told, audit_text(check, "detail")) != NULL;
-    json_object_set_new(joining->told, audit_text(check, "detail"), json_true());
+    const bool was_reported = json_object_get(joining->seen, audit_text(check, "detail")) != NULL;
+    json_object_set_new(joining->seen, audit_text(check, "detail"), json_true());
     return was_reported;
 }
 
@@ -241,14 +242,13 @@ static void join_checks(struct joining *joining, const json_t *of_grant)
     joining->complete = joining->complete && json_is_true(audit_member(of_grant, "complete"));
     joining->not_ended = joining->not_ended || json_is_true(audit_member(of_grant, "not_ended"));
     json_array_foreach (audit_member(of_grant, "checks"), i, check) {
-        const char *standing = audit_text(check, "status"), *what = audit_text(check, "what");
-        if ((strcmp(standing, "PRESENT") == 0 && strcmp(what, "Enforcement") != 0) ||
-            strcmp(standing, "NOT_NEEDED") == 0 || strcmp(what, "Calls") == 0 ||
-            (is_live && strcmp(standing, "OPEN") == 0) || is_duplicate(joining, check) ||
+        const char *status = audit_text(check, "status"), *what = audit_text(check, "what");
+        if ((strcmp(status, "PRESENT") == 0 && strcmp(what, "Enforcement") != 0) || strcmp(status, "NOT_NEEDED") == 0 ||
+            strcmp(what, "Calls") == 0 || (is_live && strcmp(status, "OPEN") == 0) || is_duplicate(joining, check) ||
             ++joining->faults > FAULTS_SHOWN)
             continue;
         snprintf(detail, sizeof detail, "grant %s: %s", audit_text(of_grant, "evidence"), audit_text(check, "detail"));
-        add_check(joining, what, standing, detail);
+        add_check(joining, what, status, detail);
     }
 }
 
@@ -267,10 +267,10 @@ static void begin_checks(struct joining *joining)
 
 /* Checks the task. Its last record has the number of requests, which reveals a grant that is missing or hidden from the
  * reader. */
-static void check_task(struct joining *joining, const struct task_timeline *story)
+static void check_task(struct joining *joining, const struct task_timeline *timeline)
 {
-    const size_t found = story->n + 1, counted = (size_t)audit_number(story->task, "requests") + 1;
-    const bool ended = audit_number(story->task, "ended_ms") != 0;
+    const size_t found = timeline->n + 1, counted = (size_t)audit_number(timeline->task, "requests") + 1;
+    const bool ended = audit_number(timeline->task, "ended_ms") != 0;
     char detail[DETAIL];
     size_t i, live = 0;
     json_t *grant, *session;
@@ -279,8 +279,8 @@ static void check_task(struct joining *joining, const struct task_timeline *stor
     struct call_sum calls = {0};
     json_array_foreach (joining->sessions, i, session)
         call_sum_add(&calls, session);
-    if (calls.ended + calls.asked > 0)
-        add_check(joining, "Calls", calls.asked > 0 && joining->not_ended ? "NOT_ENDED" : "PRESENT",
+    if (calls.ended + calls.cancel_requested > 0)
+        add_check(joining, "Calls", calls.cancel_requested > 0 && joining->not_ended ? "NOT_ENDED" : "PRESENT",
                   call_sum_text(&calls, detail));
     if (joining->faults > FAULTS_SHOWN) {
         snprintf(detail, sizeof detail, "findings not shown: %zu; run `lapse evidence` with the ID of each grant",
@@ -308,37 +308,37 @@ static int by_revision(const void *a, const void *b)
                            : strcmp(audit_text(x, "title"), audit_text(y, "title"));
 }
 
-void task_timeline_extend(const struct task_timeline *story, const struct evidence_proof *proof, json_t *document)
+void task_timeline_extend(const struct task_timeline *timeline, const struct evidence_proof *proof, json_t *document)
 {
     struct joining joining = {.document = document,
                               .grants = json_array(),
-                              .timeline = json_deep_copy(story->timeline),
+                              .timeline = json_deep_copy(timeline->timeline),
                               .sessions = json_array(),
-                              .told = json_object(),
+                              .seen = json_object(),
                               .complete = json_is_true(audit_member(document, "complete")),
                               .not_ended = json_is_true(audit_member(document, "not_ended"))};
     begin_checks(&joining);
     join_grant(&joining, document);
-    for (size_t i = 0; i < story->n; i++) {
-        json_t *of_grant = evidence_document(story->grants[i], proof, audit_number(document, "generated_ms"));
+    for (size_t i = 0; i < timeline->n; i++) {
+        json_t *of_grant = evidence_document(timeline->grants[i], proof, audit_number(document, "generated_ms"));
         join_grant(&joining, of_grant);
         join_checks(&joining, of_grant);
         /* The first grant may have ended long before the task. */
         if (audit_number(of_grant, "enforcement.id") != 0 &&
-            audit_number(of_grant, "enforcement.id") == audit_number(story->task, "barrier_id"))
+            audit_number(of_grant, "enforcement.id") == audit_number(timeline->task, "barrier_id"))
             json_object_set(document, "enforcement", audit_member(of_grant, "enforcement"));
         json_decref(of_grant);
     }
-    check_task(&joining, story);
+    check_task(&joining, timeline);
 
-    json_t *task = json_deep_copy(story->task);
+    json_t *task = json_deep_copy(timeline->task);
     json_object_del(task, "refusals"); /* The record has only the most recent refusals. */
     json_object_set_new(task, "grants", joining.grants);
-    json_object_set(task, "refused", story->refused);
+    json_object_set(task, "refused", timeline->refused);
     json_object_set_new(document, "task", task);
     json_object_set_new(document, "timeline", evidence_sorted(joining.timeline, by_revision));
     json_object_set_new(document, "sessions", evidence_sorted(joining.sessions, evidence_compare_sessions));
     json_object_set_new(document, "complete", json_boolean(joining.complete));
     json_object_set_new(document, "not_ended", json_boolean(joining.not_ended));
-    json_decref(joining.told);
+    json_decref(joining.seen);
 }

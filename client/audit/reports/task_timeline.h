@@ -16,10 +16,10 @@ struct task_timeline;
  * `first->task`. */
 void task_timeline_add(struct evidence *first, const struct lapse_audit_record *record, const json_t *event);
 /* Accepts NULL. */
-void task_timeline_free(struct task_timeline *story);
+void task_timeline_free(struct task_timeline *timeline);
 /* Returns the revision at which the task started. */
-uint64_t task_timeline_first(const struct task_timeline *story);
+uint64_t task_timeline_first(const struct task_timeline *timeline);
 /* Extends the document of the task's first grant into the document of the task. */
-void task_timeline_extend(const struct task_timeline *story, const struct evidence_proof *proof, json_t *document);
+void task_timeline_extend(const struct task_timeline *timeline, const struct evidence_proof *proof, json_t *document);
 
 #endif

@@ -23,7 +23,7 @@ struct point_usage {
 };
 
 struct use_gaps {
-    struct point_usage *places;
+    struct point_usage *points;
     size_t n, capacity;
     json_t *by_instance; /* Maps an instance to its index in `places`. */
     bool has_all, is_listed;
@@ -49,11 +49,11 @@ void use_gaps_free(struct use_gaps *gaps)
     if (gaps == NULL)
         return;
     for (size_t i = 0; i < gaps->n; i++) {
-        free(gaps->places[i].id);
-        free(gaps->places[i].scope);
+        free(gaps->points[i].id);
+        free(gaps->points[i].scope);
     }
     json_decref(gaps->by_instance);
-    free(gaps->places);
+    free(gaps->points);
     free(gaps->resource);
     free(gaps->near);
     free(gaps);
@@ -70,11 +70,11 @@ static void put_point(struct use_gaps *gaps, const struct lapse_point *point, in
     if (index == NULL) {
         for (size_t i = 0; i < point->n_scope; i++)
             snprintf(scope + strlen(scope), sizeof scope - strlen(scope), "%s%s", i == 0 ? "" : " ", point->scope[i]);
-        ARRAY_GROW(gaps->places, gaps->n, gaps->capacity);
+        ARRAY_GROW(gaps->points, gaps->n, gaps->capacity);
         json_object_set_new(gaps->by_instance, instance, json_integer((json_int_t)gaps->n));
-        gaps->places[gaps->n++] = (struct point_usage){.id = mem_strdup(point->id), .scope = mem_strdup(scope)};
+        gaps->points[gaps->n++] = (struct point_usage){.id = mem_strdup(point->id), .scope = mem_strdup(scope)};
     }
-    struct point_usage *point_usage = &gaps->places[index == NULL ? gaps->n - 1 : (size_t)json_integer_value(index)];
+    struct point_usage *point_usage = &gaps->points[index == NULL ? gaps->n - 1 : (size_t)json_integer_value(index)];
     point_usage->registered_ms = point->registered_ms;
     point_usage->lease_ms = point->lease_ms;
     point_usage->lost_ms = point->use_lost_ms;
@@ -133,7 +133,7 @@ static void select_points(struct use_gaps *gaps, const char *resource)
     gaps->near = mem_realloc(gaps->near, (gaps->n + 1) * sizeof *gaps->near);
     gaps->n_near = gaps->longest_lease_ms = 0;
     gaps->slowest = NULL;
-    for (const struct point_usage *point_usage = gaps->places; point_usage < ARRAY_END(gaps->places, gaps->n);
+    for (const struct point_usage *point_usage = gaps->points; point_usage < ARRAY_END(gaps->points, gaps->n);
          point_usage++) {
         if ((point_usage->is_complete && point_usage->lost_ms == 0) ||
             !scope_overlaps(slice_str(point_usage->scope), slice_str(resource)))

@@ -34,7 +34,7 @@ const RESOLUTIONS = {
   RESOLUTION_REPLACED: 'Replaced',
 };
 
-/** Returns {answer, error} for the open exposures. Sends no request unless `isWanted`. */
+/** Returns {response, error} for the open exposures. Sends no request unless `isWanted`. */
 export const useExposures = (isWanted = true) => useQuery(isWanted && 'Enforcement/ListExposures', {}, { list: 'exposures', ...REFRESH });
 
 /** Returns the number of open exposures for the side bar. */

@@ -42,7 +42,7 @@ function verdictOf(reports) {
   return [5, 'good', 'All tests passed'];
 }
 
-/** Returns {answer, error} for the probe results of the last day. */
+/** Returns {response, error} for the probe results of the last day. */
 export const useProbeResults = () => useQuery('Audit/Query', LAST_DAY, { list: 'records', after: ['EVENT_PROBE_RESULT'], eachMs: HOUR / 12 });
 
 /** Returns the warnings for the result of useProbeResults. An inconclusive test counts only until the next report. */

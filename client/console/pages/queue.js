@@ -58,7 +58,7 @@ export function Queue() {
     ${!isEmpty && html`<${List} entries=${entries ?? []} slots=${slots} policies=${policies} view=${view} onView=${next => setView({ ...view, ...next })} />`}`;
 }
 
-/** Calls `keys[event.key]` for each key press. In a text field, only Escape and ArrowDown are handled. */
+/** Calls `keys[event.key]` for each key press. In an input field, only Escape and ArrowDown are handled. */
 function useKeys(keys) {
   const newest = useRef();
   newest.current = keys;

@@ -109,7 +109,7 @@ function What({ rules, request, set }) {
       </label>`}`;
 }
 
-/** Shows the actions that enforcement points or rules name as buttons, or a text field if there are none. */
+/** Shows the actions that enforcement points or rules name as buttons, or an input field if there are none. */
 function Actions({ known, chosen, onValue }) {
   const label = 'Action';
   if (known.length === 0) {

@@ -188,16 +188,16 @@ static void report_removed_grant(void *arg, struct grant_id id)
     guard->callbacks.on_grant_removed(guard->arg, grant);
 }
 
-void guard_drop_reported_cache(struct lapse_guard *guard, struct guard_cache *told)
+void guard_drop_reported_cache(struct lapse_guard *guard, struct guard_cache *reported)
 {
-    if (told == NULL)
+    if (reported == NULL)
         return;
     if (guard->callbacks.on_grant_removed == NULL) {
-        guard_cache_retire(told);
+        guard_cache_retire(reported);
         return;
     }
     struct guard_former *former = mem_alloc(sizeof *former);
-    *former = (struct guard_former){guard->former, told};
+    *former = (struct guard_former){guard->former, reported};
     guard->former = former;
 }
 
@@ -272,12 +272,12 @@ static void report_state(struct lapse_guard *guard, int64_t now_us)
 {
     enum lapse_guard_state state = guard_view_state(guard_view(guard), now_us);
     char message[LAPSE_ERROR_MESSAGE_SIZE];
-    if (state == guard->told)
+    if (state == guard->reported_state)
         return;
     pthread_mutex_lock(&guard->lock);
     memcpy(message, guard->message, sizeof message);
     pthread_mutex_unlock(&guard->lock);
-    guard->told = state;
+    guard->reported_state = state;
     if (guard->callbacks.on_state != NULL)
         guard->callbacks.on_state(guard->arg, state, message);
 }
@@ -362,7 +362,7 @@ static void confirm_sessions(struct lapse_guard *guard)
     const struct lapse_guard_session *oldest = TAILQ_FIRST(&sessions->ending);
     guard_exposures_settle_scan(&sessions->exposures, oldest == NULL ? INT64_MAX : oldest->ending_us);
     const uint64_t enforced = guard_exposures_confirmable(&sessions->exposures, guard_sessions_settled(sessions));
-    const bool starts_scan = guard->told == LAPSE_GUARD_DECIDING && !guard->is_flushing &&
+    const bool starts_scan = guard->reported_state == LAPSE_GUARD_DECIDING && !guard->is_flushing &&
                              guard_exposures_start_scan(&sessions->exposures, guard->state.received);
     if (guard->is_flushing)
         CHECK(pthread_cond_broadcast(&guard->changed) == 0);

@@ -43,7 +43,7 @@ const char *guard_view_end_reason(const struct guard_view *view, int64_t now_us)
 }
 
 bool guard_canonicalize_query(const struct guard_view *view, const struct lapse_guard_query *query,
-                       struct guard_canonical_query *question)
+                              struct guard_canonical_query *question)
 {
     struct slice local_domains =
         view->domains == NULL ? (struct slice){0} : slice_of(view->domains->text, view->domains->len);
@@ -191,7 +191,8 @@ static const struct guard_entry *find_named(const struct guard_view *view, struc
 
 /* The remaining uses are ignored, because the caller has already consumed a use. */
 const struct guard_entry *guard_decide_under(const struct guard_view *view, const struct lapse_guard_query *query,
-                                             struct grant_id grant, int64_t now_us, struct guard_canonical_query *question,
+                                             struct grant_id grant, int64_t now_us,
+                                             struct guard_canonical_query *question,
                                              struct lapse_guard_decision *decision)
 {
     struct grant_query *canonical = &question->query;

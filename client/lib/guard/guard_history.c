@@ -74,7 +74,7 @@ bool guard_history_accept(struct lapse_guard *guard, uint64_t epoch, const struc
     case GUARD_HISTORY_ANEW:
         guard_begin_anew(guard, false);
         guard_stream_cancel(guard,
-                           "the cluster was restored, and its recovery key has signed the restore; registering again");
+                            "the cluster was restored, and its recovery key has signed the restore; registering again");
         return false;
     case GUARD_HISTORY_EARLIER:
         guard_stream_cancel(guard, "the node is in an epoch that ended with a restore; stop the cluster's old nodes");

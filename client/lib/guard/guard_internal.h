@@ -156,7 +156,7 @@ struct lapse_guard {
     struct guard_reaper *reaper;
     struct guard_settings settings;
     uint32_t lease_ms; /* The lease that the cluster granted; at most the requested one. */
-    struct guard_patience patience;
+    struct guard_patience timeouts;
     int64_t due_us;        /* When the next iteration is due. */
     int64_t move_until_us; /* Between two streams, the `renewal_deadline_us` for the next stream. */
     struct lapse_guard_callbacks callbacks;
@@ -213,7 +213,7 @@ struct lapse_guard {
     bool changed_view;
     bool closing;
     int64_t close_by_us;
-    enum lapse_guard_state told; /* The state last passed to on_state; 0 before the first call. */
+    enum lapse_guard_state reported_state; /* The state last passed to on_state; 0 before the first call. */
 };
 
 static inline int64_t guard_now_us(const struct lapse_guard *guard)
@@ -249,7 +249,7 @@ struct guard_canonical_query {
 };
 /* Converts `query` to canonical form. Returns false if the subject or SPIFFE ID is malformed. */
 bool guard_canonicalize_query(const struct guard_view *view, const struct lapse_guard_query *query,
-                       struct guard_canonical_query *question) LAPSE_MUST_USE;
+                              struct guard_canonical_query *question) LAPSE_MUST_USE;
 bool guard_is_locked(const struct guard_view *view, const struct grant_query *query);
 /* Checks an access and fills `decision`. Returns the entry that the decision refers to, which is valid until
  * guard_read_end, or NULL. If access is permitted, `question` and its subject are set, and a use is counted unless the
@@ -259,7 +259,8 @@ const struct guard_entry *guard_decide(const struct guard_view *view, const stru
                                        struct lapse_guard_decision *decision);
 /* Like guard_decide, but considers only `grant` and counts no use. Call it under the lock, with the current cache. */
 const struct guard_entry *guard_decide_under(const struct guard_view *view, const struct lapse_guard_query *query,
-                                             struct grant_id grant, int64_t now_us, struct guard_canonical_query *question,
+                                             struct grant_id grant, int64_t now_us,
+                                             struct guard_canonical_query *question,
                                              struct lapse_guard_decision *decision);
 /* Counts the decision, and records a denial for a later report to the cluster. */
 void guard_decided(struct lapse_guard *guard, const struct lapse_guard_query *query,
@@ -282,7 +283,7 @@ void guard_publish_domains(struct lapse_guard *guard, const char *domains);
 void guard_swap_cache(struct lapse_guard *guard, uint64_t missing_since);
 /* Discards a cache whose grants were passed to on_grant. If on_grant_removed is set, the cache is kept for comparison
  * with the next complete snapshot. Accepts NULL. */
-void guard_drop_reported_cache(struct lapse_guard *guard, struct guard_cache *told);
+void guard_drop_reported_cache(struct lapse_guard *guard, struct guard_cache *reported);
 /* Publishes `locks` after `event` has changed them, and terminates the sessions that they deny with the lock's
  * reason. */
 void guard_publish_locks(struct lapse_guard *guard, const struct lapse_event *event);

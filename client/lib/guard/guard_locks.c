@@ -60,7 +60,7 @@ uint32_t guard_locks_count(const struct guard_locks *locks)
 }
 
 /* Returns true if a lock has this name. Sets `*place` to its index, or to the index at which it belongs. */
-static bool find_lock(const struct guard_locks *locks, const char *name, uint32_t *place)
+static bool find_lock(const struct guard_locks *locks, const char *name, uint32_t *position)
 {
     uint32_t low = 0, high = locks->n;
     while (low < high) {
@@ -70,25 +70,25 @@ static bool find_lock(const struct guard_locks *locks, const char *name, uint32_
         else
             high = middle;
     }
-    *place = low;
+    *position = low;
     return low < locks->n && strcmp(locks->known[low]->name, name) == 0;
 }
 
-static void remove_lock(struct guard_locks *locks, uint32_t place)
+static void remove_lock(struct guard_locks *locks, uint32_t position)
 {
-    struct known_lock *lock = locks->known[place];
+    struct known_lock *lock = locks->known[position];
     locks->n_targets -= lock->n_targets;
     locks->n_in_quota[quota_of(lock->kind, lock->name)]--;
     locks->text -= lock->targets_len;
-    memmove(locks->known + place, locks->known + place + 1, (--locks->n - place) * sizeof *locks->known);
+    memmove(locks->known + position, locks->known + position + 1, (--locks->n - position) * sizeof *locks->known);
     free(lock);
 }
 
-static void insert_lock(struct guard_locks *locks, uint32_t place, struct known_lock *lock)
+static void insert_lock(struct guard_locks *locks, uint32_t position, struct known_lock *lock)
 {
     ARRAY_GROW(locks->known, locks->n, locks->capacity);
-    memmove(locks->known + place + 1, locks->known + place, (locks->n++ - place) * sizeof *locks->known);
-    locks->known[place] = lock;
+    memmove(locks->known + position + 1, locks->known + position, (locks->n++ - position) * sizeof *locks->known);
+    locks->known[position] = lock;
     locks->n_targets += lock->n_targets;
     locks->n_in_quota[quota_of(lock->kind, lock->name)]++;
     locks->text += lock->targets_len;
@@ -134,24 +134,24 @@ bool guard_locks_put(struct guard_locks *locks, const struct lapse_lock *lock)
 {
     if (lock->kind != LAPSE_LOCK_SUBJECT && lock->kind != LAPSE_LOCK_RESOURCE && lock->kind != LAPSE_LOCK_LOGIN)
         return true;
-    uint32_t place;
-    const bool is_known = find_lock(locks, lock->name, &place);
+    uint32_t position;
+    const bool is_known = find_lock(locks, lock->name, &position);
     const enum quota quota = quota_of((enum lock_kind)lock->kind, lock->name);
     if (!is_well_formed(lock) || (!is_known && locks->n_in_quota[quota] >= quota_limits[quota]))
         return false;
-    if (is_known && locks->known[place]->revision > lock->revision)
+    if (is_known && locks->known[position]->revision > lock->revision)
         return true;
     if (is_known)
-        remove_lock(locks, place);
-    insert_lock(locks, place, copy_lock(lock));
+        remove_lock(locks, position);
+    insert_lock(locks, position, copy_lock(lock));
     return true;
 }
 
 void guard_locks_lift(struct guard_locks *locks, const char *name, uint64_t revision)
 {
-    uint32_t place;
-    if (find_lock(locks, name, &place) && locks->known[place]->revision <= revision)
-        remove_lock(locks, place);
+    uint32_t position;
+    if (find_lock(locks, name, &position) && locks->known[position]->revision <= revision)
+        remove_lock(locks, position);
 }
 
 /* --- Hashes ------------------------------------------------------------------------------------------------------- */

@@ -22,10 +22,10 @@ struct guard_patience {
 };
 
 /* Returns the admission timeout, measured from the opening of the stream. */
-static inline int64_t guard_patience_admission_us(const struct guard_patience *patience, int64_t lease_us)
+static inline int64_t guard_patience_admission_us(const struct guard_patience *timeouts, int64_t lease_us)
 {
-    int64_t wait_us = lease_us > 2 * patience->took_us ? lease_us : 2 * patience->took_us;
-    for (uint32_t i = 0; i < patience->given_up && wait_us < GUARD_PATIENCE_US_MAX; i++)
+    int64_t wait_us = lease_us > 2 * timeouts->took_us ? lease_us : 2 * timeouts->took_us;
+    for (uint32_t i = 0; i < timeouts->given_up && wait_us < GUARD_PATIENCE_US_MAX; i++)
         wait_us *= 2;
     wait_us = wait_us < GUARD_PATIENCE_US_MAX ? wait_us : GUARD_PATIENCE_US_MAX;
     return wait_us > lease_us ? wait_us : lease_us;
@@ -33,9 +33,9 @@ static inline int64_t guard_patience_admission_us(const struct guard_patience *p
 
 /* Returns the renewal timeout, measured from the admission or from the latest ping that renewed the lease. It is capped
  * at the lease, because the last admission may have waited for a leader election. */
-static inline int64_t guard_patience_promise_us(const struct guard_patience *patience, int64_t lease_us)
+static inline int64_t guard_patience_promise_us(const struct guard_patience *timeouts, int64_t lease_us)
 {
-    int64_t wait_us = patience->took_us < lease_us ? patience->took_us : lease_us;
+    int64_t wait_us = timeouts->took_us < lease_us ? timeouts->took_us : lease_us;
     return wait_us > lease_us * 2 / 3 ? wait_us : lease_us * 2 / 3;
 }
 
@@ -48,11 +48,11 @@ static inline int64_t guard_patience_promise_us(const struct guard_patience *pat
  * reserves time for its admission: a third of a short lease, a fifth of a long lease, or twice the duration of the last
  * admission. If less than two thirds remain, the point has detected the failure late and independently of the others,
  * so it does not wait. */
-static inline int64_t guard_patience_return_us(const struct guard_patience *patience, int64_t lease_us, int64_t left_us,
+static inline int64_t guard_patience_return_us(const struct guard_patience *timeouts, int64_t lease_us, int64_t left_us,
                                                int64_t window_us, uint8_t random)
 {
     int64_t third_us = lease_us / 3, part_us = max_i64(min_i64(third_us, GUARD_PATIENCE_US_MAX), lease_us / 5);
-    int64_t kept_us = max_i64(part_us, 2 * patience->took_us);
+    int64_t kept_us = max_i64(part_us, 2 * timeouts->took_us);
     if (left_us < 2 * third_us || left_us < kept_us)
         return 0;
     int64_t rank = min_i64(255 * (left_us - 2 * third_us) / third_us, 255);

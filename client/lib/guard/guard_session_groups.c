@@ -6,67 +6,67 @@
 
 /* --- The heap: the group at [i] is due no later than those at [2i] and [2i + 1] ----------------------------------- */
 
-static void heap_put(struct guard_sessions *sessions, size_t place, struct session_group *group)
+static void heap_put(struct guard_sessions *sessions, size_t position, struct session_group *group)
 {
-    sessions->heap[place] = group;
-    group->place = place;
+    sessions->heap[position] = group;
+    group->heap_index = position;
 }
 
-static void sift_up(struct guard_sessions *sessions, size_t place, struct session_group *group)
+static void sift_up(struct guard_sessions *sessions, size_t position, struct session_group *group)
 {
-    for (; place > 1 && sessions->heap[place / 2]->due_ms > group->due_ms; place /= 2)
-        heap_put(sessions, place, sessions->heap[place / 2]);
-    heap_put(sessions, place, group);
+    for (; position > 1 && sessions->heap[position / 2]->due_ms > group->due_ms; position /= 2)
+        heap_put(sessions, position, sessions->heap[position / 2]);
+    heap_put(sessions, position, group);
 }
 
-static void sift_down(struct guard_sessions *sessions, size_t place, struct session_group *group)
+static void sift_down(struct guard_sessions *sessions, size_t position, struct session_group *group)
 {
     for (;;) {
-        size_t child = place * 2;
+        size_t child = position * 2;
         if (child > sessions->heap_n)
             break;
         if (child < sessions->heap_n && sessions->heap[child + 1]->due_ms < sessions->heap[child]->due_ms)
             child++;
         if (sessions->heap[child]->due_ms >= group->due_ms)
             break;
-        heap_put(sessions, place, sessions->heap[child]);
-        place = child;
+        heap_put(sessions, position, sessions->heap[child]);
+        position = child;
     }
-    heap_put(sessions, place, group);
+    heap_put(sessions, position, group);
 }
 
-/* Stores `group` at index `place`, and moves it up or down to restore the heap order. */
-static void restore_heap_order(struct guard_sessions *sessions, size_t place, struct session_group *group)
+/* Stores `group` at index `position`, and moves it up or down to restore the heap order. */
+static void restore_heap_order(struct guard_sessions *sessions, size_t position, struct session_group *group)
 {
-    if (place > 1 && sessions->heap[place / 2]->due_ms > group->due_ms)
-        sift_up(sessions, place, group);
+    if (position > 1 && sessions->heap[position / 2]->due_ms > group->due_ms)
+        sift_up(sessions, position, group);
     else
-        sift_down(sessions, place, group);
+        sift_down(sessions, position, group);
 }
 
 void session_group_set_due(struct guard_sessions *sessions, struct session_group *group, int64_t due_ms)
 {
     group->due_ms = due_ms;
-    if (group->place == 0) {
+    if (group->heap_index == 0) {
         if (sessions->heap_n + 1 >= sessions->heap_capacity) {
             sessions->heap_capacity = sessions->heap_capacity == 0 ? 64 : sessions->heap_capacity * 2;
             sessions->heap = mem_realloc(sessions->heap, sessions->heap_capacity * sizeof *sessions->heap);
         }
         sift_up(sessions, ++sessions->heap_n, group);
     } else {
-        restore_heap_order(sessions, group->place, group);
+        restore_heap_order(sessions, group->heap_index, group);
     }
 }
 
 void session_group_rest(struct guard_sessions *sessions, struct session_group *group)
 {
-    size_t place = group->place;
-    if (place == 0)
+    size_t position = group->heap_index;
+    if (position == 0)
         return;
     struct session_group *last = sessions->heap[sessions->heap_n--];
-    group->place = 0;
+    group->heap_index = 0;
     if (last != group)
-        restore_heap_order(sessions, place, last);
+        restore_heap_order(sessions, position, last);
 }
 
 int64_t guard_sessions_due_ms(const struct guard_sessions *sessions)
@@ -80,10 +80,10 @@ static struct session_group **find_slot(struct guard_sessions *sessions, struct 
 {
     uint64_t tail; /* These bytes are random in every grant ID. */
     memcpy(&tail, grant.bytes + 8, sizeof tail);
-    struct session_group **place = &sessions->buckets[tail % SESSION_BUCKETS];
-    while (*place != NULL && grant_id_compare((*place)->grant, grant) != 0)
-        place = &(*place)->next;
-    return place;
+    struct session_group **position = &sessions->buckets[tail % SESSION_BUCKETS];
+    while (*position != NULL && grant_id_compare((*position)->grant, grant) != 0)
+        position = &(*position)->next;
+    return position;
 }
 
 struct session_group *session_group_find(struct guard_sessions *sessions, struct grant_id grant)
@@ -94,20 +94,20 @@ struct session_group *session_group_find(struct guard_sessions *sessions, struct
 void session_group_enter(struct guard_sessions *sessions, const struct session_grant *grant,
                          struct lapse_guard_session *session)
 {
-    struct session_group **place = find_slot(sessions, grant->id);
-    if (*place == NULL) {
-        *place = mem_calloc(1, sizeof **place);
-        (*place)->grant = grant->id;
-        (*place)->deadline_ms = grant->deadline_ms;
-        TAILQ_INIT(&(*place)->sessions);
-        LIST_INIT(&(*place)->ties);
+    struct session_group **position = find_slot(sessions, grant->id);
+    if (*position == NULL) {
+        *position = mem_calloc(1, sizeof **position);
+        (*position)->grant = grant->id;
+        (*position)->deadline_ms = grant->deadline_ms;
+        TAILQ_INIT(&(*position)->sessions);
+        LIST_INIT(&(*position)->ties);
     }
-    struct session_group *group = *place;
+    struct session_group *group = *position;
     int64_t due_ms = session->warn_ms < group->deadline_ms ? session->warn_ms : group->deadline_ms;
     session->group = group;
     group->n_open++;
     TAILQ_INSERT_TAIL(&group->sessions, session, in_group);
-    if (group->place == 0 || due_ms < group->due_ms)
+    if (group->heap_index == 0 || due_ms < group->due_ms)
         session_group_set_due(sessions, group, due_ms);
 }
 
@@ -115,10 +115,10 @@ void session_group_drop(struct guard_sessions *sessions, struct session_group *g
 {
     if (!TAILQ_EMPTY(&group->sessions) || !LIST_EMPTY(&group->ties))
         return;
-    struct session_group **place = find_slot(sessions, group->grant);
-    CHECK(*place == group && group->n_open == 0);
+    struct session_group **position = find_slot(sessions, group->grant);
+    CHECK(*position == group && group->n_open == 0);
     session_group_rest(sessions, group);
-    *place = group->next;
+    *position = group->next;
     free(group);
 }
 

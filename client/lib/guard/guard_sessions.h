@@ -36,8 +36,8 @@ struct session_group {
     struct session_group *next; /* Next group in the hash bucket. */
     struct grant_id grant;
     int64_t deadline_ms;
-    int64_t due_ms; /* Cluster time of the deadline, or of the next warning before it. */
-    size_t place;   /* Index in the heap, from 1; 0 if the group has no open session. */
+    int64_t due_ms;    /* Cluster time of the deadline, or of the next warning before it. */
+    size_t heap_index; /* Index in the heap, from 1; 0 if the group has no open session. */
     uint32_t n_open;
     TAILQ_HEAD(, lapse_guard_session) sessions;
     LIST_HEAD(, session_tie) ties; /* Sessions that have moved to another grant. */

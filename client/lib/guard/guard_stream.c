@@ -53,7 +53,7 @@ static void handle_registered(struct lapse_guard *guard, uint64_t epoch, const s
     if (registered->lease_ms != 0)
         guard->lease_ms = registered->lease_ms;
     stream->lease_renewed_us = guard_now_us(guard);
-    guard->patience = (struct guard_patience){.took_us = stream->lease_renewed_us - stream->opened_us};
+    guard->timeouts = (struct guard_patience){.took_us = stream->lease_renewed_us - stream->opened_us};
     guard->pending.attempts = 0;
     guard->failed = false;
     guard_state_connected(&guard->state);
@@ -435,7 +435,7 @@ static void delay_reconnect(struct lapse_guard *guard, uint32_t reconnect_window
     CHECK(RAND_bytes(&random, 1) == 1);
     int64_t left_us = guard->state.valid_until_us - guard_now_us(guard);
     int64_t wait_us =
-        guard_patience_return_us(&guard->patience, lease_us(guard), left_us, reconnect_window_ms * 1000ll, random);
+        guard_patience_return_us(&guard->timeouts, lease_us(guard), left_us, reconnect_window_ms * 1000ll, random);
     client_wait_idle(guard->client, &guard->pending, wait_us / 1000);
 }
 
@@ -577,14 +577,14 @@ static int64_t compute_timeout(const struct lapse_guard *guard, const char **why
     }
     if (!stream->admitted) {
         *why = "timeout waiting for the node to register this point";
-        return stream->opened_us + guard_patience_admission_us(&guard->patience, lease_us(guard));
+        return stream->opened_us + guard_patience_admission_us(&guard->timeouts, lease_us(guard));
     }
     if (!guard->state.complete || guard->state.resyncing) {
         *why = "timeout waiting for the rest of the snapshot";
         return stream->heard_us + lease_us(guard);
     }
     *why = "timeout waiting for a lease renewal";
-    int64_t at_us = stream->lease_renewed_us + guard_patience_promise_us(&guard->patience, lease_us(guard));
+    int64_t at_us = stream->lease_renewed_us + guard_patience_promise_us(&guard->timeouts, lease_us(guard));
     /* Allow extra time after an event. A node with many points is then busy with their acknowledgements, but still
      * healthy. */
     if (stream->event_us > stream->lease_renewed_us)
@@ -600,7 +600,7 @@ int64_t guard_stream_check_timeout(struct lapse_guard *guard, int64_t now_us)
     int64_t at_us = compute_timeout(guard, &why);
     if (now_us < at_us)
         return at_us;
-    guard->patience.given_up += !guard->stream.admitted;
+    guard->timeouts.given_up += !guard->stream.admitted;
     guard_stream_cancel(guard, why);
     return INT64_MAX;
 }
