@@ -20,7 +20,7 @@ static lapse_result load_same_principal(const struct certificates *certificates,
     struct tls_identity *loaded = NULL;
     lapse_result result = tls_identity_load(files, &loaded, error);
     if (lapse_is_ok(result) && strcmp(tls_identity_principal(loaded), principal) != 0)
-        result = lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s is the certificate of %s, and this node is %s",
+        result = lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s is the certificate of %s, but this node is %s",
                             files->certificate, tls_identity_principal(loaded), principal);
     if (lapse_is_ok(result))
         *fresh = loaded;
@@ -50,7 +50,7 @@ static bool on_files_changed(void *arg, bool again)
     struct lapse_error error;
     bool usable = lapse_is_ok(read_files(certificates, &files, &error));
     if (!usable && !again)
-        log_error("certificates not reloaded; the old ones stay in use, and the files are tried again",
+        log_error("certificates not reloaded; keeping the old certificates and retrying",
                   LOG_STR("error", error.message));
     return usable;
 }

@@ -37,7 +37,7 @@ static void serve_metrics(struct answer *answer)
     answer->status = MHD_HTTP_OK;
     answer->type = EXPOSITION_TYPE;
     if (!lapse_is_ok(metrics_render(&answer->body)))
-        set_text_response(answer, MHD_HTTP_INTERNAL_SERVER_ERROR, "the metrics are longer than their limit");
+        set_text_response(answer, MHD_HTTP_INTERNAL_SERVER_ERROR, "the metrics exceed their size limit");
 }
 
 static void serve_health(struct answer *answer)
@@ -54,11 +54,10 @@ static void serve_readiness(struct answer *answer)
     }
     if (metric_get(METRIC_DISK_HANGS) != 0) {
         set_text_response(answer, MHD_HTTP_SERVICE_UNAVAILABLE,
-                          "not ready: the disk hangs; look at the storage and at the kernel's log (dmesg)");
+                          "not ready: the disk is stalled; check the storage and the kernel log (dmesg)");
         return;
     }
-    (void)snprintf(reason, sizeof reason,
-                   "not ready: no majority of the cluster has answered lately (peers linked: %lld)",
+    (void)snprintf(reason, sizeof reason, "not ready: no quorum has responded recently (connected peers: %lld)",
                    (long long)metric_get(METRIC_PEERS_UP));
     set_text_response(answer, MHD_HTTP_SERVICE_UNAVAILABLE, reason);
 }
@@ -80,10 +79,10 @@ static void route_request(const char *path, const char *method, struct answer *a
         if (strcmp(method, MHD_HTTP_METHOD_GET) == 0 || strcmp(method, MHD_HTTP_METHOD_HEAD) == 0)
             routes[i].serve(answer);
         else
-            set_text_response(answer, MHD_HTTP_METHOD_NOT_ALLOWED, "only GET and HEAD");
+            set_text_response(answer, MHD_HTTP_METHOD_NOT_ALLOWED, "method not allowed: use GET or HEAD");
         return;
     }
-    set_text_response(answer, MHD_HTTP_NOT_FOUND, "there are /metrics, /healthz and /readyz");
+    set_text_response(answer, MHD_HTTP_NOT_FOUND, "not found: the available paths are /metrics, /healthz and /readyz");
 }
 
 /* The responses are not web pages, so the headers forbid a browser to run anything in them. */

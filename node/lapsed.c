@@ -97,7 +97,6 @@ int main(int argc, char **argv)
     struct suggestion nearest = {.typed = argv[1]};
     for (size_t i = 0; i < ARRAY_LEN(commands); i++)
         suggest_offer(&nearest, commands[i].name);
-    (void)lapse_fail(&error, LAPSE_INVALID_ARGUMENT, "there is no command \"%s\"%s", argv[1],
-                     suggest_text(&nearest, hint));
+    (void)lapse_fail(&error, LAPSE_INVALID_ARGUMENT, "unknown command \"%s\"%s", argv[1], suggest_text(&nearest, hint));
     return lapsed_misused(NULL, &error);
 }

@@ -15,72 +15,66 @@ const char lapsed_init_help[] =
     "Usage: lapsed init --cluster NAME --members LIST --operator SPIFFE-ID --node-id N --data-dir DIR [--token T]\n"
     "           [--recovery-key FILE] [--no-policy]\n"
     "\n"
-    "Makes the data directory of one of the first members of a cluster. Run it once on each of them, with the same\n"
-    "arguments but for --node-id (and --data-dir): all of them then make the same cluster, whose id is printed.\n"
+    "Creates the data directory of an initial member of a new cluster, and prints the cluster ID. Run it once on\n"
+    "each initial member. All arguments except --node-id and --data-dir must be identical on all members.\n"
     "\n"
-    "  --cluster NAME        the cluster's name: a-z, 0-9 and '-'\n"
-    "  --members LIST        all first members and their peer ports, as the others reach them: "
-    "1=host:port,2=host:port,...\n"
-    "  --operator SPIFFE-ID  the first operator, who gives roles to others\n"
-    "  --node-id N           which of the members this one is\n"
-    "  --data-dir DIR        made if absent (its parent must be there), mode 0700; must be empty\n"
-    "  --token T             tells clusters apart that have the same name, members and operator\n"
-    "  --recovery-key FILE   recovery.pub of `lapse pki recovery-key`: enforcement points accept a restored cluster "
-    "when\n"
-    "                        the other half has signed that. It can't be given later\n"
-    "  --no-policy           begin without the policy starter: any one approver can then give anything for 30 days\n"
+    "  --cluster NAME        name of the cluster: a-z, 0-9 and '-'\n"
+    "  --members LIST        all initial members and their peer addresses: 1=host:port,2=host:port,...\n"
+    "  --operator SPIFFE-ID  the first operator, who assigns roles to other principals\n"
+    "  --node-id N           ID of this node in --members\n"
+    "  --data-dir DIR        empty directory; created with mode 0700 if missing (its parent must exist)\n"
+    "  --token T             distinguishes clusters that have the same name, members and operator\n"
+    "  --recovery-key FILE   recovery.pub from `lapse pki recovery-key`. Enforcement points accept a restored cluster\n"
+    "                        if the private key has signed the restore. The key cannot be added later\n"
+    "  --no-policy           omit the starter policy; a single approver can then grant any access for up to 30 days\n"
     "\n"
-    "The cluster begins with a narrow policy, which its operator can widen: `lapse policy example --starter` prints "
-    "it.\n"
+    "A new cluster has a restrictive policy, which the operator can extend. `lapse policy example --starter`\n"
+    "prints that policy.\n"
     "\n"
-    "Never to bring back a member whose directory is lost: it would vote again without its memory, and the others\n"
-    "refuse it. Remove it and let a new node join: lapsed join --help.\n"
+    "Never use this command to recreate a member that has lost its data directory. The member would have forgotten\n"
+    "its Raft votes, so the other nodes reject it. Remove the member and add a new node: see lapsed join --help.\n"
     "\n"
-    "Three members go on without any one of them, five without any two. Use --cluster and --members as they will "
-    "stay.\n"
+    "Three members tolerate one failure, and five tolerate two. Use permanent values for --cluster and --members.\n"
     "\n"
     "Example, on the first of three machines:\n"
-    "  lapsed init --cluster prod --operator spiffe://example.org/user/operator --node-id 1 --data-dir /var/lib/lapse "
-    "\\\n"
+    "  lapsed init --cluster prod --operator spiffe://example.org/user/operator --node-id 1 \\\n"
+    "      --data-dir /var/lib/lapse \\\n"
     "      --members 1=lapse1.example.org:7401,2=lapse2.example.org:7401,3=lapse3.example.org:7401\n";
 
 const char lapsed_join_help[] =
     "Usage: lapsed join --cluster ID --node-id N --data-dir DIR\n"
     "\n"
-    "Makes the data directory of a node that will be added to a cluster that runs already. It is empty: the node gets "
-    "its\n"
-    "data from the leader. Its configuration names some members (node.join) so that it can answer them.\n"
+    "Creates an empty data directory for a node that will be added to a running cluster. The node receives its data\n"
+    "from the leader. List existing members in node.join, so that the node accepts their connections.\n"
     "\n"
-    "  --cluster ID    the cluster's id, as `lapse cluster status` prints it\n"
-    "  --node-id N     a number that no node of the cluster has or ever had\n"
-    "  --data-dir DIR  made if absent (its parent must be there), mode 0700; must be empty\n"
+    "  --cluster ID    cluster ID, as shown by `lapse cluster status`\n"
+    "  --node-id N     node ID that the cluster has never used\n"
+    "  --data-dir DIR  empty directory; created with mode 0700 if missing (its parent must exist)\n"
     "\n"
     "Example:\n"
     "  lapsed join --cluster prod-0123456789abcdef --node-id 4 --data-dir /var/lib/lapse\n";
 
-const char lapsed_verify_help[] = "Usage: lapsed verify --data-dir DIR\n"
-                                  "\n"
-                                  "Reads a stopped node's whole data directory, checks every record, and says where "
-                                  "the first fault is. Changes nothing.\n"
-                                  "Exit code 0: no fault; 65: the data is damaged; 74: it can't be read; 78: there is "
-                                  "no node's data, or a node has it open.\n"
-                                  "\n"
-                                  "Example:\n"
-                                  "  lapsed verify --data-dir /var/lib/lapse\n";
+const char lapsed_verify_help[] =
+    "Usage: lapsed verify --data-dir DIR\n"
+    "\n"
+    "Checks every record in the data directory of a stopped node, and reports the first error. Changes nothing.\n"
+    "\n"
+    "Exit codes: 0 no errors, 65 the data is damaged, 74 the data cannot be read, 78 the directory contains no node\n"
+    "data or is in use by a running node.\n"
+    "\n"
+    "Example:\n"
+    "  lapsed verify --data-dir /var/lib/lapse\n";
 
 const char lapsed_confirm_move_help[] =
     "Usage: lapsed confirm-move --data-dir DIR\n"
     "\n"
-    "A node doesn't start with a copy of its data directory: a copy may be old, and lack votes, revocations and "
-    "locks.\n"
-    "This command says that DIR is the newest state: it was copied here while the node was stopped, and the node has "
-    "not\n"
-    "run anywhere else since. Remove the directory that it was copied from, then start the node.\n"
+    "A node refuses to start with a copy of its data directory, because an outdated copy may lack votes, revocations\n"
+    "and locks. This command confirms that DIR is up to date: it was copied while the node was stopped, and the node\n"
+    "has not run since. Afterwards, remove the original directory and start the node.\n"
     "\n"
-    "When DIR is older than that (a backup, a snapshot of the machine):\n"
-    "  - The other nodes are a majority: remove this one (lapse cluster remove-node) and let a new one join "
-    "(lapsed join).\n"
-    "  - There is nothing newer anywhere: lapsed recover --help. What was revoked since then must not come back.\n"
+    "Do not use this command if DIR is outdated, for example if it comes from a backup or a machine snapshot:\n"
+    "  - If the other nodes have a quorum, remove this node (lapse cluster remove-node) and add one (lapsed join).\n"
+    "  - If no newer data exists, see lapsed recover --help. It prevents revoked grants from becoming active again.\n"
     "\n"
     "Example:\n"
     "  lapsed confirm-move --data-dir /var/lib/lapse\n";
@@ -136,7 +130,9 @@ int lapsed_init(int n, char **args)
     if (!lapse_is_ok(read_init_args(n, args, &plan, &node_id, &data_dir, &error)))
         return lapsed_misused("init", &error);
     if (plan.n_members % 2 == 0)
-        fprintf(stderr, "lapsed: warning: %u members survive no more failures than %u; use an odd number\n",
+        fprintf(stderr,
+                "lapsed: warning: a cluster of %u members tolerates no more failures than a cluster of %u; use an odd "
+                "number\n",
                 plan.n_members, plan.n_members - 1);
     (void)umask(077);
     if (!lapse_is_ok(bootstrap_member(&plan, node_id, data_dir, &error)))
@@ -159,9 +155,11 @@ int lapsed_join(int n, char **args)
     (void)umask(077);
     if (!lapse_is_ok(bootstrap_newcomer(cluster, id, data_dir, &error)))
         return error.code == LAPSE_INVALID_ARGUMENT ? lapsed_misused("join", &error) : lapsed_fail(&error);
-    printf("node %" PRIu64 " in %s waits for cluster %s; set node.join, start it, then: lapse cluster add-node %" PRIu64
-           " HOST:PORT\n",
-           id, data_dir, cluster, id);
+    printf(
+        "node %" PRIu64
+        " in %s is ready to join cluster %s. Set node.join, start the node, then run: lapse cluster add-node %" PRIu64
+        " HOST:PORT\n",
+        id, data_dir, cluster, id);
     return EX_OK;
 }
 
@@ -185,8 +183,10 @@ int lapsed_verify(int n, char **args)
         disk->ops->destroy(disk);
     if (!lapse_is_ok(result))
         return lapsed_fail(&error);
-    printf("%s: no fault found%s\n", data_dir,
-           ids.was_copied ? "; but it is a copy, and no node starts with it: see lapsed confirm-move --help" : "");
+    printf("%s: no errors found%s\n", data_dir,
+           ids.was_copied
+               ? "; however, it is a copy, so a node refuses to start with it: see lapsed confirm-move --help"
+               : "");
     return EX_OK;
 }
 
@@ -220,6 +220,6 @@ int lapsed_confirm_move(int n, char **args)
         disk->ops->destroy(disk);
     if (!lapse_is_ok(result))
         return lapsed_fail(&error);
-    printf("%s: the node can start with it\n", data_dir);
+    printf("%s: move confirmed; you can start the node\n", data_dir);
     return EX_OK;
 }

@@ -12,10 +12,10 @@
 const char lapsed_inspect_help[] =
     "Usage: lapsed inspect FILE\n"
     "\n"
-    "Reads a backup (`lapse cluster backup FILE`), checks every byte, restores it into memory, and says what it "
-    "holds.\n"
-    "Needs no cluster and changes nothing; takes as much memory as a node with that state.\n"
-    "Exit code 0: it can be restored; 65: it is damaged, or not a backup; 74, 78: it can't be read.\n"
+    "Verifies a backup from `lapse cluster backup FILE`, loads it into memory, and prints a summary of its contents.\n"
+    "It needs no cluster and changes nothing. It uses as much memory as a node with the same data.\n"
+    "\n"
+    "Exit codes: 0 the backup can be restored, 65 the file is damaged or not a backup, 74 or 78 it cannot be read.\n"
     "\n"
     "Example:\n"
     "  lapsed inspect /var/backups/lapse/lapse.backup\n";
@@ -35,7 +35,7 @@ static void print_members(const struct snapshot_meta *meta)
         return; /* The backup passed verification, so another version wrote this format. */
     for (uint32_t i = 0; i < members.n; i++)
         printf("%-9s%" PRIu64 "=%s%s\n", i == 0 ? "members" : "", members.list[i].id, members.list[i].address,
-               members.list[i].role == REPLICA_VOTER ? "" : " (no vote)");
+               members.list[i].role == REPLICA_VOTER ? "" : " (non-voting)");
 }
 
 static void print_backup(const struct snapshot_meta *meta, const struct store *store)
@@ -66,7 +66,7 @@ int lapsed_inspect(int n, char **args)
     struct snapshot_meta meta = {0};
     struct store *store = NULL;
     if (n != 1 || args[0][0] == '-') {
-        (void)lapse_fail(&error, LAPSE_INVALID_ARGUMENT, "name one file");
+        (void)lapse_fail(&error, LAPSE_INVALID_ARGUMENT, "specify exactly one backup file");
         return lapsed_misused("inspect", &error);
     }
     if (!lapse_is_ok(backup_open(args[0], &meta, &store, &error)))

@@ -19,19 +19,17 @@ const char lapsed_restore_help[] =
     "Usage: lapsed restore --from FILE --node-id N --address HOST:PORT --data-dir DIR [--keep-grants]\n"
     "                      [--operator SPIFFE-ID]\n"
     "\n"
-    "Makes the data directory of the first node of a cluster that is restored from a backup (`lapse cluster backup`).\n"
-    "The other nodes join it afterwards, with `lapsed join`. What happened after the backup is lost: so all grants "
-    "end,\n"
-    "and the cluster serves operators only until one of them has looked and says `lapse cluster open`.\n"
+    "Restores a backup from `lapse cluster backup` into the data directory of the first node of a new cluster. Add\n"
+    "the other nodes afterwards with `lapsed join`. Changes since the backup are lost, so all grants are revoked.\n"
+    "The cluster serves only operators until one of them has reviewed its state and run `lapse cluster open`.\n"
     "\n"
-    "  --from FILE          the backup; `lapsed inspect FILE` says what it holds\n"
-    "  --node-id N          as the node's certificate has it\n"
-    "  --address HOST:PORT  its peer port, as other nodes will reach it\n"
-    "  --data-dir DIR       made if absent (its parent must be there), mode 0700; must be empty\n"
-    "  --keep-grants        grants of the backup stay in force, also those that were revoked since\n"
-    "  --operator ID        until the cluster is open nobody but this principal is served, who becomes an operator: "
-    "for\n"
-    "                       when those of the backup can't log in, or must not any more\n"
+    "  --from FILE          backup file; `lapsed inspect FILE` shows its contents\n"
+    "  --node-id N          node ID, which must match the node's certificate\n"
+    "  --address HOST:PORT  address at which other nodes will reach this node's peer port\n"
+    "  --data-dir DIR       empty directory; created with mode 0700 if missing (its parent must exist)\n"
+    "  --keep-grants        keep the backup's grants active, including any that were revoked after the backup\n"
+    "  --operator ID        make this principal an operator, and serve no other principal until the cluster is open.\n"
+    "                       Use it if the operators in the backup cannot log in or are no longer trusted\n"
     "\n"
     "Example:\n"
     "  lapsed restore --from lapse.backup --node-id 1 --address lapse1.example.org:7401 --data-dir /var/lib/lapse\n";
@@ -40,19 +38,17 @@ const char lapsed_recover_help[] =
     "Usage: lapsed recover --data-dir DIR [--yes] [--address HOST:PORT] [--keep-grants]\n"
     "                      [--operator SPIFFE-ID]\n"
     "\n"
-    "When most nodes of a cluster are lost for good: makes a cluster of the one whose directory this is. Stop it "
-    "first,\n"
-    "and see to it that the others never start again. Take the node that has the most: without --yes it says what "
-    "is\n"
-    "there and changes nothing. What the lost nodes had acknowledged without this one may be missing: so all grants "
-    "end,\n"
-    "and the cluster serves operators only until one of them has looked and says `lapse cluster open`.\n"
+    "Creates a single-node cluster from a surviving node after most nodes have been lost permanently. Stop the node\n"
+    "first, and ensure that the other nodes never start again. Choose the survivor with the most recent data: without\n"
+    "--yes, the command only prints the node's log position. Writes that only the lost nodes acknowledged may be\n"
+    "missing, so all grants are revoked. The cluster serves only operators until one of them has reviewed its state\n"
+    "and run `lapse cluster open`.\n"
     "\n"
-    "  --data-dir DIR       the node's data directory\n"
+    "  --data-dir DIR       data directory of the surviving node\n"
     "  --yes                recover the cluster; without it, nothing is changed\n"
-    "  --address HOST:PORT  the node's peer port, if others will reach it elsewhere than before\n"
-    "  --keep-grants        grants stay in force, also those whose revocation is missing here\n"
-    "  --operator ID        until the cluster is open nobody but this principal is served, who becomes an operator\n"
+    "  --address HOST:PORT  new address of the node's peer port, if it has changed\n"
+    "  --keep-grants        keep grants active, including any whose revocation this node did not receive\n"
+    "  --operator ID        make this principal an operator, and serve no other principal until the cluster is open\n"
     "\n"
     "Example:\n"
     "  lapsed recover --data-dir /var/lib/lapse\n";
@@ -70,8 +66,10 @@ static lapse_result check_address(const char *address, struct lapse_error *error
     if (!lapse_is_ok(host_port_parse(address, &parsed, &inner)))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--address: %s", inner.message);
     if (parsed.port == 0 || host_is_wildcard(parsed.host))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "--address: other nodes can't connect to %s; give the peer port as they reach it", address);
+        return lapse_fail(
+            error, LAPSE_INVALID_ARGUMENT,
+            "--address: other nodes cannot connect to %s; specify the address at which they reach the peer port",
+            address);
     return lapse_ok();
 }
 
@@ -92,7 +90,7 @@ static void print_base(const struct epoch_base *base)
     printf("position  term %" PRIu64 ", entry %" PRIu64 "\n",
            base->state.n_entries > 0 ? base->state.entries[base->state.n_entries - 1].term : base->state.snapshot.term,
            base->state.first_index + base->state.n_entries - 1);
-    printf("grants    %" PRIu64 " in force or asked for\n", counts.live);
+    printf("grants    %" PRIu64 " active or pending\n", counts.live);
 }
 
 /* Starts the audit after the backup's revision. Earlier records exist only in exports and archives from other nodes. */
@@ -127,16 +125,15 @@ static lapse_result begin_epoch(struct disk *disk, struct epoch_base *base, cons
         result = epoch_begin(base, &epoch, cluster, error);
     if (!lapse_is_ok(result))
         return result;
-    printf("\nThis is cluster %s now, with node %" PRIu64 " alone. %s\n"
-           "1. See to it that no node of the cluster before starts again.\n"
-           "2. Start this one. It serves operators only: look at policies, roles and locks, and lock whom you have "
-           "locked\n"
-           "   since %s.\n"
+    printf("\nThis is now cluster %s, with node %" PRIu64 " as its only member. %s\n"
+           "1. Ensure that no node of the previous cluster starts again.\n"
+           "2. Start this node. It serves only operators. Review the policies, roles and locks, and recreate any\n"
+           "   locks that were added since %s.\n"
            "3. lapse cluster open --old-nodes-stopped --recovery-key FILE\n"
-           "4. Add others: lapsed join --cluster %s ...\n",
+           "4. Add more nodes: lapsed join --cluster %s ...\n",
            cluster, base->state.identity.node_id,
-           plan->keep_grants ? "Grants stay in force." : "All grants end when it starts.",
-           plan->from != NULL ? "the backup" : "the last revision above", cluster);
+           plan->keep_grants ? "Existing grants remain active." : "All grants are revoked when the node starts.",
+           plan->from != NULL ? "the backup" : "the revision shown above", cluster);
     return result;
 }
 
@@ -152,11 +149,10 @@ static lapse_result run_plan(const struct plan *plan, struct lapse_error *error)
         if (plan->begin)
             result = begin_epoch(disk, &base, plan, error);
         else
-            printf(
-                "\nNothing was changed. What only the lost nodes have would be gone for good. Look at the other nodes "
-                "that are left,\ntoo, and take the one with the highest position: of the highest term, and in that "
-                "term the highest entry.\nThere, add --yes. All grants end then, unless you add --keep-grants, "
-                "too.\n");
+            printf("\nNothing was changed. Recovery permanently discards data that only the lost nodes have.\n"
+                   "Run this command on every surviving node, and choose the node with the highest position:\n"
+                   "compare the term first, then the entry. On that node, run the command again with --yes.\n"
+                   "All grants are then revoked, unless you also pass --keep-grants.\n");
     }
     epoch_base_close(&base);
     if (disk != NULL)
@@ -200,7 +196,7 @@ static lapse_result open_backup(const char *path, struct disk **disk, const char
     const char *slash = strrchr(path, '/');
     *name = slash == NULL ? path : slash + 1;
     if (strlen(path) >= sizeof folder || (*name)[0] == '\0')
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--from: give the path of a backup's file");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--from: specify the path of a backup file");
     if (slash != NULL)
         (void)snprintf(folder, sizeof folder, "%.*s", (int)(*name - path), path);
     return disk_posix_open_readonly(folder, disk, error);

@@ -10,37 +10,36 @@
 #include "base/check.h"
 
 const char lapsed_run_help[] =
-    "Usage: lapsed [--config FILE] [--SETTING VALUE]...    run a node\n"
-    "       lapsed init | join | verify | confirm-move ...  make, check or move a data directory (lapsed COMMAND "
-    "--help)\n"
-    "       lapsed inspect FILE                            check a backup\n"
-    "       lapsed restore ... | recover ...               go on with one node, from a backup or a survivor\n"
-    "       lapsed --dev [--dir DIR]                       a cluster of one node to try things with, everything "
-    "generated\n"
+    "Usage: lapsed [--config FILE] [--SETTING VALUE]...     run a node\n"
+    "       lapsed init | join | verify | confirm-move ...  manage a data directory (see lapsed COMMAND --help)\n"
+    "       lapsed inspect FILE                             verify a backup\n"
+    "       lapsed restore ... | recover ...                rebuild a cluster from a backup or a surviving node\n"
+    "       lapsed --dev [--dir DIR]                        run a single-node development cluster\n"
     "\n"
     "lapsed is a node of Lapse, the replicated store of just-in-time grants.\n"
     "\n"
     "  --config FILE   read settings from FILE, see lapsed.conf(5)\n"
-    "  --check-config  say whether the settings are right, and end\n"
-    "  --print-config  print the effective settings as a configuration file, and end\n"
-    "  --dev           make certificates, a data directory and roles, and run; for development only\n"
-    "  --dir DIR       with --dev: where to; kept, and used again the next time (default: a fresh directory)\n"
-    "  --no-policy     with --dev: a new cluster begins without the policy starter (lapsed init --help)\n"
-    "  --version       print the version, and end\n"
-    "  --help          print this, and end\n"
+    "  --check-config  validate the settings and exit\n"
+    "  --print-config  print the effective settings as a configuration file and exit\n"
+    "  --dev           generate certificates, a data directory and roles, then run; for development only\n"
+    "  --dir DIR       with --dev: store the files in DIR and reuse them on the next start (default: a new directory)\n"
+    "  --no-policy     with --dev: create the cluster without the starter policy (see lapsed init --help)\n"
+    "  --version       print the version and exit\n"
+    "  --help          print this help and exit\n"
     "\n"
     "Examples:\n"
     "  lapsed --dev\n"
     "  lapsed --config /etc/lapse/lapsed.conf --check-config\n"
     "  lapsed --config /etc/lapse/lapsed.conf --log-level debug\n"
     "\n"
-    "SIGTERM and SIGINT stop the node, SIGHUP reads the configuration and certificates anew.\n"
-    "Exit codes: 0 stopped as asked, 64 wrong use, 65 damaged data, 70 a fault of lapsed, 73 a directory is not "
-    "empty,\n"
-    "74 disk or network, 75 an expired certificate, 77 not permitted, 78 wrong configuration, or removed from the "
-    "cluster, or too old for it.\n"
+    "SIGTERM and SIGINT stop the node. SIGHUP reloads the configuration and the certificates.\n"
     "\n"
-    "Settings: the file's name (flag, environment variable); flags win over variables, and those over the file.\n"
+    "Exit codes: 0 clean shutdown, 64 usage error, 65 damaged data, 70 internal error, 73 directory not empty,\n"
+    "74 disk or network error, 75 expired certificate, 77 permission denied, 78 invalid configuration (or the node\n"
+    "was removed from the cluster, or its version is too old).\n"
+    "\n"
+    "Each setting is listed with its key in the file, its flag and its environment variable. Flags override\n"
+    "environment variables, which override the file.\n"
     "\n";
 
 static const struct cli_flag run_flags[] = {{"config", "FILE", CLI_FILE},
@@ -57,12 +56,14 @@ static lapse_result check_combination(const struct cli_flags *flags, struct laps
 {
     const bool is_dev = cli_flags_given(flags, "dev");
     if (cli_flags_given(flags, "dir") && !is_dev)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--dir goes with --dev; the daemon's own flag is --data-dir");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "--dir requires --dev; to set the data directory of a regular node, use --data-dir");
     if (cli_flags_given(flags, "no-policy") && !is_dev)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--no-policy goes with --dev, or with lapsed init");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--no-policy is valid only with --dev or lapsed init");
     if (is_dev && (cli_flags_given(flags, "config") || cli_flags_given(flags, "check-config") ||
                    cli_flags_given(flags, "print-config")))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--dev makes its own configuration; leave out --config");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "--dev generates its own configuration; omit --config, --check-config and --print-config");
     return lapse_ok();
 }
 
@@ -117,9 +118,10 @@ static int run_configured(struct cli_flags *flags)
     if (cli_flags_given(flags, "check-config")) {
         if (!lapse_is_ok(lapsed_check(&config, &error)))
             return lapsed_fail(&error);
-        puts("the configuration is right");
+        puts("the configuration is valid");
         if (has_no_node(config.data_dir))
-            printf("%s is still empty: run lapsed init for a new cluster, or lapsed join, before the node starts\n",
+            printf("%s is still empty: run lapsed init (new cluster) or lapsed join (existing cluster) before starting "
+                   "the node\n",
                    config.data_dir);
         return EX_OK;
     }

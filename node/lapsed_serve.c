@@ -41,10 +41,10 @@ static void raise_descriptors(struct config *config)
     rlim_t left = limit.rlim_cur > 2 * spare ? limit.rlim_cur - spare : limit.rlim_cur / 2;
     if (left < config->connections_max)
         config->connections_max = left > 0 ? (uint32_t)left : 1;
-    log_warn(
-        "fewer file descriptors than limits.connections-max needs, so fewer connections are taken: raise LimitNOFILE",
-        LOG_U64("descriptors", limit.rlim_cur), LOG_U64("needed", wanted),
-        LOG_U64("connections", config->connections_max));
+    log_warn("fewer file descriptors are available than limits.connections-max requires, so the connection limit was "
+             "reduced: raise LimitNOFILE",
+             LOG_U64("descriptors", limit.rlim_cur), LOG_U64("needed", wanted),
+             LOG_U64("connections", config->connections_max));
 }
 
 /* Waits until the node stops. An error of `serving` takes precedence over any resulting error of the node. */
@@ -61,7 +61,7 @@ static lapse_result serve_until_stopped(const struct lapsed_service *service, st
              LOG_U64("peer_port", ports.peer), LOG_U64("http_port", ports.http), LOG_U64("login_port", ports.login),
              LOG_U64("scim_port", ports.scim));
     if (service->config->http.host[0] != '\0' && !host_is_loopback(service->config->http.host))
-        log_warn("metrics and health are served in clear text beyond this machine",
+        log_warn("metrics and health checks are served without encryption on a non-loopback address",
                  LOG_STR("host", service->config->http.host));
     (void)snprintf(status, sizeof status, "serving clients on port %u", (unsigned)ports.client);
     notify_status("%s", status);
@@ -102,7 +102,8 @@ static int report_end(lapse_result result, const struct lapse_error *error)
     if (lapse_is_ok(result))
         log_info("stopped");
     else
-        log_error("lapsed ends", LOG_STR("code", lapse_code_name(error->code)), LOG_STR("cause", error->message));
+        log_error("exiting with an error", LOG_STR("code", lapse_code_name(error->code)),
+                  LOG_STR("cause", error->message));
     return lapsed_exit_code(result.code);
 }
 
@@ -124,7 +125,7 @@ int lapsed_serve(const struct lapsed_service *service)
     const struct rlimit none = {0, 0};
     (void)umask(077);
     if (!service->core_dumps && setrlimit(RLIMIT_CORE, &none) != 0)
-        log_warn("core dumps can't be switched off");
+        log_warn("cannot disable core dumps");
     raise_descriptors(&config);
     log_info("starting", LOG_STR("version", LAPSE_VERSION), LOG_STR("data_dir", service->config->data_dir));
     if (!lapse_is_ok(resolver_use_directory(config.data_dir, log_dns_cache_error, &error)))

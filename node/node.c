@@ -95,7 +95,7 @@ static void close_core(void *arg)
 {
     struct node *node = arg;
     if (core_disk_hangs(node->core))
-        forced_exit("the disk hangs");
+        forced_exit("the disk is stalled");
     core_close(node->core, on_core_closed, node);
 }
 
@@ -225,7 +225,7 @@ static void apply_config(struct node *node, const struct config *fresh)
     log_info("configuration reloaded",
              LOG_SLICE("changed", changed.len > 0 ? slice_of(changed.data, changed.len) : slice_str("nothing")));
     if (held.len > 0)
-        log_warn("these settings have changed, too, but stay as they were until this node is restarted",
+        log_warn("these changed settings take effect only after this node is restarted",
                  LOG_SLICE("settings", slice_of(held.data, held.len)));
     buf_free(&changed);
     buf_free(&held);

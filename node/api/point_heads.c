@@ -38,8 +38,9 @@ lapse_result point_parse_head(struct point_stream *stream, const lapse_v1_Signed
     if (!copy_exact(head->hash.bytes, head->hash.size, claim->hash, sizeof claim->hash) ||
         !copy_exact(head->public_key.bytes, head->public_key.size, claim->public_key, sizeof claim->public_key) ||
         !copy_exact(head->signature.bytes, head->signature.size, claim->signature, sizeof claim->signature))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "head: give back what was sent: a hash of 32 bytes, a key of 32, a signature of 64");
+        return lapse_fail(
+            error, LAPSE_INVALID_ARGUMENT,
+            "invalid head: send it back as received, with a 32-byte hash, a 32-byte key and a 64-byte signature");
     stream->claims = true;
     return lapse_ok();
 }
@@ -56,7 +57,8 @@ lapse_result point_parse_known(struct point_stream *stream, const lapse_v1_Regis
     stream->known_by_hash = known->hash.size > 0;
     if (stream->known_by_hash &&
         !copy_exact(known->hash.bytes, known->hash.size, stream->known.head.hash, sizeof stream->known.head.hash))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "known: give back what was sent: a hash of 32 bytes");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "invalid field \"known\": send it back as received, with a 32-byte hash");
     return lapse_ok();
 }
 
@@ -77,14 +79,14 @@ static void refuse_history(struct point_stream *stream, const char *what)
 {
     struct lapse_error error;
     const struct core_call *asked = stream->subscription.asked;
-    (void)lapse_fail(
-        &error, LAPSE_DATA_LOSS,
-        "the cluster was put back to an earlier state: this point has seen revision %" PRIu64
-        ", and %s (it is at %" PRIu64 "). What was revoked since may be in force. Bring the newer state back, or "
-        "restore a backup with `lapsed restore` and sign that, or start the point with --accept-new-history",
-        stream->known.revision, what, asked->revision);
+    (void)lapse_fail(&error, LAPSE_DATA_LOSS,
+                     "the cluster was rolled back: this enforcement point has seen revision %" PRIu64
+                     ", but %s (it is at %" PRIu64
+                     "). Revoked grants may be active again. Recover the newer data, or run `lapsed restore` and sign "
+                     "the restore, or start the point with --accept-new-history",
+                     stream->known.revision, what, asked->revision);
     metric_add(METRIC_POINT_INVALID_CURSORS, 1);
-    point_complain(stream, "an enforcement point has seen history that this cluster doesn't have", error.message);
+    point_complain(stream, "an enforcement point has seen history that this cluster does not have", error.message);
     subscription_end(&stream->subscription, error.code, error.message);
 }
 
@@ -95,12 +97,12 @@ bool point_history_goes_on(struct point_stream *stream)
     const struct core_call *asked = stream->subscription.asked;
     if (known->epoch > asked->epoch)
         subscription_end(&stream->subscription, LAPSE_UNAVAILABLE,
-                         "this node's cluster has ended with a restore, after which this point has seen a later epoch: "
-                         "connect to the nodes that serve now, and stop this one");
+                         "this node belongs to a cluster that was replaced by a restore, and this enforcement point "
+                         "has seen a later epoch. Connect to the restored cluster, and stop this node");
     else if (known->epoch == asked->epoch && known->revision > asked->revision)
-        refuse_history(stream, "the cluster doesn't have it");
+        refuse_history(stream, "the cluster does not have it");
     else if (is_contradicted(stream))
-        refuse_history(stream, "the cluster has another one in its place");
+        refuse_history(stream, "the cluster's record of it differs");
     else
         return true;
     return false;
@@ -112,15 +114,16 @@ static void handle_verdict(struct point_stream *stream)
     if (stream->subscription.stage == SUBSCRIPTION_ENDED || job->error.code != LAPSE_OK)
         return;
     if (job->verdict == AUDIT_ROLLBACK) {
-        point_complain(stream, "an enforcement point has kept a head that this cluster has lost",
-                       "see the audit's line");
-        subscription_end(
-            &stream->subscription, LAPSE_DATA_LOSS,
-            "this cluster doesn't have any more what this point has seen of it: it was put back to an earlier state, "
-            "or "
-            "its history was changed. An operator has to look into it before the point starts with a new history");
+        point_complain(stream,
+                       "an enforcement point has a signed audit head that is missing from this cluster's history",
+                       "see the audit error in this log");
+        subscription_end(&stream->subscription, LAPSE_DATA_LOSS,
+                         "this cluster no longer has the history that this enforcement point has seen: the cluster was "
+                         "rolled back, or its history was modified. An operator must investigate before the point is "
+                         "started with --accept-new-history");
     } else if (job->verdict == AUDIT_FORGED) {
-        subscription_end(&stream->subscription, LAPSE_INVALID_ARGUMENT, "head: its signature is not that of its key");
+        subscription_end(&stream->subscription, LAPSE_INVALID_ARGUMENT,
+                         "invalid head: the signature does not match its key");
     }
 }
 

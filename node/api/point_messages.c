@@ -31,7 +31,7 @@ static lapse_result random_id_of(const char *field, const void *bytes, size_t si
                                  struct lapse_error *error)
 {
     if (size != sizeof id->bytes)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s: 16 random bytes", field);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "invalid %s: expected 16 random bytes", field);
     memcpy(id->bytes, bytes, sizeof id->bytes);
     return lapse_ok();
 }
@@ -55,8 +55,8 @@ static lapse_result choose_lease(struct point_stream *stream, uint32_t wanted_ms
     uint32_t max_ms = stream->subscription.edge->config->lease_ms_max;
     if (grace_ms > max_ms - LIMIT_LEASE_MS_MIN)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "grace_ms %u: revocations would wait longer for this point than limits.lease-ms-max of the "
-                          "nodes allows, which is %u ms with its lease",
+                          "grace_ms %u is too long: the grace period plus the lease must not exceed "
+                          "limits.lease-ms-max of the nodes (%u ms)",
                           grace_ms, max_ms);
     stream->lease_ms = wanted_ms == 0 ? LIMIT_LEASE_MS_DEFAULT : wanted_ms;
     if (stream->lease_ms > max_ms - grace_ms)
@@ -151,7 +151,7 @@ bool point_tell(struct point_stream *stream, const struct core_point_tell *tell)
         subscription_scheduler_told(&stream->subscription.edge->scheduler);
     else
         subscription_end(&stream->subscription, LAPSE_RESOURCE_EXHAUSTED,
-                         "this node has too much to do: connect to another one");
+                         "this node is overloaded: connect to another node");
     return said;
 }
 
@@ -162,8 +162,8 @@ static lapse_result check_revision(const struct point_stream *stream, uint64_t r
         return lapse_ok();
     metric_add(METRIC_POINT_INVALID_ACKS, 1);
     return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                      "revision %" PRIu64 " was not sent on this stream, which stands at %" PRIu64
-                      ": acknowledge only what has arrived",
+                      "cannot acknowledge revision %" PRIu64
+                      ": it was not sent on this stream, whose latest revision is %" PRIu64,
                       revision, stream->subscription.told);
 }
 
@@ -184,8 +184,10 @@ static lapse_result handle_ping(struct point_stream *stream, const lapse_v1_Subs
 {
     const lapse_v1_Ping *ping = &message->kind.ping;
     if (!h2_budget_take(&stream->pings, clock_boot_ms()))
-        return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
-                          "more than %u pings in a second: a few in a lease are enough", LIMIT_POINT_PINGS_PER_SECOND);
+        return lapse_fail(
+            error, LAPSE_RESOURCE_EXHAUSTED,
+            "rate limit exceeded: more than %u pings per second. A few pings per lease period are sufficient",
+            LIMIT_POINT_PINGS_PER_SECOND);
     lapse_result result = check_revision(stream, ping->confirmed, error);
     if (!lapse_is_ok(result) || !stream->served)
         return result;
@@ -207,7 +209,9 @@ static lapse_result handle_ack(struct point_stream *stream, const lapse_v1_Subsc
     const lapse_v1_Ack *ack = &message->kind.ack;
     lapse_result result = check_revision(stream, ack->received, error);
     if (lapse_is_ok(result) && ack->enforced > ack->received)
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "enforced %" PRIu64 " is above received %" PRIu64,
+        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                            "invalid acknowledgement: enforced revision %" PRIu64
+                            " is greater than received revision %" PRIu64,
                             ack->enforced, ack->received);
     if (lapse_is_ok(result))
         (void)forward_ack(stream, ack->received, ack->enforced);
@@ -321,7 +325,8 @@ static lapse_result handle_use(struct point_stream *stream, const lapse_v1_Subsc
 {
     const lapse_v1_UseReport *use = &message->kind.use;
     if (use->request_id[0] == '\0')
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "use: request_id is missing; the answer is known by it");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "use: request_id is missing; it is required to match the response to the request");
     struct command command = {.type = COMMAND_USE,
                               .key = parse_request_key(stream->subscription.asked->principal, use->request_id),
                               .principal = slice_str(stream->subscription.asked->principal),
@@ -350,7 +355,7 @@ static lapse_result handle_use_batch(struct point_stream *stream, struct slice b
     if (lapse_is_ok(result))
         result = use_batch_decode(command.record_use.batch, &batch, error);
     if (lapse_is_ok(result) && stream->has_batch)
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "use_batch: wait for the answer to the one before");
+        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "use_batch: wait for the response to the previous batch");
     if (!lapse_is_ok(result))
         return result;
     (void)snprintf(what, sizeof what, USE_BATCH_ID, (unsigned long long)batch.sequence);
@@ -422,7 +427,8 @@ static lapse_result handle_registration(struct point_stream *stream, const lapse
                                         struct lapse_error *error)
 {
     (void)stream, (void)message;
-    return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a stream has one registration: open another stream");
+    return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                      "this stream is already registered: open a new stream to register again");
 }
 
 static const struct {
@@ -454,7 +460,7 @@ void point_handle(struct point_stream *stream, struct slice bytes)
         return;
     stream->heard_ms = clock_boot_ms();
     if (!h2_budget_take(&stream->messages, stream->heard_ms))
-        result = lapse_fail(&error, LAPSE_RESOURCE_EXHAUSTED, "more than %u messages in a second: send fewer",
+        result = lapse_fail(&error, LAPSE_RESOURCE_EXHAUSTED, "rate limit exceeded: more than %u messages per second",
                             LIMIT_POINT_MESSAGES_PER_SECOND);
     if (lapse_is_ok(result))
         result = proto_decode(lapse_v1_SubscribeRequest_fields, bytes, &message, &error);
@@ -462,14 +468,15 @@ void point_handle(struct point_stream *stream, struct slice bytes)
         kind = message.which_kind;
     if (lapse_is_ok(result) &&
         (kind >= ARRAY_LEN(handlers) || (handlers[kind].handle == NULL && handlers[kind].handle_encoded == NULL)))
-        result = lapse_fail(&error, LAPSE_INVALID_ARGUMENT, "a message of no kind that this node knows");
+        result = lapse_fail(&error, LAPSE_INVALID_ARGUMENT, "unknown message type");
     else if (lapse_is_ok(result) && !stream->served && !handlers[kind].any_time)
-        result = lapse_fail(&error, LAPSE_INVALID_ARGUMENT, "wait for `registered` before anything else is said");
+        result = lapse_fail(&error, LAPSE_INVALID_ARGUMENT,
+                            "wait for the `registered` response before sending other messages");
     if (lapse_is_ok(result))
         result = handlers[kind].handle == NULL ? handlers[kind].handle_encoded(stream, bytes, &error)
                                                : handlers[kind].handle(stream, &message, &error);
     if (lapse_is_ok(result))
         return;
-    point_complain(stream, "an enforcement point's stream was ended", error.message);
+    point_complain(stream, "closed the stream of an enforcement point", error.message);
     subscription_end(&stream->subscription, error.code, error.message);
 }

@@ -102,7 +102,7 @@ static void complete_write(struct point_stream *stream, struct point_write *writ
 {
     if (write->kind == POINT_WRITE_SESSION && outcome->code != LAPSE_OK) {
         metric_add(METRIC_POINT_REPORTS_REFUSED, 1);
-        point_complain(stream, "a session was not recorded", outcome->message);
+        point_complain(stream, "cannot record a session that an enforcement point reported", outcome->message);
     }
     if (write->request_id[0] != '\0') {
         write->outcome = *outcome;
@@ -184,7 +184,7 @@ static void submit_write(struct point_stream *stream, struct point_write *write)
         return;
     }
     core_call_free(call);
-    (void)lapse_fail(&write->outcome, LAPSE_RESOURCE_EXHAUSTED, "this node has too much to do: try again");
+    (void)lapse_fail(&write->outcome, LAPSE_RESOURCE_EXHAUSTED, "this node is overloaded: retry later");
     const struct lapse_error outcome = write->outcome;
     complete_write(stream, write, &outcome, 0);
 }
@@ -269,7 +269,7 @@ void point_write_begin(struct point_stream *stream, struct point_write *write)
     if (!charge_write(stream, write)) {
         point_write_free(write);
         subscription_end(&stream->subscription, LAPSE_RESOURCE_EXHAUSTED,
-                         "too many sessions and uses are reported at once: connect again, and report fewer at a time");
+                         "too many sessions and uses were reported at once: reconnect, and report fewer at a time");
         return;
     }
     if (write->is_urgent && write->outcome.code == LAPSE_OK) {

@@ -83,7 +83,7 @@ static void submit_to_core(struct audit_call *call)
     asked->error.code = LAPSE_OK;
     call->at_core = core_ask(call->edge->core, asked);
     if (!call->at_core)
-        finish_call(call, LAPSE_RESOURCE_EXHAUSTED, "this node has too much to do: ask again, or ask another one");
+        finish_call(call, LAPSE_RESOURCE_EXHAUSTED, "this node is overloaded: retry later, or use another node");
 }
 
 static void submit_to_audit(struct audit_call *call)
@@ -95,7 +95,7 @@ static void submit_to_audit(struct audit_call *call)
     call->at_audit = audit_ask(core_audit(call->edge->core), job);
     if (!call->at_audit)
         finish_call(call, LAPSE_RESOURCE_EXHAUSTED,
-                    "this node's audit database has too much to do: ask again, or ask another node");
+                    "this node's audit database is overloaded: retry later, or use another node");
 }
 
 static void request_next_piece(struct audit_call *call)
@@ -125,7 +125,7 @@ static void reply_query(struct audit_call *call)
         edge_log_call(asked, &call->job.error);
         grpc_call_reply(call->grpc, buf_slice(&out));
     } else {
-        finish_call(call, LAPSE_RESOURCE_EXHAUSTED, "the answer is too large: ask for smaller pages");
+        finish_call(call, LAPSE_RESOURCE_EXHAUSTED, "the response is too large: request a smaller page size");
     }
     call->ended = true;
     buf_free(&out);
@@ -225,9 +225,8 @@ static void on_core_mail(struct mail *mail)
     if (asked->error.code != LAPSE_OK) {
         finish_call(call, asked->error.code, asked->error.message);
     } else if (!may_read(call)) {
-        static const char message[] =
-            "only operators and auditors may read the records of everybody; of your own grants `lapse evidence` and "
-            "`lapse audit query` tell you";
+        static const char message[] = "only operators and auditors may read all audit records. For your own grants, "
+                                      "use `lapse evidence` or `lapse audit query`";
         core_refusals_at_edge(call->asked, message);
         finish_call(call, LAPSE_PERMISSION_DENIED, message);
     } else if (call->grpc != NULL && !call->ended && !call->opened) {
@@ -252,7 +251,7 @@ static lapse_result parse_types(const lapse_v1_AuditFilter *message, struct even
 {
     for (pb_size_t i = 0; i < message->types_count; i++) {
         if (message->types[i] == 0 || message->types[i] > STORE_EVENT_LAST)
-            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "filter.types: %" PRIu32 " is not a type of event",
+            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "filter.types: %" PRIu32 " is not a valid event type",
                               message->types[i]);
         event_types_add(types, message->types[i]);
     }
@@ -310,7 +309,7 @@ static lapse_result parse_tail(struct audit_call *call, struct slice bytes, stru
         result = parse_audit_filter(call, &message->filter, error);
     if (lapse_is_ok(result) && (message->from_revision > INT64_MAX || message->to_revision > INT64_MAX ||
                                 (message->to_revision != 0 && message->to_revision < message->from_revision)))
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "to_revision must not be below from_revision");
+        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "to_revision must not be less than from_revision");
     call->from_now = message->from_revision == 0;
     call->job.cursor = message->from_revision;
     call->job.last = message->to_revision;

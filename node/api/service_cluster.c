@@ -47,7 +47,7 @@ static lapse_result prepare_set_roles(const struct unary_request *request, struc
     struct command command = {.type = COMMAND_SET_ROLES};
     lapse_result result = proto_decode(lapse_v1_SetRolesRequest_fields, request->bytes, &message, error);
     if (lapse_is_ok(result) && !message.has_binding)
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "binding is missing: say whose roles to set");
+        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "binding is missing: specify the principal and its roles");
     if (lapse_is_ok(result))
         result = proto_roles_borrow(&message.binding, &command.set_roles.roles, error);
     if (lapse_is_ok(result))
@@ -70,8 +70,8 @@ static lapse_result prepare_set_domain(const struct unary_request *request, stru
     if (!message.is_local &&
         slice_equal(principal_trust_domain(slice_str(request->certified)), slice_str(message.domain)))
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                          "your own certificate is of this domain, so you would lock yourself out; ask an operator "
-                          "whose certificate is of another one");
+                          "your own certificate belongs to this trust domain, so you would lock yourself out. Ask an "
+                          "operator with a certificate from another trust domain to make this change");
     struct command command = {.type = COMMAND_SET_LOCAL_DOMAIN,
                               .set_local_domain = {.domain = slice_str(message.domain), .add = message.is_local}};
     return parse_command(call, &command, message.request_id, NULL, error);
@@ -120,7 +120,7 @@ static lapse_result prepare_set_time(const struct unary_request *request, struct
     lapse_v1_SetTimeRequest message;
     lapse_result result = proto_decode(lapse_v1_SetTimeRequest_fields, request->bytes, &message, error);
     if (lapse_is_ok(result) && message.keep_grants && message.revoke_grants)
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "keep_grants and revoke_grants: say one of the two");
+        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "keep_grants and revoke_grants are mutually exclusive");
     if (!lapse_is_ok(result))
         return result;
     struct command command = {.type = COMMAND_SET_TIME,
@@ -191,8 +191,8 @@ static lapse_result prepare_add_node(const struct unary_request *request, struct
     struct host_port address;
     lapse_result result = proto_decode(lapse_v1_AddNodeRequest_fields, request->bytes, &message, error);
     if (lapse_is_ok(result) && (message.node_id == 0 || message.node_id > INT64_MAX))
-        result =
-            lapse_fail(error, LAPSE_INVALID_ARGUMENT, "node_id: a number from 1 that no node of this cluster has had");
+        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                            "invalid node_id: it must be a positive number that this cluster has never used");
     if (lapse_is_ok(result))
         result = host_port_parse(message.address, &address, error);
     if (!lapse_is_ok(result))
@@ -231,7 +231,8 @@ static lapse_result prepare_confirm_backup(const struct unary_request *request, 
     lapse_v1_ConfirmBackupRequest message;
     lapse_result result = proto_decode(lapse_v1_ConfirmBackupRequest_fields, request->bytes, &message, error);
     if (lapse_is_ok(result) && message.time_ms <= 0)
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "time_ms: that of the backup's last BackupChunk");
+        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                            "invalid time_ms: use the value from the last BackupChunk of the backup");
     if (lapse_is_ok(result))
         call->kept_ms = message.time_ms;
     return result;

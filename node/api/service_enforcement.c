@@ -171,7 +171,7 @@ static void start_serving(struct point_stream *stream)
     const char *resync = subscription_resume(subscription);
     /* The instance was deregistered and has registered again. No lease has covered its cached state since then. */
     if (resync == NULL && subscription->revision < stream->registered_revision)
-        resync = "your revision is older than your registration";
+        resync = "the requested revision is older than this registration";
     /* The point may acknowledge its current revision again, because another node may not have reported it to the
      * leader. */
     subscription->told = epoch == subscription->epoch ? subscription->revision : 0;
@@ -263,20 +263,23 @@ _Static_assert((int)LEASE_END_EXPIRED == (int)lapse_v1_PointEnded_Cause_LEASE_EX
                    (int)LEASE_END_FENCED == (int)lapse_v1_PointEnded_Cause_FENCED &&
                    (int)LEASE_END_LOCKED == (int)lapse_v1_PointEnded_Cause_LOCKED &&
                    (int)LEASE_END_UNKNOWN == (int)lapse_v1_PointEnded_Cause_UNKNOWN,
-               "a cause goes out as it is");
+               "the enum values match those of the protocol");
 
 static const struct {
     enum lapse_code code;
     const char *message;
 } endings[] = {
-    [LEASE_END_EXPIRED] = {LAPSE_ABORTED, "this instance was waited out: it had not confirmed a revocation in time; "
-                                          "register as a new instance"},
-    [LEASE_END_FENCED] = {LAPSE_FAILED_PRECONDITION,
-                          "a newer instance has registered under this id: if both are meant to run, give them two ids"},
-    [LEASE_END_UNKNOWN] = {LAPSE_ABORTED, "this instance is not registered any more, or not with these terms: "
-                                          "register as a new instance"},
-    [LEASE_END_LOCKED] = {LAPSE_FAILED_PRECONDITION, "an operator has locked this point: see `lapse locks`"},
-    [LEASE_END_REPLACED] = {LAPSE_ABORTED, "a newer stream of this instance has taken over"},
+    [LEASE_END_EXPIRED] =
+        {LAPSE_ABORTED,
+         "the lease of this instance expired before it confirmed a revocation; register as a new instance"},
+    [LEASE_END_FENCED] =
+        {LAPSE_FAILED_PRECONDITION,
+         "a newer instance has registered with this point ID: to run both, give each its own point.id"},
+    [LEASE_END_UNKNOWN] = {LAPSE_ABORTED, "this instance is no longer registered, or was registered with different "
+                                          "parameters: register as a new instance"},
+    [LEASE_END_LOCKED] = {LAPSE_FAILED_PRECONDITION,
+                          "an operator has locked this enforcement point: see `lapse locks`"},
+    [LEASE_END_REPLACED] = {LAPSE_ABORTED, "a newer stream of this instance has replaced this stream"},
 };
 
 static void end_instance(void *owner, enum lease_end why)
@@ -312,7 +315,7 @@ void point_registered(struct point_stream *stream, uint64_t revision)
     stream->core = core_point_open(edge->core, &edge->mailbox, stream->instance, &point_handler, stream);
     if (stream->core == NULL)
         subscription_end(&stream->subscription, LAPSE_RESOURCE_EXHAUSTED,
-                         "this node has too much to do: connect to another one");
+                         "this node is overloaded: connect to another node");
     else if (stream->left)
         (void)point_tell(stream, &goodbye);
 }
@@ -357,7 +360,7 @@ static void on_tick(struct subscription *subscription, int64_t now_ms)
     /* A frozen point keeps its connection. Without a stream it becomes absent, and its work gets an exposure. */
     else if (stream->served && now_ms - stream->heard_ms >= stream->lease_ms + LIMIT_POINT_SILENT_MS)
         subscription_end(subscription, LAPSE_UNAVAILABLE,
-                         "the point has sent no ping for longer than its lease; reconnect");
+                         "timeout: the enforcement point has not sent a ping for longer than its lease; reconnect");
 }
 
 /* From now on, the node renews no lease for this point, and reports to the leader that its stream is closed. */
@@ -391,7 +394,8 @@ static const struct subscription_handler subscription_handler = {
     .tick = on_tick,
     .ended = on_ended,
     .free = free_stream,
-    .shutdown_message = "this node is stopping: connect to another one, behind the last revision you saw",
+    .shutdown_message =
+        "this node is stopping: connect to another node, and resume after the last revision that you received",
     .is_point = true,
     .locks = true,
     .resyncs = METRIC_POINT_RESYNCS,

@@ -53,7 +53,7 @@ static void submit_call(struct follow *follow, enum core_op op)
     buf_clear(&call->response);
     follow->waits = core_ask(follow->edge->core, call);
     if (!follow->waits)
-        finish_follow(follow, LAPSE_RESOURCE_EXHAUSTED, "this node has too much to do: try again, or ask another one");
+        finish_follow(follow, LAPSE_RESOURCE_EXHAUSTED, "this node is overloaded: retry later, or use another node");
 }
 
 /* Requests the next message if there may be one and it can be sent. */
@@ -106,7 +106,7 @@ static lapse_result parse_follow_request(struct core_call *call, struct slice by
     else if (message->which_what == lapse_v1_RevokeAndFollowRequest_bulk_revoke_tag)
         result = parse_bulk_revoke(call, &message->what.bulk_revoke, error);
     else
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "say what to revoke: revoke or bulk_revoke");
+        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the request must contain either revoke or bulk_revoke");
     free(message);
     return result;
 }

@@ -55,7 +55,8 @@ static lapse_result may_wait_for(struct slice bytes, uint32_t wait, struct lapse
     lapse_result result = lock_decode(bytes, &lock, error);
     if (lapse_is_ok(result) && wait != 0 && lock.kind == LOCK_POINT)
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                            "wait: a locked enforcement point denies within its lease; there is nothing to wait for");
+                            "wait is not supported when locking an enforcement point: the point denies all access "
+                            "within one lease period");
     return result;
 }
 
@@ -314,7 +315,7 @@ static lapse_result prepare_put_scim_client(const struct unary_request *request,
     struct command command = {.type = COMMAND_PUT_SCIM_CLIENT};
     DECODE(lapse_v1_PutScimClientRequest, message, request->bytes, error);
     if (lapse_is_ok(result) && (message->overlap_ms < 0 || message->overlap_ms > LIMIT_SCIM_OVERLAP_MS_MAX))
-        result = lapse_fail(error, LAPSE_OUT_OF_RANGE, "overlap_ms: from 0 to %lld days",
+        result = lapse_fail(error, LAPSE_OUT_OF_RANGE, "overlap_ms must be between 0 and %lld days",
                             LIMIT_SCIM_OVERLAP_MS_MAX / 86400000);
     if (lapse_is_ok(result)) {
         command.put_scim_client.rotate = message->rotate;

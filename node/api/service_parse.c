@@ -33,7 +33,7 @@ lapse_result parse_grant_id(const char *text, struct grant_id *id, struct lapse_
     if (lapse_is_ok(grant_id_parse(slice_str(text), id)))
         return lapse_ok();
     return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                      "grant_id \"%s\": a grant's id has 26 characters, as `lapse list` prints them", text);
+                      "invalid grant_id \"%s\": a grant ID has 26 characters, as shown by `lapse list`", text);
 }
 
 lapse_result parse_command(struct core_call *call, struct command *command, const char *request_id,
@@ -79,7 +79,8 @@ lapse_result parse_nested(struct slice bytes, uint32_t number, const char *name,
             n++;
         }
     return n == 1 ? lapse_ok()
-                  : lapse_fail(error, LAPSE_INVALID_ARGUMENT, n == 0 ? "%s is missing" : "%s: send one, once", name);
+                  : lapse_fail(error, LAPSE_INVALID_ARGUMENT, n == 0 ? "%s is missing" : "%s must occur exactly once",
+                               name);
 }
 
 static int compare_patterns(const void *a, const void *b)
@@ -115,8 +116,10 @@ lapse_result parse_scope(struct core_call *call, const char patterns[][LIMIT_RES
     for (uint32_t i = 0; i < n; i++) {
         size_t space = i > 0;
         if (sorted[i].len + space > sizeof text - len)
-            return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                              "scope: more than %d bytes with all patterns together; join some by /*", LIMIT_SCOPE);
+            return lapse_fail(
+                error, LAPSE_INVALID_ARGUMENT,
+                "the scope is too long: its patterns total more than %d bytes. Combine patterns with a /* wildcard",
+                LIMIT_SCOPE);
         memset(text + len, ' ', space);
         memcpy(text + len + space, sorted[i].data, sorted[i].len);
         len += space + sorted[i].len;
@@ -141,7 +144,7 @@ lapse_result parse_page_token(const char *token, uint64_t *cursor, struct lapse_
 lapse_result parse_page_size(uint32_t asked, uint32_t *page, struct lapse_error *error)
 {
     if (asked > LIMIT_PAGE)
-        return lapse_fail(error, LAPSE_OUT_OF_RANGE, "page_size %u: at most %u", asked, LIMIT_PAGE);
+        return lapse_fail(error, LAPSE_OUT_OF_RANGE, "page_size %u exceeds the limit of %u", asked, LIMIT_PAGE);
     *page = asked == 0 ? 100 : asked;
     return lapse_ok();
 }
@@ -192,7 +195,7 @@ static lapse_result validate_query(const lapse_v1_CheckRequest *message, struct 
     struct network address;
     lapse_result result = lapse_ok();
     if (message->token_sha256.size != 0 && message->token_sha256.size != 32)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "token_sha256: 32 bytes, or none");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "token_sha256 must be 32 bytes long or empty");
     /* With a token, the subject is optional, because the token's grant has it. */
     if (message->token_sha256.size == 0 || message->subject[0] != '\0')
         result = principal_validate(slice_str(message->subject), "subject", error);
@@ -201,12 +204,13 @@ static lapse_result validate_query(const lapse_v1_CheckRequest *message, struct 
     if (lapse_is_ok(result))
         result = action_validate(slice_str(message->action), error);
     if (lapse_is_ok(result) && message->certificate_sha256.size != 0 && message->certificate_sha256.size != 32)
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "certificate_sha256: 32 bytes, or none");
+        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "certificate_sha256 must be 32 bytes long or empty");
     if (lapse_is_ok(result) && message->key_sha256.size != 0 && message->key_sha256.size != 32)
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "key_sha256: 32 bytes, or none");
+        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "key_sha256 must be 32 bytes long or empty");
     if (lapse_is_ok(result) && message->address[0] != '\0' && !address_parse(slice_str(message->address), &address))
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "address \"%s\": an IPv4 or IPv6 address without a port",
-                            message->address);
+        result =
+            lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                       "invalid address \"%s\": expected an IPv4 or IPv6 address without a port", message->address);
     return result;
 }
 
@@ -258,7 +262,7 @@ lapse_result parse_preview(struct core_call *call, lapse_v1_PreviewRequest *mess
     lapse_v1_Presenter *seen = &message->presenter;
     struct core_preview *preview = &call->preview;
     if (message->items_count == 0)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "items: give 1 to %u", LIMIT_PREVIEW_ITEMS);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "items must contain 1 to %u entries", LIMIT_PREVIEW_ITEMS);
     lapse_result result = principal_make(seen->subject, call->own, "presenter.subject", error);
     if (lapse_is_ok(result))
         result = principal_make(seen->spiffe_id, call->own, "presenter.spiffe_id", error);
@@ -267,8 +271,9 @@ lapse_result parse_preview(struct core_call *call, lapse_v1_PreviewRequest *mess
     const pb_size_t login = seen->login_sha256.size, token = seen->token_sha256.size;
     if (lapse_is_ok(result) &&
         (login % SHA256_BYTES != 0 || token % SHA256_BYTES != 0 || (seen->subject[0] == '\0' && login + token > 0)))
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "presenter: give a subject, and hashes of %d bytes or none",
-                            SHA256_BYTES);
+        result = lapse_fail(
+            error, LAPSE_INVALID_ARGUMENT,
+            "invalid presenter: each hash must be %d bytes long or empty, and a hash requires a subject", SHA256_BYTES);
     /* Encode each item as its resource and its action, each followed by a space. Neither can contain a space. */
     struct buf items;
     buf_init(&items, LIMIT_PREVIEW_ITEMS * (LIMIT_PATH + LIMIT_ACTION + 2));
@@ -321,8 +326,7 @@ lapse_result parse_wait(struct core_call *call, uint32_t wait, uint32_t wait_ms,
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "wait %d is unknown: use COMMITTED, RECEIVED or ENFORCED",
                           (int)wait);
     if (wait == lapse_v1_WaitLevel_COMMITTED && wait_ms != 0 && call->op != CORE_REVOKE_FOLLOW)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "wait_ms: say what to wait for, with wait RECEIVED or ENFORCED");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "wait_ms requires wait to be RECEIVED or ENFORCED");
     call->wait = wait;
     /* A caller that follows a revocation waits for its final outcome by default. */
     if (wait == lapse_v1_WaitLevel_COMMITTED && call->op == CORE_REVOKE_FOLLOW)

@@ -31,7 +31,7 @@ struct request_key parse_request_key(const char *principal, const char *text);
  * the result. */
 lapse_result parse_scope(struct core_call *call, const char patterns[][LIMIT_RESOURCE + 1], uint32_t n,
                          struct slice *scope, struct lapse_error *error) LAPSE_MUST_USE;
-#define PAGE_TOKEN_ADVICE "page_token: pass next_page_token of the page before, unchanged"
+#define PAGE_TOKEN_ADVICE "invalid page_token: pass the unmodified next_page_token of the previous page"
 lapse_result parse_page_token(const char *token, uint64_t *cursor, struct lapse_error *error) LAPSE_MUST_USE;
 /* Parses a page size, where 0 means 100. Returns OUT_OF_RANGE above LIMIT_PAGE. */
 lapse_result parse_page_size(uint32_t asked, uint32_t *page, struct lapse_error *error) LAPSE_MUST_USE;

@@ -42,8 +42,8 @@ static lapse_result prepare_get_barrier(const struct unary_request *request, str
     lapse_result result = proto_decode(lapse_v1_GetBarrierRequest_fields, request->bytes, &message, error);
     if (lapse_is_ok(result) && (message.grant_id[0] == '\0') == (message.barrier == 0))
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                            "name either the grant_id that was revoked, or the barrier: the revision that the "
-                            "revocation's answer had");
+                            "specify exactly one of grant_id (the revoked grant) and barrier (the revision that the "
+                            "revocation returned)");
     if (lapse_is_ok(result) && message.grant_id[0] != '\0')
         result = parse_grant_id(message.grant_id, &call->grant, error);
     if (lapse_is_ok(result))
@@ -101,7 +101,7 @@ static lapse_result prepare_end_session(const struct unary_request *request, str
     struct command command = {.type = COMMAND_TERMINATE_SESSION};
     DECODE(lapse_v1_EndSessionRequest, message, request->bytes, error);
     if (lapse_is_ok(result) && message->session.size != sizeof command.terminate_session.session.bytes)
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "session: the 16 bytes of its id");
+        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "invalid session: a session ID is 16 bytes long");
     if (lapse_is_ok(result)) {
         memcpy(command.terminate_session.session.bytes, message->session.bytes,
                sizeof command.terminate_session.session.bytes);

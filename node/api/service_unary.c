@@ -91,7 +91,7 @@ static void submit_call(struct unary_call *call, struct edge *edge)
     struct lapse_error error;
     if (core_ask(edge->core, call->core))
         return;
-    (void)lapse_fail(&error, LAPSE_RESOURCE_EXHAUSTED, "this node has too much to do: try again, or ask another one");
+    (void)lapse_fail(&error, LAPSE_RESOURCE_EXHAUSTED, "this node is overloaded: retry later, or use another node");
     refuse_call(call, call->core, &error);
 }
 

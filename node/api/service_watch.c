@@ -109,7 +109,8 @@ static const struct subscription_handler watch_handler = {
     .ended = on_ended,
     .free = free_watch,
     .locks = true,
-    .shutdown_message = "this node is stopping: go on watching on another one, behind the last revision you saw",
+    .shutdown_message =
+        "this node is stopping: resume the watch at another node, after the last revision that you received",
     .resyncs = METRIC_RESYNCS,
 };
 
@@ -129,13 +130,12 @@ static lapse_result parse_terms(struct watch *watch, const lapse_v1_WatchRequest
     uint32_t progress = message->progress_ms == 0 ? PROGRESS_MS_DEFAULT : message->progress_ms;
     if (scope->approver[0] != '\0' || scope->ticket[0] != '\0' || scope->policy[0] != '\0' ||
         scope->policy_version != 0 || scope->binding[0] != '\0' || scope->label[0] != '\0' || scope->task_id[0] != '\0')
-        return lapse_fail(
-            error, LAPSE_INVALID_ARGUMENT,
-            "scope: a watch can be limited by subject, resource, requester, person, responsible, parent and states, "
-            "not by approver, ticket, policy, binding, label or task");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "invalid scope: a watch can filter by subject, resource, requester, person, responsible, "
+                          "parent and states, but not by approver, ticket, policy, binding, label or task");
     if (progress < PROGRESS_MS_MIN || progress > PROGRESS_MS_MAX)
-        return lapse_fail(error, LAPSE_OUT_OF_RANGE, "progress_ms %u: from %d to %d", progress, PROGRESS_MS_MIN,
-                          PROGRESS_MS_MAX);
+        return lapse_fail(error, LAPSE_OUT_OF_RANGE, "progress_ms %u is out of range: it must be between %d and %d",
+                          progress, PROGRESS_MS_MIN, PROGRESS_MS_MAX);
     watch->subscription.asked->is_watch = true;
     watch->subscription.progress_ms = progress;
     watch->subscription.epoch = message->epoch;

@@ -111,7 +111,7 @@ static lapse_result read_epoch(struct audit_db *db, uint64_t revision, struct ch
     struct audit_segment *segment = NULL;
     lapse_result result = revision == 0 ? lapse_ok() : audit_db_segment(db, revision, &segment, error);
     if (lapse_is_ok(result) && segment == NULL)
-        return lapse_fail(error, LAPSE_UNAVAILABLE, "there is no record %" PRIu64 " yet", revision);
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "audit record %" PRIu64 " does not exist yet", revision);
     struct sqlite3_stmt *row =
         lapse_is_ok(result)
             ? sqlite_prepare(&segment->file, "SELECT " AUDIT_ROW " FROM records WHERE revision = ?", error)
@@ -121,7 +121,7 @@ static lapse_result read_epoch(struct audit_db *db, uint64_t revision, struct ch
     sqlite_bind_number(row, 1, revision);
     result = sqlite_step(&segment->file, row)
                  ? audit_row_read(row, 0, &record, error)
-                 : lapse_fail(error, LAPSE_UNAVAILABLE, "there is no record %" PRIu64 " yet", revision);
+                 : lapse_fail(error, LAPSE_UNAVAILABLE, "audit record %" PRIu64 " does not exist yet", revision);
     if (lapse_is_ok(result)) {
         statement->epoch = record.epoch;
         statement->head = record.head;
@@ -236,11 +236,10 @@ static lapse_result check_claim(struct audit *audit, struct audit_db *db, const 
         result = judge_position(db, tracker, &claimed, job);
     if (lapse_is_ok(result) && job->verdict == AUDIT_ROLLBACK) {
         metric_add(METRIC_AUDIT_ROLLBACKS, 1);
-        log_error(
-            "an enforcement point holds a head that this cluster has signed and does not have any more: something was "
-            "lost or changed",
-            LOG_U64("signer", job->claim.node_id), LOG_U64("revision", job->claim.revision),
-            LOG_U64("epoch", job->claim.epoch), LOG_U64("registration", job->upto));
+        log_error("an enforcement point has an audit head that this cluster signed but no longer has: audit records "
+                  "were lost or modified",
+                  LOG_U64("signer", job->claim.node_id), LOG_U64("revision", job->claim.revision),
+                  LOG_U64("epoch", job->claim.epoch), LOG_U64("registration", job->upto));
     }
     return result;
 }
@@ -258,7 +257,8 @@ lapse_result audit_check_run(struct audit *audit, struct audit_db *db, const str
     result = judge_position(db, tracker, &job->seen, job);
     if (lapse_is_ok(result) && job->verdict == AUDIT_ROLLBACK) {
         metric_add(METRIC_AUDIT_ROLLBACKS, 1);
-        log_error("an enforcement point has seen another history than this cluster's: something was lost or changed",
+        log_error("an enforcement point has seen a history that differs from this cluster's: audit records were lost "
+                  "or modified",
                   LOG_U64("revision", job->seen.revision), LOG_U64("epoch", job->seen.epoch));
     }
     return result;

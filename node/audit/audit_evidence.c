@@ -36,7 +36,8 @@ static lapse_result add_revision(struct finding *finding, uint64_t revision)
     struct audit_job *job = finding->job;
     if (job->n_found == LIMIT_AUDIT_EVIDENCE)
         return lapse_fail(&job->error, LAPSE_RESOURCE_EXHAUSTED,
-                          "this grant has more than %u records: ask for them with Query", LIMIT_AUDIT_EVIDENCE);
+                          "this grant has more than %u audit records: read them with `lapse audit query`",
+                          LIMIT_AUDIT_EVIDENCE);
     ARRAY_GROW(job->found, job->n_found, finding->capacity);
     job->found[job->n_found++] = revision;
     return lapse_ok();
@@ -138,7 +139,7 @@ static lapse_result find_end(struct finding *finding, const uint8_t grant[16], s
         .grant = grant,
         .each = take_end,
         .arg = ending};
-    _Static_assert(STORE_EVENT_EXPIRED == 5 && STORE_EVENT_TIMED_OUT == 11, "the types of ends");
+    _Static_assert(STORE_EVENT_EXPIRED == 5 && STORE_EVENT_TIMED_OUT == 11, "the query hard-codes these event types");
     return search_all(finding, finding->first, &search);
 }
 
@@ -269,8 +270,8 @@ static lapse_result note_own(struct finding *finding, const uint8_t grant[16])
 /* The error is the same for a grant that does not exist and for one that the viewer may not see. */
 static lapse_result no_record(struct audit_job *job)
 {
-    return lapse_fail(&job->error, LAPSE_NOT_FOUND, "there is no record of this grant%s: check the id",
-                      job->viewer.len > 0 ? ", or it is not yours to read" : "");
+    return lapse_fail(&job->error, LAPSE_NOT_FOUND, "there is no record of this grant%s: check the ID",
+                      job->viewer.len > 0 ? ", or you do not have permission to read it" : "");
 }
 
 /* Refuses evidence whose start is no longer retained. An archive has the complete timeline. */
@@ -482,7 +483,7 @@ lapse_result audit_evidence_run(struct audit *audit, struct audit_db *db, const 
     lapse_result result = lapse_ok();
     if (tracker->n_gaps > 0)
         return lapse_fail(&job->error, LAPSE_UNAVAILABLE,
-                          "this node's audit database is being completed from other nodes: ask another node");
+                          "this node is fetching missing audit records from other nodes: use another node");
     if (job->found == NULL)
         result = find_span(&finding);
     if (job->found == NULL && lapse_is_ok(result))

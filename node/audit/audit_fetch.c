@@ -177,9 +177,10 @@ static lapse_result forget_gap(struct audit *audit, const struct audit_gap *gap,
     int64_t stamp = clock_wall_ms();
     writer->fetch = (struct audit_fetch){.sequence = 0};
     writer->segments.first = 0;
-    log_info("no node keeps these audit records any more", LOG_U64("first", gone.first), LOG_U64("last", gone.last));
+    log_info("cannot fetch missing audit records: all nodes have already deleted them", LOG_U64("first", gone.first),
+             LOG_U64("last", gone.last));
     if (gone.first > tracker.oldest)
-        log_warn("the audit records before them, which only this node has, are put aside", LOG_I64("aside", stamp));
+        log_warn("moving aside the audit records before the gap, which only this node has", LOG_I64("aside", stamp));
     while (tracker.n_gaps > 0 && tracker.gaps[0].last <= gone.last)
         audit_gaps_shrink(&tracker, 0, tracker.gaps[0].first - 1, &gone.head);
     tracker.oldest = gone.last + 1;
@@ -220,7 +221,7 @@ void audit_fetch_answer(struct audit *audit, uint64_t from, const struct audit_f
         return;
     }
     if (!leads_to(frame, &gap->head)) {
-        log_warn("a node's audit records do not verify, they are thrown away", LOG_U64("peer", from),
+        log_warn("discarding audit records from a peer because they failed verification", LOG_U64("peer", from),
                  LOG_U64("first", frame->first), LOG_U64("last", frame->last));
         skip_peer(audit, now_us);
         return;

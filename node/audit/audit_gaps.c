@@ -74,10 +74,9 @@ bool audit_gaps_equal(const struct audit_gaps *a, const struct audit_gaps *b)
 
 static lapse_result report_contradiction(struct audit_db *db, uint64_t revision, struct lapse_error *error)
 {
-    return audit_db_blame(db, revision, true,
-                          lapse_fail(error, LAPSE_DATA_LOSS,
-                                     "audit record %" PRIu64 " is not the one that this node's log leads to",
-                                     revision));
+    return audit_db_blame(
+        db, revision, true,
+        lapse_fail(error, LAPSE_DATA_LOSS, "audit record %" PRIu64 " does not match this node's Raft log", revision));
 }
 
 static lapse_result add_record(struct audit_db *db, const struct audit_item *item, struct lapse_error *error)

@@ -99,7 +99,7 @@ static void compare_head(struct audit *audit, const struct audit_claim *claim)
         memcmp(ours.hash, claim->hash, sizeof ours.hash) == 0)
         return;
     metric_add(METRIC_AUDIT_DISPUTES, 1);
-    log_error("another node has signed another history: one of the two has been changed",
+    log_error("another node has signed a different audit history: one of the two audit databases was modified",
               LOG_U64("peer", claim->node_id), LOG_U64("revision", claim->revision));
 }
 

@@ -317,8 +317,8 @@ static lapse_result refuse_gap(const struct audit_gaps *tracker, const struct ra
     if (range->last < range->first || !audit_gaps_lacks(tracker, range->first, range->last))
         return lapse_ok();
     return lapse_fail(error, LAPSE_UNAVAILABLE,
-                      "this node's audit database lacks records up to revision %" PRIu64
-                      " and is getting them from other nodes: ask another node",
+                      "this node's audit database is missing records up to revision %" PRIu64
+                      " and is fetching them from other nodes: use another node",
                       tracker->gaps[tracker->n_gaps - 1].last);
 }
 
@@ -326,8 +326,8 @@ static lapse_result refuse_gap(const struct audit_gaps *tracker, const struct ra
 lapse_result audit_refuse_forgotten(const struct audit_gaps *tracker, struct lapse_error *error)
 {
     return lapse_fail(error, LAPSE_OUT_OF_RANGE,
-                      "this needs records before revision %" PRIu64
-                      ", which the nodes don't keep any more: read the archive, too (--archive DIR)",
+                      "the request needs audit records before revision %" PRIu64
+                      ", which the nodes no longer retain: include the archive with --archive DIR",
                       tracker->oldest);
 }
 

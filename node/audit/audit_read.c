@@ -100,7 +100,7 @@ static lapse_result run_job(struct audit *audit, struct audit_db *db, const stru
     case AUDIT_CHECK:
         return audit_check_run(audit, db, tracker, job);
     }
-    CHECK(!"an audit job of a known kind");
+    CHECK(!"unknown kind of audit job");
     return lapse_failed(LAPSE_INTERNAL);
 }
 
@@ -109,9 +109,10 @@ static lapse_result translate_error(lapse_result result, struct lapse_error *err
 {
     if (result.code == LAPSE_DEADLINE_EXCEEDED)
         return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
-                          "this takes the audit database too long: ask for a shorter time, or by grant or subject");
+                          "the audit query timed out: use a shorter time range, or filter by grant or subject");
     if (result.code == LAPSE_DATA_LOSS || (result.code == LAPSE_RESOURCE_EXHAUSTED && error->message[0] == '\0'))
-        return lapse_fail(error, LAPSE_UNAVAILABLE, "this node's audit database can't be read now: ask another node");
+        return lapse_fail(error, LAPSE_UNAVAILABLE,
+                          "cannot read this node's audit database at present: use another node");
     return result;
 }
 
@@ -134,7 +135,8 @@ static lapse_result with_database(struct audit *audit, const struct turn *turn, 
             audit_serve_range(audit, audit->reading, &turn->tracker, turn->frame->from, &frame.range);
         }
     } else if (turn->job != NULL) {
-        (void)lapse_fail(error, LAPSE_UNAVAILABLE, "this node's audit database can't be opened now: ask another node");
+        (void)lapse_fail(error, LAPSE_UNAVAILABLE,
+                         "cannot open this node's audit database at present: use another node");
         result = lapse_failed(LAPSE_UNAVAILABLE);
     }
     CHECK(pthread_mutex_unlock(&audit->file) == 0);
@@ -144,11 +146,11 @@ static lapse_result with_database(struct audit *audit, const struct turn *turn, 
 static lapse_result answer_late(const struct audit *audit, struct audit_job *job)
 {
     if (atomic_load(&job->abandoned))
-        return lapse_fail(&job->error, LAPSE_CANCELLED, "nobody waits for it");
+        return lapse_fail(&job->error, LAPSE_CANCELLED, "the client cancelled the request");
     if (audit->closing)
-        return lapse_fail(&job->error, LAPSE_UNAVAILABLE, "this node is stopping: ask another one");
+        return lapse_fail(&job->error, LAPSE_UNAVAILABLE, "this node is stopping: use another node");
     return lapse_fail(&job->error, LAPSE_UNAVAILABLE,
-                      "this node's audit database is behind (it has everything up to revision %llu): ask another node",
+                      "this node's audit database is lagging (complete up to revision %llu): use another node",
                       (unsigned long long)atomic_load(&audit->whole));
 }
 

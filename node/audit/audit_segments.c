@@ -46,7 +46,7 @@ bool audit_segments_want_head(const struct audit_writer *writer)
 static lapse_result close_later(struct audit_writer *writer, const struct lapse_error *why)
 {
     if (writer->segments.close_us == 0)
-        log_warn("a full audit segment can't be closed yet: end the program that has it open",
+        log_warn("cannot close a full audit segment yet: stop the program that has the file open",
                  LOG_STR("error", why->message));
     writer->segments.close_us = clock_boot_us() + CLOSE_AGAIN_US;
     return lapse_ok();
@@ -129,7 +129,7 @@ static lapse_result remove_segment(struct audit *audit, const struct audit_catal
     audit_let_reader_go_on(audit);
     if (!lapse_is_ok(result))
         return result;
-    log_info("audit records that are not kept any longer are removed", LOG_U64("before", oldest));
+    log_info("deleted audit records that exceeded the retention limit", LOG_U64("before", oldest));
     writer->tracker.oldest = oldest;
     audit_publish(audit);
     return lapse_ok();

@@ -32,7 +32,8 @@ static lapse_result adopt_key(EVP_PKEY *pair, const char *path, struct audit_key
         EVP_PKEY_get_raw_public_key(pair, key->public_key, &len) != 1 || len != sizeof key->public_key) {
         audit_key_free(key);
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                          "%s is not an Ed25519 key: put the node's own back, or move it away and a new one is made",
+                          "%s is not an Ed25519 key: restore the node's original key, or move the file away so that a "
+                          "new key is generated",
                           path);
     }
     *out = key;
@@ -49,14 +50,14 @@ static lapse_result write_pem(const char *path, mode_t mode, EVP_PKEY *pair, boo
     int fd = open(temporary, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, mode);
     FILE *file = fd < 0 ? NULL : fdopen(fd, "w");
     if (file == NULL)
-        return lapse_fail(error, LAPSE_UNAVAILABLE, "can't write %s: %s", temporary, strerror(errno));
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot write %s: %s", temporary, strerror(errno));
     int written =
         is_private ? PEM_write_PrivateKey(file, pair, NULL, NULL, 0, NULL, NULL) : PEM_write_PUBKEY(file, pair);
     bool done = written == 1 && fflush(file) == 0 && fsync(fd) == 0;
     done = fclose(file) == 0 && done;
     if (!done || rename(temporary, path) != 0) {
         (void)unlink(temporary);
-        return lapse_fail(error, LAPSE_UNAVAILABLE, "can't write %s: %s", path, strerror(errno));
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot write %s: %s", path, strerror(errno));
     }
     return lapse_ok();
 }
@@ -85,14 +86,13 @@ static lapse_result check_mode(FILE *file, const char *path, struct lapse_error 
 {
     struct stat about;
     if (fstat(fileno(file), &about) != 0 || !S_ISREG(about.st_mode))
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s is not a regular file: put the node's own key back",
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s is not a regular file: restore the node's original key",
                           path);
     if ((about.st_mode & 077) != 0)
-        return lapse_fail(
-            error, LAPSE_FAILED_PRECONDITION,
-            "%s may be read or written by others (mode %03o): chmod 600 it, or move it away and a new one "
-            "is made if they have read it",
-            path, (unsigned)about.st_mode & 0777);
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                          "%s is accessible to other users (mode %03o): run chmod 600 on it. If the key may have been "
+                          "read, move it away so that a new key is generated",
+                          path, (unsigned)about.st_mode & 0777);
     return lapse_ok();
 }
 
@@ -134,13 +134,13 @@ lapse_result audit_key_open(const char *dir, struct audit_key **key, struct laps
     else if (errno == ENOENT)
         result = generate_key(path, &pair, error);
     else
-        result = lapse_fail(error, LAPSE_UNAVAILABLE, "can't read %s: %s", path, strerror(errno));
+        result = lapse_fail(error, LAPSE_UNAVAILABLE, "cannot read %s: %s", path, strerror(errno));
     if (lapse_is_ok(result))
         result = adopt_key(pair, path, &opened, error);
     if (lapse_is_ok(result) && !is_public_of(public_path, pair)) {
         if (access(public_path, F_OK) == 0)
-            log_warn("audit.key is another key than before, or damaged: heads are signed with it from now on; collect "
-                     "audit.pub anew");
+            log_warn("audit.key does not match audit.pub: the key was replaced or is damaged. Audit heads are now "
+                     "signed with this key, so distribute the new audit.pub to auditors");
         result = write_pem(public_path, 0644, pair, false, error);
     }
     if (lapse_is_ok(result))
@@ -237,13 +237,13 @@ lapse_result audit_head_read(struct slice bytes, struct slice cluster, struct au
     uint32_t seen = 0;
     while (wire_next(&wire, &field)) {
         if (!take_field(&field, cluster, &read))
-            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "field %u of a signed head is not as it should be",
-                              field.number);
+            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "field %u of a signed head is invalid", field.number);
         seen |= 1u << field.number;
     }
     /* All fields are required except for the time, which is 0 while it is unknown. */
     if (wire.failed || (seen | 1u << lapse_v1_SignedHead_time_ms_tag) != 0x1fe)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%zu bytes are not a signed head of this cluster", bytes.len);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "invalid signed head (%zu bytes): it is malformed or belongs to another cluster", bytes.len);
     *claim = read;
     return lapse_ok();
 }

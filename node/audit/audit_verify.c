@@ -42,10 +42,10 @@ static lapse_result verify_record(struct audit_verify *verify, struct sqlite3_st
         return result;
     if (!lapse_is_ok(audit_fields_read(record.event, &fields, NULL)) || fields.revision != record.revision ||
         !columns_agree(row, &fields))
-        return lapse_fail(error, LAPSE_DATA_LOSS, "audit record %" PRIu64 " was changed", record.revision);
+        return lapse_fail(error, LAPSE_DATA_LOSS, "audit record %" PRIu64 " was modified", record.revision);
     chain_extend(&verify->head, record.epoch, record.event);
     if (verify->anchored && !chain_head_equal(&verify->head, &record.head))
-        return lapse_fail(error, LAPSE_DATA_LOSS, "audit record %" PRIu64 " does not have its hash", record.revision);
+        return lapse_fail(error, LAPSE_DATA_LOSS, "audit record %" PRIu64 " does not match its hash", record.revision);
     verify->head = record.head;
     verify->anchored = true;
     verify->next = record.revision + 1;
@@ -113,8 +113,8 @@ static lapse_result end_segment(struct audit_verify *verify, struct audit_db *db
     if (!lapse_is_ok(result))
         return result;
     if (!chain_head_equal(&verify->head, &segment->head))
-        return lapse_fail(error, LAPSE_DATA_LOSS, "audit record %" PRIu64 " does not have the hash that was noted",
-                          verify->next - 1);
+        return lapse_fail(error, LAPSE_DATA_LOSS,
+                          "audit record %" PRIu64 " does not match the hash in the segment catalog", verify->next - 1);
     segment->is_verified = true;
     return audit_catalog_put(&db->catalog, segment, error);
 }

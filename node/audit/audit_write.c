@@ -52,10 +52,10 @@ static void set_full(struct audit *audit, bool full)
     if (atomic_exchange(&audit->full, full) == full)
         return;
     if (full)
-        log_error("the audit database's disk is full: this node counts as full until there is room",
+        log_error("the disk of the audit database is full: this node reports a full disk until space is freed",
                   LOG_STR("directory", audit->dir));
     else
-        log_info("the audit database's disk has room again", LOG_STR("directory", audit->dir));
+        log_info("the disk of the audit database has free space again", LOG_STR("directory", audit->dir));
 }
 
 /* Deletes the reserve. Returns false if there was none. */
@@ -144,8 +144,9 @@ static void set_aside(struct audit *audit, const struct lapse_error *why)
     struct audit_writer *writer = &audit->writer;
     struct lapse_error error;
     int64_t stamp = clock_wall_ms();
-    log_error("the audit database does not verify: the damaged part is put aside and fetched anew from other nodes",
-              LOG_STR("error", why->message), LOG_I64("aside", stamp), LOG_STR("directory", audit->dir));
+    log_error(
+        "the audit database failed verification: moving the damaged part aside and fetching it again from other nodes",
+        LOG_STR("error", why->message), LOG_I64("aside", stamp), LOG_STR("directory", audit->dir));
     /* Interrupt the reader, which may be reading damaged data. */
     atomic_store(&audit->reader_stops, true);
     CHECK(pthread_mutex_lock(&audit->file) == 0);
@@ -171,7 +172,8 @@ static void report_failure(struct audit *audit, const struct lapse_error *why)
     if (audit->writer.complained)
         return;
     audit->writer.complained = true;
-    log_error("the audit database can't be written; what happens waits for it", LOG_STR("error", why->message));
+    log_error("cannot write to the audit database; new records are delayed until a retry succeeds",
+              LOG_STR("error", why->message));
 }
 
 void audit_write_failed(struct audit *audit, const struct lapse_error *why)

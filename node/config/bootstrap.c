@@ -26,8 +26,8 @@ lapse_result node_id_parse(const char *text, uint64_t *id, struct lapse_error *e
         value = value * 10 + (uint64_t)(text[i] - '0');
     }
     if (!digits || value == 0 || value > INT64_MAX)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "\"%s\" is not a node's number; accepted: 1 to %" PRId64, text,
-                          INT64_MAX);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "invalid node ID \"%s\": expected a number from 1 to %" PRId64,
+                          text, INT64_MAX);
     *id = value;
     return lapse_ok();
 }
@@ -38,9 +38,10 @@ static lapse_result parse_cluster_name(const char *name, struct cluster_plan *pl
     for (size_t i = 0; good && name[i] != '\0'; i++)
         good = islower((unsigned char)name[i]) || isdigit((unsigned char)name[i]) || name[i] == '-';
     if (!good)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "--cluster: \"%s\" is not accepted; accepted: 1 to %d of a-z, 0-9 and '-', not '-' first",
-                          name, CLUSTER_NAME_MAX);
+        return lapse_fail(
+            error, LAPSE_INVALID_ARGUMENT,
+            "--cluster: invalid name \"%s\": use 1 to %d characters from a-z, 0-9 and '-', and do not start with '-'",
+            name, CLUSTER_NAME_MAX);
     memcpy(plan->name, name, strlen(name) + 1);
     return lapse_ok();
 }
@@ -62,7 +63,7 @@ static lapse_result parse_token(const char *token, struct cluster_plan *plan, st
         return lapse_ok();
     if (token[0] == '\0' || !slice_is_text(slice_str(token), false) ||
         !slice_to_cstr(slice_str(token), plan->token, sizeof plan->token))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--token: accepted: 1 to %d bytes of text", CLUSTER_TOKEN_MAX);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--token: expected 1 to %d bytes of text", CLUSTER_TOKEN_MAX);
     return lapse_ok();
 }
 
@@ -72,8 +73,8 @@ static lapse_result parse_member(char *text, struct cluster_member *member, stru
     struct lapse_error inner;
     char *equals = strchr(text, '=');
     if (equals == NULL)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "--members: \"%s\" is not accepted; accepted: 1=host:port,2=...", text);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--members: invalid member \"%s\": expected 1=host:port,2=...",
+                          text);
     *equals = '\0';
     if (!lapse_is_ok(node_id_parse(text, &member->id, &inner)) ||
         !lapse_is_ok(host_port_parse(equals + 1, &member->address, &inner)))
@@ -81,7 +82,7 @@ static lapse_result parse_member(char *text, struct cluster_member *member, stru
     if (member->address.port == 0 || host_is_wildcard(member->address.host))
         return lapse_fail(
             error, LAPSE_INVALID_ARGUMENT,
-            "--members: %s: the other nodes can't connect to it; give the peer port's address as they reach it",
+            "--members: other nodes cannot connect to %s; specify the address at which they reach the peer port",
             equals + 1);
     return lapse_ok();
 }
@@ -94,7 +95,7 @@ static lapse_result add_member(struct cluster_plan *plan, const struct cluster_m
     for (uint32_t i = 0; i < plan->n_members; i++) {
         const struct cluster_member *other = &plan->members[i];
         if (other->id == member->id)
-            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--members: number %" PRIu64 " is given twice",
+            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--members: node ID %" PRIu64 " is given twice",
                               member->id);
         if (other->address.port == member->address.port && strcmp(other->address.host, member->address.host) == 0)
             return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--members: %s port %u is given twice",
@@ -114,7 +115,7 @@ lapse_result cluster_members_parse(const char *members, struct cluster_plan *pla
     char copy[LIMIT_PEERS * 2 * HOST_PORT_SIZE];
     plan->n_members = 0;
     if (!slice_to_cstr(slice_str(members), copy, sizeof copy))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--members: is too long");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--members: the list is too long");
     for (char *at = copy, *next; at != NULL; at = next) {
         struct cluster_member member;
         next = strchr(at, ',');
@@ -218,7 +219,7 @@ static lapse_result check_empty(struct disk *disk, const char *data_dir, struct 
     if (lapse_is_ok(result) && contents.any && !contents.interrupted)
         return lapse_fail(
             error, LAPSE_ALREADY_EXISTS,
-            "%s is not empty; a node's data is never overwritten: choose another directory, or remove this one",
+            "%s is not empty, and existing data is never overwritten: choose another directory, or remove this one",
             data_dir);
     return result;
 }
@@ -228,7 +229,7 @@ static lapse_result create_directory(const char *path, struct lapse_error *error
     if (mkdir(path, 0700) == 0 || errno == EEXIST)
         return lapse_ok();
     enum lapse_code code = errno == EACCES || errno == EPERM ? LAPSE_PERMISSION_DENIED : LAPSE_UNAVAILABLE;
-    return lapse_fail(error, code, "%s can't be made: %s", path, strerror(errno));
+    return lapse_fail(error, code, "cannot create %s: %s", path, strerror(errno));
 }
 
 lapse_result bootstrap_directory(const char *data_dir, struct disk **disk, struct lapse_error *error)
@@ -288,7 +289,8 @@ lapse_result bootstrap_member(const struct cluster_plan *plan, uint64_t node_id,
 
     if (!has_member(plan, node_id))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "--node-id: %" PRIu64 " is not one of --members; a node that comes later uses lapsed join",
+                          "--node-id: %" PRIu64
+                          " is not one of --members; to add a node to an existing cluster, use lapsed join",
                           node_id);
     cluster_plan_id(plan, cluster);
     memcpy(identity.cluster, cluster, sizeof cluster);
@@ -306,6 +308,6 @@ lapse_result bootstrap_newcomer(const char *cluster, uint64_t node_id, const cha
     if (cluster[0] == '\0' || !slice_is_text(slice_str(cluster), false) ||
         !slice_to_cstr(slice_str(cluster), identity.cluster, sizeof identity.cluster))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "--cluster: give the cluster's id, as `lapse cluster status` prints it");
+                          "--cluster: specify the cluster ID, as shown by `lapse cluster status`");
     return format_directory(data_dir, &identity, NULL, 0, error);
 }

@@ -24,108 +24,118 @@
 /* The settings in the order of the file, grouped by section. */
 const struct setting settings[] = {
     {"node", "id", .fallback = "", NUMBER(1, INT64_MAX, node_id),
-     .help = "This node's number in the cluster, the one its data directory was made with"},
+     .help = "ID of this node; it must match the ID with which the data directory was created"},
     {"node", "data-dir", .fallback = "/var/lib/lapse", PATH(data_dir),
-     .help = "Directory of the node's log and snapshots, mode 0700, made by lapsed init or lapsed join"},
+     .help = "Directory for the Raft log and snapshots (mode 0700), created by lapsed init or lapsed join"},
     {"node", "join", .fallback = "", PATH(join),
-     .help =
-         "Members that a node made by lapsed join listens to before it knows the cluster's: 1=host:port,2=host:port"},
+     .help = "Members that a joining node accepts connections from until it receives the member list: "
+             "1=host:port,2=host:port"},
 
     {"listen", "client", .fallback = "127.0.0.1:7400", ADDRESS(client),
-     .help = "Where clients and enforcement points call (gRPC over mutual TLS)"},
+     .help = "Listen address for clients and enforcement points (gRPC over mutual TLS)"},
     {"listen", "advertise-client", .fallback = "off", ADDRESS_OR_OFF(advertise_client),
-     .help = "The address that clients learn for this node; off: listen.client, with the host of the node's peer "
-             "address in place of a wildcard"},
+     .help = "Address that this node advertises to clients; off uses listen.client, with a wildcard host replaced by "
+             "the host of the peer address"},
     {"listen", "peer", .fallback = "127.0.0.1:7401", ADDRESS(peer),
-     .help = "Where the other nodes of the cluster connect (mutual TLS)"},
+     .help = "Listen address for the other nodes of the cluster (mutual TLS)"},
     {"listen", "http", .fallback = "127.0.0.1:7402", ADDRESS_OR_OFF(http),
-     .help = "Where /metrics, /healthz and /readyz are served, in clear text and to anybody who can connect"},
+     .help = "Listen address for /metrics, /healthz and /readyz (plain HTTP without authentication)"},
 
     {"listen", "login", .fallback = "off", ADDRESS_OR_OFF(login),
-     .help = "Where people and workloads log in (HTTPS), or off"},
+     .help = "Listen address for the logins of users and workloads (HTTPS), or off"},
     {"listen", "scim", .fallback = "off", ADDRESS_OR_OFF(scim),
-     .help = "Where identity providers say who has left (SCIM 2.0 over HTTPS), or off"},
+     .help =
+         "Listen address for identity providers that provision and deprovision users (SCIM 2.0 over HTTPS), or off"},
 
     {"tls", "certificate", .fallback = "", PATH(certificate), .live = true,
-     .help = "PEM file of this node's certificate, leaf first; its SPIFFE ID ends in /lapse/node/ID"},
+     .help = "PEM file with this node's certificate chain, leaf first; the SPIFFE ID must end in /lapse/node/ID"},
     {"tls", "key", .fallback = "", PATH(key), .live = true,
-     .help = "PEM file of its private key, readable by its owner only"},
+     .help = "PEM file with this node's private key, readable only by its owner"},
     {"tls", "ca-file", .fallback = "", PATH(authorities), .live = true,
-     .help = "PEM file of the authorities that sign nodes and clients"},
+     .help = "PEM file with the CA certificates that verify nodes and clients"},
     {"tls", "deny-list", .fallback = "", PATH(deny_list), .live = true,
-     .help = "File of refused certificates (SHA-256, hexadecimal) and principals, one a line; empty for none"},
+     .help =
+         "File that lists rejected certificates (SHA-256 in hexadecimal) and principals, one per line; empty for none"},
 
     {"raft", "election-timeout-ms", .fallback = "150", NUMBER(50, 60000, election_timeout_ms),
-     .help =
-         "How long the leader may be silent: a majority that hears nothing elects another after a third of it or more"},
+     .help = "Raft election timeout; if a majority loses contact with the leader, an election can start after a third "
+             "of this time"},
     {"raft", "heartbeat-ms", .fallback = "10", NUMBER(1, 10000, heartbeat_ms),
-     .help = "How often the leader is heard when there is nothing to say, at most a third of the election timeout"},
+     .help = "Interval between the leader's heartbeats; at most a third of the election timeout"},
     {"raft", "snapshot-bytes", .fallback = "64MiB", SIZE(1 * MIB, 64 * GIB, snapshot_bytes),
-     .help = "A snapshot is taken when the log has grown by this much"},
+     .help = "Growth of the Raft log that triggers a snapshot"},
     {"raft", "segment-bytes", .fallback = "64MiB", SIZE(4 * MIB, 1 * GIB, segment_bytes),
-     .help = "Size of one file of the log"},
+     .help = "Size of each segment file of the Raft log"},
     {"raft", "disk-reserve-bytes", .fallback = "64MiB", SIZE(0, 64 * GIB, disk_reserve_bytes),
-     .help = "Below this much free space the disk counts as full; when most nodes' are, new grants are refused"},
+     .help = "The disk counts as full below this amount of free space; new grants are refused while most nodes' disks "
+             "are full"},
 
     {"limits", "edge-threads", .fallback = "1", NUMBER(0, 64, edge_threads),
-     .help = "Threads that serve client connections; 0 serves them on the core's thread"},
+     .help = "Number of threads that serve client connections; with 0, the core thread serves them"},
     {"limits", "connections-max", .fallback = "16000", NUMBER(1, 1000000, connections_max), .live = true,
-     .help = "Client connections at once"},
+     .help = "Maximum number of concurrent client connections"},
     {"limits", "connections-per-principal", .fallback = "4096", NUMBER(1, 1000000, connections_per_principal),
-     .live = true, .help = "Connections at once of one principal"},
+     .live = true, .help = "Maximum number of concurrent connections per principal"},
     {"limits", "calls-per-principal", .fallback = "4096", NUMBER(1, 1000000, calls_per_principal), .live = true,
-     .help = "Calls in flight of one principal"},
+     .help = "Maximum number of calls in flight per principal"},
     {"limits", "requests-per-second", .fallback = "20000", NUMBER(1, 10000000, requests_per_second), .live = true,
-     .help = "Calls a second of one principal; more are refused"},
+     .help = "Maximum number of calls per second per principal; further calls are rejected"},
     {"limits", "writes-per-second", .fallback = "1000", NUMBER(1, 10000000, writes_per_second), .live = true,
-     .help = "Requests, approvals and uses a second of one principal; more wait for their turn"},
+     .help =
+         "Maximum number of grant requests, approvals and uses per second per principal; further writes are delayed"},
     {"limits", "lease-ms-max", .fallback = "15000", NUMBER(LIMIT_LEASE_MS_MIN, LIMIT_LEASE_MS_MAX, lease_ms_max),
-     .help = "Longest lease of an enforcement point, and so how long a silent one delays a revocation; one that asks "
-             "for more gets this"},
+     .help = "Maximum lease of an enforcement point, which limits how long an unresponsive point can delay a "
+             "revocation; longer requested leases are shortened"},
     {"limits", "standby-connections", .fallback = "2000", NUMBER(0, 1000000, standby_connections),
-     .help = "Standby connections that clients of other nodes may keep at this node; 0 disables them"},
+     .help = "Maximum number of standby connections from clients of other nodes; 0 disables them"},
     {"limits", "event-buffer-size", .fallback = "65536", NUMBER(64, 16777216, ring_events),
-     .help = "Events kept for subscribers that lag; one that falls further behind takes a snapshot"},
+     .help =
+         "Number of events buffered for slow subscribers; a subscriber that falls further behind must load a snapshot"},
     {"limits", "event-buffer-bytes", .fallback = "64MiB", SIZE(1 * MIB, 16 * GIB, ring_bytes),
-     .help = "Memory those events may take"},
+     .help = "Maximum memory for the event buffer"},
     {"limits", "memory-bytes", .fallback = "0", SIZE(0, 16384 * GIB, memory_bytes), .live = true,
-     .help = "Memory the node may use before new grants are refused; 0 for what the machine and its cgroups allow"},
+     .help = "Memory that the node may use before new grants are refused; 0 uses the limits of the machine and its "
+             "cgroups"},
 
     {"webhooks", "file", .fallback = "", PATH(webhooks), .live = true,
-     .help = "Webhooks, one a section; the same on every node, since the leader delivers"},
+     .help = "File that defines webhooks, one per section; it must be identical on all nodes, because the current "
+             "leader delivers events"},
 
     {"login", "certificate", .fallback = "", PATH(login_certificate),
-     .help = "PEM file of the certificate that listen.login shows; empty: tls.certificate, which only `lapse` accepts"},
+     .help = "PEM file with the server certificate for listen.login; empty uses tls.certificate, which only `lapse` "
+             "accepts"},
     {"login", "key", .fallback = "", PATH(login_key),
-     .help = "PEM file of its private key, readable by no others; empty: tls.key"},
+     .help = "PEM file with the private key of login.certificate, not readable by other users; empty uses tls.key"},
     {"login", "signer", .fallback = "", PATH(login_signer),
-     .help = "PEM file of this node's login signer, made by `lapse pki login-signer`"},
-    {"login", "signer-key", .fallback = "", PATH(login_signer_key), .help = "PEM file of its private key"},
+     .help = "PEM file with the certificate that signs login certificates, created by `lapse pki login-signer`"},
+    {"login", "signer-key", .fallback = "", PATH(login_signer_key),
+     .help = "PEM file with the private key of login.signer"},
     {"login", "endpoints", .fallback = "", PATH(login_endpoints),
-     .help = "The nodes' addresses as clients reach them, with commas between: `lapse login` takes them from here"},
+     .help = "Comma-separated client addresses of the nodes, which are returned to `lapse login`"},
     {"login", "issuers", .fallback = "", PATH(login_issuers),
-     .help = "What the nodes know of issuers beside the cluster's own documents: secrets, authorities, keys"},
+     .help = "File with node-local settings for issuers: client secrets, CA certificates and keys"},
 
     {"scim", "certificate", .fallback = "", PATH(scim_certificate),
-     .help = "PEM file of the certificate that listen.scim shows; empty: the one that listen.login would show"},
-    {"scim", "key", .fallback = "", PATH(scim_key), .help = "PEM file of its private key, readable by no others"},
+     .help = "PEM file with the server certificate for listen.scim; empty uses the same certificate as listen.login"},
+    {"scim", "key", .fallback = "", PATH(scim_key),
+     .help = "PEM file with the private key of scim.certificate, not readable by other users"},
 
     {"audit", "reserve-bytes", .fallback = "16MiB", SIZE(0, 64 * GIB, audit_reserve_bytes),
-     .help = "Space that the audit database keeps for a full disk; once it is used, the disk counts as full"},
+     .help = "Disk space that the audit database reserves for a full disk; the disk counts as full once the reserve is "
+             "used"},
     {"audit", "keep-days", .fallback = "0", NUMBER(0, 36500, audit_keep_days), .live = true,
-     .help =
-         "Audit records that are older are removed from the node, 65536 at a time; 0 keeps all. Archive them before"},
+     .help = "Days to retain audit records on this node; 0 retains all. Records are deleted in batches of 65536, so "
+             "archive them first"},
     {"audit", "keep-bytes", .fallback = "0", SIZE(0, 16384 * GIB, audit_keep_bytes), .live = true,
-     .help = "The oldest audit records are removed while all take more; 0: no limit"},
+     .help = "Maximum total size of audit records, above which the oldest are deleted; 0 means no limit"},
 
     {"refusals", "keep-days", .fallback = "30", NUMBER(1, 366, refusals_keep_days), .live = true,
-     .help =
-         "How long a refusal can be asked for after it was last seen: who was refused may come back after a holiday"},
+     .help = "Days for which `lapse why` can explain a refusal after its last occurrence"},
 
     {"log", "level", .fallback = "info", .parse = setting_word, .words = log_level_names, MEMBER(log_level),
-     .live = true, .help = "The least that is logged"},
+     .live = true, .help = "Minimum severity of log messages"},
     {"log", "format", .fallback = "text", .parse = setting_word, .words = log_format_names, MEMBER(log_format),
-     .live = true, .help = "Lines for people or for programs"},
+     .live = true, .help = "Format of log lines"},
     {.key = NULL},
 };
 const size_t n_settings = ARRAY_LEN(settings) - 1;
@@ -158,9 +168,8 @@ static lapse_result read_variable(const char *entry, struct config *config, stru
     (void)snprintf(name, sizeof name, "%.*s", (int)(equals - entry), entry);
     const struct setting *setting = find_setting(name, &nearest);
     if (setting == NULL)
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                          "environment: there is no setting %s%s (lapsed --help lists them)", name,
-                          suggest_text(&nearest, hint));
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "environment: unknown setting %s%s (see lapsed --help)",
+                          name, suggest_text(&nearest, hint));
     if (!lapse_is_ok(setting->parse(setting, equals + 1, config, &inner)))
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "environment: %s: %s", name, inner.message);
     return lapse_ok();
@@ -256,7 +265,7 @@ lapse_result config_reference(struct buf *out)
         setting_accepted(setting, accepted);
         result = print_section(i, out);
         if (lapse_is_ok(result))
-            result = buf_printf(out, "  %s  (--%s, %s)\n      %s.\n      %s; default: %s; changed by a %s.\n",
+            result = buf_printf(out, "  %s  (--%s, %s)\n      %s.\n      %s; default: %s; changes require a %s.\n",
                                 setting->key, flag, variable, setting->help, accepted,
                                 setting->fallback[0] == '\0' ? "none" : setting->fallback,
                                 setting->live ? "reload" : "restart");

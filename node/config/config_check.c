@@ -16,7 +16,7 @@ static lapse_result check_file(const char *setting, const char *path, struct lap
     if (path[0] == '\0')
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s is not set", setting);
     if (stat(path, &status) != 0 || access(path, R_OK) != 0)
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s: %s can't be read: %s", setting, path, strerror(errno));
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s: cannot read %s: %s", setting, path, strerror(errno));
     if (!S_ISREG(status.st_mode))
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s: %s is not a file", setting, path);
     return lapse_ok();
@@ -27,7 +27,7 @@ static lapse_result check_key(const char *path, struct lapse_error *error)
     struct stat status;
     if (stat(path, &status) == 0 && (status.st_mode & (S_IRWXG | S_IRWXO)) != 0)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                          "tls.key: %s can be read or written by others; run: chmod 600 %s", path, path);
+                          "tls.key: %s is accessible to other users; run: chmod 600 %s", path, path);
     return lapse_ok();
 }
 
@@ -68,8 +68,9 @@ static lapse_result check_ports(const struct config *config, struct lapse_error 
     for (size_t i = 0; i < ARRAY_LEN(listeners); i++)
         for (size_t j = 0; j < i; j++)
             if (collide(&listeners[j], &listeners[i]))
-                return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s and %s both want port %u; give each its own",
-                                  listeners[j].setting, listeners[i].setting, (unsigned)listeners[i].port);
+                return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                                  "%s and %s both use port %u; assign different ports", listeners[j].setting,
+                                  listeners[i].setting, (unsigned)listeners[i].port);
     return lapse_ok();
 }
 
@@ -77,15 +78,15 @@ static lapse_result check_numbers(const struct config *config, struct lapse_erro
 {
     if (config->node_id == 0)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                          "node.id is not set; give the number that the data directory was made with");
+                          "node.id is not set; set it to the node ID with which the data directory was created");
     if (config->heartbeat_ms > config->election_timeout_ms / 3)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                          "raft.heartbeat-ms is %u; at most a third of raft.election-timeout-ms (%u), or one lost "
-                          "packet would start an election",
+                          "raft.heartbeat-ms is %u, but must be at most a third of raft.election-timeout-ms (%u) so "
+                          "that one lost packet does not start an election",
                           config->heartbeat_ms, config->election_timeout_ms);
     if (config->connections_per_principal > config->connections_max)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                          "limits.connections-per-principal is %u; at most limits.connections-max (%u)",
+                          "limits.connections-per-principal is %u, but must not exceed limits.connections-max (%u)",
                           config->connections_per_principal, config->connections_max);
     return lapse_ok();
 }
@@ -96,7 +97,8 @@ static lapse_result check_join(const struct config *config, struct lapse_error *
     struct lapse_error inner;
     if (config->join[0] == '\0' || lapse_is_ok(cluster_members_parse(config->join, &plan, &inner)))
         return lapse_ok();
-    return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "node.join, read like %s", inner.message);
+    return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "invalid node.join, which has the same format as %s",
+                      inner.message);
 }
 
 lapse_result config_check(const struct config *config, struct lapse_error *error)

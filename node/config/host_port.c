@@ -36,15 +36,16 @@ static lapse_result parse_name(const char *text, size_t len, char host[HOST_SIZE
 {
     if (len == 0)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "the host is missing (0.0.0.0 or [::] mean all addresses of this machine)");
+                          "the host is missing (use 0.0.0.0 or [::] for all addresses of this machine)");
     if (memchr(text, ':', len) != NULL)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "an IPv6 address stands in brackets: [::1]:7400");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "an IPv6 address must be enclosed in brackets, as in [::1]:7400");
     if (len > 253)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a host name has at most 253 characters");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a host name must not exceed 253 characters");
     for (size_t i = 0; i < len; i++)
         if (!isalnum((unsigned char)text[i]) && text[i] != '.' && text[i] != '-')
             return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                              "a host name has only letters, digits, '.' and '-', not \"%c\"", text[i]);
+                              "a host name may contain only letters, digits, '.' and '-', not \"%c\"", text[i]);
     for (size_t i = 0; i < len; i++)
         host[i] = (char)tolower((unsigned char)text[i]);
     host[len] = '\0';

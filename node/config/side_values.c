@@ -22,8 +22,8 @@ lapse_result setting_duration(const struct setting *setting, const char *value, 
                                               : 0;
     if (scale == 0 || !slice_to_cstr(slice_of(value, (size_t)(unit - value)), digits, sizeof digits) ||
         !setting_take_number(digits, 1, setting->max / scale, &number))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a number with s, m or h, at most %" PRIu64 "s",
-                          setting->max / 1000);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "expected a number with the unit s, m or h, at most %" PRIu64 "s", setting->max / 1000);
     *(int64_t *)setting_member(setting, config) = (int64_t)(number * scale);
     return lapse_ok();
 }
@@ -33,10 +33,11 @@ lapse_result private_file_open(const char *file, FILE **stream, struct lapse_err
     struct stat state;
     int fd = open(file, O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY);
     if (fd < 0)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "can't read %s", file);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "cannot read %s", file);
     if (fstat(fd, &state) != 0 || !S_ISREG(state.st_mode) || (state.st_mode & 077) != 0) {
         (void)close(fd);
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s must be a file that others can't read (chmod 600)", file);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s must be a file that other users cannot access (chmod 600)",
+                          file);
     }
     *stream = fdopen(fd, "r");
     CHECK(*stream != NULL && setvbuf(*stream, NULL, _IONBF, 0) == 0);
@@ -74,5 +75,6 @@ lapse_result setting_authorities(const struct setting *setting, const char *valu
     if (stream != NULL)
         (void)fclose(stream);
     return good ? setting_text(setting, value, config, error)
-                : lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s holds no certificate in PEM, or can't be read", value);
+                : lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                             "%s cannot be read or contains no certificate in PEM format", value);
 }

@@ -123,7 +123,8 @@ static void warn_of_leaver(const struct store_event *event)
     struct leaver leaver = {0};
     CHECK(leaver_read(event->object->value, &leaver));
     if (leaver.state == LEAVER_LAST_OPERATOR)
-        log_error("a SCIM sender has disabled the last operator, who still gets in: bind another operator",
+        log_error("a SCIM client has disabled the last operator, who keeps access to prevent a lockout: assign the "
+                  "operator role to another user",
                   LOG_SLICE("principal", leaver.person), LOG_SLICE("sender", leaver.scim_client));
 }
 
@@ -166,7 +167,7 @@ static void on_store_replaced(void *arg)
     core_audit_replaced(core);
     core_lease_on_store_replaced(core);
     core_barriers_replaced(core);
-    log_info("snapshot installed; watchers resync", LOG_U64("revision", store_revision(store)));
+    log_info("snapshot installed; watchers must resynchronize", LOG_U64("revision", store_revision(store)));
 }
 
 static void on_leadership(void *arg, enum replica_state state, uint64_t leader, uint64_t term)
@@ -192,7 +193,8 @@ static void dial_members(struct core *core, const struct replica_member *members
         if (!core_was_dialled(core, members[i].id))
             core->dialled[core->n_dialled++] = members[i].id;
         if (!lapse_is_ok(peers_set(core->peers, members[i].id, members[i].address, &error)))
-            log_error("can't use a member's address", LOG_U64("node", members[i].id), LOG_STR("error", error.message));
+            log_error("cannot use the address of a member", LOG_U64("node", members[i].id),
+                      LOG_STR("error", error.message));
     }
 }
 
@@ -224,7 +226,7 @@ static void on_fatal(void *arg, const struct lapse_error *error)
     if (core->fatal.code != LAPSE_OK)
         return;
     core->fatal = *error;
-    log_error("this node can't go on", LOG_STR("error", error->message));
+    log_error("stopping after a fatal error", LOG_STR("error", error->message));
     core->handler.on_fatal(core->handler_arg, error);
 }
 
@@ -288,7 +290,7 @@ static void on_link(void *arg, uint64_t id, bool outgoing, bool up, const struct
     if (up)
         log_info("peer connected", LOG_U64("peer", id), LOG_STR("direction", direction));
     else
-        log_warn("peer lost", LOG_U64("peer", id), LOG_STR("direction", direction),
+        log_warn("peer connection lost", LOG_U64("peer", id), LOG_STR("direction", direction),
                  LOG_STR("error", error != NULL ? error->message : "closed"));
     if (!up && !peers_is_up(core->peers, id, true) && !peers_is_up(core->peers, id, false))
         replica_peer_lost(core->replica, id);
@@ -297,7 +299,7 @@ static void on_link(void *arg, uint64_t id, bool outgoing, bool up, const struct
 static void on_gone(void *arg, uint64_t id)
 {
     struct core *core = arg;
-    log_warn("peer's process is gone", LOG_U64("peer", id));
+    log_warn("peer process has exited", LOG_U64("peer", id));
     atomic_store_explicit(&core->peer_absent_since_ms, clock_boot_ms(), memory_order_relaxed);
     replica_peer_gone(core->replica, id);
 }
@@ -348,9 +350,9 @@ static void on_put_back(void *arg, uint64_t by)
     /* Node `by` reports that this data directory was rolled back, which is a fatal error. */
     (void)lapse_fail(
         &error, LAPSE_FAILED_PRECONDITION,
-        "node %" PRIu64 " knows a newer state of this data directory: it was put back to an older one, or its "
-        "disk has lost writes. Replace this node by a new one (lapsed join); if too few others are left, see "
-        "lapsed recover --help",
+        "node %" PRIu64
+        " has seen a newer state of this data directory: the directory was rolled back, or the disk has lost writes. "
+        "Replace this node with a new one (lapsed join). If too few other nodes remain, see lapsed recover --help",
         by);
     if (replica_is_welcome(core->replica, by))
         on_fatal(arg, &error);
@@ -446,12 +448,12 @@ static lapse_result open_log(struct core *core, struct log_state *state, struct 
         log_info("log recovered", LOG_STR("note", state->note));
     if (strcmp(state->identity.cluster, CLUSTER_ID_UNFINISHED) == 0)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                          "%s: a restore was interrupted here. Go on with: lapsed recover --yes --data-dir %s",
+                          "%s: a restore was interrupted. Complete it with: lapsed recover --yes --data-dir %s",
                           core->config.data_dir, core->config.data_dir);
     if (state->identity.node_id != core->config.node_id)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
                           "%s belongs to node %" PRIu64 ", but node.id is %" PRIu64
-                          ": use that node's own directory, or the right id",
+                          ": correct node.id or node.data-dir",
                           core->config.data_dir, state->identity.node_id, core->config.node_id);
     (void)snprintf(core->identity, sizeof core->identity, "%s", state->identity.cluster);
     (void)snprintf(core->cluster, sizeof core->cluster, "%.*s", (int)strcspn(core->identity, "."), core->identity);
@@ -688,7 +690,7 @@ void core_step_down(struct core *core, void (*done)(void *arg), void *arg)
     core_sessions_end(core);
     core->step_down_until_ms = core_handover_until_ms(core);
     if (core_is_leader(core) && lapse_is_ok(replica_transfer(core->replica, 0, &error)))
-        log_info("handing leadership over");
+        log_info("transferring leadership");
     else
         core->step_down_until_ms = 0;
     core_uses_hurry(core);

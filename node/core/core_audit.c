@@ -160,15 +160,14 @@ static void check_writer(struct core *core, const struct audit_status *status)
     struct core_audit *audit = core->audit;
     bool has_progressed = status->turns != audit->seen.turns;
     if (has_progressed && audit->still_looks >= STALLED_CHECKS_MAX)
-        log_info("the audit database is written again");
+        log_info("writes to the audit database have resumed");
     audit->still_looks = has_progressed ? 0 : audit->still_looks + 1;
     if (audit->still_looks != STALLED_CHECKS_MAX)
         return;
     audit_set_stuck(audit->audit);
-    log_error(
-        "the disk hangs for the audit database: this node's records fall behind, and it can't give up old parts of "
-        "its log; look at the storage and at the kernel's log (dmesg)",
-        LOG_STR("directory", core->config.data_dir));
+    log_error("the disk is stalled for the audit database: audit records are lagging, and this node cannot compact its "
+              "Raft log. Check the storage and the kernel log (dmesg)",
+              LOG_STR("directory", core->config.data_dir));
 }
 
 void core_audit_set_gauges(struct core *core)

@@ -97,8 +97,8 @@ static void on_chunk(struct core_backup *backup, const struct storage_job *job)
         return;
     }
     if (job->last && !backup->was_read)
-        log_info("backup read", LOG_STR("by", backup->call->principal), LOG_U64("revision", backup->replica.revision),
-                 LOG_U64("bytes", backup->size));
+        log_info("backup sent to the client", LOG_STR("by", backup->call->principal),
+                 LOG_U64("revision", backup->replica.revision), LOG_U64("bytes", backup->size));
     backup->was_read = backup->was_read || job->last;
     answer_chunk(backup, take_call(backup), job->offset, blob_slice(job->chunk));
 }
@@ -107,7 +107,7 @@ static void on_done(struct replica_backup *replica, const struct storage_job *jo
 {
     struct core_backup *backup = replica->owner;
     if (!lapse_is_ok(job->result)) {
-        log_warn("a backup failed", LOG_STR("error", job->error.message));
+        log_warn("backup failed", LOG_STR("error", job->error.message));
         backup->fault = job->error;
         backup->reading = false;
         serve_waiting_call(backup);
@@ -128,7 +128,8 @@ static bool is_operator(struct core_call *call)
 {
     if ((call->roles & ROLE_OPERATOR) != 0)
         return true;
-    core_call_refuse(call, LAPSE_PERMISSION_DENIED, "only operators may make backups: they hold everything");
+    core_call_refuse(call, LAPSE_PERMISSION_DENIED,
+                     "only operators may create backups, because a backup contains all data of the cluster");
     return false;
 }
 
@@ -162,11 +163,13 @@ void core_backup_read(struct core_call *call)
     if (!is_operator(call))
         return;
     if (backup->id == 0 || backup->id != call->backup.id) {
-        core_call_refuse(call, LAPSE_NOT_FOUND, "this node doesn't have that backup, or not any more: begin anew");
+        core_call_refuse(call, LAPSE_NOT_FOUND,
+                         "the backup was not found on this node or has expired: restart the backup");
         return;
     }
     if (backup->call != NULL)
-        core_call_refuse(take_call(backup), LAPSE_ABORTED, "the same was asked for again");
+        core_call_refuse(take_call(backup), LAPSE_ABORTED,
+                         "a newer request for the same backup has replaced this request");
     backup->call = call;
     backup->asked_us = clock_boot_us();
     serve_waiting_call(backup);
@@ -179,7 +182,7 @@ void core_backup_kept(struct core_call *call)
     if (!is_operator(call))
         return;
     if (call->kept_ms > call->time_ms) {
-        core_call_refuse(call, LAPSE_INVALID_ARGUMENT, "time_ms: a backup of the future");
+        core_call_refuse(call, LAPSE_INVALID_ARGUMENT, "invalid time_ms: the time of the backup is in the future");
         return;
     }
     if (call->kept_ms > backup->kept_ms)
@@ -225,7 +228,7 @@ void core_backup_close(struct core *core)
     if (backup == NULL)
         return;
     if (backup->call != NULL)
-        core_call_refuse(take_call(backup), LAPSE_UNAVAILABLE, "this node is stopping: ask another one");
+        core_call_refuse(take_call(backup), LAPSE_UNAVAILABLE, "this node is stopping: use another node");
     side_file_close(&backup->file);
     free(backup);
     core->backup = NULL;

@@ -196,7 +196,7 @@ static bool try_complete(struct core_call *call, const struct tracked *tracked, 
     struct barrier barrier;
     if (atomic_load_explicit(&call->abandoned, memory_order_relaxed)) {
         stop_waiting(call);
-        core_call_refuse(call, LAPSE_CANCELLED, "nobody waits any more");
+        core_call_refuse(call, LAPSE_CANCELLED, "the client cancelled the request");
         return true;
     }
     if (!store_barrier_get(core_call_store(call), call->barrier, &barrier)) {
@@ -248,8 +248,9 @@ static void check_tracked(struct core *core, struct tracked *tracked, int64_t no
 static void refuse_to_wait(struct core_call *call)
 {
     (void)lapse_fail(&call->error, LAPSE_UNAVAILABLE,
-                     "revoked, but this node %s: ask another one with `lapse barrier %" PRIu64 "`",
-                     call->core->barriers->ended ? "is stopping" : "has lost the others", call->barrier);
+                     "the revocation was committed, but this node %s: check its progress at another node with `lapse "
+                     "barrier %" PRIu64 "`",
+                     call->core->barriers->ended ? "is stopping" : "has no quorum", call->barrier);
     core_call_answer(call);
 }
 

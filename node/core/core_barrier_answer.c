@@ -91,7 +91,7 @@ static bool name_exposure(void *arg, const struct exposure *exposure, struct sli
 static void name_check_only(void *arg, const struct receipt *receipt, struct slice point)
 {
     if (receipt->not_ended && receipt->reason.len == 0 && receipt->level == RECEIPT_RECEIVED)
-        name_point(arg, point, slice_str("the point only answers checks and terminates nothing"));
+        name_point(arg, point, slice_str("the point only checks access and cannot terminate sessions"));
 }
 
 void answer_exposed(struct core_call *call, const struct barrier *barrier)
@@ -125,7 +125,8 @@ static bool name_waited_for(struct names *names, const struct lease_progress_poi
     const char *between = separator(names, ", ");
     lapse_result named;
     if (point->level == lapse_v1_ReceiptLevel_RECEIPT_RECEIVED)
-        named = buf_printf(&names->text, "%s%s (denies; its sessions are not ended)", between, point->point);
+        named =
+            buf_printf(&names->text, "%s%s (denies new access; sessions not yet terminated)", between, point->point);
     else if (left == 0)
         named = buf_printf(&names->text, "%s%s", between, point->point);
     else if (names->text.len == 0)
@@ -166,8 +167,8 @@ void answer_pending(struct core_call *call, const struct barrier *barrier, const
         grant_id_format(barrier->grant, name);
     if (barrier->revision == 0) {
         (void)lapse_fail(&call->error, LAPSE_DEADLINE_EXCEEDED,
-                         "PENDING: %s at revision %" PRIu64 "; its grants are still being ended: see `lapse "
-                         "barrier %s`",
+                         "PENDING: %s at revision %" PRIu64
+                         "; its grants are still being revoked: see `lapse barrier %s`",
                          past_tense_verb(call), barrier->id, name);
         return;
     }
@@ -183,24 +184,25 @@ void answer_pending(struct core_call *call, const struct barrier *barrier, const
 void answer_untracked(struct core_call *call)
 {
     (void)lapse_fail(&call->error, LAPSE_DEADLINE_EXCEEDED,
-                     "PENDING: %s at revision %" PRIu64 "; it can't be followed, since too many revocations are "
-                     "open: points that are connected get it all the same, and others deny when their lease is over",
+                     "PENDING: %s at revision %" PRIu64
+                     "; its progress cannot be tracked because too many revocations are open. Connected enforcement "
+                     "points still receive it, and the others deny access when their leases expire",
                      past_tense_verb(call), call->barrier);
 }
 
 void answer_forgotten(struct core_call *call)
 {
     (void)lapse_fail(&call->error, LAPSE_DEADLINE_EXCEEDED,
-                     "PENDING: %s at revision %" PRIu64 "; how it was enforced is not known any more, since its "
-                     "record has left memory",
+                     "PENDING: %s at revision %" PRIu64
+                     "; the enforcement result is no longer known because its record was evicted from memory",
                      past_tense_verb(call), call->barrier);
 }
 
 void answer_too_many(struct core_call *call)
 {
     (void)lapse_fail(&call->error, LAPSE_DEADLINE_EXCEEDED,
-                     "PENDING: %s at revision %" PRIu64 "; too many calls wait on this node: see `lapse barrier "
-                     "%" PRIu64 "`",
+                     "PENDING: %s at revision %" PRIu64
+                     "; too many calls are waiting on this node: see `lapse barrier %" PRIu64 "`",
                      past_tense_verb(call), call->barrier, call->barrier);
 }
 

@@ -70,7 +70,8 @@ void core_call_set_now(struct core_call *call, int64_t time_ms)
 void core_call_finish(struct core_call *call, lapse_result encoded)
 {
     if (!lapse_is_ok(encoded))
-        (void)lapse_fail(&call->error, LAPSE_RESOURCE_EXHAUSTED, "the answer is too large: ask for smaller pages");
+        (void)lapse_fail(&call->error, LAPSE_RESOURCE_EXHAUSTED,
+                         "the response is too large: request a smaller page size");
     core_call_answer(call);
 }
 
@@ -88,8 +89,10 @@ static void run_get(struct core_call *call)
         return;
     }
     grant_id_format(call->grant, id);
-    (void)lapse_fail(&call->error, LAPSE_NOT_FOUND,
-                     "grant %s doesn't exist, ended long ago, or is not yours to see: check the id", id);
+    (void)lapse_fail(
+        &call->error, LAPSE_NOT_FOUND,
+        "grant %s not found: it does not exist, ended long ago, or you do not have permission to view it. Check the ID",
+        id);
     core_call_answer(call);
 }
 
@@ -123,7 +126,7 @@ static void answer_check(struct core_call *call)
     enum grant_verdict verdict = store_check(core_call_store(call), &call->check, call->time_ms, &grant, &found);
     bool allowed = verdict == GRANT_ALLOWS;
     if (allowed && !core_uses_count(call, &grant)) {
-        core_call_refuse(call, LAPSE_UNAVAILABLE, "this node is stopping: ask another one");
+        core_call_refuse(call, LAPSE_UNAVAILABLE, "this node is stopping: use another node");
         return;
     }
     if (!allowed)
@@ -140,10 +143,9 @@ static void run_check(struct core_call *call)
 {
     if (!core_call_sees_all(call) && !slice_equal(slice_str(call->principal), call->check.subject) &&
         !scope_overlaps(buf_slice(&call->guards), call->check.resource)) {
-        core_call_refuse(
-            call, LAPSE_PERMISSION_DENIED,
-            "only enforcers (of that resource), approvers, operators and auditors may check others: ask an "
-            "operator for the role");
+        core_call_refuse(call, LAPSE_PERMISSION_DENIED,
+                         "only enforcers of the resource, approvers, operators and auditors may check the access of "
+                         "other principals: ask an operator to assign the role");
         return;
     }
     answer_check(call);
@@ -204,9 +206,9 @@ static void run_guard_open(struct core_call *call)
     if (store_may_guard(store, slice_str(call->principal), call->scan.scope))
         core_call_finish(call, write_history(call));
     else
-        core_call_refuse(
-            call, LAPSE_PERMISSION_DENIED,
-            "not an enforcer of all of this scope: an operator gives the role with `lapse cluster roles set`");
+        core_call_refuse(call, LAPSE_PERMISSION_DENIED,
+                         "the caller is not an enforcer for the entire scope: an operator can assign the role with "
+                         "`lapse cluster roles set`");
 }
 
 /* --- Calls without a quorum read ---------------------------------------------------------------------------------- */
@@ -269,7 +271,7 @@ static void begin_seed(struct core_call *call)
 {
     struct slice first = first_operator(core_call_store(call));
     if (first.len == 0) {
-        core_call_refuse(call, LAPSE_UNAVAILABLE, "the cluster has not begun yet");
+        core_call_refuse(call, LAPSE_UNAVAILABLE, "the cluster is not initialized yet");
         return;
     }
     core_call_write_as(call, first);
@@ -284,7 +286,7 @@ static void run_look(struct core_call *call)
 static void begin_own_write(struct core_call *call)
 {
     if (!core_has_quorum(call->core)) {
-        core_call_refuse(call, LAPSE_UNAVAILABLE, "no quorum answers this node: ask another one");
+        core_call_refuse(call, LAPSE_UNAVAILABLE, "this node has no quorum: use another node");
         return;
     }
     call->write_begun_us = clock_boot_us();
@@ -377,8 +379,8 @@ static void refuse_caller(struct core_call *call)
     }
     bool locked = store_roles_bound(core_call_store(call), slice_str(call->principal)) != 0;
     (void)lapse_fail(&call->error, LAPSE_PERMISSION_DENIED,
-                     locked ? "%s is locked: ask an operator to lift that (`lapse locks` says why)"
-                            : "%s has no role: an operator gives one with `lapse cluster roles set`",
+                     locked ? "%s is locked: see `lapse locks` for the reason, and ask an operator to remove the lock"
+                            : "%s has no role: an operator can assign one with `lapse cluster roles set`",
                      call->principal);
     core_call_answer(call);
 }
@@ -480,14 +482,14 @@ static bool has_leader(const struct core_call *call)
 
 static void refuse_without_quorum(struct core_call *call)
 {
-    const char *why = "no leader yet: that takes more than half of the nodes, up and connected; start those that are "
-                      "missing, or ask again";
+    const char *why = "no leader yet: an election requires more than half of the nodes to be running and connected. "
+                      "Start the missing nodes, or retry";
     if (call->core->n_turned_away_by > 0)
-        why = "the others turn this node away, since it was removed or is too old: ask another one";
+        why = "the other nodes reject this node because it was removed or its version is too old: use another node";
     else if (core_disk_hangs(call->core))
-        why = "this node's disk hangs: ask another one";
+        why = "this node's disk is stalled: use another node";
     else if (has_leader(call))
-        why = "no quorum answered in time: ask again, or look at `lapse cluster status`";
+        why = "timeout: no quorum responded. Retry, or check `lapse cluster status`";
     core_call_refuse(call, LAPSE_UNAVAILABLE, why);
 }
 
@@ -524,7 +526,7 @@ void core_call_run(struct mail *mail)
 {
     struct core_call *call = CONTAINER_OF(mail, struct core_call, mail);
     if (call->core->closing) {
-        core_call_refuse(call, LAPSE_UNAVAILABLE, "this node is stopping: ask another one");
+        core_call_refuse(call, LAPSE_UNAVAILABLE, "this node is stopping: use another node");
         return;
     }
     /* A caller without a role may have been given one that this node has not applied yet, which is true of all roles

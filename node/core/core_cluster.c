@@ -148,17 +148,18 @@ void core_cluster_status(struct core_call *call)
     char who[REPLICA_SPACE_SIZE];
     if (replica_short_of_space(call->core->replica, who, sizeof who))
         (void)snprintf(message->warnings[message->warnings_count++], sizeof message->warnings[0],
-                       "new access is refused until most nodes have room on their disks: %s", who);
+                       "new grants are refused until most nodes have free disk space: %s", who);
     const char *why = core_lease_lack(call->core);
     if (why != NULL)
         (void)snprintf(message->warnings[message->warnings_count++], sizeof message->warnings[0],
-                       "enforcement points at node %" PRIu64 " deny everybody: %s", call->core->config.node_id, why);
+                       "enforcement points at node %" PRIu64 " deny all access: %s", call->core->config.node_id, why);
     struct store_counts counts;
     store_counts(core_call_store(call), &counts);
     if (counts.objects[OBJECT_POLICY] == 0 && (call->roles & (ROLE_OPERATOR | ROLE_AUDITOR)) != 0)
-        (void)snprintf(message->warnings[message->warnings_count++], sizeof message->warnings[0],
-                       "no policy is in force, so any one approver can give anything for 30 days. To narrow that: "
-                       "lapse policy example --starter >starter.yaml && lapse policy apply starter.yaml");
+        (void)snprintf(
+            message->warnings[message->warnings_count++], sizeof message->warnings[0],
+            "no policy is in force, so a single approver can grant any access for up to 30 days. To restrict this, "
+            "run: lapse policy example --starter >starter.yaml && lapse policy apply starter.yaml");
     core_call_finish(call, proto_encode(lapse_v1_StatusResponse_fields, message, &call->response));
     free(message);
 }
@@ -188,9 +189,10 @@ bool core_may_change_cluster(struct core_call *call)
     if ((call->roles & ROLE_OPERATOR) == 0)
         (void)lapse_fail(&call->error, LAPSE_PERMISSION_DENIED, "only operators may change the cluster");
     else if (status.state != REPLICA_LEADER && status.leader != 0)
-        (void)lapse_fail(&call->error, LAPSE_UNAVAILABLE, "this node doesn't lead: ask node %" PRIu64, status.leader);
+        (void)lapse_fail(&call->error, LAPSE_UNAVAILABLE,
+                         "this node is not the leader: send the request to node %" PRIu64, status.leader);
     else if (status.state != REPLICA_LEADER)
-        (void)lapse_fail(&call->error, LAPSE_UNAVAILABLE, "no node leads right now: try again");
+        (void)lapse_fail(&call->error, LAPSE_UNAVAILABLE, "the cluster has no leader at present: retry later");
     return call->error.code == LAPSE_OK;
 }
 
@@ -203,9 +205,10 @@ static bool may_change_members(struct core_call *call)
         store_standing_roles(store, slice_str(call->principal), core_call_login(call), store_time_ms(store));
     if ((call->roles & ~standing & ROLE_OPERATOR) == 0)
         return core_may_change_cluster(call);
-    (void)lapse_fail(&call->error, LAPSE_PERMISSION_DENIED,
-                     "%s is a temporary operator, and may not add, move or remove a node: ask a standing operator",
-                     call->principal);
+    (void)lapse_fail(
+        &call->error, LAPSE_PERMISSION_DENIED,
+        "%s is a temporary operator and may not add, move or remove a node: ask an operator with a standing role",
+        call->principal);
     return false;
 }
 
@@ -226,7 +229,7 @@ void core_cluster_transfer(struct core_call *call)
         core_call_answer(call);
     } else if (core->transfer != NULL) {
         core_call_refuse(call, LAPSE_FAILED_PRECONDITION,
-                         "leadership is being handed over already: look at the status");
+                         "a leadership transfer is already in progress: check `lapse cluster status`");
     } else if (call->node.id == core->config.node_id) {
         const lapse_v1_TransferLeadershipResponse message = {call->node.id};
         core_call_finish(call, proto_encode(lapse_v1_TransferLeadershipResponse_fields, &message, &call->response));
@@ -249,8 +252,9 @@ void core_cluster_transferred(struct core *core, uint64_t leader, int64_t now_ms
     if (moved)
         core_call_finish(call, proto_encode(lapse_v1_TransferLeadershipResponse_fields, &message, &call->response));
     else
-        core_call_refuse(call, LAPSE_ABORTED,
-                         "leadership was not handed over in time: is that node up and caught up? try again");
+        core_call_refuse(
+            call, LAPSE_ABORTED,
+            "the leadership transfer timed out: check that the target node is running and has caught up, then retry");
 }
 
 /* The store does not contain the membership, so the leader checks for mistyped ids here. */
@@ -269,7 +273,8 @@ void core_cluster_prefer(struct core_call *call)
             may = may || members[k].id == preference.nodes[i].id;
         if (!may)
             (void)lapse_fail(&call->error, LAPSE_FAILED_PRECONDITION,
-                             "node %" PRIu64 " is not a member of this cluster: `lapse cluster status` lists them",
+                             "node %" PRIu64
+                             " is not a member of this cluster: `lapse cluster status` lists the members",
                              preference.nodes[i].id);
     }
     if (!may) {
@@ -327,10 +332,11 @@ static bool leaves_majority(struct core_call *call, uint64_t id)
     }
     if (!votes || voters == 0 || 2 * up > voters)
         return true;
-    (void)lapse_fail(&call->error, LAPSE_FAILED_PRECONDITION,
-                     "without node %" PRIu64 " only %" PRIu32 " of %" PRIu32
-                     " voters would answer, and the cluster would stand still: bring another one back first",
-                     id, up, voters);
+    (void)lapse_fail(
+        &call->error, LAPSE_FAILED_PRECONDITION,
+        "without node %" PRIu64 ", only %" PRIu32 " of %" PRIu32
+        " voters would be reachable and the cluster would lose its quorum: recover an unreachable node first",
+        id, up, voters);
     core_call_answer(call);
     return false;
 }

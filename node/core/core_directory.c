@@ -19,12 +19,12 @@ lapse_result core_directory_open(struct core *core, struct lapse_error *error)
     if (!lapse_is_ok(result))
         return result;
     if (ids->was_damaged)
-        log_warn("a file was damaged and is written anew from its spare: look at the disk", LOG_STR("file", "homes"));
+        log_warn("rewriting a damaged file from its spare copy: check the disk", LOG_STR("file", "homes"));
     if (ids->was_copied)
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                          "this data directory is a copy, or was put back from one: it may lack votes, revocations and "
-                          "locks. Replace this node by a new one (lapsed join). If there is no newer data, see lapsed "
-                          "confirm-move --help");
+        return lapse_fail(
+            error, LAPSE_FAILED_PRECONDITION,
+            "this data directory is a copy, or was restored from one, so it may lack votes, revocations and locks. "
+            "Replace this node with a new one (lapsed join). If no newer data exists, see lapsed confirm-move --help");
     return lapse_ok();
 }
 
@@ -88,5 +88,6 @@ void core_directory_close(struct core *core)
     struct lapse_error error;
     side_file_close(&core->directory.latest);
     if (!lapse_is_ok(directory_ids_save(&core->directory_ids, &error)))
-        log_warn("a file can't be written", LOG_STR("file", "homes"), LOG_STR("error", error.message));
+        log_warn("cannot write a file in the data directory", LOG_STR("file", "homes"),
+                 LOG_STR("error", error.message));
 }

@@ -15,11 +15,11 @@ void core_disk_look(struct core *core)
     core->disk_hangs = status.disk_hangs;
     metric_set(METRIC_DISK_HANGS, core->disk_hangs);
     if (core->disk_hangs)
-        log_error("the disk hangs: it has finished no write of the log for seconds, and until it does this node counts "
-                  "as failed; look at the storage and at the kernel's log (dmesg), or replace this node",
+        log_error("the disk is stalled: no Raft log write has completed for several seconds, so this node counts as "
+                  "failed. Check the storage and the kernel log (dmesg), or replace this node",
                   LOG_STR("directory", core->config.data_dir), LOG_I64("ms", status.disk_stalled_ms));
     else
-        log_info("the disk works again", LOG_STR("directory", core->config.data_dir));
+        log_info("the disk has recovered", LOG_STR("directory", core->config.data_dir));
     if (core->disk_hangs)
         core_set_ready(core, false);
 }
@@ -57,13 +57,13 @@ void core_space_look(struct core *core, bool low)
     metric_set(METRIC_LOW_ON_SPACE, low);
     metric_set(METRIC_DISKS_FULL, no_room);
     if (has_started(&core->low_ms, low, now_ms))
-        log_warn("this node is low on disk space: make room before others are, too",
+        log_warn("this node is low on disk space: free some space before other nodes are also affected",
                  LOG_STR("directory", core->config.data_dir), LOG_U64("free_bytes", log_free_bytes(core->log)));
     if (has_started(&core->no_room_ms, no_room, now_ms))
-        log_error("new access is refused until most nodes have room on their disks; revocations go on",
+        log_error("new grants are refused until most nodes have free disk space; revocations still work",
                   LOG_STR("why", who));
     if (has_cleared(&core->no_room_ms, now_ms))
-        log_info("there is room for new access again");
+        log_info("enough disk space is available; accepting new grants again");
     if (has_cleared(&core->low_ms, now_ms))
-        log_info("this node has room on its disk again");
+        log_info("this node has enough free disk space again");
 }

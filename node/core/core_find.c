@@ -91,7 +91,8 @@ void core_find(struct core_call *call)
     bool own = search.kind == LOCK_SUBJECT && slice_equal(search.name, slice_str(call->principal));
     if (!own && !core_call_sees_all(call)) {
         core_call_refuse(call, LAPSE_PERMISSION_DENIED,
-                         "only operators, auditors and approvers may look for others: ask an operator for the role");
+                         "only operators, auditors and approvers may search for other principals: ask an operator to "
+                         "assign the role");
         return;
     }
     CHECK(slice_to_cstr(search.name, search.typed, sizeof search.typed));
@@ -114,9 +115,9 @@ void core_find_leavers(struct core_call *call)
 {
     lapse_v1_FindLeaversResponse message = {.states_count = 0};
     if ((call->roles & (ROLE_ENFORCER | ROLE_OPERATOR | ROLE_AUDITOR)) == 0) {
-        core_call_refuse(
-            call, LAPSE_PERMISSION_DENIED,
-            "only enforcement points, operators and auditors may ask who has left: ask an operator for the role");
+        core_call_refuse(call, LAPSE_PERMISSION_DENIED,
+                         "only enforcement points, operators and auditors may query which users have left: ask an "
+                         "operator to assign the role");
         return;
     }
     for (size_t at = 0; at < call->find.name.len;) {

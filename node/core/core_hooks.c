@@ -119,7 +119,7 @@ static void on_committed(struct replica_write *write, const struct store_outcome
     }
     hook->told = true;
     if (core_is_leader(hook->core))
-        report_stall(hook, "webhook: how far it is can't be committed", &outcome->error);
+        report_stall(hook, "webhook: cannot commit the delivery position", &outcome->error);
 }
 
 static void commit_cursor(struct hook *hook, uint64_t revision)
@@ -203,7 +203,7 @@ static uint32_t count_in_flight(const struct hook *hook)
 static void report_dropped(const struct hook *hook, uint32_t n)
 {
     metric_add(METRIC_WEBHOOK_DROPPED, n);
-    log_error("webhook: gave an event up; look for it in the audit log", LOG_STR("webhook", hook->options->name),
+    log_error("webhook: dropped an event; it is still in the audit log", LOG_STR("webhook", hook->options->name),
               LOG_U64("revision", hook->current), LOG_STR("error", hook->delivery.message));
 }
 
@@ -227,7 +227,7 @@ static void schedule_retry(struct hook *hook)
     hook->gather_upto = 0; /* Events that arrive meanwhile are added to the message. */
     metric_add(METRIC_WEBHOOK_FAILED, 1);
     if (hook->failures++ % LOG_EVERY == 0)
-        log_warn("webhook: not delivered, will be tried again", LOG_STR("webhook", hook->options->name),
+        log_warn("webhook: delivery failed; will retry", LOG_STR("webhook", hook->options->name),
                  LOG_U64("revision", hook->current), LOG_STR("error", hook->delivery.message));
 }
 
@@ -255,7 +255,7 @@ static void start_delivery(struct hook *hook)
     hook_deliver(hook->thread, &hook->delivery);
 }
 
-static const char unreadable[] = "the record can't be put into words: it is of another version, or damaged";
+static const char unreadable[] = "cannot format the audit record: it is damaged or was written by another version";
 
 /* Starts the delivery of a record. Returns false if the record is skipped. */
 static bool deliver_record(struct hook *hook, const struct record *record)
@@ -338,7 +338,7 @@ static void on_answered(struct mail *mail)
         hook->asked = hook->job.revision;
         hook->stalls = 0;
     } else if (hook->job.error.code == LAPSE_OUT_OF_RANGE) {
-        log_error("webhook: events that it was not told of are not kept any more, and left out",
+        log_error("webhook: skipping undelivered events that the audit database no longer retains",
                   LOG_STR("webhook", hook->options->name), LOG_U64("first", hook->job.cursor),
                   LOG_U64("last", hook->job.revision));
         hook->asked = hook->job.revision;
@@ -347,7 +347,7 @@ static void on_answered(struct mail *mail)
         bool lacks = store_revision(replica_store(hook->core->replica)) >= hook->job.cursor;
         hook->not_before_ms = clock_boot_ms() + BACKOFF_MS_MIN;
         if (lacks && core_is_leader(hook->core) && hook->job.error.code != LAPSE_CANCELLED && !hook->core->closing)
-            report_stall(hook, "webhook: waits for the audit database", &hook->job.error);
+            report_stall(hook, "webhook: waiting for the audit database", &hook->job.error);
     }
     audit_job_clear(&hook->job);
     step_hook(hook);
@@ -370,8 +370,8 @@ static void query_database(struct hook *hook)
         return;
     }
     audit_job_clear(&hook->job);
-    (void)lapse_fail(&error, LAPSE_RESOURCE_EXHAUSTED, "too many questions wait for it");
-    report_stall(hook, "webhook: waits for the audit database", &error);
+    (void)lapse_fail(&error, LAPSE_RESOURCE_EXHAUSTED, "too many audit queries are queued");
+    report_stall(hook, "webhook: waiting for the audit database", &error);
 }
 
 /* --- State machine ------------------------------------------------------------------------------------------------ */
@@ -509,7 +509,7 @@ void core_hooks_reload(struct core *core)
     struct hooks_config next = {0};
     struct lapse_error error;
     if (!lapse_is_ok(read_config(core, &next, &error))) {
-        log_error("webhooks not reloaded; they stay as they were", LOG_STR("error", error.message));
+        log_error("webhooks not reloaded; keeping the previous configuration", LOG_STR("error", error.message));
         return;
     }
     hooks_config_free(&core->hooks->next);

@@ -258,14 +258,15 @@ static int64_t oldest_barrier_ms(const struct core *core)
 #define LACK_US (5 * 1000 * 1000ll)
 
 static const char *const lacks[] = {
-    [LEASE_LACK_UNSAID] = "the leader gives this node no lease",
+    [LEASE_LACK_UNSAID] = "the leader does not grant this node a lease",
     [LEASE_LACK_EVIDENCE] =
-        "the leader hears from a majority too late: nodes are too far from each other, or overloaded",
-    [LEASE_LACK_TIME] = "nobody knows what time it is",
-    [LEASE_LACK_BEHIND] = "this node is behind the others",
+        "responses from a majority reach the leader too late: the network latency is too high, or nodes are overloaded",
+    [LEASE_LACK_TIME] = "cluster time is unverified",
+    [LEASE_LACK_BEHIND] = "this node is lagging behind the others",
     [LEASE_LACK_LEADER] = "there is no leader",
-    [LEASE_LACK_ANSWER] = "the leader doesn't answer this node",
-    [LEASE_LACK_DISTANCE] = "the leader's answers take too long: it is too far away, or overloaded"};
+    [LEASE_LACK_ANSWER] = "the leader does not respond to this node",
+    [LEASE_LACK_DISTANCE] =
+        "the leader responds too slowly: the network latency is too high, or the leader is overloaded"};
 
 bool core_lease_is_held(const struct core *core)
 {
@@ -290,10 +291,11 @@ static void log_missing_lease(struct core *core, const struct lease_node_status 
     const char *why = core_lease_lack(core);
     if (why != NULL && !lease->told && node->streams > 0) {
         lease->told = true;
-        log_warn("enforcement points at this node deny everybody: it may promise them nothing", LOG_STR("why", why));
+        log_warn("enforcement points at this node deny all access because the node cannot renew their leases",
+                 LOG_STR("why", why));
     } else if (node->holds_lease && lease->told) {
         lease->told = false;
-        log_info("enforcement points at this node decide again");
+        log_info("this node renews the leases of its enforcement points again");
     }
 }
 

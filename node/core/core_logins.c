@@ -57,10 +57,10 @@ static void refuse_name(struct core_call *call, const struct login *login, uint3
     /* `lapse why` finds the refusal by this name. */
     CHECK(slice_to_cstr(login->subject, call->principal, sizeof call->principal));
     (void)lapse_fail(&call->error, LAPSE_PERMISSION_DENIED,
-                     "%.100s has roles here (%s), and the token chose a part of it: an operator gives this workload a "
-                     "rule with its whole name (`lapse issuer apply`)",
+                     "login refused: %.100s has roles (%s), but part of that name comes from token claims. An operator "
+                     "must add a workload rule with the full name (`lapse issuer apply`)",
                      call->principal, names);
-    log_warn("login refused: the name has roles, and an operator has to say whose it is",
+    log_warn("login refused: the name has roles, so an operator must first assign it to this identity",
              LOG_SLICE("principal", login->subject), LOG_STR("roles", names), LOG_SLICE("issuer", login->issuer),
              LOG_SLICE("account", login->issuer_subject));
     core_call_answer(call);
@@ -167,11 +167,10 @@ static lapse_result replace_groups(struct core_call *call, struct command *comma
 {
     struct buf value, encoded;
     if (!choose_groups(call, login) && !(command->type == COMMAND_RENEW_LOGIN && keep_groups(call, login)))
-        return lapse_fail(
-            &call->error, LAPSE_RESOURCE_EXHAUSTED,
-            "you are in more groups that roles, rules or eligibilities here name than a login has room for "
-            "(%d): an operator lets fewer of them count (only_groups in the issuer's document)",
-            LIMIT_LOGIN_GROUPS);
+        return lapse_fail(&call->error, LAPSE_RESOURCE_EXHAUSTED,
+                          "cannot log in: you belong to more than %d groups that roles, rules or eligibilities refer "
+                          "to. An operator can restrict the groups with only_groups in the issuer's document",
+                          LIMIT_LOGIN_GROUPS);
     buf_init(&value, LIMIT_OBJECT_BYTES);
     buf_init(&encoded, LIMIT_COMMAND_BYTES);
     CHECK(lapse_is_ok(login_encode(login, &value)));
@@ -275,7 +274,8 @@ void core_issuer_try(struct core_call *call)
     struct core *core = call->core;
     struct issuer *issuer = NULL;
     if ((call->roles & ROLE_OPERATOR) == 0) {
-        core_call_refuse(call, LAPSE_PERMISSION_DENIED, "only operators may try an issuer: ask for the role");
+        core_call_refuse(call, LAPSE_PERMISSION_DENIED,
+                         "only operators may test an issuer: ask an operator to assign the role");
         return;
     }
     lapse_result result = issuer_decode(call->issuer, &issuer, &call->error);
@@ -285,7 +285,8 @@ void core_issuer_try(struct core_call *call)
         answer_trial(call, false, "");
     else if (has_another_url(core_call_store(call), issuer))
         answer_trial(call, true,
-                     "not tried, since this name has another url here, and maybe a secret: give it a name of its own");
+                     "not tested: an issuer with this name already exists with a different url and may have a client "
+                     "secret. Use a different name");
     else
         core->try_issuer(core->try_issuer_arg, issuer, call);
     issuer_free(issuer);

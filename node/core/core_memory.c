@@ -71,19 +71,20 @@ static void log_shortage(struct core *core)
     if (node != 0)
         memory->short_ms = now_ms;
     if (node == 0 && memory->short_node != 0 && now_ms - memory->short_ms >= ENOUGH_MS) {
-        log_info("memory is enough again");
+        log_info("enough memory is available again");
         memory->short_node = 0;
     }
     if (node == 0 || memory->short_node != 0)
         return;
     memory->short_node = node;
     if (node == core->config.node_id)
-        log_warn("this node's memory runs short: new access is refused, first to those who hold much",
+        log_warn("this node is low on memory: new grants are refused, starting with the principals that hold the most",
                  LOG_U64("may_use_mib", memory->use.max / MIB), LOG_U64("uses_mib", memory->use.used / MIB),
                  LOG_STR("bound", memory->use.bound));
     else
-        log_warn("a member's memory runs short: new access is refused, first to those who hold much",
-                 LOG_U64("node", node));
+        log_warn(
+            "another node is low on memory: new grants are refused, starting with the principals that hold the most",
+            LOG_U64("node", node));
 }
 
 void core_memory_look(struct core *core, uint64_t store_bytes, bool closely)

@@ -130,7 +130,8 @@ void core_objects_list(struct core_call *call)
     struct position position = core_call_position(call);
     struct slice last = {0};
     if (!sees_all(call) && call->scan.kind != OBJECT_POLICY && call->scan.kind != OBJECT_TASK && !list_own(call)) {
-        core_call_refuse(call, LAPSE_PERMISSION_DENIED, "only operators and auditors may list these: ask for the role");
+        core_call_refuse(call, LAPSE_PERMISSION_DENIED,
+                         "only operators and auditors may list these objects: ask an operator to assign the role");
         return;
     }
     lapse_result result = PROTO_ENCODE(&call->response, list_policies_response, PROTO_POINT(position));

@@ -145,16 +145,16 @@ static struct slice find_resource(struct core_call *call)
     struct grant grant;
     struct lapse_error *error = &call->error;
     if (!store_get(core_call_store(call), call->grant, &grant) || !core_call_may_see(call, &grant))
-        (void)lapse_fail(error, LAPSE_NOT_FOUND, "no such grant, or not yours to see: check the id");
+        (void)lapse_fail(error, LAPSE_NOT_FOUND,
+                         "no such grant, or you do not have permission to view it: check the ID");
     else if (grant.state != GRANT_ACTIVE)
         (void)lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                         "the grant is %s: only for one that is ACTIVE it is told where "
-                         "its resource is reached",
+                         "the grant is %s: connection details are available only while a grant is ACTIVE",
                          grant_state_name(grant.state));
     else if (asked.len > 0 && !resource_covers(grant.resource, asked))
         (void)lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                         "the grant is for %.*s: ask for a part of that, or for no resource", (int)grant.resource.len,
-                         (const char *)grant.resource.data);
+                         "the grant is for %.*s: specify a resource that it covers, or omit the resource",
+                         (int)grant.resource.len, (const char *)grant.resource.data);
     else
         return asked.len > 0 ? asked : grant.resource;
     return (struct slice){0};
@@ -313,8 +313,7 @@ void core_points_barrier(struct core_call *call)
         core_call_finish(call, encode_barrier(call, &barrier));
         return;
     }
-    core_call_refuse(
-        call, LAPSE_NOT_FOUND,
-        "no such revocation: it doesn't exist, was confirmed by all points long ago, or is not yours to see; "
-        "check the id");
+    core_call_refuse(call, LAPSE_NOT_FOUND,
+                     "no such revocation: it does not exist, all enforcement points confirmed it long ago, or you do "
+                     "not have permission to view it. Check the ID");
 }

@@ -41,7 +41,7 @@ void core_refusals_open(struct core *core)
     lapse_result result = side_file_read(&refusals->file, &error);
     if (result.code != LAPSE_NOT_FOUND && result.code != LAPSE_DATA_LOSS &&
         (!lapse_is_ok(result) || !refusals_load(refusals->table, buf_slice(&refusals->file.image))))
-        log_warn("some earlier refusals can't be read: they are left out", LOG_STR("file", FILE_NAME));
+        log_warn("skipping stored refusals that cannot be read", LOG_STR("file", FILE_NAME));
     core->refusals = refusals;
 }
 
@@ -245,7 +245,7 @@ void core_explain(struct core_call *call)
     if (own || (call->roles & (ROLE_OPERATOR | ROLE_AUDITOR)) != 0)
         answer_explain(call);
     else
-        core_call_refuse(
-            call, LAPSE_PERMISSION_DENIED,
-            "only operators and auditors may ask why others are refused: ask one of them, or ask about yourself");
+        core_call_refuse(call, LAPSE_PERMISSION_DENIED,
+                         "only operators and auditors may view the refusals of other principals: ask one of them, or "
+                         "query your own refusals");
 }

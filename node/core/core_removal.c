@@ -86,12 +86,12 @@ bool core_turned_away(struct core *core, uint64_t by, bool removed, struct lapse
         return false;
     if (removed)
         (void)lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                         "this node was removed from the cluster. Its data directory is kept; to have this machine in "
-                         "the cluster again, let a new node join under a new id");
+                         "this node was removed from the cluster. Its data directory was not deleted. To use this "
+                         "machine again, join it as a new node with a new ID");
     else
         (void)lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                         "the cluster was raised above feature level %" PRIu32
-                         ", the highest that this program knows: upgrade this node first",
+                         "the cluster's feature level is above %" PRIu32
+                         ", the highest that this version supports: upgrade this node first",
                          level_newest());
     return true;
 }

@@ -92,9 +92,9 @@ static void answer_terminated(struct core_call *call)
 
 static void refuse_to_wait(struct core_call *call)
 {
-    core_call_refuse(
-        call, LAPSE_UNAVAILABLE,
-        "its point is told, but this node can't wait for the end: `lapse sessions` shows whether it is over");
+    core_call_refuse(call, LAPSE_UNAVAILABLE,
+                     "the termination was committed, but this node cannot wait for its confirmation: check with `lapse "
+                     "sessions` whether the session is still open");
 }
 
 /* Responds for a session that is not in the store. The call may be a retry, or this node may have installed a snapshot
@@ -103,9 +103,9 @@ static void answer_unknown(struct core_call *call)
 {
     char id[GRANT_ID_TEXT_SIZE];
     grant_id_format(call->grant, id);
-    (void)lapse_fail(
-        &call->error, LAPSE_ABORTED,
-        "the session is not open any more, but this node has not seen its end: `lapse evidence %s` shows it", id);
+    (void)lapse_fail(&call->error, LAPSE_ABORTED,
+                     "the session is no longer open, but this node has not seen how it ended: see `lapse evidence %s`",
+                     id);
     core_call_answer(call);
 }
 
@@ -150,8 +150,8 @@ static void handle_point_ended(struct core_call *call, const struct point *point
         return;
     }
     char detail[LAPSE_ERROR_MESSAGE_SIZE];
-    (void)snprintf(detail, sizeof detail, "%.*s is gone, and the session may still be open there", (int)point->id.len,
-                   (const char *)point->id.data);
+    (void)snprintf(detail, sizeof detail, "%.*s is no longer registered, and the session may still be open there",
+                   (int)point->id.len, (const char *)point->id.data);
     answer_outcome(call, OUTCOME_NOT_ENDED, detail);
 }
 
@@ -192,11 +192,10 @@ static void answer_timeout(struct core_call *call)
         answer_unknown(call);
         return;
     }
-    (void)lapse_fail(
-        &call->error, LAPSE_DEADLINE_EXCEEDED,
-        "PENDING: %.*s was told to end the session and has not said that it is over; it may be cut off, or "
-        "unable to. Revoke the grant to have access denied there",
-        (int)session.point.len, (const char *)session.point.data);
+    (void)lapse_fail(&call->error, LAPSE_DEADLINE_EXCEEDED,
+                     "PENDING: %.*s has not confirmed that it terminated the session. It may be disconnected or unable "
+                     "to terminate it. Revoke the grant to deny further access",
+                     (int)session.point.len, (const char *)session.point.data);
     core_call_answer(call);
 }
 

@@ -53,7 +53,7 @@ bool core_uses_count(struct core_call *call, const struct grant *grant)
         return false;
     if (!use_ledger_add(core->uses->ledger, grant->id, 1, call->time_ms, call->time_ms) && !core->uses->was_full) {
         core->uses->was_full = true;
-        log_warn("too many grants are in use at this node: some use is not recorded",
+        log_warn("too many grants are in use at this node: some uses are not recorded",
                  LOG_U64("limit", LIMIT_USE_LEDGER));
     }
     return true;

@@ -40,7 +40,7 @@ static void on_probe(struct replica_read *read, lapse_result result, int64_t tim
     (void)time_ms;
     probe->is_pending = false;
     if (lapse_is_ok(result) && !core_has_quorum(core))
-        log_info("a quorum answers again: this node serves");
+        log_info("quorum restored: this node is serving requests again");
     if (lapse_is_ok(result)) {
         core->silent_rounds = 0;
         core->has_served = true;
@@ -63,7 +63,7 @@ static void check_quorum(struct core *core)
     core->silent_rounds++;
     if (core_has_quorum(core))
         return;
-    log_warn("no quorum answers: this node refuses calls until one does");
+    log_warn("no quorum: this node rejects requests until the quorum is restored");
     replica_end_waiting(core->replica);
     core_barriers_refuse(core);
     core_sessions_refuse(core);
@@ -131,7 +131,7 @@ static void set_gauges(struct core *core)
     /* A node that has not served yet may still be reading its log. */
     const bool no_policy = core->has_served && counts.objects[OBJECT_POLICY] == 0;
     if (no_policy && metric_get(METRIC_NO_POLICY) == 0)
-        log_warn("no policy is in force: any one approver can give anything for 30 days",
+        log_warn("no policy is in force: a single approver can grant any access for up to 30 days",
                  LOG_STR("see", "lapse cluster status"));
     metric_set(METRIC_NO_POLICY, no_policy);
     struct store_power_counts power;
@@ -179,7 +179,7 @@ static void on_housekeeping(uv_timer_t *timer)
     int64_t new_pause_ms = clock_paused_news_ms();
     metric_set(METRIC_PAUSED_MS, clock_paused_us() / 1000);
     if (new_pause_ms > 0)
-        log_warn("this machine was paused, and its clock with it", LOG_I64("ms", new_pause_ms));
+        log_warn("this machine and its clock were paused", LOG_I64("ms", new_pause_ms));
     bool closely = core->housekeeping_rounds++ % SPACE_ROUNDS == 0;
     if (closely) {
         log_look_at_space(core->log);

@@ -80,7 +80,7 @@ void core_run_queue_tick(struct core *core)
 static int64_t refuse_call(struct paced_entry *entry)
 {
     core_call_refuse(CONTAINER_OF(entry, struct core_call, queued), LAPSE_UNAVAILABLE,
-                     "this node is stopping: ask another one");
+                     "this node is stopping: use another node");
     return 0;
 }
 

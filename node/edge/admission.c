@@ -151,11 +151,13 @@ static lapse_result check_place(const struct admission *admission, const struct 
     if (wanted == PLACE_NONE)
         return lapse_ok();
     if (entry->places >= admission->limits.connections_per_principal)
-        return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "%s has %u connections already: share them or close some",
+        return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
+                          "%s has reached its connection limit of %u: reuse or close existing connections",
                           entry->principal, entry->places);
     if (entry->places >= 2 * places_free(&admission->places, wanted))
         return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
-                          "%s has %u connections, and the few that are left are for others: try another node",
+                          "%s has reached its share of connections (%u), and the remaining ones are reserved for other "
+                          "principals: use another node",
                           entry->principal, entry->places);
     return lapse_ok();
 }
@@ -231,9 +233,9 @@ lapse_result admission_request(struct admission *admission, struct admission_ent
     if (entry->requests.tokens >= THOUSANDTHS)
         entry->requests.tokens -= THOUSANDTHS;
     else
-        result =
-            lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "more than %u requests in a second: slow down and try again",
-                       admission->limits.requests_per_second);
+        result = lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
+                            "rate limit exceeded (limits.requests-per-second is %u): reduce the request rate and retry",
+                            admission->limits.requests_per_second);
     unlock_admission(admission);
     return result;
 }
@@ -256,8 +258,8 @@ lapse_result admission_begin(struct admission *admission, struct admission_entry
     if (entry->calls < admission->limits.calls_per_principal)
         entry->calls++;
     else
-        result = lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "%u calls are in flight already: wait for some of them",
-                            entry->calls);
+        result = lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
+                            "too many calls in flight (the limit is %u): wait for some to complete", entry->calls);
     unlock_admission(admission);
     return result;
 }
@@ -276,12 +278,12 @@ lapse_result admission_hold(struct admission *admission, struct admission_entry 
     lapse_result result = lapse_ok();
     lock_admission(admission);
     if (entry->held + bytes > admission->limits.held_per_principal)
-        result =
-            lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
-                       "%s has too much waiting here: read the answers to what it has asked before", entry->principal);
+        result = lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
+                            "%s has too many unread responses on this node: read them before sending more requests",
+                            entry->principal);
     else if (admission->held + bytes > admission->limits.held_max)
         result = lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
-                            "this node holds too many answers that nobody reads: try again, or ask another one");
+                            "this node is buffering too many unread responses: retry later, or use another node");
     if (lapse_is_ok(result)) {
         entry->held += bytes;
         admission->held += bytes;

@@ -183,7 +183,7 @@ static lapse_result check_certificate(struct grpc_connection *grpc, const struct
         return lapse_ok();
     grpc_connection_shutdown(grpc, left_s <= 0 ? 1 : left_s < UINT32_MAX / 1000 ? (uint32_t)left_s * 1000 : UINT32_MAX);
     return lapse_fail(error, LAPSE_UNAVAILABLE,
-                      "the certificate that this connection began with has ended: connect again with the renewed one");
+                      "the client certificate of this connection has expired: reconnect with a renewed certificate");
 }
 
 /* Returns whether a call of this method can occupy its HTTP/2 stream indefinitely while it only receives. A revocation
@@ -213,11 +213,10 @@ static lapse_result admit_call(struct grpc_connection *grpc, const struct grpc_m
     struct edge_connection *connection = grpc_connection_owner(grpc);
     lapse_result result = is_watch(method) ? count_watch(connection, error) : lapse_ok();
     if (lapse_is_ok(result))
-        result = verify_connection(connection)
-                     ? check_certificate(grpc, method, error)
-                     : lapse_fail(error, LAPSE_UNAVAILABLE,
-                                  "the certificate that this connection began with is no longer "
-                                  "accepted: connect again with a new one");
+        result = verify_connection(connection) ? check_certificate(grpc, method, error)
+                                               : lapse_fail(error, LAPSE_UNAVAILABLE,
+                                                            "the client certificate of this connection is no longer "
+                                                            "accepted: reconnect with a new certificate");
     if (lapse_is_ok(result))
         result = admission_request(connection->edge->admission, connection->entry, clock_boot_ms(), error);
     call_metrics_begun((size_t)(method - connection->edge->methods));

@@ -115,7 +115,7 @@ static void look_up_roles(struct edge_connection *connection)
     if (core_ask(connection->edge->core, call))
         return;
     connection->asked = NULL;
-    (void)lapse_fail(&call->error, LAPSE_RESOURCE_EXHAUSTED, "the core has too much waiting");
+    (void)lapse_fail(&call->error, LAPSE_RESOURCE_EXHAUSTED, "this node is overloaded: the core queue is full");
     on_roles(connection, call);
     core_call_free(call);
 }

@@ -78,7 +78,7 @@ static uint32_t send_hints(struct edge *edge, bool to_points, struct slice await
         metric_add(METRIC_FAILOVER_HINTS, 1);
         struct blob *hint = blob_new(slice_of(NULL, 0));
         if (!grpc_call_send(standby->call, hint))
-            end_standby(edge, standby, LAPSE_RESOURCE_EXHAUSTED, "the client does not read its hints");
+            end_standby(edge, standby, LAPSE_RESOURCE_EXHAUSTED, "the client is not reading its failover hints");
         blob_unref(hint);
     }
     return budget;

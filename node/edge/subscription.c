@@ -12,7 +12,7 @@
 #define PUMP_BATCH 64
 #define SNAPSHOT_PAGE 256
 #define LOOK_MS 1000
-#define FELL_OFF "the events after your revision are no longer held here"
+#define FELL_OFF "the events after the requested revision are no longer buffered on this node"
 #define STALE                                                                                                          \
     "this node may have missed events: it has no quorum or lags by more than 2 s. Resume the watch at another node, "  \
     "after the last revision that you received"
@@ -92,7 +92,7 @@ static void submit_call(struct subscription *subscription, enum core_op op)
         subscription_hold(subscription);
     else
         subscription_end(subscription, LAPSE_RESOURCE_EXHAUSTED,
-                         "this node has too much to do: open the stream again, or on another one");
+                         "this node is overloaded: reopen the stream later, or use another node");
 }
 
 void subscription_open(struct subscription *subscription)
@@ -243,7 +243,7 @@ const char *subscription_resume(struct subscription *subscription)
     bool same_epoch = subscription->epoch == epoch;
     subscription->epoch = epoch;
     if (!same_epoch)
-        return "the cluster has another epoch: it was restored or begun anew";
+        return "the cluster has a different epoch: it was restored or reinitialized";
     /* A cursor must not be ahead of the revision that a quorum has confirmed. */
     return subscription->revision >= oldest && subscription->revision <= subscription->asked->revision ? NULL
                                                                                                        : FELL_OFF;

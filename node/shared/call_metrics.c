@@ -72,15 +72,15 @@ void call_metrics_write(struct exposition *page)
 {
     char labels[LABELS_SIZE];
     size_t n = atomic_load(&n_methods);
-    exposition_metric(page, "grpc_server_started_total", "counter", "gRPC calls begun");
+    exposition_metric(page, "grpc_server_started_total", "counter", "Number of gRPC calls started");
     for (size_t i = 0; i < n; i++)
         exposition_sample(page, "grpc_server_started_total", labels_of(i, labels),
                           (double)atomic_load_explicit(&methods[i].begun, memory_order_relaxed));
-    exposition_metric(page, "grpc_server_handled_total", "counter", "gRPC calls ended, by their code");
+    exposition_metric(page, "grpc_server_handled_total", "counter", "Number of gRPC calls completed, by status code");
     for (size_t i = 0; i < n; i++)
         write_codes(page, i, labels_of(i, labels));
     exposition_metric(page, "grpc_server_handling_seconds", "histogram",
-                      "From a unary gRPC call's request to when its answer was sent");
+                      "Time from receiving a unary gRPC request to sending its response");
     for (size_t i = 0; i < n; i++)
         if (!atomic_load(&methods[i].streams) && atomic_load_explicit(&methods[i].begun, memory_order_relaxed) > 0)
             exposition_histogram(page, "grpc_server_handling_seconds", labels_of(i, labels), &methods[i].took, FROM_US);

@@ -29,13 +29,11 @@ static struct {
 
 static const char *const warnings[] = {
     [EXPIRY_OWN] =
-        "this node's certificate ends soon: put a new one, with its key, in the place of the old files; they "
-        "are read by themselves",
-    [EXPIRY_AUTHORITY] =
-        "an authority's certificate ends soon, and with it all that it has signed: add its successor to "
-        "the authorities of all nodes and clients, then issue new certificates",
-    [EXPIRY_NODE] = "another node's certificate ends soon: renew it there",
-    [EXPIRY_CLIENT] = "a client's certificate ends soon, and its access to this cluster: renew it there",
+        "this node's certificate expires soon: replace the certificate and key files, which are reloaded automatically",
+    [EXPIRY_AUTHORITY] = "a CA certificate expires soon, which invalidates all certificates that it signed: add the "
+                         "new CA certificate to the CA file of all nodes and clients, then issue new certificates",
+    [EXPIRY_NODE] = "another node's certificate expires soon: renew it on that node",
+    [EXPIRY_CLIENT] = "a client's certificate expires soon: renew it, or the client will lose access to this cluster",
 };
 
 bool expiry_is_near(struct validity certificate, int64_t now_s)

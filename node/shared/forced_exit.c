@@ -16,7 +16,7 @@
 
 void forced_exit(const char *why)
 {
-    log_error("ending without waiting any longer: what was acknowledged is safe", LOG_STR("cause", why));
+    log_error("forcing the process to exit; acknowledged writes are not lost", LOG_STR("cause", why));
     /* The kernel keeps a process and its sockets until its last thread has left the kernel. Shut the sockets down, so
      * that clients and other nodes do not wait for responses. */
     DIR *open = opendir("/proc/self/fd");
@@ -34,7 +34,7 @@ static void *wait_and_exit(void *arg)
     thread_set_name("forced-exit");
     while (nanosleep(&left, &left) != 0)
         continue;
-    forced_exit("a thread has not come back: does a disk hang? The kernel's log (dmesg) may say more");
+    forced_exit("timeout while waiting for a thread to stop; check the kernel log (dmesg) for a stalled disk");
 }
 
 void forced_exit_after(uint32_t ms)
@@ -51,5 +51,5 @@ void forced_exit_after(uint32_t ms)
     else
         free(wait);
     if (status != 0)
-        log_warn("no time limit for the end of this process", LOG_STR("error", strerror(status)));
+        log_warn("cannot start the shutdown timer, so shutdown has no timeout", LOG_STR("error", strerror(status)));
 }

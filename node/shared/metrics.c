@@ -49,7 +49,7 @@ lapse_result metrics_render(struct buf *out)
         exposition_histogram(&page, histogram_descriptions[i].name, "", &histograms[i],
                              histogram_descriptions[i].from_us);
     }
-    exposition_metric(&page, "lapse_log_sync_seconds", "histogram", "Syncs of the log to its disk");
+    exposition_metric(&page, "lapse_log_sync_seconds", "histogram", "Duration of syncing the Raft log to disk");
     exposition_histogram(&page, "lapse_log_sync_seconds", "", &log_sync_times, 10);
     call_metrics_write(&page);
     exposition_process(&page, LAPSE_VERSION);

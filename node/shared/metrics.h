@@ -12,139 +12,161 @@
 
 /*      identifier                 type     name in Prometheus                         help */
 #define METRICS(X)                                                                                                     \
-    X(METRIC_LEADER, gauge, "lapse_is_leader", "1 on the leader")                                                      \
-    X(METRIC_TERM, gauge, "lapse_raft_term", "Raft term")                                                              \
+    X(METRIC_LEADER, gauge, "lapse_is_leader", "1 if this node is the Raft leader")                                    \
+    X(METRIC_TERM, gauge, "lapse_raft_term", "Current Raft term")                                                      \
     X(METRIC_COMMIT_INDEX, gauge, "lapse_raft_commit_index", "Highest committed log index")                            \
     X(METRIC_APPLIED_INDEX, gauge, "lapse_raft_applied_index", "Highest applied log index")                            \
-    X(METRIC_ELECTIONS, counter, "lapse_raft_elections_total", "Terms seen to begin since start")                      \
+    X(METRIC_ELECTIONS, counter, "lapse_raft_elections_total",                                                         \
+      "Number of new Raft terms that this node has observed since it started")                                         \
     X(METRIC_HINTS_TAKEN, counter, "lapse_raft_leader_suspicions_total",                                               \
-      "Leaders given up before the election timeout: their process was gone, or silent")                               \
-    X(METRIC_HINTS_BEGUN, counter, "lapse_raft_early_elections_total", "Elections that this node began for that")      \
+      "Number of times that this node suspected a leader failure before the election timeout")                         \
+    X(METRIC_HINTS_BEGUN, counter, "lapse_raft_early_elections_total",                                                 \
+      "Number of elections that this node started early because it suspected a leader failure")                        \
     X(METRIC_HINTS_WRONG, counter, "lapse_raft_false_leader_suspicions_total",                                         \
-      "Leaders given up so that turned out to live")                                                                   \
-    X(METRIC_SNAPSHOTS_TAKEN, counter, "lapse_snapshots_taken_total", "Snapshots taken")                               \
-    X(METRIC_SNAPSHOTS_INSTALLED, counter, "lapse_snapshots_installed_total", "Snapshots received from a leader")      \
-    X(METRIC_REVISION, gauge, "lapse_revision", "Revision of the store")                                               \
-    X(METRIC_LIVE_GRANTS, gauge, "lapse_grants_live", "Grants that have not ended")                                    \
-    X(METRIC_ENDED_GRANTS, gauge, "lapse_grants_ended", "Ended grants still in memory")                                \
-    X(METRIC_STORE_BYTES, gauge, "lapse_store_bytes", "Memory held by the store")                                      \
-    X(METRIC_EXPIRED, counter, "lapse_grants_expired_total", "Grants ended by their deadline")                         \
-    X(METRIC_REVOKED, counter, "lapse_grants_revoked_total", "Grants revoked")                                         \
-    X(METRIC_WRITES, counter, "lapse_writes_total", "Writes taken by this node")                                       \
+      "Number of times that a suspected leader was still running")                                                     \
+    X(METRIC_SNAPSHOTS_TAKEN, counter, "lapse_snapshots_taken_total", "Number of snapshots created")                   \
+    X(METRIC_SNAPSHOTS_INSTALLED, counter, "lapse_snapshots_installed_total",                                          \
+      "Number of snapshots received from a leader")                                                                    \
+    X(METRIC_REVISION, gauge, "lapse_revision", "Current revision of the store")                                       \
+    X(METRIC_LIVE_GRANTS, gauge, "lapse_grants_live", "Number of grants that are pending or have not yet ended")       \
+    X(METRIC_ENDED_GRANTS, gauge, "lapse_grants_ended", "Number of ended grants that are still in memory")             \
+    X(METRIC_STORE_BYTES, gauge, "lapse_store_bytes", "Memory used by the store")                                      \
+    X(METRIC_EXPIRED, counter, "lapse_grants_expired_total", "Number of grants that expired")                          \
+    X(METRIC_REVOKED, counter, "lapse_grants_revoked_total", "Number of grants that were revoked")                     \
+    X(METRIC_WRITES, counter, "lapse_writes_total", "Number of writes that this node accepted")                        \
     X(METRIC_WRITES_FAILED, counter, "lapse_writes_failed_total",                                                      \
-      "Writes of this node that ended without a known outcome")                                                        \
-    X(METRIC_READS, counter, "lapse_reads_total", "Linearizable reads taken by this node")                             \
-    X(METRIC_SCIM_REQUESTS, counter, "lapse_scim_requests_total", "Requests of SCIM senders at this node")             \
+      "Number of writes at this node that failed with an unknown outcome")                                             \
+    X(METRIC_READS, counter, "lapse_reads_total", "Number of linearizable reads that this node accepted")              \
+    X(METRIC_SCIM_REQUESTS, counter, "lapse_scim_requests_total", "Number of requests from SCIM clients at this node") \
     X(METRIC_SCIM_FAILED, counter, "lapse_scim_requests_failed_total",                                                 \
-      "Of these, changes that were refused or failed")                                                                 \
+      "Number of SCIM write requests that were rejected or failed")                                                    \
     X(METRIC_SCIM_UNAUTHENTICATED, counter, "lapse_scim_unauthenticated_requests_total",                               \
-      "Requests at the SCIM port without a good token")                                                                \
+      "Number of SCIM requests with a missing or invalid token")                                                       \
     X(METRIC_LAST_OPERATOR, gauge, "lapse_scim_last_operator_accounts",                                                \
-      "Accounts that SCIM has disabled, and that still get in as the last operator")                                   \
-    X(METRIC_REFUSED_REQUESTS, counter, "lapse_refused_requests_total", "Requests for grants that this node refused")  \
-    X(METRIC_REFUSED_CALLS, counter, "lapse_refused_calls_total", "Other calls whose callers may not make them")       \
-    X(METRIC_REFUSED_CHECKS, counter, "lapse_refused_checks_total", "Checks at this node that said no")                \
+      "Number of accounts that SCIM has disabled but that keep access as the last operator")                           \
+    X(METRIC_REFUSED_REQUESTS, counter, "lapse_refused_requests_total",                                                \
+      "Number of grant requests that this node refused")                                                               \
+    X(METRIC_REFUSED_CALLS, counter, "lapse_refused_calls_total",                                                      \
+      "Number of calls, other than grant requests, refused for lack of permission")                                    \
+    X(METRIC_REFUSED_CHECKS, counter, "lapse_refused_checks_total", "Number of access checks that this node denied")   \
     X(METRIC_REFUSED_AT_POINTS, counter, "lapse_refused_at_points_total",                                              \
-      "Checks that said no at enforcement points which this node serves")                                              \
-    X(METRIC_REFUSALS_KEPT, gauge, "lapse_refusals_stored", "Different refusals that `lapse why` can tell of")         \
-    X(METRIC_CALLS_REFUSED, counter, "lapse_grpc_calls_refused_total", "gRPC calls refused before they began")         \
-    X(METRIC_CONNECTIONS, gauge, "lapse_connections", "Open client connections")                                       \
+      "Number of access checks denied by the enforcement points of this node")                                         \
+    X(METRIC_REFUSALS_KEPT, gauge, "lapse_refusals_stored", "Number of distinct refusals stored for `lapse why`")      \
+    X(METRIC_CALLS_REFUSED, counter, "lapse_grpc_calls_refused_total",                                                 \
+      "Number of gRPC calls rejected before processing started")                                                       \
+    X(METRIC_CONNECTIONS, gauge, "lapse_connections", "Number of open client connections")                             \
     X(METRIC_CONNECTIONS_REFUSED, counter, "lapse_connections_refused_total",                                          \
-      "Client connections refused or failed in the handshake")                                                         \
-    X(METRIC_WATCHERS, gauge, "lapse_watchers", "Open Watch streams")                                                  \
-    X(METRIC_EVENTS_SENT, counter, "lapse_watch_events_sent_total", "Events sent to watchers and enforcement points")  \
-    X(METRIC_RESYNCS, counter, "lapse_watch_resyncs_total", "Watchers told to resync")                                 \
-    X(METRIC_POINTS, gauge, "lapse_points", "Enforcement points that are registered")                                  \
-    X(METRIC_EXPOSURES, gauge, "lapse_exposures", "Open exposures: access that may be usable without a grant")         \
-    X(METRIC_NODE_LEASE, gauge, "lapse_node_lease_held", "1 while this node may make promises to enforcement points")  \
+      "Number of client connections that were rejected or failed in the handshake")                                    \
+    X(METRIC_WATCHERS, gauge, "lapse_watchers", "Number of open Watch streams")                                        \
+    X(METRIC_EVENTS_SENT, counter, "lapse_watch_events_sent_total",                                                    \
+      "Number of events sent to watchers and enforcement points")                                                      \
+    X(METRIC_RESYNCS, counter, "lapse_watch_resyncs_total", "Number of times that a watcher had to resynchronize")     \
+    X(METRIC_POINTS, gauge, "lapse_points", "Number of registered enforcement points")                                 \
+    X(METRIC_EXPOSURES, gauge, "lapse_exposures",                                                                      \
+      "Number of open exposures (access that may be usable without a grant)")                                          \
+    X(METRIC_NODE_LEASE, gauge, "lapse_node_lease_held",                                                               \
+      "1 while this node can renew the leases of enforcement points")                                                  \
     X(METRIC_LEASE_RENEWALS, counter, "lapse_lease_renewals_total",                                                    \
-      "Pings of enforcement points answered with a promise")                                                           \
+      "Number of lease renewals granted to enforcement points")                                                        \
     X(METRIC_LEASE_RENEWALS_REFUSED, counter, "lapse_lease_renewals_refused_total",                                    \
-      "Pings of enforcement points answered without a promise")                                                        \
-    X(METRIC_BARRIERS_OPEN, gauge, "lapse_barriers_open", "Revocations that some enforcement point has not confirmed") \
-    X(METRIC_HOLDS, gauge, "lapse_holds", "Changes that would hit too many people, and wait for an operator")          \
-    X(METRIC_TASKS, gauge, "lapse_tasks", "Tasks of agents: active ones, and those that have ended lately")            \
+      "Number of pings from enforcement points that did not result in a lease renewal")                                \
+    X(METRIC_BARRIERS_OPEN, gauge, "lapse_barriers_open",                                                              \
+      "Number of revocations that at least one enforcement point has not confirmed")                                   \
+    X(METRIC_HOLDS, gauge, "lapse_holds",                                                                              \
+      "Number of changes that affect many users and await an operator's confirmation")                                 \
+    X(METRIC_TASKS, gauge, "lapse_tasks", "Number of active and recently ended tasks of AI agents")                    \
     X(METRIC_BARRIER_OLDEST_MS, gauge_ms, "lapse_barrier_oldest_seconds",                                              \
-      "Age of the oldest of them, in cluster time")                                                                    \
+      "Age of the oldest unconfirmed revocation, in cluster time")                                                     \
     X(METRIC_RECEIPTS_ENFORCED, counter, "lapse_receipts_enforced_total",                                              \
-      "Receipts ENFORCED that this node has proposed as leader")                                                       \
+      "Number of ENFORCED receipts that this node has proposed as leader")                                             \
     X(METRIC_RECEIPTS_FAILED, counter, "lapse_receipts_failed_total",                                                  \
-      "Receipts FAILED that this node has proposed as leader")                                                         \
+      "Number of FAILED receipts that this node has proposed as leader")                                               \
     X(METRIC_RECEIPTS_LEASE_EXPIRED, counter, "lapse_receipts_lease_expired_total",                                    \
-      "Receipts LEASE_EXPIRED that this node has proposed as leader")                                                  \
+      "Number of LEASE_EXPIRED receipts that this node has proposed as leader")                                        \
     X(METRIC_RECEIPTS_LEFT, counter, "lapse_receipts_left_total",                                                      \
-      "Receipts LEFT that this node has proposed as leader")                                                           \
-    X(METRIC_NO_POLICY, gauge, "lapse_no_policy", "1 while no policy is in force: one approver can give anything")     \
+      "Number of LEFT receipts that this node has proposed as leader")                                                 \
+    X(METRIC_NO_POLICY, gauge, "lapse_no_policy",                                                                      \
+      "1 while no policy is in force, so that a single approver can grant any access")                                 \
     X(METRIC_ROLE_GRANTS, gauge, "lapse_admin_role_grants",                                                            \
-      "Active grants of the roles approver, operator and auditor")                                                     \
+      "Number of active grants for the approver, operator and auditor roles")                                          \
     X(METRIC_ADMIN_ROLES_EXPIRING, gauge, "lapse_admin_roles_expiring",                                                \
-      "Standing bindings of these roles that lapse within 21 days unless they are certified")                          \
+      "Number of standing admin role bindings that expire within 21 days unless certified")                            \
     X(METRIC_ADMIN_ROLES_OVERDUE, gauge, "lapse_admin_roles_overdue",                                                  \
-      "Bindings of operators that are past their end, and kept as the last way in")                                    \
-    X(METRIC_BARRIER_WAITS, gauge, "lapse_barrier_waits", "Calls that wait for a revocation to be confirmed")          \
-    X(METRIC_STANDBY_CONNECTIONS, gauge, "lapse_standby_connections", "Standby connections of other nodes' clients")   \
-    X(METRIC_UNRESPONSIVE_NODES, gauge, "lapse_unresponsive_nodes", "Other nodes that do not respond to the leader")   \
-    X(METRIC_FAILOVER_HINTS, counter, "lapse_failover_hints_total", "Hints sent to clients of a silent node")          \
-    X(METRIC_POINT_STREAMS, gauge, "lapse_point_streams", "Enforcement points that this node serves")                  \
+      "Number of expired operator role bindings that are retained to prevent a lockout")                               \
+    X(METRIC_BARRIER_WAITS, gauge, "lapse_barrier_waits",                                                              \
+      "Number of calls that are waiting for a revocation to be confirmed")                                             \
+    X(METRIC_STANDBY_CONNECTIONS, gauge, "lapse_standby_connections",                                                  \
+      "Number of standby connections from clients of other nodes")                                                     \
+    X(METRIC_UNRESPONSIVE_NODES, gauge, "lapse_unresponsive_nodes",                                                    \
+      "Number of other nodes that do not respond to the leader")                                                       \
+    X(METRIC_FAILOVER_HINTS, counter, "lapse_failover_hints_total",                                                    \
+      "Number of failover hints sent to the clients of an unresponsive node")                                          \
+    X(METRIC_POINT_STREAMS, gauge, "lapse_point_streams", "Number of enforcement points connected to this node")       \
     X(METRIC_POINT_REGISTRATIONS, counter, "lapse_point_registrations_total",                                          \
-      "Streams of enforcement points that were admitted")                                                              \
-    X(METRIC_POINT_RESYNCS, counter, "lapse_point_resyncs_total", "Enforcement points told to resync")                 \
+      "Number of accepted enforcement point streams")                                                                  \
+    X(METRIC_POINT_RESYNCS, counter, "lapse_point_resyncs_total",                                                      \
+      "Number of times that an enforcement point had to resynchronize")                                                \
     X(METRIC_POINT_INVALID_CURSORS, counter, "lapse_point_invalid_cursors_total",                                      \
-      "Enforcement points that claimed a revision which does not exist")                                               \
-    X(METRIC_POINT_INVALID_ACKS, counter, "lapse_point_invalid_acks_total", "Acknowledgements of what was never sent") \
+      "Number of times that an enforcement point presented a revision that does not exist")                            \
+    X(METRIC_POINT_INVALID_ACKS, counter, "lapse_point_invalid_acks_total",                                            \
+      "Number of acknowledgements of revisions that were never sent")                                                  \
     X(METRIC_POINT_REPORTS_REFUSED, counter, "lapse_point_reports_refused_total",                                      \
-      "Sessions reported by enforcement points that were not recorded")                                                \
+      "Number of session reports from enforcement points that could not be recorded")                                  \
     X(METRIC_WEBHOOKS, gauge, "lapse_webhooks",                                                                        \
-      "Webhooks of this node that the cluster knows, and tells from some revision on")                                 \
+      "Number of this node's webhooks that have a delivery position in the cluster")                                   \
     X(METRIC_WEBHOOK_DELIVERED, counter, "lapse_webhook_delivered_total",                                              \
-      "Events that webhooks have taken from this node")                                                                \
-    X(METRIC_WEBHOOK_FAILED, counter, "lapse_webhook_failed_total", "Attempts at webhooks that failed")                \
-    X(METRIC_WEBHOOK_DROPPED, counter, "lapse_webhook_dropped_total", "Events that were given up after give-up-after") \
-    X(METRIC_AUDIT_REVISION, gauge, "lapse_audit_revision",                                                            \
-      "Revision up to which the audit database has every record")                                                      \
-    X(METRIC_AUDIT_LAG, gauge, "lapse_audit_lag_revisions", "Revisions that the store is ahead of it")                 \
+      "Number of events that this node delivered to webhooks")                                                         \
+    X(METRIC_WEBHOOK_FAILED, counter, "lapse_webhook_failed_total", "Number of failed webhook delivery attempts")      \
+    X(METRIC_WEBHOOK_DROPPED, counter, "lapse_webhook_dropped_total",                                                  \
+      "Number of webhook events dropped after the give-up-after period")                                               \
+    X(METRIC_AUDIT_REVISION, gauge, "lapse_audit_revision", "Revision up to which the audit database is complete")     \
+    X(METRIC_AUDIT_LAG, gauge, "lapse_audit_lag_revisions",                                                            \
+      "Number of revisions by which the audit database lags behind the store")                                         \
     X(METRIC_AUDIT_GAPS, counter, "lapse_audit_gaps_total",                                                            \
-      "Stretches of records that went missing and are got from other nodes")                                           \
+      "Number of gaps in the audit database that had to be fetched from other nodes")                                  \
     X(METRIC_AUDIT_CORRUPT, counter, "lapse_audit_corrupt_total",                                                      \
-      "Audit databases that did not verify and were put aside")                                                        \
+      "Number of times that audit data failed verification and was moved aside")                                       \
     X(METRIC_AUDIT_ROLLBACKS, counter, "lapse_audit_rollbacks_total",                                                  \
-      "Signed heads brought by enforcement points that are no longer in our history")                                  \
+      "Number of audit heads from enforcement points that are missing from this cluster's history")                    \
     X(METRIC_AUDIT_DISPUTES, counter, "lapse_audit_disputes_total",                                                    \
-      "Signed heads of other nodes that contradict our records")                                                       \
-    X(METRIC_AUDIT_FULL, gauge, "lapse_audit_full", "1 while the audit database's disk is full")                       \
-    X(METRIC_CORE_MAIL, gauge, "lapse_core_queue_length", "Messages that wait for the core loop")                      \
-    X(METRIC_EDGE_MAIL, gauge, "lapse_edge_queue_length", "Messages that wait for the edge loops")                     \
+      "Number of signed audit heads from other nodes that contradict this node's records")                             \
+    X(METRIC_AUDIT_FULL, gauge, "lapse_audit_full", "1 while the disk of the audit database is full")                  \
+    X(METRIC_CORE_MAIL, gauge, "lapse_core_queue_length", "Number of messages queued for the core loop")               \
+    X(METRIC_EDGE_MAIL, gauge, "lapse_edge_queue_length", "Number of messages queued for the edge loops")              \
     X(METRIC_LARGE_RESPONSES, gauge, "lapse_large_responses_queued",                                                   \
-      "Lists and snapshots that wait for their turn on the core loop")                                                 \
-    X(METRIC_AUDIT_QUEUE, gauge, "lapse_audit_queue_bytes", "Records that wait for the audit database")                \
-    X(METRIC_PEERS_UP, gauge, "lapse_peers_up", "Peers with an outgoing link")                                         \
+      "Number of list and snapshot requests queued on the core loop")                                                  \
+    X(METRIC_AUDIT_QUEUE, gauge, "lapse_audit_queue_bytes", "Size of the records queued for the audit database")       \
+    X(METRIC_PEERS_UP, gauge, "lapse_peers_up", "Number of peers to which this node has an outgoing connection")       \
     X(METRIC_CERTIFICATE_LEFT_S, gauge, "lapse_certificate_remaining_seconds",                                         \
-      "Until the first of this node's certificates ends, those of its login port included")                            \
+      "Time until the first of this node's certificates expires, including the login port's")                          \
     X(METRIC_AUTHORITY_LEFT_S, gauge, "lapse_ca_certificate_remaining_seconds",                                        \
-      "Until the first certificate of a trusted authority ends")                                                       \
+      "Time until the first trusted CA certificate expires")                                                           \
     X(METRIC_NODES_LEFT_S, gauge, "lapse_node_certificates_remaining_seconds",                                         \
-      "Until the first certificate of the nodes that this one has seen ends; its own counts, too")                     \
+      "Time until the first node certificate expires, among this node and the peers it has seen")                      \
     X(METRIC_CLIENTS_LEFT_S, gauge, "lapse_client_certificates_remaining_seconds",                                     \
-      "Until the first certificate of the connected clients ends; 0: there are none")                                  \
+      "Time until the first certificate of a connected client expires; 0 if there are no clients")                     \
     X(METRIC_LAST_BACKUP_S, gauge, "lapse_last_backup_timestamp_seconds",                                              \
-      "Of the newest backup that this node was told is kept; 0: it knows of none")                                     \
-    X(METRIC_CLOCK_FAULTS, counter, "lapse_clock_faults_total", "Wall clocks found to disagree beyond the limit")      \
+      "Unix time of the newest confirmed backup; 0 if this node has no record of a backup")                            \
+    X(METRIC_CLOCK_FAULTS, counter, "lapse_clock_faults_total",                                                        \
+      "Number of times that wall clocks differed by more than the limit")                                              \
     X(METRIC_TIME_UNVERIFIED, gauge, "lapse_cluster_time_unverified",                                                  \
-      "1 while nobody is let in, since all machines were started anew with wrong clocks")                              \
+      "1 while all access is denied because all machines restarted with wrong clocks")                                 \
     X(METRIC_TIME_AHEAD_MS, gauge_ms, "lapse_cluster_time_ahead_seconds",                                              \
-      "How far cluster time is ahead of this machine's wall clock; negative: behind")                                  \
+      "Offset of cluster time from this machine's wall clock; positive if cluster time is ahead")                      \
     X(METRIC_PAUSED_MS, counter_ms, "lapse_machine_paused_seconds_total",                                              \
-      "Time for which a hypervisor had paused this machine and its clock, as far as it was noticed")                   \
+      "Detected time for which a hypervisor paused this machine and its clock")                                        \
     X(METRIC_DISK_STALLED_MS, gauge_ms, "lapse_disk_stalled_seconds",                                                  \
-      "For how long the disk has finished none of the log's writes that wait for it, 0 while it works")                \
-    X(METRIC_DISK_HANGS, gauge, "lapse_disk_stalled", "1 while that is so long that the node isn't ready, nor leads")  \
-    X(METRIC_LOW_ON_SPACE, gauge, "lapse_disk_low", "1 while this node's disk reserve is touched")                     \
+      "Time for which Raft log writes have been pending without progress; 0 if not stalled")                           \
+    X(METRIC_DISK_HANGS, gauge, "lapse_disk_stalled",                                                                  \
+      "1 while a stalled disk prevents this node from being ready or leading")                                         \
+    X(METRIC_LOW_ON_SPACE, gauge, "lapse_disk_low", "1 while this node's free disk space is below its reserve")        \
     X(METRIC_DISKS_FULL, gauge, "lapse_disks_full", "1 while most nodes' disks are full and new grants are refused")   \
-    X(METRIC_MEMORY_MAX, gauge, "lapse_memory_max_bytes", "Memory that this node may use, by its closest bound")       \
-    X(METRIC_MEMORY_USED, gauge, "lapse_memory_used_bytes", "What of it is used")                                      \
+    X(METRIC_MEMORY_MAX, gauge, "lapse_memory_max_bytes", "Memory that this node may use under its tightest limit")    \
+    X(METRIC_MEMORY_USED, gauge, "lapse_memory_used_bytes",                                                            \
+      "Memory in use, as counted against lapse_memory_max_bytes")                                                      \
     X(METRIC_MEMORY_PRESSURE, gauge, "lapse_memory_pressure",                                                          \
-      "1 while memory gets short and who holds much gets no new grants, 2 while nobody does")                          \
-    X(METRIC_READY, gauge, "lapse_ready", "1 when the node serves linearizable calls")
+      "1 while low memory blocks new grants for principals that hold many, 2 while it blocks all")                     \
+    X(METRIC_READY, gauge, "lapse_ready", "1 while this node can serve linearizable calls")
 
 #define METRIC_ENUM(id, type, name, help) id,
 enum metric { METRICS(METRIC_ENUM) METRIC_COUNT };
@@ -153,16 +175,17 @@ enum metric { METRICS(METRIC_ENUM) METRIC_COUNT };
 /*      identifier              name in Prometheus              from us  help */
 #define HISTOGRAMS(X)                                                                                                  \
     X(HISTOGRAM_COMMIT, "lapse_commit_seconds", 50,                                                                    \
-      "From a write taken by this node to when it is committed, and applied here")                                     \
+      "Time from accepting a write until it is committed and applied on this node")                                    \
     X(HISTOGRAM_ROUND_TRIP, "lapse_peer_round_trip_seconds", 10,                                                       \
-      "From a frame to another node to its answer, without any disk")                                                  \
+      "Round-trip time to another node, excluding disk writes")                                                        \
     X(HISTOGRAM_FANOUT, "lapse_fanout_seconds", 10,                                                                    \
-      "From an event applied to when a subscriber's connection has it; each subscriber counts")                        \
+      "Time from applying an event until it is passed to a subscriber's connection, per subscriber")                   \
     X(HISTOGRAM_ENFORCEMENT, "lapse_enforcement_seconds", 1000,                                                        \
-      "From the end of access to when all enforcement points have confirmed it, in cluster time")                      \
+      "Time from the end of a grant until all enforcement points have confirmed it, in cluster time")                  \
     X(HISTOGRAM_EXPIRY_LATENESS, "lapse_expiry_lateness_seconds", 1000,                                                \
-      "From a grant's deadline to its expiry event, in cluster time; checks deny from the deadline on")                \
-    X(HISTOGRAM_CORE_LOOP, "lapse_core_loop_seconds", 10, "Iterations of the core loop, without its sleep")
+      "Time from a grant's deadline to its expiry event, in cluster time; checks deny from the deadline")              \
+    X(HISTOGRAM_CORE_LOOP, "lapse_core_loop_seconds", 10,                                                              \
+      "Duration of an iteration of the core loop, excluding idle time")
 
 #define HISTOGRAM_ENUM(id, name, from_us, help) id,
 enum histogram_id { HISTOGRAMS(HISTOGRAM_ENUM) HISTOGRAM_COUNT };

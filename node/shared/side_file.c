@@ -16,7 +16,7 @@ lapse_result side_file_read(struct side_file *side, struct lapse_error *error)
     enum small_file_state state; /* Unused, because copies are detected for the data directory as a whole. */
     lapse_result result = small_file_read(side->disk, side->name, &side->image, &state, error);
     if (result.code == LAPSE_DATA_LOSS)
-        log_warn("a file is damaged: this node goes on without what was in it", LOG_STR("file", side->name));
+        log_warn("ignoring the contents of a damaged file in the data directory", LOG_STR("file", side->name));
     if (!lapse_is_ok(result))
         buf_clear(&side->image);
     return result;
@@ -29,7 +29,8 @@ static void *write_main(void *arg)
     thread_set_name(side->name);
     thread_give_way();
     if (!lapse_is_ok(small_file_write(side->disk, side->name, buf_slice(&side->image), false, &error)))
-        log_warn("a file can't be written", LOG_STR("file", side->name), LOG_STR("error", error.message));
+        log_warn("cannot write a file in the data directory", LOG_STR("file", side->name),
+                 LOG_STR("error", error.message));
     atomic_store(&side->written, true);
     return NULL;
 }

@@ -19,7 +19,7 @@
 #define GIVE_UP_MS_DEFAULT (24LL * 3600 * 1000)
 #define GIVE_UP_MS_MAX (7LL * 24 * 3600 * 1000)
 
-_Static_assert(STORE_EVENT_LAST < EVENT_TYPES_MAX - 1, "a set has room for each type");
+_Static_assert(STORE_EVENT_LAST < EVENT_TYPES_MAX - 1, "an event type set can hold every type");
 
 static lapse_result fail_with_hint(const char *what, struct lapse_error *error)
 {
@@ -44,8 +44,9 @@ static lapse_result check_parts(CURLU *parts, const char *value, struct lapse_er
     curl_free(user);
     if (!allowed)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "https://HOST..., or http:// to 127.0.0.1 or [::1]; see lapsed.conf(5)");
-    return named ? fail_with_hint("without a name or password (use authorization-file)", error) : lapse_ok();
+                          "the URL must use https://, or http:// with 127.0.0.1 or [::1]; see lapsed.conf(5)");
+    return named ? fail_with_hint("the URL must not contain a user name or password (use authorization-file)", error)
+                 : lapse_ok();
 }
 
 static lapse_result parse_url(const struct setting *setting, const char *value, void *config, struct lapse_error *error)
@@ -65,7 +66,7 @@ static lapse_result parse_console(const struct setting *setting, const char *val
     char *console = setting_member(setting, config);
     lapse_result result = parse_url(setting, value, config, error);
     if (lapse_is_ok(result) && strpbrk(value, "?#&<>|()[]\\\"' ") != NULL)
-        return fail_with_hint("the address of its first page, without ?, # and brackets", error);
+        return fail_with_hint("expected the base URL of the console, without ?, # or brackets", error);
     size_t len = strlen(console);
     while (lapse_is_ok(result) && console[len - 1] == '/')
         console[--len] = '\0';
@@ -91,11 +92,12 @@ static lapse_result parse_events(const struct setting *setting, const char *valu
         int type = type_of_name(name);
         if (type == 0)
             return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                              "there is no event %s; they are called as `lapse watch` prints them", name);
+                              "unknown event type %s; use the names that `lapse watch` prints", name);
         event_types_add(&hook->types, (unsigned)type);
     }
-    return event_types_count(hook->types) > 0 ? lapse_ok()
-                                              : fail_with_hint("name at least one, or leave the line out", error);
+    return event_types_count(hook->types) > 0
+               ? lapse_ok()
+               : fail_with_hint("specify at least one event type, or omit the setting", error);
 }
 
 /* --- Secret files ------------------------------------------------------------------------------------------------- */
@@ -107,7 +109,7 @@ static lapse_result read_secret(const struct setting *setting, const char *value
     (void)setting;
     lapse_result result = private_file_read(value, hook->secret, sizeof hook->secret, &hook->secret_len, error);
     if (lapse_is_ok(result) && hook->secret_len < SECRET_MIN)
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "at least %d bytes", SECRET_MIN);
+        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the secret must be at least %d bytes long", SECRET_MIN);
     return result;
 }
 
@@ -124,7 +126,8 @@ static lapse_result read_authorization(const struct setting *setting, const char
     hook->authorization[len] = '\0';
     return len > 0 && slice_is_text(slice_of((const uint8_t *)hook->authorization, len), false)
                ? lapse_ok()
-               : fail_with_hint("one line of text, the value of the header", error);
+               : fail_with_hint("the file must contain the value of the Authorization header as one line of text",
+                                error);
 }
 
 static lapse_result read_signing_key(const struct setting *setting, const char *value, void *config,
@@ -140,9 +143,9 @@ static lapse_result read_signing_key(const struct setting *setting, const char *
     (void)fclose(stream);
     return hook->signing_key != NULL && EVP_PKEY_is_a(hook->signing_key, "ED25519")
                ? lapse_ok()
-               : fail_with_hint("an Ed25519 key in PEM, without a passphrase (openssl genpkey -algorithm "
-                                "ed25519)",
-                                error);
+               : fail_with_hint(
+                     "expected an Ed25519 key in PEM format without a passphrase (openssl genpkey -algorithm ed25519)",
+                     error);
 }
 
 /* --- Configuration file ------------------------------------------------------------------------------------------- */
@@ -216,21 +219,22 @@ static const char *fault_of(const struct hook_options *hook)
     if (hook->url[0] == '\0')
         return "url is missing";
     if (hook->kind != HOOK_CAEP && has_caep)
-        return "issuer, audience and signing-key-file are for kind = caep";
+        return "issuer, audience and signing-key-file are valid only for kind = caep";
     if (hook->kind == HOOK_CAEP && (hook->issuer[0] == '\0' || hook->audience[0] == '\0' || hook->signing_key == NULL))
         return "kind = caep needs issuer, audience and signing-key-file";
     if (hook->kind != HOOK_JSON && hook->secret_len > 0)
-        return "secret-file is for kind = json; tokens of kind = caep are signed with signing-key-file";
+        return "secret-file is valid only for kind = json; kind = caep signs its tokens with signing-key-file";
     if (!hook_is_chat(hook) && hook->console[0] != '\0')
-        return "console is for kind = slack and teams";
+        return "console is valid only for kind = slack and teams";
     bool supports_all = true;
     for (enum store_event_type type = 1; type <= STORE_EVENT_LAST; type++)
         supports_all &= !event_types_have(hook->types, type) || supports_event(hook->kind, type);
     if (supports_all)
         return NULL;
-    return hook->kind == HOOK_CAEP ? "kind = caep tells REVOKED, EXPIRED, COMPLETED, EXHAUSTED and LOCKED"
-                                   : "kind = slack and teams tell of requests, grants, locks and reviews; see "
-                                     "docs/guides/webhooks.md";
+    return hook->kind == HOOK_CAEP
+               ? "kind = caep supports only the events REVOKED, EXPIRED, COMPLETED, EXHAUSTED and LOCKED"
+               : "kind = slack and teams support only events about requests, grants, locks and reviews; see "
+                 "docs/guides/webhooks.md";
 }
 
 static lapse_result finish_options(const char *file, struct hook_options *hook, struct lapse_error *error)

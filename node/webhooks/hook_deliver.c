@@ -48,7 +48,7 @@ static void set_outcome(struct http_client *client, CURLcode code, struct hook_d
     if (code != CURLE_OK)
         (void)snprintf(delivery->message, sizeof delivery->message, "%s", http_client_fault(client, code));
     else
-        (void)snprintf(delivery->message, sizeof delivery->message, "the receiver answered %ld", delivery->status);
+        (void)snprintf(delivery->message, sizeof delivery->message, "the receiver returned HTTP %ld", delivery->status);
 }
 
 static struct hook_delivery *wait_for_delivery(struct hook_thread *thread)

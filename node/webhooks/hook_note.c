@@ -18,30 +18,30 @@ static const struct {
     const char *did, *whose;
     bool by_itself;
 } wordings[] = {
-    [STORE_EVENT_REQUESTED] = {"requests", "asks for access", "for"},
+    [STORE_EVENT_REQUESTED] = {"requests", "requested access", "for"},
     [STORE_EVENT_APPROVED] = {"approvals", "approved the request", "of"},
-    [STORE_EVENT_EXPIRED] = {"grants that ran out", "Time ended the access", "of", .by_itself = true},
+    [STORE_EVENT_EXPIRED] = {"expired grants", "Access expired", "for", .by_itself = true},
     [STORE_EVENT_REVOKED] = {"revocations", "revoked the access", "of"},
-    [STORE_EVENT_COMPLETED] = {"completed grants", "completed the access", "of"},
-    [STORE_EVENT_EXHAUSTED] = {"used up grants", "used up the access", "of"},
+    [STORE_EVENT_COMPLETED] = {"completed grants", "completed the grant", "of"},
+    [STORE_EVENT_EXHAUSTED] = {"exhausted grants", "exhausted the grant", "of"},
     [STORE_EVENT_DENIED] = {"denials", "denied the request", "of"},
     [STORE_EVENT_CANCELLED] = {"cancelled requests", "cancelled the request", "of"},
-    [STORE_EVENT_TIMED_OUT] = {"requests that nobody decided", "Nobody decided in time about the request", "of",
+    [STORE_EVENT_TIMED_OUT] = {"timed-out requests", "No approver decided in time on the request", "of",
                                .by_itself = true},
-    [STORE_EVENT_ROLES_CHANGED] = {.plural = "roles that have lapsed"},
-    [STORE_EVENT_BULK_REVOCATION_COMPLETED] = {.plural = "revocations of many grants"},
+    [STORE_EVENT_ROLES_CHANGED] = {.plural = "expired roles"},
+    [STORE_EVENT_BULK_REVOCATION_COMPLETED] = {.plural = "bulk revocations"},
     [STORE_EVENT_LOCKED] = {.plural = "locks"},
-    [STORE_EVENT_UNLOCKED] = {.plural = "lifted locks"},
+    [STORE_EVENT_UNLOCKED] = {.plural = "removed locks"},
     [STORE_EVENT_REVIEW_OPENED] = {.plural = "uses of break-glass"},
     [STORE_EVENT_REVIEW_OVERDUE] = {.plural = "overdue reviews"},
     [STORE_EVENT_REVIEW_CLOSED] = {.plural = "closed reviews"},
-    [STORE_EVENT_HOLD_OPENED] = {.plural = "changes that wait for an operator"},
-    [STORE_EVENT_HOLD_ENDED] = {.plural = "holds that have ended"},
-    [STORE_EVENT_DISABLED] = {.plural = "disabled people"},
-    [STORE_EVENT_NOT_DISABLED] = {.plural = "last operators who have left"},
+    [STORE_EVENT_HOLD_OPENED] = {.plural = "changes that await an operator's confirmation"},
+    [STORE_EVENT_HOLD_ENDED] = {.plural = "closed holds"},
+    [STORE_EVENT_DISABLED] = {.plural = "disabled users"},
+    [STORE_EVENT_NOT_DISABLED] = {.plural = "attempts to disable the last operator"},
     [STORE_EVENT_TASK_STARTED] = {.plural = "new tasks"},
     [STORE_EVENT_TASK_REFUSED] = {.plural = "refusals in tasks"},
-    [STORE_EVENT_TASK_ENDED] = {.plural = "tasks that have ended"},
+    [STORE_EVENT_TASK_ENDED] = {.plural = "finished tasks"},
 };
 
 const char *hook_note_plural(enum store_event_type type)
@@ -197,7 +197,7 @@ static void add_approvers(struct hook_note *note, const json_t *grant)
         (void)snprintf(text, sizeof text, "%" PRId64 " of ", count - there);
         add_words(note, count - there > 1 ? text : "");
         name_approvers(note, hook_text(step, "approvers"));
-        add_words(note, i + 1 < json_array_size(steps) ? ", then others" : "");
+        add_words(note, i + 1 < json_array_size(steps) ? ", then further approvers" : "");
         return;
     }
     name_approvers(note, "");
@@ -258,11 +258,11 @@ static void add_sentence(struct hook_note *note, const struct hook_event *event,
         add_actor(note, event);
         add_words(note, " ");
     }
-    add_words(note, arrived ? "The first login has begun the access"
+    add_words(note, arrived ? "The first login activated the access"
                     : event->type == STORE_EVENT_TIMED_OUT && *hook_text(grant, "reason") != '\0'
-                        ? "Time ended the request"
-                    : approved && is_automatic(grant) ? "has access by the policy"
-                    : approved && is_undecided(grant) ? "gave one of several approvals for the request"
+                        ? "A timeout closed the request"
+                    : approved && is_automatic(grant) ? "was granted access by policy"
+                    : approved && is_undecided(grant) ? "gave one of several required approvals for the request"
                                                       : wordings[event->type].did);
     if (wordings[event->type].by_itself || strcmp(actor, subject) != 0) {
         add_words(note, " ");
@@ -325,7 +325,7 @@ static bool write_lock(struct hook_note *note, const struct hook_event *event)
     if (strcmp(hook_text(lock, "kind"), "LOCK_LOGIN") == 0 || lock_is_of_leaver(slice_str(hook_text(lock, "name"))))
         return false;
     add_actor(note, event);
-    add_words(note, !locked                                             ? " lifted the lock on "
+    add_words(note, !locked                                             ? " removed the lock on "
                     : json_is_true(json_object_get(lock, "offboarded")) ? " offboarded "
                                                                         : " locked ");
     name(note, hook_text(lock, "target"));
@@ -358,7 +358,7 @@ static bool write_review(struct hook_note *note, const struct hook_event *event,
     add_words(note, closed ? " reviewed the break-glass access of "
                     : event->type == STORE_EVENT_REVIEW_OPENED
                         ? "Break-glass access of "
-                        : "Overdue: nobody has reviewed the break-glass access of ");
+                        : "Overdue: no review yet for the break-glass access of ");
     name(note, hook_text(review, "subject"));
     add_words(note, " to ");
     name(note, hook_text(review, "resource"));
@@ -380,13 +380,14 @@ static bool write_hold(struct hook_note *note, const struct hook_event *event)
 {
     const json_t *hold = json_object_get(event->value, "hold");
     const char *ended = hook_text(hold, "ended");
-    char text[96];
+    char text[128];
     if (event->type == STORE_EVENT_HOLD_OPENED) {
-        (void)snprintf(text, sizeof text, "A change would hit %" PRId64 " or more people, and waits for an operator: ",
+        (void)snprintf(text, sizeof text,
+                       "A change affects %" PRId64 " or more users and awaits an operator's confirmation: ",
                        hook_number(hold, "people"));
         add_words(note, text);
     } else if (strcmp(ended, "RESOLVED") == 0) {
-        add_words(note, "Nobody is left in the hold ");
+        add_words(note, "No affected users remain in the hold ");
     } else {
         add_actor(note, event);
         add_words(note, strcmp(ended, "CONFIRMED") == 0 ? " confirmed the hold " : " dismissed the hold ");
@@ -394,7 +395,7 @@ static bool write_hold(struct hook_note *note, const struct hook_event *event)
     name(note, hook_text(hold, "name"));
     add_fact(note, "Why", strcmp(ended, "RESOLVED") == 0 ? "" : hook_text(hold, "reason"));
     if (event->type == STORE_EVENT_HOLD_OPENED)
-        add_link(note, "", "", hook_text(hold, "name"), "Who", "lifecycle show", NULL);
+        add_link(note, "", "", hook_text(hold, "name"), "Affected users", "lifecycle show", NULL);
     return true;
 }
 
@@ -406,9 +407,9 @@ static bool write_lapsed_roles(struct hook_note *note, const struct hook_event *
     size_t i;
     if (!expired && strcmp(hook_text(term, "ended"), "NOT_CERTIFIED") != 0)
         return false;
-    add_words(note, expired ? "Time ended the roles of " : "Nobody certified the roles of ");
+    add_words(note, "Roles expired for ");
     name(note, hook_text(term, "member"));
-    add_words(note, expired ? ": " : ", and they have ended: ");
+    add_words(note, expired ? ": " : " because they were not certified: ");
     json_array_foreach (json_object_get(term, "roles"), i, role) {
         add_words(note, i == 0 ? "" : ", ");
         name(note, json_string_value(role));
@@ -425,11 +426,14 @@ static bool write_leaver(struct hook_note *note, const struct hook_event *event)
     bool disabled = event->type == STORE_EVENT_DISABLED;
     if (*hook_text(leaver, "person") == '\0' || strcmp(hook_text(leaver, "state"), "LEAVER_HELD") == 0)
         return false;
-    add_words(note, "The SCIM sender ");
+    add_words(note, "The SCIM client ");
     name(note, hook_text(leaver, "scim_client"));
-    add_words(note, disabled ? " disabled " : " wants to disable ");
+    add_words(note, disabled ? " disabled " : " tried to disable ");
     name(note, hook_text(leaver, "person"));
-    add_words(note, disabled ? "" : ", who is the last operator and still gets in: bind another operator");
+    add_words(note,
+              disabled
+                  ? ""
+                  : ", who is the last operator and therefore keeps access: assign the operator role to another user");
     return true;
 }
 
@@ -441,19 +445,19 @@ static bool write_task(struct hook_note *note, const struct hook_event *event, c
     const char *id = hook_text(task, "id"), *by = hook_text(task, "ended_by");
     if (event->type == STORE_EVENT_TASK_STARTED) {
         name(note, hook_text(task, "agent"));
-        add_words(note, " begins a task on ");
+        add_words(note, " started a task on ");
         name(note, hook_text(task, "scope"));
         add_duration(note, " for at most ", hook_number(json_object_get(task, "budget"), "time_ms"));
-        add_fact(note, "What for", hook_text(task, "description"));
+        add_fact(note, "Purpose", hook_text(task, "description"));
     } else if (event->type == STORE_EVENT_TASK_REFUSED) {
         if (*hook_text(refusal, "grant_id") != '\0')
             return false;
         name(note, hook_text(refusal, "subject"));
-        add_words(note, " was refused in its task: ");
+        add_words(note, " was denied access in its task: ");
         name(note, hook_text(refusal, "resource"));
         add_fact(note, "Why", hook_text(refusal, "reason"));
     } else {
-        hook_note_add(note, *by == '\0' ? HOOK_RUN_OURS : HOOK_RUN_NAME, *by == '\0' ? "Time" : by);
+        hook_note_add(note, *by == '\0' ? HOOK_RUN_OURS : HOOK_RUN_NAME, *by == '\0' ? "A timeout" : by);
         add_words(note, strcmp(hook_text(task, "state"), "TASK_COMPLETED") == 0 ? " completed the task of "
                                                                                 : " ended the task of ");
         name(note, hook_text(task, "agent"));
@@ -461,7 +465,7 @@ static bool write_task(struct hook_note *note, const struct hook_event *event, c
     }
     add_name(note, "Responsible", hook_text(task, "responsible"));
     if (event->type == STORE_EVENT_TASK_ENDED)
-        add_link(note, console, "evidence", id, "Its story", "evidence", NULL);
+        add_link(note, console, "evidence", id, "Evidence", "evidence", NULL);
     else
         add_link(note, console, "agents", id, "Stop it", "revoke", NULL);
     return true;

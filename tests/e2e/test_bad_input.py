@@ -252,7 +252,7 @@ class BadSetups(unittest.TestCase):
             leader = cluster.leader()
             term = cluster.status(leader).term
             self.assertEqual(leader.kill(signal.SIGTERM), 0)
-            self.assertIn("handing leadership over", leader.log())
+            self.assertIn("transferring leadership", leader.log())
             fresh = cluster.leader()
             self.assertIsNot(fresh, leader)
             self.assertGreater(cluster.status(fresh).term, term)

@@ -174,7 +174,7 @@ class Barrier(unittest.TestCase):
             eventually("the point has the grant", lambda: grant.id in checks.grants)
             code, said = self.revoked(grant)
             self.assertEqual(code, 7, said)
-            self.assertIn("NOT ENDED: checks: the point only answers checks and terminates nothing", said)
+            self.assertIn("NOT ENDED: checks: the point only checks access and cannot terminate sessions", said)
             barrier = self.cluster.lapse("operator", "barrier", grant.id, code=7).stdout
             self.assertRegex(barrier, r"checks +RECEIVED .*existing sessions may be open")
             self.assertRegex(barrier, r"1 confirmed, 1 only deny")
@@ -210,9 +210,9 @@ class Barrier(unittest.TestCase):
             cluster.grants("operator", "Revoke", grant_id=grant.id, wait=3)
         with refused(self, grpc.StatusCode.INVALID_ARGUMENT, "wait_ms"):
             cluster.grants("operator", "Revoke", grant_id=grant.id, wait_ms=5)
-        with refused(self, grpc.StatusCode.INVALID_ARGUMENT, "either"):
+        with refused(self, grpc.StatusCode.INVALID_ARGUMENT, "exactly one of"):
             self.barrier_of()
-        with refused(self, grpc.StatusCode.INVALID_ARGUMENT, "either"):
+        with refused(self, grpc.StatusCode.INVALID_ARGUMENT, "exactly one of"):
             self.barrier_of(grant_id=grant.id, barrier=7)
         with refused(self, grpc.StatusCode.NOT_FOUND, "no such revocation"):
             self.barrier_of(grant_id=grant.id)
@@ -296,7 +296,7 @@ class Barrier(unittest.TestCase):
             eventually("the termination is committed", stuck.is_reported)
             barrier = self.cluster.stub("operator", "Grants").Revoke(end, timeout=30).barrier
             self.assertEqual((barrier.first_outcome, barrier.outcome), (messages("grant").OUTCOME_FAILED, messages("grant").OUTCOME_ENFORCED))
-        with refused(self, grpc.StatusCode.INVALID_ARGUMENT, "what to revoke"):
+        with refused(self, grpc.StatusCode.INVALID_ARGUMENT, "either revoke or bulk_revoke"):
             list(self.follow())
 
     def test_a_wait_survives_its_node_and_its_leader(self):

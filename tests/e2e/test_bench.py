@@ -397,7 +397,7 @@ class BenchTest(unittest.TestCase):
             self.assertEqual(self.measure("revocation", *place)["notes"], [], "what ends access waits for no turn")
         with Cluster(settings={"limits-requests-per-second": 100}) as cluster:
             done = self.bench("throughput", "--brief", *self.place_of(cluster, cluster.nodes), code=1)
-            self.assertIn("more than 100 requests in a second", done.stdout)
+            self.assertIn("limits.requests-per-second is 100", done.stdout)
 
     def test_a_leader_is_found_whatever_its_id_is(self):
         with Cluster() as cluster:

@@ -99,8 +99,8 @@ class Renewal(unittest.TestCase):
             first, second = cluster.nodes
             term = cluster.status(first).term
             renew(cluster, second, "faketime", "-f", "-355d")
-            eventually("node 1 says that node 2's ends", lambda: "another node's certificate ends soon" in first.log())
-            eventually("node 2 says that its own ends", lambda: "this node's certificate ends soon" in second.log())
+            eventually("node 1 says that node 2's ends", lambda: "another node's certificate expires soon" in first.log())
+            eventually("node 2 says that its own ends", lambda: "this node's certificate expires soon" in second.log())
             eventually("both see it in their metrics", lambda: all(
                 0 < days_left(node, "lapse_node_certificates_remaining_seconds") < 11 for node in cluster.nodes))
             self.assertLess(days_to_end(cluster, first, second), 11)

@@ -151,7 +151,7 @@ class Calls(WithCluster):
         console = self.console("dev1")
         for path, body, status, words in (
                 ("Grants/Get", b"{", 400, "JSON"), ("Grants/Get", b"[]", 400, "object"), ("Grants/Get", {"grant": "x"}, 400, "grant"), ("Grants/Request", {"request_id": 7}, 400, "request_id"),
-                ("Grants/Get", {"grant_id": "01JD8Z5M3N0V6Q2R4T8W9X1Y7Z"}, 404, "check the id"), ("Grants/Nothing", {}, 404, "no such method"),
+                ("Grants/Get", {"grant_id": "01JD8Z5M3N0V6Q2R4T8W9X1Y7Z"}, 404, "Check the ID"), ("Grants/Nothing", {}, 404, "no such method"),
                 ("Enforcement/Subscribe", {}, 501, "gRPC"), ("Grants/Get", b" " * 600_000, 413, "too large")):
             answer = console.ask(f"/lapse.v1.{path}", body)
             self.assertEqual(answer.status, status, answer.body)
@@ -204,7 +204,7 @@ class Calls(WithCluster):
             self.assertEqual(document.headers["Content-Type"], "application/json")
             self.assertTrue(document.json)
         self.assertEqual(console.ask("/console/evidence/01JD8Z5M3N0V6Q2R4T8W9X1Y7Z").json,
-                         {"code": "not_found", "message": "there is no record of this grant: check the id"})
+                         {"code": "not_found", "message": "there is no record of this grant: check the ID"})
         for path, status, words in (("/console/evidence/--help", 400, ""),
                                     ("/console/report?from=yesterday", 400, "--from"), ("/console/report?from=%E9", 400, "--from"), ("/console/who", 400, "?resource=")):
             refused = console.ask(path)

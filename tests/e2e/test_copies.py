@@ -61,7 +61,7 @@ class Copies(unittest.TestCase):
         shutil.copytree(old, node.dir)
         run(LAPSED, "confirm-move", "--data-dir", node.dir)
         self.assertEqual(node.start().wait_exit(), REFUSED)
-        self.assertIn("knows a newer state of this data directory", node.log())
+        self.assertIn("has seen a newer state of this data directory", node.log())
         for other in self.cluster.alive():
             self.assertFalse(self.cluster.grants("operator", "Check", other, subject=principal("dev1"), resource=grant.resource, action="read").allowed)
         shutil.rmtree(node.dir)

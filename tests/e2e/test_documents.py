@@ -257,7 +257,7 @@ class DocumentsTest(unittest.TestCase):
         reader.point("edge1", "web/*", "edge1")
         other = Point(reader, "edge2", "db/*", "edge1").begin()
         self.addCleanup(other.stop)
-        eventually("it is told that this is not its part", lambda: "not an enforcer of all of this scope" in other.log_path.read_text())
+        eventually("it is told that this is not its part", lambda: "not an enforcer for the entire scope" in other.log_path.read_text())
         self.assertFalse(other.is_ready())
 
         point = reader.point()

@@ -274,9 +274,9 @@ class Enforcement(unittest.TestCase):
         node = self.cluster.nodes[0]
         status = self.cluster.status(node)
         point = self.point(node, epoch=status.epoch, revision=status.revision + 1_000_000)
-        self.assert_ended(point, grpc.StatusCode.DATA_LOSS, "put back to an earlier state")
+        self.assert_ended(point, grpc.StatusCode.DATA_LOSS, "the cluster was rolled back")
         self.assertGreaterEqual(node.metric("lapse_point_invalid_cursors_total"), 1)
-        self.assertIn("has seen history that this cluster doesn't have", node.log())
+        self.assertIn("has seen history that this cluster does not have", node.log())
         self.assert_ended(self.point(node, epoch=status.epoch + 1, revision=5), grpc.StatusCode.UNAVAILABLE, "a later epoch")
 
     def test_an_ack_of_what_was_never_sent_is_refused_and_counted(self):
@@ -312,7 +312,7 @@ class Enforcement(unittest.TestCase):
         point = self.point()
         point.wait_served()
         point.say(registration=dict(id=point.id, instance=point.instance, scope=point.scope))
-        self.assert_ended(point, grpc.StatusCode.INVALID_ARGUMENT, "one registration")
+        self.assert_ended(point, grpc.StatusCode.INVALID_ARGUMENT, "already registered")
 
     def test_garbage_is_refused(self):
         subscribe = self.cluster._cached("proxy1", self.cluster.nodes[0]).stream_stream("/lapse.v1.Enforcement/Subscribe")

@@ -65,7 +65,7 @@ class Exposures(unittest.TestCase):
             self.assertRegex(unknown.stderr, r"no enforcement point .* speled.*did you mean spelled\?")
             self.assertEqual(unknown.stdout, "")
         unknown = self.lapse("exposures", "--grant", grant.id[:-12] + "0" * 12, code=3)
-        self.assertIn("doesn't exist", unknown.stderr)
+        self.assertIn("does not exist", unknown.stderr)
         self.assertEqual(unknown.stdout, "")
 
     def test_a_selector_attests_only_its_part(self):

@@ -38,7 +38,7 @@ class Failover(unittest.TestCase):
                 self.assertGreater(cluster.status(leader).term, term)
                 eventually("an election by the hint is counted", lambda: early(others) > before)
                 for node in others:
-                    self.assertIn("peer's process is gone", node.log())
+                    self.assertIn("peer process has exited", node.log())
                 old.start()
                 cluster.wait_ready()
             self.assertEqual(sum_of(cluster.nodes, "lapse_raft_false_leader_suspicions_total"), 0)
@@ -51,7 +51,7 @@ class Failover(unittest.TestCase):
             for _ in range(3):
                 follower.kill()
                 cluster.request_active(node=leader)
-                eventually("it is found", lambda: "peer's process is gone" in leader.log())
+                eventually("it is found", lambda: "peer process has exited" in leader.log())
                 follower.start()
                 cluster.wait_ready()
             self.assertEqual(cluster.status(leader).term, term)

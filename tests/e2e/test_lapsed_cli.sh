@@ -56,8 +56,8 @@ expect 64 'given twice' "$lapsed" --node-id 1 --node-id 1
 expect 64 'given twice' "$lapsed" --config a --config=b
 expect 64 'given twice' "$lapsed" --version --version
 expect 64 'unexpected argument' "$lapsed" --node-id 1 extra
-expect 64 '--dir goes with --dev' "$lapsed" --dir "$dir"
-expect 64 'leave out --config' "$lapsed" --dev --config x
+expect 64 '--dir requires --dev' "$lapsed" --dir "$dir"
+expect 64 'omit --config' "$lapsed" --dev --config x
 expect 64 'takes no value' "$lapsed" --check-config=yes
 # init without one of its flags, the value behind it left out, too.
 without() {
@@ -73,26 +73,26 @@ done
 expect 64 'did you mean --members?' "$lapsed" init --member 1=h:1
 expect 64 '--node-id is missing' "$lapsed" join --cluster demo-0123456789abcdef --data-dir "$dir/never"
 expect 64 '--data-dir is missing' "$lapsed" verify
-expect 64 "name one file" "$lapsed" inspect
+expect 64 "specify exactly one backup file" "$lapsed" inspect
 expect 64 'Try: lapsed verify --help' "$lapsed" verify
 
 # --- init refuses what could not become a cluster
 bad() { # TEXT NAME MEMBERS OPERATOR NODE-ID
   expect 64 "$1" "$lapsed" init --cluster "$2" --members "$3" --operator "$4" --node-id "$5" --data-dir "$dir/never"
 }
-bad '--cluster: "Prod"' Prod "$members" "$operator" 1
-bad '--cluster: ""' '' "$members" "$operator" 1
+bad '--cluster: invalid name "Prod"' Prod "$members" "$operator" 1
+bad '--cluster: invalid name ""' '' "$members" "$operator" 1
 bad '--operator:' prod "$members" user:operator 1
-bad '--node-id: "0"' prod "$members" "$operator" 0
-bad '--node-id: "-1"' prod "$members" "$operator" -1
+bad '--node-id: invalid node ID "0"' prod "$members" "$operator" 0
+bad '--node-id: invalid node ID "-1"' prod "$members" "$operator" -1
 bad '--node-id: 4 is not one of --members' prod "$members" "$operator" 4
-bad 'number 1 is given twice' prod 1=h:1,1=h:2 "$operator" 1
+bad 'node ID 1 is given twice' prod 1=h:1,1=h:2 "$operator" 1
 bad 'h port 1 is given twice' prod 1=h:1,2=H:1 "$operator" 1
 bad 'no port' prod 1=h "$operator" 1
 bad '1=host:port' prod h:1 "$operator" 1
-bad 'is not a node' prod 0=h:1 "$operator" 1
-bad "can't connect to it" prod 1=0.0.0.0:7401 "$operator" 1
-bad "can't connect to it" prod 1=h:0 "$operator" 1
+bad 'invalid node ID' prod 0=h:1 "$operator" 1
+bad "other nodes cannot connect to" prod 1=0.0.0.0:7401 "$operator" 1
+bad "other nodes cannot connect to" prod 1=h:0 "$operator" 1
 bad 'at most 9 members' prod 1=h:1,2=h:2,3=h:3,4=h:4,5=h:5,6=h:6,7=h:7,8=h:8,9=h:9,10=h:10 "$operator" 1
 bad 'brackets' prod 1=::1:7401 "$operator" 1
 hold 'a refused init makes nothing' test ! -e "$dir/never"
@@ -108,28 +108,28 @@ other=$(init --node-id 3 --data-dir "$dir/4" --token t | sed 's/:.*//')
 hold 'a token makes another cluster' test "$first" != "$other"
 other=$(init --node-id 3 --data-dir "$dir/wide" --no-policy | sed 's/:.*//')
 hold 'so does another first policy' test -n "$other" -a "$first" != "$other"
-expect 64 '--no-policy goes with --dev' "$lapsed" --no-policy
+expect 64 '--no-policy is valid only with --dev' "$lapsed" --no-policy
 expect 73 'is not empty' init --node-id 1 --data-dir "$dir/1"
 mkdir "$dir/5" && echo precious >"$dir/5/file"
 expect 73 'is not empty' init --node-id 1 --data-dir "$dir/5"
 hold 'what was there is untouched' grep -q precious "$dir/5/file"
-expect 74 "can't be made" init --node-id 1 --data-dir "$dir/no/such/parent"
+expect 74 "cannot create" init --node-id 1 --data-dir "$dir/no/such/parent"
 mkdir "$dir/6" && chmod 755 "$dir/6"
 expect 77 'accessible to other users' init --node-id 1 --data-dir "$dir/6"
 hold 'data is for nobody else' test -z "$(find "$dir/1" -perm /077)"
 members=1=127.0.0.1:7401,2=127.0.0.1:7411
-expect 0 'warning: 2 members' init --node-id 1 --data-dir "$dir/7"
+expect 0 'warning: a cluster of 2 members' init --node-id 1 --data-dir "$dir/7"
 
 # --- join
-expect 0 'waits for cluster demo-0123456789abcdef' "$lapsed" join --cluster demo-0123456789abcdef --node-id 4 --data-dir "$dir/8"
+expect 0 'is ready to join cluster demo-0123456789abcdef' "$lapsed" join --cluster demo-0123456789abcdef --node-id 4 --data-dir "$dir/8"
 expect 73 'is not empty' "$lapsed" join --cluster demo-0123456789abcdef --node-id 4 --data-dir "$dir/8"
 mkdir -m 700 "$dir/10" && mkdir "$dir/10/lost+found" "$dir/10/.old"
-expect 0 'waits for cluster' "$lapsed" join --cluster demo-0123456789abcdef --node-id 4 --data-dir "$dir/10" # a disk of its own
+expect 0 'is ready to join cluster' "$lapsed" join --cluster demo-0123456789abcdef --node-id 4 --data-dir "$dir/10" # a disk of its own
 expect 64 '--cluster is missing' "$lapsed" join --node-id 4 --data-dir "$dir/9"
 
 # --- verify
 for i in 1 2 3 8; do
-  expect 0 'no fault found' "$lapsed" verify --data-dir "$dir/$i"
+  expect 0 'no errors found' "$lapsed" verify --data-dir "$dir/$i"
 done
 mkdir "$dir/empty"
 expect 78 'run lapsed init' "$lapsed" verify --data-dir "$dir/empty"
@@ -171,7 +171,7 @@ start_dev() {
   : >"$dir/out" # what the last one said would count for this one, and it would be stopped before it can hear it
   "$lapsed" --dev --dir "$dir/dev" >"$dir/out" 2>"$dir/err" 9>&- &
   pid=$!
-  until grep -q 'Ctrl-C stops it' "$dir/out"; do
+  until grep -q 'Press Ctrl-C to stop' "$dir/out"; do
     kill -0 "$pid" 2>/dev/null || { cat "$dir/err"; return 1; }
     sleep 0.05
   done
@@ -196,11 +196,11 @@ expect 74 'in use' "$lapsed" verify --data-dir "$dir/dev/data"
 hold 'SIGTERM stops it with 0' stop_dev TERM
 hold 'it starts again' start_dev
 hold 'SIGINT stops it with 0' stop_dev INT
-expect 0 'no fault found' "$lapsed" verify --data-dir "$dir/dev/data"
+expect 0 'no errors found' "$lapsed" verify --data-dir "$dir/dev/data"
 
 # --- starts that can't succeed
 conf=(--config "$dir/dev/lapsed.conf" --listen-client 127.0.0.1:0 --listen-peer 127.0.0.1:0 --listen-http 127.0.0.1:0)
-expect 0 'the configuration is right' "$lapsed" "${conf[@]}" --check-config
+expect 0 'the configuration is valid' "$lapsed" "${conf[@]}" --check-config
 expect 0 'is still empty: run lapsed init' "$lapsed" "${conf[@]}" --data-dir "$dir/empty" --check-config
 expect 78 'which needs a certificate for spiffe://' "$lapsed" "${conf[@]}" --node-id 2 --check-config
 expect 78 'run lapsed init' "$lapsed" "${conf[@]}" --data-dir "$dir/empty"

@@ -118,7 +118,7 @@ class Membership(unittest.TestCase):
             with refused(self, grpc.StatusCode.INVALID_ARGUMENT):
                 cluster.call("operator", "Cluster", "AddNode", leader, timeout=10, node_id=5, address="nowhere")
             follower = cluster.followers()[0]
-            with refused(self, grpc.StatusCode.UNAVAILABLE, f"ask node {leader.id}"):
+            with refused(self, grpc.StatusCode.UNAVAILABLE, f"send the request to node {leader.id}"):
                 cluster.call("operator", "Cluster", "RemoveNode", follower, timeout=10, node_id=leader.id)
 
     def test_a_node_that_never_came_is_taken_out_and_changes_go_on(self):
@@ -131,7 +131,7 @@ class Membership(unittest.TestCase):
             dead.kill()
             leader = cluster.leader()
             eventually("its link is down", lambda: [n for n in cluster.status(leader).nodes if n.id == dead.id][0].link == "unreachable")
-            with refused(self, grpc.StatusCode.FAILED_PRECONDITION, "only 1 of 2 voters would answer"):
+            with refused(self, grpc.StatusCode.FAILED_PRECONDITION, "only 1 of 2 voters would be reachable"):
                 cluster.call("operator", "Cluster", "RemoveNode", leader, timeout=10, node_id=other.id)
             self.change(cluster, "RemoveNode", node_id=dead.id)
 

@@ -89,7 +89,7 @@ class FarRegions(unittest.TestCase):
                 eventually(f"node {node.id} is ready", node.is_ready)
             # A lease is over when it arrives. Operators hear that.
             told = lambda: " ".join(cluster.status(cluster.followers()[0]).warnings)
-            eventually("a node says why its enforcement points deny", lambda: "deny everybody: the leader's answers take too long" in told())
+            eventually("a node says why its enforcement points deny", lambda: "deny all access: the leader responds too slowly" in told())
 
     @long_run_only
     def test_watches_stay_open_with_five_voters_at_the_maximum_distance(self):

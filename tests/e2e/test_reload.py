@@ -34,12 +34,12 @@ class Reload(unittest.TestCase):
                 self.cluster.grants("auditor", "List", self.node)
             return False
         except grpc.RpcError as error:
-            self.assertIn("requests in a second", error.details())
+            self.assertIn("limits.requests-per-second is", error.details())
             return True
 
     def test_live_settings_change_and_the_others_are_named(self):
         self.assertFalse(self.is_limited())
-        log = self.reload("[limits]\nrequests-per-second = 1\n" + NOT_LIVE, "until this node is restarted")
+        log = self.reload("[limits]\nrequests-per-second = 1\n" + NOT_LIVE, "only after this node is restarted")
         self.assertIn('"changed":"limits.requests-per-second"', log)
         self.assertIn('"settings":"raft.snapshot-bytes"', log)
         eventually("the new limit holds", self.is_limited)

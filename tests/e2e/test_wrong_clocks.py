@@ -69,7 +69,7 @@ class WrongClocks(unittest.TestCase):
                 cluster.request_active()
             self.assertIn("nobody knows what time it is", refused.exception.details())
             eventually("operators hear why enforcement points deny everybody",
-                       lambda: any("deny everybody: nobody knows" in warning for warning in cluster.status(cluster.nodes[0]).warnings))
+                       lambda: any("deny all access: cluster time is unverified" in warning for warning in cluster.status(cluster.nodes[0]).warnings))
 
             cluster.clock.write_text("+0\n")
             eventually("who had access has it again", lambda: cluster.check().allowed)

@@ -34,7 +34,7 @@ class HungDisk(unittest.TestCase):
             switch.touch()
             during = cluster.request_active(resource="db/prod/payments")
 
-            eventually("the node says that its disk hangs", lambda: "the disk hangs" in hung.http("/readyz")[1])
+            eventually("the node says that its disk hangs", lambda: "the disk is stalled" in hung.http("/readyz")[1])
             self.assertEqual(hung.http("/readyz")[0], 503)
             self.assertGreaterEqual(hung.metric("lapse_disk_stalled_seconds"), 5)
             other = next(node for node in cluster.nodes if node is not hung)
@@ -43,8 +43,8 @@ class HungDisk(unittest.TestCase):
                 cluster.grants("operator", "Revoke", other, grant_id=grant.id, reason="still possible")
 
             self.assertEqual(hung.kill(signal.SIGTERM), 74)
-            self.assertEqual(hung.log().count("the disk hangs: it has finished"), 1)
-            self.assertIn("ending without waiting any longer", hung.log())
+            self.assertEqual(hung.log().count("the disk is stalled: no Raft log write"), 1)
+            self.assertIn("forcing the process to exit", hung.log())
 
             switch.unlink()
             hung.start()

@@ -263,8 +263,8 @@ class DiskFull(unittest.TestCase):
                 eventually("new grants are refused", lambda: self.refusal(node))
                 self.assertIn("node 1 is low on disk space, node 2 is low on disk space", self.refusal(node))
                 eventually("it says so", lambda: node.metric("lapse_disks_full") == 1)
-                self.assertIn("new access is refused until most nodes have room", node.log())
-            self.assertIn("WARNING: new access is refused until most nodes have room on their disks: node 1 is low",
+                self.assertIn("new grants are refused until most nodes have free disk space", node.log())
+            self.assertIn("WARNING: new grants are refused until most nodes have free disk space: node 1 is low",
                           cluster.lapse("operator", "cluster", "status").stderr)
             cluster.grants("operator", "Revoke", full[0], grant_id=keep.id, reason="still possible")
             (full[0].dir / "filler").unlink()

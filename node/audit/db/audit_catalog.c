@@ -66,7 +66,7 @@ static lapse_result set_up(struct audit_catalog *catalog, enum sqlite_use use, s
     if (!lapse_is_ok(result) || found)
         return result;
     return use == SQLITE_FILE_WRITE ? put_about(catalog, error)
-                                    : lapse_fail(error, LAPSE_UNAVAILABLE, "%s is being made", file->name);
+                                    : lapse_fail(error, LAPSE_UNAVAILABLE, "%s is still being created", file->name);
 }
 
 lapse_result audit_catalog_open(const char *path, enum sqlite_use use, uint64_t segment_records,
@@ -104,7 +104,7 @@ static lapse_result read_segment(struct audit_catalog *catalog, struct sqlite3_s
     }
     lapse_result result = sqlite_done(&catalog->file, row, error);
     if (lapse_is_ok(result) && !found)
-        return lapse_fail(error, LAPSE_NOT_FOUND, "%s: there is no such segment", catalog->file.name);
+        return lapse_fail(error, LAPSE_NOT_FOUND, "%s: segment not found", catalog->file.name);
     if (lapse_is_ok(result) && !sound)
         return lapse_fail(error, LAPSE_DATA_LOSS, "%s: its list of segments is damaged", catalog->file.name);
     if (lapse_is_ok(result))

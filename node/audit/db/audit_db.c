@@ -64,7 +64,7 @@ lapse_result audit_db_expect(struct audit_db *db, uint64_t revision, const struc
         return result;
     return audit_db_blame(db, revision, false,
                           lapse_fail(error, LAPSE_DATA_LOSS,
-                                     "audit record %" PRIu64 " is not the one that the records behind it follow from",
+                                     "audit record %" PRIu64 " does not match the hash chain of the records after it",
                                      revision));
 }
 
@@ -197,7 +197,7 @@ static lapse_result open_segment(struct audit_db *db, const struct audit_catalog
                                                       : SQLITE_FILE_READ;
     path_of(db, known->first, path);
     if (known->is_closed && access(path, F_OK) != 0)
-        return lapse_fail(error, LAPSE_DATA_LOSS, "%s is not there: %s", path, strerror(errno));
+        return lapse_fail(error, LAPSE_DATA_LOSS, "%s is missing: %s", path, strerror(errno));
     struct audit_segment *segment = mem_calloc(1, sizeof *segment);
     struct sqlite_limit *limit = db->use == AUDIT_DB_READ ? &db->limit : NULL;
     lapse_result result = audit_segment_open(path, known->first, use, limit, segment, error);
@@ -263,7 +263,7 @@ lapse_result audit_db_hash(struct audit_db *db, uint64_t revision, struct chain_
     if (!lapse_is_ok(result))
         return result;
     if (segment == NULL)
-        return lapse_fail(error, LAPSE_NOT_FOUND, "there is no record %" PRIu64, revision);
+        return lapse_fail(error, LAPSE_NOT_FOUND, "audit record %" PRIu64 " not found", revision);
     return audit_db_blame(db, revision, false, audit_segment_hash(segment, revision, head, error));
 }
 
@@ -342,7 +342,7 @@ static lapse_result find_written(struct audit_db *db, uint64_t first, struct aud
 {
     lapse_result result = audit_db_segment(db, first, segment, error);
     if (lapse_is_ok(result) && *segment == NULL)
-        result = lapse_fail(error, LAPSE_DATA_LOSS, "the audit's segment %" PRIu64 " is not there", first);
+        result = lapse_fail(error, LAPSE_DATA_LOSS, "audit segment %" PRIu64 " is missing", first);
     return audit_db_blame(db, first, false, result);
 }
 
@@ -493,7 +493,7 @@ lapse_result audit_db_open(const char *dir, enum audit_db_use use, uint64_t segm
     (void)snprintf(db->dir, sizeof db->dir, "%s/" AUDIT_DB_DIR, dir);
     (void)snprintf(path, sizeof path, "%s/" CATALOG_NAME, db->dir);
     if (use == AUDIT_DB_WRITE && mkdir(db->dir, 0700) != 0 && errno != EEXIST) {
-        lapse_result failed = lapse_fail(error, LAPSE_UNAVAILABLE, "can't make %s: %s", db->dir, strerror(errno));
+        lapse_result failed = lapse_fail(error, LAPSE_UNAVAILABLE, "cannot create %s: %s", db->dir, strerror(errno));
         free(db);
         return failed;
     }

@@ -109,7 +109,7 @@ static lapse_result compare_record(struct audit_segment *segment, const struct a
     struct chain_head head;
     lapse_result result = audit_segment_hash(segment, record->revision, &head, error);
     if (lapse_is_ok(result) && !chain_head_equal(&head, &record->head))
-        result = lapse_fail(error, LAPSE_DATA_LOSS, "%s: record %" PRIu64 " is not the one that the log has",
+        result = lapse_fail(error, LAPSE_DATA_LOSS, "%s: record %" PRIu64 " does not match the Raft log",
                             segment->file.name, record->revision);
     return result;
 }
@@ -215,7 +215,7 @@ lapse_result audit_segment_fix(struct audit_segment *segment, struct lapse_error
     bool is_fixed = sqlite_step(file, mode) && slice_equal(sqlite_column_slice(mode, 0), slice_str("delete"));
     result = sqlite_done(file, mode, error);
     if (lapse_is_ok(result) && !is_fixed)
-        result = lapse_fail(error, LAPSE_UNAVAILABLE, "%s: somebody else has it open", file->name);
+        result = lapse_fail(error, LAPSE_UNAVAILABLE, "%s: another process has the file open", file->name);
     return result;
 }
 
@@ -264,7 +264,7 @@ lapse_result audit_segment_hash(struct audit_segment *segment, uint64_t revision
     if (sqlite3_reset(statement) != SQLITE_OK)
         return sqlite_failed(&segment->file, error);
     if (!row)
-        return lapse_fail(error, LAPSE_NOT_FOUND, "there is no record %" PRIu64, revision);
+        return lapse_fail(error, LAPSE_NOT_FOUND, "audit record %" PRIu64 " not found", revision);
     if (!whole)
         return lapse_fail(error, LAPSE_DATA_LOSS, "%s: record %" PRIu64 " has no hash", segment->file.name, revision);
     *head = found;

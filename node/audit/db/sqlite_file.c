@@ -37,7 +37,7 @@ static enum lapse_code code_of(sqlite3 *sqlite, int status)
     case SQLITE_INTERRUPT:
         return LAPSE_DEADLINE_EXCEEDED;
     case SQLITE_NOMEM:
-        CHECK(!"memory for the audit database");
+        CHECK(!"SQLite is out of memory");
         return LAPSE_INTERNAL;
     default:
         return sqlite3_system_errno(sqlite) == ENOSPC || sqlite3_system_errno(sqlite) == EDQUOT
@@ -99,7 +99,7 @@ lapse_result sqlite_file_open(const char *path, enum sqlite_use use, struct sqli
     (void)snprintf(file->name, sizeof file->name, "%s", slash == NULL ? path : slash + 1);
     lapse_result result = lapse_ok();
     if (sqlite3_open_v2(path, &file->sqlite, flags_of(use), NULL) != SQLITE_OK)
-        result = file->sqlite == NULL ? lapse_fail(error, LAPSE_UNAVAILABLE, "no memory for %s", path)
+        result = file->sqlite == NULL ? lapse_fail(error, LAPSE_UNAVAILABLE, "cannot open %s: out of memory", path)
                                       : sqlite_failed(file, error);
     if (lapse_is_ok(result))
         result = set_up(file, use, error);
@@ -127,7 +127,7 @@ lapse_result sqlite_file_set_aside(const char *path, int64_t stamp, struct lapse
         (void)snprintf(from, sizeof from, "%s%s", path, parts[i]);
         (void)snprintf(to, sizeof to, "%s.bad-%" PRId64 "%s", path, stamp, parts[i]);
         if (rename(from, to) != 0 && errno != ENOENT)
-            return lapse_fail(error, LAPSE_UNAVAILABLE, "can't move %s aside: %s", from, strerror(errno));
+            return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot move %s aside: %s", from, strerror(errno));
     }
     return lapse_ok();
 }

@@ -66,7 +66,7 @@ static void *run_worker(void *arg)
             provider_answer(&desk->provider, &clerk->client, ask);
         } else {
             ask->fault = OIDC_SILENT;
-            lapse_result result = lapse_fail(&ask->error, LAPSE_CANCELLED, "the client has gone");
+            lapse_result result = lapse_fail(&ask->error, LAPSE_CANCELLED, "the client has disconnected");
             (void)result;
         }
         /* The caller may free the request once it is answered. */

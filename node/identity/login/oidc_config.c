@@ -25,7 +25,8 @@ static lapse_result read_secret(const struct setting *setting, const char *value
     options->client_secret[len] = '\0';
     return len > 0 && slice_is_text(slice_of(options->client_secret, len), false)
                ? lapse_ok()
-               : lapse_fail(error, LAPSE_INVALID_ARGUMENT, "one line of text, as the provider gave it");
+               : lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                            "the file must contain the client secret as one line of text");
 }
 
 static const struct setting settings[] = {

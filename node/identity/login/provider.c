@@ -33,7 +33,7 @@ static bool is_current(const struct turn *turn)
 static lapse_result fail_unreachable(struct turn *turn, const char *why)
 {
     return TURN_FAIL(turn, OIDC_SILENT, LAPSE_UNAVAILABLE,
-                     "issuer %.*s can't be asked from here: %s; try again, or tell an operator", ISSUER_NAME(turn),
+                     "cannot query issuer %.*s from this node: %s. Retry, or contact an operator", ISSUER_NAME(turn),
                      why);
 }
 
@@ -52,9 +52,9 @@ lapse_result provider_fetch(struct turn *turn, const char *url, const struct buf
     if (code == CURLE_OK)
         *json = json_loadb((const char *)answer.data, answer.len, JSON_REJECT_DUPLICATES, NULL);
     else if (code == CURLE_ABORTED_BY_CALLBACK)
-        result = TURN_FAIL(turn, OIDC_SILENT, LAPSE_CANCELLED, "this node is ending; log in at another one");
+        result = TURN_FAIL(turn, OIDC_SILENT, LAPSE_CANCELLED, "this node is stopping; log in at another node");
     else
-        result = fail_unreachable(turn, code == CURLE_WRITE_ERROR ? "its answer is too long"
+        result = fail_unreachable(turn, code == CURLE_WRITE_ERROR ? "its response is too large"
                                                                   : http_client_fault(turn->client, code));
     buf_wipe(&answer);
     return result;
@@ -68,7 +68,8 @@ static lapse_result fetch_document(struct turn *turn, const char *url, json_t **
     json_t *read = NULL;
     lapse_result result = provider_fetch(turn, url, NULL, NULL, &read, &status);
     if (lapse_is_ok(result) && (status != 200 || !json_is_object(read))) {
-        (void)snprintf(why, sizeof why, status == 200 ? "its answer is not JSON" : "it answered with HTTP %ld", status);
+        (void)snprintf(why, sizeof why, status == 200 ? "its response is not a JSON object" : "it returned HTTP %ld",
+                       status);
         result = fail_unreachable(turn, why);
         json_decref(read);
     } else if (lapse_is_ok(result)) {
@@ -97,8 +98,9 @@ static lapse_result fetch_metadata(struct turn *turn, json_t **metadata)
         return result;
     }
     result = TURN_FAIL(turn, OIDC_SILENT, LAPSE_FAILED_PRECONDITION,
-                       "issuer %.*s calls itself %.128s there; an operator must give it that url", ISSUER_NAME(turn),
-                       name != NULL ? name : "nothing");
+                       "issuer %.*s identifies itself as %.128s in its discovery document; an operator must set the "
+                       "issuer's url to that value",
+                       ISSUER_NAME(turn), name != NULL ? name : "nothing");
     json_decref(read);
     return result;
 }
@@ -160,7 +162,8 @@ const char *provider_endpoint(struct turn *turn, const char *member)
         return url;
     lapse_result result =
         TURN_FAIL(turn, OIDC_SILENT, LAPSE_FAILED_PRECONDITION,
-                  "issuer %.*s has no %s, or not by https; it can't be used for this", ISSUER_NAME(turn), member);
+                  "issuer %.*s does not publish %s with an https URL, so it cannot be used for this operation",
+                  ISSUER_NAME(turn), member);
     (void)result;
     return NULL;
 }
@@ -172,7 +175,7 @@ static lapse_result load_keys(struct turn *turn, json_t **set)
     const char *file = turn->provider->options->keys_file;
     if (file[0] != '\0') {
         *set = json_load_file(file, 0, NULL);
-        return *set != NULL ? lapse_ok() : fail_unreachable(turn, "its keys-file can't be read, or is not JSON");
+        return *set != NULL ? lapse_ok() : fail_unreachable(turn, "its keys-file cannot be read or is not valid JSON");
     }
     lapse_result result = provider_know(turn);
     const char *url = lapse_is_ok(result) ? provider_endpoint(turn, "jwks_uri") : NULL;

@@ -86,26 +86,26 @@ static lapse_result report_refusal(struct turn *turn, const json_t *answer, long
     bool is_rejected = word == NULL ? status == 400 || status == 403 : (status == 401 || status == 403) && !of_client;
     if (is_rejected && turn->ask->op == OIDC_REFRESH)
         return TURN_FAIL(turn, OIDC_REFUSED, LAPSE_UNAUTHENTICATED,
-                         "issuer %.*s doesn't renew this login; log in again", ISSUER_NAME(turn));
+                         "issuer %.*s refused to renew this login; log in again", ISSUER_NAME(turn));
     if (word == NULL || !lapse_is_ok(printable_validate(slice_str(word), LIMIT_CLAIM, "error", NULL)))
-        return TURN_FAIL(turn, OIDC_SILENT, LAPSE_UNAVAILABLE, "issuer %.*s answered with HTTP %ld; try again later",
+        return TURN_FAIL(turn, OIDC_SILENT, LAPSE_UNAVAILABLE, "issuer %.*s returned HTTP %ld; retry later",
                          ISSUER_NAME(turn), status);
     if (more == NULL || !lapse_is_ok(printable_validate(slice_str(more), LIMIT_REASON, "error", NULL)))
         more = word;
     if (strcmp(word, "authorization_pending") == 0)
-        return TURN_FAIL(turn, OIDC_PENDING, LAPSE_UNAVAILABLE, "the code has not been typed in yet");
+        return TURN_FAIL(turn, OIDC_PENDING, LAPSE_UNAVAILABLE, "the device code has not been entered yet");
     if (strcmp(word, "slow_down") == 0)
-        return TURN_FAIL(turn, OIDC_PENDING, LAPSE_RESOURCE_EXHAUSTED, "asked too often; wait 5 s longer each time");
+        return TURN_FAIL(turn, OIDC_PENDING, LAPSE_RESOURCE_EXHAUSTED,
+                         "polling too frequently; increase the interval by 5 s");
     for (size_t i = 0; i < ARRAY_LEN(persons); i++)
         is_rejected = is_rejected || strcmp(word, persons[i]) == 0;
     if (is_rejected || (turn->ask->op == OIDC_TRY && !of_client))
         return TURN_FAIL(turn, OIDC_REFUSED, LAPSE_UNAUTHENTICATED,
-                         "issuer %.*s refuses this login: %.160s; log in again", ISSUER_NAME(turn), more);
-    return TURN_FAIL(
-        turn, OIDC_SILENT, LAPSE_FAILED_PRECONDITION,
-        "issuer %.*s refuses this cluster: %.128s; an operator must compare client_id, redirect address and "
-        "client-secret-file with what it has",
-        ISSUER_NAME(turn), more);
+                         "issuer %.*s rejected this login: %.160s; log in again", ISSUER_NAME(turn), more);
+    return TURN_FAIL(turn, OIDC_SILENT, LAPSE_FAILED_PRECONDITION,
+                     "issuer %.*s rejected this cluster as a client: %.128s; an operator must check client_id, the "
+                     "redirect address and client-secret-file against the provider",
+                     ISSUER_NAME(turn), more);
 }
 
 static lapse_result post_form(struct turn *turn, const char *endpoint, struct buf *form, json_t **answer)
@@ -156,10 +156,10 @@ static lapse_result add_userinfo(struct turn *turn, const char *access_token, js
     const char *who = json_string_value(json_object_get(info, "sub"));
     if (lapse_is_ok(result) && (status != 200 || who == NULL))
         result = TURN_FAIL(turn, OIDC_SILENT, LAPSE_UNAVAILABLE,
-                           "issuer %.*s doesn't say who logged in (userinfo: HTTP %ld)", ISSUER_NAME(turn), status);
+                           "issuer %.*s did not identify the user (userinfo: HTTP %ld)", ISSUER_NAME(turn), status);
     else if (lapse_is_ok(result) && (sub == NULL || strcmp(who, sub) != 0))
-        result = TURN_FAIL(turn, OIDC_BAD, LAPSE_UNAUTHENTICATED, "issuer %.*s speaks of somebody else; log in again",
-                           ISSUER_NAME(turn));
+        result = TURN_FAIL(turn, OIDC_BAD, LAPSE_UNAUTHENTICATED,
+                           "issuer %.*s returned userinfo for a different user; log in again", ISSUER_NAME(turn));
     else if (lapse_is_ok(result))
         CHECK(json_object_update_missing(claims, info) == 0);
     json_decref(info);
@@ -190,10 +190,10 @@ static lapse_result identify_subject(struct turn *turn, const json_t *verified)
     if (ask->op == OIDC_REFRESH && !is_missing(&claims, name))
         name = ask->issuer->person.id;
     if (ask->op == OIDC_REFRESH && is_missing(&claims, name))
-        return TURN_FAIL(
-            turn, OIDC_SILENT, LAPSE_FAILED_PRECONDITION,
-            "issuer %.*s doesn't say %.*s, by which people are known; an operator must compare the issuer's document",
-            ISSUER_NAME(turn), (int)name.len, (const char *)name.data);
+        return TURN_FAIL(turn, OIDC_SILENT, LAPSE_FAILED_PRECONDITION,
+                         "issuer %.*s did not return the claim %.*s, which identifies users; an operator must check "
+                         "the issuer's document",
+                         ISSUER_NAME(turn), (int)name.len, (const char *)name.data);
     lapse_result result =
         issuer_identify(ask->issuer, slice_str(turn->provider->trust_domain), &claims, &ask->identity, &ask->error);
     if (!lapse_is_ok(result)) {
@@ -201,7 +201,8 @@ static lapse_result identify_subject(struct turn *turn, const json_t *verified)
         return result;
     }
     if (ask->op == OIDC_REFRESH && !slice_equal(slice_str(ask->identity.sub), ask->sub))
-        return TURN_FAIL(turn, OIDC_BAD, LAPSE_UNAUTHENTICATED, "this refresh token is of another login; log in again");
+        return TURN_FAIL(turn, OIDC_BAD, LAPSE_UNAUTHENTICATED,
+                         "this refresh token belongs to another login; log in again");
     take_all_groups(ask, &claims);
     ask->token_until_ms = (int64_t)json_number_value(json_object_get(verified, "exp")) * 1000;
     return result;
@@ -237,11 +238,10 @@ static lapse_result take_tokens(struct turn *turn, const json_t *answer)
     else if (ask->op == OIDC_REFRESH && has_userinfo)
         verified = json_pack("{s:s%}", "sub", ask->sub.data, ask->sub.len);
     else
-        result = TURN_FAIL(
-            turn, OIDC_BAD, LAPSE_FAILED_PRECONDITION,
-            "issuer %.*s doesn't say who this is: neither by an identity token nor by userinfo; log in again, "
-            "and ask an operator to allow it the scope openid",
-            ISSUER_NAME(turn));
+        result = TURN_FAIL(turn, OIDC_BAD, LAPSE_FAILED_PRECONDITION,
+                           "issuer %.*s did not identify the user in an identity token or in userinfo; log in again, "
+                           "and ask an operator to allow the openid scope at the provider",
+                           ISSUER_NAME(turn));
     struct claims claims = claims_of_json(verified);
     if (lapse_is_ok(result) && has_userinfo &&
         (is_missing(&claims, person->name) || is_missing(&claims, person->groups) || is_missing(&claims, person->id)))
@@ -328,7 +328,7 @@ static lapse_result begin_device(struct turn *turn)
         device->expires_ms = read_ms(answer, "expires_in", 600);
         if (device->device_code.len == 0 || device->user_code.len == 0 || device->verification_uri.len == 0)
             result = TURN_FAIL(turn, OIDC_SILENT, LAPSE_UNAVAILABLE,
-                               "issuer %.*s gave no code; log in with the browser", ISSUER_NAME(turn));
+                               "issuer %.*s returned no device code; log in with the browser", ISSUER_NAME(turn));
     }
     json_decref(answer);
     buf_wipe(&form);
@@ -378,7 +378,7 @@ static lapse_result check_kind(struct turn *turn)
                          ISSUER_NAME(turn));
     if ((op == OIDC_BEGIN_DEVICE || op == OIDC_DEVICE) && !device)
         return TURN_FAIL(turn, OIDC_BAD, LAPSE_FAILED_PRECONDITION,
-                         "issuer %.*s lets nobody log in by typing a code elsewhere; log in with the browser",
+                         "issuer %.*s does not allow login with a device code; log in with the browser",
                          ISSUER_NAME(turn));
     return lapse_ok();
 }

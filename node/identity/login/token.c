@@ -140,7 +140,7 @@ lapse_result token_keys_read(const json_t *set, struct token_keys **keys, struct
     if (read->n == 0) {
         token_keys_free(read);
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "not a set of keys (JWKS), or none in it is for RS256, PS256, ES256 or ES384");
+                          "invalid key set (JWKS): it is malformed or has no key for RS256, PS256, ES256 or ES384");
     }
     *keys = read;
     return lapse_ok();
@@ -187,14 +187,13 @@ static lapse_result check_header(const json_t *header, int *algorithm, struct la
     const char *type = json_string_value(json_object_get(header, "typ"));
     *algorithm = algorithm_named(json_string_value(json_object_get(header, "alg")));
     if (*algorithm < 0)
-        return REFUSE(error,
-                      "the token is not signed with RS256, PS256, ES256 or ES384; let the issuer use one of them");
+        return REFUSE(error, "the token is not signed with RS256, PS256, ES256 or ES384; configure the issuer to use "
+                             "one of these algorithms");
     if (json_object_get(header, "crit") != NULL)
-        return REFUSE(error,
-                      "the token asks for an extension (crit) that Lapse doesn't know; let the issuer leave it out");
+        return REFUSE(error, "the token requires an unsupported extension (crit); configure the issuer to omit it");
     /* Access and logout tokens have the same issuer and keys. */
     if (type != NULL && strcasecmp(type, "JWT") != 0)
-        return REFUSE(error, "the token is of type %.32s; show the identity token", type);
+        return REFUSE(error, "the token is of type %.32s; send the identity token instead", type);
     return lapse_ok();
 }
 
@@ -220,14 +219,13 @@ static lapse_result verify_signature(struct slice token, const struct token_keys
     size_t len = 0;
     lapse_result result = lapse_ok();
     if (jws == NULL)
-        result = REFUSE(error, "not a signed token (JWT): libcjose can't read it");
+        result = REFUSE(error, "not a signed token (JWT): libcjose cannot parse it");
     else if (!is_signed(jws, signature_of(token), keys, algorithm))
-        result =
-            lapse_fail(error, LAPSE_NOT_FOUND,
-                       "the token is not signed by a key of its issuer; get a new one, from the issuer of this name");
+        result = lapse_fail(error, LAPSE_NOT_FOUND,
+                            "the token is not signed by a key of its issuer; get a new token from the selected issuer");
     else if (!cjose_jws_get_plaintext(jws, &text, &len, NULL) ||
              (*claims = json_loadb((const char *)text, len, JSON_REJECT_DUPLICATES, NULL)) == NULL)
-        result = REFUSE(error, "the token's claims are not a JSON object, or one is there twice");
+        result = REFUSE(error, "the token's claims are not a JSON object, or contain a duplicate claim");
     if (jws != NULL)
         cjose_jws_release(jws);
     return result;
@@ -252,14 +250,14 @@ static lapse_result check_parties(const json_t *claims, const struct token_terms
     const json_t *party = json_object_get(claims, "azp");
     char client_id[LIMIT_CLIENT_ID + 1];
     if (!json_is_string(issuer) || !slice_equal(slice_str(json_string_value(issuer)), terms->issuer))
-        return REFUSE(error, "the token is not by %.*s (iss); log in with the issuer that made it",
+        return REFUSE(error, "the token was not issued by %.*s (iss); log in with the issuer of the token",
                       (int)terms->issuer.len, (const char *)terms->issuer.data);
     if (!slice_to_cstr(terms->client_id, client_id, sizeof client_id) || !is_for(audience, client_id))
-        return REFUSE(error, "the token is for somebody else (aud); ask the issuer for one for %.*s",
+        return REFUSE(error, "the token is for a different audience (aud); request a token for %.*s from the issuer",
                       (int)terms->client_id.len, (const char *)terms->client_id.data);
     if (terms->person && (party != NULL || json_array_size(audience) > 1) &&
         (!json_is_string(party) || strcmp(json_string_value(party), client_id) != 0))
-        return REFUSE(error, "the token was made for another program (azp); log in with `lapse login`");
+        return REFUSE(error, "the token was issued to a different client (azp); log in with `lapse login`");
     return lapse_ok();
 }
 
@@ -278,16 +276,17 @@ static lapse_result check_times(const json_t *claims, int64_t now_ms, struct lap
     int64_t now_s = now_ms / 1000, until_s, issued_s, from_s = 0;
     if (!read_time(claims, "exp", &until_s) || !read_time(claims, "iat", &issued_s) ||
         (json_object_get(claims, "nbf") != NULL && !read_time(claims, "nbf", &from_s)))
-        return REFUSE(error, "the token doesn't say from when to when it is good (exp, iat, nbf); its issuer is not an "
-                             "OpenID provider");
+        return REFUSE(error, "the token has a missing or invalid validity period (exp, iat, nbf), so it is not an "
+                             "OpenID identity token");
     if (now_s >= until_s + LEEWAY_S)
-        return lapse_fail(error, LAPSE_OUT_OF_RANGE, "the token has ended %lld s ago; get a new one, or log in again",
+        return lapse_fail(error, LAPSE_OUT_OF_RANGE, "the token expired %lld s ago; get a new token, or log in again",
                           (long long)(now_s - until_s));
     from_s = from_s > issued_s ? from_s : issued_s;
     if (from_s > now_s + LEEWAY_S)
-        return lapse_fail(error, LAPSE_OUT_OF_RANGE,
-                          "the token is good only in %lld s; the clock of the issuer or of this cluster is wrong",
-                          (long long)(from_s - now_s));
+        return lapse_fail(
+            error, LAPSE_OUT_OF_RANGE,
+            "the token is not valid for another %lld s; check the clocks of the issuer and of this cluster",
+            (long long)(from_s - now_s));
     return lapse_ok();
 }
 
@@ -300,7 +299,7 @@ static lapse_result check_nonce(const json_t *claims, const struct token_terms *
     base64url_encode(slice_of(terms->key, sizeof terms->key), wanted);
     bool same = json_is_string(nonce) && strcmp(json_string_value(nonce), wanted) == 0;
     return same ? lapse_ok()
-                : REFUSE(error, "the token was made for another key (nonce); log in again, from this machine");
+                : REFUSE(error, "the token was issued for another key (nonce); log in again from this machine");
 }
 
 lapse_result token_verify(struct slice token, const struct token_keys *keys, const struct token_terms *terms,
@@ -309,14 +308,15 @@ lapse_result token_verify(struct slice token, const struct token_keys *keys, con
     json_t *read = NULL, *header = NULL;
     int algorithm = -1;
     if (token.len == 0 || token.len > LIMIT_IDENTITY_TOKEN)
-        return REFUSE(error, "the token has %zu bytes; an identity token has from 1 to %u", token.len,
+        return REFUSE(error, "the token has %zu bytes; an identity token must have 1 to %u bytes", token.len,
                       LIMIT_IDENTITY_TOKEN);
     if (!is_well_formed(token))
-        return REFUSE(error, "not a signed token (JWT): three parts in canonical base64url, a dot between each");
+        return REFUSE(error,
+                      "not a signed token (JWT): expected three parts in canonical base64url, separated by dots");
     header = read_header(token);
     lapse_result result = json_is_object(header)
                               ? check_header(header, &algorithm, error)
-                              : REFUSE(error, "not a signed token (JWT): its first part is not a JSON object");
+                              : REFUSE(error, "not a signed token (JWT): its header is not a JSON object");
     json_decref(header);
     if (lapse_is_ok(result))
         result = verify_signature(token, keys, algorithm, &read, error);

@@ -47,8 +47,7 @@ lapse_result login_ask_core(struct login_visit *visit, struct core_call *call, l
     if (taken)
         return lapse_ok();
     MHD_resume_connection(visit->connection);
-    return lapse_fail(&visit->error, LAPSE_UNAVAILABLE,
-                      "this node has too much to do, or is stopping: ask another one");
+    return lapse_fail(&visit->error, LAPSE_UNAVAILABLE, "this node is overloaded or stopping: use another node");
 }
 
 static bool has_client(const struct oidc_ask *ask)
@@ -103,7 +102,7 @@ lapse_result login_ask_issuer(struct login_visit *visit, login_step next)
         return lapse_ok();
     MHD_resume_connection(visit->connection);
     return lapse_fail(&visit->error, LAPSE_RESOURCE_EXHAUSTED,
-                      "too many wait for issuer %.*s already: try again in a moment", (int)visit->issuer->name.len,
+                      "too many requests are waiting for issuer %.*s: retry shortly", (int)visit->issuer->name.len,
                       (const char *)visit->issuer->name.data);
 }
 
@@ -136,7 +135,7 @@ static void try_issuer(void *arg, const struct issuer *issuer, struct core_call 
     trial->ask = (struct oidc_ask){
         .mail.run = on_tried, .reply_to = core_mailbox(port->core), .op = OIDC_TRY, .now_ms = core_time_ms(port->core)};
     if (!oidc_ask(port->oidc, issuer, &trial->ask))
-        end_trial(trial, "too many wait for it already: try again in a moment");
+        end_trial(trial, "too many requests are waiting for this issuer: retry shortly");
 }
 
 /* --- Responses ---------------------------------------------------------------------------------------------------- */
@@ -175,7 +174,7 @@ static enum MHD_Result send_response(struct login_visit *visit)
     lapse_result result = json_call_write(visit->schema, buf_slice(&visit->answer), &body);
     enum MHD_Result done = lapse_is_ok(result) ? send_json(visit->connection, MHD_HTTP_OK, &body)
                                                : send_error(visit->connection, MHD_HTTP_INTERNAL_SERVER_ERROR,
-                                                            LAPSE_INTERNAL, "the answer can't be written");
+                                                            LAPSE_INTERNAL, "cannot encode the response");
     buf_free(&body);
     return done;
 }
@@ -210,7 +209,7 @@ static enum MHD_Result begin_visit(struct login_visit *visit)
     visit->begun = true;
     if (!visitors_work(&visit->port->https.http.visitors, http1_visitor(visit->connection)))
         return send_error(visit->connection, MHD_HTTP_TOO_MANY_REQUESTS, LAPSE_RESOURCE_EXHAUSTED,
-                          "too many wait for an answer here already: try again in a moment");
+                          "too many login requests are in progress: retry shortly");
     if (!authzen_is_json(MHD_lookup_connection_value(visit->connection, MHD_HEADER_KIND, MHD_HTTP_HEADER_CONTENT_TYPE)))
         return send_error(visit->connection, MHD_HTTP_UNSUPPORTED_MEDIA_TYPE, LAPSE_INVALID_ARGUMENT,
                           "the Content-Type must be application/json");
@@ -267,7 +266,8 @@ static enum MHD_Result accept_request(struct login_port *port, struct MHD_Connec
         return send_error(connection, MHD_HTTP_NOT_FOUND, LAPSE_UNIMPLEMENTED,
                           "this is a Lapse cluster's login port: use `lapse login` with this address");
     if (strcmp(method, MHD_HTTP_METHOD_POST) != 0)
-        return send_error(connection, MHD_HTTP_METHOD_NOT_ALLOWED, LAPSE_UNIMPLEMENTED, "POST a request in JSON");
+        return send_error(connection, MHD_HTTP_METHOD_NOT_ALLOWED, LAPSE_UNIMPLEMENTED,
+                          "method not allowed: send a JSON request with POST");
     *state = visit_new(port, connection, found);
     return MHD_YES;
 }
@@ -344,9 +344,9 @@ static bool on_files_changed(void *arg, bool again)
     struct lapse_error error;
     bool usable = lapse_is_ok(renew_files(arg, &error));
     if (usable)
-        log_info("the login port's certificates reloaded");
+        log_info("login port certificates reloaded");
     else if (!again)
-        log_error("the login port's certificates not reloaded; the old ones stay in use, and the files are tried again",
+        log_error("login port certificates not reloaded; keeping the old certificates and retrying",
                   LOG_STR("error", error.message));
     return usable;
 }

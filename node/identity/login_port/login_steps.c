@@ -69,7 +69,7 @@ static lapse_result find_issuer(struct login_visit *visit, struct slice name)
     if (visit->issuer != NULL)
         return lapse_ok();
     return lapse_fail(&visit->error, LAPSE_NOT_FOUND,
-                      "this cluster has no issuer \"%.*s\": an operator adds it with `lapse issuer apply`",
+                      "this cluster has no issuer \"%.*s\": an operator can add it with `lapse issuer apply`",
                       (int)name.len, (const char *)name.data);
 }
 
@@ -169,7 +169,8 @@ static lapse_result commit_login(struct login_visit *visit, enum command_type ty
     struct own_domains *own = &visit->port->own;
     struct buf value;
     core_own_domains(visit->port->core, own);
-    lapse_result result = principal_make(visit->ask.identity.subject, own, "the issuer's name for you", &visit->error);
+    lapse_result result =
+        principal_make(visit->ask.identity.subject, own, "the name that the issuer returned", &visit->error);
     if (lapse_is_ok(result) && visit->ask.identity.responsible[0] != '\0')
         result = principal_make(visit->ask.identity.responsible, own, "responsible", &visit->error);
     if (!lapse_is_ok(result))
@@ -224,7 +225,8 @@ static lapse_result begin_log_in(struct login_visit *visit)
     const lapse_v1_LogInRequest *request = visit->request;
     lapse_result result = take_request(visit, bytes_of(request->request.bytes, request->request.size));
     if (lapse_is_ok(result) && request->code[0] == '\0' && request->device_code[0] == '\0' && request->token[0] == '\0')
-        return lapse_fail(&visit->error, LAPSE_INVALID_ARGUMENT, "give a code, a device code or a token of the issuer");
+        return lapse_fail(&visit->error, LAPSE_INVALID_ARGUMENT,
+                          "the request must contain an authorization code, a device code or a token");
     return lapse_is_ok(result) ? request_issuers(visit, request->issuer, request_identity) : result;
 }
 
@@ -305,7 +307,7 @@ static lapse_result on_login(struct login_visit *visit)
     CHECK(lapse_is_ok(login_decode(buf_slice(&visit->login), true, &login, NULL)));
     CHECK(slice_to_cstr(login.issuer, issuer, sizeof issuer));
     if (!slice_equal(login.key, slice_of(visit->key, sizeof visit->key)))
-        return lapse_fail(&visit->error, LAPSE_PERMISSION_DENIED, "this login has another key");
+        return lapse_fail(&visit->error, LAPSE_PERMISSION_DENIED, "this login is bound to a different key");
     return request_issuers(visit, issuer, request_refresh);
 }
 
@@ -316,8 +318,9 @@ static lapse_result begin_renew(struct login_visit *visit)
     if (!lapse_is_ok(result))
         return result;
     if (request->refresh_token[0] == '\0')
-        return lapse_fail(&visit->error, LAPSE_FAILED_PRECONDITION,
-                          "the issuer gave nothing to renew with: log in again (lapse login)");
+        return lapse_fail(
+            &visit->error, LAPSE_FAILED_PRECONDITION,
+            "cannot renew the login because the issuer provided no refresh token: log in again (lapse login)");
     struct core_call *call = core_call_new(CORE_LOGIN, "", TIMEOUT_MS);
     call->method = visit->method->path;
     call->scan.prefix = core_call_keep(call, request->login, strlen(request->login));
@@ -343,10 +346,10 @@ static lapse_result request_device_code(struct login_visit *visit)
     const lapse_v1_BeginDeviceRequest *request = visit->request;
     lapse_result result = find_issuer(visit, slice_str(request->issuer));
     if (lapse_is_ok(result) && !visit->issuer->device)
-        return lapse_fail(
-            &visit->error, LAPSE_FAILED_PRECONDITION,
-            "issuer %s doesn't let anybody log in with a code: use a browser, or ask an operator (device)",
-            request->issuer);
+        return lapse_fail(&visit->error, LAPSE_FAILED_PRECONDITION,
+                          "issuer %s does not allow login with a device code: use a browser, or ask an operator to "
+                          "enable \"device\" for the issuer",
+                          request->issuer);
     visit->ask.op = OIDC_BEGIN_DEVICE;
     return lapse_is_ok(result) ? login_ask_issuer(visit, on_device) : result;
 }

@@ -52,7 +52,8 @@ json_t *scim_body_parse(uint8_t *body, size_t len, struct scim_error *error)
         delimiters += !in_string && (body[i] == '{' || body[i] == '[' || body[i] == ',');
     }
     if (delimiters > DELIMITERS_MAX) {
-        scim_fail(error, 413, NULL, "a body has at most %u values: send the members in several requests",
+        scim_fail(error, 413, NULL,
+                  "the request body has more than %u values: split the members across several requests",
                   DELIMITERS_MAX);
         return NULL;
     }
@@ -60,6 +61,6 @@ json_t *scim_body_parse(uint8_t *body, size_t len, struct scim_error *error)
     if (json_is_object(json))
         return json;
     json_decref(json);
-    scim_fail(error, 400, "invalidSyntax", "the body is not a JSON object: look at byte %d", why.position);
+    scim_fail(error, 400, "invalidSyntax", "the request body is not a JSON object: error at byte %d", why.position);
     return NULL;
 }

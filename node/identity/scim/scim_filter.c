@@ -176,7 +176,8 @@ struct scim_filter *scim_filter_parse(enum scim_type type, const char *text, str
         return parser.filter;
     scim_filter_free(parser.filter);
     scim_fail(error, 400, "invalidFilter",
-              "the filter is malformed, too long or too deep, at character %zu: write it as in userName eq \"dev1\"",
+              "the filter is malformed, too long or too deeply nested at character %zu. An example of a valid filter "
+              "is: userName eq \"dev1\"",
               (size_t)(parser.at - text) + 1);
     return NULL;
 }

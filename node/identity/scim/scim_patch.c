@@ -166,7 +166,7 @@ static bool name_members(struct scim_draft *draft, const json_t *members, bool j
         const json_t *member = element_of(members, i);
         const char *id = json_string_value(json_is_object(member) ? scim_member(member, "value") : member);
         if (id == NULL)
-            return scim_fail(error, 400, "invalidValue", "each member needs a value: the id of a user");
+            return scim_fail(error, 400, "invalidValue", "each member needs a value that contains a user ID");
         if (scim_id_is_valid(slice_str(id)))
             json_object_set_new(draft->members, id, json_boolean(joins));
     }
@@ -181,7 +181,8 @@ static bool change_members(struct scim_draft *draft, enum verb verb, const struc
         bool good = scim_filter_values(path->filter, ids) && name_members(draft, ids, false, error);
         json_decref(ids);
         if (!good)
-            return scim_fail(error, 400, "invalidFilter", "select members as in members[value eq \"ID\"]");
+            return scim_fail(error, 400, "invalidFilter",
+                             "unsupported member filter: use the form members[value eq \"ID\"]");
         return verb == VERB_REMOVE || name_members(draft, value, true, error);
     }
     if (verb == VERB_REPLACE || (verb == VERB_REMOVE && (value == NULL || json_is_null(value)))) {
@@ -268,7 +269,7 @@ static bool apply_operation(struct scim_draft *draft, const json_t *operation, s
     if (target != NULL && !json_is_null(target) && !json_is_string(target))
         return scim_fail(error, 400, "invalidPath", "path must be a string");
     if (json_string_length(target) == 0)
-        return verb == VERB_REMOVE ? scim_fail(error, 400, "noTarget", "remove needs a path")
+        return verb == VERB_REMOVE ? scim_fail(error, 400, "noTarget", "the remove operation requires a path")
                                    : change_each(draft, verb, value, false, error);
     if (!scim_path_parse(draft->type, json_string_value(target), &path, error))
         return false;
@@ -285,9 +286,9 @@ bool scim_draft_patch(struct scim_draft *draft, const json_t *body, struct scim_
     struct scim_error ignored;
     bool good = true;
     if (!json_is_array(operations))
-        return scim_fail(error, 400, "invalidSyntax", "a PATCH needs Operations, a list");
+        return scim_fail(error, 400, "invalidSyntax", "a PATCH request must contain the array Operations");
     if (json_array_size(operations) > LIMIT_SCIM_OPERATIONS)
-        return scim_fail(error, 413, NULL, "a PATCH has at most %u operations", LIMIT_SCIM_OPERATIONS);
+        return scim_fail(error, 413, NULL, "a PATCH request may contain at most %u operations", LIMIT_SCIM_OPERATIONS);
     for (size_t i = 0; i < json_array_size(operations); i++)
         good &= apply_operation(draft, json_array_get(operations, i), good ? error : &ignored);
     return good && has_name(draft, error);

@@ -141,8 +141,8 @@ static json_t *describe_service(const char *base)
 {
     json_t *schemes =
         json_pack("[{s:s, s:s, s:s, s:b}, {s:s, s:s, s:s}]", "type", "oauthbearertoken", "name", "Bearer token",
-                  "description", "The token that `lapse scim add` has printed", "primary", true, "type", "httpbasic",
-                  "name", "Basic", "description", "Any user name, and that token as the password");
+                  "description", "The token that `lapse scim add` printed", "primary", true, "type", "httpbasic",
+                  "name", "Basic", "description", "Any user name, with the bearer token as the password");
     return json_pack("{s:[s], s:{s:b}, s:{s:b, s:i, s:i}, s:{s:b, s:i}, s:{s:b}, s:{s:b}, s:{s:b}, s:o, s:{s:s, s:s+}}",
                      "schemas", CORE "ServiceProviderConfig", "patch", "supported", true, "bulk", "supported", false,
                      "maxOperations", 0, "maxPayloadSize", 0, "filter", "supported", true, "maxResults",

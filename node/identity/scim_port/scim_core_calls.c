@@ -35,7 +35,7 @@ static void read_as_client(struct core_call *call, const struct store *store)
         scim_client_has_token(&sender, slice_of(question->visit->token, SHA256_BYTES), call->time_ms))
         question->look(store, &sender, question->arg);
     else
-        (void)lapse_fail(&call->error, LAPSE_UNAUTHENTICATED, "this token is no longer good");
+        (void)lapse_fail(&call->error, LAPSE_UNAUTHENTICATED, "this token is no longer valid");
 }
 
 /* Makes one attempt. Returns whether a retry may succeed. */
@@ -53,7 +53,7 @@ static bool submit_once(struct question *question, struct lapse_error *error)
     while (taken && sem_wait(&question->answered) != 0)
         CHECK(errno == EINTR);
     if (!taken)
-        (void)lapse_fail(&call->error, LAPSE_UNAVAILABLE, "this node has too much to do, or is stopping");
+        (void)lapse_fail(&call->error, LAPSE_UNAVAILABLE, "this node is overloaded or stopping");
     *error = call->error;
     core_call_free(call);
     return !closed &&

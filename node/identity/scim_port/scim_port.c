@@ -73,8 +73,9 @@ static bool authenticate(struct scim_visit *visit)
     /* A node that has just started or is disconnected may not have a valid token yet. It returns 503, because Entra
      * pauses for hours after a 401. */
     if (metric_get(METRIC_READY) == 0)
-        return scim_fail(&visit->error, 503, NULL, "this node is not ready: ask again, or ask another one");
-    return scim_fail(&visit->error, 401, NULL, "send a good token: an operator draws one with `lapse scim add`");
+        return scim_fail(&visit->error, 503, NULL, "this node is not ready: retry later, or use another node");
+    return scim_fail(&visit->error, 401, NULL,
+                     "the token is missing or invalid: an operator can create one with `lapse scim add`");
 }
 
 /* --- Headers ------------------------------------------------------------------------------------------------------ */
@@ -98,13 +99,13 @@ static bool route_request(struct scim_visit *visit, const char *path)
     visit->type = strcmp(visit->endpoint, "Groups") == 0 ? SCIM_GROUPS : SCIM_USERS;
     if (strcmp(visit->endpoint, "Bulk") == 0 || strcmp(visit->endpoint, "Me") == 0 ||
         strcmp(visit->id != NULL ? visit->id : visit->endpoint, ".search") == 0)
-        return scim_fail(&visit->error, 501, NULL, "this is not supported: see ServiceProviderConfig");
+        return scim_fail(&visit->error, 501, NULL, "this feature is not supported: see ServiceProviderConfig");
     const char *method = visit->method;
     bool changes = visit->id == NULL
                        ? strcmp(method, "POST") == 0
                        : strcmp(method, "PUT") == 0 || strcmp(method, "PATCH") == 0 || strcmp(method, "DELETE") == 0;
     return strcmp(method, "GET") == 0 || (changes && is_about_resources(visit)) ||
-           scim_fail(&visit->error, 405, NULL, "%.20s is not for this path", method);
+           scim_fail(&visit->error, 405, NULL, "method %.20s is not allowed for this path", method);
 }
 
 /* Charges the request and its body to its token's quota. The quota is per token, because requests with a stolen token
@@ -119,7 +120,7 @@ static bool admit_request(struct scim_visit *visit)
                          : http1_announces_body(visit->connection) ? most
                                                                    : 0;
     if (announced > most)
-        return scim_fail(&visit->error, 413, NULL, "a body here has at most %zu bytes", most);
+        return scim_fail(&visit->error, 413, NULL, "the request body exceeds the limit of %zu bytes", most);
     size_t n = 0, bytes = visit->body_max = (size_t)announced;
     const struct scim_visit *other;
     LIST_FOREACH (other, &port->visits, entry) {
@@ -130,7 +131,7 @@ static bool admit_request(struct scim_visit *visit)
     /* Small bodies are exempt from the total, so that a user can be disabled however many groups are being sent. */
     if (n >= LIMIT_SCIM_REQUESTS || (announced > LIMIT_SCIM_USER_BODY && bytes > LIMIT_SCIM_BODIES) ||
         !visitors_work(&port->https.http.visitors, http1_visitor(visit->connection)))
-        return scim_fail(&visit->error, 429, NULL, "this sender has too many requests here at once: send it again");
+        return scim_fail(&visit->error, 429, NULL, "this SCIM client has too many concurrent requests: retry later");
     return true;
 }
 
@@ -185,7 +186,7 @@ static enum MHD_Result send_response(struct scim_visit *visit)
      * way. */
     if (visit->sender[0] != '\0' && visit->status >= 400 && visit->status != 409 && strcmp(visit->method, "GET") != 0) {
         metric_add(METRIC_SCIM_FAILED, 1);
-        log_warn("a SCIM sender's change has failed", LOG_STR("sender", visit->sender),
+        log_warn("a change from a SCIM client failed", LOG_STR("sender", visit->sender),
                  LOG_U64("status", visit->status), LOG_STR("error", visit->error.detail));
     }
     enum MHD_Result done = http1_answer(visit->connection, visit->status, "application/scim+json", headers,
@@ -213,7 +214,7 @@ static json_t *serve_request(struct scim_visit *visit)
         return scim_receipts(visit);
     json_t *json = scim_describe(visit->base, visit->endpoint, visit->id);
     if (json == NULL)
-        scim_fail(&visit->error, 404, NULL, "there is no such thing here: see ResourceTypes");
+        scim_fail(&visit->error, 404, NULL, "endpoint not found: see ResourceTypes");
     return json;
 }
 
@@ -241,7 +242,7 @@ static enum MHD_Result begin_visit(struct scim_visit *visit)
     pthread_t thread;
     visit->begun = true;
     if (visit->oversize) {
-        scim_fail(&visit->error, 413, NULL, "a body here has at most %zu bytes", visit->body_max);
+        scim_fail(&visit->error, 413, NULL, "the request body exceeds the limit of %zu bytes", visit->body_max);
         return send_error(visit);
     }
     CHECK(pthread_mutex_lock(&port->lock) == 0);
@@ -259,7 +260,7 @@ static enum MHD_Result begin_visit(struct scim_visit *visit)
     }
     if (is_open)
         MHD_resume_connection(visit->connection);
-    scim_fail(&visit->error, 503, NULL, "this node has too much to do, or is stopping: ask another one");
+    scim_fail(&visit->error, 503, NULL, "this node is overloaded or stopping: use another node");
     return send_error(visit);
 }
 
@@ -350,9 +351,9 @@ static bool on_files_changed(void *arg, bool again)
     struct lapse_error error;
     bool usable = lapse_is_ok(renew_certificate(arg, &error));
     if (usable)
-        log_info("the SCIM port's certificate reloaded");
+        log_info("SCIM port certificate reloaded");
     else if (!again)
-        log_error("the SCIM port's certificate not reloaded; the old one stays in use, and the files are tried again",
+        log_error("SCIM port certificate not reloaded; keeping the old certificate and retrying",
                   LOG_STR("error", error.message));
     return usable;
 }

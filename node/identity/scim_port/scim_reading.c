@@ -79,7 +79,7 @@ bool scim_fetch(struct scim_visit *visit, struct slice id, struct buf *bytes, st
             return false;
     }
     return take_resource(&(struct slice){bytes->data, bytes->len}, resource) ||
-           scim_fail(&visit->error, 404, NULL, "there is no such %s", visit->type == SCIM_USERS ? "user" : "group");
+           scim_fail(&visit->error, 404, NULL, "%s not found", visit->type == SCIM_USERS ? "user" : "group");
 }
 
 bool scim_fetch_members(struct scim_visit *visit, struct slice group, struct buf *ids)
@@ -201,7 +201,7 @@ static bool parse_number(struct scim_visit *visit, const char *text, int64_t lea
     if (text != NULL)
         *number = (size_t)min_i64(max_i64(strtoll(text, &end, 10), least), most);
     return text == NULL || (end != text && *end == '\0') ||
-           scim_fail(&visit->error, 400, "invalidValue", "startIndex and count must be whole numbers");
+           scim_fail(&visit->error, 400, "invalidValue", "startIndex and count must be integers");
 }
 
 /* If the filter requires one id, name or externalId, restricts the walk to the resources that have it. */
@@ -316,7 +316,7 @@ static void read_receipts(const struct store *store, const struct scim_client *s
     json_t *list = json_array();
     bool is_kept = leaver.barrier != 0 && store_barrier_get(store, leaver.barrier, &barrier) &&
                    store_barrier_receipts(store, leaver.barrier, add_receipt, list);
-    const char *access = leaver.state < LEAVER_DISABLED ? "goes on"
+    const char *access = leaver.state < LEAVER_DISABLED ? "active"
                          : leaver.person.len == 0       ? "no account"
                          : leaver.ending                ? "pending"
                          : is_kept                      ? access_by(&barrier)
@@ -331,8 +331,8 @@ json_t *scim_receipts(struct scim_visit *visit)
 {
     struct receipts receipts = {slice_str(visit->external_id)};
     if (receipts.id.len == 0 || receipts.id.len > LIMIT_PRINCIPAL)
-        scim_fail(&visit->error, 400, "invalidValue", "say whose: Receipts?externalId=ID");
+        scim_fail(&visit->error, 400, "invalidValue", "externalId is missing or too long: use Receipts?externalId=ID");
     else if (scim_look(visit, read_receipts, &receipts) && receipts.json == NULL)
-        scim_fail(&visit->error, 404, NULL, "this sender has not disabled an account with this externalId");
+        scim_fail(&visit->error, 404, NULL, "this SCIM client has not disabled an account with this externalId");
     return receipts.json;
 }

@@ -152,7 +152,7 @@ class WithAgent(unittest.TestCase):
         self.cluster.wait_ready()
         self.assertTrue(self.cluster.grants("operator", "Check", subject=principal("dev1"), resource=first.resource, action="read").allowed, "it is back in the old state")
         eventually("the agent has found it out", lambda: self.agent_says(question) == (False, "FAILED"))
-        self.assertRegex(fetch(self.port, "/readyz")[2], "FAILED.*put back to an earlier state")
+        self.assertRegex(fetch(self.port, "/readyz")[2], "FAILED.*the cluster was rolled back")
         self.assertIn("lapse_guard_history_mismatch 1\n", fetch(self.metrics, "/metrics")[2])
         self.assertGreaterEqual(int(self.kept()["revision"]), revoked.revision)
         self.assertIn(bytes.fromhex(self.kept()["recoveryKey"]), base64.b64decode((self.cluster.pki.dir / "recovery.pub").read_text().split("-----")[2]))

@@ -173,7 +173,7 @@ class Issuers(unittest.TestCase):
         self.assertEqual(login["groups"], ["group:dba", "group:web"])
         renewed = self.check(node.ask("refresh", self.issuer, refresh_token=login["refresh_token"], sub="sub-dev1"), "none", "OK")
         self.assertEqual((renewed["subject"], renewed["groups"]), ("user:dev1@corp.example", ["group:dba", "group:web"]))
-        self.check(node.ask("refresh", self.issuer, refresh_token=renewed["refresh_token"], sub="sub-dev2"), "bad", "UNAUTHENTICATED", "somebody else")
+        self.check(node.ask("refresh", self.issuer, refresh_token=renewed["refresh_token"], sub="sub-dev2"), "bad", "UNAUTHENTICATED", "different user")
 
     def test_a_device_waits_for_its_code(self):
         node = self.node()
@@ -216,7 +216,7 @@ class Issuers(unittest.TestCase):
         answers = node.ask_all(*[question("refresh", self.issuer, refresh_token="r", sub="sub-dev1") for _ in range(50)])
         self.assertLess(time.monotonic() - begin, 60, "not 50 times its 2 s")
         for answer in answers:
-            self.check(answer, "silent", "UNAVAILABLE", "try again")
+            self.check(answer, "silent", "UNAVAILABLE", "Retry")
 
     def test_a_provider_is_asked_by_many_side_by_side(self):
         """Made-up codes: the first answer comes when four have been asked for."""
@@ -243,7 +243,7 @@ class Issuers(unittest.TestCase):
         self.issuer.silent = True
         self.assertEqual(node.say(question("describe", self.issuer)), "asked\n")
         begin = time.monotonic()
-        self.check(json.loads(node.say("end"))[0], "silent", "CANCELLED", "another one")
+        self.check(json.loads(node.say("end"))[0], "silent", "CANCELLED", "another node")
         self.assertLess(time.monotonic() - begin, 30)
 
     def test_answers_without_sense_end_no_login(self):
@@ -251,7 +251,7 @@ class Issuers(unittest.TestCase):
         login = self.check(self.log_in(node), "none", "OK")
         renew = lambda: node.ask("refresh", self.issuer, refresh_token=login["refresh_token"], sub="sub-dev1")  # noqa: E731
         self.issuer.huge = True
-        self.check(renew(), "silent", "UNAVAILABLE", "too long")
+        self.check(renew(), "silent", "UNAVAILABLE", "too large")
         self.issuer.huge, self.issuer.status = False, 503
         self.check(renew(), "silent", "UNAVAILABLE", "HTTP 503")
         self.issuer.status, self.issuer.refuses = None, "invalid_client"
@@ -286,7 +286,7 @@ class Issuers(unittest.TestCase):
             """Each answer brings the next refresh token, whatever becomes of it."""
             nonlocal login
             login = self.check(node.ask("refresh", self.issuer, refresh_token=login["refresh_token"], sub="sub-dev1", **rules), fault, code, words)
-        for wrong_s, words in (120, "clock"), (-600, "has ended"):
+        for wrong_s, words in (120, "clock"), (-600, "expired"):
             self.issuer.clock = lambda: time.time() + wrong_s
             renew("silent", "UNAVAILABLE", words)
             self.check(self.log_in(node), "bad", "UNAUTHENTICATED", words)

@@ -414,7 +414,7 @@ rules:
         anybody = {"name": "shop", "when": when, "identity": "ci/{repository/}"}
         release = {"name": "release", "when": [*when, {"claim": "repository", "pattern": "shop/release"}], "identity": "ci/shop/release"}
         self.cluster.apply_issuer(issuer, issuer="jobs", person=None, workloads=[anybody])
-        self.assertIn("a rule with its whole name", self.job(issuer, "chosen", **claims)[1])
+        self.assertIn("a workload rule with the full name", self.job(issuer, "chosen", **claims)[1])
         self.cluster.apply_issuer(issuer, issuer="jobs", person=None, workloads=[release, anybody])
         self.assertIn("operator", self.job(issuer, "given", **claims)[0].lapse("whoami"))
 
@@ -436,11 +436,11 @@ rules:
             self.assertRegex(said, f"node 1: issuer wrong {words}")
             self.assertIn("--yes", said)
             self.assertNotIn("wrong", self.cluster.said("operator", "issuer", "list"))
-        refuses("http://127.0.0.1:1", "can't be asked from here")
+        refuses("http://127.0.0.1:1", "cannot query issuer")
         self.assertIn("nobody could log in", self.cluster.said("operator", "apply", file, "--reason", "as a folder", code=5))
-        refuses(f"{issuer.url}/", "calls itself")
+        refuses(f"{issuer.url}/", "identifies itself as")
         issuer.refuses = "invalid_client"
-        refuses(issuer.url, "refuses this cluster")
+        refuses(issuer.url, "rejected this cluster")
         self.cluster.said(*apply, "--yes")
         for issuer.refuses, issuer.refuses_with in (None, 400), ("invalid_code", 403), ("invalid_request", 400):  # it knows the cluster, not the code
             self.cluster.said(*apply)

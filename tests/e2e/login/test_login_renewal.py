@@ -147,7 +147,7 @@ class Renewal(unittest.TestCase):
             renew("faketime", "-f", "-355d")
             eventually("the metric says so", lambda: 0 < days_left() < 11)
             eventually("the log names the file", lambda: any(
-                "this node's certificate ends soon" in line and str(cluster.signer(node, "pem")) in line for line in node.log().splitlines()))
+                "this node's certificate expires soon" in line and str(cluster.signer(node, "pem")) in line for line in node.log().splitlines()))
             renew()
             eventually("no alarm is left", lambda: days_left() > 360)
 

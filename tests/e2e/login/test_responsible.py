@@ -69,7 +69,7 @@ class Responsible(unittest.TestCase):
         held = self.ask(helper, "wipe_db")
         chat = lambda: " ".join(json.loads(body)["text"] for _, body in self.receiver.at("/chat"))
         eventually("the chat has it", lambda: "wipe_db" in chat())
-        for words in ("begins a task", "Responsible: `user:dev1`", f"https://console.example.org/#/agents/{task}", "was refused in its task", "Held: "):
+        for words in ("started a task", "Responsible: `user:dev1`", f"https://console.example.org/#/agents/{task}", "was denied access in its task", "Held: "):
             self.assertIn(words, chat())
         self.assertNotIn("mcp/db/echo", chat(), "each tool that a rule allows would drown the rest")
 

@@ -280,7 +280,7 @@ class Audit(unittest.TestCase):
             self.assertGreater(sweep.revision, 0)
             with refused(self, grpc.StatusCode.NOT_FOUND, "no record"):
                 evidence("01JD8Z5M3N0V6Q2R4T8W9X1Y7Z")
-            with refused(self, grpc.StatusCode.NOT_FOUND, "not yours"):
+            with refused(self, grpc.StatusCode.NOT_FOUND, "do not have permission"):
                 list(cluster.stub("dev2", "Audit").Evidence(messages("audit").EvidenceRequest(grant_id=parent.id), timeout=60))
 
 

@@ -227,7 +227,7 @@ class Webhooks(unittest.TestCase):
         self.end(cluster, grant)
         eventually("it is taken", lambda: self.counted(cluster, "delivered") == 1)
         self.assertEqual([path for path, _, _ in self.receiver.got], ["/chat", "/chat"])
-        self.assertTrue(any("the receiver answered 302" in node.log() for node in cluster.nodes))
+        self.assertTrue(any("the receiver returned HTTP 302" in node.log() for node in cluster.nodes))
 
     def test_neither_secrets_nor_where_events_go_stand_in_a_log(self):
         self.receiver.answer = lambda path, attempt: 500 if attempt == 0 else 200

@@ -458,7 +458,7 @@ Test(config, what_must_hold_between_settings_is_checked)
     config = good, config.connections_per_principal = config.connections_max + 1;
     assert_check_fails(&config, "limits.connections-per-principal");
     config = good, config.peer.port = config.client.port;
-    assert_check_fails(&config, "listen.client and listen.peer both want port 7400");
+    assert_check_fails(&config, "listen.client and listen.peer both use port 7400");
     config = good, config.http.port = config.peer.port;
     (void)snprintf(config.http.host, sizeof config.http.host, "0.0.0.0");
     assert_check_fails(&config, "listen.peer and listen.http");

@@ -356,7 +356,8 @@ Test(core_barrier, points_that_can_t_end_what_they_let_in_are_named_and_that_is_
     receipt(outcome.revision, two, RECEIPT_ENFORCED);
     flush();
     expect(answered && received);
-    says(call, LAPSE_ABORTED, "NOT ENDED: edge-1: the point only answers checks and terminates nothing. New access");
+    says(call, LAPSE_ABORTED,
+         "NOT ENDED: edge-1: the point only checks access and cannot terminate sessions. New access");
     says(modest, LAPSE_OK, "");
     core_call_free(call);
     core_call_free(modest);
@@ -470,7 +471,7 @@ Test(core_barrier, of_a_barrier_that_is_no_longer_known_nothing_is_claimed)
     bool answered;
     struct core_call *call = ask(outcome, ENFORCED, &answered);
     expect(answered);
-    says(call, LAPSE_DEADLINE_EXCEEDED, "not known any more");
+    says(call, LAPSE_DEADLINE_EXCEEDED, "no longer known");
     core_call_free(call);
 }
 
@@ -485,7 +486,7 @@ Test(core_barrier, another_store_may_hold_the_end_of_a_wait)
     core_barriers_replaced(&core);
     flush();
     expect(answered);
-    says(call, LAPSE_DEADLINE_EXCEEDED, "not known any more");
+    says(call, LAPSE_DEADLINE_EXCEEDED, "no longer known");
     core_call_free(call);
 }
 
@@ -672,7 +673,7 @@ Test(core_barrier, beyond_the_limit_a_revocation_takes_effect_and_is_pending_at_
         calls[i] = ask(outcome, ENFORCED, &answered[i]);
     expect_not(answered[LIMIT_BARRIER_WAITS - 1]);
     expect(answered[LIMIT_BARRIER_WAITS]);
-    says(calls[LIMIT_BARRIER_WAITS], LAPSE_DEADLINE_EXCEEDED, "too many calls wait on this node");
+    says(calls[LIMIT_BARRIER_WAITS], LAPSE_DEADLINE_EXCEEDED, "too many calls are waiting on this node");
     pass(1000);
     for (uint32_t i = 0; i <= LIMIT_BARRIER_WAITS; i++) {
         expect(answered[i]);
@@ -688,7 +689,7 @@ Test(core_barrier, past_the_stores_limit_a_barrier_is_pending_at_once)
     bool answered;
     struct core_call *call = ask(revoked(active_grant()), ENFORCED, &answered);
     expect(answered);
-    says(call, LAPSE_DEADLINE_EXCEEDED, "it can't be followed");
+    says(call, LAPSE_DEADLINE_EXCEEDED, "cannot be tracked");
     core_call_free(call);
 }
 

@@ -76,7 +76,7 @@ Test(hook_chat, a_request_says_who_what_how_long_why_who_can_approve_and_where)
 {
     add(&slack, of_grant("REQUESTED", "user:dev1",
                          PENDING ",\"justification\":\"the nightly export failed\",\"ticket\":\"OPS-12\""));
-    expect_text(&slack, "`user:dev1` asks for access: `insert`, `select` on `db/prod/orders` for 1h\n"
+    expect_text(&slack, "`user:dev1` requested access: `insert`, `select` on `db/prod/orders` for 1h\n"
                         "Why: `the nightly export failed`\n"
                         "Ticket: `OPS-12`\n"
                         "Who can approve: any approver\n"
@@ -86,7 +86,7 @@ Test(hook_chat, a_request_says_who_what_how_long_why_who_can_approve_and_where)
 Test(hook_chat, without_a_console_a_request_says_what_to_type)
 {
     add(&bare, of_grant("REQUESTED", "user:lead", PENDING));
-    expect_text(&bare, "`user:lead` asks for access for `user:dev1`: `insert`, `select` on `db/prod/orders` for 1h\n"
+    expect_text(&bare, "`user:lead` requested access for `user:dev1`: `insert`, `select` on `db/prod/orders` for 1h\n"
                        "Who can approve: any approver\n"
                        "Decide: `lapse approve " GRANT "` or `lapse deny " GRANT "`");
 }
@@ -97,12 +97,13 @@ Test(hook_chat, who_can_approve_is_the_step_whose_turn_it_is)
         of_grant("APPROVED", "user:lead",
                  PENDING ",\"approvals\":[{\"approver\":\"user:lead\",\"comment\":\"go\"}],\"steps\":[{\"count\":"
                          "1,\"approvers\":\"group:lead\"},{\"count\":2,\"approvers\":\"group:dba user:cto\"}]"));
-    expect_text(&slack,
-                "`user:lead` gave one of several approvals for the request of `user:dev1`: `insert`, `select` on "
-                "`db/prod/orders` for 1h\n"
-                "Comment: `go`\n"
-                "Who can approve: 2 of `group:dba user:cto`\n"
-                "<https://lapse.example.com/#/request/" GRANT "|Open in the console>");
+    expect_text(
+        &slack,
+        "`user:lead` gave one of several required approvals for the request of `user:dev1`: `insert`, `select` on "
+        "`db/prod/orders` for 1h\n"
+        "Comment: `go`\n"
+        "Who can approve: 2 of `group:dba user:cto`\n"
+        "<https://lapse.example.com/#/request/" GRANT "|Open in the console>");
 }
 
 /* Hostile input for the user-supplied fields. */
@@ -162,14 +163,14 @@ Test(hook_chat, each_event_has_its_sentence)
         {"APPROVED", "user:lead", ",\"state\":\"APPROVED\",\"duration_ms\":60000",
          "`user:lead` approved the request of `user:dev1`: %s for 1m"},
         {"APPROVED", "user:dev1", ",\"automatic\":true,\"deadline_ms\":1767232800000",
-         "`user:dev1` has access by the policy: %s for 2h"},
+         "`user:dev1` was granted access by policy: %s for 2h"},
         {"DENIED", "user:lead", "", "`user:lead` denied the request of `user:dev1`: %s"},
         {"CANCELLED", "user:dev1", "", "`user:dev1` cancelled the request: %s"},
-        {"TIMED_OUT", "", "", "Nobody decided in time about the request of `user:dev1`: %s"},
+        {"TIMED_OUT", "", "", "No approver decided in time on the request of `user:dev1`: %s"},
         {"REVOKED", "user:oncall", ",\"break_glass\":true",
          "Break-glass: `user:oncall` revoked the access of `user:dev1`: %s"},
-        {"EXPIRED", "", "", "Time ended the access of `user:dev1`: %s"},
-        {"COMPLETED", "user:dev1", "", "`user:dev1` completed the access: %s"},
+        {"EXPIRED", "", "", "Access expired for `user:dev1`: %s"},
+        {"COMPLETED", "user:dev1", "", "`user:dev1` completed the grant: %s"},
     };
     static const struct {
         const char *event, *sentence;
@@ -180,13 +181,13 @@ Test(hook_chat, each_event_has_its_sentence)
         {ABOUT("LOCKED", "user:hr", "lock", "\"kind\":\"LOCK_SUBJECT\",\"target\":\"user:dev1\",\"offboarded\":true"),
          "`user:hr` offboarded `user:dev1`"},
         {ABOUT("UNLOCKED", "", "lock", "\"kind\":\"LOCK_RESOURCE\",\"target\":\"db/prod\""),
-         "The cluster lifted the lock on `db/prod`"},
+         "The cluster removed the lock on `db/prod`"},
         {ABOUT("BULK_REVOCATION_COMPLETED", "user:oncall", "bulk_revocation", "\"by\":\"user:oncall\",\"grants\":212"),
          "`user:oncall` revoked 212 grants at once"},
         {ABOUT("REVIEW_OPENED", "", "review", REVIEW ",\"due_ms\":1767312000000"),
          "Break-glass access of `user:dev1` to `db/prod`, to be reviewed within 1d"},
         {ABOUT("REVIEW_OVERDUE", "", "review", REVIEW),
-         "Overdue: nobody has reviewed the break-glass access of `user:dev1` to `db/prod`"},
+         "Overdue: no review yet for the break-glass access of `user:dev1` to `db/prod`"},
         {ABOUT("REVIEW_CLOSED", "user:lead", "review",
                REVIEW ",\"closed_by\":\"user:lead\",\"verdict\":\"REVIEW_JUSTIFIED\""),
          "`user:lead` reviewed the break-glass access of `user:dev1` to `db/prod`: justified"},
@@ -240,7 +241,7 @@ Test(hook_chat, a_thousand_events_are_one_message_and_only_what_there_is_to_do_h
     expect_eq(digest.n, 1000);
     json_t *value = message(&slack);
     const char *text = hook_text(value, "text");
-    expect_eq(count_of(text, "asks for access"), 1);
+    expect_eq(count_of(text, "requested access"), 1);
     expect_eq(count_of(text, "revoked the access"), 0);
     expect_not_null(strstr(text, "\n\nAnd 999 revocations. See `lapse audit query`"));
     json_decref(value);
@@ -277,8 +278,8 @@ Test(hook_chat, of_roles_only_the_lapse_is_told)
     add(&bare, OF_TERM(",\"ended\":\"REMOVED\""));
     add(&bare, OF_TERM(",\"ended\":\"EXPIRED\""));
     add(&bare, OF_TERM(",\"ended\":\"NOT_CERTIFIED\""));
-    expect_text(&bare, "Time ended the roles of `user:lead1`: `approver`, `auditor`\nOwner: `user:boss`\n\n"
-                       "Nobody certified the roles of `user:lead1`, and they have ended: `approver`, `auditor`\nOwner: "
+    expect_text(&bare, "Roles expired for `user:lead1`: `approver`, `auditor`\nOwner: `user:boss`\n\n"
+                       "Roles expired for `user:lead1` because they were not certified: `approver`, `auditor`\nOwner: "
                        "`user:boss`");
 }
 
@@ -291,7 +292,7 @@ Test(hook_chat, of_leavers_those_are_told_who_had_access)
     add(&bare, OF_LEAVER("NOT_DISABLED", "HELD", "user:dev2"));
     add(&bare, OF_LEAVER("NOT_DISABLED", "LAST_OPERATOR", "user:ops"));
     add(&bare, OF_LEAVER("DISABLED", "DISABLED", "user:dev1"));
-    expect_text(&bare,
-                "The SCIM sender `hr` wants to disable `user:ops`, who is the last operator and still gets in: bind "
-                "another operator\n\nThe SCIM sender `hr` disabled `user:dev1`");
+    expect_text(
+        &bare, "The SCIM client `hr` tried to disable `user:ops`, who is the last operator and therefore keeps access: "
+               "assign the operator role to another user\n\nThe SCIM client `hr` disabled `user:dev1`");
 }

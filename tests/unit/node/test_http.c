@@ -116,7 +116,7 @@ Test(http, readiness_follows_the_metric_and_gives_a_reason)
     metric_set(METRIC_PEERS_UP, 1);
     const char *answer = request("GET", "/readyz");
     assert_status(answer, "503");
-    expect_str_eq(body(answer), "not ready: no majority of the cluster has answered lately (peers linked: 1)\n");
+    expect_str_eq(body(answer), "not ready: no quorum has responded recently (connected peers: 1)\n");
 }
 
 Test(http, head_gives_the_headers_without_the_body)

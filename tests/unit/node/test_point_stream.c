@@ -193,7 +193,7 @@ Test(point_stream, a_second_registration_ends_the_stream)
     const lapse_v1_SubscribeRequest again = registration();
     be_served();
     say(&again);
-    assert_ended(LAPSE_INVALID_ARGUMENT, "one registration");
+    assert_ended(LAPSE_INVALID_ARGUMENT, "already registered");
 }
 
 Test(point_stream, garbage_ends_the_stream)
@@ -304,7 +304,7 @@ Test(point_stream, a_revision_that_no_quorum_knows_of_is_refused_counted_and_not
     int64_t lies = metric_get(METRIC_POINT_INVALID_CURSORS);
     f.quorum_revision = 100;
     resume(EPOCH, 101);
-    assert_ended(LAPSE_DATA_LOSS, "put back to an earlier state");
+    assert_ended(LAPSE_DATA_LOSS, "the cluster was rolled back");
     expect_eq(metric_get(METRIC_POINT_INVALID_CURSORS), lies + 1);
     expect_eq(f.n_written, 0);
 }
@@ -327,7 +327,7 @@ Test(point_stream, G5_a_new_instance_that_has_seen_more_than_the_cluster_has_is_
 {
     f.quorum_revision = 100;
     subscribe_knowing(EPOCH, 101, NULL);
-    assert_ended(LAPSE_DATA_LOSS, "put back to an earlier state");
+    assert_ended(LAPSE_DATA_LOSS, "the cluster was rolled back");
     expect_eq(f.n_written, 0);
 }
 
@@ -338,7 +338,7 @@ Test(point_stream, G5_a_point_that_has_seen_another_history_is_not_registered_ho
     f.quorum_revision = append(&event);
     (void)append_event(STORE_EVENT_REVOKED, GRANT_REVOKED, "db/prod/a");
     subscribe_knowing(EPOCH, f.quorum_revision, &theirs);
-    assert_ended(LAPSE_DATA_LOSS, "another one in its place");
+    assert_ended(LAPSE_DATA_LOSS, "record of it differs");
     expect_eq(f.n_written, 0);
 }
 
@@ -362,7 +362,7 @@ Test(point_stream, a_point_of_a_later_epoch_is_sent_on)
 {
     f.quorum_revision = 100;
     subscribe_knowing(EPOCH + 1, 3, NULL);
-    assert_ended(LAPSE_UNAVAILABLE, "stop this one");
+    assert_ended(LAPSE_UNAVAILABLE, "stop this node");
 }
 
 /* --- messages to the point ---------------------------------------------------------------------------------------- */
@@ -860,7 +860,7 @@ Test(point_stream, a_stream_that_stays_silent_past_its_lease_is_closed)
     f.now_ms += 1;
     fixture_tick();
     fixture_run();
-    assert_ended(LAPSE_UNAVAILABLE, "no ping");
+    assert_ended(LAPSE_UNAVAILABLE, "has not sent a ping");
 }
 
 Test(point_stream, G8_bounded_messages_past_the_rate_end_the_stream)
@@ -972,5 +972,5 @@ Test(point_stream, a_core_that_has_too_much_waiting_ends_the_stream)
     be_served();
     f.is_busy = true;
     send_ping(1);
-    assert_ended(LAPSE_RESOURCE_EXHAUSTED, "too much");
+    assert_ended(LAPSE_RESOURCE_EXHAUSTED, "overloaded");
 }

@@ -187,7 +187,7 @@ Test(token, what_is_no_identity_token_is_refused)
     expect_reading(mem_strdup(""), LAPSE_UNAUTHENTICATED, "0 bytes");
     expect_claims("[]", LAPSE_UNAUTHENTICATED, "iss");
     expect_claims("hello", LAPSE_UNAUTHENTICATED, "not a JSON object");
-    expect_claims(CLAIMS(", \"sub\": \"8\""), LAPSE_UNAUTHENTICATED, "twice");
+    expect_claims(CLAIMS(", \"sub\": \"8\""), LAPSE_UNAUTHENTICATED, "duplicate claim");
 }
 
 /* Returns a copy of the token with its signature replaced by `signature`, which is in base64url. */
@@ -271,14 +271,14 @@ Test(token, only_in_its_time_with_a_minute_for_clocks)
         {NOW_S - 61, LAPSE_OUT_OF_RANGE, "clock"},
         {NOW_S - 60, LAPSE_OK, ""},
         {NOW_S + 359, LAPSE_OK, ""},
-        {NOW_S + 360, LAPSE_OUT_OF_RANGE, "has ended 60 s ago"},
+        {NOW_S + 360, LAPSE_OUT_OF_RANGE, "expired 60 s ago"},
     };
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
         terms.now_ms = cases[i].now_s * 1000;
         expect_claims(CLAIMS(""), cases[i].code, cases[i].words);
     }
     terms.now_ms = NOW_S * 1000LL;
-    expect_claims(CLAIMS(", \"nbf\": 1800000061"), LAPSE_OUT_OF_RANGE, "only in 61 s");
+    expect_claims(CLAIMS(", \"nbf\": 1800000061"), LAPSE_OUT_OF_RANGE, "not valid for another 61 s");
     expect_claims(CLAIMS(", \"nbf\": \"soon\""), LAPSE_UNAUTHENTICATED, "exp, iat, nbf");
     expect_claims("{\"iss\": \"https://login.example\", \"aud\": \"lapse\", \"iat\": 1800000000}",
                   LAPSE_UNAUTHENTICATED, "exp, iat, nbf");

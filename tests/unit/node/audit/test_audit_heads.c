@@ -139,11 +139,11 @@ static void must_refuse_key(const char *script, const char *what)
 
 Test(audit, a_key_that_is_none_stops_the_start_and_says_why)
 {
-    must_refuse_key("echo no key > $D/audit.key; chmod 600 $D/audit.key", "move it away");
+    must_refuse_key("echo no key > $D/audit.key; chmod 600 $D/audit.key", "away so that a new key is generated");
     must_refuse_key("mkdir $D/audit.key", "is not a regular file");
     /* No passphrase can be entered at startup. */
     must_refuse_key("openssl genpkey -algorithm ed25519 -aes256 -pass pass:x -out $D/audit.key; chmod 600 $D/audit.key",
-                    "move it away");
+                    "away so that a new key is generated");
 }
 
 Test(audit, a_key_that_others_may_read_stops_the_start_and_says_why)

@@ -244,7 +244,7 @@ Test(audit_query, a_question_waits_for_the_revision_that_it_must_see_and_no_long
     job.deadline_us = clock_boot_us() + 50 * 1000;
     audit_node_ask(&world->nodes[0], &job);
     expect_eq(job.error.code, LAPSE_UNAVAILABLE);
-    expect(strstr(job.error.message, "behind") != NULL);
+    expect(strstr(job.error.message, "is lagging") != NULL);
     audit_job_clear(&job);
     audit_world_free(world);
 }
@@ -262,7 +262,7 @@ Test(audit_query, what_lies_in_a_gap_is_not_left_out_silently)
     AUDIT_EVENTUALLY(audit_now(node).newest == 300);
     audit_node_ask(node, &job);
     expect_eq(job.error.code, LAPSE_UNAVAILABLE);
-    expect(strstr(job.error.message, "lacks") != NULL);
+    expect(strstr(job.error.message, "is missing records") != NULL);
     job.filter.from_ms = AUDIT_TIME_MS + 202 * 1000;
     audit_node_ask(node, &job);
     expect_eq(job.error.code, LAPSE_OK, "%s", job.error.message);
