@@ -1,16 +1,17 @@
--- HAProxy (2.6 or newer) asks the agent on this machine about each request.
+-- Checks each request with the Lapse agent on this machine. Requires HAProxy 2.6 or later.
 --
---   http-request set-var(txn.lapse_user) ...       who the client is, as HAProxy knows it
+--   http-request set-var(txn.lapse_user) ...       the user that HAProxy authenticated
 --   http-request lua.lapse-check http://127.0.0.1:7480/auth
 --   http-request deny unless { var(txn.lapse) -m str permit }
 --
--- Sets txn.lapse to "permit" or "deny", and txn.lapse_reason, txn.lapse_grant, and txn.lapse_host: the host that was judged,
--- in lower case and without port, to choose backends by. The application gets txn.lapse_user as X-Forwarded-User. Fails closed: "permit" is set at the end,
--- after a 200 from the agent, and nowhere else. Without an agent HAProxy tries for three seconds before it refuses (and for
--- 30 when the agent is there but stopped), which can't be set in 2.6: let a health check refuse before, as lapse.cfg does.
--- None of the client's own headers reach the agent.
+-- Sets txn.lapse to "permit" or "deny". Also sets txn.lapse_reason, txn.lapse_grant and txn.lapse_host. The latter is
+-- the checked host in lower case and without the port, for selecting a backend. The application receives txn.lapse_user
+-- as X-Forwarded-User. The client's own headers are not sent to the agent.
+-- The script fails closed: it sets "permit" only after the agent has returned 200. If the agent is down, HAProxy
+-- retries for 3 seconds before it denies the request, or waits for 30 seconds if the agent is suspended. HAProxy 2.6
+-- cannot configure these timeouts, so use a health check to deny requests earlier, as lapse.cfg does.
 
--- The client's certificate as PEM, percent-encoded; nil without one.
+-- Returns the client's certificate as percent-encoded PEM, or nil if there is none.
 local function certificate(txn)
   local der = txn.sf:ssl_c_der()
   if der == nil or der == "" then
@@ -26,13 +27,14 @@ local function add(headers, name, value)
   end
 end
 
--- HAProxy's own connection with the client, which the agent closes when access ends.
+-- Describes HAProxy's connection with the client, which the agent closes when the access ends.
 local function connection(txn)
   local f = txn.sf
   return table.concat({ f:src(), f:src_port(), f:dst(), f:dst_port(), "HTTP/" .. f:req_ver() }, " ")
 end
 
--- HAProxy takes a NUL in a header, and routes by what is behind it; for the agent the header would end there.
+-- Returns false if a header contains a control character. HAProxy accepts a NUL in a header and routes by the full
+-- value, whereas the agent would see only the part before the NUL.
 local function is_clear(headers)
   for _, values in pairs(headers) do
     if values[1]:find("%c") then
@@ -42,7 +44,7 @@ local function is_clear(headers)
   return true
 end
 
--- The only line of this name; nil when there is none, false when there are several.
+-- Returns the value of a header, nil if the header is missing, or false if it occurs more than once.
 local function only(headers, name)
   local values = headers[name]
   if values == nil then
@@ -51,14 +53,16 @@ local function only(headers, name)
   return values[1] == nil and values[0]
 end
 
--- In a tunnel of HTTP/2 (h2c) everything could be asked for, and the agent would not be asked about it.
+-- Returns whether the request opens a tunnel other than a WebSocket. Requests inside an HTTP/2 tunnel (h2c) would
+-- bypass the agent.
 local function opens_tunnel(headers)
   local upgrade = only(headers, "upgrade")
   return upgrade ~= nil and (not upgrade or upgrade:lower() ~= "websocket")
 end
 
--- What would tell the application of another person or path than those that were judged. Many make a dash of an underscore, so
--- a header with one would pass by all that lapse.cfg removes or sets: none is passed on, as with nginx.
+-- Removes headers that could make the application use a different user or path than the agent checked. Like nginx, it
+-- also removes headers with an underscore: many applications convert it to a dash, which would bypass the rules in
+-- lapse.cfg.
 local function clean(txn, headers)
   for name in pairs(headers) do
     if name:find("_") or name:find("^x%-lapse%-") or name == "x-original-url" or name == "x-rewrite-url" then
@@ -79,7 +83,7 @@ end
 local function check(txn, url)
   txn:set_var("txn.lapse", "deny")
   txn:set_var("txn.lapse_reason", "AGENT_UNREACHABLE")
-  txn:set_var("txn.lapse_message", "the request could not be checked. Try again, or tell an operator.")
+  txn:set_var("txn.lapse_message", "the request could not be checked. Retry, or contact an operator.")
   local sent = txn.http:req_get_headers()
   local host = only(sent, "host")
   local headers = {}

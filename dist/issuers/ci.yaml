@@ -1,4 +1,4 @@
-# Jobs log in with the token that their CI system gives them: what it says about the job becomes its name.
+# CI jobs log in with a token from their CI system. The name of a job is built from the claims of that token.
 issuer: ci
 description: Jobs of the CI system
 url: https://token.ci.example

@@ -1,5 +1,5 @@
-# People log in by the company's OpenID provider. Register the cluster there as a public client, or put its secret where
-# login.issuers says, with the redirect address http://127.0.0.1:7404/
+# Users log in through the company's OpenID provider. Register the cluster at the provider with the redirect address
+# http://127.0.0.1:7404/ as a public client, or configure its client secret in the file that login.issuers names.
 issuer: corp
 description: The company's single sign-on
 url: https://login.corp.example

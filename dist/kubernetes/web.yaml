@@ -1,7 +1,8 @@
-# A service whose pods log in by themselves, with the token of their service account (docs/guides/single-sign-on.md, "Log in from CI jobs and Kubernetes").
+# A service whose pods log in automatically with their service account token (docs/guides/single-sign-on.md, "Log in from CI jobs and Kubernetes").
 #
-# A token belongs to the first key that shows it. So the key lies in an emptyDir: that outlives each container of the pod, which starts again
-# with the same token. The container "login" logs in before the others start, and again whenever the platform has renewed the token.
+# A token is bound to the first key that presents it. The key is therefore stored in an emptyDir, which survives when a
+# container restarts with the same token. The "login" container logs in before the other containers start, and again
+# after Kubernetes renews the token.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -24,12 +25,12 @@ spec:
       serviceAccountName: web
       securityContext:
         runAsNonRoot: true
-        runAsUser: 1000 # the same for all containers: nobody else can read the key
+        runAsUser: 1000 # all containers need the same user, because only the owner can read the key
         fsGroup: 1000
       initContainers:
         - name: login
-          image: registry.example.com/shop/web:1 # has the package lapse
-          restartPolicy: Always # it goes on beside the others (Kubernetes 1.29)
+          image: registry.example.com/shop/web:1 # the image must contain the lapse package
+          restartPolicy: Always # runs as a sidecar container (Kubernetes 1.29 or later)
           command:
             - sh
             - -c

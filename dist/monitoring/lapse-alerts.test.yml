@@ -1,7 +1,8 @@
 # promtool test rules lapse-alerts.test.yml
 #
-# One test for each alert: its metric is at the limit until the ninth minute, and beyond it from the tenth. The alert is
-# silent a minute before its `for` is over, and fires then. So a test fails when the threshold or the time changes.
+# Each alert has a test. Its metric is at the threshold until minute 9 and exceeds it from minute 10. The alert must not
+# fire one minute before its `for` duration has elapsed, and must fire afterwards. A test therefore fails if the
+# threshold or the duration changes.
 rule_files: [lapse-alerts.yml]
 evaluation_interval: 1m
 
@@ -262,7 +263,7 @@ tests:
         exp_samples: [{labels: '{}', value: 1}]
 
   - interval: 1m
-    # As with backups: 900 s and 901 s ago in those minutes.
+    # As in the backup test, the last probe is 900 s and 901 s old at the evaluation times.
     input_series:
       - {series: 'lapse_probe_last_complete_timestamp_seconds{instance="probe1",target="orders"}', values: -360x9 -301x60}
       - {series: 'up{job="lapse-probes",instance="probe1"}', values: 1x70}
@@ -436,7 +437,8 @@ tests:
         exp_samples: [{labels: '{}', value: 1}]
 
   - interval: 1m
-    # Tests begin at the Unix epoch; these backups are from before it, and 90,000 s and 90,001 s old in those minutes.
+    # Tests start at the Unix epoch, so these timestamps are negative. The backups are 90,000 s and 90,001 s old when
+    # evaluated.
     input_series:
       - {series: 'lapse_last_backup_timestamp_seconds{instance="node1"}', values: -89460x9 -89401x60}
     promql_expr_test:

@@ -1,4 +1,4 @@
-# Alerts for Prometheus 2.42 or later over the metrics of nodes and enforcement points; prometheus.yml has their jobs.
+# Alert rules for Lapse nodes and enforcement points (Prometheus 2.42 or later). prometheus.yml defines the scrape jobs.
 #
 # critical: unauthorized access is possible, all access is denied, or the audit log is unreliable. Respond immediately.
 # warning: the cluster works, but will degrade or fail if the condition persists. Respond the same day.
@@ -41,7 +41,7 @@ groups:
           summary: This node cannot renew leases, so its enforcement points deny all access.
           runbook: docs/operations/alerts.md#lapsenodeleaselost
 
-      # Of three nodes that are up, each has two peers.
+      # Each node should be connected to all other nodes that are up.
       - alert: LapsePeerUnreachable
         expr: lapse_peers_up - on (cluster) group_left () sum by (cluster) (up{job="lapse-nodes"}) < -1
         for: 2m

@@ -8,48 +8,48 @@ request:
   max_uses: 50
 
 tests:
-  - name: an agent reads a repository, bound to its identity
+  - name: an AI agent can read a repository with a grant bound to its identity
     expect: automatic
     rule: agents/read
 
-  - name: and not to that of another
+  - name: an AI agent cannot bind a grant to another identity
     request: {binding: {spiffe_id: spiffe://example.org/agent/deploy}}
     expect: deny
     because: not to another's
 
-  - name: it may pass on what it has to a helper
+  - name: an AI agent can delegate its own access to a helper
     request: {subject: spiffe://example.org/helper/lint, passes_on: true}
     expect: automatic
 
-  - name: but not get a helper something that it has not
+  - name: an AI agent cannot request access for a helper without delegating it
     request: {subject: spiffe://example.org/helper/lint}
     expect: deny
 
-  - name: and not for hours
+  - name: an AI agent cannot read for hours
     request: {duration: 2h}
     expect: deny
     because: 15m
 
-  - name: an agent that goes from one repository to the next waits for a person
+  - name: an AI agent that requests many repositories needs manual approval
     request:
       history: {requests: 6, resources: 6}
     expect: hold
 
-  - name: so does one that is back within seconds
+  - name: an AI agent that requests again within seconds needs manual approval
     request:
       history: {since_end: 2s}
     expect: hold
 
-  - name: an agent never gets secrets
+  - name: an AI agent never gets secrets
     request: {resource: secrets/signing-key}
     expect: deny
     because: no-secrets
 
-  - name: a person is no agent
+  - name: the rules for AI agents do not apply to users
     request: {requester: user:dev1}
     expect: deny
 
-  - name: a deployment waits for a person
+  - name: a deployment needs approval
     request:
       requester: spiffe://example.org/agent/deploy
       resource: k8s/staging/shop
@@ -61,7 +61,7 @@ tests:
     expect: approval
     rule: agents/deploy
 
-  - name: and is bound to a network
+  - name: a deployment must be bound to a network
     request:
       requester: spiffe://example.org/agent/deploy
       resource: k8s/staging/shop

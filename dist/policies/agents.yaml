@@ -1,5 +1,5 @@
-# Programs that act for people. An agent gets little, for a short time, bound to its own identity; one that asks again and
-# again, or for one thing after another, waits for a person.
+# Policy for AI agents. An AI agent gets narrow, short-lived grants that are bound to its own identity. If it sends many
+# requests, or requests many resources, it needs manual approval.
 policy: agents
 priority: 200
 on_change: end
@@ -20,7 +20,8 @@ rules:
     approval: {automatic: true}
     limits: {concurrent: 3, requests: 20, resources: 5, window: 15m, cool_down: 10s, excess: hold}
     token: bound
-    # It may pass on a part of what it has to helpers, and these to nobody. A helper's part is bound to the helper.
+    # An AI agent may delegate part of its access to helpers, which cannot delegate further. A delegated grant is bound
+    # to the helper.
     delegation: {depth: 1, to: [spiffe://example.org/helper/*]}
 
   - name: deploy

@@ -1,6 +1,6 @@
 # Expected decisions: lapse policy test production-tests.yaml production.yaml
 #
-# What each test leaves out is taken from here.
+# Each test inherits the fields that it omits from this request.
 request:
   requester: user:dev1
   resource: db/prod/orders
@@ -10,65 +10,65 @@ request:
   ticket: INC-4711
 
 tests:
-  - name: a developer reads at once
+  - name: a developer gets read access automatically
     expect: automatic
     rule: production/read-databases
 
-  - name: not without a ticket
+  - name: read access needs a ticket
     request: {ticket: "none"}
     expect: deny
     because: ticket
 
-  - name: not for a day
+  - name: read access cannot last a day
     request: {duration: 24h}
     expect: deny
     because: 1h
 
-  - name: half an hour more than the hour takes two people
+  - name: extending read access beyond one hour needs two approvers
     request: {extends: 1h, eligible: true}
     expect: approval
     rule: production/change-databases
 
-  - name: and never makes more than four hours
+  - name: extensions cannot exceed four hours in total
     request: {extends: 4h, eligible: true}
     expect: deny
     because: to the end of its extensions
 
-  - name: a change needs two people
+  - name: write access needs two approvers
     request: {actions: [write], duration: 2h, eligible: true}
     expect: approval
     rule: production/change-databases
 
-  - name: a change needs a standing permission, too
+  - name: write access also needs an eligibility
     request: {actions: [write], duration: 2h}
     expect: deny
     because: eligib
 
-  - name: whoever asks for one database after another is looked at
+  - name: a user who requests many databases needs manual approval
     request:
       history: {requests: 4, resources: 6}
     expect: hold
     rule: read-databases
 
-  - name: six grants at once are too many
+  - name: a sixth concurrent grant is denied
     request:
       history: {concurrent: 5}
     expect: deny
 
-  - name: contractors stay out of payments
+  - name: contractors cannot access payments
     request: {requester: user:ext-7, resource: db/prod/payments/cards}
     expect: deny
     because: no-contractors-in-payments
 
-  - name: nor does anybody else request for them
+  - name: other users cannot request payments access for contractors
     request: {subject: user:ext-7, resource: db/prod/payments/cards}
     expect: deny
 
-  - name: break-glass is for those on call
+  - name: break-glass is denied to users who are not on call
     request: {break_glass: true, justification: "all orders fail, nobody else answers"}
     expect: deny
 
-  - name: and works at once
+  - name: break-glass is approved automatically for users on call
     request: {requester: user:oncall, break_glass: true, justification: "all orders fail, nobody else answers"}
     expect: automatic
     rule: break-glass

@@ -1,19 +1,20 @@
-# Who gets to production, and what it takes. Try it: lapse policy test production-tests.yaml production.yaml
+# Policy for production access. Test it with: lapse policy test production-tests.yaml production.yaml
 policy: production
 description: People's access to production databases and hosts
 priority: 100
-# Grants that a new version would not allow go on until their own end. "end" revokes them.
+# With "keep", grants that a new version of the policy would not allow stay active until they expire. "end" revokes
+# them.
 on_change: keep
 
 rules:
   - name: no-contractors-in-payments
-    description: Whatever other rules say
+    description: Applies regardless of other rules
     deny: true
     requesters: [user:ext-*]
     resources: [db/prod/payments/*]
 
   - name: read-databases
-    description: A glance at the data, for a ticket, at once
+    description: Read access with a ticket, approved automatically
     requesters: [user:dev*, user:oncall*]
     resources: [db/prod/*]
     actions: [connect, read]
@@ -21,11 +22,11 @@ rules:
     ticket: {required: true, pattern: "INC-[0-9]{1,8}"}
     justification: {min_length: 10}
     approval: {automatic: true}
-    # Whoever asks for much has to be looked at by a person.
+    # Requests beyond these limits need manual approval.
     limits: {concurrent: 5, requests: 10, resources: 5, window: 1h, excess: hold}
 
   - name: change-databases
-    description: Two people, one of them from the database team
+    description: Needs two approvers, one of them from the database team
     requesters: [user:dev*, user:oncall*]
     resources: [db/prod/*]
     actions: [connect, read, write]
@@ -39,7 +40,7 @@ rules:
     decide_within: 2h
 
   - name: break-glass
-    description: When the house burns. Looked at by a lead within a day
+    description: For emergencies. A lead reviews each use within a day
     break_glass: true
     requesters: [user:oncall*]
     resources: [db/prod/*, host/*]
