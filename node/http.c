@@ -52,7 +52,7 @@ static void serve_readiness(struct answer *answer)
         set_text_response(answer, MHD_HTTP_OK, "ready");
         return;
     }
-    if (metric_get(METRIC_DISK_HANGS) != 0) {
+    if (metric_get(METRIC_DISK_STALLED) != 0) {
         set_text_response(answer, MHD_HTTP_SERVICE_UNAVAILABLE,
                           "not ready: the disk is stalled; check the storage and the kernel log (dmesg)");
         return;

@@ -63,7 +63,7 @@ int lapsed_misused(const char *command, const struct lapse_error *error)
     return EX_USAGE;
 }
 
-static bool asks_for_help(int n, char **args)
+static bool is_help_requested(int n, char **args)
 {
     for (int i = 0; i < n; i++)
         if (strcmp(args[i], "--help") == 0 || strcmp(args[i], "-h") == 0)
@@ -77,7 +77,7 @@ int main(int argc, char **argv)
         return lapsed_run(argc - 1, argv + 1);
     for (size_t i = 0; i < ARRAY_LEN(commands); i++)
         if (strcmp(commands[i].name, argv[1]) == 0) {
-            if (!asks_for_help(argc - 2, argv + 2))
+            if (!is_help_requested(argc - 2, argv + 2))
                 return commands[i].run(argc - 2, argv + 2);
             fputs(commands[i].help, stdout);
             return EX_OK;

@@ -94,7 +94,7 @@ static void on_core_closed(void *arg)
 static void close_core(void *arg)
 {
     struct node *node = arg;
-    if (core_disk_hangs(node->core))
+    if (core_is_disk_stalled(node->core))
         forced_exit("the disk is stalled");
     core_close(node->core, on_core_closed, node);
 }

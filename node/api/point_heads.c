@@ -86,12 +86,12 @@ static void refuse_history(struct point_stream *stream, const char *what)
                      "the restore, or start the point with --accept-new-history",
                      stream->known.revision, what, asked->revision);
     metric_add(METRIC_POINT_INVALID_CURSORS, 1);
-    point_complain(stream, "an enforcement point has seen history that this cluster does not have", error.message);
+    point_log_warning(stream, "an enforcement point has seen history that this cluster does not have", error.message);
     subscription_end(&stream->subscription, error.code, error.message);
 }
 
 /* A point verifies an epoch that is new to it by itself, with the recovery key. */
-bool point_history_goes_on(struct point_stream *stream)
+bool point_verify_history(struct point_stream *stream)
 {
     const struct audit_place *known = &stream->known;
     const struct core_call *asked = stream->subscription.asked;
@@ -114,9 +114,9 @@ static void handle_verdict(struct point_stream *stream)
     if (stream->subscription.stage == SUBSCRIPTION_ENDED || job->error.code != LAPSE_OK)
         return;
     if (job->verdict == AUDIT_ROLLBACK) {
-        point_complain(stream,
-                       "an enforcement point has a signed audit head that is missing from this cluster's history",
-                       "see the audit error in this log");
+        point_log_warning(stream,
+                          "an enforcement point has a signed audit head that is missing from this cluster's history",
+                          "see the audit error in this log");
         subscription_end(&stream->subscription, LAPSE_DATA_LOSS,
                          "this cluster no longer has the history that this enforcement point has seen: the cluster was "
                          "rolled back, or its history was modified. An operator must investigate before the point is "

@@ -144,27 +144,27 @@ lapse_result point_parse_registration(struct point_stream *stream, struct slice 
 
 /* --- Messages for the leases -------------------------------------------------------------------------------------- */
 
-bool point_tell(struct point_stream *stream, const struct core_point_tell *tell)
+bool point_notify_core(struct point_stream *stream, const struct core_point_tell *notice)
 {
-    bool said = core_point_tell(stream->core, tell);
-    if (said)
-        subscription_scheduler_told(&stream->subscription.edge->scheduler);
+    bool is_queued = core_point_notify(stream->core, notice);
+    if (is_queued)
+        subscription_scheduler_message_queued(&stream->subscription.edge->scheduler);
     else
         subscription_end(&stream->subscription, LAPSE_RESOURCE_EXHAUSTED,
                          "this node is overloaded: connect to another node");
-    return said;
+    return is_queued;
 }
 
 /* Rejects an acknowledgement of a revision that neither this stream nor an earlier one can have sent. */
 static lapse_result check_revision(const struct point_stream *stream, uint64_t revision, struct lapse_error *error)
 {
-    if (revision <= stream->subscription.told)
+    if (revision <= stream->subscription.sent_revision)
         return lapse_ok();
     metric_add(METRIC_POINT_INVALID_ACKS, 1);
     return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                       "cannot acknowledge revision %" PRIu64
                       ": it was not sent on this stream, whose latest revision is %" PRIu64,
-                      revision, stream->subscription.told);
+                      revision, stream->subscription.sent_revision);
 }
 
 /* Forwards the watermarks to the core if they have advanced. Returns false if the stream was closed. */
@@ -174,8 +174,9 @@ static bool forward_ack(struct point_stream *stream, uint64_t received, uint64_t
         return true;
     stream->received = received > stream->received ? received : stream->received;
     stream->enforced = enforced > stream->enforced ? enforced : stream->enforced;
-    return point_tell(stream, &(struct core_point_tell){
-                                  .word = POINT_ACK, .received = stream->received, .enforced = stream->enforced});
+    return point_notify_core(
+        stream,
+        &(struct core_point_tell){.type = POINT_ACK, .received = stream->received, .enforced = stream->enforced});
 }
 
 /* While the gate is open, no revocation waits for the revision that the ping confirms, so the core is not notified. */
@@ -195,11 +196,11 @@ static lapse_result handle_ping(struct point_stream *stream, const lapse_v1_Subs
         stream->marks_in_pongs = true;
         stream->subscription.progress_ms = stream->lease_ms;
     }
-    const struct promise promise = core_point_promise(stream->core);
-    if (promise.ttl_ms > 0)
-        point_answer_ping(stream, ping->sequence, promise);
+    const struct renewal renewal = core_point_promise(stream->core);
+    if (renewal.ttl_ms > 0)
+        point_answer_ping(stream, ping->sequence, renewal);
     else if (forward_ack(stream, ping->confirmed, ping->confirmed))
-        (void)point_tell(stream, &(struct core_point_tell){.word = POINT_PING, .sequence = ping->sequence});
+        (void)point_notify_core(stream, &(struct core_point_tell){.type = POINT_PING, .sequence = ping->sequence});
     return result;
 }
 
@@ -227,14 +228,14 @@ static lapse_result count_request(const struct point_stream *stream, struct laps
 static lapse_result handle_deregister(struct point_stream *stream, const lapse_v1_SubscribeRequest *message,
                                       struct lapse_error *error)
 {
-    const struct core_point_tell tell = {.word = POINT_DEREGISTER, .not_ended = message->kind.goodbye.not_ended};
+    const struct core_point_tell notice = {.type = POINT_DEREGISTER, .not_ended = message->kind.goodbye.not_ended};
     (void)error;
     stream->left = true;
-    stream->left_open = tell.not_ended;
+    stream->left_open = notice.not_ended;
     stream->left_ms = clock_boot_ms();
     /* If the point is not registered yet, point_registered sends this later. */
     if (stream->core != NULL)
-        (void)point_tell(stream, &tell);
+        (void)point_notify_core(stream, &notice);
     return lapse_ok();
 }
 
@@ -386,7 +387,7 @@ static lapse_result handle_exposures(struct point_stream *stream, struct slice b
         return result;
     struct point_write *write = point_write_new(stream, POINT_WRITE_EXPOSURES);
     memcpy(write->request_id, EXPOSURE_REPORT_ID, sizeof EXPOSURE_REPORT_ID);
-    write->is_urgent = h2_budget_take(&stream->urgent_reports, stream->heard_ms);
+    write->is_urgent = h2_budget_take(&stream->urgent_reports, stream->last_message_ms);
     stream->has_report = true;
     begin_report(stream, write, &command, result, error);
     return result;
@@ -458,8 +459,8 @@ void point_handle(struct point_stream *stream, struct slice bytes)
     pb_size_t kind = 0;
     if (stream->subscription.stage == SUBSCRIPTION_ENDED || stream->left)
         return;
-    stream->heard_ms = clock_boot_ms();
-    if (!h2_budget_take(&stream->messages, stream->heard_ms))
+    stream->last_message_ms = clock_boot_ms();
+    if (!h2_budget_take(&stream->messages, stream->last_message_ms))
         result = lapse_fail(&error, LAPSE_RESOURCE_EXHAUSTED, "rate limit exceeded: more than %u messages per second",
                             LIMIT_POINT_MESSAGES_PER_SECOND);
     if (lapse_is_ok(result))
@@ -477,6 +478,6 @@ void point_handle(struct point_stream *stream, struct slice bytes)
                                                : handlers[kind].handle(stream, &message, &error);
     if (lapse_is_ok(result))
         return;
-    point_complain(stream, "closed the stream of an enforcement point", error.message);
+    point_log_warning(stream, "closed the stream of an enforcement point", error.message);
     subscription_end(&stream->subscription, error.code, error.message);
 }

@@ -42,7 +42,7 @@ struct point_stream {
     char id[LIMIT_POINT_ID + 1];
     uint32_t lease_ms;
     struct slice locations;           /* From the registration. */
-    int64_t heard_ms;                 /* When the last message arrived. */
+    int64_t last_message_ms;          /* When the last message arrived. */
     bool has_report;                  /* An ExposureReport awaits its result. */
     struct point_write *registration; /* NULL once the write has started. */
     struct core_point *core;          /* Set from the registration until the stream is closed. */
@@ -62,7 +62,7 @@ struct point_stream {
     /* While the stream is not writable, only the pong for the newest ping is kept. */
     bool owes_pong;
     uint64_t pong_sequence;
-    struct promise pong;
+    struct renewal pong;
 
     struct audit_job check;   /* Its `claim` is the head that the point presented. */
     bool claims;              /* The point presented a head. */
@@ -87,13 +87,13 @@ struct point_stream {
 
 /* service_enforcement.c */
 /* Logs why the point's stream was closed or its report was refused, at most once a second. */
-void point_complain(const struct point_stream *stream, const char *what, const char *message);
+void point_log_warning(const struct point_stream *stream, const char *what, const char *message);
 /* Handle a registration that was committed at `revision`, and one that was refused. */
 void point_registered(struct point_stream *stream, uint64_t revision);
 void point_not_registered(struct point_stream *stream, const struct lapse_error *error);
 
 /* Sends the pong for a ping as soon as the stream is writable. */
-void point_answer_ping(void *stream, uint64_t sequence, struct promise promise);
+void point_answer_ping(void *stream, uint64_t sequence, struct renewal renewal);
 
 /* Sends Registered and then the events, if all preconditions are met. */
 void point_serve_when_ready(struct point_stream *stream);
@@ -107,7 +107,7 @@ lapse_result point_parse_known(struct point_stream *stream, const lapse_v1_Regis
                                struct lapse_error *error) LAPSE_MUST_USE;
 /* Checks that the cluster's history, as confirmed by a quorum, continues from that position. Otherwise closes the
  * stream and returns false. */
-bool point_history_goes_on(struct point_stream *stream);
+bool point_verify_history(struct point_stream *stream);
 /* Has the audit verify the head and the position, once the registration is committed. The result may close the
  * stream. */
 void point_check_head(struct point_stream *stream);
@@ -121,7 +121,7 @@ void point_handle(struct point_stream *stream, struct slice message);
 /* Parses the first message into the opening call and `write`. Fails with INVALID_ARGUMENT or OUT_OF_RANGE. */
 lapse_result point_parse_registration(struct point_stream *stream, struct slice message, struct point_write *write,
                                       struct lapse_error *error) LAPSE_MUST_USE;
-bool point_tell(struct point_stream *stream, const struct core_point_tell *tell);
+bool point_notify_core(struct point_stream *stream, const struct core_point_tell *notice);
 
 /* point_writes.c */
 struct point_write *point_write_new(struct point_stream *stream, enum point_write_kind kind);
@@ -130,7 +130,7 @@ void point_write_free(struct point_write *write);
  * goes to point_registered, and a refusal closes the stream. Also closes the stream if too many writes are queued. */
 void point_write_begin(struct point_stream *stream, struct point_write *write);
 /* Sends the pending results and resumes the writes that waited for them. Call it when the stream becomes writable. */
-void point_writes_go_on(struct point_stream *stream);
+void point_writes_resume(struct point_stream *stream);
 /* Drops the queued writes. Those at the core are dropped when they complete. */
 void point_writes_drop(struct point_stream *stream);
 

@@ -102,7 +102,7 @@ static void complete_write(struct point_stream *stream, struct point_write *writ
 {
     if (write->kind == POINT_WRITE_SESSION && outcome->code != LAPSE_OK) {
         metric_add(METRIC_POINT_REPORTS_REFUSED, 1);
-        point_complain(stream, "cannot record a session that an enforcement point reported", outcome->message);
+        point_log_warning(stream, "cannot record a session that an enforcement point reported", outcome->message);
     }
     if (write->request_id[0] != '\0') {
         write->outcome = *outcome;
@@ -245,7 +245,7 @@ static void serve_queue(struct point_reports *reports)
     }
 }
 
-void point_writes_go_on(struct point_stream *stream)
+void point_writes_resume(struct point_stream *stream)
 {
     send_results(stream);
     start_writes(stream);

@@ -221,7 +221,7 @@ static lapse_result prepare_backup(const struct unary_request *request, struct c
     if (!lapse_is_ok(result))
         return result;
     call->op = message.backup_id == 0 ? CORE_BACKUP : CORE_BACKUP_READ;
-    call->backup = (struct core_backup_place){message.backup_id, message.offset};
+    call->backup = (struct core_backup_cursor){message.backup_id, message.offset};
     return result;
 }
 
@@ -293,7 +293,7 @@ static const struct grpc_method methods[] = {
     UNARY_METHOD("/lapse.v1.Cluster/AddNode", CORE_ADD_NODE, prepare_add_node),
     UNARY_METHOD("/lapse.v1.Cluster/RemoveNode", CORE_REMOVE_NODE, prepare_remove_node),
     UNARY_METHOD("/lapse.v1.Cluster/Backup", CORE_BACKUP, prepare_backup),
-    UNARY_METHOD("/lapse.v1.Cluster/ConfirmBackup", CORE_BACKUP_KEPT, prepare_confirm_backup),
+    UNARY_METHOD("/lapse.v1.Cluster/ConfirmBackup", CORE_BACKUP_CONFIRM, prepare_confirm_backup),
     UNARY_METHOD("/lapse.v1.Cluster/Upgrade", CORE_UPGRADE, prepare_upgrade),
 };
 

@@ -41,7 +41,7 @@ static struct point_stream *stream_of(struct subscription *subscription)
     return CONTAINER_OF(subscription, struct point_stream, subscription);
 }
 
-void point_complain(const struct point_stream *stream, const char *what, const char *message)
+void point_log_warning(const struct point_stream *stream, const char *what, const char *message)
 {
     static _Atomic(int64_t) next_ms; /* Shared by all edges. */
     int64_t now_ms = clock_boot_ms(), due_ms = atomic_load(&next_ms);
@@ -174,9 +174,9 @@ static void start_serving(struct point_stream *stream)
         resync = "the requested revision is older than this registration";
     /* The point may acknowledge its current revision again, because another node may not have reported it to the
      * leader. */
-    subscription->told = epoch == subscription->epoch ? subscription->revision : 0;
+    subscription->sent_revision = epoch == subscription->epoch ? subscription->revision : 0;
     stream->served = true;
-    stream->heard_ms = clock_boot_ms();
+    stream->last_message_ms = clock_boot_ms();
     tls_stream_probe_after(grpc_connection_stream(grpc_call_connection(subscription->grpc)), stream->lease_ms / 2);
     metric_add(METRIC_POINT_STREAMS, 1);
     metric_add(METRIC_POINT_REGISTRATIONS, 1);
@@ -237,8 +237,8 @@ static void send_pong(struct point_stream *stream)
         pong.standby_window_ms = STANDBY_WINDOW_MS_MIN + STANDBY_WINDOW_FACTOR * pong.reconnect_window_ms;
     if (stream->marks_in_pongs && subscription->stage == SUBSCRIPTION_STREAMING && !stream->owes_mark) {
         subscription->sent_ms = clock_boot_ms();
-        if (subscription->revision > subscription->told)
-            subscription->told = pong.revision = subscription->revision;
+        if (subscription->revision > subscription->sent_revision)
+            subscription->sent_revision = pong.revision = subscription->revision;
     }
     if (pong.revision != 0 && ring_head(core_ring(subscription->edge->core), subscription->epoch, pong.revision, &head))
         hash = slice_of(head.hash, sizeof head.hash);
@@ -248,14 +248,14 @@ static void send_pong(struct point_stream *stream)
         PROTO_ENCODE(&bytes, subscribe_response, .epoch = subscription->epoch, .pong = &pong, .hash = hash), &bytes);
 }
 
-void point_answer_ping(void *owner, uint64_t sequence, struct promise promise)
+void point_answer_ping(void *owner, uint64_t sequence, struct renewal renewal)
 {
     struct point_stream *stream = owner;
     if (stream->subscription.stage == SUBSCRIPTION_ENDED)
         return;
     stream->owes_pong = true;
     stream->pong_sequence = sequence;
-    stream->pong = promise;
+    stream->pong = renewal;
     send_pong(stream);
 }
 
@@ -308,7 +308,7 @@ static const struct core_point_handler point_handler = {
 
 void point_registered(struct point_stream *stream, uint64_t revision)
 {
-    const struct core_point_tell goodbye = {.word = POINT_DEREGISTER, .not_ended = stream->left_open};
+    const struct core_point_tell goodbye = {.type = POINT_DEREGISTER, .not_ended = stream->left_open};
     struct edge *edge = stream->subscription.edge;
     stream->registered_revision = revision;
     point_check_head(stream);
@@ -317,7 +317,7 @@ void point_registered(struct point_stream *stream, uint64_t revision)
         subscription_end(&stream->subscription, LAPSE_RESOURCE_EXHAUSTED,
                          "this node is overloaded: connect to another node");
     else if (stream->left)
-        (void)point_tell(stream, &goodbye);
+        (void)point_notify_core(stream, &goodbye);
 }
 
 void point_not_registered(struct point_stream *stream, const struct lapse_error *error)
@@ -335,7 +335,7 @@ void point_not_registered(struct point_stream *stream, const struct lapse_error 
 static void on_opened(struct subscription *subscription)
 {
     struct point_stream *stream = stream_of(subscription);
-    if (!point_history_goes_on(stream))
+    if (!point_verify_history(stream))
         return;
     if (subscription->asked->superseded) {
         end_instance(stream, LEASE_END_FENCED);
@@ -358,7 +358,7 @@ static void on_tick(struct subscription *subscription, int64_t now_ms)
     if (stream->left && now_ms - stream->left_ms >= LIMIT_POINT_LEAVE_MS)
         subscription_end(subscription, LAPSE_OK, NULL);
     /* A frozen point keeps its connection. Without a stream it becomes absent, and its work gets an exposure. */
-    else if (stream->served && now_ms - stream->heard_ms >= stream->lease_ms + LIMIT_POINT_SILENT_MS)
+    else if (stream->served && now_ms - stream->last_message_ms >= stream->lease_ms + LIMIT_POINT_SILENT_MS)
         subscription_end(subscription, LAPSE_UNAVAILABLE,
                          "timeout: the enforcement point has not sent a ping for longer than its lease; reconnect");
 }
@@ -453,7 +453,7 @@ static void on_writable(struct grpc_call *grpc)
     stream->subscription.writable = true;
     if (stream->subscription.stage != SUBSCRIPTION_ENDED) {
         send_pong(stream);
-        point_writes_go_on(stream);
+        point_writes_resume(stream);
     }
     subscription_pump(&stream->subscription);
 }

@@ -95,7 +95,7 @@ static void submit_call(struct unary_call *call, struct edge *edge)
     refuse_call(call, call->core, &error);
 }
 
-static void on_turn_over(uv_handle_t *handle)
+static void on_delay_timer_closed(uv_handle_t *handle)
 {
     struct unary_call *call = handle->data;
     if (call->grpc != NULL) {
@@ -110,7 +110,7 @@ static void on_turn_over(uv_handle_t *handle)
 
 static void on_turn(uv_timer_t *turn)
 {
-    uv_close((uv_handle_t *)turn, on_turn_over);
+    uv_close((uv_handle_t *)turn, on_delay_timer_closed);
 }
 
 void unary_on_message(struct grpc_call *grpc, struct slice message)

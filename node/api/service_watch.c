@@ -28,7 +28,7 @@ static struct watch *watch_of(struct subscription *subscription)
 
 /* --- Event filter ------------------------------------------------------------------------------------------------- */
 
-static void on_judged(struct subscription *subscription)
+static void on_reauthorized(struct subscription *subscription)
 {
     const struct store_filter *filter = &subscription->asked->scan.filter;
     watch_of(subscription)->wants_all = filter->subject.len == 0 && subscription->asked->scan.scope.len == 0 &&
@@ -104,7 +104,7 @@ static void free_watch(struct subscription *subscription)
 
 static const struct subscription_handler watch_handler = {
     .opened = on_opened,
-    .judged = on_judged,
+    .reauthorized = on_reauthorized,
     .wants = wants_event,
     .ended = on_ended,
     .free = free_watch,

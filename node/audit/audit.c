@@ -61,7 +61,7 @@ static void queue_item(struct audit *audit, const struct audit_place *place, str
         item = mem_alloc(sizeof *item);
     }
     *item = (struct audit_item){.place = *place, .before = audit->last.head, .holder = holder, .event = event};
-    STAILQ_INSERT_TAIL(&audit->telling, item, entry);
+    STAILQ_INSERT_TAIL(&audit->outgoing, item, entry);
     atomic_fetch_add_explicit(&audit->queued_bytes, audit_item_bytes(item), memory_order_relaxed);
 }
 
@@ -96,7 +96,7 @@ void audit_replaced(struct audit *audit, const struct audit_place *place)
 /* The caller must hold the lock. */
 static void hand_over(struct audit *audit)
 {
-    STAILQ_CONCAT(&audit->queue, &audit->telling);
+    STAILQ_CONCAT(&audit->queue, &audit->outgoing);
     bool enough = atomic_load_explicit(&audit->queued_bytes, memory_order_relaxed) >= AUDIT_GATHER_BYTES;
     if (audit->writer_sleeps == AUDIT_IDLE || (audit->writer_sleeps == AUDIT_GATHERING && enough))
         CHECK(pthread_cond_signal(&audit->work) == 0);
@@ -109,7 +109,7 @@ bool audit_flush(struct audit *audit)
 {
     struct audit_items written = STAILQ_HEAD_INITIALIZER(written);
     report_dropped(audit);
-    if (STAILQ_EMPTY(&audit->telling) && !atomic_load_explicit(&audit->gives_back, memory_order_relaxed))
+    if (STAILQ_EMPTY(&audit->outgoing) && !atomic_load_explicit(&audit->gives_back, memory_order_relaxed))
         return true;
     if (pthread_mutex_trylock(&audit->lock) != 0)
         return false;
@@ -185,7 +185,7 @@ void audit_get_status(const struct audit *audit, struct audit_status *status)
                                     .full = atomic_load_explicit(&audit->full, memory_order_relaxed)};
 }
 
-void audit_set_stuck(struct audit *audit)
+void audit_set_stalled(struct audit *audit)
 {
     atomic_store(&audit->stuck, true);
 }
@@ -263,7 +263,7 @@ static void init_shared(struct audit *audit)
     CHECK(pthread_mutex_init(&audit->file, NULL) == 0);
     clock_condition_init(&audit->work);
     clock_condition_init(&audit->asked);
-    STAILQ_INIT(&audit->telling);
+    STAILQ_INIT(&audit->outgoing);
     STAILQ_INIT(&audit->spare);
     STAILQ_INIT(&audit->queue);
     STAILQ_INIT(&audit->written);
@@ -316,7 +316,7 @@ void audit_close(struct audit *audit)
     CHECK(pthread_mutex_unlock(&audit->lock) == 0);
     CHECK(pthread_join(audit->write_thread, NULL) == 0);
     CHECK(pthread_join(audit->read_thread, NULL) == 0);
-    struct audit_items *const all[] = {&audit->telling, &audit->spare, &audit->queue, &audit->written,
+    struct audit_items *const all[] = {&audit->outgoing, &audit->spare, &audit->queue, &audit->written,
                                        &audit->writer.batch};
     for (size_t i = 0; i < ARRAY_LEN(all); i++)
         items_free(all[i]);

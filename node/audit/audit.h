@@ -103,7 +103,7 @@ void audit_get_status(const struct audit *audit, struct audit_status *status);
  * nodes. Returns 0 while the database cannot be written at all, because slowing down would not help. */
 uint32_t audit_pressure(const struct audit *audit);
 /* Reports that the writer is stalled. audit_pressure() then returns 0 until the writer resumes. */
-void audit_set_stuck(struct audit *audit);
+void audit_set_stalled(struct audit *audit);
 
 /* Returns a new reference to this node's newest signed head, an encoded lapse.v1.SignedHead, or NULL if there is none
  * yet. Never waits for the database. audit_head_revision() returns the revision of that head, or 0. */

@@ -163,7 +163,7 @@ lapse_result audit_head_run(struct audit *audit, struct audit_db *db, const stru
     struct buf head;
     struct wire_writer writer = wire_writer(&job->response);
     buf_init(&head, AUDIT_HEAD_BYTES_MAX);
-    job->revision = audit_gaps_whole(tracker);
+    job->revision = audit_gaps_complete_revision(tracker);
     lapse_result result = audit_sign_at(audit, db, job->revision, &head, &job->error);
     if (lapse_is_ok(result))
         result = audit_catalog_keys(&db->catalog, keys, &n, &job->error);
@@ -207,7 +207,7 @@ static lapse_result judge_position(struct audit_db *db, const struct audit_gaps 
         return lapse_ok();
     }
     job->verdict = AUDIT_UNKNOWN;
-    if (claim->revision > tracker->newest || audit_gaps_lacks(tracker, claim->revision, claim->revision))
+    if (claim->revision > tracker->newest || audit_gaps_overlap(tracker, claim->revision, claim->revision))
         return lapse_ok();
     lapse_result result = audit_db_hash(db, claim->revision, &ours, &error);
     if (lapse_is_ok(result))

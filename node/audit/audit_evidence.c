@@ -260,7 +260,7 @@ static void sort_once(struct audit_job *job)
     job->n_found = kept;
 }
 
-static lapse_result note_own(struct finding *finding, const uint8_t grant[16])
+static lapse_result record_owned_grant(struct finding *finding, const uint8_t grant[16])
 {
     const struct search search = {
         .sql = "SELECT revision FROM %s WHERE grant_id = ?1", .grant = grant, .each = note_row};
@@ -285,7 +285,7 @@ static lapse_result check_begins(struct finding *finding)
     if (finding->tracker->oldest == 1)
         return lapse_ok();
     lapse_result result = search_all(finding, finding->first, &search);
-    return !lapse_is_ok(result) || begins ? result : audit_refuse_forgotten(finding->tracker, &finding->job->error);
+    return !lapse_is_ok(result) || begins ? result : audit_fail_not_retained(finding->tracker, &finding->job->error);
 }
 
 /* Adds the ends of the grant and its ancestors, as long as each was caused by the end of its parent. */
@@ -336,7 +336,7 @@ static lapse_result note_task(struct finding *finding)
         .arg = &grants};
     lapse_result result = search_all(finding, finding->first, &search);
     for (uint32_t i = 0; i < grants.n && lapse_is_ok(result); i++) {
-        result = note_own(finding, grants.ids[i].bytes);
+        result = record_owned_grant(finding, grants.ids[i].bytes);
         if (lapse_is_ok(result))
             result = note_ends(finding, grants.ids[i].bytes);
     }
@@ -349,7 +349,7 @@ static lapse_result find_all(struct finding *finding)
     bool owns = false;
     lapse_result result = check_begins(finding);
     if (lapse_is_ok(result))
-        result = note_own(finding, finding->job->filter.grant);
+        result = record_owned_grant(finding, finding->job->filter.grant);
     if (lapse_is_ok(result) && finding->job->n_found == 0)
         return no_record(finding->job);
     if (lapse_is_ok(result))
@@ -414,7 +414,7 @@ static lapse_result put_found(struct audit *audit, struct audit_db *db, const st
     while (lapse_is_ok(result) && job->cursor < job->n_found && job->response.len < AUDIT_PIECE_BYTES) {
         uint64_t revision = job->found[job->cursor++];
         if (revision < tracker->oldest) /* The record was removed after it was found. */
-            return audit_refuse_forgotten(tracker, &job->error);
+            return audit_fail_not_retained(tracker, &job->error);
         result = job->viewer.len > 0 ? put_proven(audit, db, tracker, job, revision) : put_one(db, job, revision);
     }
     return result;
@@ -493,6 +493,6 @@ lapse_result audit_evidence_run(struct audit *audit, struct audit_db *db, const 
     job->more = job->cursor < job->n_found;
     if (!lapse_is_ok(result) || job->more)
         return result;
-    job->revision = audit_gaps_whole(tracker);
+    job->revision = audit_gaps_complete_revision(tracker);
     return audit_put_head_of(audit, db, job->revision, job);
 }

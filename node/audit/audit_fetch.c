@@ -114,19 +114,19 @@ static lapse_result check_joint(struct audit_db *db, struct audit_gaps *tracker,
                                 const struct audit_frame_records *frame, struct lapse_error *error)
 {
     const struct audit_gap *gap = &tracker->gaps[at];
-    const struct chain_head said = audit_frame_head(frame);
+    const struct chain_head claimed = audit_frame_head(frame);
     struct chain_head before;
     if (frame->first > gap->first || gap->first == 1)
         return lapse_ok();
     if (at > 0 && tracker->gaps[at - 1].last == gap->first - 1) {
-        tracker->gaps[at - 1].head = said;
+        tracker->gaps[at - 1].head = claimed;
         return lapse_ok();
     }
     lapse_result result = audit_db_hash(db, gap->first - 1, &before, error);
-    if (lapse_is_ok(result) && chain_head_equal(&before, &said))
+    if (lapse_is_ok(result) && chain_head_equal(&before, &claimed))
         return result;
     if (lapse_is_ok(result) || result.code == LAPSE_NOT_FOUND)
-        return audit_db_expect(db, gap->first - 1, &said, error);
+        return audit_db_expect(db, gap->first - 1, &claimed, error);
     return result;
 }
 
@@ -160,8 +160,8 @@ static void take_piece(struct audit *audit, const struct audit_frame_records *fr
     }
     writer->tracker = tracker;
     writer->segments.first = 0; /* An older segment may now be ready to close. */
-    if (tracker.newest < writer->told.revision && tracker.n_gaps < LIMIT_AUDIT_GAPS)
-        audit_tell_again(audit); /* Later records were not tracked, because there were too many gaps. */
+    if (tracker.newest < writer->core_position.revision && tracker.n_gaps < LIMIT_AUDIT_GAPS)
+        audit_requeue_position(audit); /* Later records were not tracked, because there were too many gaps. */
     audit_publish(audit);
     if (tracker.n_gaps == 0)
         log_info("the audit database is complete", LOG_U64("revision", tracker.newest));
@@ -208,7 +208,7 @@ void audit_fetch_answer(struct audit *audit, uint64_t from, const struct audit_f
     fetch->n_forgotten = is_forgotten ? fetch->n_forgotten + 1 : 0;
     if (is_forgotten && fetch->n_forgotten >= writer->n_peers && audit_stop_reader(audit)) {
         lapse_result result = forget_gap(audit, gap, &error);
-        audit_let_reader_go_on(audit);
+        audit_resume_reader(audit);
         if (lapse_is_ok(result))
             audit_publish(audit);
         else

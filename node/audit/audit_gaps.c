@@ -7,7 +7,7 @@
 #include "node/audit/audit_internal.h"
 #include "node/audit/limits.h"
 
-bool audit_gaps_lacks(const struct audit_gaps *tracker, uint64_t first, uint64_t last)
+bool audit_gaps_overlap(const struct audit_gaps *tracker, uint64_t first, uint64_t last)
 {
     for (uint32_t i = 0; i < tracker->n_gaps; i++)
         if (tracker->gaps[i].first <= last && tracker->gaps[i].last >= first)
@@ -32,8 +32,8 @@ lapse_result audit_gaps_load(struct audit_db *db, struct audit_gaps *tracker, st
         read.newest = newest;
         result = audit_db_hash(db, newest, &read.head, error);
         if (result.code == LAPSE_NOT_FOUND) /* The disk had reported it as synced. */
-            result = audit_db_blame(db, newest, true,
-                                    lapse_fail(error, LAPSE_DATA_LOSS, "audit record %" PRIu64 " is missing", newest));
+            result = audit_db_record_damage(
+                db, newest, true, lapse_fail(error, LAPSE_DATA_LOSS, "audit record %" PRIu64 " is missing", newest));
     }
     if (lapse_is_ok(result))
         *tracker = read;
@@ -74,7 +74,7 @@ bool audit_gaps_equal(const struct audit_gaps *a, const struct audit_gaps *b)
 
 static lapse_result report_contradiction(struct audit_db *db, uint64_t revision, struct lapse_error *error)
 {
-    return audit_db_blame(
+    return audit_db_record_damage(
         db, revision, true,
         lapse_fail(error, LAPSE_DATA_LOSS, "audit record %" PRIu64 " does not match this node's Raft log", revision));
 }
@@ -121,7 +121,7 @@ static lapse_result compare_hash(const struct audit_gaps *tracker, struct audit_
     bool known = true;
     if (revision == tracker->newest)
         ours = tracker->head;
-    else if (revision < tracker->oldest || audit_gaps_lacks(tracker, revision, revision))
+    else if (revision < tracker->oldest || audit_gaps_overlap(tracker, revision, revision))
         known = false;
     else {
         lapse_result result = audit_db_hash(db, revision, &ours, error);

@@ -28,11 +28,11 @@ static void publish_head(struct audit *audit, uint64_t revision, struct slice by
 
 /* Only gap-free records that the log has confirmed are signed. Records left by an earlier process are not, until
  * then. */
-static lapse_result find_place(struct audit_writer *writer, struct chain_statement *statement,
-                               struct lapse_error *error)
+static lapse_result find_signing_position(struct audit_writer *writer, struct chain_statement *statement,
+                                          struct lapse_error *error)
 {
     const struct audit_gaps *tracker = &writer->tracker;
-    statement->revision = audit_gaps_whole(tracker);
+    statement->revision = audit_gaps_complete_revision(tracker);
     if (statement->revision == tracker->newest) {
         statement->head = tracker->head;
         return lapse_ok();
@@ -46,10 +46,10 @@ static void sign_head(struct audit *audit)
     struct lapse_error error;
     struct buf head;
     struct chain_statement statement = {.cluster = slice_str(audit->cluster),
-                                        .epoch = writer->told.epoch,
+                                        .epoch = writer->core_position.epoch,
                                         .time_ms = atomic_load_explicit(&audit->time_ms, memory_order_relaxed),
                                         .node_id = audit->node_id};
-    if (!lapse_is_ok(find_place(writer, &statement, &error)))
+    if (!lapse_is_ok(find_signing_position(writer, &statement, &error)))
         return; /* The next batch gets the same error and logs it. */
     buf_init(&head, AUDIT_HEAD_BYTES_MAX);
     CHECK(lapse_is_ok(audit_head_sign(audit->key, &statement, &head)));
@@ -62,10 +62,10 @@ static void send_newest(struct audit *audit)
 {
     struct blob *head = audit_head(audit);
     if (head != NULL) {
-        const struct audit_frame told = {.kind = AUDIT_HEAD_TOLD, .head_told.signed_head = blob_slice(head)};
+        const struct audit_frame announcement = {.kind = AUDIT_HEAD_TOLD, .head_told.signed_head = blob_slice(head)};
         struct buf frame;
         buf_init(&frame, AUDIT_FRAME_MAX);
-        CHECK(lapse_is_ok(audit_frame_encode(&told, &frame)));
+        CHECK(lapse_is_ok(audit_frame_encode(&announcement, &frame)));
         for (uint32_t i = 0; i < audit->writer.n_peers; i++)
             audit->handler.send(audit->handler_arg, audit->writer.peers[i], buf_slice(&frame));
         buf_free(&frame);
@@ -76,9 +76,9 @@ static void send_newest(struct audit *audit)
 void audit_heads_step(struct audit *audit, int64_t now_us)
 {
     struct audit_writer *writer = &audit->writer;
-    uint64_t whole = audit_gaps_whole(&writer->tracker);
+    uint64_t whole = audit_gaps_complete_revision(&writer->tracker);
     bool first = audit_head_revision(audit) == 0;
-    if (writer->db == NULL || whole == 0 || whole > writer->told.revision || now_us < writer->retry_us ||
+    if (writer->db == NULL || whole == 0 || whole > writer->core_position.revision || now_us < writer->retry_us ||
         (now_us < writer->heads.next_us && !first && !audit_segments_want_head(writer)))
         return;
     writer->heads.next_us = now_us + SIGN_INTERVAL_US;
@@ -93,8 +93,9 @@ static void compare_head(struct audit *audit, const struct audit_claim *claim)
 {
     struct audit_writer *writer = &audit->writer;
     struct chain_head ours;
-    if (claim->epoch != writer->told.epoch || claim->revision > audit_gaps_whole(&writer->tracker) ||
-        claim->revision > writer->told.revision ||
+    if (claim->epoch != writer->core_position.epoch ||
+        claim->revision > audit_gaps_complete_revision(&writer->tracker) ||
+        claim->revision > writer->core_position.revision ||
         !lapse_is_ok(audit_db_hash(writer->db, claim->revision, &ours, NULL)) ||
         memcmp(ours.hash, claim->hash, sizeof ours.hash) == 0)
         return;
@@ -103,7 +104,7 @@ static void compare_head(struct audit *audit, const struct audit_claim *claim)
               LOG_U64("peer", claim->node_id), LOG_U64("revision", claim->revision));
 }
 
-void audit_heads_told(struct audit *audit, uint64_t from, struct slice head)
+void audit_heads_receive(struct audit *audit, uint64_t from, struct slice head)
 {
     struct slice cluster = slice_str(audit->cluster);
     struct audit_claim claim;

@@ -54,12 +54,12 @@ struct audit_gaps {
     uint32_t n_gaps;
 };
 /* Returns the revision up to which no record is missing. */
-static inline uint64_t audit_gaps_whole(const struct audit_gaps *tracker)
+static inline uint64_t audit_gaps_complete_revision(const struct audit_gaps *tracker)
 {
     return tracker->n_gaps > 0 ? tracker->gaps[0].first - 1 : tracker->newest;
 }
 /* Returns whether any record from `first` to `last` is in a gap. Records that are not written yet do not count. */
-bool audit_gaps_lacks(const struct audit_gaps *tracker, uint64_t first, uint64_t last);
+bool audit_gaps_overlap(const struct audit_gaps *tracker, uint64_t first, uint64_t last);
 
 /* audit_gaps.c. These functions run on the writer thread and, except for audit_gaps_load, inside a transaction. They
  * return the database's errors, and DATA_LOSS if the stored records contradict the core's events. */
@@ -89,15 +89,15 @@ struct audit_fetch {
 };
 
 struct audit_segments {
-    uint64_t first;   /* First revision of the oldest open segment, or 0 if it must be looked up. */
-    bool goes_on;     /* More work may be pending immediately. */
-    int64_t keep_us;  /* When to check for expired segments next. */
-    int64_t close_us; /* Earliest retry of closing a file that another program has open. */
+    uint64_t first;     /* First revision of the oldest open segment, or 0 if it must be looked up. */
+    bool has_more_work; /* More work may be pending immediately. */
+    int64_t keep_us;    /* When to check for expired segments next. */
+    int64_t close_us;   /* Earliest retry of closing a file that another program has open. */
 };
 
 /* The rate of new records, sampled once a second. */
 struct audit_pace {
-    int64_t look_us; /* When to sample next, or 0 before the first sample. */
+    int64_t sample_us; /* When to sample next, or 0 before the first sample. */
     uint64_t newest;
     bool is_quick;
 };
@@ -111,8 +111,8 @@ struct audit_heads {
 struct audit_writer {
     struct audit_db *db; /* NULL until it could be opened. */
     struct audit_gaps tracker;
-    struct audit_place told;  /* The core's position, as of the last item written. */
-    struct audit_items batch; /* Items taken from the queue but not written yet. */
+    struct audit_place core_position; /* The core's position, as of the last item written. */
+    struct audit_items batch;         /* Items taken from the queue but not written yet. */
     struct audit_verify verify;
     struct audit_fetch fetch;
     struct audit_heads heads;
@@ -122,7 +122,7 @@ struct audit_writer {
     int64_t gather_us; /* Records are batched until this time. */
     int64_t space_us;  /* When to check free space next. */
     bool reserve_there;
-    bool complained; /* The current disk failure has been logged. */
+    bool is_failure_logged; /* The current disk failure has been logged. */
     uint64_t peers[LIMIT_PEERS];
     uint32_t n_peers;
 };
@@ -154,7 +154,7 @@ struct audit {
     struct audit_key *key;
 
     /* Private to the core loop. */
-    struct audit_items telling;
+    struct audit_items outgoing;
     struct audit_items spare; /* At most AUDIT_SPARE items for reuse. */
     uint32_t n_spare;
     struct audit_place last; /* The last position that the core reported. */
@@ -215,7 +215,7 @@ void *audit_read_main(void *arg);
 void audit_write_failed(struct audit *audit, const struct lapse_error *why);
 /* Puts the core's position at the front of the batch, so that earlier records that are not in the database become a
  * gap. */
-void audit_tell_again(struct audit *audit);
+void audit_requeue_position(struct audit *audit);
 /* Publishes the gap tracker after a change of it was committed. */
 void audit_publish(struct audit *audit);
 /* Commits the added records, and then the gaps in `tracker`. */
@@ -223,7 +223,7 @@ lapse_result audit_commit(struct audit *audit, const struct audit_gaps *tracker,
                           struct lapse_error *error) LAPSE_MUST_USE;
 /* Between these two calls, the reader has no file open. The first returns false if the reader is busy. */
 bool audit_stop_reader(struct audit *audit);
-void audit_let_reader_go_on(struct audit *audit);
+void audit_resume_reader(struct audit *audit);
 void audit_segments_step(struct audit *audit, int64_t now_us);
 /* Returns whether a full segment waits to be covered by a signed head. */
 bool audit_segments_want_head(const struct audit_writer *writer);
@@ -237,7 +237,7 @@ lapse_result audit_verify_step(struct audit *audit, struct lapse_error *error) L
 void audit_fetch_step(struct audit *audit, int64_t now_us);
 void audit_fetch_answer(struct audit *audit, uint64_t from, const struct audit_frame_records *frame, int64_t now_us);
 void audit_heads_step(struct audit *audit, int64_t now_us);
-void audit_heads_told(struct audit *audit, uint64_t from, struct slice head);
+void audit_heads_receive(struct audit *audit, uint64_t from, struct slice head);
 
 /* Maximum size of a signed head, which is 300 bytes plus the cluster's name. */
 #define AUDIT_HEAD_BYTES_MAX 1024u
@@ -253,7 +253,7 @@ lapse_result audit_query_run(struct audit_db *db, const struct audit_gaps *track
 lapse_result audit_owns_grant(struct audit_db *db, const struct audit_gaps *tracker, struct audit_job *job,
                               bool *owns) LAPSE_MUST_USE;
 /* Fails with OUT_OF_RANGE, because the requested records precede the oldest one retained. */
-lapse_result audit_refuse_forgotten(const struct audit_gaps *tracker, struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result audit_fail_not_retained(const struct audit_gaps *tracker, struct lapse_error *error) LAPSE_MUST_USE;
 /* Finds the first record at or after `time_ms`. If there is none, `*revision` is the newest plus one. */
 lapse_result audit_find_time(struct audit_db *db, int64_t time_ms, const struct audit_gaps *tracker, uint64_t *revision,
                              struct lapse_error *error) LAPSE_MUST_USE;

@@ -314,7 +314,7 @@ static lapse_result fill_page(struct audit_db *db, struct page *page, struct ran
 
 static lapse_result refuse_gap(const struct audit_gaps *tracker, const struct range *range, struct lapse_error *error)
 {
-    if (range->last < range->first || !audit_gaps_lacks(tracker, range->first, range->last))
+    if (range->last < range->first || !audit_gaps_overlap(tracker, range->first, range->last))
         return lapse_ok();
     return lapse_fail(error, LAPSE_UNAVAILABLE,
                       "this node's audit database is missing records up to revision %" PRIu64
@@ -323,7 +323,7 @@ static lapse_result refuse_gap(const struct audit_gaps *tracker, const struct ra
 }
 
 /* Records that exist only in an archive cause an error, like gaps, and are never omitted silently. */
-lapse_result audit_refuse_forgotten(const struct audit_gaps *tracker, struct lapse_error *error)
+lapse_result audit_fail_not_retained(const struct audit_gaps *tracker, struct lapse_error *error)
 {
     return lapse_fail(error, LAPSE_OUT_OF_RANGE,
                       "the request needs audit records before revision %" PRIu64
@@ -443,7 +443,7 @@ lapse_result audit_query_run(struct audit_db *db, const struct audit_gaps *track
         result = refuse_gap(tracker, &needed, &job->error);
     bool is_next_gone = job->cursor != 0 && !job->descending && job->cursor < tracker->oldest;
     if (lapse_is_ok(result) && (is_next_gone || is_forgotten(tracker, &job->filter, begin)))
-        result = audit_refuse_forgotten(tracker, &job->error);
+        result = audit_fail_not_retained(tracker, &job->error);
     if (lapse_is_ok(result))
         result = fill_both(db, &page, &rest);
     audit_in_force_free(&in_force);
@@ -491,7 +491,7 @@ lapse_result audit_tail_run(struct audit *audit, struct audit_db *db, const stru
     }
     if (tracker->oldest > 1 && (job->cursor < tracker->oldest || is_forgotten(tracker, &job->filter, rest.first))) {
         job->revision = tracker->oldest - 1;
-        return audit_refuse_forgotten(tracker, &job->error);
+        return audit_fail_not_retained(tracker, &job->error);
     }
     if (rest.first < job->cursor)
         rest.first = job->cursor;
@@ -510,6 +510,6 @@ lapse_result audit_tail_run(struct audit *audit, struct audit_db *db, const stru
         return put_new_head(audit, job);
     /* End with a head of the last revision, so that the output verifies by itself. If an earlier record is missing,
      * sign the gap-free part. */
-    uint64_t whole = audit_gaps_whole(tracker);
+    uint64_t whole = audit_gaps_complete_revision(tracker);
     return audit_put_head_of(audit, db, job->last < whole ? job->last : whole, job);
 }

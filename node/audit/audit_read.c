@@ -35,7 +35,7 @@ static bool is_runnable(const struct audit *audit, const struct audit_job *job, 
     if (should_abort(audit, job, now_us))
         return true;
     if (job->op == AUDIT_HEAD)
-        return audit_gaps_whole(tracker) > 0 && tracker->newest >= job->upto && audit->head != NULL;
+        return audit_gaps_complete_revision(tracker) > 0 && tracker->newest >= job->upto && audit->head != NULL;
     if (job->op == AUDIT_TAIL) {
         bool is_idle = job->idle_us != 0 && now_us > job->idle_us;
         return (tracker->newest >= job->cursor || is_new_head(audit, job) || is_idle) && tracker->newest >= job->upto;
@@ -65,7 +65,7 @@ struct turn {
 };
 
 /* Waits for a frame or a runnable job. Returns false at shutdown. */
-static bool wait_turn(struct audit *audit, struct turn *turn)
+static bool wait_for_work(struct audit *audit, struct turn *turn)
 {
     CHECK(pthread_mutex_lock(&audit->lock) == 0);
     for (;;) {
@@ -175,7 +175,7 @@ void *audit_read_main(void *arg)
     struct audit *audit = arg;
     struct turn turn;
     thread_set_name("audit-read");
-    while (wait_turn(audit, &turn)) {
+    while (wait_for_work(audit, &turn)) {
         if (turn.frame != NULL) {
             const struct turn serve = {.frame = turn.frame, .tracker = turn.tracker};
             struct lapse_error error;

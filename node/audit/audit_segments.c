@@ -34,7 +34,7 @@ static bool is_full(const struct audit_writer *writer)
 {
     uint64_t first = writer->segments.first;
     uint64_t last = first == 0 ? UINT64_MAX : audit_db_last(writer->db, first);
-    return last <= audit_gaps_whole(&writer->tracker);
+    return last <= audit_gaps_complete_revision(&writer->tracker);
 }
 
 bool audit_segments_want_head(const struct audit_writer *writer)
@@ -59,10 +59,10 @@ static lapse_result close_one(struct audit *audit, struct lapse_error *error)
     if (!audit_stop_reader(audit))
         return lapse_ok();
     lapse_result result = audit_db_close_segment(writer->db, writer->segments.first, error);
-    audit_let_reader_go_on(audit);
+    audit_resume_reader(audit);
     if (lapse_is_ok(result))
         /* Continue with the next segment, and recheck retention. */
-        writer->segments = (struct audit_segments){.goes_on = true};
+        writer->segments = (struct audit_segments){.has_more_work = true};
     return result.code == LAPSE_UNAVAILABLE ? close_later(writer, error) : result;
 }
 
@@ -70,10 +70,10 @@ static bool can_wait(struct audit_writer *writer, int64_t now_us)
 {
     struct audit_pace *pace = &writer->pace;
     uint64_t newest = writer->tracker.newest;
-    if (now_us >= pace->look_us) {
-        pace->is_quick = pace->look_us != 0 && newest > pace->newest + QUICK_RECORDS;
+    if (now_us >= pace->sample_us) {
+        pace->is_quick = pace->sample_us != 0 && newest > pace->newest + QUICK_RECORDS;
         pace->newest = newest;
-        pace->look_us = now_us + PACE_US;
+        pace->sample_us = now_us + PACE_US;
     }
     uint64_t each = audit_db_last(writer->db, writer->segments.first) - writer->segments.first + 1;
     return pace->is_quick && newest < writer->segments.first + SEGMENTS_WAIT * each;
@@ -83,7 +83,7 @@ static lapse_result close_full(struct audit *audit, int64_t now_us, struct lapse
 {
     struct audit_writer *writer = &audit->writer;
     uint32_t left = 0;
-    writer->segments.goes_on = false;
+    writer->segments.has_more_work = false;
     lapse_result result = writer->segments.first != 0 ? lapse_ok() : find_first_open(writer, error);
     if (!lapse_is_ok(result) || !is_full(writer) || audit_segments_want_head(writer) ||
         now_us < writer->segments.close_us || can_wait(writer, now_us))
@@ -91,7 +91,7 @@ static lapse_result close_full(struct audit *audit, int64_t now_us, struct lapse
     if (atomic_load_explicit(&audit->full, memory_order_relaxed))
         return result; /* Keep the remaining space for new events. */
     result = audit_db_index_segment(writer->db, writer->segments.first, &left, error);
-    writer->segments.goes_on = lapse_is_ok(result) && left > 0;
+    writer->segments.has_more_work = lapse_is_ok(result) && left > 0;
     return lapse_is_ok(result) && left == 0 ? close_one(audit, error) : result;
 }
 
@@ -105,7 +105,7 @@ static lapse_result time_of_last(struct audit_db *db, uint64_t first, int64_t *t
         return result;
     result =
         sqlite_number(&segment->file, "SELECT time_ms FROM records ORDER BY revision DESC LIMIT 1", time_ms, error);
-    return audit_db_blame(db, first, false, result);
+    return audit_db_record_damage(db, first, false, result);
 }
 
 /* This node's wall clock must agree, so that a leader whose clock is years ahead cannot make all nodes remove their
@@ -126,7 +126,7 @@ static lapse_result remove_segment(struct audit *audit, const struct audit_catal
     if (!audit_stop_reader(audit))
         return lapse_ok();
     lapse_result result = audit_db_forget(writer->db, oldest, &segment->head, error);
-    audit_let_reader_go_on(audit);
+    audit_resume_reader(audit);
     if (!lapse_is_ok(result))
         return result;
     log_info("deleted audit records that exceeded the retention limit", LOG_U64("before", oldest));

@@ -170,5 +170,6 @@ lapse_result audit_verify_step(struct audit *audit, struct lapse_error *error)
 {
     struct audit_writer *writer = &audit->writer;
     uint64_t at = writer->verify.next; /* A step covers only one segment. */
-    return audit_db_blame(writer->db, at, false, verify_next(&writer->verify, &writer->tracker, writer->db, error));
+    return audit_db_record_damage(writer->db, at, false,
+                                  verify_next(&writer->verify, &writer->tracker, writer->db, error));
 }

@@ -78,10 +78,10 @@ static void check_space(struct audit *audit, int64_t now_us)
         return;
     writer->space_us = now_us + SPACE_US;
     struct statvfs space;
-    uint64_t room = statvfs(audit->dir, &space) == 0 ? (uint64_t)space.f_bavail * space.f_frsize : 0;
-    if (writer->reserve_there && room < audit->reserve_bytes)
+    uint64_t free_bytes = statvfs(audit->dir, &space) == 0 ? (uint64_t)space.f_bavail * space.f_frsize : 0;
+    if (writer->reserve_there && free_bytes < audit->reserve_bytes)
         (void)release_reserve(audit);
-    else if (!writer->reserve_there && room >= 3 * audit->reserve_bytes)
+    else if (!writer->reserve_there && free_bytes >= 3 * audit->reserve_bytes)
         writer->reserve_there = create_reserve(audit);
     else if (!writer->reserve_there)
         set_full(audit, true);
@@ -105,7 +105,7 @@ bool audit_stop_reader(struct audit *audit)
     return true;
 }
 
-void audit_let_reader_go_on(struct audit *audit)
+void audit_resume_reader(struct audit *audit)
 {
     atomic_store(&audit->reader_stops, false);
     CHECK(pthread_mutex_unlock(&audit->file) == 0);
@@ -116,8 +116,8 @@ void audit_publish(struct audit *audit)
     const struct audit_gaps *tracker = &audit->writer.tracker;
     struct audit_gaps shown = *tracker;
     /* Later records, left by an earlier process, are published and signed only after the log has replayed them. */
-    if (shown.newest > audit->writer.told.revision)
-        shown.newest = audit->writer.told.revision;
+    if (shown.newest > audit->writer.core_position.revision)
+        shown.newest = audit->writer.core_position.revision;
     while (shown.n_gaps > 0 && shown.gaps[shown.n_gaps - 1].first > shown.newest)
         shown.n_gaps--;
     CHECK(pthread_mutex_lock(&audit->lock) == 0);
@@ -125,7 +125,7 @@ void audit_publish(struct audit *audit)
     if (audit->jobs != NULL)
         CHECK(pthread_cond_broadcast(&audit->asked) == 0);
     CHECK(pthread_mutex_unlock(&audit->lock) == 0);
-    atomic_store(&audit->whole, audit_gaps_whole(tracker));
+    atomic_store(&audit->whole, audit_gaps_complete_revision(tracker));
     atomic_store(&audit->newest, tracker->newest);
 }
 
@@ -155,7 +155,7 @@ static void set_aside(struct audit *audit, const struct lapse_error *why)
         log_error("audit", LOG_STR("error", error.message));
     audit_db_close(writer->db);
     writer->db = NULL;
-    audit_let_reader_go_on(audit);
+    audit_resume_reader(audit);
     writer->tracker = (struct audit_gaps){.oldest = 1};
     writer->fetch = (struct audit_fetch){.sequence = 0};
     writer->segments.first = 0;
@@ -169,9 +169,9 @@ static void report_failure(struct audit *audit, const struct lapse_error *why)
 {
     audit->writer.retry_us = clock_boot_us() + RETRY_US;
     atomic_store(&audit->stuck, true);
-    if (audit->writer.complained)
+    if (audit->writer.is_failure_logged)
         return;
-    audit->writer.complained = true;
+    audit->writer.is_failure_logged = true;
     log_error("cannot write to the audit database; new records are delayed until a retry succeeds",
               LOG_STR("error", why->message));
 }
@@ -193,12 +193,12 @@ void audit_write_failed(struct audit *audit, const struct lapse_error *why)
 
 /* --- Opening ------------------------------------------------------------------------------------------------------ */
 
-void audit_tell_again(struct audit *audit)
+void audit_requeue_position(struct audit *audit)
 {
     struct audit_writer *writer = &audit->writer;
     struct audit_item *item = mem_calloc(1, sizeof *item);
     atomic_fetch_add_explicit(&audit->queued_bytes, sizeof *item, memory_order_relaxed);
-    item->place = writer->told;
+    item->place = writer->core_position;
     STAILQ_INSERT_HEAD(&writer->batch, item, entry);
 }
 
@@ -213,8 +213,8 @@ static void open_database(struct audit *audit, int64_t now_us)
         result = audit_gaps_load(writer->db, &writer->tracker, &error);
     if (lapse_is_ok(result)) {
         audit_verify_begin(&writer->verify, &writer->tracker, &writer->db->catalog.before);
-        if (writer->told.revision > 0) /* If files were lost, the earlier records must be fetched. */
-            audit_tell_again(audit);
+        if (writer->core_position.revision > 0) /* If files were lost, the earlier records must be fetched. */
+            audit_requeue_position(audit);
     } else if (result.code == LAPSE_DATA_LOSS) {
         set_aside(audit, &error);
     } else {
@@ -230,7 +230,7 @@ static void open_database(struct audit *audit, int64_t now_us)
 static bool wants_durable(const struct audit *audit)
 {
     uint64_t wanted = atomic_load(&audit->durable_wanted);
-    return wanted > atomic_load(&audit->durable) && audit->writer.told.revision >= wanted;
+    return wanted > atomic_load(&audit->durable) && audit->writer.core_position.revision >= wanted;
 }
 
 /* Returns the items before `end`, which have been written, to the core. */
@@ -243,8 +243,8 @@ static void drop_items(struct audit *audit, const struct audit_item *end)
         STAILQ_REMOVE_HEAD(batch, entry);
         STAILQ_INSERT_TAIL(&written, item, entry);
         bytes += audit_item_bytes(item);
-        if (item->place.revision >= audit->writer.told.revision)
-            audit->writer.told = item->place;
+        if (item->place.revision >= audit->writer.core_position.revision)
+            audit->writer.core_position = item->place;
     }
     atomic_fetch_sub_explicit(&audit->queued_bytes, bytes, memory_order_relaxed);
     CHECK(pthread_mutex_lock(&audit->lock) == 0);
@@ -309,12 +309,12 @@ static void write_batch(struct audit *audit, int64_t now_us)
     if (tracker.n_gaps > writer->tracker.n_gaps)
         atomic_fetch_add(&audit->gaps_total, 1);
     writer->tracker = tracker;
-    writer->complained = false;
+    writer->is_failure_logged = false;
     atomic_store(&audit->stuck, false);
     audit_publish(audit);
     writer->gather_us = now_us + audit->gather_us;
     if (durable)
-        atomic_store(&audit->durable, writer->told.revision);
+        atomic_store(&audit->durable, writer->core_position.revision);
 }
 
 /* --- Loop --------------------------------------------------------------------------------------------------------- */
@@ -326,7 +326,7 @@ static void handle_frame(struct audit *audit, struct audit_inbox_frame *inbox, i
         if (frame.kind == AUDIT_RECORDS)
             audit_fetch_answer(audit, inbox->from, &frame.records, now_us);
         else
-            audit_heads_told(audit, inbox->from, frame.head_told.signed_head);
+            audit_heads_receive(audit, inbox->from, frame.head_told.signed_head);
     }
     free(inbox);
 }
@@ -356,8 +356,9 @@ static bool is_idle(const struct audit *audit, bool gathering)
     bool broken = writer->db == NULL || writer->retry_us > clock_boot_us();
     if (audit->for_writer.n > 0)
         return false;
-    return broken || ((gathering || STAILQ_EMPTY(&audit->queue)) && STAILQ_EMPTY(&writer->batch) &&
-                      !wants_durable(audit) && audit_verify_is_over(&writer->verify) && !writer->segments.goes_on);
+    return broken ||
+           ((gathering || STAILQ_EMPTY(&audit->queue)) && STAILQ_EMPTY(&writer->batch) && !wants_durable(audit) &&
+            audit_verify_is_over(&writer->verify) && !writer->segments.has_more_work);
 }
 
 /* Waits for work and takes it from the queues. Returns false at shutdown, once everything is written or cannot be

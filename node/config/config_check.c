@@ -50,7 +50,7 @@ struct listener {
     uint16_t port;
 };
 
-static bool collide(const struct listener *a, const struct listener *b)
+static bool listeners_collide(const struct listener *a, const struct listener *b)
 {
     return a->port != 0 && a->port == b->port &&
            (host_is_wildcard(a->host) || host_is_wildcard(b->host) || strcmp(a->host, b->host) == 0);
@@ -67,7 +67,7 @@ static lapse_result check_ports(const struct config *config, struct lapse_error 
     };
     for (size_t i = 0; i < ARRAY_LEN(listeners); i++)
         for (size_t j = 0; j < i; j++)
-            if (collide(&listeners[j], &listeners[i]))
+            if (listeners_collide(&listeners[j], &listeners[i]))
                 return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
                                   "%s and %s both use port %u; assign different ports", listeners[j].setting,
                                   listeners[i].setting, (unsigned)listeners[i].port);

@@ -65,8 +65,7 @@ int no_passphrase(char *buffer, int size, int writing, void *arg)
     return -1;
 }
 
-lapse_result setting_authorities(const struct setting *setting, const char *value, void *config,
-                                 struct lapse_error *error)
+lapse_result setting_ca_file(const struct setting *setting, const char *value, void *config, struct lapse_error *error)
 {
     FILE *stream = fopen(value, "re");
     X509 *first = stream == NULL ? NULL : PEM_read_X509(stream, NULL, no_passphrase, NULL);

@@ -12,8 +12,8 @@ lapse_result setting_duration(const struct setting *setting, const char *value, 
                               struct lapse_error *error) LAPSE_MUST_USE;
 /* Parses the name of a file, and checks that it contains a certificate. libcurl would detect that only at the first
  * connection. */
-lapse_result setting_authorities(const struct setting *setting, const char *value, void *config,
-                                 struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result setting_ca_file(const struct setting *setting, const char *value, void *config,
+                             struct lapse_error *error) LAPSE_MUST_USE;
 
 /* Opens a file, which must be accessible only to its owner. Never blocks, even on a pipe. The stream is unbuffered, so
  * that no copy of a secret remains. */

@@ -107,14 +107,14 @@ void core_own_domains(struct core *core, struct own_domains *copy)
 
 static void publish_scim_clients(const struct core *core)
 {
-    if (core->on_senders != NULL)
-        core->on_senders(core->on_senders_arg, replica_store(core->replica));
+    if (core->on_scim_clients != NULL)
+        core->on_scim_clients(core->on_scim_clients_arg, replica_store(core->replica));
 }
 
-void core_on_senders(struct core *core, core_senders_cb changed, void *arg)
+void core_on_scim_clients(struct core *core, core_scim_clients_cb changed, void *arg)
 {
-    core->on_senders = changed;
-    core->on_senders_arg = arg;
+    core->on_scim_clients = changed;
+    core->on_scim_clients_arg = arg;
     publish_scim_clients(core);
 }
 
@@ -142,10 +142,10 @@ static void on_event(void *arg, const struct store_event *event)
         publish_scim_clients(core);
     if (event->type == STORE_EVENT_NOT_DISABLED)
         warn_of_leaver(event);
-    buf_clear(&core->told);
-    CHECK(lapse_is_ok(proto_encode_watch_event(epoch, event->encoded,
-                                               slice_of(event->head->hash, sizeof event->head->hash), &core->told)));
-    struct ring_event *told = ring_event_new(event, blob_new(buf_slice(&core->told)));
+    buf_clear(&core->encoded_event);
+    CHECK(lapse_is_ok(proto_encode_watch_event(
+        epoch, event->encoded, slice_of(event->head->hash, sizeof event->head->hash), &core->encoded_event)));
+    struct ring_event *told = ring_event_new(event, blob_new(buf_slice(&core->encoded_event)));
     told->applied_us = clock_boot_us();
     ring_append(core->ring, told);
     core_audit_event(core, event, told->payload);
@@ -264,7 +264,7 @@ static void on_storage_done(void *arg, struct storage_job *job)
 {
     struct core *core = arg;
     if (log_position_advance(&core->directory.position, job)) {
-        core->directory.untold = true;
+        core->directory.has_unsent = true;
         if (!core->closing)
             peers_set_position(core->peers, core->directory.position);
     }
@@ -283,7 +283,7 @@ static void on_link(void *arg, uint64_t id, bool outgoing, bool up, const struct
     const struct replica_member *members = NULL;
     uint32_t n = replica_members(core->replica, &members);
     if (up && outgoing)
-        core_welcomed(core, id);
+        core_record_acceptance(core, id);
     core->membership.is_current = false;
     core->met_member |= up && core_is_among(members, n, id);
     const char *direction = outgoing ? "out" : "in";
@@ -339,7 +339,7 @@ static void on_members_reported(void *arg, uint64_t by, uint64_t index, struct s
 static void on_turned_away(void *arg, uint64_t by, bool removed)
 {
     struct lapse_error error;
-    if (core_turned_away(arg, by, removed, &error))
+    if (core_record_rejection(arg, by, removed, &error))
         on_fatal(arg, &error);
 }
 
@@ -495,7 +495,7 @@ static lapse_result open_replica(struct core *core, struct log_state *state, str
     };
     uint64_t revision = state->store != NULL ? store_revision(state->store) : 0;
     uint64_t epoch = state->store != NULL ? store_epoch(state->store) : 0;
-    buf_init(&core->told, LIMIT_MESSAGE_OUT);
+    buf_init(&core->encoded_event, LIMIT_MESSAGE_OUT);
     core->ring = ring_new(core->config.ring_events, core->config.ring_bytes);
     ring_reset(core->ring, epoch, revision, state->store != NULL ? store_chain_head(state->store) : NULL);
     core->replica = replica_new(&options, &replica_io, &replica_observer, core);
@@ -610,7 +610,7 @@ lapse_result core_open(uv_loop_t *loop, const struct config *config, struct tls_
         close_files(core);
         core_audit_free(core);
         ring_free(core->ring);
-        buf_free(&core->told);
+        buf_free(&core->encoded_event);
         return result;
     }
     CHECK(uv_prepare_start(&core->prepare, on_prepare) == 0);
@@ -693,7 +693,7 @@ void core_step_down(struct core *core, void (*done)(void *arg), void *arg)
         log_info("transferring leadership");
     else
         core->step_down_until_ms = 0;
-    core_uses_hurry(core);
+    core_uses_flush_now(core);
     CHECK(uv_timer_start(&core->step_down, on_step_down, 0, STEP_DOWN_POLL_MS) == 0);
 }
 
@@ -776,6 +776,6 @@ void core_free(struct core *core)
     core_barriers_free(core);
     core_hooks_free(core);
     ring_free(core->ring);
-    buf_free(&core->told);
+    buf_free(&core->encoded_event);
     free(core);
 }

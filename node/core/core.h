@@ -84,8 +84,8 @@ void core_set_login_certificates(struct core *core, struct validity signer, stru
 void core_set_scim_certificate(struct core *core, struct validity shown);
 /* Called on the core loop, on registration and whenever the store's SCIM clients may have changed. Registering NULL
  * removes the callback. */
-typedef void (*core_senders_cb)(void *arg, const struct store *store);
-void core_on_senders(struct core *core, core_senders_cb changed, void *arg);
+typedef void (*core_scim_clients_cb)(void *arg, const struct store *store);
+void core_on_scim_clients(struct core *core, core_scim_clients_cb changed, void *arg);
 /* Applies the settings that a running node can change (config_take_live). */
 void core_reload(struct core *core, const struct config *fresh);
 /* Starts the shutdown. Calls that wait for a barrier are redirected to other nodes, and a leader transfers its
@@ -96,7 +96,7 @@ void core_step_down(struct core *core, void (*done)(void *arg), void *arg);
 void core_record_last_uses(struct core *core, void (*done)(void *arg), void *arg);
 /* Returns whether the disk is stalled, in which case core_close would block on it. Returns false after a fatal
  * error. */
-bool core_disk_hangs(const struct core *core);
+bool core_is_disk_stalled(const struct core *core);
 /* Closes the core. Waiting calls fail with UNAVAILABLE. `closed` is called when the core's last handle is closed, after
  * which the caller calls core_free. */
 void core_close(struct core *core, void (*closed)(void *arg), void *arg);

@@ -11,7 +11,7 @@
 struct core_audit {
     struct audit *audit; /* NULL once closed. */
     struct audit_status seen;
-    uint32_t still_looks; /* Consecutive checks at which the writer had made no progress. */
+    uint32_t stalled_checks; /* Consecutive checks at which the writer had made no progress. */
 };
 
 struct outgoing {
@@ -159,12 +159,12 @@ static void check_writer(struct core *core, const struct audit_status *status)
 {
     struct core_audit *audit = core->audit;
     bool has_progressed = status->turns != audit->seen.turns;
-    if (has_progressed && audit->still_looks >= STALLED_CHECKS_MAX)
+    if (has_progressed && audit->stalled_checks >= STALLED_CHECKS_MAX)
         log_info("writes to the audit database have resumed");
-    audit->still_looks = has_progressed ? 0 : audit->still_looks + 1;
-    if (audit->still_looks != STALLED_CHECKS_MAX)
+    audit->stalled_checks = has_progressed ? 0 : audit->stalled_checks + 1;
+    if (audit->stalled_checks != STALLED_CHECKS_MAX)
         return;
-    audit_set_stuck(audit->audit);
+    audit_set_stalled(audit->audit);
     log_error("the disk is stalled for the audit database: audit records are lagging, and this node cannot compact its "
               "Raft log. Check the storage and the kernel log (dmesg)",
               LOG_STR("directory", core->config.data_dir));

@@ -175,7 +175,7 @@ void core_backup_read(struct core_call *call)
     serve_waiting_call(backup);
 }
 
-void core_backup_kept(struct core_call *call)
+void core_backup_confirm(struct core_call *call)
 {
     const lapse_v1_ConfirmBackupResponse message = {.recorded = true};
     struct core_backup *backup = call->core->backup;

@@ -120,7 +120,7 @@ static uint32_t left_ms(const struct tracked *tracked, const struct lease_progre
     return left < 0 ? 0 : (uint32_t)left;
 }
 
-static bool name_waited_for(struct names *names, const struct lease_progress_point *point, uint32_t left)
+static bool name_pending_point(struct names *names, const struct lease_progress_point *point, uint32_t left)
 {
     const char *between = separator(names, ", ");
     lapse_result named;
@@ -144,7 +144,7 @@ static uint32_t name_open(struct names *names, const struct tracked *tracked, in
         const struct lease_progress_point *point = &tracked->points[i];
         named += (point->level == lapse_v1_ReceiptLevel_RECEIPT_WAITING ||
                   point->level == lapse_v1_ReceiptLevel_RECEIPT_RECEIVED) &&
-                 name_waited_for(names, point, left_ms(tracked, point, now_us));
+                 name_pending_point(names, point, left_ms(tracked, point, now_us));
     }
     return named;
 }

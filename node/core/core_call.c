@@ -102,7 +102,7 @@ static bool add_to_page(void *arg, const struct grant *grant)
     if (!core_call_may_see(page->call, grant))
         return true;
     page->result = PROTO_ENCODE_ITEM(&page->call->response, grant, ANSWER_LIST_RESPONSE_GRANTS, grant);
-    return core_page_takes_more(page);
+    return core_page_count_item(page);
 }
 
 static void run_list(struct core_call *call)
@@ -153,7 +153,8 @@ static void run_check(struct core_call *call)
 
 static void run_preview(struct core_call *call)
 {
-    const struct store_previewer who = {slice_str(call->principal), core_call_login(call), call->preview.presenter};
+    const struct store_previewer previewer = {slice_str(call->principal), core_call_login(call),
+                                              call->preview.presenter};
     struct position position = core_call_position(call);
     struct slice items = call->preview.items, resource, action;
     lapse_result result = PROTO_ENCODE(&call->response, preview_response, PROTO_POINT(position));
@@ -161,8 +162,8 @@ static void run_preview(struct core_call *call)
                               scope_next(&items, &action);) {
         struct access_preview access_preview;
         struct lapse_error why;
-        if (!lapse_is_ok(store_preview(core_call_store(call), &who, resource, action, call->time_ms, &access_preview,
-                                       &looked, &why))) {
+        if (!lapse_is_ok(store_preview(core_call_store(call), &previewer, resource, action, call->time_ms,
+                                       &access_preview, &looked, &why))) {
             core_call_refuse(call, why.code, why.message);
             return;
         }
@@ -277,13 +278,13 @@ static void begin_seed(struct core_call *call)
     core_call_write_as(call, first);
 }
 
-static void run_look(struct core_call *call)
+static void run_store_callback(struct core_call *call)
 {
     call->look(call, core_call_store(call));
     core_call_answer(call);
 }
 
-static void begin_own_write(struct core_call *call)
+static void begin_system_write(struct core_call *call)
 {
     if (!core_has_quorum(call->core)) {
         core_call_refuse(call, LAPSE_UNAVAILABLE, "this node has no quorum: use another node");
@@ -298,14 +299,14 @@ static void begin_own_write(struct core_call *call)
 static const struct {
     void (*run)(struct core_call *call);
     bool writes;
-    bool quorum;  /* Linearizable: a quorum must respond first. */
-    bool stale;   /* The caller may waive the quorum. Only for reads that never decide about access. */
-    bool unasked; /* Issued by the node itself, so no role is checked. */
-    bool is_long; /* Scheduled by run_queue.c. */
+    bool quorum;      /* Linearizable: a quorum must respond first. */
+    bool stale;       /* The caller may waive the quorum. Only for reads that never decide about access. */
+    bool is_internal; /* Issued by the node itself, so no role is checked. */
+    bool is_long;     /* Scheduled by run_queue.c. */
 } ops[CORE_OPS] = {
     [CORE_WRITE] = {.writes = true},
     [CORE_SET_ROLES] = {.writes = true},
-    [CORE_SEED_ROLES] = {begin_seed, .unasked = true},
+    [CORE_SEED_ROLES] = {begin_seed, .is_internal = true},
     [CORE_GET] = {run_get, .quorum = true, .stale = true},
     [CORE_LIST] = {run_list, .quorum = true, .stale = true, .is_long = true},
     [CORE_CHECK] = {run_check, .quorum = true},
@@ -314,9 +315,9 @@ static const struct {
     [CORE_FIND_OFFER] = {core_offers_find, .quorum = true, .is_long = true},
     [CORE_EXPLAIN] = {core_explain, .quorum = true, .is_long = true},
     [CORE_CALLER] = {core_call_answer},
-    [CORE_MEMBERS] = {core_membership_list, .unasked = true},
-    [CORE_MEMBERS_LINEARIZABLE] = {core_membership_list, .quorum = true, .unasked = true},
-    [CORE_AWAITED_POINTS] = {core_failover_list_awaited, .unasked = true},
+    [CORE_MEMBERS] = {core_membership_list, .is_internal = true},
+    [CORE_MEMBERS_LINEARIZABLE] = {core_membership_list, .quorum = true, .is_internal = true},
+    [CORE_AWAITED_POINTS] = {core_failover_list_awaited, .is_internal = true},
     [CORE_STATUS] = {core_cluster_status},
     [CORE_ROLES] = {core_cluster_roles, .quorum = true, .stale = true},
     [CORE_FIND] = {core_find, .quorum = true, .stale = true, .is_long = true},
@@ -330,7 +331,7 @@ static const struct {
     [CORE_GUARD_OPEN] = {run_guard_open, .quorum = true},
     [CORE_BULK_REVOKE] = {.writes = true},
     [CORE_REVOKE_FOLLOW] = {.writes = true},
-    [CORE_FOLLOW] = {core_barrier_follow, .unasked = true}, /* The revocation was already authorized. */
+    [CORE_FOLLOW] = {core_barrier_follow, .is_internal = true}, /* The revocation was already authorized. */
     [CORE_POINTS] = {core_points_list, .quorum = true, .stale = true, .is_long = true},
     [CORE_EXPOSURES] = {core_exposures_list, .quorum = true, .is_long = true},
     [CORE_FIND_POINTS] = {core_points_find, .quorum = true, .is_long = true},
@@ -339,16 +340,16 @@ static const struct {
     [CORE_BARRIER] = {core_points_barrier, .quorum = true, .stale = true, .is_long = true},
     [CORE_CHANGE] = {.writes = true},
     [CORE_OBJECTS] = {core_objects_list, .quorum = true, .stale = true, .is_long = true},
-    [CORE_ISSUERS] = {core_issuers_list, .quorum = true, .unasked = true},
-    [CORE_LOGIN] = {core_login_find, .quorum = true, .unasked = true},
-    [CORE_LOG_IN] = {core_login_begin, .unasked = true},
+    [CORE_ISSUERS] = {core_issuers_list, .quorum = true, .is_internal = true},
+    [CORE_LOGIN] = {core_login_find, .quorum = true, .is_internal = true},
+    [CORE_LOG_IN] = {core_login_begin, .is_internal = true},
     [CORE_TRY_ISSUER] = {core_issuer_try},
-    [CORE_LOOK] = {run_look, .quorum = true, .unasked = true, .is_long = true},
-    [CORE_OWN_WRITE] = {begin_own_write, .unasked = true},
+    [CORE_READ_STORE] = {run_store_callback, .quorum = true, .is_internal = true, .is_long = true},
+    [CORE_OWN_WRITE] = {begin_system_write, .is_internal = true},
     [CORE_AUDIT_OPEN] = {core_audit_opened, .quorum = true, .stale = true},
     [CORE_BACKUP] = {core_backup_begin, .quorum = true},
     [CORE_BACKUP_READ] = {core_backup_read},
-    [CORE_BACKUP_KEPT] = {core_backup_kept, .quorum = true},
+    [CORE_BACKUP_CONFIRM] = {core_backup_confirm, .quorum = true},
     [CORE_SCAN] = {run_scan, .is_long = true},
     [CORE_SCAN_LOCKS] = {core_locks_scan, .is_long = true},
 };
@@ -389,7 +390,7 @@ static void refuse_caller(struct core_call *call)
  * then be outdated too, so its roles cannot be determined. */
 static bool has_old_names(const struct core_call *call)
 {
-    return call->names != store_own_domains(core_call_store(call))->revision && !ops[call->op].unasked;
+    return call->names != store_own_domains(core_call_store(call))->revision && !ops[call->op].is_internal;
 }
 
 /* Returns whether the call belongs to an enforcer's watch while cluster time is unverified. Every check is denied in that
@@ -408,11 +409,11 @@ void core_call_run_now(struct core_call *call)
         core_call_refuse(call, LAPSE_UNAVAILABLE, OWN_DOMAINS_CHANGED);
         return;
     }
-    if (call->roles == 0 && !ops[call->op].unasked) {
+    if (call->roles == 0 && !ops[call->op].is_internal) {
         refuse_caller(call);
         return;
     }
-    if (!store_serves(core_call_store(call), slice_str(call->principal)) && !ops[call->op].unasked) {
+    if (!store_serves(core_call_store(call), slice_str(call->principal)) && !ops[call->op].is_internal) {
         core_call_refuse(call, LAPSE_FAILED_PRECONDITION, CLUSTER_IS_CLOSED);
         return;
     }
@@ -484,9 +485,9 @@ static void refuse_without_quorum(struct core_call *call)
 {
     const char *why = "no leader yet: an election requires more than half of the nodes to be running and connected. "
                       "Start the missing nodes, or retry";
-    if (call->core->n_turned_away_by > 0)
+    if (call->core->n_rejecting_nodes > 0)
         why = "the other nodes reject this node because it was removed or its version is too old: use another node";
-    else if (core_disk_hangs(call->core))
+    else if (core_is_disk_stalled(call->core))
         why = "this node's disk is stalled: use another node";
     else if (has_leader(call))
         why = "timeout: no quorum responded. Retry, or check `lapse cluster status`";
@@ -532,7 +533,7 @@ void core_call_run(struct mail *mail)
     /* A caller without a role may have been given one that this node has not applied yet, which is true of all roles
      * after a restart. Check again after a quorum read, so that unauthorized callers cannot write to the log and
      * authorized ones are not refused. The store checks the roles of every command again. */
-    bool has_no_role = !ops[call->op].unasked && core_call_roles(call) == 0;
+    bool has_no_role = !ops[call->op].is_internal && core_call_roles(call) == 0;
     if (call->stale && ops[call->op].stale && !has_no_role) {
         /* A node that started without its peers has no current cluster time, so use the time of the last applied
          * command. */

@@ -40,35 +40,35 @@ enum core_op {
     CORE_WATCH_OPEN,   /* -> `revision`, `epoch`, `time_ms`, and what the caller may see; linearizable */
     /* Like CORE_WATCH_OPEN, for an enforcement point. PERMISSION_DENIED unless the caller may guard all of `scope`. */
     CORE_GUARD_OPEN,
-    CORE_BULK_REVOKE,   /* `command` -> BulkRevokeResponse */
-    CORE_REVOKE_FOLLOW, /* `command` of a revocation -> its first RevokeProgress, `barrier` and `version` */
-    CORE_FOLLOW,        /* `barrier`, `version` -> the next newer RevokeProgress, or the `last` (core_barrier.h) */
-    CORE_POINTS,        /* `scan` -> ListPointsResponse */
-    CORE_EXPOSURES,     /* `grant`, `scan` -> ListExposuresResponse */
-    CORE_FIND_POINTS,   /* `grant`, `scan.filter.resource` -> FindPointsResponse */
-    CORE_SESSIONS,      /* `scan`, optionally limited to `scan.point` -> ListSessionsResponse */
-    CORE_END_SESSION,   /* `command`, `ending.session` -> EndSessionResponse, after termination */
-    CORE_BARRIER,       /* `grant`, or if that is zero `barrier` -> GetBarrierResponse */
-    CORE_CHANGE,        /* governance `command` -> ChangeResponse; may wait like a revocation */
-    CORE_OBJECTS,       /* `scan` -> ListPoliciesResponse, ListLocksResponse, ... */
-    CORE_ISSUERS,       /* `scan` -> ListIssuersResponse; for the login port, so unauthenticated */
-    CORE_LOGIN,         /* `scan.prefix` -> the valid lapse.v1.Login of that name; unauthenticated */
-    CORE_LOG_IN,        /* `command` with an issuer's assertion -> the new lapse.v1.Login; unauthenticated */
-    CORE_TRY_ISSUER,    /* `issuer` -> TryIssuerResponse, after this node has contacted the provider */
-    CORE_LOOK,          /* Calls `look` with the store; linearizable. For the SCIM port, whose clients have no role. */
-    CORE_OWN_WRITE,     /* `command`, run as the cluster itself -> `revision`; for the SCIM port */
-    CORE_AUDIT_OPEN,    /* -> `revision`, `epoch`, `time_ms`, and `roles` to authorize reads; linearizable */
-    CORE_BACKUP,        /* Starts a backup -> BackupChunk; linearizable */
-    CORE_BACKUP_READ,   /* `backup` -> BackupChunk, without data if none is ready yet */
-    CORE_BACKUP_KEPT,   /* `kept_ms` -> ConfirmBackupResponse */
-    CORE_SCAN,          /* `scan` -> snapshot_grant messages, one WatchResponse each, length-prefixed */
+    CORE_BULK_REVOKE,    /* `command` -> BulkRevokeResponse */
+    CORE_REVOKE_FOLLOW,  /* `command` of a revocation -> its first RevokeProgress, `barrier` and `version` */
+    CORE_FOLLOW,         /* `barrier`, `version` -> the next newer RevokeProgress, or the `last` (core_barrier.h) */
+    CORE_POINTS,         /* `scan` -> ListPointsResponse */
+    CORE_EXPOSURES,      /* `grant`, `scan` -> ListExposuresResponse */
+    CORE_FIND_POINTS,    /* `grant`, `scan.filter.resource` -> FindPointsResponse */
+    CORE_SESSIONS,       /* `scan`, optionally limited to `scan.point` -> ListSessionsResponse */
+    CORE_END_SESSION,    /* `command`, `ending.session` -> EndSessionResponse, after termination */
+    CORE_BARRIER,        /* `grant`, or if that is zero `barrier` -> GetBarrierResponse */
+    CORE_CHANGE,         /* governance `command` -> ChangeResponse; may wait like a revocation */
+    CORE_OBJECTS,        /* `scan` -> ListPoliciesResponse, ListLocksResponse, ... */
+    CORE_ISSUERS,        /* `scan` -> ListIssuersResponse; for the login port, so unauthenticated */
+    CORE_LOGIN,          /* `scan.prefix` -> the valid lapse.v1.Login of that name; unauthenticated */
+    CORE_LOG_IN,         /* `command` with an issuer's assertion -> the new lapse.v1.Login; unauthenticated */
+    CORE_TRY_ISSUER,     /* `issuer` -> TryIssuerResponse, after this node has contacted the provider */
+    CORE_READ_STORE,     /* Calls `look` with the store; linearizable. For the SCIM port, whose clients have no role. */
+    CORE_OWN_WRITE,      /* `command`, run as the cluster itself -> `revision`; for the SCIM port */
+    CORE_AUDIT_OPEN,     /* -> `revision`, `epoch`, `time_ms`, and `roles` to authorize reads; linearizable */
+    CORE_BACKUP,         /* Starts a backup -> BackupChunk; linearizable */
+    CORE_BACKUP_READ,    /* `backup` -> BackupChunk, without data if none is ready yet */
+    CORE_BACKUP_CONFIRM, /* `kept_ms` -> ConfirmBackupResponse */
+    CORE_SCAN,           /* `scan` -> snapshot_grant messages, one WatchResponse each, length-prefixed */
     /* `scan` -> length-prefixed snapshot_lock messages, each valid as a SubscribeResponse and as a WatchResponse */
     CORE_SCAN_LOCKS,
     CORE_OPS
 };
 
 struct tracked;
-struct core_text;
+struct core_string;
 
 /* The filter and the current position of a scan. A subscription keeps it for its whole lifetime. */
 struct core_scan {
@@ -114,7 +114,7 @@ struct core_find {
     struct slice name;
 };
 
-struct core_backup_place {
+struct core_backup_cursor {
     uint64_t id, offset;
 };
 
@@ -129,7 +129,7 @@ struct core_preview {
 };
 
 /* Facts that the login port supplies in addition to the command. */
-struct core_word {
+struct core_login_facts {
     uint32_t given; /* See struct issuer_identity. */
 };
 
@@ -165,24 +165,25 @@ struct core_call {
         struct core_node node; /* TRANSFER, ADD_NODE, REMOVE_NODE */
         struct core_find find;
         struct core_upgrade upgrade;
-        struct core_ending ending;       /* END_SESSION */
-        struct core_backup_place backup; /* BACKUP_READ */
-        int64_t kept_ms;                 /* BACKUP_KEPT: the cluster time of the backup. */
-        struct core_word word;           /* LOG_IN */
-        struct slice issuer;             /* TRY_ISSUER: the encoded issuer. */
+        struct core_ending ending;           /* END_SESSION */
+        struct core_backup_cursor backup;    /* BACKUP_READ */
+        int64_t kept_ms;                     /* BACKUP_KEPT: the cluster time of the backup. */
+        struct core_login_facts login_facts; /* LOG_IN */
+        struct slice issuer;                 /* TRY_ISSUER: the encoded issuer. */
         /* LOOK: runs on the core loop, must take at most a millisecond, and may set `error`. */
         void (*look)(struct core_call *call, const struct store *store);
     };
     struct slice groups; /* LOG_IN: the space-separated groups if they exceed the limit of a login, otherwise empty. */
     struct buf command;  /* The encoded command. Its request key is always set. */
     struct grant_id grant;
-    uint64_t barrier;        /* Output of a revocation, and input of FOLLOW and BARRIER. */
-    uint64_t version;        /* CORE_FOLLOW: version of the last progress seen, or 0. */
-    uint32_t wait;           /* lapse.v1.WaitLevel; revocations only */
-    int64_t wait_until_us;   /* Deadline of the wait, in boot time. Also used by END_SESSION. */
-    bool open_ended;         /* The caller has set no deadline. */
-    uint8_t *place;          /* SCAN_LOCKS: the buffer that holds `after`. */
-    struct core_text *texts; /* Strings owned by the call. The filter, the query and other members point into them. */
+    uint64_t barrier;      /* Output of a revocation, and input of FOLLOW and BARRIER. */
+    uint64_t version;      /* CORE_FOLLOW: version of the last progress seen, or 0. */
+    uint32_t wait;         /* lapse.v1.WaitLevel; revocations only */
+    int64_t wait_until_us; /* Deadline of the wait, in boot time. Also used by END_SESSION. */
+    bool open_ended;       /* The caller has set no deadline. */
+    uint8_t *place;        /* SCAN_LOCKS: the buffer that holds `after`. */
+    struct core_string
+        *strings; /* Strings owned by the call. The filter, the query and other members point into them. */
 
     /* The response. `error.code` is LAPSE_OK on success. */
     struct lapse_error error;
@@ -214,7 +215,7 @@ struct core_call {
 
 /* Allocates `len` bytes that are freed with the call. A watch is a call that lives for weeks, so allocate only what is
  * needed. */
-uint8_t *core_call_room(struct core_call *call, size_t len);
+uint8_t *core_call_alloc(struct core_call *call, size_t len);
 /* Copies a string into memory owned by the call. Returns an empty slice for an empty string. */
 struct slice core_call_keep(struct core_call *call, const char *text, size_t len);
 

@@ -63,21 +63,21 @@ static void check_peer_certificates(const struct core *core)
     metric_set(METRIC_NODES_LEFT_S, soonest_s);
 }
 
-void core_certificates_look(struct core *core)
+void core_certificates_check(struct core *core)
 {
     const struct tls_identity *identity = peers_identity(core->peers);
-    struct validity own = tls_identity_validity(identity), authority = tls_identity_authority_validity(identity);
+    struct validity own = tls_identity_validity(identity), ca = tls_identity_authority_validity(identity);
     struct replica_status status;
     replica_get_status(core->replica, &status);
     tls_set_time(expiry_time_ms(own, core_time_ms(core), clock_wall_ms()));
     tls_set_latest(status.reached_ms);
     metric_set(METRIC_CERTIFICATE_LEFT_S, soonest_left_s(core, own));
-    metric_set(METRIC_AUTHORITY_LEFT_S, left_s(authority));
+    metric_set(METRIC_CA_LEFT_S, left_s(ca));
     expiry_look(EXPIRY_OWN, core->config.certificate, own);
     check_login_certificates(core);
     if (core->config.scim.host[0] != '\0' && core->config.scim_certificate[0] != '\0')
         expiry_look(EXPIRY_OWN, core->config.scim_certificate, core->scim_shown);
-    expiry_look(EXPIRY_AUTHORITY, core->config.authorities, authority);
+    expiry_look(EXPIRY_CA, core->config.authorities, ca);
     check_peer_certificates(core);
     metric_set(METRIC_CLIENTS_LEFT_S, expiry_clients_left_s());
 }

@@ -82,9 +82,9 @@ static void fill_store(const struct store *store, lapse_v1_StatusResponse *messa
 
 /* `field` points to a bytes member of a generated struct. It is a macro because each such member has its own type. */
 #define FILL_BYTES(field, from) fill_bytes((field)->bytes, sizeof(field)->bytes, &(field)->size, (from))
-static void fill_bytes(uint8_t *bytes, size_t room, pb_size_t *size, struct slice from)
+static void fill_bytes(uint8_t *bytes, size_t capacity, pb_size_t *size, struct slice from)
 {
-    CHECK(from.len <= room);
+    CHECK(from.len <= capacity);
     if (from.len > 0)
         memcpy(bytes, from.data, from.len);
     *size = (pb_size_t)from.len;
@@ -94,20 +94,20 @@ static void fill_epoch(const struct store *store, lapse_v1_StatusResponse *messa
 {
     struct epoch_start start = {0};
     const struct object *key = store_object(store, OBJECT_CLUSTER, slice_str(CLUSTER_RECOVERY_KEY));
-    lapse_v1_EpochStart *told = &message->epoch_start;
+    lapse_v1_EpochStart *epoch_start = &message->epoch_start;
     if (key != NULL)
         FILL_BYTES(&message->recovery_key, key->value);
     message->has_epoch_start = store_epoch_start(store, &start);
     if (!message->has_epoch_start)
         return;
-    CHECK(slice_to_cstr(start.cluster, told->cluster, sizeof told->cluster));
-    CHECK(slice_to_cstr(start.opened_by, told->opened_by, sizeof told->opened_by));
-    told->epoch = start.epoch;
-    told->revision = start.revision;
-    told->time_ms = start.time_ms;
-    told->opened_ms = start.opened_ms;
-    FILL_BYTES(&told->hash, start.hash);
-    FILL_BYTES(&told->signature, start.signature);
+    CHECK(slice_to_cstr(start.cluster, epoch_start->cluster, sizeof epoch_start->cluster));
+    CHECK(slice_to_cstr(start.opened_by, epoch_start->opened_by, sizeof epoch_start->opened_by));
+    epoch_start->epoch = start.epoch;
+    epoch_start->revision = start.revision;
+    epoch_start->time_ms = start.time_ms;
+    epoch_start->opened_ms = start.opened_ms;
+    FILL_BYTES(&epoch_start->hash, start.hash);
+    FILL_BYTES(&epoch_start->signature, start.signature);
 }
 
 static void fill_certificates(struct core_call *call, lapse_v1_StatusResponse *message)
@@ -145,11 +145,11 @@ void core_cluster_status(struct core_call *call)
     message->disk_is_low = metric_get(METRIC_LOW_ON_SPACE) != 0;
     message->last_backup_ms = metric_get(METRIC_LAST_BACKUP_S) * 1000;
     message->first_certificate_expires_ms = tls_time_ms() + metric_get(METRIC_CERTIFICATE_LEFT_S) * 1000;
-    char who[REPLICA_SPACE_SIZE];
-    if (replica_short_of_space(call->core->replica, who, sizeof who))
+    char full_nodes[REPLICA_SPACE_SIZE];
+    if (replica_short_of_space(call->core->replica, full_nodes, sizeof full_nodes))
         (void)snprintf(message->warnings[message->warnings_count++], sizeof message->warnings[0],
-                       "new grants are refused until most nodes have free disk space: %s", who);
-    const char *why = core_lease_lack(call->core);
+                       "new grants are refused until most nodes have free disk space: %s", full_nodes);
+    const char *why = core_lease_loss_reason(call->core);
     if (why != NULL)
         (void)snprintf(message->warnings[message->warnings_count++], sizeof message->warnings[0],
                        "enforcement points at node %" PRIu64 " deny all access: %s", call->core->config.node_id, why);

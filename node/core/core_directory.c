@@ -34,7 +34,7 @@ lapse_result core_directory_begin(struct core *core, const struct log_state *sta
     side_file_open(&core->directory.latest, core->disk, LATEST, DIRECTORY_IDS_BYTES_MAX);
     if (lapse_is_ok(side_file_read(&core->directory.latest, error)))
         directory_ids_take_positions(&core->directory_ids, buf_slice(&core->directory.latest.image));
-    core->directory.heard = true; /* Rewrite the file, which may be damaged or outdated. */
+    core->directory.has_unsaved = true; /* Rewrite the file, which may be damaged or outdated. */
     bool has_files = core->directory_ids.own != 0;
     lapse_result result = directory_ids_save(&core->directory_ids, error);
     /* A node must start on a full disk, so that revocations continue. The files from its last start are sufficient. */
@@ -53,12 +53,12 @@ static bool is_due(bool wanted, int64_t *last_ms, int64_t every_ms)
 void core_directory_housekeep(struct core *core)
 {
     struct side_file *latest = &core->directory.latest;
-    if (is_due(core->directory.untold, &core->directory.told_ms, SEND_INTERVAL_MS)) {
-        core->directory.untold = false;
+    if (is_due(core->directory.has_unsent, &core->directory.sent_ms, SEND_INTERVAL_MS)) {
+        core->directory.has_unsent = false;
         peers_tell_position(core->peers);
     }
-    if (side_file_is_free(latest) && is_due(core->directory.heard, &core->directory.saved_ms, SAVE_MS)) {
-        core->directory.heard = false;
+    if (side_file_is_free(latest) && is_due(core->directory.has_unsaved, &core->directory.saved_ms, SAVE_MS)) {
+        core->directory.has_unsaved = false;
         buf_clear(&latest->image);
         directory_ids_print(&core->directory_ids, &latest->image);
         side_file_write(latest);
@@ -68,7 +68,7 @@ void core_directory_housekeep(struct core *core)
 void core_directory_follow(void *arg, uint64_t id, const struct directory_claim *claim)
 {
     struct core *core = arg;
-    core->directory.heard = true;
+    core->directory.has_unsaved = true;
     directory_ids_follow(&core->directory_ids, id, claim, clock_boot_ms());
 }
 

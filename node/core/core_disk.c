@@ -5,7 +5,7 @@
 #include "node/core/core_internal.h"
 #include "node/shared/metrics.h"
 
-void core_disk_look(struct core *core)
+void core_disk_check(struct core *core)
 {
     struct replica_status status;
     replica_get_status(core->replica, &status);
@@ -13,7 +13,7 @@ void core_disk_look(struct core *core)
     if (status.disk_hangs == core->disk_hangs)
         return;
     core->disk_hangs = status.disk_hangs;
-    metric_set(METRIC_DISK_HANGS, core->disk_hangs);
+    metric_set(METRIC_DISK_STALLED, core->disk_hangs);
     if (core->disk_hangs)
         log_error("the disk is stalled: no Raft log write has completed for several seconds, so this node counts as "
                   "failed. Check the storage and the kernel log (dmesg), or replace this node",
@@ -25,7 +25,7 @@ void core_disk_look(struct core *core)
 }
 
 /* Most stalled disks eventually fail. The node must then exit, and the disk no longer blocks that. */
-bool core_disk_hangs(const struct core *core)
+bool core_is_disk_stalled(const struct core *core)
 {
     return core->disk_hangs && core->fatal.code == LAPSE_OK;
 }
@@ -48,21 +48,21 @@ static bool has_cleared(int64_t *last_ms, int64_t now_ms)
     return has_changed;
 }
 
-void core_space_look(struct core *core, bool low)
+void core_space_check(struct core *core, bool low)
 {
-    char who[REPLICA_SPACE_SIZE];
+    char full_nodes[REPLICA_SPACE_SIZE];
     int64_t now_ms = clock_boot_ms();
     replica_set_low_on_space(core->replica, low);
-    bool no_room = replica_short_of_space(core->replica, who, sizeof who);
+    bool are_disks_full = replica_short_of_space(core->replica, full_nodes, sizeof full_nodes);
     metric_set(METRIC_LOW_ON_SPACE, low);
-    metric_set(METRIC_DISKS_FULL, no_room);
+    metric_set(METRIC_DISKS_FULL, are_disks_full);
     if (has_started(&core->low_ms, low, now_ms))
         log_warn("this node is low on disk space: free some space before other nodes are also affected",
                  LOG_STR("directory", core->config.data_dir), LOG_U64("free_bytes", log_free_bytes(core->log)));
-    if (has_started(&core->no_room_ms, no_room, now_ms))
+    if (has_started(&core->disks_full_ms, are_disks_full, now_ms))
         log_error("new grants are refused until most nodes have free disk space; revocations still work",
-                  LOG_STR("why", who));
-    if (has_cleared(&core->no_room_ms, now_ms))
+                  LOG_STR("why", full_nodes));
+    if (has_cleared(&core->disks_full_ms, now_ms))
         log_info("enough disk space is available; accepting new grants again");
     if (has_cleared(&core->low_ms, now_ms))
         log_info("this node has enough free disk space again");

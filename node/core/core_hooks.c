@@ -43,21 +43,21 @@ struct hook {
     const struct hook_options *options;
     struct hook_thread *thread; /* NULL until the first delivery. */
     enum hook_stage stage;
-    uint64_t start;   /* Start revision for a webhook without a committed cursor, or 0 if not set yet. */
-    uint64_t head;    /* The database's newest head. Heads are not delivered. */
-    uint64_t taken;   /* This leader has delivered or skipped all revisions up to this one. */
-    uint64_t asked;   /* Last revision that the batch covers. */
-    struct buf batch; /* TailResponse messages, each as field 1. */
-    size_t at;        /* Read offset in `batch`. */
-    bool told;        /* An event was delivered or dropped since the last commit. */
+    uint64_t start;    /* Start revision for a webhook without a committed cursor, or 0 if not set yet. */
+    uint64_t head;     /* The database's newest head. Heads are not delivered. */
+    uint64_t taken;    /* This leader has delivered or skipped all revisions up to this one. */
+    uint64_t asked;    /* Last revision that the batch covers. */
+    struct buf batch;  /* TailResponse messages, each as field 1. */
+    size_t at;         /* Read offset in `batch`. */
+    bool has_advanced; /* An event was delivered or dropped since the last commit. */
     uint32_t failures;
     uint32_t stalls; /* Consecutive failed queries and commits. */
     int64_t not_before_ms;
     uint64_t current; /* Revision in flight, with its time in `current_ms`. For a digest, its last event. */
     int64_t current_ms;
-    struct hook_digest digest; /* Chat only: the events being collected or delivered. */
-    uint64_t gather_upto;      /* Chat only: last revision to collect, or 0 if not fixed yet. */
-    int64_t quiet_until_ms;    /* Chat only: earliest time of the next message. */
+    struct hook_digest digest;      /* Chat only: the events being collected or delivered. */
+    uint64_t gather_until_revision; /* Chat only: last revision to collect, or 0 if not fixed yet. */
+    int64_t quiet_until_ms;         /* Chat only: earliest time of the next message. */
     struct audit_job job;
     struct hook_delivery delivery;
     struct replica_write write;
@@ -117,7 +117,7 @@ static void on_committed(struct replica_write *write, const struct store_outcome
         }
         return;
     }
-    hook->told = true;
+    hook->has_advanced = true;
     if (core_is_leader(hook->core))
         report_stall(hook, "webhook: cannot commit the delivery position", &outcome->error);
 }
@@ -128,7 +128,7 @@ static void commit_cursor(struct hook *hook, uint64_t revision)
         .type = COMMAND_SET_WEBHOOK_CURSOR,
         .set_webhook_cursor = {.name = slice_str(hook->options->name), .revision = revision}};
     hook->stage = HOOK_COMMITTING;
-    hook->told = false;
+    hook->has_advanced = false;
     hook->write = (struct replica_write){.done = on_committed, .owner = hook, .leader_only = true};
     replica_write(hook->core->replica, &hook->write, &command, COMMIT_TIMEOUT_MS);
 }
@@ -182,7 +182,7 @@ static int64_t time_of(struct slice event)
 
 static void advance_cursor(struct hook *hook)
 {
-    hook->told = true;
+    hook->has_advanced = true;
     hook->taken = hook->taken > hook->current ? hook->taken : hook->current;
     hook->failures = 0;
     hook->not_before_ms = 0;
@@ -190,7 +190,7 @@ static void advance_cursor(struct hook *hook)
         bool busy = hook->digest.n > hook->digest.n_notes;
         hook->quiet_until_ms = clock_boot_ms() + (busy ? CHAT_PAUSE_BUSY_MS : CHAT_PAUSE_MS);
         hook_digest_clear(&hook->digest);
-        hook->gather_upto = 0;
+        hook->gather_until_revision = 0;
     }
 }
 
@@ -224,7 +224,7 @@ static void schedule_retry(struct hook *hook)
     int64_t asked_ms = hook->delivery.retry_after_ms;
     asked_ms = asked_ms > RETRY_AFTER_MS_MAX ? RETRY_AFTER_MS_MAX : asked_ms;
     hook->not_before_ms = clock_boot_ms() + (asked_ms > wait_ms ? asked_ms : wait_ms);
-    hook->gather_upto = 0; /* Events that arrive meanwhile are added to the message. */
+    hook->gather_until_revision = 0; /* Events that arrive meanwhile are added to the message. */
     metric_add(METRIC_WEBHOOK_FAILED, 1);
     if (hook->failures++ % LOG_EVERY == 0)
         log_warn("webhook: delivery failed; will retry", LOG_STR("webhook", hook->options->name),
@@ -315,9 +315,9 @@ static bool deliver_digest(struct hook *hook)
             add_to_digest(hook, &record);
     if (hook->digest.n == 0)
         return false;
-    if (hook->gather_upto == 0)
-        hook->gather_upto = store_revision(replica_store(hook->core->replica));
-    if (hook->asked < hook->gather_upto)
+    if (hook->gather_until_revision == 0)
+        hook->gather_until_revision = store_revision(replica_store(hook->core->replica));
+    if (hook->asked < hook->gather_until_revision)
         return false;
     hook_digest_write(&hook->digest, hook->options, &hook->delivery.headers, &hook->delivery.body);
     start_delivery(hook);
@@ -384,8 +384,8 @@ static void reset_hook(struct hook *hook)
     hook->at = 0;
     hook->taken = hook->asked = hook->start = 0;
     hook_digest_clear(&hook->digest);
-    hook->gather_upto = 0;
-    hook->told = false;
+    hook->gather_until_revision = 0;
+    hook->has_advanced = false;
     hook->failures = 0;
 }
 
@@ -398,7 +398,8 @@ static void finish_batch(struct hook *hook)
     hook->taken = hook->taken > hook->asked ? hook->taken : hook->asked;
     if (!known) {
         commit_cursor(hook, hook->start);
-    } else if (hook->digest.n == 0 && hook->taken > done && (hook->told || hook->taken - done > IDLE_REVISIONS)) {
+    } else if (hook->digest.n == 0 && hook->taken > done &&
+               (hook->has_advanced || hook->taken - done > IDLE_REVISIONS)) {
         commit_cursor(hook, hook->taken);
     } else if (clock_boot_ms() >= hook->quiet_until_ms) {
         hook->taken = hook->taken > done ? hook->taken : done;
@@ -411,7 +412,7 @@ static void commit_delivered(struct hook *hook)
 {
     bool known = false;
     uint64_t done = get_committed_cursor(hook, &known);
-    if (known && hook->told && hook->taken > done)
+    if (known && hook->has_advanced && hook->taken > done)
         commit_cursor(hook, hook->taken);
 }
 

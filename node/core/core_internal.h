@@ -42,26 +42,26 @@ struct core {
     struct peers *peers;
     struct validity login_signer, login_shown; /* core_set_login_certificates */
     struct validity scim_shown;
-    core_senders_cb on_senders; /* NULL if there is no SCIM port. */
-    void *on_senders_arg;
+    core_scim_clients_cb on_scim_clients; /* NULL if there is no SCIM port. */
+    void *on_scim_clients_arg;
     core_issuer_trial try_issuer; /* core_on_try_issuer */
     void *try_issuer_arg;
     struct directory_ids directory_ids;
     struct {
         struct log_position position; /* Position of this node's log. */
-        bool untold, heard;           /* A new position of this node is unsent; a new position of a peer is unsaved. */
-        int64_t told_ms, saved_ms;
+        bool has_unsent, has_unsaved; /* A new position of this node is unsent; a new position of a peer is unsaved. */
+        int64_t sent_ms, saved_ms;
         struct side_file latest;
     } directory;                       /* core_directory.c */
     uint64_t dialled[2 * LIMIT_PEERS]; /* The configured peers: members, and other nodes that the replica accepts. */
     uint32_t n_dialled;
-    bool knows_members;          /* The members have been reported since this process started. */
+    bool has_members;            /* The members have been reported since this process started. */
     bool met_member, has_joined; /* core_join_housekeep */
     /* core_removal.c: the nodes that have rejected this node as removed or too old. */
-    uint64_t turned_away_by[LIMIT_PEERS];
-    uint32_t n_turned_away_by;
+    uint64_t rejecting_nodes[LIMIT_PEERS];
+    uint32_t n_rejecting_nodes;
     struct ring *ring;
-    struct buf told; /* Buffer in which an event is encoded for the ring. */
+    struct buf encoded_event; /* Buffer in which an event is encoded for the ring. */
     struct mailbox mailbox;
     struct {
         pthread_mutex_t lock;
@@ -112,7 +112,7 @@ struct core {
     struct {
         struct core_point *first;   /* The points whose streams are open. */
         struct core_point *waiting; /* The points admitted at a revision that this node has not applied yet. */
-        struct promise_source promises;
+        struct renewal_source renewals;
     } points; /* core_point.c */
 
     struct core_memory memory; /* core_memory.c */
@@ -122,7 +122,7 @@ struct core {
     bool closing;
     bool disk_hangs;          /* core_disk.c */
     int64_t low_ms;           /* core_disk.c: when this node's disk was last found full, or 0 if it is not full. */
-    int64_t no_room_ms;       /* The same for the disks of a majority of the nodes. */
+    int64_t disks_full_ms;    /* The same for the disks of a majority of the nodes. */
     struct lapse_error fatal; /* The fatal error. Its code is LAPSE_OK if there is none. */
 
     int64_t watchdog_us, watchdog_fed_us; /* The systemd watchdog. The interval is 0 if it is disabled. */
@@ -160,10 +160,10 @@ bool core_has_quorum(const struct core *core);
 void core_set_ready(const struct core *core, bool answered);
 
 /* core_disk.c: checks whether the log's disk is stalled. Called every 100 ms. */
-void core_disk_look(struct core *core);
+void core_disk_check(struct core *core);
 /* Reports whether this node's disk is full (`low`), and checks whether a majority of the disks are. Called every 100
  * ms. */
-void core_space_look(struct core *core, bool low);
+void core_space_check(struct core *core, bool low);
 
 /* run_queue.c: expensive reads. core_run_queue_tick runs those that are due. core_run_queue_end refuses the queued
  * calls, and no call may be added after it. */
@@ -202,9 +202,9 @@ bool core_was_dialled(const struct core *core, uint64_t id);
 bool core_was_removed(const struct core *core, uint64_t id, uint64_t directory_id);
 /* Records that node `by` has rejected this node as removed or too old. Returns true, with the reason to stop in
  * `error`, once enough nodes have done so. */
-bool core_turned_away(struct core *core, uint64_t by, bool removed, struct lapse_error *error);
+bool core_record_rejection(struct core *core, uint64_t by, bool removed, struct lapse_error *error);
 /* Records that node `by` accepts this node's frames. */
-void core_welcomed(struct core *core, uint64_t by);
+void core_record_acceptance(struct core *core, uint64_t by);
 
 /* core_logins.c */
 void core_issuer_try(struct core_call *call);
@@ -297,12 +297,12 @@ void core_backup_housekeep(struct core *core);
 void core_backup_close(struct core *core); /* Safe without core_backup_open. */
 void core_backup_begin(struct core_call *call);
 void core_backup_read(struct core_call *call);
-void core_backup_kept(struct core_call *call);
+void core_backup_confirm(struct core_call *call);
 
 /* core_upgrade.c: the feature levels that nodes and enforcement points support, and raising the cluster's level. */
 /* Notifies the replica whether an upgrade is in progress: members run different releases, or the level is being
  * raised. */
-void core_upgrade_look(struct core *core);
+void core_upgrade_check(struct core *core);
 void core_upgrade(struct core_call *call);
 /* Returns a member's release and feature level. The level is 0 if they are not known yet. */
 struct peer_program core_program_of(const struct core *core, uint64_t id);
@@ -323,7 +323,7 @@ void core_clock_close(struct core *core); /* Safe without core_clock_open. */
 void core_cluster_transferred(struct core *core, uint64_t leader, int64_t now_ms);
 
 /* core_certificates.c: warns about certificates that expire soon, and updates the metrics of remaining validity. */
-void core_certificates_look(struct core *core);
+void core_certificates_check(struct core *core);
 
 /* State of a store visitor that fills one page of a list. */
 struct core_page {
@@ -332,7 +332,7 @@ struct core_page {
     lapse_result result;
 };
 /* Counts an item that was just written. Returns whether the page can hold another one. */
-static inline bool core_page_takes_more(struct core_page *page)
+static inline bool core_page_count_item(struct core_page *page)
 {
     return ++page->n < page->call->scan.page && lapse_is_ok(page->result) &&
            page->call->response.len < LIMIT_PAGE_BYTES;

@@ -22,7 +22,7 @@ struct core_lease {
     bool applied_leader; /* The store has changed since lease_leader was last notified. */
     bool gave;           /* The replica has received input since its last flush. */
     int64_t held_us;     /* When this node last held a lease. */
-    bool told;           /* The loss of the lease has been logged. */
+    bool is_loss_logged; /* The loss of the lease has been logged. */
 };
 
 /* --- Lease I/O ---------------------------------------------------------------------------------------------------- */
@@ -111,8 +111,8 @@ void core_lease_open(struct core *core)
     core->lease = mem_calloc(1, sizeof *core->lease);
     core->lease->held_us = now_us;
     core->lease->node = lease_node_new(core->config.node_id, replica_life(core->replica), NULL, now_us, &node_io, core);
-    promise_source_init(&core->points.promises, read_clock, NULL);
-    lease_node_share(core->lease->node, &core->points.promises);
+    renewal_source_init(&core->points.renewals, read_clock, NULL);
+    lease_node_share(core->lease->node, &core->points.renewals);
     core->lease->leader = lease_leader_new(NULL, now_us, LEASE_BROKEN_NOTHING, &leader_io, core);
 }
 
@@ -255,17 +255,17 @@ static int64_t oldest_barrier_ms(const struct core *core)
 
 /* Delay before a missing lease is reported. Enforcement points keep working until their own leases expire, and an
  * election takes no longer. */
-#define LACK_US (5 * 1000 * 1000ll)
+#define LOSS_REPORT_DELAY_US (5 * 1000 * 1000ll)
 
-static const char *const lacks[] = {
-    [LEASE_LACK_UNSAID] = "the leader does not grant this node a lease",
-    [LEASE_LACK_EVIDENCE] =
+static const char *const loss_reasons[] = {
+    [LEASE_LOSS_UNSPECIFIED] = "the leader does not grant this node a lease",
+    [LEASE_LOSS_EVIDENCE] =
         "responses from a majority reach the leader too late: the network latency is too high, or nodes are overloaded",
-    [LEASE_LACK_TIME] = "cluster time is unverified",
-    [LEASE_LACK_BEHIND] = "this node is lagging behind the others",
-    [LEASE_LACK_LEADER] = "there is no leader",
-    [LEASE_LACK_ANSWER] = "the leader does not respond to this node",
-    [LEASE_LACK_DISTANCE] =
+    [LEASE_LOSS_TIME] = "cluster time is unverified",
+    [LEASE_LOSS_LAGGING] = "this node is lagging behind the others",
+    [LEASE_LOSS_NO_LEADER] = "there is no leader",
+    [LEASE_LOSS_NO_RESPONSE] = "the leader does not respond to this node",
+    [LEASE_LOSS_DISTANCE] =
         "the leader responds too slowly: the network latency is too high, or the leader is overloaded"};
 
 bool core_lease_is_held(const struct core *core)
@@ -276,25 +276,25 @@ bool core_lease_is_held(const struct core *core)
     return node.holds_lease;
 }
 
-const char *core_lease_lack(const struct core *core)
+const char *core_lease_loss_reason(const struct core *core)
 {
     struct lease_node_status node;
     int64_t now_us = clock_boot_us();
     lease_node_get_status(core->lease->node, now_us, &node);
-    return node.holds_lease || now_us - core->lease->held_us < LACK_US ? NULL : lacks[node.lack];
+    return node.holds_lease || now_us - core->lease->held_us < LOSS_REPORT_DELAY_US ? NULL : loss_reasons[node.lack];
 }
 
 static void log_missing_lease(struct core *core, const struct lease_node_status *node, int64_t now_us)
 {
     struct core_lease *lease = core->lease;
     lease->held_us = node->holds_lease ? now_us : lease->held_us;
-    const char *why = core_lease_lack(core);
-    if (why != NULL && !lease->told && node->streams > 0) {
-        lease->told = true;
+    const char *why = core_lease_loss_reason(core);
+    if (why != NULL && !lease->is_loss_logged && node->streams > 0) {
+        lease->is_loss_logged = true;
         log_warn("enforcement points at this node deny all access because the node cannot renew their leases",
                  LOG_STR("why", why));
-    } else if (node->holds_lease && lease->told) {
-        lease->told = false;
+    } else if (node->holds_lease && lease->is_loss_logged) {
+        lease->is_loss_logged = false;
         log_info("this node renews the leases of its enforcement points again");
     }
 }
@@ -311,8 +311,8 @@ void core_lease_set_gauges(struct core *core)
     metric_set(METRIC_NODE_LEASE, node.holds_lease);
     metric_set(METRIC_POINTS, store_points(store));
     metric_set(METRIC_EXPOSURES, store_exposures_open(store));
-    metric_set(METRIC_LEASE_RENEWALS, (int64_t)node.promises);
-    metric_set(METRIC_LEASE_RENEWALS_REFUSED, (int64_t)node.refused_promises);
+    metric_set(METRIC_LEASE_RENEWALS, (int64_t)node.renewals);
+    metric_set(METRIC_LEASE_RENEWALS_REFUSED, (int64_t)node.refused_renewals);
     metric_set(METRIC_BARRIERS_OPEN, store_barriers_open(store));
     /* Object names are text, so all of them sort before "\xff" and the position equals their count. */
     metric_set(METRIC_HOLDS, store_object_from(store, OBJECT_HOLD, slice_str("\xff")));

@@ -39,7 +39,7 @@ void core_lease_set_gauges(struct core *core);
 bool core_lease_is_held(const struct core *core);
 /* Returns the reason why the enforcement points at this node deny all access. Returns NULL if the node holds a lease or
  * has lost it only recently. */
-const char *core_lease_lack(const struct core *core);
+const char *core_lease_loss_reason(const struct core *core);
 
 /* Returns the lease_node for use by streams, after updating it to the store's current state. Returns NULL once
  * closed. */

@@ -40,11 +40,11 @@ void core_login_find(struct core_call *call)
 
 /* Returns the roles that a workload would obtain through a part of its name that the token chose. Anyone who may name a
  * repository or a service account controls that part, and must not get such roles. */
-static uint32_t roles_in_question(const struct core_call *call, struct slice subject)
+static uint32_t roles_of_claimed_name(const struct core_call *call, struct slice subject)
 {
     if (principal_is_person(subject))
         return 0;
-    return store_roles_by_choice(core_call_store(call), subject, call->word.given) & ~(uint32_t)ROLE_REQUESTER;
+    return store_roles_by_choice(core_call_store(call), subject, call->login_facts.given) & ~(uint32_t)ROLE_REQUESTER;
 }
 
 static void refuse_name(struct core_call *call, const struct login *login, uint32_t roles)
@@ -82,7 +82,7 @@ static const struct object *find_existing_login(const struct core_call *call, co
 static void begin_login(struct core_call *call, const struct login *login)
 {
     const struct object *living = find_existing_login(call, login);
-    uint32_t roles = roles_in_question(call, login->subject);
+    uint32_t roles = roles_of_claimed_name(call, login->subject);
     if (roles != 0) {
         refuse_name(call, login, roles);
     } else if (living != NULL) {

@@ -43,7 +43,7 @@ struct slice core_list_login_addresses(struct core_call *call)
 {
     const struct replica_member *members = NULL;
     uint32_t n = replica_members(call->core->replica, &members);
-    char *list = (char *)core_call_room(call, n * HOST_PORT_SIZE + 1);
+    char *list = (char *)core_call_alloc(call, n * HOST_PORT_SIZE + 1);
     size_t len = 0;
     for (uint32_t i = 0; i < n; i++) {
         struct host_port address;

@@ -87,7 +87,7 @@ static void log_shortage(struct core *core)
             LOG_U64("node", node));
 }
 
-void core_memory_look(struct core *core, uint64_t store_bytes, bool closely)
+void core_memory_update(struct core *core, uint64_t store_bytes, bool closely)
 {
     struct core_memory *memory = &core->memory;
     if (closely) {

@@ -30,6 +30,6 @@ void core_memory_open(struct core *core);
 /* Returns the maximum size of one such queue, which is an eighth of the node's memory limit. */
 uint64_t core_memory_part(const struct core *core);
 /* Updates the memory state. Called every 100 ms, with `closely` set once a second. */
-void core_memory_look(struct core *core, uint64_t store_bytes, bool closely);
+void core_memory_update(struct core *core, uint64_t store_bytes, bool closely);
 
 #endif

@@ -22,8 +22,8 @@
 struct core_point {
     struct core *core;
     struct random_id instance;
-    struct promise_gate gate;
-    atomic_uint under_way; /* Messages sent and not yet processed. A ping counts until its pong returns. */
+    struct renewal_gate gate;
+    atomic_uint n_in_flight; /* Messages sent and not yet processed. A ping counts until its pong returns. */
 
     /* Owned by the edge. */
     struct mailbox *reply_to;
@@ -39,7 +39,7 @@ struct core_point {
     bool waits; /* The point is in the waiting list, because the store has not applied revision `admitted` yet. */
     struct core_point *next_waiting, **link_waiting;
     uint64_t admitted;
-    bool told; /* An admission was sent, so the next one has `again` set. */
+    bool was_admitted; /* An admission was sent, so the next one has `again` set. */
 };
 
 /* --- Lists on the core loop --------------------------------------------------------------------------------------- */
@@ -89,8 +89,8 @@ static void run_admitted(struct mail *mail)
 static void send_admitted(struct core_point *point)
 {
     struct admitted *admitted = mem_alloc(sizeof *admitted);
-    *admitted = (struct admitted){{.run = run_admitted}, point, point->admitted, point->told};
-    point->told = true;
+    *admitted = (struct admitted){{.run = run_admitted}, point, point->admitted, point->was_admitted};
+    point->was_admitted = true;
     mailbox_answer(point->reply_to, &admitted->mail);
 }
 
@@ -180,7 +180,7 @@ struct core_point *core_point_open(struct core *core, struct mailbox *reply_to, 
                                  .handler = *handler,
                                  .owner = owner,
                                  .open_mail = {.run = run_open}};
-    promise_gate_init(&point->gate, &core->points.promises);
+    renewal_gate_init(&point->gate, &core->points.renewals);
     if (mailbox_post(core_mailbox(core), &point->open_mail))
         return point;
     free(point);
@@ -216,63 +216,63 @@ void core_point_close(struct core_point *point)
 
 /* --- Messages from a point ---------------------------------------------------------------------------------------- */
 
-struct told {
+struct queued {
     struct mail mail;
     struct core_point *point;
     struct core_point_tell tell;
-    struct promise pong;
+    struct renewal pong;
 };
 
 static void run_pong(struct mail *mail)
 {
-    struct told *told = CONTAINER_OF(mail, struct told, mail);
-    struct core_point *point = told->point;
-    atomic_fetch_sub(&point->under_way, 1);
+    struct queued *queued = CONTAINER_OF(mail, struct queued, mail);
+    struct core_point *point = queued->point;
+    atomic_fetch_sub(&point->n_in_flight, 1);
     if (!point->closed)
-        point->handler.on_pong(point->owner, told->tell.sequence, told->pong);
-    free(told);
+        point->handler.on_pong(point->owner, queued->tell.sequence, queued->pong);
+    free(queued);
 }
 
 static void run_point_message(struct mail *mail)
 {
-    struct told *told = CONTAINER_OF(mail, struct told, mail);
-    const struct core_point_tell *tell = &told->tell;
-    struct lease_node *node = core_lease_node(told->point->core); /* This may close the stream. */
-    struct lease_stream *stream = told->point->stream;
-    if (stream != NULL && tell->word == POINT_PING) {
+    struct queued *queued = CONTAINER_OF(mail, struct queued, mail);
+    const struct core_point_tell *notice = &queued->tell;
+    struct lease_node *node = core_lease_node(queued->point->core); /* This may close the stream. */
+    struct lease_stream *stream = queued->point->stream;
+    if (stream != NULL && notice->type == POINT_PING) {
         /* The bound of cluster time is read after the ping was sent, which is all that the point relies on. A stream
          * gets no renewal while it waits for the revision at which it was admitted. */
-        struct core_point *point = told->point;
-        told->pong.ttl_ms = point->waits ? 0 : lease_node_promise(node, point->stream, clock_boot_us());
-        told->pong.time_us = core_lease_time_us(point->core);
-        told->mail.run = run_pong;
-        mailbox_answer(point->reply_to, &told->mail);
+        struct core_point *point = queued->point;
+        queued->pong.ttl_ms = point->waits ? 0 : lease_node_promise(node, point->stream, clock_boot_us());
+        queued->pong.time_us = core_lease_time_us(point->core);
+        queued->mail.run = run_pong;
+        mailbox_answer(point->reply_to, &queued->mail);
         return;
     }
-    if (stream != NULL && tell->word == POINT_ACK)
-        lease_node_ack(node, stream, tell->received, tell->enforced);
+    if (stream != NULL && notice->type == POINT_ACK)
+        lease_node_ack(node, stream, notice->received, notice->enforced);
     else if (stream != NULL)
-        lease_node_deregister(node, stream, tell->not_ended);
-    atomic_fetch_sub(&told->point->under_way, 1);
-    free(told);
+        lease_node_deregister(node, stream, notice->not_ended);
+    atomic_fetch_sub(&queued->point->n_in_flight, 1);
+    free(queued);
 }
 
-struct promise core_point_promise(struct core_point *point)
+struct renewal core_point_promise(struct core_point *point)
 {
-    return atomic_load(&point->under_way) == 0 ? promise_gate_make(&point->gate) : (struct promise){0};
+    return atomic_load(&point->n_in_flight) == 0 ? renewal_gate_issue(&point->gate) : (struct renewal){0};
 }
 
-bool core_point_tell(struct core_point *point, const struct core_point_tell *tell)
+bool core_point_notify(struct core_point *point, const struct core_point_tell *notice)
 {
-    struct told *told = mem_calloc(1, sizeof *told);
-    told->mail.run = run_point_message;
-    told->point = point;
-    told->tell = *tell;
-    atomic_fetch_add(&point->under_way, 1);
-    if (mailbox_add(core_mailbox(point->core), &told->mail))
+    struct queued *queued = mem_calloc(1, sizeof *queued);
+    queued->mail.run = run_point_message;
+    queued->point = point;
+    queued->tell = *notice;
+    atomic_fetch_add(&point->n_in_flight, 1);
+    if (mailbox_add(core_mailbox(point->core), &queued->mail))
         return true;
-    atomic_fetch_sub(&point->under_way, 1);
-    free(told);
+    atomic_fetch_sub(&point->n_in_flight, 1);
+    free(queued);
     return false;
 }
 

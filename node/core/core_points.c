@@ -52,7 +52,7 @@ static bool add_absent_point(void *arg, const struct exposure *exposure, struct 
                            .termination = TERMINATION_WHILE_RUNNING,
                            .absent_since_ms = exposure->since_ms};
     page->result = PROTO_ENCODE_ITEM(&page->call->response, point, ANSWER_LIST_POINTS_RESPONSE_POINTS, &point);
-    return core_page_takes_more(page);
+    return core_page_count_item(page);
 }
 
 void core_points_list(struct core_call *call)
@@ -105,7 +105,7 @@ static bool add_exposure(void *arg, const struct exposure *exposure, struct slic
         return true;
     list->page.result =
         PROTO_ENCODE_ITEM(&list->page.call->response, exposure, ANSWER_LIST_EXPOSURES_RESPONSE_EXPOSURES, exposure);
-    if (!core_page_takes_more(&list->page))
+    if (!core_page_count_item(&list->page))
         list->cursor = cursor;
     return list->cursor.len == 0;
 }

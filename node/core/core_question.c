@@ -5,8 +5,8 @@
 #include "base/check.h"
 #include "node/core/core_internal.h"
 
-struct core_text {
-    struct core_text *next;
+struct core_string {
+    struct core_string *next;
     uint8_t bytes[];
 };
 
@@ -31,20 +31,20 @@ void core_call_free(struct core_call *call)
     buf_free(&call->command);
     buf_free(&call->response);
     buf_free(&call->guards);
-    struct core_text *text = call->texts;
+    struct core_string *text = call->strings;
     while (text != NULL) {
-        struct core_text *next = text->next;
+        struct core_string *next = text->next;
         free(text);
         text = next;
     }
     free(call);
 }
 
-uint8_t *core_call_room(struct core_call *call, size_t len)
+uint8_t *core_call_alloc(struct core_call *call, size_t len)
 {
-    struct core_text *text = mem_alloc(sizeof *text + len);
-    text->next = call->texts;
-    call->texts = text;
+    struct core_string *text = mem_alloc(sizeof *text + len);
+    text->next = call->strings;
+    call->strings = text;
     return text->bytes;
 }
 
@@ -52,7 +52,7 @@ struct slice core_call_keep(struct core_call *call, const char *text, size_t len
 {
     if (len == 0)
         return slice_of(NULL, 0);
-    uint8_t *room = core_call_room(call, len);
-    memcpy(room, text, len);
-    return slice_of(room, len);
+    uint8_t *copy = core_call_alloc(call, len);
+    memcpy(copy, text, len);
+    return slice_of(copy, len);
 }

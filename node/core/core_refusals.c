@@ -159,7 +159,7 @@ void core_refusals_check(struct core_call *call, enum grant_verdict verdict, con
     count_refusal(call->core, &refusal);
 }
 
-struct told {
+struct reported_refusal {
     struct mail mail;
     struct core *core;
     uint32_t len;
@@ -169,19 +169,19 @@ struct told {
 /* Counts a reported refusal. Its times are clamped, because a point's clock may be ahead of cluster time. */
 static void run_reported_refusal(struct mail *mail)
 {
-    struct told *told = CONTAINER_OF(mail, struct told, mail);
+    struct reported_refusal *reported_refusal = CONTAINER_OF(mail, struct reported_refusal, mail);
     struct refusal refusal = {0};
-    int64_t now_ms = core_time_ms(told->core);
-    CHECK(refusal_read(slice_of(told->bytes, told->len), &refusal));
+    int64_t now_ms = core_time_ms(reported_refusal->core);
+    CHECK(refusal_read(slice_of(reported_refusal->bytes, reported_refusal->len), &refusal));
     if (refusal.last_ms == 0 || refusal.last_ms > now_ms)
         refusal.last_ms = now_ms;
     if (refusal.first_ms == 0 || refusal.first_ms > refusal.last_ms)
         refusal.first_ms = refusal.last_ms;
-    if (told->core->refusals != NULL) {
+    if (reported_refusal->core->refusals != NULL) {
         metric_add(refusal.point.len > 0 ? METRIC_REFUSED_AT_POINTS : METRIC_REFUSED_CALLS, (int64_t)refusal.count);
-        count_refusal(told->core, &refusal);
+        count_refusal(reported_refusal->core, &refusal);
     }
-    free(told);
+    free(reported_refusal);
 }
 
 void core_refusals_tell(struct core *core, const struct refusal *refusal)
@@ -191,12 +191,13 @@ void core_refusals_tell(struct core *core, const struct refusal *refusal)
     struct wire_writer writer = wire_writer(&bytes);
     refusal_write(&writer, refusal);
     CHECK(!writer.failed);
-    struct told *told = mem_alloc(sizeof *told + bytes.len);
-    *told = (struct told){.mail.run = run_reported_refusal, .core = core, .len = (uint32_t)bytes.len};
-    memcpy(told->bytes, bytes.data, bytes.len);
+    struct reported_refusal *reported_refusal = mem_alloc(sizeof *reported_refusal + bytes.len);
+    *reported_refusal =
+        (struct reported_refusal){.mail.run = run_reported_refusal, .core = core, .len = (uint32_t)bytes.len};
+    memcpy(reported_refusal->bytes, bytes.data, bytes.len);
     buf_free(&bytes);
-    if (!mailbox_post(core_mailbox(core), &told->mail))
-        free(told);
+    if (!mailbox_post(core_mailbox(core), &reported_refusal->mail))
+        free(reported_refusal);
 }
 
 void core_refusals_at_edge(const struct core_call *asked, const char *message)

@@ -31,10 +31,10 @@ void core_remember_members(struct core *core, const struct replica_member *membe
     struct directory_ids *ids = &core->directory_ids;
     /* A node that is added again may have a different directory. Skip this at startup, when all members are new to this
      * process but none was just added. */
-    for (uint32_t i = 0; i < n && core->knows_members; i++)
+    for (uint32_t i = 0; i < n && core->has_members; i++)
         if (!core_was_dialled(core, members[i].id))
             directory_ids_forget(&core->directory_ids, members[i].id);
-    core->knows_members = true;
+    core->has_members = true;
     /* Remember former members only as long as all current members still fit. */
     for (uint32_t i = 0; i < ids->n && ids->n + n > LIMIT_PEERS;) {
         if (core_is_among(members, n, ids->known[i].node))
@@ -55,13 +55,13 @@ bool core_was_removed(const struct core *core, uint64_t id, uint64_t directory_i
     return false;
 }
 
-void core_welcomed(struct core *core, uint64_t by)
+void core_record_acceptance(struct core *core, uint64_t by)
 {
     uint32_t kept = 0;
-    for (uint32_t i = 0; i < core->n_turned_away_by; i++)
-        if (core->turned_away_by[i] != by)
-            core->turned_away_by[kept++] = core->turned_away_by[i];
-    core->n_turned_away_by = kept;
+    for (uint32_t i = 0; i < core->n_rejecting_nodes; i++)
+        if (core->rejecting_nodes[i] != by)
+            core->rejecting_nodes[kept++] = core->rejecting_nodes[i];
+    core->n_rejecting_nodes = kept;
 }
 
 static bool is_rejected_by_majority(const struct core *core)
@@ -71,17 +71,17 @@ static bool is_rejected_by_majority(const struct core *core)
     for (uint32_t i = 0; i < n; i++) {
         bool votes = members[i].role == REPLICA_VOTER, is_other = members[i].id != core->config.node_id;
         others += votes && is_other;
-        for (uint32_t k = 0; k < core->n_turned_away_by && votes; k++)
-            rejections += core->turned_away_by[k] == members[i].id;
+        for (uint32_t k = 0; k < core->n_rejecting_nodes && votes; k++)
+            rejections += core->rejecting_nodes[k] == members[i].id;
     }
     return rejections > others / 2;
 }
 
-bool core_turned_away(struct core *core, uint64_t by, bool removed, struct lapse_error *error)
+bool core_record_rejection(struct core *core, uint64_t by, bool removed, struct lapse_error *error)
 {
-    core_welcomed(core, by); /* Count each node only once. */
-    if (core->n_turned_away_by < LIMIT_PEERS)
-        core->turned_away_by[core->n_turned_away_by++] = by;
+    core_record_acceptance(core, by); /* Count each node only once. */
+    if (core->n_rejecting_nodes < LIMIT_PEERS)
+        core->rejecting_nodes[core->n_rejecting_nodes++] = by;
     if (!is_rejected_by_majority(core))
         return false;
     if (removed)

@@ -39,7 +39,7 @@ static bool add_to_page(void *arg, const struct session *open)
     session.subject = grant.subject;
     session.resource = grant.resource;
     page->result = PROTO_ENCODE_ITEM(&call->response, session, ANSWER_LIST_SESSIONS_RESPONSE_SESSIONS, &session);
-    return core_page_takes_more(page);
+    return core_page_count_item(page);
 }
 
 void core_sessions_list(struct core_call *call)

@@ -20,7 +20,7 @@ struct peer_program core_program_of(const struct core *core, uint64_t id)
     return program;
 }
 
-void core_upgrade_look(struct core *core)
+void core_upgrade_check(struct core *core)
 {
     const struct replica_member *members = NULL;
     uint32_t n = replica_members(core->replica, &members);
@@ -116,7 +116,7 @@ void core_upgrade(struct core_call *call)
         core_call_finish(call, result);
     } else {
         call->core->raising++;
-        core_upgrade_look(call->core);
+        core_upgrade_check(call->core);
         /* Only this node has verified that the others support the level, so the write must not be forwarded. */
         call->write = (struct replica_write){.done = on_raised, .owner = call, .leader_only = true};
         replica_write_encoded(call->core->replica, &call->write, buf_slice(&call->command), call->timeout_ms);

@@ -108,7 +108,7 @@ void core_uses_housekeep(struct core *core)
     replica_write(core->replica, &uses->write, &command, WRITE_MS);
 }
 
-void core_uses_hurry(struct core *core)
+void core_uses_flush_now(struct core *core)
 {
     uses_of(core)->is_hurried = true;
     core_uses_housekeep(core);

@@ -12,9 +12,9 @@ void core_uses_event(struct core *core, const struct store_event *event);
 void core_uses_housekeep(struct core *core);
 /* Makes all current and future uses due at once. Call it when the shutdown starts, while there may still be a
  * quorum. */
-void core_uses_hurry(struct core *core);
+void core_uses_flush_now(struct core *core);
 /* Stops accepting uses. Returns whether unrecorded uses remain that are worth waiting for. Call it after
- * core_uses_hurry. */
+ * core_uses_flush_now. */
 bool core_uses_are_left(struct core *core);
 /* Discards unrecorded uses. Call it before the replica is closed. */
 void core_uses_close(struct core *core);

@@ -28,7 +28,7 @@
 
 void core_set_ready(const struct core *core, bool answered)
 {
-    bool ready = answered && !core_disk_hangs(core);
+    bool ready = answered && !core_is_disk_stalled(core);
     metric_set(METRIC_READY, ready);
     health_set(ready);
 }
@@ -134,11 +134,11 @@ static void set_gauges(struct core *core)
         log_warn("no policy is in force: a single approver can grant any access for up to 30 days",
                  LOG_STR("see", "lapse cluster status"));
     metric_set(METRIC_NO_POLICY, no_policy);
-    struct store_power_counts power;
-    store_power_counts(replica_store(core->replica), status.time_ms, &power);
-    metric_set(METRIC_ROLE_GRANTS, power.temporary);
-    metric_set(METRIC_ADMIN_ROLES_EXPIRING, power.ending);
-    metric_set(METRIC_ADMIN_ROLES_OVERDUE, power.kept);
+    struct store_power_counts admin_roles;
+    store_power_counts(replica_store(core->replica), status.time_ms, &admin_roles);
+    metric_set(METRIC_ROLE_GRANTS, admin_roles.temporary);
+    metric_set(METRIC_ADMIN_ROLES_EXPIRING, admin_roles.ending);
+    metric_set(METRIC_ADMIN_ROLES_OVERDUE, admin_roles.kept);
     core_lease_set_gauges(core);
     core_audit_set_gauges(core);
 }
@@ -183,15 +183,15 @@ static void on_housekeeping(uv_timer_t *timer)
     bool closely = core->housekeeping_rounds++ % SPACE_ROUNDS == 0;
     if (closely) {
         log_look_at_space(core->log);
-        core_certificates_look(core);
+        core_certificates_check(core);
     }
     bool low = log_is_low_on_space(core->log) || core_audit_is_full(core);
     set_gauges(core);
-    core_disk_look(core);
-    core_space_look(core, low);
-    core_memory_look(core, (uint64_t)metric_get(METRIC_STORE_BYTES), closely);
+    core_disk_check(core);
+    core_space_check(core, low);
+    core_memory_update(core, (uint64_t)metric_get(METRIC_STORE_BYTES), closely);
     promote_newcomers(core);
-    core_upgrade_look(core);
+    core_upgrade_check(core);
     core_cluster_transferred(core, 0, clock_boot_ms());
     core_hooks_housekeep(core);
     core_refusals_housekeep(core);

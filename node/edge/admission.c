@@ -21,10 +21,10 @@
  * free, the fewer it may hold. A caller without a role gets no slot (net/tls/tls_pending.c). */
 struct places {
     uint32_t max;
-    uint32_t taken[PLACES];
+    uint32_t taken[SLOT_KINDS];
 };
 
-enum place place_of_roles(uint32_t roles)
+enum place slot_of_roles(uint32_t roles)
 {
     if (roles == 0)
         return PLACE_NONE;
@@ -32,10 +32,10 @@ enum place place_of_roles(uint32_t roles)
 }
 
 /* Returns the number of slots that are still available to this kind. */
-static uint32_t places_free(const struct places *places, enum place place)
+static uint32_t count_free_slots(const struct places *places, enum place place)
 {
     uint32_t used = 0; /* Includes the slots reserved for other kinds. */
-    for (enum place other = PLACE_OPERATOR; other < PLACES; other++) {
+    for (enum place other = PLACE_OPERATOR; other < SLOT_KINDS; other++) {
         uint32_t taken = places->taken[other], reserved = places->max / (other == PLACE_ENFORCER ? 4 : 8);
         used += other == place || taken > reserved ? taken : reserved;
     }
@@ -154,7 +154,7 @@ static lapse_result check_place(const struct admission *admission, const struct 
         return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
                           "%s has reached its connection limit of %u: reuse or close existing connections",
                           entry->principal, entry->places);
-    if (entry->places >= 2 * places_free(&admission->places, wanted))
+    if (entry->places >= 2 * count_free_slots(&admission->places, wanted))
         return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
                           "%s has reached its share of connections (%u), and the remaining ones are reserved for other "
                           "principals: use another node",
@@ -162,7 +162,7 @@ static lapse_result check_place(const struct admission *admission, const struct 
     return lapse_ok();
 }
 
-static void count_place(struct admission *admission, struct admission_entry *entry, enum place place, uint32_t more)
+static void count_slot(struct admission *admission, struct admission_entry *entry, enum place place, uint32_t more)
 {
     if (place == PLACE_NONE)
         return;
@@ -174,11 +174,11 @@ lapse_result admission_take_place(struct admission *admission, struct admission_
                                   enum place wanted, struct lapse_error *error)
 {
     lock_admission(admission);
-    count_place(admission, entry, *place, (uint32_t)-1);
+    count_slot(admission, entry, *place, (uint32_t)-1);
     lapse_result result = check_place(admission, entry, wanted, error);
     if (lapse_is_ok(result))
         *place = wanted;
-    count_place(admission, entry, *place, 1);
+    count_slot(admission, entry, *place, 1);
     unlock_admission(admission);
     return result;
 }
@@ -187,7 +187,7 @@ bool admission_has_spare_connections(struct admission *admission, const struct a
 {
     uint32_t taken = 0;
     lock_admission(admission);
-    for (enum place place = PLACE_OPERATOR; place < PLACES; place++)
+    for (enum place place = PLACE_OPERATOR; place < SLOT_KINDS; place++)
         taken += admission->places.taken[place];
     const bool has_spare =
         taken <= admission->places.max / 2 && entry->connections <= admission->limits.connections_per_principal / 2;

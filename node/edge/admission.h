@@ -10,8 +10,8 @@
 #include "base/result.h"
 
 /* A place is a slot for one client connection. Its kind follows from the principal's most important role. */
-enum place { PLACE_NONE, PLACE_OPERATOR, PLACE_ENFORCER, PLACE_OTHER, PLACES };
-enum place place_of_roles(uint32_t roles);
+enum place { PLACE_NONE, PLACE_OPERATOR, PLACE_ENFORCER, PLACE_OTHER, SLOT_KINDS };
+enum place slot_of_roles(uint32_t roles);
 
 struct admission;
 struct admission_entry;

@@ -30,7 +30,7 @@ struct edge_connection *edge_connection_of(const struct grpc_call *call)
     return grpc_connection_owner(grpc_call_connection(call));
 }
 
-struct core_call *edge_ask(enum core_op op, struct edge_connection *connection, int64_t timeout_ms)
+struct core_call *edge_new_connection_call(enum core_op op, struct edge_connection *connection, int64_t timeout_ms)
 {
     struct edge *edge = connection->edge;
     core_own_domains(edge->core, &edge->own);
@@ -53,7 +53,7 @@ struct core_call *edge_ask(enum core_op op, struct edge_connection *connection, 
 
 struct core_call *edge_ask_as(enum core_op op, struct grpc_call *call, int64_t timeout_ms)
 {
-    struct core_call *asked = edge_ask(op, edge_connection_of(call), timeout_ms);
+    struct core_call *asked = edge_new_connection_call(op, edge_connection_of(call), timeout_ms);
     asked->method = grpc_call_method(call)->path;
     asked->stale = grpc_call_is_flagged(call);
     asked->asked_us = clock_boot_us();

@@ -66,7 +66,7 @@ struct edge {
     struct grpc_method *methods;
     size_t n_methods;
     struct edge_connection *connections;
-    int64_t complains_ms;                    /* No refused connection is logged before this time. */
+    int64_t next_refusal_log_ms;             /* No refused connection is logged before this time. */
     struct edge_connections placed;          /* Connections with a slot, least recently checked first. */
     struct subscription_scheduler scheduler; /* Watches and enforcement points. */
     struct standby_table standbys;
@@ -93,7 +93,7 @@ struct core_call *edge_ask_as(enum core_op op, struct grpc_call *call, int64_t t
 struct grant_id edge_new_grant_id(const struct edge *edge);
 
 /* Like edge_ask_as, for a connection without a gRPC call. */
-struct core_call *edge_ask(enum core_op op, struct edge_connection *connection, int64_t timeout_ms);
+struct core_call *edge_new_connection_call(enum core_op op, struct edge_connection *connection, int64_t timeout_ms);
 
 /* Logs the outcome of a call, which must no longer be at the core. A call that succeeded without writing is logged only
  * at debug level. */

@@ -24,9 +24,9 @@ void edge_complain(struct edge_connection *connection, const struct lapse_error 
     const struct stream_peer *peer = grpc_connection_peer(connection->grpc);
     struct edge *edge = connection->edge;
     int64_t now_ms = clock_boot_ms();
-    if (now_ms < edge->complains_ms)
+    if (now_ms < edge->next_refusal_log_ms)
         return;
-    edge->complains_ms = now_ms + LOG_INTERVAL_MS;
+    edge->next_refusal_log_ms = now_ms + LOG_INTERVAL_MS;
     log_warn("connection refused", LOG_STR("principal", peer->principal), LOG_STR("address", peer->address),
              LOG_STR("error", why->message));
 }
@@ -80,7 +80,7 @@ static void on_roles(struct edge_connection *connection, const struct core_call 
     if (grpc_connection_stream(connection->grpc) == NULL)
         return; /* The connection failed during the lookup. */
     if (call->error.code == LAPSE_OK)
-        assign_slot(connection, place_of_roles(call->roles));
+        assign_slot(connection, slot_of_roles(call->roles));
     else if (call->error.code == LAPSE_PERMISSION_DENIED)
         assign_slot(connection, PLACE_NONE);
     else if (connection->place == PLACE_NONE)
@@ -106,7 +106,7 @@ static void on_answered(struct core_call *call)
 
 static void look_up_roles(struct edge_connection *connection)
 {
-    struct core_call *call = edge_ask(CORE_CALLER, connection, LOOKUP_TIMEOUT_MS);
+    struct core_call *call = edge_new_connection_call(CORE_CALLER, connection, LOOKUP_TIMEOUT_MS);
     call->owner = connection;
     call->reply_to = &connection->edge->mailbox;
     call->answered = on_answered;

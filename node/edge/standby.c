@@ -108,7 +108,8 @@ static void on_awaited_answered(struct core_call *query)
 /* Requests the awaited points from the core. Returns false if the core's mailbox is full. */
 static bool query_awaited(struct edge *edge, const struct standby *point)
 {
-    struct core_call *query = edge_ask(CORE_AWAITED_POINTS, edge_connection_of(point->call), QUERY_TIMEOUT_MS);
+    struct core_call *query =
+        edge_new_connection_call(CORE_AWAITED_POINTS, edge_connection_of(point->call), QUERY_TIMEOUT_MS);
     query->owner = edge;
     query->reply_to = &edge->mailbox;
     query->answered = on_awaited_answered;

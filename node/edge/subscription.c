@@ -11,7 +11,7 @@
 /* Number of events read from the ring at a time. */
 #define PUMP_BATCH 64
 #define SNAPSHOT_PAGE 256
-#define LOOK_MS 1000
+#define CHECK_INTERVAL_MS 1000
 #define FELL_OFF "the events after the requested revision are no longer buffered on this node"
 #define STALE                                                                                                          \
     "this node may have missed events: it has no quorum or lags by more than 2 s. Resume the watch at another node, "  \
@@ -46,7 +46,7 @@ void subscription_mark(struct subscription *subscription, uint64_t revision,
     buf_init(&bytes, LIMIT_MESSAGE_OUT);
     subscription_send(subscription, encode(&position, &bytes), &bytes);
     subscription->sent_ms = clock_boot_ms();
-    subscription->told = revision > subscription->told ? revision : subscription->told;
+    subscription->sent_revision = revision > subscription->sent_revision ? revision : subscription->sent_revision;
 }
 
 static void become_ended(struct subscription *subscription)
@@ -118,7 +118,7 @@ void subscription_snapshot(struct subscription *subscription, const char *reason
     uint64_t epoch = 0, oldest = 0;
     ring_bounds(core_ring(subscription->edge->core), &epoch, &oldest, &subscription->snapshot_revision);
     if (epoch != subscription->epoch)
-        subscription->told = 0; /* The history is a different one. */
+        subscription->sent_revision = 0; /* The history is a different one. */
     subscription->epoch = epoch;
     subscription->stage = SUBSCRIPTION_SNAPSHOT;
     subscription->asked->scan.cursor = 0;
@@ -187,7 +187,7 @@ static void send_batch(struct subscription *subscription, struct ring_event **ev
         if (!subscription->handler->wants(subscription, events[i]))
             continue;
         send_blob(subscription, events[i]->payload);
-        subscription->told = events[i]->revision;
+        subscription->sent_revision = events[i]->revision;
         oldest_us = sent++ == 0 ? events[i]->applied_us : oldest_us;
     }
     if (sent > 0) {
@@ -261,8 +261,8 @@ static void on_answer(struct subscription *subscription)
     const struct lapse_error *error = &subscription->asked->error;
     if (subscription->stage == SUBSCRIPTION_ENDED)
         return;
-    if (error->code == LAPSE_OK && subscription->handler->judged != NULL)
-        subscription->handler->judged(subscription);
+    if (error->code == LAPSE_OK && subscription->handler->reauthorized != NULL)
+        subscription->handler->reauthorized(subscription);
     if (error->code != LAPSE_OK) {
         subscription_end(subscription, error->code, error->message);
     } else if (subscription->stage == SUBSCRIPTION_OPENING) {
@@ -348,7 +348,7 @@ static int64_t stale_from_ms(const struct subscription *subscription, const stru
     return is_open && !subscription->handler->is_point ? progress->confirmed_ms + LIMIT_WATCH_LAG_MS : INT64_MAX;
 }
 
-void subscription_turn(struct subscription *subscription, const struct subscription_progress *progress)
+void subscription_serve(struct subscription *subscription, const struct subscription_progress *progress)
 {
     if (subscription->stage != SUBSCRIPTION_STREAMING || subscription->revision != progress->revision ||
         subscription->epoch != progress->epoch || subscription->recheck)
@@ -363,9 +363,10 @@ void subscription_turn(struct subscription *subscription, const struct subscript
         subscription->handler->tick(subscription, progress->now_ms);
     /* Schedule the next progress mark, or the handler's next tick. */
     int64_t mark_ms = subscription->sent_ms + subscription->progress_ms;
-    subscription->due_ms = subscription->stage == SUBSCRIPTION_STREAMING && mark_ms < progress->now_ms + LOOK_MS
-                               ? mark_ms
-                               : progress->now_ms + LOOK_MS;
+    subscription->due_ms =
+        subscription->stage == SUBSCRIPTION_STREAMING && mark_ms < progress->now_ms + CHECK_INTERVAL_MS
+            ? mark_ms
+            : progress->now_ms + CHECK_INTERVAL_MS;
     subscription->due_ms = min_i64(subscription->due_ms, stale_from_ms(subscription, progress));
 }
 

@@ -36,7 +36,7 @@ struct subscription_handler {
      * subscription_snapshot, now or later. */
     void (*opened)(struct subscription *subscription);
     /* Optional. Called when `asked` has been updated with the caller's roles and visibility. */
-    void (*judged)(struct subscription *subscription);
+    void (*reauthorized)(struct subscription *subscription);
     /* Optional. Called while OPENING, when the ring has new events or the stream is writable. */
     void (*opening)(struct subscription *subscription);
     /* Returns whether the subscriber receives this event. Called once for each event, in order. */
@@ -70,7 +70,7 @@ struct subscription {
     bool recheck;             /* Roles may have changed. */
     bool scans_locks;         /* SNAPSHOT: all grants have been sent. */
     uint64_t epoch, revision; /* The cursor. */
-    uint64_t told;            /* The highest revision that this stream has sent, as an event or a mark. */
+    uint64_t sent_revision;   /* The highest revision that this stream has sent, as an event or a mark. */
     uint64_t snapshot_revision;
     uint32_t progress_ms; /* Interval between progress marks. For a point, each event restarts it. */
     int64_t since_us;     /* Start of STREAMING. Earlier events have waited for the subscriber. */
@@ -111,7 +111,7 @@ struct subscription_progress {
     int64_t now_ms;
 };
 /* Serves the subscription: sends what can be sent, and does the work that is due by time. */
-void subscription_turn(struct subscription *subscription, const struct subscription_progress *progress);
+void subscription_serve(struct subscription *subscription, const struct subscription_progress *progress);
 /* Sends as much as the connection accepts. */
 void subscription_pump(struct subscription *subscription);
 /* Ends the subscription with a status. Later calls do nothing. */

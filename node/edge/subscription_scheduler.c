@@ -85,7 +85,7 @@ static void serve_subscription(struct subscription_scheduler *scheduler, struct 
     move_to_back(scheduler, subscription);
     charge_slice(scheduler, VISIT_COST);
     size_t left = scheduler->left;
-    subscription_turn(subscription, progress);
+    subscription_serve(subscription, progress);
     if (scheduler->left == left)
         return;
     charge_slice(scheduler, SEND_COST);
@@ -165,7 +165,7 @@ void subscription_scheduler_ring_grew(struct edge *edge)
     run_if_due(scheduler);
 }
 
-void subscription_scheduler_told(struct subscription_scheduler *scheduler)
+void subscription_scheduler_message_queued(struct subscription_scheduler *scheduler)
 {
     scheduler->wakes_core = true;
     run_if_due(scheduler);

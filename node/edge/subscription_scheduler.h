@@ -59,7 +59,7 @@ void subscription_scheduler_close(struct edge *edge);
 void subscription_scheduler_ring_grew(struct edge *edge);
 /* Records that a point has queued a message for the core. The core is woken once for all messages read in this loop
  * iteration. */
-void subscription_scheduler_told(struct subscription_scheduler *scheduler);
+void subscription_scheduler_message_queued(struct subscription_scheduler *scheduler);
 /* Moves the subscriptions whose `due_ms` has passed to the front. Call it every SUBSCRIPTION_TICK_MS. */
 void subscription_scheduler_tick(struct subscription_scheduler *scheduler, int64_t now_ms);
 

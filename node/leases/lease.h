@@ -32,14 +32,14 @@
 enum lease_level { LEASE_RECEIVED = 5, LEASE_WAITING = 6 };
 
 /* The reasons why a node has no node lease. The leader reports the first ones, and the node detects the last three. */
-enum lease_lack {
-    LEASE_LACK_UNSAID = 0,
-    LEASE_LACK_EVIDENCE = 1, /* The leader's latest evidence of a majority is too old. */
-    LEASE_LACK_TIME = 2,     /* Cluster time is unverified. */
-    LEASE_LACK_BEHIND = 3,   /* The node has not applied a revocation. */
-    LEASE_LACK_LEADER,       /* There is no leader. */
-    LEASE_LACK_ANSWER,       /* The leader does not respond. */
-    LEASE_LACK_DISTANCE      /* Node leases have expired when they arrive. */
+enum lease_loss {
+    LEASE_LOSS_UNSPECIFIED = 0,
+    LEASE_LOSS_EVIDENCE = 1, /* The leader's latest evidence of a majority is too old. */
+    LEASE_LOSS_TIME = 2,     /* Cluster time is unverified. */
+    LEASE_LOSS_LAGGING = 3,  /* The node has not applied a revocation. */
+    LEASE_LOSS_NO_LEADER,    /* There is no leader. */
+    LEASE_LOSS_NO_RESPONSE,  /* The leader does not respond. */
+    LEASE_LOSS_DISTANCE      /* Node leases have expired when they arrive. */
 };
 
 /* Returns how long after a renewal the point may still allow new access or keep sessions open. The leader must wait for

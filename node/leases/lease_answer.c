@@ -31,7 +31,7 @@ static void handle_answer(struct lease_node *node, const struct lease_frame_answ
     }
     int64_t sent_us = (int64_t)frame->sent_us;
     node->answered_us = now_us;
-    node->lack = frame->lease ? LEASE_LACK_DISTANCE : (enum lease_lack)frame->lack;
+    node->lack = frame->lease ? LEASE_LOSS_DISTANCE : (enum lease_loss)frame->lack;
     /* A longer lease is encoded as a lease for a later ping (lease_leader.c). */
     bool is_possible = sent_us <= now_us + LEASE_NODE_FAR_US - LEASE_NODE_US;
     if (frame->lease && is_possible && sent_us + LEASE_NODE_US > node->lease_until_us)
@@ -72,7 +72,7 @@ static bool is_followed(const struct lease_node *node, uint64_t barrier)
     const struct follow *follow;
     TAILQ_FOREACH (follow, &node->follows, all) {
         if (follow->barrier == barrier)
-            return !follow->told;
+            return !follow->is_reported;
     }
     return false;
 }

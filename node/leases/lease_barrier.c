@@ -4,7 +4,7 @@
  *           --> [ready] --proposed--> [in the log] --applied--> dropped here
  *
  * Normally every point acknowledges within milliseconds, and an acknowledgement costs only a check of the barriers that
- * it covers. The store is searched for missing points only if a barrier is still open after BARRIER_LOOK_US.
+ * it covers. The store is searched for missing points only if a barrier is still open after BARRIER_SCAN_AGE_US.
  * lease_decide.c then waits for those points. The store interprets each receipt and ignores redundant ones. */
 #include "node/leases/lease_leader_internal.h"
 
@@ -30,7 +30,7 @@ void lease_barriers_clear(struct lease_leader *leader)
     leader->n_barriers = leader->barriers_capacity = 0;
     leader->seen_barrier = leader->seen_revision = 0;
     leader->n_bulk_revocations = 0;
-    leader->look_due_us = INT64_MAX;
+    leader->scan_due_us = INT64_MAX;
 }
 
 /* --- Barriers --- */
@@ -42,9 +42,9 @@ static void open_barrier(struct lease_leader *leader, const struct barrier *from
         lease_grow(leader->barriers, leader->n_barriers, &leader->barriers_capacity, sizeof *leader->barriers);
     leader->barriers[leader->n_barriers++] = (struct lease_barrier){
         .id = from->id, .revision = from->revision, .opened_us = now_us, .needed = from->points - given};
-    int64_t due_us = leader->points.n <= FEW_POINTS ? now_us : now_us + BARRIER_LOOK_US;
-    if (due_us < leader->look_due_us)
-        leader->look_due_us = due_us;
+    int64_t due_us = leader->points.n <= FEW_POINTS ? now_us : now_us + BARRIER_SCAN_AGE_US;
+    if (due_us < leader->scan_due_us)
+        leader->scan_due_us = due_us;
 }
 
 static int by_revision(const void *a, const void *b)
@@ -105,7 +105,7 @@ static void drop_applied_receipts(struct lease_leader *leader)
     leader->first_receipt = 0;
 }
 
-void lease_barriers_look(struct lease_leader *leader, int64_t now_us)
+void lease_barriers_scan(struct lease_leader *leader, int64_t now_us)
 {
     if (leader->seen_revision != store_revision(leader->store)) {
         leader->seen_revision = store_revision(leader->store);
@@ -138,7 +138,7 @@ static bool is_waiting_for(const struct lease_leader *leader, const struct lease
 /* Returns the number of barriers at the start of the list that are old enough to be scanned. */
 static uint32_t count_old_barriers(const struct lease_leader *leader, int64_t now_us)
 {
-    int64_t age_us = leader->points.n <= FEW_POINTS ? 0 : BARRIER_LOOK_US;
+    int64_t age_us = leader->points.n <= FEW_POINTS ? 0 : BARRIER_SCAN_AGE_US;
     uint32_t end = leader->n_barriers;
     while (end > 0 && leader->barriers[end - 1].opened_us + age_us > now_us)
         end--;
@@ -171,7 +171,7 @@ static bool find_missing(struct lease_leader *leader, int64_t now_us)
 
 void lease_barriers_tick(struct lease_leader *leader, int64_t now_us)
 {
-    if (now_us < leader->look_due_us)
+    if (now_us < leader->scan_due_us)
         return;
     struct barrier barrier;
     uint32_t kept = 0;
@@ -181,9 +181,9 @@ void lease_barriers_tick(struct lease_leader *leader, int64_t now_us)
             leader->barriers[kept++] = *at;
     }
     leader->n_barriers = kept;
-    int64_t pause_us = find_missing(leader, now_us) ? BARRIER_LOOK_US : WATCH_US;
+    int64_t pause_us = find_missing(leader, now_us) ? BARRIER_SCAN_AGE_US : WATCH_US;
     /* Lengthen the interval in proportion to the cost of the scan. */
-    leader->look_due_us = leader->n_barriers > 0 ? now_us + pause_us + leader->n_barriers : INT64_MAX;
+    leader->scan_due_us = leader->n_barriers > 0 ? now_us + pause_us + leader->n_barriers : INT64_MAX;
 }
 
 bool lease_point_blocks_barrier(const struct lease_leader *leader, const struct lease_point *point)
@@ -289,8 +289,8 @@ static uint32_t propose_some(struct lease_leader *leader, uint32_t i, uint32_t e
          i < end && n < LIMIT_RECEIPTS_PER_COMMAND && bytes.len + RECEIPT_BYTES_MAX <= RECEIPTS_BYTES_MAX; n++) {
         const struct lease_receipt *from = &leader->receipts[i++];
         struct receipt receipt = {from->barrier, from->instance, from->level, from->time_ms};
-        size_t n_others = 0, room = RECEIPTS_BYTES_MAX - RECEIPT_BYTES_MAX - bytes.len;
-        while (i < end && n_others < room / sizeof others[0] && are_alike(from, &leader->receipts[i]))
+        size_t n_others = 0, capacity = RECEIPTS_BYTES_MAX - RECEIPT_BYTES_MAX - bytes.len;
+        while (i < end && n_others < capacity / sizeof others[0] && are_alike(from, &leader->receipts[i]))
             others[n_others++] = leader->receipts[i++].instance;
         if (n_others > 0)
             receipt.others = slice_of(others, n_others * sizeof others[0]);
@@ -308,7 +308,7 @@ static uint32_t propose_some(struct lease_leader *leader, uint32_t i, uint32_t e
 static int64_t proposal_due_us(const struct lease_leader *leader)
 {
     uint32_t n = leader->n_receipts - leader->n_proposed;
-    if (n == 0 || leader->n_proposed - leader->first_receipt > RECEIPTS_UNDER_WAY / 2)
+    if (n == 0 || leader->n_proposed - leader->first_receipt > RECEIPTS_IN_FLIGHT_MAX / 2)
         return INT64_MAX;
     bool is_full = n >= INSTANCES_MAX;
     int64_t at_us = leader->receipts[leader->n_proposed].ready_us;
@@ -322,7 +322,7 @@ void lease_receipts_propose(struct lease_leader *leader, int64_t now_us)
         lease_receipts_refused(leader, now_us);
     if (now_us < proposal_due_us(leader))
         return;
-    uint32_t end = leader->first_receipt + RECEIPTS_UNDER_WAY;
+    uint32_t end = leader->first_receipt + RECEIPTS_IN_FLIGHT_MAX;
     end = end < leader->n_receipts ? end : leader->n_receipts;
     if (leader->n_barriers > 1)
         sort_enforced(leader->receipts + leader->n_proposed, end - leader->n_proposed);
@@ -346,7 +346,7 @@ void lease_receipts_refused(struct lease_leader *leader, int64_t now_us)
 int64_t lease_barriers_due_us(const struct lease_leader *leader)
 {
     int64_t due = proposal_due_us(leader);
-    due = leader->look_due_us < due ? leader->look_due_us : due;
+    due = leader->scan_due_us < due ? leader->scan_due_us : due;
     if (leader->first_receipt < leader->n_proposed && leader->proposed_us + PROPOSE_AGAIN_US < due)
         due = leader->proposed_us + PROPOSE_AGAIN_US;
     return due;

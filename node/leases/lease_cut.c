@@ -31,7 +31,8 @@ static int64_t report_us(const struct lease_node *node, const struct lease_entry
 }
 
 /* Cuts the entry for a barrier, unless it is already cut for a newer one. */
-static void cut(struct lease_node *node, struct lease_entry *entry, uint64_t barrier, uint64_t revision, int64_t now_us)
+static void cut_entry(struct lease_node *node, struct lease_entry *entry, uint64_t barrier, uint64_t revision,
+                      int64_t now_us)
 {
     if (revision < entry->cut && store_barrier_waits_for(node->store, entry->cut_barrier, entry->link.id))
         return;
@@ -49,7 +50,7 @@ static void cut_waiting_points(struct lease_node *node, const struct barrier *ba
          node->n_streams > 0 && store_barrier_next_waiting(node->store, barrier->id, &place, &instance);) {
         struct lease_entry *entry = lease_index_find(&node->entries, &instance);
         if (entry != NULL && entry->stream != NULL && barrier->revision > entry->received)
-            cut(node, entry, barrier->id, barrier->revision, now_us);
+            cut_entry(node, entry, barrier->id, barrier->revision, now_us);
     }
 }
 
@@ -85,7 +86,7 @@ static void check_registrations(struct lease_node *node)
         lease_cut_registration(node, entry);
 }
 
-void lease_cut_look(struct lease_node *node, int64_t now_us)
+void lease_cut_scan(struct lease_node *node, int64_t now_us)
 {
     struct barrier barrier;
     if (store_revision(node->store) == node->seen_revision)
@@ -115,7 +116,7 @@ void lease_cut_entry(struct lease_node *node, struct lease_entry *entry, int64_t
     }
     lease_entry_cut(node, entry, entry->received, 0);
     if (newest > 0)
-        cut(node, entry, id, newest, now_us);
+        cut_entry(node, entry, id, newest, now_us);
 }
 
 void lease_cut_admitted(struct lease_node *node, struct lease_entry *entry, int64_t now_us)

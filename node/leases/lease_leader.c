@@ -144,7 +144,7 @@ void lease_leader_applied(struct lease_leader *leader, bool ready, int64_t now_u
     leader->ready = leader->leading && ready;
     leader->has_far_nodes = leader->ready && store_has_far_nodes(leader->store);
     if (leader->ready)
-        lease_barriers_look(leader, now_us);
+        lease_barriers_scan(leader, now_us);
 }
 
 /* --- Reports --- */
@@ -343,18 +343,18 @@ static void check_distance(struct lease_leader *leader, int64_t evidence_us, int
 
 /* P4: returns how long the node may renew leases, counted from its ping. If that is 0, `lack` gives the reason. */
 static int64_t lease_of(struct lease_leader *leader, const struct lease_slot *slot, int64_t now_us,
-                        enum lease_lack *lack)
+                        enum lease_loss *lack)
 {
-    *lack = LEASE_LACK_UNSAID;
+    *lack = LEASE_LOSS_UNSPECIFIED;
     if (!slot->reported || !slot->echo_counts || !leader->ready)
         return 0;
-    *lack = LEASE_LACK_TIME;
+    *lack = LEASE_LOSS_TIME;
     if (store_cluster_time(leader->store)->unverified)
         return 0;
-    *lack = LEASE_LACK_BEHIND;
+    *lack = LEASE_LOSS_LAGGING;
     if (slot->applied < lease_barriers_overdue(leader, now_us))
         return 0;
-    *lack = LEASE_LACK_EVIDENCE;
+    *lack = LEASE_LOSS_EVIDENCE;
     int64_t evidence_us = leader->io.evidence_us(leader->arg);
     if (evidence_us == INT64_MIN)
         return 0;
@@ -365,7 +365,7 @@ static int64_t lease_of(struct lease_leader *leader, const struct lease_slot *sl
 static void send_answer(struct lease_leader *leader, struct lease_slot *slot, int64_t now_us)
 {
     /* The node counts 500 ms from `sent`, so a different duration is encoded as an earlier or later ping. */
-    enum lease_lack lack;
+    enum lease_loss lack;
     int64_t lease_us = lease_of(leader, slot, now_us, &lack);
     int64_t counts_us = (int64_t)slot->echo_us + lease_us - LEASE_NODE_US;
     bool lease = lease_us > 0 && counts_us > 0;
@@ -407,7 +407,7 @@ void lease_leader_tick(struct lease_leader *leader, int64_t now_us)
 {
     if (!leader->leading || !leader->ready)
         return;
-    lease_barriers_look(leader, now_us);
+    lease_barriers_scan(leader, now_us);
     lease_table_sync(leader, POINTS_AT_ONCE, now_us);
     lease_barriers_tick(leader, now_us);
     lease_decide_tick(leader, now_us);

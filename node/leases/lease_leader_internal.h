@@ -18,7 +18,7 @@
 #define NEVER INT64_MIN
 
 /* Age at which an open barrier is scanned for the points that it waits for. Most barriers complete earlier. */
-#define BARRIER_LOOK_US (20 * 1000ll)
+#define BARRIER_SCAN_AGE_US (20 * 1000ll)
 /* Recheck interval for a point that waits for the store. Also the pause after a step that left work undone. */
 #define WATCH_US (5 * 1000ll)
 /* Maximum number of points that one step loads, finds missing, checks or admits. This takes a few milliseconds. */
@@ -26,10 +26,10 @@
 /* Time for which the receipts of incomplete barriers are batched. */
 #define RECEIPTS_WAIT_US (20 * 1000ll)
 /* Maximum number of receipts that are proposed but not applied. A node may apply them all in one step. */
-#define RECEIPTS_UNDER_WAY 8192u
+#define RECEIPTS_IN_FLIGHT_MAX 8192u
 /* Maximum number of proposed and queued receipts. Beyond it, confirmations stay in their lease_point until there is
  * capacity. */
-#define RECEIPTS_QUEUED (RECEIPTS_UNDER_WAY * 3 / 2)
+#define RECEIPTS_QUEUED (RECEIPTS_IN_FLIGHT_MAX * 3 / 2)
 /* A proposal is retried after PROPOSE_AGAIN_US if it had no effect, and after REFUSED_US if it was refused. */
 #define PROPOSE_AGAIN_US (1000 * 1000ll)
 #define REFUSED_US (50 * 1000ll)
@@ -141,7 +141,7 @@ struct lease_follower {
     TAILQ_ENTRY(lease_follower) all;
     uint64_t node, barrier;
     int64_t due_us;
-    uint64_t told; /* Digest of the last progress sent. */
+    uint64_t sent_digest; /* Digest of the last progress sent. */
 };
 
 struct lease_leader {
@@ -191,7 +191,7 @@ struct lease_leader {
     uint64_t seen_barrier, seen_revision;
     uint64_t bulk_revocations[LIMIT_BULK_REVOCATIONS];
     uint32_t n_bulk_revocations;
-    int64_t look_due_us;
+    int64_t scan_due_us;
 
     /* Receipts [first_receipt, n_proposed) are proposed, and [n_proposed, n_receipts) are queued. */
     struct lease_receipt *receipts;
@@ -235,7 +235,7 @@ void lease_slot_new_session(struct lease_leader *leader, struct lease_slot *slot
 /* --- lease_barrier.c --- */
 void lease_barriers_clear(struct lease_leader *leader);
 /* Picks up the barriers and receipts that are new in the store. */
-void lease_barriers_look(struct lease_leader *leader, int64_t now_us);
+void lease_barriers_scan(struct lease_leader *leader, int64_t now_us);
 /* Finds the points that barriers wait for, and drops completed barriers. */
 void lease_barriers_tick(struct lease_leader *leader, int64_t now_us);
 /* Creates receipts for all barriers up to revision `upto` that wait for the point. */

@@ -48,7 +48,7 @@ static void close_gate(struct lease_entry *entry)
     if (entry->stream == NULL || !entry->stream->is_open)
         return;
     entry->stream->is_open = false;
-    entry->promise_until_us = max_i64(entry->promise_until_us, promise_gate_close(entry->stream->gate));
+    entry->promise_until_us = max_i64(entry->promise_until_us, renewal_gate_close(entry->stream->gate));
 }
 
 void lease_node_free(struct lease_node *node)
@@ -200,7 +200,7 @@ static void read_registration(struct lease_node *node, struct lease_entry *entry
 
 struct lease_stream *lease_node_open(struct lease_node *node, struct random_id instance, void *owner, int64_t now_us)
 {
-    lease_cut_look(node, now_us);
+    lease_cut_scan(node, now_us);
     struct lease_entry *entry = entry_of(node, instance);
     struct lease_stream *stream = mem_calloc(1, sizeof *stream);
     if (entry->stream != NULL)
@@ -231,15 +231,15 @@ void lease_node_close(struct lease_node *node, struct lease_stream *stream, int6
 static void publish_node_lease(struct lease_node *node, int64_t now_us)
 {
     if (node->source != NULL)
-        promise_source_set(node->source, node->lease_until_us, node->io.time_us(node->arg), now_us);
+        renewal_source_set(node->source, node->lease_until_us, node->io.time_us(node->arg), now_us);
 }
 
-void lease_node_share(struct lease_node *node, struct promise_source *source)
+void lease_node_share(struct lease_node *node, struct renewal_source *source)
 {
     node->source = source;
 }
 
-void lease_node_delegate(struct lease_stream *stream, struct promise_gate *gate)
+void lease_node_delegate(struct lease_stream *stream, struct renewal_gate *gate)
 {
     stream->gate = gate;
 }
@@ -254,24 +254,24 @@ static bool allow_renewals(struct lease_node *node, struct lease_entry *entry)
         return false;
     if (entry->stream->gate != NULL && !entry->stream->is_open) {
         entry->stream->is_open = true;
-        promise_gate_open(entry->stream->gate, entry->lease_ms, drift_most_us(entry->hold_us));
+        renewal_gate_open(entry->stream->gate, entry->lease_ms, drift_most_us(entry->hold_us));
     }
     return true;
 }
 
 uint32_t lease_node_promise(struct lease_node *node, struct lease_stream *stream, int64_t now_us)
 {
-    lease_cut_look(node, now_us);
+    lease_cut_scan(node, now_us);
     struct lease_entry *entry = stream->entry;
     if (entry == NULL || !allow_renewals(node, entry) || now_us >= node->lease_until_us) {
-        node->refused_promises++;
+        node->refused_renewals++;
         return 0;
     }
     /* The duration is reported on this clock but elapses on the point's, so allow for the drift between them. */
     int64_t until_us = now_us + drift_most_us(entry->hold_us);
     if (until_us > entry->promise_until_us)
         entry->promise_until_us = until_us;
-    node->promises++;
+    node->renewals++;
     return entry->lease_ms;
 }
 
@@ -350,7 +350,7 @@ void lease_node_set_term(struct lease_node *node, uint64_t term, uint64_t leader
         node->term = term;
         node->lease_until_us = INT64_MIN;
         if (node->source != NULL)
-            promise_source_set(node->source, INT64_MIN, 0, now_us);
+            renewal_source_set(node->source, INT64_MIN, 0, now_us);
         lease_report_restart(node, 0);
     }
     if (leader != 0)
@@ -363,7 +363,7 @@ void lease_node_set_store(struct lease_node *node, const struct store *store, in
     node->seen_revision = node->seen_barrier = 0;
     node->seen_changes = UINT64_MAX;
     node->n_bulk_revocations = 0;
-    lease_cut_look(node, now_us);
+    lease_cut_scan(node, now_us);
 }
 
 /* --- Time --- */
@@ -409,9 +409,9 @@ static bool report_one_completed(struct lease_node *node)
     struct follow *follow;
     struct barrier barrier;
     TAILQ_FOREACH (follow, &node->follows, all) {
-        if (follow->told || !store_barrier_get(node->store, follow->barrier, &barrier) || !barrier.done)
+        if (follow->is_reported || !store_barrier_get(node->store, follow->barrier, &barrier) || !barrier.done)
             continue;
-        follow->told = true;
+        follow->is_reported = true;
         struct lease_progress progress = {.barrier = barrier.id, .done = true};
         progress.points = mem_calloc(LEASE_PROGRESS_MAX, sizeof *progress.points);
         if (barrier.enforced < barrier.points)
@@ -423,7 +423,7 @@ static bool report_one_completed(struct lease_node *node)
     return false;
 }
 
-static void forget_gone(struct lease_node *node, int64_t now_us)
+static void free_closed_entries(struct lease_node *node, int64_t now_us)
 {
     struct lease_entry *next;
     for (struct lease_entry *entry = TAILQ_FIRST(&node->in_state[LEASE_GONE]); entry != NULL; entry = next) {
@@ -447,23 +447,23 @@ static void retry_requests(struct lease_node *node, int64_t now_us)
 
 void lease_node_applied(struct lease_node *node, int64_t now_us)
 {
-    lease_cut_look(node, now_us);
+    lease_cut_scan(node, now_us);
     run_callbacks(node);
 }
 
 void lease_node_tick(struct lease_node *node, int64_t now_us)
 {
-    lease_cut_look(node, now_us);
+    lease_cut_scan(node, now_us);
     lease_cut_report(node, now_us);
     /* This work iterates over many streams, so it runs at most every CHECK_US. */
     if (now_us >= node->check_due_us) {
         node->check_due_us = now_us + CHECK_US;
         lease_cut_lift(node, now_us);
-        forget_gone(node, now_us);
+        free_closed_entries(node, now_us);
         retry_requests(node, now_us);
     }
-    if (now_us >= node->look_due_us && !TAILQ_EMPTY(&node->follows)) {
-        node->look_due_us = now_us + LOOK_US;
+    if (now_us >= node->scan_due_us && !TAILQ_EMPTY(&node->follows)) {
+        node->scan_due_us = now_us + LOOK_US;
         while (report_one_completed(node))
             ;
     }
@@ -494,14 +494,14 @@ int64_t lease_node_next_due_us(const struct lease_node *node)
         return 0;
     if (!TAILQ_EMPTY(&node->all))
         due = min_i64(due, node->check_due_us);
-    return TAILQ_EMPTY(&node->follows) ? due : min_i64(due, node->look_due_us);
+    return TAILQ_EMPTY(&node->follows) ? due : min_i64(due, node->scan_due_us);
 }
 
-static enum lease_lack why_no_lease(const struct lease_node *node, int64_t now_us)
+static enum lease_loss why_no_lease(const struct lease_node *node, int64_t now_us)
 {
     if (node->leader == 0)
-        return LEASE_LACK_LEADER;
-    return now_us - node->answered_us > ANSWERED_US ? LEASE_LACK_ANSWER : node->lack;
+        return LEASE_LOSS_NO_LEADER;
+    return now_us - node->answered_us > ANSWERED_US ? LEASE_LOSS_NO_RESPONSE : node->lack;
 }
 
 void lease_node_get_status(const struct lease_node *node, int64_t now_us, struct lease_node_status *status)
@@ -510,7 +510,7 @@ void lease_node_get_status(const struct lease_node *node, int64_t now_us, struct
                                          .lack = why_no_lease(node, now_us),
                                          .streams = node->n_streams,
                                          .admitted = node->n_in[LEASE_ADMITTED],
-                                         .promises = node->promises +
-                                                     (node->source != NULL ? promise_source_made(node->source) : 0),
-                                         .refused_promises = node->refused_promises};
+                                         .renewals = node->renewals +
+                                                     (node->source != NULL ? renewal_source_count(node->source) : 0),
+                                         .refused_renewals = node->refused_renewals};
 }

@@ -95,10 +95,10 @@ void lease_node_close(struct lease_node *node, struct lease_stream *stream, int6
 uint32_t lease_node_promise(struct lease_node *node, struct lease_stream *stream, int64_t now_us);
 /* Allows other threads to renew leases too (promise_gate.h). The node keeps `source` up to date, and `source` must
  * outlive it. */
-void lease_node_share(struct lease_node *node, struct promise_source *source);
+void lease_node_share(struct lease_node *node, struct renewal_source *source);
 /* Attaches a gate to the stream. The node opens the gate while the stream may get renewals, and closes it before
  * reporting that it gets none. The gate is borrowed until the stream is closed by either side, or the node is freed. */
-void lease_node_delegate(struct lease_stream *stream, struct promise_gate *gate);
+void lease_node_delegate(struct lease_stream *stream, struct renewal_gate *gate);
 /* Advances the point's watermarks, and ignores smaller values. The caller must have checked that they do not exceed
  * what was sent. */
 void lease_node_ack(struct lease_node *node, struct lease_stream *stream, uint64_t received, uint64_t enforced);
@@ -118,9 +118,9 @@ int64_t lease_node_next_due_us(const struct lease_node *node);
 
 struct lease_node_status {
     bool holds_lease;
-    enum lease_lack lack; /* The reason, if the node holds no lease. */
+    enum lease_loss lack; /* The reason, if the node holds no lease. */
     uint32_t streams, admitted;
-    uint64_t promises, refused_promises;
+    uint64_t renewals, refused_renewals;
 };
 void lease_node_get_status(const struct lease_node *node, int64_t now_us, struct lease_node_status *status);
 

@@ -30,7 +30,7 @@
 struct lease_stream {
     struct lease_entry *entry;
     void *owner;
-    struct promise_gate *gate; /* NULL if only lease_node issues renewals. */
+    struct renewal_gate *gate; /* NULL if only lease_node issues renewals. */
     bool is_open;              /* The gate is open. */
     bool admitted_note, again; /* on_admitted is due. */
     enum lease_end ended;      /* If not 0, on_ended is due. */
@@ -66,7 +66,7 @@ struct follow {
     TAILQ_ENTRY(follow) all;
     uint64_t barrier;
     uint32_t n;
-    bool told; /* on_progress has reported completion. */
+    bool is_reported; /* on_progress has reported completion. */
 };
 
 /* A follow or unfollow of a barrier that has not been sent to the leader yet. */
@@ -82,12 +82,12 @@ struct lease_node {
     struct lease_node_io io;
     void *arg;
     int64_t born_us;
-    struct promise_source *source; /* NULL without lease_node_share. */
+    struct renewal_source *source; /* NULL without lease_node_share. */
 
     uint64_t term, leader;
     int64_t lease_until_us; /* Expiry of this term's node lease, or INT64_MIN. */
     int64_t answered_us;    /* When the leader's last answer arrived. */
-    enum lease_lack lack;   /* The reason, if this node has no lease despite that answer. */
+    enum lease_loss lack;   /* The reason, if this node has no lease despite that answer. */
     uint64_t session;       /* 0 until the leader has assigned one. */
     uint64_t sequence;      /* Sequence number of the last frame sent in the session. */
     bool complete_due;      /* The session starts with the next frame. */
@@ -102,7 +102,7 @@ struct lease_node {
     uint32_t n_bulk_revocations;
     int64_t cut_due_us;    /* When to report the points that are still cut. */
     uint64_t seen_changes; /* Last value of store_point_changes, or UINT64_MAX after the store was replaced. */
-    int64_t check_due_us, look_due_us;
+    int64_t check_due_us, scan_due_us;
 
     struct lease_index entries;
     TAILQ_HEAD(entry_list, lease_entry) all;
@@ -113,7 +113,7 @@ struct lease_node {
     TAILQ_HEAD(, follow) follows;
     STAILQ_HEAD(, follow_news) follow_news;
     uint32_t n_streams, n_in[LEASE_GONE + 1]; /* Number of entries by state. */
-    uint64_t promises, refused_promises;
+    uint64_t renewals, refused_renewals;
 };
 
 /* --- lease_node.c --- */
@@ -131,7 +131,7 @@ void lease_note_admitted(struct lease_node *node, struct lease_stream *stream, b
 /* --- lease_cut.c --- */
 /* Cuts the points in scope of new barriers, and closes the streams of points that the store has fenced or
  * deregistered. */
-void lease_cut_look(struct lease_node *node, int64_t now_us);
+void lease_cut_scan(struct lease_node *node, int64_t now_us);
 /* Recomputes the cut of one entry from all open barriers, for example because the entry is newer than they are. */
 void lease_cut_entry(struct lease_node *node, struct lease_entry *entry, int64_t now_us);
 /* Restarts the report delay of a cut entry that was just admitted. */

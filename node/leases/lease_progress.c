@@ -19,7 +19,7 @@ void lease_progress_follow(struct lease_leader *leader, uint64_t node, uint64_t 
     if (leader->n_followers >= FOLLOWS_MAX * LIMIT_PEERS)
         return;
     struct lease_follower *follower = mem_calloc(1, sizeof *follower);
-    *follower = (struct lease_follower){.node = node, .barrier = barrier, .told = NO_DIGEST};
+    *follower = (struct lease_follower){.node = node, .barrier = barrier, .sent_digest = NO_DIGEST};
     TAILQ_INSERT_TAIL(&leader->followers, follower, all);
     leader->n_followers++;
     leader->progress_due_us = NEVER;
@@ -161,13 +161,13 @@ static bool send_progress(struct lease_leader *leader, struct lease_follower *fo
     buf_init(&out, LEASE_FRAME_MAX);
     list_all(&listing);
     *looked += listing.looked;
-    if (listing.digest != follower->told) {
+    if (listing.digest != follower->sent_digest) {
         struct lease_frame head = {.kind = LEASE_PROGRESS,
                                    .progress = {.barrier = follower->barrier, .waiting = buf_slice(&list)}};
         uint32_t missing = listing.barrier.points - listing.barrier.enforced;
         head.progress.omitted = listing.n == LEASE_PROGRESS_MAX && missing > listing.n ? missing - listing.n : 0;
         lease_frame_begin(&out, &head);
-        follower->told = listing.digest;
+        follower->sent_digest = listing.digest;
         leader->io.send(leader->arg, follower->node, buf_slice(&out));
     }
     buf_free(&list);

@@ -48,7 +48,7 @@ void lease_report_restart(struct lease_node *node, uint64_t session)
     }
     drop_follow_news(node);
     TAILQ_FOREACH (follow, &node->follows, all) {
-        if (!follow->told)
+        if (!follow->is_reported)
             lease_report_follow(node, follow->barrier, true);
     }
 }

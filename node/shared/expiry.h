@@ -6,7 +6,7 @@
 
 #include "net/stream.h"
 
-enum expiry { EXPIRY_OWN, EXPIRY_AUTHORITY, EXPIRY_NODE, EXPIRY_CLIENT };
+enum expiry { EXPIRY_OWN, EXPIRY_CA, EXPIRY_NODE, EXPIRY_CLIENT };
 
 /* Returns whether renewal is due: in the last 30 days, or in the last third of a lifetime shorter than 90 days. */
 bool expiry_is_near(struct validity certificate, int64_t now_s);

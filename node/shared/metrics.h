@@ -139,7 +139,7 @@
     X(METRIC_PEERS_UP, gauge, "lapse_peers_up", "Number of peers to which this node has an outgoing connection")       \
     X(METRIC_CERTIFICATE_LEFT_S, gauge, "lapse_certificate_remaining_seconds",                                         \
       "Time until the first of this node's certificates expires, including the login port's")                          \
-    X(METRIC_AUTHORITY_LEFT_S, gauge, "lapse_ca_certificate_remaining_seconds",                                        \
+    X(METRIC_CA_LEFT_S, gauge, "lapse_ca_certificate_remaining_seconds",                                               \
       "Time until the first trusted CA certificate expires")                                                           \
     X(METRIC_NODES_LEFT_S, gauge, "lapse_node_certificates_remaining_seconds",                                         \
       "Time until the first node certificate expires, among this node and the peers it has seen")                      \
@@ -157,7 +157,7 @@
       "Detected time for which a hypervisor paused this machine and its clock")                                        \
     X(METRIC_DISK_STALLED_MS, gauge_ms, "lapse_disk_stalled_seconds",                                                  \
       "Time for which Raft log writes have been pending without progress; 0 if not stalled")                           \
-    X(METRIC_DISK_HANGS, gauge, "lapse_disk_stalled",                                                                  \
+    X(METRIC_DISK_STALLED, gauge, "lapse_disk_stalled",                                                                \
       "1 while a stalled disk prevents this node from being ready or leading")                                         \
     X(METRIC_LOW_ON_SPACE, gauge, "lapse_disk_low", "1 while this node's free disk space is below its reserve")        \
     X(METRIC_DISKS_FULL, gauge, "lapse_disks_full", "1 while most nodes' disks are full and new grants are refused")   \

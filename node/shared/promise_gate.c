@@ -3,13 +3,13 @@
 #include "base/check.h"
 #include "base/drift.h"
 
-void promise_source_init(struct promise_source *source, int64_t (*clock_us)(void *arg), void *arg)
+void renewal_source_init(struct renewal_source *source, int64_t (*clock_us)(void *arg), void *arg)
 {
-    *source = (struct promise_source){
+    *source = (struct renewal_source){
         .clock_us = clock_us, .arg = arg, .lock = PTHREAD_MUTEX_INITIALIZER, .lease_until_us = INT64_MIN};
 }
 
-void promise_source_set(struct promise_source *source, int64_t lease_until_us, int64_t time_us, int64_t now_us)
+void renewal_source_set(struct renewal_source *source, int64_t lease_until_us, int64_t time_us, int64_t now_us)
 {
     CHECK(pthread_mutex_lock(&source->lock) == 0);
     source->lease_until_us = lease_until_us;
@@ -18,20 +18,20 @@ void promise_source_set(struct promise_source *source, int64_t lease_until_us, i
     CHECK(pthread_mutex_unlock(&source->lock) == 0);
 }
 
-uint64_t promise_source_made(struct promise_source *source)
+uint64_t renewal_source_count(struct renewal_source *source)
 {
     CHECK(pthread_mutex_lock(&source->lock) == 0);
-    uint64_t made = source->made;
+    uint64_t made = source->n_issued;
     CHECK(pthread_mutex_unlock(&source->lock) == 0);
     return made;
 }
 
-void promise_gate_init(struct promise_gate *gate, struct promise_source *source)
+void renewal_gate_init(struct renewal_gate *gate, struct renewal_source *source)
 {
-    *gate = (struct promise_gate){.source = source, .lock = PTHREAD_MUTEX_INITIALIZER, .until_us = INT64_MIN};
+    *gate = (struct renewal_gate){.source = source, .lock = PTHREAD_MUTEX_INITIALIZER, .until_us = INT64_MIN};
 }
 
-void promise_gate_open(struct promise_gate *gate, uint32_t ttl_ms, int64_t runs_us)
+void renewal_gate_open(struct renewal_gate *gate, uint32_t ttl_ms, int64_t runs_us)
 {
     CHECK(pthread_mutex_lock(&gate->lock) == 0);
     gate->ttl_ms = ttl_ms;
@@ -39,7 +39,7 @@ void promise_gate_open(struct promise_gate *gate, uint32_t ttl_ms, int64_t runs_
     CHECK(pthread_mutex_unlock(&gate->lock) == 0);
 }
 
-int64_t promise_gate_close(struct promise_gate *gate)
+int64_t renewal_gate_close(struct renewal_gate *gate)
 {
     CHECK(pthread_mutex_lock(&gate->lock) == 0);
     gate->ttl_ms = 0;
@@ -48,20 +48,20 @@ int64_t promise_gate_close(struct promise_gate *gate)
     return until_us;
 }
 
-struct promise promise_gate_make(struct promise_gate *gate)
+struct renewal renewal_gate_issue(struct renewal_gate *gate)
 {
-    struct promise_source *source = gate->source;
-    struct promise promise = {0};
+    struct renewal_source *source = gate->source;
+    struct renewal renewal = {0};
     CHECK(pthread_mutex_lock(&gate->lock) == 0);
     int64_t now_us = source->clock_us(source->arg);
     CHECK(pthread_mutex_lock(&source->lock) == 0);
     if (gate->ttl_ms > 0 && now_us < source->lease_until_us && source->time_us != 0) {
         int64_t passed_us = now_us > source->time_at_us ? now_us - source->time_at_us : 0;
-        promise = (struct promise){gate->ttl_ms, source->time_us + drift_most_us(passed_us)};
+        renewal = (struct renewal){gate->ttl_ms, source->time_us + drift_most_us(passed_us)};
         gate->until_us = now_us + gate->runs_us;
-        source->made++;
+        source->n_issued++;
     }
     CHECK(pthread_mutex_unlock(&source->lock) == 0);
     CHECK(pthread_mutex_unlock(&gate->lock) == 0);
-    return promise;
+    return renewal;
 }

@@ -159,7 +159,7 @@ static const struct setting settings[] = {
     {NULL, "events", parse_events, MEMBER(types)},
     {NULL, "secret-file", read_secret, MEMBER(secret)},
     {NULL, "authorization-file", read_authorization, MEMBER(authorization)},
-    {NULL, "ca-file", setting_authorities, MEMBER(ca_file)},
+    {NULL, "ca-file", setting_ca_file, MEMBER(ca_file)},
     {NULL, "timeout", setting_duration, MEMBER(timeout_ms), .max = TIMEOUT_MS_MAX},
     {NULL, "issuer", setting_text, MEMBER(issuer), .fallback = ""},
     {NULL, "audience", setting_text, MEMBER(audience), .fallback = ""},

@@ -101,7 +101,7 @@ static void add_words(struct hook_note *note, const char *text)
     hook_note_add(note, HOOK_RUN_OURS, text);
 }
 
-static void name(struct hook_note *note, const char *text)
+static void add_identifier(struct hook_note *note, const char *text)
 {
     hook_note_add(note, HOOK_RUN_NAME, text);
 }
@@ -112,7 +112,7 @@ static void add_actor(struct hook_note *note, const struct hook_event *event)
     if (*actor == '\0')
         add_words(note, "The cluster");
     else
-        name(note, actor);
+        add_identifier(note, actor);
 }
 
 static void begin_line(struct hook_note *note, const char *label)
@@ -146,7 +146,7 @@ static void add_name(struct hook_note *note, const char *label, const char *text
     if (*text == '\0')
         return;
     begin_line(note, label);
-    name(note, text);
+    add_identifier(note, text);
 }
 
 /* Adds a link to the console's page about `id`. Without a console, adds `command` and, unless it is NULL, `other`. */
@@ -162,12 +162,12 @@ static void add_link(struct hook_note *note, const char *console, const char *pa
     }
     begin_line(note, label);
     (void)snprintf(text, sizeof text, "lapse %s %s", command, id);
-    name(note, text);
+    add_identifier(note, text);
     if (other == NULL)
         return;
     add_words(note, " or ");
     (void)snprintf(text, sizeof text, "lapse %s %s", other, id);
-    name(note, text);
+    add_identifier(note, text);
 }
 
 /* --- Grants ------------------------------------------------------------------------------------------------------- */
@@ -177,7 +177,7 @@ static void name_approvers(struct hook_note *note, const char *patterns)
     if (*patterns == '\0')
         add_words(note, "any approver");
     else
-        name(note, patterns);
+        add_identifier(note, patterns);
 }
 
 /* Adds the approvers of the current step. Existing approvals count towards the earlier steps first. */
@@ -210,10 +210,10 @@ static void add_access(struct hook_note *note, const json_t *grant)
     size_t i;
     json_array_foreach (json_object_get(grant, "actions"), i, action) {
         add_words(note, i == 0 ? "" : ", ");
-        name(note, json_string_value(action));
+        add_identifier(note, json_string_value(action));
     }
     add_words(note, " on ");
-    name(note, hook_text(grant, "resource"));
+    add_identifier(note, hook_text(grant, "resource"));
 }
 
 static int64_t length_of(const struct hook_event *event, const json_t *grant)
@@ -268,7 +268,7 @@ static void add_sentence(struct hook_note *note, const struct hook_event *event,
         add_words(note, " ");
         add_words(note, wordings[event->type].whose);
         add_words(note, " ");
-        name(note, subject);
+        add_identifier(note, subject);
     }
     add_words(note, ": ");
     add_access(note, grant);
@@ -328,7 +328,7 @@ static bool write_lock(struct hook_note *note, const struct hook_event *event)
     add_words(note, !locked                                             ? " removed the lock on "
                     : json_is_true(json_object_get(lock, "offboarded")) ? " offboarded "
                                                                         : " locked ");
-    name(note, hook_text(lock, "target"));
+    add_identifier(note, hook_text(lock, "target"));
     if (locked && hook_number(lock, "until_ms") > 0)
         add_duration(note, " for ", hook_number(lock, "until_ms") - event->time_ms);
     add_fact(note, "Why", hook_text(lock, locked ? "reason" : "lifted"));
@@ -342,7 +342,7 @@ static bool write_bulk_revocation(struct hook_note *note, const struct hook_even
     char text[64];
     if (grants == 0 || *hook_text(bulk, "task_id") != '\0') /* The end of the task reports it. */
         return false;
-    name(note, hook_text(bulk, "by"));
+    add_identifier(note, hook_text(bulk, "by"));
     (void)snprintf(text, sizeof text, " revoked %" PRId64 " grant%s at once", grants, grants == 1 ? "" : "s");
     add_words(note, text);
     add_fact(note, "Why", hook_text(bulk, "reason"));
@@ -354,14 +354,14 @@ static bool write_review(struct hook_note *note, const struct hook_event *event,
     const json_t *review = json_object_get(event->value, "review");
     bool closed = event->type == STORE_EVENT_REVIEW_CLOSED;
     if (closed)
-        name(note, hook_text(review, "closed_by"));
+        add_identifier(note, hook_text(review, "closed_by"));
     add_words(note, closed ? " reviewed the break-glass access of "
                     : event->type == STORE_EVENT_REVIEW_OPENED
                         ? "Break-glass access of "
                         : "Overdue: no review yet for the break-glass access of ");
-    name(note, hook_text(review, "subject"));
+    add_identifier(note, hook_text(review, "subject"));
     add_words(note, " to ");
-    name(note, hook_text(review, "resource"));
+    add_identifier(note, hook_text(review, "resource"));
     if (closed) {
         add_words(note, strcmp(hook_text(review, "verdict"), "REVIEW_MISUSED") == 0 ? ": misused" : ": justified");
         add_fact(note, "Comment", hook_text(review, "comment"));
@@ -392,7 +392,7 @@ static bool write_hold(struct hook_note *note, const struct hook_event *event)
         add_actor(note, event);
         add_words(note, strcmp(ended, "CONFIRMED") == 0 ? " confirmed the hold " : " dismissed the hold ");
     }
-    name(note, hook_text(hold, "name"));
+    add_identifier(note, hook_text(hold, "name"));
     add_fact(note, "Why", strcmp(ended, "RESOLVED") == 0 ? "" : hook_text(hold, "reason"));
     if (event->type == STORE_EVENT_HOLD_OPENED)
         add_link(note, "", "", hook_text(hold, "name"), "Affected users", "lifecycle show", NULL);
@@ -408,14 +408,14 @@ static bool write_lapsed_roles(struct hook_note *note, const struct hook_event *
     if (!expired && strcmp(hook_text(term, "ended"), "NOT_CERTIFIED") != 0)
         return false;
     add_words(note, "Roles expired for ");
-    name(note, hook_text(term, "member"));
+    add_identifier(note, hook_text(term, "member"));
     add_words(note, expired ? ": " : " because they were not certified: ");
     json_array_foreach (json_object_get(term, "roles"), i, role) {
         add_words(note, i == 0 ? "" : ", ");
-        name(note, json_string_value(role));
+        add_identifier(note, json_string_value(role));
     }
     begin_line(note, "Owner");
-    name(note, hook_text(term, "owner"));
+    add_identifier(note, hook_text(term, "owner"));
     return true;
 }
 
@@ -427,9 +427,9 @@ static bool write_leaver(struct hook_note *note, const struct hook_event *event)
     if (*hook_text(leaver, "person") == '\0' || strcmp(hook_text(leaver, "state"), "LEAVER_HELD") == 0)
         return false;
     add_words(note, "The SCIM client ");
-    name(note, hook_text(leaver, "scim_client"));
+    add_identifier(note, hook_text(leaver, "scim_client"));
     add_words(note, disabled ? " disabled " : " tried to disable ");
-    name(note, hook_text(leaver, "person"));
+    add_identifier(note, hook_text(leaver, "person"));
     add_words(note,
               disabled
                   ? ""
@@ -444,23 +444,23 @@ static bool write_task(struct hook_note *note, const struct hook_event *event, c
     const json_t *refusal = json_array_get(refusals, json_array_size(refusals) - 1);
     const char *id = hook_text(task, "id"), *by = hook_text(task, "ended_by");
     if (event->type == STORE_EVENT_TASK_STARTED) {
-        name(note, hook_text(task, "agent"));
+        add_identifier(note, hook_text(task, "agent"));
         add_words(note, " started a task on ");
-        name(note, hook_text(task, "scope"));
+        add_identifier(note, hook_text(task, "scope"));
         add_duration(note, " for at most ", hook_number(json_object_get(task, "budget"), "time_ms"));
         add_fact(note, "Purpose", hook_text(task, "description"));
     } else if (event->type == STORE_EVENT_TASK_REFUSED) {
         if (*hook_text(refusal, "grant_id") != '\0')
             return false;
-        name(note, hook_text(refusal, "subject"));
+        add_identifier(note, hook_text(refusal, "subject"));
         add_words(note, " was denied access in its task: ");
-        name(note, hook_text(refusal, "resource"));
+        add_identifier(note, hook_text(refusal, "resource"));
         add_fact(note, "Why", hook_text(refusal, "reason"));
     } else {
         hook_note_add(note, *by == '\0' ? HOOK_RUN_OURS : HOOK_RUN_NAME, *by == '\0' ? "A timeout" : by);
         add_words(note, strcmp(hook_text(task, "state"), "TASK_COMPLETED") == 0 ? " completed the task of "
                                                                                 : " ended the task of ");
-        name(note, hook_text(task, "agent"));
+        add_identifier(note, hook_text(task, "agent"));
         add_fact(note, "Why", hook_text(task, "reason"));
     }
     add_name(note, "Responsible", hook_text(task, "responsible"));

@@ -55,7 +55,7 @@ static lapse_result set_up(struct audit_catalog *catalog, enum sqlite_use use, s
     bool found = false;
     lapse_result result = sqlite_number(file, "PRAGMA user_version", &version, error);
     if (lapse_is_ok(result) && version == 0 && use == SQLITE_FILE_WRITE)
-        result = sqlite_execute_whole(file, schema, error);
+        result = sqlite_execute_transaction(file, schema, error);
     else if (lapse_is_ok(result) && version != VERSION)
         result = lapse_fail(error, version == 0 ? LAPSE_UNAVAILABLE : LAPSE_DATA_LOSS, "%s: version %" PRId64,
                             file->name, version);
@@ -114,13 +114,13 @@ static lapse_result read_segment(struct audit_catalog *catalog, struct sqlite3_s
 
 #define SEGMENT "SELECT first, is_closed, is_verified, hash FROM segments "
 
-lapse_result audit_catalog_next(struct audit_catalog *catalog, uint64_t at_or_behind,
+lapse_result audit_catalog_next(struct audit_catalog *catalog, uint64_t min_revision,
                                 struct audit_catalog_segment *segment, struct lapse_error *error)
 {
     struct sqlite3_stmt *row = sqlite_prepare(&catalog->file, SEGMENT "WHERE first >= ? ORDER BY first LIMIT 1", error);
     if (row == NULL)
         return lapse_failed(error->code);
-    sqlite_bind_number(row, 1, at_or_behind);
+    sqlite_bind_number(row, 1, min_revision);
     return read_segment(catalog, row, segment, error);
 }
 

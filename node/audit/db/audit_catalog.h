@@ -42,7 +42,7 @@ lapse_result audit_catalog_open(const char *path, enum sqlite_use use, uint64_t 
 void audit_catalog_close(struct audit_catalog *catalog);
 
 /* The next three functions find a segment, and return NOT_FOUND if there is none. */
-lapse_result audit_catalog_next(struct audit_catalog *catalog, uint64_t at_or_behind,
+lapse_result audit_catalog_next(struct audit_catalog *catalog, uint64_t min_revision,
                                 struct audit_catalog_segment *segment, struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result audit_catalog_last(struct audit_catalog *catalog, struct audit_catalog_segment *segment,
                                 struct lapse_error *error) LAPSE_MUST_USE;

@@ -34,10 +34,10 @@ uint64_t audit_db_last(const struct audit_db *db, uint64_t revision)
 
 /* --- Damage ------------------------------------------------------------------------------------------------------- */
 
-lapse_result audit_db_blame(struct audit_db *db, uint64_t revision, bool goes_on, lapse_result result)
+lapse_result audit_db_record_damage(struct audit_db *db, uint64_t revision, bool affects_later, lapse_result result)
 {
     if (result.code == LAPSE_DATA_LOSS)
-        db->damage = (struct audit_damage){revision, goes_on};
+        db->damage = (struct audit_damage){revision, affects_later};
     return result;
 }
 
@@ -62,10 +62,10 @@ lapse_result audit_db_expect(struct audit_db *db, uint64_t revision, const struc
     }
     if (!lapse_is_ok(result) && result.code != LAPSE_NOT_FOUND)
         return result;
-    return audit_db_blame(db, revision, false,
-                          lapse_fail(error, LAPSE_DATA_LOSS,
-                                     "audit record %" PRIu64 " does not match the hash chain of the records after it",
-                                     revision));
+    return audit_db_record_damage(
+        db, revision, false,
+        lapse_fail(error, LAPSE_DATA_LOSS,
+                   "audit record %" PRIu64 " does not match the hash chain of the records after it", revision));
 }
 
 static void close_segment(struct audit_db *db, uint32_t at)
@@ -155,7 +155,7 @@ lapse_result audit_db_set_aside(struct audit_db *db, int64_t stamp, struct lapse
         return set_rest_aside(db, first, stamp, error);
     if (!lapse_is_ok(result))
         return result;
-    bool is_alone = !db->damage.goes_on && segment.is_closed && is_followed(db, &segment);
+    bool is_alone = !db->damage.affects_later && segment.is_closed && is_followed(db, &segment);
     close_all(db);
     if (!is_alone)
         return set_rest_aside(db, first, stamp, error);
@@ -228,7 +228,7 @@ lapse_result audit_db_segment(struct audit_db *db, uint64_t revision, struct aud
         return lapse_ok();
     if (lapse_is_ok(result))
         result = open_segment(db, &known, segment, error);
-    return audit_db_blame(db, revision, false, result);
+    return audit_db_record_damage(db, revision, false, result);
 }
 
 lapse_result audit_db_newest(struct audit_db *db, uint64_t *revision, struct lapse_error *error)
@@ -244,7 +244,7 @@ lapse_result audit_db_newest(struct audit_db *db, uint64_t *revision, struct lap
     if (lapse_is_ok(result))
         result = audit_db_segment(db, last.first, &segment, error);
     if (lapse_is_ok(result))
-        result = audit_db_blame(db, last.first, false, audit_segment_newest(segment, &newest, error));
+        result = audit_db_record_damage(db, last.first, false, audit_segment_newest(segment, &newest, error));
     if (lapse_is_ok(result))
         *revision = newest == 0 ? last.first - 1 : newest;
     return result;
@@ -264,7 +264,7 @@ lapse_result audit_db_hash(struct audit_db *db, uint64_t revision, struct chain_
         return result;
     if (segment == NULL)
         return lapse_fail(error, LAPSE_NOT_FOUND, "audit record %" PRIu64 " not found", revision);
-    return audit_db_blame(db, revision, false, audit_segment_hash(segment, revision, head, error));
+    return audit_db_record_damage(db, revision, false, audit_segment_hash(segment, revision, head, error));
 }
 
 /* --- Writing ------------------------------------------------------------------------------------------------------ */
@@ -282,7 +282,7 @@ static lapse_result sync_last_written(struct audit_db *db, struct lapse_error *e
         return lapse_ok();
     lapse_result result = audit_db_segment(db, db->unsynced, &segment, error);
     if (lapse_is_ok(result) && segment != NULL)
-        result = audit_db_blame(db, db->unsynced, true, audit_segment_commit(segment, true, error));
+        result = audit_db_record_damage(db, db->unsynced, true, audit_segment_commit(segment, true, error));
     if (lapse_is_ok(result))
         db->unsynced = 0;
     return result;
@@ -313,14 +313,14 @@ lapse_result audit_db_add(struct audit_db *db, const struct audit_record *record
     lapse_result result = db->writing != NULL ? lapse_ok() : begin_transaction(db, record->revision, error);
     if (!lapse_is_ok(result))
         return result;
-    return audit_db_blame(db, record->revision, true, audit_segment_add(db->writing, record, fields, error));
+    return audit_db_record_damage(db, record->revision, true, audit_segment_add(db->writing, record, fields, error));
 }
 
 lapse_result audit_db_commit(struct audit_db *db, bool durable, struct lapse_error *error)
 {
     lapse_result result = lapse_ok();
     if (db->writing != NULL)
-        result = audit_db_blame(db, db->writing->first, true, audit_segment_commit(db->writing, false, error));
+        result = audit_db_record_damage(db, db->writing->first, true, audit_segment_commit(db->writing, false, error));
     if (!lapse_is_ok(result))
         return result;
     db->writing = NULL;
@@ -343,14 +343,15 @@ static lapse_result find_written(struct audit_db *db, uint64_t first, struct aud
     lapse_result result = audit_db_segment(db, first, segment, error);
     if (lapse_is_ok(result) && *segment == NULL)
         result = lapse_fail(error, LAPSE_DATA_LOSS, "audit segment %" PRIu64 " is missing", first);
-    return audit_db_blame(db, first, false, result);
+    return audit_db_record_damage(db, first, false, result);
 }
 
 lapse_result audit_db_index_segment(struct audit_db *db, uint64_t first, uint32_t *left, struct lapse_error *error)
 {
     struct audit_segment *segment = NULL;
     lapse_result result = find_written(db, first, &segment, error);
-    return lapse_is_ok(result) ? audit_db_blame(db, first, false, audit_segment_index(segment, left, error)) : result;
+    return lapse_is_ok(result) ? audit_db_record_damage(db, first, false, audit_segment_index(segment, left, error))
+                               : result;
 }
 
 lapse_result audit_db_close_segment(struct audit_db *db, uint64_t first, struct lapse_error *error)
@@ -363,7 +364,7 @@ lapse_result audit_db_close_segment(struct audit_db *db, uint64_t first, struct 
     if (lapse_is_ok(result))
         result = audit_segment_fix(segment, error);
     if (!lapse_is_ok(result))
-        return audit_db_blame(db, first, false, result);
+        return audit_db_record_damage(db, first, false, result);
     close_segment(db, 0); /* It is the most recently used segment. */
     if (db->unsynced == first)
         db->unsynced = 0;

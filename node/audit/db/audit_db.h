@@ -23,11 +23,11 @@ enum audit_db_use { AUDIT_DB_WRITE /* creates it if necessary */, AUDIT_DB_READ 
 struct audit_db {
     struct audit_catalog catalog;
     struct sqlite_limit limit;
-    /* Where DATA_LOSS was last found. `revision` is in the damaged segment, or 0 for the catalog. `goes_on` means that
+    /* Where DATA_LOSS was last found. `revision` is in the damaged segment, or 0 for the catalog. `affects_later` means that
      * all later segments are affected too. */
     struct audit_damage {
         uint64_t revision;
-        bool goes_on;
+        bool affects_later;
     } damage;
     /* Private. */
     char dir[AUDIT_DB_DIR_SIZE];
@@ -88,7 +88,7 @@ uint64_t audit_db_bytes(const struct audit_db *db);
 /* --- Damage ------------------------------------------------------------------------------------------------------- */
 
 /* Records the damage at `revision` if `result` is DATA_LOSS. Returns `result`. */
-lapse_result audit_db_blame(struct audit_db *db, uint64_t revision, bool goes_on, lapse_result result);
+lapse_result audit_db_record_damage(struct audit_db *db, uint64_t revision, bool affects_later, lapse_result result);
 /* Returns a revision in the segment in which a reader has just got DATA_LOSS, or 0 if it was in the catalog. */
 uint64_t audit_db_suspect(const struct audit_db *db);
 /* Reports that record `revision` should have this hash, according to the records after it. Returns DATA_LOSS. If the

@@ -41,7 +41,7 @@ static lapse_result set_up(struct audit_segment *segment, enum sqlite_use use, s
     if (version != 0 || use != SQLITE_FILE_WRITE)
         return lapse_fail(error, version == 0 && use == SQLITE_FILE_READ ? LAPSE_UNAVAILABLE : LAPSE_DATA_LOSS,
                           "%s: version %" PRId64, file->name, version);
-    return sqlite_execute_whole(file, schema, error);
+    return sqlite_execute_transaction(file, schema, error);
 }
 
 static lapse_result prepare_all(struct audit_segment *segment, struct lapse_error *error)

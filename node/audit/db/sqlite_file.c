@@ -148,7 +148,7 @@ lapse_result sqlite_execute(struct sqlite_file *file, const char *sql, struct la
     return sqlite3_exec(file->sqlite, sql, NULL, NULL, NULL) == SQLITE_OK ? lapse_ok() : sqlite_failed(file, error);
 }
 
-lapse_result sqlite_execute_whole(struct sqlite_file *file, const char *sql, struct lapse_error *error)
+lapse_result sqlite_execute_transaction(struct sqlite_file *file, const char *sql, struct lapse_error *error)
 {
     lapse_result result = sqlite_execute(file, "BEGIN IMMEDIATE", error);
     if (lapse_is_ok(result))

@@ -47,7 +47,8 @@ void sqlite_file_remove(const char *path);
 /* Runs one or more statements that have no parameters and return no rows. */
 lapse_result sqlite_execute(struct sqlite_file *file, const char *sql, struct lapse_error *error) LAPSE_MUST_USE;
 /* Runs `sql` in one transaction. */
-lapse_result sqlite_execute_whole(struct sqlite_file *file, const char *sql, struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result sqlite_execute_transaction(struct sqlite_file *file, const char *sql,
+                                        struct lapse_error *error) LAPSE_MUST_USE;
 /* Gets the value of a PRAGMA, or the first column of a query's first row. It is -1 if there is no row. */
 lapse_result sqlite_number(struct sqlite_file *file, const char *sql, int64_t *number,
                            struct lapse_error *error) LAPSE_MUST_USE;

@@ -13,7 +13,7 @@
 #include "node/identity/login/provider.h"
 
 /* One worker thread of a provider. */
-struct clerk {
+struct provider_worker {
     struct desk *desk;
     pthread_t thread;
     struct http_client client;
@@ -22,7 +22,7 @@ struct clerk {
 /* One provider's queue and worker threads. There are as many threads as there have been concurrent requests. */
 struct desk {
     char name[LIMIT_POLICY + 1]; /* The issuer's name. */
-    struct clerk clerks[LIMIT_OIDC_THREADS];
+    struct provider_worker clerks[LIMIT_OIDC_THREADS];
     uint32_t n_clerks; /* struct oidc's lock protects this and `clerks`. */
     pthread_mutex_t lock;
     pthread_cond_t wake;
@@ -54,16 +54,16 @@ static struct oidc_ask *wait_for_request(struct desk *desk)
 
 static void *run_worker(void *arg)
 {
-    struct clerk *clerk = arg;
-    struct desk *desk = clerk->desk;
+    struct provider_worker *provider_worker = arg;
+    struct desk *desk = provider_worker->desk;
     struct oidc_ask *ask;
     char name[sizeof "login-" + LIMIT_POLICY];
     (void)snprintf(name, sizeof name, "login-%s", desk->name);
     thread_set_name(name);
-    http_client_open(&clerk->client, desk->provider.options->ca_file, LIMIT_OIDC_ANSWER, true);
+    http_client_open(&provider_worker->client, desk->provider.options->ca_file, LIMIT_OIDC_ANSWER, true);
     while ((ask = wait_for_request(desk)) != NULL) {
         if (ask->is_wanted == NULL || ask->is_wanted(ask)) {
-            provider_answer(&desk->provider, &clerk->client, ask);
+            provider_answer(&desk->provider, &provider_worker->client, ask);
         } else {
             ask->fault = OIDC_SILENT;
             lapse_result result = lapse_fail(&ask->error, LAPSE_CANCELLED, "the client has disconnected");
@@ -78,7 +78,7 @@ static void *run_worker(void *arg)
         CHECK(pthread_cond_signal(&desk->wake) == 0 && pthread_mutex_unlock(&desk->lock) == 0);
         mailbox_answer(ask->reply_to, &ask->mail);
     }
-    http_client_close(&clerk->client);
+    http_client_close(&provider_worker->client);
     return NULL;
 }
 
@@ -86,11 +86,11 @@ static void *run_worker(void *arg)
 
 static void start_worker(const struct oidc *oidc, struct desk *desk)
 {
-    struct clerk *clerk = &desk->clerks[desk->n_clerks];
-    clerk->desk = desk;
+    struct provider_worker *provider_worker = &desk->clerks[desk->n_clerks];
+    provider_worker->desk = desk;
     if (oidc->ending)
-        http_client_break_off(&clerk->client);
-    if (thread_start(&clerk->thread, run_worker, clerk) == 0)
+        http_client_break_off(&provider_worker->client);
+    if (thread_start(&provider_worker->thread, run_worker, provider_worker) == 0)
         desk->n_clerks++;
     else /* The existing threads do its work. */
         CHECK(desk->n_clerks > 0);
@@ -215,7 +215,7 @@ static struct issuer *copy_issuer(const struct issuer *issuer)
     return copy;
 }
 
-bool oidc_ask(struct oidc *oidc, const struct issuer *issuer, struct oidc_ask *ask)
+bool oidc_submit(struct oidc *oidc, const struct issuer *issuer, struct oidc_ask *ask)
 {
     ask->issuer = copy_issuer(issuer);
     ask->asked_ms = clock_boot_ms();

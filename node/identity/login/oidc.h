@@ -1,7 +1,7 @@
 /* Requests from a node to OpenID providers, which establish a caller's identity
  * (docs/design/identity.md#identity-tokens).
  *
- *   edge or core loop --oidc_ask()--> a thread of the provider: HTTPS, verify, map --mail--> that loop: ask->mail.run
+ *   edge or core loop --oidc_submit()--> a thread of the provider: HTTPS, verify, map --mail--> that loop: ask->mail.run
  *
  * Each provider has its own threads, queue and caches, so an unresponsive one delays no logins through the others. Each
  * request completes within the provider's `timeout`, however many are queued. The queue serves owners round-robin, and
@@ -47,7 +47,7 @@ struct oidc_device {
     uint32_t interval_ms, expires_ms;
 };
 
-/* A request and its response. The caller owns it before oidc_ask, and again from `mail.run` on. The request's slices
+/* A request and its response. The caller owns it before oidc_submit, and again from `mail.run` on. The request's slices
  * must stay valid in between. oidc_ask_clear() frees the response. Unused fields must be zero. */
 struct oidc_ask {
     struct mail mail; /* The caller sets `run`, which is called exactly once on the loop of `reply_to`. */
@@ -84,7 +84,7 @@ struct oidc_ask {
     struct arena arena; /* Holds the response's strings. */
     int64_t asked_ms;
     struct fair_entry turn; /* This and the following members belong to oidc_line.c. */
-    TAILQ_ENTRY(oidc_ask) under_way;
+    TAILQ_ENTRY(oidc_ask) in_progress;
     struct oidc_ask *behind;     /* Waiting renewals of the same login. */
     uint8_t shown[SHA256_BYTES]; /* REFRESH: hash of the client's token. */
 };
@@ -103,7 +103,7 @@ void oidc_free(struct oidc *oidc);
 
 /* Queues a request, and copies `issuer`. Never blocks. Any thread. Returns false, without a callback, if the provider's
  * queue or the owner's share of it is full. Report that as RESOURCE_EXHAUSTED. */
-bool oidc_ask(struct oidc *oidc, const struct issuer *issuer, struct oidc_ask *ask) LAPSE_MUST_USE;
+bool oidc_submit(struct oidc *oidc, const struct issuer *issuer, struct oidc_ask *ask) LAPSE_MUST_USE;
 /* Wipes the secrets and frees the response. */
 void oidc_ask_clear(struct oidc_ask *ask);
 

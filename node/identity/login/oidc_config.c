@@ -32,7 +32,7 @@ static lapse_result read_secret(const struct setting *setting, const char *value
 static const struct setting settings[] = {
 #define MEMBER(name) SETTING_MEMBER(struct oidc_options, name)
     {NULL, "client-secret-file", read_secret, MEMBER(client_secret)},
-    {NULL, "ca-file", setting_authorities, MEMBER(ca_file)},
+    {NULL, "ca-file", setting_ca_file, MEMBER(ca_file)},
     {NULL, "keys-file", setting_text, MEMBER(keys_file), .fallback = ""},
     {NULL, "timeout", setting_duration, MEMBER(timeout_ms), .max = TIMEOUT_MS_MAX},
     {.key = NULL},

@@ -81,7 +81,7 @@ void oidc_line_init(struct oidc_line *line)
     *line = (struct oidc_line){.turns = 0};
     fair_queue_init(&line->renewals.queue);
     fair_queue_init(&line->others.queue);
-    TAILQ_INIT(&line->under_way);
+    TAILQ_INIT(&line->in_progress);
 }
 
 void oidc_line_free(struct oidc_line *line)
@@ -110,7 +110,7 @@ bool oidc_line_put(struct oidc_line *line, struct oidc_ask *ask)
 static bool waits_for_same(struct oidc_line *line, struct oidc_ask *ask)
 {
     struct oidc_ask *other;
-    TAILQ_FOREACH (other, &line->under_way, under_way)
+    TAILQ_FOREACH (other, &line->in_progress, in_progress)
         if (ask->op == OIDC_REFRESH && other->op == OIDC_REFRESH &&
             memcmp(other->key, ask->key, sizeof ask->key) == 0) {
             ask->behind = other->behind;
@@ -141,7 +141,7 @@ static struct oidc_ask *take_from(struct oidc_line *line, struct oidc_waiting *w
     return turn == NULL ? NULL : CONTAINER_OF(turn, struct oidc_ask, turn);
 }
 
-static void count_asked(struct oidc_line *line, const struct oidc_ask *ask, int more)
+static void count_request(struct oidc_line *line, const struct oidc_ask *ask, int more)
 {
     struct oidc_waiting *waiting = waiting_of(line, ask);
     waiting->n_asked += (uint32_t)more;
@@ -161,16 +161,16 @@ struct oidc_ask *oidc_line_take(struct oidc_line *line, int64_t now_ms)
         return NULL;
     if (ask->op == OIDC_REFRESH)
         take_newest_token(line, ask, now_ms);
-    TAILQ_INSERT_TAIL(&line->under_way, ask, under_way);
-    count_asked(line, ask, 1);
+    TAILQ_INSERT_TAIL(&line->in_progress, ask, in_progress);
+    count_request(line, ask, 1);
     return ask;
 }
 
 void oidc_line_done(struct oidc_line *line, struct oidc_ask *ask, int64_t now_ms)
 {
     struct oidc_waiting *waiting = waiting_of(line, ask);
-    TAILQ_REMOVE(&line->under_way, ask, under_way);
-    count_asked(line, ask, -1);
+    TAILQ_REMOVE(&line->in_progress, ask, in_progress);
+    count_request(line, ask, -1);
     waiting->by_owner[ask->owner % OIDC_SHARES]--;
     waiting->n--;
     if (ask->op == OIDC_REFRESH && ask->new_refresh_token.len > 0)

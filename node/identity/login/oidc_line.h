@@ -32,7 +32,7 @@ struct oidc_exchanged {
 struct oidc_line {
     struct oidc_waiting renewals, others;
     uint32_t turns;
-    TAILQ_HEAD(, oidc_ask) under_way;
+    TAILQ_HEAD(, oidc_ask) in_progress;
     struct oidc_exchanged *exchanged; /* LIMIT_OIDC_EXCHANGED elements. NULL until the first is stored. */
 };
 

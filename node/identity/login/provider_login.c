@@ -60,7 +60,7 @@ static struct curl_slist *basic_authorization(struct turn *turn)
 }
 
 /* Adds the client's authentication to the form, or returns it as a header, which the caller frees. */
-static struct curl_slist *authenticate(struct turn *turn, struct buf *form)
+static struct curl_slist *add_client_authentication(struct turn *turn, struct buf *form)
 {
     const json_t *methods = json_object_get(turn->metadata, "token_endpoint_auth_methods_supported");
     const char *secret = turn->provider->options->client_secret;
@@ -78,27 +78,29 @@ static lapse_result report_refusal(struct turn *turn, const json_t *answer, long
 {
     static const char *const persons[] = {"invalid_grant",  "access_denied",        "expired_token",
                                           "login_required", "interaction_required", "consent_required"};
-    const char *word = json_string_value(json_object_get(answer, "error"));
+    const char *error_code = json_string_value(json_object_get(answer, "error"));
     const char *more = json_string_value(json_object_get(answer, "error_description"));
-    bool of_client = word != NULL && (strcmp(word, "invalid_client") == 0 || strcmp(word, "unauthorized_client") == 0);
+    bool of_client = error_code != NULL &&
+                     (strcmp(error_code, "invalid_client") == 0 || strcmp(error_code, "unauthorized_client") == 0);
     /* Some providers reject a removed person without an error code, or with a nonstandard one. 401 normally refers to
      * the client's secret (RFC 6749, 5.2), so it counts only with a code that indicates otherwise. */
-    bool is_rejected = word == NULL ? status == 400 || status == 403 : (status == 401 || status == 403) && !of_client;
+    bool is_rejected =
+        error_code == NULL ? status == 400 || status == 403 : (status == 401 || status == 403) && !of_client;
     if (is_rejected && turn->ask->op == OIDC_REFRESH)
         return TURN_FAIL(turn, OIDC_REFUSED, LAPSE_UNAUTHENTICATED,
                          "issuer %.*s refused to renew this login; log in again", ISSUER_NAME(turn));
-    if (word == NULL || !lapse_is_ok(printable_validate(slice_str(word), LIMIT_CLAIM, "error", NULL)))
+    if (error_code == NULL || !lapse_is_ok(printable_validate(slice_str(error_code), LIMIT_CLAIM, "error", NULL)))
         return TURN_FAIL(turn, OIDC_SILENT, LAPSE_UNAVAILABLE, "issuer %.*s returned HTTP %ld; retry later",
                          ISSUER_NAME(turn), status);
     if (more == NULL || !lapse_is_ok(printable_validate(slice_str(more), LIMIT_REASON, "error", NULL)))
-        more = word;
-    if (strcmp(word, "authorization_pending") == 0)
+        more = error_code;
+    if (strcmp(error_code, "authorization_pending") == 0)
         return TURN_FAIL(turn, OIDC_PENDING, LAPSE_UNAVAILABLE, "the device code has not been entered yet");
-    if (strcmp(word, "slow_down") == 0)
+    if (strcmp(error_code, "slow_down") == 0)
         return TURN_FAIL(turn, OIDC_PENDING, LAPSE_RESOURCE_EXHAUSTED,
                          "polling too frequently; increase the interval by 5 s");
     for (size_t i = 0; i < ARRAY_LEN(persons); i++)
-        is_rejected = is_rejected || strcmp(word, persons[i]) == 0;
+        is_rejected = is_rejected || strcmp(error_code, persons[i]) == 0;
     if (is_rejected || (turn->ask->op == OIDC_TRY && !of_client))
         return TURN_FAIL(turn, OIDC_REFUSED, LAPSE_UNAUTHENTICATED,
                          "issuer %.*s rejected this login: %.160s; log in again", ISSUER_NAME(turn), more);
@@ -115,7 +117,7 @@ static lapse_result post_form(struct turn *turn, const char *endpoint, struct bu
     const char *url = provider_endpoint(turn, endpoint);
     if (url == NULL)
         return lapse_failed(turn->ask->error.code);
-    struct curl_slist *headers = authenticate(turn, form);
+    struct curl_slist *headers = add_client_authentication(turn, form);
     lapse_result result = provider_fetch(turn, url, form, headers, &read, &status);
     curl_slist_free_all(headers);
     if (lapse_is_ok(result) && (status != 200 || !json_is_object(read))) {
@@ -153,11 +155,11 @@ static lapse_result add_userinfo(struct turn *turn, const char *access_token, js
     OPENSSL_cleanse(header, strlen(header));
     free(header);
     curl_slist_free_all(headers);
-    const char *who = json_string_value(json_object_get(info, "sub"));
-    if (lapse_is_ok(result) && (status != 200 || who == NULL))
+    const char *userinfo_sub = json_string_value(json_object_get(info, "sub"));
+    if (lapse_is_ok(result) && (status != 200 || userinfo_sub == NULL))
         result = TURN_FAIL(turn, OIDC_SILENT, LAPSE_UNAVAILABLE,
                            "issuer %.*s did not identify the user (userinfo: HTTP %ld)", ISSUER_NAME(turn), status);
-    else if (lapse_is_ok(result) && (sub == NULL || strcmp(who, sub) != 0))
+    else if (lapse_is_ok(result) && (sub == NULL || strcmp(userinfo_sub, sub) != 0))
         result = TURN_FAIL(turn, OIDC_BAD, LAPSE_UNAUTHENTICATED,
                            "issuer %.*s returned userinfo for a different user; log in again", ISSUER_NAME(turn));
     else if (lapse_is_ok(result))

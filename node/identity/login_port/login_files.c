@@ -23,7 +23,7 @@ struct tls_files login_files_signing(const struct config *config)
     return (struct tls_files){.certificate = config->login_signer, .key = config->login_signer_key};
 }
 
-static lapse_result read_authorities(const char *path, struct buf *out, struct lapse_error *error)
+static lapse_result read_ca_certificates(const char *path, struct buf *out, struct lapse_error *error)
 {
     lapse_result result = pem_file_read(path, false, out, error);
     if (!lapse_is_ok(result))
@@ -50,7 +50,7 @@ lapse_result login_files_read(const struct config *config, struct login_files *f
                             "; create one with \"lapse pki login-signer %" PRIu64 "\"",
                             signing.certificate, config->node_id, config->node_id);
     if (lapse_is_ok(result))
-        result = read_authorities(shown.authorities, &files->authorities, error);
+        result = read_ca_certificates(shown.authorities, &files->authorities, error);
     if (lapse_is_ok(result))
         result = https_certificate_read(&shown, &files->shown, error);
     return result;

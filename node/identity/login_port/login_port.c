@@ -31,7 +31,7 @@ static void on_issuer_answered(struct mail *mail)
     MHD_resume_connection(CONTAINER_OF(mail, struct login_visit, ask.mail)->connection);
 }
 
-lapse_result login_ask_core(struct login_visit *visit, struct core_call *call, login_step next)
+lapse_result login_call_core(struct login_visit *visit, struct core_call *call, login_step next)
 {
     struct login_port *port = visit->port;
     core_call_free(visit->call);
@@ -62,7 +62,7 @@ static bool has_client(const struct oidc_ask *ask)
 static uint32_t owner_of(const struct login_visit *visit)
 {
     uint32_t network = visitor_network(http1_visitor(visit->connection));
-    const struct login_doubt *suspect = &visit->port->doubts[network % LOGIN_DOUBTS];
+    const struct login_suspect *suspect = &visit->port->suspects[network % LOGIN_SUSPECTS];
     if (suspect->network == network && clock_boot_ms() < suspect->until_ms)
         return SUSPECT_SHARE;
     if (visit->ask.op == OIDC_BEGIN_DEVICE || visit->ask.op == OIDC_DEVICE)
@@ -76,14 +76,14 @@ static void update_suspicion(const struct login_visit *visit)
 {
     const struct oidc_ask *ask = &visit->ask;
     uint32_t network = visitor_network(http1_visitor(visit->connection));
-    struct login_doubt *suspect = &visit->port->doubts[network % LOGIN_DOUBTS];
+    struct login_suspect *suspect = &visit->port->suspects[network % LOGIN_SUSPECTS];
     if (ask->op != OIDC_REFRESH && (ask->fault == OIDC_REFUSED || ask->fault == OIDC_BAD))
-        *suspect = (struct login_doubt){.network = network, .until_ms = clock_boot_ms() + SUSPECT_MS};
+        *suspect = (struct login_suspect){.network = network, .until_ms = clock_boot_ms() + SUSPECT_MS};
     else if (ask->identity.subject[0] != '\0' && ask->error.code == LAPSE_OK && suspect->network == network)
-        *suspect = (struct login_doubt){.until_ms = 0};
+        *suspect = (struct login_suspect){.until_ms = 0};
 }
 
-lapse_result login_ask_issuer(struct login_visit *visit, login_step next)
+lapse_result login_call_issuer(struct login_visit *visit, login_step next)
 {
     struct login_port *port = visit->port;
     visit->ask.mail.run = on_issuer_answered;
@@ -96,7 +96,7 @@ lapse_result login_ask_issuer(struct login_visit *visit, login_step next)
     visit->next = next;
     MHD_suspend_connection(visit->connection);
     CHECK(pthread_mutex_lock(&port->lock) == 0);
-    bool taken = !port->closed && oidc_ask(port->oidc, visit->issuer, &visit->ask);
+    bool taken = !port->closed && oidc_submit(port->oidc, visit->issuer, &visit->ask);
     CHECK(pthread_mutex_unlock(&port->lock) == 0);
     if (taken)
         return lapse_ok();
@@ -134,7 +134,7 @@ static void try_issuer(void *arg, const struct issuer *issuer, struct core_call 
     trial->call = call;
     trial->ask = (struct oidc_ask){
         .mail.run = on_tried, .reply_to = core_mailbox(port->core), .op = OIDC_TRY, .now_ms = core_time_ms(port->core)};
-    if (!oidc_ask(port->oidc, issuer, &trial->ask))
+    if (!oidc_submit(port->oidc, issuer, &trial->ask))
         end_trial(trial, "too many requests are waiting for this issuer: retry shortly");
 }
 

@@ -13,9 +13,9 @@
 #include "proto/lapse/v1/login.pb.h"
 
 /* Size of the table of suspect networks. On a collision, the latest one is kept. */
-#define LOGIN_DOUBTS 4096u
+#define LOGIN_SUSPECTS 4096u
 
-struct login_doubt {
+struct login_suspect {
     uint32_t network;
     int64_t until_ms; /* Boot time. */
 };
@@ -29,7 +29,7 @@ struct login_port {
     struct own_domains own;          /* The HTTPS thread's copy of the core's list. */
     struct tls_watch shown, signing; /* Used on the core loop. */
     struct https_server https;
-    struct login_doubt doubts[LOGIN_DOUBTS]; /* Indexed by network number. Used on the HTTPS thread. */
+    struct login_suspect suspects[LOGIN_SUSPECTS]; /* Indexed by network number. Used on the HTTPS thread. */
     uint16_t number;
     pthread_mutex_t lock;     /* Protects the next two members. */
     struct login_files files; /* Replaced on the core loop, and used on the HTTPS thread. */
@@ -71,7 +71,7 @@ extern const struct login_method login_methods[];
 extern const size_t n_login_methods;
 
 /* Suspend the visit until the core or the issuer has responded. `next` is then called, even after an error. */
-lapse_result login_ask_core(struct login_visit *visit, struct core_call *call, login_step next) LAPSE_MUST_USE;
-lapse_result login_ask_issuer(struct login_visit *visit, login_step next) LAPSE_MUST_USE;
+lapse_result login_call_core(struct login_visit *visit, struct core_call *call, login_step next) LAPSE_MUST_USE;
+lapse_result login_call_issuer(struct login_visit *visit, login_step next) LAPSE_MUST_USE;
 
 #endif

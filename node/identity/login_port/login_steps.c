@@ -36,7 +36,7 @@ static lapse_result request_issuers(struct login_visit *visit, const char *name,
     call->method = visit->method->path;
     call->scan.page = LIMIT_ISSUERS;
     call->scan.prefix = core_call_keep(call, name, strlen(name));
-    return login_ask_core(visit, call, next);
+    return login_call_core(visit, call, next);
 }
 
 static lapse_result core_answered(struct login_visit *visit)
@@ -156,11 +156,11 @@ static lapse_result commit_command(struct login_visit *visit, struct command *co
 {
     struct core_call *call = core_call_new(CORE_LOG_IN, "", TIMEOUT_MS);
     call->method = visit->method->path;
-    call->word.given = visit->ask.identity.given;
+    call->login_facts.given = visit->ask.identity.given;
     call->groups = core_call_keep(call, (const char *)visit->ask.groups.data, visit->ask.groups.len);
     random_bytes(command->key.bytes, sizeof command->key.bytes);
     CHECK(lapse_is_ok(command_encode(command, &call->command)));
-    return login_ask_core(visit, call, next);
+    return login_call_core(visit, call, next);
 }
 
 /* Commits the login. Its subject is canonicalized with the list of local domains that the command names. */
@@ -211,7 +211,7 @@ static lapse_result request_identity(struct login_visit *visit)
     visit->ask.redirect_uri = slice_str(request->redirect_uri);
     visit->ask.device_code = slice_str(request->device_code);
     visit->ask.token = slice_str(request->token);
-    return login_ask_issuer(visit, on_identified);
+    return login_call_issuer(visit, on_identified);
 }
 
 static lapse_result take_request(struct login_visit *visit, struct slice request)
@@ -293,7 +293,7 @@ static lapse_result request_refresh(struct login_visit *visit)
     visit->ask.refresh_token = slice_str(request->refresh_token);
     visit->ask.sub = login.sub.len > 0 ? login.sub : login.issuer_subject;
     visit->ask.owner = fair_queue_owner(login.subject);
-    return login_ask_issuer(visit, on_confirmed);
+    return login_call_issuer(visit, on_confirmed);
 }
 
 static lapse_result on_login(struct login_visit *visit)
@@ -324,7 +324,7 @@ static lapse_result begin_renew(struct login_visit *visit)
     struct core_call *call = core_call_new(CORE_LOGIN, "", TIMEOUT_MS);
     call->method = visit->method->path;
     call->scan.prefix = core_call_keep(call, request->login, strlen(request->login));
-    return login_ask_core(visit, call, on_login);
+    return login_call_core(visit, call, on_login);
 }
 
 /* --- BeginDevice -------------------------------------------------------------------------------------------------- */
@@ -351,7 +351,7 @@ static lapse_result request_device_code(struct login_visit *visit)
                           "enable \"device\" for the issuer",
                           request->issuer);
     visit->ask.op = OIDC_BEGIN_DEVICE;
-    return lapse_is_ok(result) ? login_ask_issuer(visit, on_device) : result;
+    return lapse_is_ok(result) ? login_call_issuer(visit, on_device) : result;
 }
 
 static lapse_result begin_device(struct login_visit *visit)
@@ -404,7 +404,7 @@ static lapse_result request_endpoint(struct login_visit *visit)
     const lapse_v1_DescribeLoginRequest *request = visit->request;
     lapse_result result = find_issuer(visit, slice_str(request->issuer));
     visit->ask.op = OIDC_DESCRIBE;
-    return lapse_is_ok(result) ? login_ask_issuer(visit, on_described) : result;
+    return lapse_is_ok(result) ? login_call_issuer(visit, on_described) : result;
 }
 
 static lapse_result describe_all(struct login_visit *visit)

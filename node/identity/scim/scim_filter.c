@@ -61,7 +61,7 @@ static bool take_char(struct parser *parser, char sign)
     return *parser->at == sign && (sign == '\0' || parser->at++ != NULL);
 }
 
-static struct slice take_word(struct parser *parser)
+static struct slice parse_word(struct parser *parser)
 {
     const char *word = parser->at + strspn(parser->at, " ");
     parser->at = word + strcspn(word, " ()[]\"");
@@ -71,7 +71,7 @@ static struct slice take_word(struct parser *parser)
 static bool take_keyword(struct parser *parser, const char *keyword)
 {
     const char *before = parser->at;
-    const struct slice word = take_word(parser);
+    const struct slice word = parse_word(parser);
     if (word.len == strlen(keyword) && strncasecmp((const char *)word.data, keyword, word.len) == 0)
         return true;
     parser->at = before;
@@ -82,7 +82,7 @@ static bool take_keyword(struct parser *parser, const char *keyword)
 static bool take_name(struct parser *parser, const struct scim_attribute *among, struct node *node)
 {
     const char *urn = scim_schema_urn(parser->type);
-    struct slice name = take_word(parser);
+    struct slice name = parse_word(parser);
     size_t skip = strlen(urn) + 1;
     if (name.len > skip && strncasecmp((const char *)name.data, urn, skip - 1) == 0 && name.data[skip - 1] == ':')
         name = slice_of(name.data + skip, name.len - skip);
@@ -103,7 +103,7 @@ static json_t *take_value(struct parser *parser)
     if (take_keyword(parser, "null"))
         return json_null();
     if (!take_char(parser, '"')) {
-        const struct slice word = take_word(parser);
+        const struct slice word = parse_word(parser);
         return word.len == 0 ? NULL : json_stringn((const char *)word.data, word.len);
     }
     const char *begin = parser->at - 1;

@@ -64,7 +64,7 @@ bool scim_filter_matches(const struct scim_filter *filter, const json_t *value);
 const char *scim_filter_requires(const struct scim_filter *filter, const char *attribute);
 bool scim_filter_mentions(const struct scim_filter *filter, const char *attribute);
 /* Appends the strings of `value eq "a" or value eq "b"` to an array. Returns false if the filter has another form. */
-bool scim_filter_values(const struct scim_filter *filter, json_t *texts);
+bool scim_filter_values(const struct scim_filter *filter, json_t *values);
 
 /* The target of a PATCH: ATTRIBUTE, ATTRIBUTE.PART, ATTRIBUTE[FILTER] or ATTRIBUTE[FILTER].PART. */
 struct scim_path {
@@ -97,6 +97,6 @@ bool scim_draft_replace(struct scim_draft *draft, const json_t *body, struct sci
 bool scim_draft_patch(struct scim_draft *draft, const json_t *body, struct scim_error *error);
 /* Sets external_name, external_id, inactive and attributes. They point into the draft and into `room`, a buffer of
  * LIMIT_SCIM_ATTRIBUTES bytes. Attributes that do not fit are omitted. */
-void scim_draft_resource(const struct scim_draft *draft, struct scim_resource *resource, char *room);
+void scim_draft_resource(const struct scim_draft *draft, struct scim_resource *resource, char *buffer);
 
 #endif

@@ -35,7 +35,7 @@ void scim_draft_free(struct scim_draft *draft)
     json_decref(draft->members);
 }
 
-void scim_draft_resource(const struct scim_draft *draft, struct scim_resource *resource, char *room)
+void scim_draft_resource(const struct scim_draft *draft, struct scim_resource *resource, char *buffer)
 {
     const char *name = scim_name_attribute(draft->type);
     json_t *others = json_copy(draft->attributes);
@@ -45,10 +45,10 @@ void scim_draft_resource(const struct scim_draft *draft, struct scim_resource *r
     json_object_del(others, name);
     json_object_del(others, "externalId");
     json_object_del(others, "active");
-    size_t len = json_dumpb(others, room, LIMIT_SCIM_ATTRIBUTES, JSON_COMPACT | JSON_SORT_KEYS);
+    size_t len = json_dumpb(others, buffer, LIMIT_SCIM_ATTRIBUTES, JSON_COMPACT | JSON_SORT_KEYS);
     bool fits =
-        json_object_size(others) > 0 && len <= LIMIT_SCIM_ATTRIBUTES && slice_is_text(slice_of(room, len), false);
-    resource->attributes = slice_of(room, fits ? len : 0);
+        json_object_size(others) > 0 && len <= LIMIT_SCIM_ATTRIBUTES && slice_is_text(slice_of(buffer, len), false);
+    resource->attributes = slice_of(buffer, fits ? len : 0);
     json_decref(others);
 }
 

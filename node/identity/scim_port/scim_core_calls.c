@@ -14,7 +14,7 @@
 
 struct question {
     struct scim_visit *visit;
-    scim_look_cb look;
+    scim_read_store_cb look;
     void *arg;
     const struct command *command; /* NULL for a read. */
     sem_t answered;
@@ -29,11 +29,11 @@ static void on_answered(struct core_call *call)
 static void read_as_client(struct core_call *call, const struct store *store)
 {
     const struct question *question = call->owner;
-    const struct object *object = store_object(store, OBJECT_SCIM_CLIENT, slice_str(question->visit->sender));
-    struct scim_client sender;
-    if (object != NULL && lapse_is_ok(scim_client_decode(object->value, true, &sender, NULL)) &&
-        scim_client_has_token(&sender, slice_of(question->visit->token, SHA256_BYTES), call->time_ms))
-        question->look(store, &sender, question->arg);
+    const struct object *object = store_object(store, OBJECT_SCIM_CLIENT, slice_str(question->visit->client_name));
+    struct scim_client client;
+    if (object != NULL && lapse_is_ok(scim_client_decode(object->value, true, &client, NULL)) &&
+        scim_client_has_token(&client, slice_of(question->visit->token, SHA256_BYTES), call->time_ms))
+        question->look(store, &client, question->arg);
     else
         (void)lapse_fail(&call->error, LAPSE_UNAUTHENTICATED, "this token is no longer valid");
 }
@@ -42,7 +42,7 @@ static void read_as_client(struct core_call *call, const struct store *store)
 static bool submit_once(struct question *question, struct lapse_error *error)
 {
     struct scim_port *port = question->visit->port;
-    struct core_call *call = core_call_new(question->command == NULL ? CORE_LOOK : CORE_OWN_WRITE, "", CALL_MS);
+    struct core_call *call = core_call_new(question->command == NULL ? CORE_READ_STORE : CORE_OWN_WRITE, "", CALL_MS);
     call->owner = question;
     call->answered = on_answered;
     call->look = read_as_client;
@@ -84,7 +84,7 @@ static bool submit_with_retries(struct question *question)
     return error.code == LAPSE_OK || scim_fail(&visit->error, 503, NULL, "%s", error.message);
 }
 
-bool scim_look(struct scim_visit *visit, scim_look_cb look, void *arg)
+bool scim_read_store(struct scim_visit *visit, scim_read_store_cb look, void *arg)
 {
     return submit_with_retries(&(struct question){.visit = visit, .look = look, .arg = arg});
 }

@@ -27,8 +27,8 @@ static void copy_clients(void *arg, const struct store *store)
     CHECK(pthread_mutex_lock(&port->lock) == 0);
     for (uint32_t i = 0; i < LIMIT_SCIM_CLIENTS; i++) {
         const struct object *object = store_object_at(store, OBJECT_SCIM_CLIENT, i);
-        buf_clear(&port->senders[i]);
-        CHECK(object == NULL || lapse_is_ok(buf_append(&port->senders[i], object->value.data, object->value.len)));
+        buf_clear(&port->clients[i]);
+        CHECK(object == NULL || lapse_is_ok(buf_append(&port->clients[i], object->value.data, object->value.len)));
     }
     CHECK(pthread_mutex_unlock(&port->lock) == 0);
 }
@@ -52,22 +52,22 @@ static struct slice token_of(const char *header, uint8_t decoded[CREDENTIALS_MAX
 }
 
 /* Only hashes are compared, so the timing reveals nothing about a token. */
-static bool authenticate(struct scim_visit *visit)
+static bool authenticate_client(struct scim_visit *visit)
 {
     struct scim_port *port = visit->port;
-    struct scim_client sender;
+    struct scim_client client;
     uint8_t decoded[CREDENTIALS_MAX + 1];
     const struct slice token = token_of(http1_header(visit->connection, MHD_HTTP_HEADER_AUTHORIZATION), decoded);
     sha256_of(&token, 1, visit->token);
     explicit_bzero(decoded, sizeof decoded);
     CHECK(pthread_mutex_lock(&port->lock) == 0);
     for (uint32_t i = 0; i < LIMIT_SCIM_CLIENTS && token.len > 0; i++)
-        if (port->senders[i].len > 0 &&
-            lapse_is_ok(scim_client_decode(buf_slice(&port->senders[i]), true, &sender, NULL)) &&
-            scim_client_has_token(&sender, slice_of(visit->token, SHA256_BYTES), core_time_ms(port->core)))
-            CHECK(slice_to_cstr(sender.name, visit->sender, sizeof visit->sender));
+        if (port->clients[i].len > 0 &&
+            lapse_is_ok(scim_client_decode(buf_slice(&port->clients[i]), true, &client, NULL)) &&
+            scim_client_has_token(&client, slice_of(visit->token, SHA256_BYTES), core_time_ms(port->core)))
+            CHECK(slice_to_cstr(client.name, visit->client_name, sizeof visit->client_name));
     CHECK(pthread_mutex_unlock(&port->lock) == 0);
-    if (visit->sender[0] != '\0')
+    if (visit->client_name[0] != '\0')
         return true;
     metric_add(METRIC_SCIM_UNAUTHENTICATED, 1);
     /* A node that has just started or is disconnected may not have a valid token yet. It returns 503, because Entra
@@ -184,9 +184,10 @@ static enum MHD_Result send_response(struct scim_visit *visit)
     };
     /* Log failed changes, because one may leave a leaver with access. A 409 is normal, because SCIM clients search that
      * way. */
-    if (visit->sender[0] != '\0' && visit->status >= 400 && visit->status != 409 && strcmp(visit->method, "GET") != 0) {
+    if (visit->client_name[0] != '\0' && visit->status >= 400 && visit->status != 409 &&
+        strcmp(visit->method, "GET") != 0) {
         metric_add(METRIC_SCIM_FAILED, 1);
-        log_warn("a change from a SCIM client failed", LOG_STR("sender", visit->sender),
+        log_warn("a change from a SCIM client failed", LOG_STR("sender", visit->client_name),
                  LOG_U64("status", visit->status), LOG_STR("error", visit->error.detail));
     }
     enum MHD_Result done = http1_answer(visit->connection, visit->status, "application/scim+json", headers,
@@ -269,7 +270,7 @@ static enum MHD_Result accept_request(struct scim_port *port, struct MHD_Connect
                                       const char *method, void **state)
 {
     struct scim_visit first = {.port = port, .connection = connection, .method = method};
-    if (!authenticate(&first))
+    if (!authenticate_client(&first))
         return send_error(&first);
     metric_add(METRIC_SCIM_REQUESTS, 1);
     if (!route_request(&first, path) || !admit_request(&first))
@@ -387,9 +388,9 @@ lapse_result scim_port_start(uv_loop_t *loop, const struct config *config, struc
     CHECK(pthread_mutex_init(&port->lock, NULL) == 0 && pthread_cond_init(&port->idle, NULL) == 0);
     CHECK(pthread_mutex_init(&port->large, NULL) == 0);
     for (uint32_t i = 0; i < LIMIT_SCIM_CLIENTS; i++)
-        buf_init(&port->senders[i], LIMIT_OBJECT_BYTES);
+        buf_init(&port->clients[i], LIMIT_OBJECT_BYTES);
     https_init(&port->https);
-    core_on_senders(core, copy_clients, port);
+    core_on_scim_clients(core, copy_clients, port);
     tls_watch_start(&port->watch, loop, &files, on_files_changed, port);
     lapse_result result = renew_certificate(port, error);
     if (lapse_is_ok(result))
@@ -416,7 +417,7 @@ void scim_port_close(struct scim_port *port)
     port->closed = true;
     CHECK(pthread_mutex_unlock(&port->lock) == 0);
     tls_watch_stop(&port->watch);
-    core_on_senders(port->core, NULL, NULL);
+    core_on_scim_clients(port->core, NULL, NULL);
 }
 
 void scim_port_free(struct scim_port *port)
@@ -429,7 +430,7 @@ void scim_port_free(struct scim_port *port)
     CHECK(pthread_mutex_unlock(&port->lock) == 0);
     https_stop(&port->https);
     for (uint32_t i = 0; i < LIMIT_SCIM_CLIENTS; i++)
-        buf_free(&port->senders[i]);
+        buf_free(&port->clients[i]);
     CHECK(pthread_cond_destroy(&port->idle) == 0 && pthread_mutex_destroy(&port->lock) == 0);
     CHECK(pthread_mutex_destroy(&port->large) == 0);
     free(port);

@@ -30,7 +30,7 @@ struct scim_port {
     pthread_cond_t idle;            /* Signalled when `threads` reaches 0. */
     uint32_t threads;
     bool closed;
-    struct buf senders[LIMIT_SCIM_CLIENTS]; /* Encoded copies of the store's SCIM clients. Unused ones are empty. */
+    struct buf clients[LIMIT_SCIM_CLIENTS]; /* Encoded copies of the store's SCIM clients. Unused ones are empty. */
 };
 
 /* One request of a SCIM client. The HTTPS thread owns it, except while its own thread runs. */
@@ -38,7 +38,7 @@ struct scim_visit {
     struct scim_port *port;
     struct MHD_Connection *connection;
     LIST_ENTRY(scim_visit) entry;
-    char sender[LIMIT_SCIM_CLIENT_NAME + 1];
+    char client_name[LIMIT_SCIM_CLIENT_NAME + 1];
     uint8_t token[SHA256_BYTES];
     size_t body_max; /* Bytes charged to its token's quota. */
     bool oversize, begun;
@@ -64,8 +64,8 @@ struct scim_visit {
 /* scim_core_calls.c */
 /* Runs `look` on the core loop, after a quorum has confirmed that the store is current, and only if the SCIM client's
  * token is still valid there. */
-typedef void (*scim_look_cb)(const struct store *store, const struct scim_client *sender, void *arg);
-bool scim_look(struct scim_visit *visit, scim_look_cb look, void *arg);
+typedef void (*scim_read_store_cb)(const struct store *store, const struct scim_client *client, void *arg);
+bool scim_read_store(struct scim_visit *visit, scim_read_store_cb look, void *arg);
 /* scim_commit returns when the command is committed. It fails with this status if the command was based on an outdated
  * resource. */
 #define SCIM_CHANGED_MEANWHILE 412

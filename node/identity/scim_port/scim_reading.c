@@ -31,7 +31,7 @@ struct walk {
     struct buf *out; /* For members, their ids. For resources, including those found by a key, each one as field 1. */
 };
 
-static void continue_walk(const struct store *store, const struct scim_client *sender, void *arg)
+static void continue_walk(const struct store *store, const struct scim_client *client, void *arg)
 {
     struct walk *walk = arg;
     struct wire_writer writer = wire_writer(walk->out);
@@ -51,7 +51,7 @@ static void continue_walk(const struct store *store, const struct scim_client *s
             return;
         CHECK(slice_to_cstr(object->name, walk->last, sizeof walk->last));
         walk->last_len = object->name.len;
-        const struct scim_place place = {sender->name, walk->type, scim_id_of(object->name)};
+        const struct scim_place place = {client->name, walk->type, scim_id_of(object->name)};
         if (walk->kind == OBJECT_SCIM_KEY)
             object = store_object(store, OBJECT_SCIM_RESOURCE, scim_resource_name(&place, name_buffer));
         if (walk->kind == OBJECT_SCIM_MEMBER)
@@ -74,8 +74,9 @@ bool scim_fetch(struct scim_visit *visit, struct slice id, struct buf *bytes, st
     struct walk walk = {OBJECT_SCIM_RESOURCE, visit->type, .max = 1, .out = bytes};
     buf_init(bytes, LIMIT_OBJECT_BYTES);
     if (scim_id_is_valid(id)) {
-        walk.start = scim_resource_name(&(struct scim_place){slice_str(visit->sender), visit->type, id}, name_buffer);
-        if (!scim_look(visit, continue_walk, &walk))
+        walk.start =
+            scim_resource_name(&(struct scim_place){slice_str(visit->client_name), visit->type, id}, name_buffer);
+        if (!scim_read_store(visit, continue_walk, &walk))
             return false;
     }
     return take_resource(&(struct slice){bytes->data, bytes->len}, resource) ||
@@ -86,9 +87,10 @@ bool scim_fetch_members(struct scim_visit *visit, struct slice group, struct buf
 {
     char name_buffer[SCIM_NAME_SIZE];
     struct walk walk = {OBJECT_SCIM_MEMBER, .max = MEMBERS_PER_READ, .more = true, .out = ids,
-                        .start = scim_member_name(slice_str(visit->sender), group, (struct slice){0}, name_buffer)};
+                        .start =
+                            scim_member_name(slice_str(visit->client_name), group, (struct slice){0}, name_buffer)};
     while (walk.more)
-        if (!scim_look(visit, continue_walk, &walk))
+        if (!scim_read_store(visit, continue_walk, &walk))
             return false;
     return true;
 }
@@ -208,7 +210,7 @@ static bool parse_number(struct scim_visit *visit, const char *text, int64_t lea
 static void narrow_walk(const struct scim_visit *visit, const struct scim_filter *filter, struct walk *walk,
                         char name_buffer[SCIM_NAME_SIZE])
 {
-    struct scim_place place = {slice_str(visit->sender), visit->type};
+    struct scim_place place = {slice_str(visit->client_name), visit->type};
     const struct slice id = slice_str(scim_filter_requires(filter, "id"));
     const struct slice name = slice_str(scim_filter_requires(filter, scim_name_attribute(visit->type)));
     const struct slice key = name.len > 0 ? name : slice_str(scim_filter_requires(filter, "externalId"));
@@ -246,9 +248,10 @@ json_t *scim_list(struct scim_visit *visit)
         !parse_number(visit, visit->count, 0, LIMIT_SCIM_PAGE, &listing.count) ||
         (visit->filter != NULL && !(listing.filter = scim_filter_parse(visit->type, visit->filter, &visit->error))))
         return NULL;
-    struct walk walk = {OBJECT_SCIM_RESOURCE, visit->type,
-                        scim_resource_name(&(struct scim_place){slice_str(visit->sender), visit->type}, name_buffer),
-                        .max = RESOURCES_PER_READ, .out = &page};
+    struct walk walk = {
+        OBJECT_SCIM_RESOURCE, visit->type,
+        scim_resource_name(&(struct scim_place){slice_str(visit->client_name), visit->type}, name_buffer),
+        .max = RESOURCES_PER_READ, .out = &page};
     listing.first = start_index - 1;
     if (listing.filter != NULL) {
         narrow_walk(visit, listing.filter, &walk, name_buffer);
@@ -261,7 +264,7 @@ json_t *scim_list(struct scim_visit *visit)
     bool good;
     do {
         buf_clear(&page);
-        good = scim_look(visit, continue_walk, &walk);
+        good = scim_read_store(visit, continue_walk, &walk);
         for (struct slice rest = buf_slice(&page); good && take_resource(&rest, &resource);)
             good = consider_resource(visit, &listing, &resource);
     } while (good && walk.more && listing.filter != NULL);
@@ -303,15 +306,15 @@ static const char *access_by(const struct barrier *barrier)
                                                    : "ended";
 }
 
-static void read_receipts(const struct store *store, const struct scim_client *sender, void *arg)
+static void read_receipts(const struct store *store, const struct scim_client *client, void *arg)
 {
     static const char *const states[] = {"", "held", "last operator", "disabled", "retired", "returning"};
     struct receipts *receipts = arg;
     char name[ACCOUNT_NAME_SIZE];
-    const struct object *object = store_object(store, OBJECT_LEAVER, account_name(sender->issuer, receipts->id, name));
+    const struct object *object = store_object(store, OBJECT_LEAVER, account_name(client->issuer, receipts->id, name));
     struct leaver leaver = {0};
     struct barrier barrier = {0};
-    if (object == NULL || !leaver_read(object->value, &leaver) || !slice_equal(leaver.scim_client, sender->name))
+    if (object == NULL || !leaver_read(object->value, &leaver) || !slice_equal(leaver.scim_client, client->name))
         return;
     json_t *list = json_array();
     bool is_kept = leaver.barrier != 0 && store_barrier_get(store, leaver.barrier, &barrier) &&
@@ -332,7 +335,7 @@ json_t *scim_receipts(struct scim_visit *visit)
     struct receipts receipts = {slice_str(visit->external_id)};
     if (receipts.id.len == 0 || receipts.id.len > LIMIT_PRINCIPAL)
         scim_fail(&visit->error, 400, "invalidValue", "externalId is missing or too long: use Receipts?externalId=ID");
-    else if (scim_look(visit, read_receipts, &receipts) && receipts.json == NULL)
+    else if (scim_read_store(visit, read_receipts, &receipts) && receipts.json == NULL)
         scim_fail(&visit->error, 404, NULL, "this SCIM client has not disabled an account with this externalId");
     return receipts.json;
 }

@@ -164,9 +164,9 @@ static bool change_resource(struct scim_visit *visit, const json_t *body, const 
 
 /* --- Methods ------------------------------------------------------------------------------------------------------ */
 
-static void read_nothing(const struct store *store, const struct scim_client *sender, void *arg)
+static void read_nothing(const struct store *store, const struct scim_client *client, void *arg)
 {
-    (void)store, (void)sender, (void)arg;
+    (void)store, (void)client, (void)arg;
 }
 
 static json_t *create_resource(struct scim_visit *visit, const json_t *body)
@@ -175,9 +175,9 @@ static json_t *create_resource(struct scim_visit *visit, const json_t *body)
     char id[SCIM_ID_LEN + 1], buffer[SCIM_NAME_SIZE];
     random_bytes(drawn, sizeof drawn);
     slice_to_hex(slice_of(drawn, sizeof drawn), id);
-    const struct scim_place place = {slice_str(visit->sender), visit->type, slice_str(id)};
+    const struct scim_place place = {slice_str(visit->client_name), visit->type, slice_str(id)};
     /* The read checks the token. */
-    if (!scim_look(visit, read_nothing, NULL) ||
+    if (!scim_read_store(visit, read_nothing, NULL) ||
         !change_resource(visit, body, &(struct scim_resource){.name = scim_resource_name(&place, buffer)}))
         return NULL;
     visit->status = 201;

@@ -83,7 +83,7 @@ static void ask(struct oidc *oidc, struct mailbox *mailbox, struct question *que
     memset(question->ask.key, (int)json_integer_value(json_object_get(text, "key")), sizeof question->ask.key);
     while (!slice_equal(member(text, "op"), slice_str(ops[question->ask.op])))
         question->ask.op++;
-    CHECK(oidc_ask(oidc, issuer, &question->ask));
+    CHECK(oidc_submit(oidc, issuer, &question->ask));
     issuer_free(issuer);
 }
 

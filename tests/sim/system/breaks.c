@@ -93,12 +93,12 @@ WRAP(struct lease_leader *, lease_leader_new,
     return __real_lease_leader_new(store, now_us, broken, is_broken(BREAK_FAR) ? &broken_io : io, arg);
 }
 
-WRAP(struct promise, promise_gate_make, (struct promise_gate * gate))
+WRAP(struct renewal, renewal_gate_issue, (struct renewal_gate * gate))
 {
     if (!is_broken(BREAK_GATE))
-        return __real_promise_gate_make(gate);
-    struct promise_gate copy = *gate;
-    return __real_promise_gate_make(&copy);
+        return __real_renewal_gate_issue(gate);
+    struct renewal_gate copy = *gate;
+    return __real_renewal_gate_issue(&copy);
 }
 
 /* --- The store --- */

@@ -261,7 +261,7 @@ struct core_point *core_point_open(struct core *core, struct mailbox *reply_to, 
     return (struct core_point *)&f;
 }
 
-bool core_point_tell(struct core_point *point, const struct core_point_tell *tell)
+bool core_point_notify(struct core_point *point, const struct core_point_tell *tell)
 {
     expect_eq((void *)point, (void *)&f);
     CHECK(f.n_told < TOLD_MAX);
@@ -269,10 +269,10 @@ bool core_point_tell(struct core_point *point, const struct core_point_tell *tel
     return !f.is_busy;
 }
 
-struct promise core_point_promise(struct core_point *point)
+struct renewal core_point_promise(struct core_point *point)
 {
     expect_eq((void *)point, (void *)&f);
-    return f.promise;
+    return f.renewal;
 }
 
 void core_points_wake(struct core *core)

@@ -69,7 +69,7 @@ struct fixture {
     struct core_point_tell told[TOLD_MAX];
     uint32_t n_told;
     uint32_t n_woken, n_told_when_woken;
-    struct promise promise; /* Lease renewal that the stream's gate returns. */
+    struct renewal renewal; /* Lease renewal that the stream's gate returns. */
 };
 extern struct fixture f;
 

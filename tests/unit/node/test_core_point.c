@@ -81,9 +81,9 @@ struct lease_stream *lease_node_open(struct lease_node *node, struct random_id i
     return (struct lease_stream *)&a_stream;
 }
 
-static struct promise_gate *gate;
+static struct renewal_gate *gate;
 
-void lease_node_delegate(struct lease_stream *stream, struct promise_gate *its)
+void lease_node_delegate(struct lease_stream *stream, struct renewal_gate *its)
 {
     (void)stream;
     gate = its;
@@ -139,11 +139,11 @@ static void on_admitted(void *owner, uint64_t revision, bool again)
     hear(owner, again ? "again" : "admitted", revision);
 }
 
-static void on_pong(void *owner, uint64_t sequence, struct promise promise)
+static void on_pong(void *owner, uint64_t sequence, struct renewal renewal)
 {
     hear(owner, "pong", sequence);
-    hear(owner, "ttl", promise.ttl_ms);
-    expect_eq(promise.time_us, 42000);
+    hear(owner, "ttl", renewal.ttl_ms);
+    expect_eq(renewal.time_us, 42000);
 }
 
 static void on_ended(void *owner, enum lease_end why)
@@ -161,7 +161,7 @@ static int64_t read_clock(void *arg)
 
 static void begin(void)
 {
-    promise_source_init(&core.points.promises, read_clock, NULL);
+    renewal_source_init(&core.points.renewals, read_clock, NULL);
     CHECK(uv_loop_init(&loop) == 0);
     mailbox_init(&core.mailbox, &loop, CORE_MAILBOX_MAX, METRIC_EDGE_MAIL);
     mailbox_init(&edge, &loop, 1, METRIC_EDGE_MAIL);
@@ -216,7 +216,7 @@ static void closed(struct core_point *point)
 
 static bool ping(struct core_point *point, uint64_t sequence)
 {
-    return core_point_tell(point, &(struct core_point_tell){.word = POINT_PING, .sequence = sequence});
+    return core_point_notify(point, &(struct core_point_tell){.type = POINT_PING, .sequence = sequence});
 }
 
 /* --- tests -------------------------------------------------------------------------------------------------------- */
@@ -274,8 +274,8 @@ Test(core_point, nothing_is_promised_before_the_admissions_revision_is_applied)
 Test(core_point, what_a_point_says_arrives_in_order)
 {
     struct core_point *point = opened();
-    expect(core_point_tell(point, &(struct core_point_tell){.word = POINT_ACK, .received = 5, .enforced = 4}));
-    expect(core_point_tell(point, &(struct core_point_tell){.word = POINT_DEREGISTER}));
+    expect(core_point_notify(point, &(struct core_point_tell){.type = POINT_ACK, .received = 5, .enforced = 4}));
+    expect(core_point_notify(point, &(struct core_point_tell){.type = POINT_DEREGISTER}));
     core_point_close(point);
     deliver();
     said_is("received 5; enforced 4; goodbye 0; close 0; ");
@@ -284,11 +284,11 @@ Test(core_point, what_a_point_says_arrives_in_order)
 Test(core_point, the_edge_promises_only_while_nothing_is_on_its_way_to_the_core)
 {
     struct core_point *point = opened();
-    promise_source_set(&core.points.promises, now_us + 500000, 42000, now_us);
+    renewal_source_set(&core.points.renewals, now_us + 500000, 42000, now_us);
     expect_eq(core_point_promise(point).ttl_ms, 0, "the gate is closed");
-    promise_gate_open(gate, 3000, 3100000);
+    renewal_gate_open(gate, 3000, 3100000);
     expect_eq(core_point_promise(point).ttl_ms, 3000);
-    expect(core_point_tell(point, &(struct core_point_tell){.word = POINT_ACK, .received = 5, .enforced = 4}));
+    expect(core_point_notify(point, &(struct core_point_tell){.type = POINT_ACK, .received = 5, .enforced = 4}));
     expect_eq(core_point_promise(point).ttl_ms, 0);
     deliver();
     expect_eq(core_point_promise(point).ttl_ms, 3000);
@@ -319,7 +319,7 @@ Test(core_point, an_ended_stream_is_told_once_and_its_words_are_dropped)
     core_point_on_ended(point, LEASE_END_FENCED);
     expect_null(core.points.waiting);
     expect(ping(point, 1));
-    expect(core_point_tell(point, &(struct core_point_tell){.word = POINT_ACK, .received = 5, .enforced = 4}));
+    expect(core_point_notify(point, &(struct core_point_tell){.type = POINT_ACK, .received = 5, .enforced = 4}));
     applied = 99;
     core_points_applied(&core);
     deliver();

@@ -170,7 +170,7 @@ Test(point_reports, a_pong_tells_how_long_all_points_of_the_node_take_to_return)
 {
     be_served();
     metric_add(METRIC_POINT_STREAMS, 6699);
-    f.point->on_pong(f.owner, 1, (struct promise){3000, 1});
+    f.point->on_pong(f.owner, 1, (struct renewal){3000, 1});
     fixture_run();
     metric_add(METRIC_POINT_STREAMS, -6699);
     expect_eq(last_seen(KIND(pong))->reconnect_window_ms, 16750);
@@ -249,7 +249,7 @@ Test(point_reports, G8_bounded_results_that_nobody_reads_stop_the_line)
     grpc_request_pause(f.request, false);
     first_subscription()->writable = true;
     /* As when the connection becomes writable. */
-    point_writes_go_on(CONTAINER_OF(first_subscription(), struct point_stream, subscription));
+    point_writes_resume(CONTAINER_OF(first_subscription(), struct point_stream, subscription));
     fixture_run();
     expect_eq(f.n_written, 1 + 100, "until they are read");
 }

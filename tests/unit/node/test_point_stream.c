@@ -160,7 +160,7 @@ Test(point_stream, a_malformed_registration_is_refused_before_the_core_hears_of_
         memset(terms->instance.bytes, bad->zero ? 0 : 1, 16);
         subscribe(&first);
         expect(f.ended, "%s", bad->what);
-        assert_ended(bad->code, bad->word);
+        assert_ended(bad->code, bad->type);
     }
     expect_eq(f.n_guard + f.n_written, 0);
 }
@@ -547,7 +547,7 @@ Test(point_stream, a_mark_comes_every_second_when_nothing_is_sent_whatever_the_p
     uint64_t revision = append_event(STORE_EVENT_REQUESTED, GRANT_PENDING, "db/prod/a");
     for (int i = 0; i < 4; i++) {
         f.now_ms += 300;
-        f.point->on_pong(f.owner, (uint64_t)i, (struct promise){3000, 5});
+        f.point->on_pong(f.owner, (uint64_t)i, (struct renewal){3000, 5});
         fixture_tick();
         fixture_run();
     }
@@ -584,9 +584,9 @@ Test(point_stream, P3_a_ping_is_answered_as_the_leases_say)
     be_served();
     send_ping(41);
     expect_eq(f.n_told, 1);
-    expect_eq(f.told[0].word, POINT_PING);
+    expect_eq(f.told[0].type, POINT_PING);
     expect_eq(f.told[0].sequence, 41);
-    f.point->on_pong(f.owner, 41, (struct promise){2900, 123456789});
+    f.point->on_pong(f.owner, 41, (struct renewal){2900, 123456789});
     fixture_run();
     expect_eq(last_seen(KIND(pong))->revision, 41);
     expect_eq(last_seen(KIND(pong))->number, 2900);
@@ -601,7 +601,7 @@ static void ping_confirming(uint64_t sequence, uint64_t confirmed)
 Test(point_stream, a_point_at_rest_costs_the_core_nothing_and_gets_its_marks_in_pongs)
 {
     be_served();
-    f.promise = (struct promise){3000, 5};
+    f.renewal = (struct renewal){3000, 5};
     for (uint64_t i = 1, confirmed = newest(); i <= 5; i++) {
         ping_confirming(i, confirmed);
         expect_eq(last_seen(KIND(pong))->number, 3000);
@@ -615,9 +615,9 @@ Test(point_stream, a_point_at_rest_costs_the_core_nothing_and_gets_its_marks_in_
     }
     expect(f.n_told == 0 && f.n_woken == 0 && count_seen(KIND(progress)) == 0);
     /* A revocation may be waiting for this confirmation. */
-    f.promise.ttl_ms = 0;
+    f.renewal.ttl_ms = 0;
     ping_confirming(6, newest() - 1);
-    expect(f.n_told == 2 && f.told[0].word == POINT_ACK && f.told[1].word == POINT_PING);
+    expect(f.n_told == 2 && f.told[0].type == POINT_ACK && f.told[1].type == POINT_PING);
     expect_eq(f.told[0].enforced, newest() - 1);
     expect(f.n_woken == 1 && f.n_told_when_woken == 2);
 }
@@ -625,7 +625,7 @@ Test(point_stream, a_point_at_rest_costs_the_core_nothing_and_gets_its_marks_in_
 Test(point_stream, G5_a_ping_confirms_nothing_that_was_not_sent)
 {
     be_served();
-    f.promise = (struct promise){3000, 5};
+    f.renewal = (struct renewal){3000, 5};
     ping_confirming(1, newest() + 1);
     assert_ended(LAPSE_INVALID_ARGUMENT, "was not sent");
     expect_eq(count_seen(KIND(pong)), 0);
@@ -692,7 +692,7 @@ Test(point_stream, G8_bounded_pongs_do_not_pile_up_for_a_point_that_does_not_rea
     be_served();
     stop_reading();
     for (uint64_t sequence = 1; sequence <= 1000; sequence++)
-        f.point->on_pong(f.owner, sequence, (struct promise){3000, 1});
+        f.point->on_pong(f.owner, sequence, (struct renewal){3000, 1});
     grpc_request_pause(f.request, false);
     fixture_run();
     expect_eq(count_seen(KIND(pong)), 1);
@@ -737,7 +737,7 @@ Test(point_stream, watermarks_go_to_the_leases_once_and_never_back)
 {
     be_served();
     send_ack(100, 90);
-    expect_eq(f.told[0].word, POINT_ACK);
+    expect_eq(f.told[0].type, POINT_ACK);
     expect_eq(f.told[0].received, 100);
     expect_eq(f.told[0].enforced, 90);
     send_ack(100, 90);
@@ -909,7 +909,7 @@ Test(point_stream, a_goodbye_ends_the_stream_when_the_end_of_the_instance_is_com
     be_served();
     f.n_seen = 0;
     send_goodbye();
-    expect_eq(f.told[0].word, POINT_DEREGISTER);
+    expect_eq(f.told[0].type, POINT_DEREGISTER);
     send_ping(1);
     expect_eq(f.n_told, 1, "it permits nothing any more and gets no promise");
     (void)append(&(struct store_event){.type = STORE_EVENT_POINT_ENDED, .point = &other});
@@ -946,7 +946,7 @@ Test(point_stream, a_goodbye_before_the_registration_is_committed_is_told_behind
     expect_eq(f.n_told, 0);
     answer(f.asked[0], &f.write);
     fixture_run();
-    expect_eq(f.told[0].word, POINT_DEREGISTER);
+    expect_eq(f.told[0].type, POINT_DEREGISTER);
 }
 
 Test(point_stream, a_point_that_stops_talking_without_goodbye_is_let_go)

@@ -230,7 +230,7 @@ Test(lease, a_pause_of_the_others_does_not_make_them_far)
     finish(world);
 }
 
-static enum lease_lack lack(struct world *world, int64_t ms)
+static enum lease_loss lack(struct world *world, int64_t ms)
 {
     struct lease_node_status status;
     world_run(world, ms);
@@ -243,11 +243,11 @@ Test(lease, a_node_that_may_promise_nothing_knows_why)
 {
     struct world *world = apart(LEASE_BROKEN_NOTHING, 650 * MS);
     world->refuse = true;
-    expect_eq(lack(world, 1000), LEASE_LACK_EVIDENCE);
+    expect_eq(lack(world, 1000), LEASE_LOSS_EVIDENCE);
     world_commit(world, &(struct command){.type = COMMAND_MARK_TIME_UNVERIFIED});
-    expect_eq(lack(world, 1000), LEASE_LACK_TIME);
+    expect_eq(lack(world, 1000), LEASE_LOSS_TIME);
     world->nodes[1].cut_off = true;
-    expect_eq(lack(world, 3000), LEASE_LACK_ANSWER);
+    expect_eq(lack(world, 3000), LEASE_LOSS_NO_RESPONSE);
     finish(world);
 }
 
@@ -257,10 +257,10 @@ Test(lease, a_node_that_is_behind_or_too_far_from_the_leader_knows_that)
     world_point(world, 1)->deaf = true;
     world->nodes[1].stuck = true;
     (void)world_revoke(world);
-    expect_eq(lack(world, 1500), LEASE_LACK_BEHIND);
+    expect_eq(lack(world, 1500), LEASE_LOSS_LAGGING);
     world->nodes[1].stuck = false;
     world->delay_us_min = 600 * MS;
-    expect_eq(lack(world, 3000), LEASE_LACK_DISTANCE);
+    expect_eq(lack(world, 3000), LEASE_LOSS_DISTANCE);
     finish(world);
 }
 

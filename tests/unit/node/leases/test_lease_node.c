@@ -22,8 +22,8 @@ struct desk {
     struct lease_frame head; /* Head of the latest report. */
     struct lease_item item;  /* First item of that report. */
     uint32_t frames, admitted, ended;
-    struct promise_source source;
-    struct promise_gate gate;
+    struct renewal_source source;
+    struct renewal_gate gate;
     _Atomic int64_t edge_us; /* The clock as the edge reads it. */
 };
 
@@ -75,8 +75,8 @@ static struct desk *desk_new(void)
     fixture_must(desk->store, fixture_register("p1", 1, "*"), T0);
     desk->node = lease_node_new(1, LIFE, desk->store, START_US - 1000000, &io, desk);
     desk->stream = lease_node_open(desk->node, fixture_random_id(1), desk, START_US);
-    promise_source_init(&desk->source, on_clock, desk);
-    promise_gate_init(&desk->gate, &desk->source);
+    renewal_source_init(&desk->source, on_clock, desk);
+    renewal_gate_init(&desk->gate, &desk->source);
     lease_node_share(desk->node, &desk->source);
     lease_node_delegate(desk->stream, &desk->gate);
     lease_node_set_term(desk->node, 3, LEADER, START_US);
@@ -132,7 +132,7 @@ static struct desk *in_session(void)
     return desk;
 }
 
-static uint32_t promise(struct desk *desk, int64_t now_us)
+static uint32_t renewal(struct desk *desk, int64_t now_us)
 {
     return lease_node_promise(desk->node, desk->stream, now_us);
 }
@@ -143,11 +143,11 @@ Test(lease_node, a_promise_needs_a_lease_and_an_admission)
     struct answer answer = good(desk);
     answer.lease = false;
     say(desk, answer, START_US);
-    expect_eq(promise(desk, START_US), 0);
+    expect_eq(renewal(desk, START_US), 0);
     answer = good(desk);
     answer.request = 0;
     say(desk, answer, START_US);
-    expect(promise(desk, START_US) == 3000 && desk->admitted == 1);
+    expect(renewal(desk, START_US) == 3000 && desk->admitted == 1);
     desk_free(desk);
 }
 
@@ -155,8 +155,8 @@ Test(lease_node, a_node_lease_counts_from_the_sending_of_the_ping)
 {
     struct desk *desk = in_session();
     say(desk, good(desk), START_US + 400000);
-    expect_eq(promise(desk, START_US + LEASE_NODE_US - 1), 3000);
-    expect_eq(promise(desk, START_US + LEASE_NODE_US), 0);
+    expect_eq(renewal(desk, START_US + LEASE_NODE_US - 1), 3000);
+    expect_eq(renewal(desk, START_US + LEASE_NODE_US), 0);
     desk_free(desk);
 }
 
@@ -166,11 +166,11 @@ Test(lease_node, between_far_nodes_a_lease_lasts_for_longer_and_never_beyond_tha
     struct answer answer = good(desk);
     answer.sent_us = START_US + LEASE_NODE_FAR_US - LEASE_NODE_US + 1;
     say(desk, answer, START_US);
-    expect_eq(promise(desk, START_US), 0, "no leader grants that");
+    expect_eq(renewal(desk, START_US), 0, "no leader grants that");
     answer.sent_us--;
     say(desk, answer, START_US);
-    expect_eq(promise(desk, START_US + LEASE_NODE_FAR_US - 1), 3000);
-    expect_eq(promise(desk, START_US + LEASE_NODE_FAR_US), 0);
+    expect_eq(renewal(desk, START_US + LEASE_NODE_FAR_US - 1), 3000);
+    expect_eq(renewal(desk, START_US + LEASE_NODE_FAR_US), 0);
     desk_free(desk);
 }
 
@@ -185,9 +185,9 @@ Test(lease_node, an_answer_to_an_earlier_wish_admits_nothing)
     desk->stream = lease_node_open(desk->node, fixture_random_id(1), desk, START_US);
     lease_node_flush(desk->node, START_US);
     say(desk, late, START_US);
-    expect(promise(desk, START_US) == 0 && desk->admitted == 0);
+    expect(renewal(desk, START_US) == 0 && desk->admitted == 0);
     say(desk, good(desk), START_US);
-    expect_eq(promise(desk, START_US), 3000);
+    expect_eq(renewal(desk, START_US), 3000);
     desk_free(desk);
 }
 
@@ -210,12 +210,12 @@ Test(lease_node, answers_of_other_lives_sessions_and_terms_are_ignored)
     other = good(desk);
     other.term = 2;
     say(desk, other, START_US);
-    expect_eq(promise(desk, START_US), 0);
+    expect_eq(renewal(desk, START_US), 0);
     /* In a new session, all admissions are requested again, and responses for the old session are void. */
     struct answer older = good(desk);
     say(desk, (struct answer){LIFE, 3, 2, 0, 1, false, START_US}, START_US);
     say(desk, older, START_US);
-    expect_eq(promise(desk, START_US), 0);
+    expect_eq(renewal(desk, START_US), 0);
     lease_node_flush(desk->node, START_US);
     expect(desk->head.report.session == 2 && desk->head.report.sequence == 1 && desk->item.request > older.request);
     desk_free(desk);
@@ -225,11 +225,11 @@ Test(lease_node, another_term_takes_lease_and_admission)
 {
     struct desk *desk = in_session();
     say(desk, good(desk), START_US);
-    expect_eq(promise(desk, START_US), 3000);
+    expect_eq(renewal(desk, START_US), 3000);
     lease_node_set_term(desk->node, 4, 0, START_US);
     struct lease_node_status status;
     lease_node_get_status(desk->node, START_US, &status);
-    expect(!status.holds_lease && status.admitted == 0 && promise(desk, START_US) == 0);
+    expect(!status.holds_lease && status.admitted == 0 && renewal(desk, START_US) == 0);
     desk_free(desk);
 }
 
@@ -239,9 +239,9 @@ Test(lease_node, a_store_behind_the_admission_makes_no_promise)
     struct answer answer = good(desk);
     answer.revision++;
     say(desk, answer, START_US);
-    expect(desk->admitted == 1 && promise(desk, START_US) == 0);
+    expect(desk->admitted == 1 && renewal(desk, START_US) == 0);
     fixture_must(desk->store, fixture_register("p2", 2, "*"), T0);
-    expect_eq(promise(desk, START_US), 3000);
+    expect_eq(renewal(desk, START_US), 3000);
     desk_free(desk);
 }
 
@@ -249,7 +249,7 @@ Test(lease_node, what_is_left_of_the_last_promise_is_told_when_a_stream_goes)
 {
     struct desk *desk = in_session();
     say(desk, good(desk), START_US);
-    expect_eq(promise(desk, START_US), 3000);
+    expect_eq(renewal(desk, START_US), 3000);
     lease_node_close(desk->node, desk->stream, START_US + 1000000);
     lease_node_flush(desk->node, START_US + 1000000);
     expect_eq(desk->item.state, LEASE_GONE);
@@ -271,10 +271,10 @@ Test(lease_node, a_stream_may_close_before_its_callback_comes)
 
 /* --- Lease renewals on the edge ----------------------------------------------------------------------------------- */
 
-static struct promise on_edge(struct desk *desk, int64_t now_us)
+static struct renewal on_edge(struct desk *desk, int64_t now_us)
 {
     desk->edge_us = now_us;
-    return promise_gate_make(&desk->gate);
+    return renewal_gate_issue(&desk->gate);
 }
 
 static struct desk *with_open_gate(void)
@@ -283,7 +283,7 @@ static struct desk *with_open_gate(void)
     say(desk, good(desk), START_US);
     lease_node_flush(desk->node, START_US);
     expect_eq(on_edge(desk, START_US).ttl_ms, 0, "the first ping is the core's");
-    expect_eq(promise(desk, START_US), 3000);
+    expect_eq(renewal(desk, START_US), 3000);
     expect_eq(on_edge(desk, START_US).ttl_ms, 3000);
     return desk;
 }
@@ -299,7 +299,7 @@ static void revoke_a_grant(struct desk *desk, int64_t now_us)
 Test(lease_node, G6_the_edge_promises_no_longer_than_the_node_lease_lasts_and_tells_a_later_time)
 {
     struct desk *desk = with_open_gate();
-    struct promise last = on_edge(desk, START_US + LEASE_NODE_US - 1);
+    struct renewal last = on_edge(desk, START_US + LEASE_NODE_US - 1);
     expect_eq(last.ttl_ms, 3000);
     expect_eq(last.time_us, TIME_US + drift_most_us(LEASE_NODE_US - 1));
     expect_eq(on_edge(desk, START_US + LEASE_NODE_US).ttl_ms, 0);
@@ -348,7 +348,7 @@ Test(lease_node, G5_whatever_ends_an_admission_closes_the_gate)
         else
             fixture_must(desk->store, fixture_register("p1", 2, "*"), T0); /* Fences the point. */
         lease_node_applied(desk->node, START_US);
-        promise_source_set(&desk->source, INT64_MAX, TIME_US, START_US);
+        renewal_source_set(&desk->source, INT64_MAX, TIME_US, START_US);
         expect_eq(on_edge(desk, START_US).ttl_ms, 0, "way %d", way);
         desk_free(desk);
     }
@@ -359,7 +359,7 @@ static void *ping_until_refused(void *arg)
 {
     struct desk *desk = arg;
     int64_t *last_us = mem_calloc(1, sizeof *last_us);
-    for (; promise_gate_make(&desk->gate).ttl_ms > 0; desk->edge_us++)
+    for (; renewal_gate_issue(&desk->gate).ttl_ms > 0; desk->edge_us++)
         *last_us = desk->edge_us;
     return last_us;
 }
@@ -370,7 +370,7 @@ Test(lease_node, G5_a_report_covers_every_promise_of_an_edge_that_runs_beside_it
         struct desk *desk = with_open_gate();
         pthread_t edge;
         int64_t *last_us;
-        promise_source_set(&desk->source, INT64_MAX, TIME_US, START_US);
+        renewal_source_set(&desk->source, INT64_MAX, TIME_US, START_US);
         expect_eq(pthread_create(&edge, NULL, ping_until_refused, desk), 0);
         while (desk->edge_us == START_US)
             sched_yield();
