@@ -81,7 +81,7 @@ static void refuse_history(struct point_stream *stream, const char *what)
     const struct core_call *asked = stream->subscription.asked;
     (void)lapse_fail(&error, LAPSE_DATA_LOSS,
                      "the cluster was rolled back: this enforcement point has seen revision %" PRIu64
-                     ", but %s (it is at %" PRIu64
+                     ", but %s (the cluster is at %" PRIu64
                      "). Revoked grants may be active again. Recover the newer data, or run `lapsed restore` and sign "
                      "the restore, or start the point with --accept-new-history",
                      stream->known.revision, what, asked->revision);

@@ -125,7 +125,7 @@ static void warn_of_leaver(const struct store_event *event)
     if (leaver.state == LEAVER_LAST_OPERATOR)
         log_error("a SCIM client has disabled the last operator, who keeps access to prevent a lockout: assign the "
                   "operator role to another user",
-                  LOG_SLICE("principal", leaver.person), LOG_SLICE("sender", leaver.scim_client));
+                  LOG_SLICE("principal", leaver.person), LOG_SLICE("scim_client", leaver.scim_client));
 }
 
 static void on_event(void *arg, const struct store_event *event)

@@ -61,7 +61,7 @@ void core_space_check(struct core *core, bool low)
                  LOG_STR("directory", core->config.data_dir), LOG_U64("free_bytes", log_free_bytes(core->log)));
     if (has_started(&core->disks_full_ms, are_disks_full, now_ms))
         log_error("new grants are refused until most nodes have free disk space; revocations still work",
-                  LOG_STR("why", full_nodes));
+                  LOG_STR("reason", full_nodes));
     if (has_cleared(&core->disks_full_ms, now_ms))
         log_info("enough disk space is available; accepting new grants again");
     if (has_cleared(&core->low_ms, now_ms))

@@ -292,7 +292,7 @@ static void log_missing_lease(struct core *core, const struct lease_node_status 
     if (why != NULL && !lease->is_loss_logged && node->streams > 0) {
         lease->is_loss_logged = true;
         log_warn("enforcement points at this node deny all access because the node cannot renew their leases",
-                 LOG_STR("why", why));
+                 LOG_STR("reason", why));
     } else if (node->holds_lease && lease->is_loss_logged) {
         lease->is_loss_logged = false;
         log_info("this node renews the leases of its enforcement points again");

@@ -95,7 +95,7 @@ void expiry_look(enum expiry kind, const char *whose, struct validity certificat
     if (expiry_is_near(certificate, now_s) && may_warn(whose)) {
         char ends[CLOCK_TEXT_SIZE];
         log_warn(warnings[kind], LOG_STR("certificate", whose),
-                 LOG_STR("ends", clock_utc_text(certificate.until_s, ends)),
+                 LOG_STR("expires", clock_utc_text(certificate.until_s, ends)),
                  LOG_I64("days_left", (certificate.until_s - now_s) / DAY_S));
     }
 }

@@ -187,7 +187,7 @@ static enum MHD_Result send_response(struct scim_visit *visit)
     if (visit->client_name[0] != '\0' && visit->status >= 400 && visit->status != 409 &&
         strcmp(visit->method, "GET") != 0) {
         metric_add(METRIC_SCIM_FAILED, 1);
-        log_warn("a change from a SCIM client failed", LOG_STR("sender", visit->client_name),
+        log_warn("a change from a SCIM client failed", LOG_STR("scim_client", visit->client_name),
                  LOG_U64("status", visit->status), LOG_STR("error", visit->error.detail));
     }
     enum MHD_Result done = http1_answer(visit->connection, visit->status, "application/scim+json", headers,

@@ -160,7 +160,7 @@ Test(point_stream, a_malformed_registration_is_refused_before_the_core_hears_of_
         memset(terms->instance.bytes, bad->zero ? 0 : 1, 16);
         subscribe(&first);
         expect(f.ended, "%s", bad->what);
-        assert_ended(bad->code, bad->type);
+        assert_ended(bad->code, bad->word);
     }
     expect_eq(f.n_guard + f.n_written, 0);
 }
