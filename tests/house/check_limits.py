@@ -14,7 +14,7 @@ DIRECTORIES = "base", "net", "proto", "store", "raft", "node", "client", "bench"
 LIMIT = re.compile(r"^(?:/\*((?:(?!\*/).)*)\*/\n)?#define (LIMIT_\w+) +([^\n]*)", re.M | re.S)
 INTRODUCTION = """# Limits
 
-Every queue, message, string and connection count has a named limit ([guarantee G8](guarantees.md)). Limits are
+Every queue, message, string and connection count has a named limit ([guarantee G8](../guarantees.md)). Limits are
 compile-time constants. Sizes are in bytes and exclude the terminating NUL. A name that contains `_MS`, `_NS` or `_S` is a time in
 milliseconds, nanoseconds or seconds.
 
