@@ -14,7 +14,7 @@ static inline uint64_t hash_number_field(uint64_t hash, uint32_t number, uint64_
 /* Hashes a `struct grant_id` or a `struct random_id`. */
 static inline uint64_t hash_id_field(uint64_t hash, uint32_t number, const void *id)
 {
-    _Static_assert(sizeof(struct grant_id) == sizeof(struct random_id), "IDs have one size");
+    _Static_assert(sizeof(struct grant_id) == sizeof(struct random_id), "both ID types must have the same size");
     return all_zero(id, sizeof(struct grant_id)) ? hash : hash_chain(hash + number, id, sizeof(struct grant_id));
 }
 

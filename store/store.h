@@ -205,13 +205,13 @@ bool store_epoch_start(const struct store *store, struct epoch_start *start);
 /* After a restore the cluster is closed until an operator opens it. It then serves only operators and denies all
  * access. */
 #define CLUSTER_IS_CLOSED                                                                                              \
-    "this cluster was restored and serves operators only, until one opens it: see `lapse cluster open`"
+    "this cluster was restored and accepts only operators until an operator opens it; see `lapse cluster open`"
 bool store_is_closed(const struct store *store);
 /* Returns true if the cluster serves this principal, which it always does unless it is closed. */
 bool store_serves(const struct store *store, struct slice principal);
 #define TIME_IN_DOUBT                                                                                                  \
-    "nobody knows what time it is: the nodes' machines were started anew, and their clocks can't be right; set them "  \
-    "(NTP), or look at `lapse cluster status`"
+    "cluster time is unverified: all nodes were rebooted, and their clocks are implausible; correct the clocks "       \
+    "(NTP), or check `lapse cluster status`"
 /* Returns the state of cluster time. While the time is unverified, checks return LOCKED and no enforcement point's
  * lease is renewed. */
 const struct cluster_time *store_cluster_time(const struct store *store);
@@ -278,11 +278,10 @@ uint32_t store_roles_of(const struct store *store, struct slice principal);
 /* store_roles_of_login() returns the caller's roles, using the groups of the login whose key is `key`. It returns no
  * roles if that login is no longer valid. An empty key denotes a certificate that does not belong to a login, and has
  * no groups. */
-#define LOGIN_HAS_ENDED "this login has ended: log in again (lapse login)"
+#define LOGIN_HAS_ENDED "this login has ended; log in again (lapse login)"
 #define TOKEN_IS_SPENT                                                                                                 \
-    "this token has been used for another key: keep the key beside the token (docs/guides/single-sign-on.md), or "     \
-    "have a new token "                                                                                                \
-    "issued"
+    "this token was already used with another key; store the key with the token (docs/guides/single-sign-on.md), or "  \
+    "get a new token"
 uint32_t store_roles_of_login(const struct store *store, struct slice principal, struct slice key);
 /* Works like store_roles_of_login() at `now_ms`, which may be later than the last command. Sets `*until_ms` to the
  * earliest deadline of the role grants that contribute, or to 0 if there are none. */

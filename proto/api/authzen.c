@@ -39,8 +39,8 @@ static lapse_result read_token(const char *path, const char *text, struct authze
                                struct lapse_error *error)
 {
     if (!token_hash(slice_str(text), question->token_sha256))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s is not a bearer token: " TOKEN_PREFIX " and 43 characters",
-                          path);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "%s is not a bearer token: expected " TOKEN_PREFIX " followed by 43 characters", path);
     question->has_token = true;
     return lapse_ok();
 }
@@ -141,7 +141,7 @@ static lapse_result read_context_token(const json_t *context, struct authzen_que
     if (value == NULL)
         return lapse_ok();
     if (question->has_token)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "context.token: the subject is a token already");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "context.token must be omitted if the subject is a token");
     if (json_is_string(value))
         (void)slice_to_cstr(slice_str(json_string_value(value)), text, sizeof text);
     return read_token("context.token", text, question, error);
@@ -184,7 +184,7 @@ lapse_result authzen_parse(struct slice json, struct authzen_question *question,
     if (json_is_object(root))
         result = read_request(root, &taken, error);
     else if (root != NULL)
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the body is JSON, but no object");
+        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the body is valid JSON, but not a JSON object");
     else /* Omit jansson's message, because it may quote a token from the body. */
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the body is not a JSON object: line %d, column %d",
                             where.line, where.column);

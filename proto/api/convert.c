@@ -17,7 +17,7 @@ static lapse_result borrow_id(const char *text, const char *field, struct grant_
     struct grant_id parsed = {{0}};
     if (text[0] != '\0' && !lapse_is_ok(grant_id_parse(slice_str(text), &parsed)))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "%s is not a grant id: send 26 characters like 01JD8Z5M3N0V6Q2R4T8W9X1Y7Z", field);
+                          "%s is not a grant ID: expected 26 characters, such as 01JD8Z5M3N0V6Q2R4T8W9X1Y7Z", field);
     *id = parsed;
     return lapse_ok();
 }
@@ -58,7 +58,7 @@ lapse_result proto_filter_borrow(const lapse_v1_Filter *message, struct store_fi
         return result;
     for (pb_size_t i = 0; i < message->states_count; i++) {
         if (!state_is_known(message->states[i]))
-            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "state %d is unknown: use those of lapse.v1.GrantState",
+            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "state %d is unknown: use a value of lapse.v1.GrantState",
                               (int)message->states[i]);
         found.states |= 1u << message->states[i];
     }

@@ -71,7 +71,7 @@ static lapse_result check_members(const pb_field_iter_t *limits, const struct sc
     if (n <= limits->array_size)
         return lapse_ok();
     const struct path place = extend_path(path, field->name);
-    return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%.*s has %u members; give at most %u", (int)place.len - 1,
+    return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%.*s has %u elements; the limit is %u", (int)place.len - 1,
                       place.text, n, (unsigned)limits->array_size);
 }
 
@@ -115,5 +115,5 @@ lapse_result decode_fault(const pb_msgdesc_t *type, const char *name, struct sli
     if (!lapse_is_ok(result))
         return result;
     return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                      "the message doesn't match its schema (%s): compare it with lapse/v1/*.proto", otherwise);
+                      "the message does not match its schema (%s); compare it with lapse/v1/*.proto", otherwise);
 }

@@ -15,7 +15,7 @@ lapse_result proto_encode_grant(const struct grant *grant, struct buf *out)
  * messages must have the same field numbers. */
 #define SAME_KIND(kind)                                                                                                \
     _Static_assert((int)ANSWER_SUBSCRIBE_RESPONSE_##kind == (int)ANSWER_WATCH_RESPONSE_##kind,                         \
-                   "a watch's message is a point's message")
+                   "watches and subscriptions must use the same field numbers")
 SAME_KIND(EPOCH);
 SAME_KIND(EVENT);
 SAME_KIND(PROGRESS);
@@ -76,7 +76,7 @@ lapse_result proto_encode_watch_resync(uint64_t epoch, const char *reason, struc
                        (int)ANSWER_##message##_TIME_MS == (int)ANSWER_LIST_POLICIES_RESPONSE_TIME_MS &&                \
                        (int)ANSWER_##message##_##items == (int)ANSWER_LIST_POLICIES_RESPONSE_POLICIES &&               \
                        (int)ANSWER_##message##_NEXT_PAGE_TOKEN == (int)ANSWER_LIST_POLICIES_RESPONSE_NEXT_PAGE_TOKEN,  \
-                   "one codec writes all lists")
+                   "all list responses must use the same field numbers")
 IS_A_LIST(LIST_LOCKS_RESPONSE, LOCKS);
 IS_A_LIST(LIST_ELIGIBILITIES_RESPONSE, ELIGIBILITIES);
 IS_A_LIST(LIST_CAMPAIGNS_RESPONSE, CAMPAIGNS);

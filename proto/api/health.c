@@ -84,7 +84,8 @@ static void on_check(struct grpc_call *call, struct slice request)
     if (!parse_request(request, &service))
         grpc_call_finish(call, LAPSE_INVALID_ARGUMENT, "the message is not a valid HealthCheckRequest");
     else if (!is_served(service))
-        grpc_call_finish(call, LAPSE_NOT_FOUND, "no service of that name is served here");
+        grpc_call_finish(call, LAPSE_NOT_FOUND,
+                         "unknown service: this server does not provide a service with that name");
     else
         grpc_call_reply(call, status_message(current_status(), message));
 }
@@ -99,7 +100,8 @@ static void send_status(struct watcher *watcher, enum serving_status status)
     watcher->told = status;
     struct blob *blob = blob_new(status_message(status, message));
     if (!grpc_call_send(watcher->call, blob))
-        grpc_call_finish(watcher->call, LAPSE_RESOURCE_EXHAUSTED, "read what is sent, then watch again");
+        grpc_call_finish(watcher->call, LAPSE_RESOURCE_EXHAUSTED,
+                         "the client reads the stream too slowly; call Watch again");
     blob_unref(blob);
 }
 

@@ -36,10 +36,10 @@ lapse_result json_call_query(struct slice query, struct buf *body, struct lapse_
         return lapse_ok();
     if (!slice_starts_with(query, slice_str(name)) || memchr(query.data, '&', query.len) != NULL)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "the query may have one parameter: message=JSON, percent-encoded");
+                          "invalid query string: the only allowed parameter is message=JSON, percent-encoded");
     struct slice text = slice_of(query.data + sizeof name - 1, query.len - (sizeof name - 1));
     if (!lapse_is_ok(buf_reserve(body, text.len)))
-        return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "the query is too long: POST the message");
+        return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "the query string is too long; send the message with POST");
     body->len += decode_form_value(text, body->data + body->len).len;
     return lapse_ok();
 }
@@ -152,7 +152,7 @@ static bool watch_id(struct json_stream *stream, struct slice message, char id[I
                                      lapse_v1_WatchResponse_snapshot_end_tag, lapse_v1_WatchResponse_created_tag};
     _Static_assert(lapse_v1_Event_revision_tag == 1 && lapse_v1_Progress_revision_tag == 1 &&
                        lapse_v1_SnapshotEnd_revision_tag == 1 && lapse_v1_WatchCreated_revision_tag == 1,
-                   "each begins with its revision");
+                   "the revision must be field 1 of each message");
     for (size_t i = 0; i < ARRAY_LEN(marks); i++) {
         struct slice mark = find_field(message, marks[i]).bytes;
         if (mark.len == 0 || (marks[i] == lapse_v1_WatchResponse_created_tag && !stream->from_now))
@@ -237,9 +237,10 @@ static lapse_result resume_stream(const struct json_stream *stream, struct slice
     const struct resumable *resumable = find_resumable(stream->method);
     struct wire_writer writer = wire_writer(message);
     if (resumable == NULL)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s can't be resumed: call it without Last-Event-ID", path);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s cannot be resumed; call it without Last-Event-ID", path);
     if (!resumable->resume(id, &writer))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the Last-Event-ID is not one that %s has given", path);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "invalid Last-Event-ID: it must be an event ID that %s has returned", path);
     return writer.failed ? lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "the message is too large") : lapse_ok();
 }
 

@@ -21,7 +21,7 @@ struct parser {
 
 static lapse_result refuse_field(const struct parser *parser, const struct schema_field *field, const char *wanted)
 {
-    return lapse_fail(parser->error, LAPSE_INVALID_ARGUMENT, "\"%.*s\" of %.*s is not %s", SLICE(field->name),
+    return lapse_fail(parser->error, LAPSE_INVALID_ARGUMENT, "field \"%.*s\" of %.*s must be %s", SLICE(field->name),
                       SLICE(parser->message->name), wanted);
 }
 
@@ -78,21 +78,19 @@ static lapse_result read_number(const struct parser *parser, const struct schema
     case SCHEMA_ENUM:
         return read_enum(field->enumeration, value, number)
                    ? lapse_ok()
-                   : refuse_field(parser, field, "one of the names of its enum");
+                   : refuse_field(parser, field, "one of the value names of its enum");
     case SCHEMA_INT64:
         if (!read_signed(value, &of_sign))
-            return refuse_field(parser, field, "a whole number of 64 bits");
+            return refuse_field(parser, field, "a signed 64-bit integer");
         *number = (uint64_t)of_sign;
         return lapse_ok();
     case SCHEMA_UINT64:
-        return read_unsigned(value, UINT64_MAX, number)
-                   ? lapse_ok()
-                   : refuse_field(parser, field, "a whole number of 64 bits that is not negative");
+        return read_unsigned(value, UINT64_MAX, number) ? lapse_ok()
+                                                        : refuse_field(parser, field, "an unsigned 64-bit integer");
     default:
         CHECK(field->type == SCHEMA_UINT32);
-        return read_unsigned(value, UINT32_MAX, number)
-                   ? lapse_ok()
-                   : refuse_field(parser, field, "a whole number of 32 bits that is not negative");
+        return read_unsigned(value, UINT32_MAX, number) ? lapse_ok()
+                                                        : refuse_field(parser, field, "an unsigned 32-bit integer");
     }
 }
 
@@ -112,13 +110,13 @@ static lapse_result convert_bytes(struct parser *parser, const struct schema_fie
 {
     size_t size = json_string_length(value), len = 0;
     if (!json_is_string(value))
-        return refuse_field(parser, field, "a string in base64");
+        return refuse_field(parser, field, "a base64 string");
     uint8_t *bytes = mem_alloc(size / 4 * 3 + 1);
     bool good = base64_decode(slice_of(json_string_value(value), size), bytes, &len);
     if (good)
         put_bytes(parser, field, slice_of(bytes, len));
     free(bytes);
-    return good ? lapse_ok() : refuse_field(parser, field, "a string in base64");
+    return good ? lapse_ok() : refuse_field(parser, field, "a base64 string");
 }
 
 static lapse_result convert_message(struct parser *parser, const struct schema_message *message, const json_t *object,
@@ -131,7 +129,7 @@ static lapse_result convert_nested(struct parser *parser, const struct schema_fi
     if (!json_is_object(value))
         return refuse_field(parser, field, "an object");
     if (depth == JSON_DEPTH_MAX)
-        return refuse_field(parser, field, "allowed so deep: messages lie in one another");
+        return refuse_field(parser, field, "nested less deeply");
     size_t mark = wire_begin(&parser->writer, field->number);
     lapse_result result = convert_message(parser, field->message, value, depth + 1);
     wire_end(&parser->writer, mark);
@@ -219,12 +217,12 @@ static lapse_result convert_field(struct parser *parser, const struct schema_fie
 {
     const json_t *value = find_member(object, field->name), *camel = find_member(object, field->json_name);
     if (value != NULL && camel != NULL && !slice_equal(field->name, field->json_name))
-        return refuse_field(parser, field, "spelled in one way only");
+        return refuse_field(parser, field, "given only once, in snake_case or in camelCase");
     value = value != NULL ? value : camel;
     if (value == NULL)
         return lapse_ok();
     if (field->oneof != 0 && *oneof == field->oneof)
-        return refuse_field(parser, field, "alone: another field that excludes it is there, too");
+        return refuse_field(parser, field, "the only field of its oneof that is set");
     *oneof = field->oneof != 0 ? field->oneof : *oneof;
     return field->repeated ? convert_array(parser, field, value, depth) : convert_value(parser, field, value, depth);
 }
@@ -247,9 +245,9 @@ lapse_result json_value_to_message(const char *name, const json_t *value, struct
     const struct schema_message *message = schema_find_message(slice_str(name));
     struct parser parser = {.writer = wire_writer(out), .error = error};
     if (message == NULL)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "there is no message %s", name);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "unknown message type %s", name);
     if (!json_is_object(value))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s is an object in JSON", name);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s must be a JSON object", name);
     return convert_message(&parser, message, value, 0);
 }
 
@@ -257,7 +255,8 @@ lapse_result json_to_message(const char *name, struct slice text, struct buf *ou
 {
     json_error_t why;
     if (text.len > LIMIT_JSON_IN)
-        return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "the JSON has more than %u bytes", LIMIT_JSON_IN);
+        return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "the JSON input exceeds the limit of %u bytes",
+                          LIMIT_JSON_IN);
     json_t *value = json_loadb((const char *)text.data, text.len, JSON_REJECT_DUPLICATES, &why);
     if (value == NULL)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "invalid JSON: %s (line %d)", why.text, why.line);

@@ -34,7 +34,8 @@ static lapse_result check_verb(const struct grpc_http_request *request, struct l
                                                 .allow = method == NULL ? "GET"
                                                          : may_get      ? "GET, POST"
                                                                         : "POST"};
-    return lapse_fail(error, LAPSE_UNIMPLEMENTED, "%s takes %s", request->method->path, exchange->refusal.allow);
+    return lapse_fail(error, LAPSE_UNIMPLEMENTED, "HTTP method not allowed: %s accepts only %s", request->method->path,
+                      exchange->refusal.allow);
 }
 
 static lapse_result check_body(const struct grpc_http_request *request, struct lapse_error *error)
@@ -56,10 +57,12 @@ static lapse_result check_method(const struct grpc_http_request *request, struct
     exchange->method = schema_find_method(slice_str(path));
     if (exchange->method == NULL && strcmp(path, OPENAPI_PATH) != 0) {
         exchange->refusal.status = 404;
-        return lapse_fail(error, LAPSE_UNIMPLEMENTED, "there is no such call as JSON: GET " OPENAPI_PATH " lists them");
+        return lapse_fail(error, LAPSE_UNIMPLEMENTED,
+                          "API method not found; GET " OPENAPI_PATH " lists the methods of the JSON API");
     }
     if (exchange->method != NULL && exchange->method->client_streams)
-        return lapse_fail(error, LAPSE_UNIMPLEMENTED, "%s streams both ways: use gRPC", path);
+        return lapse_fail(error, LAPSE_UNIMPLEMENTED,
+                          "%s uses client streaming, which the JSON API does not support; use gRPC", path);
     return lapse_ok();
 }
 
@@ -68,15 +71,17 @@ static lapse_result begin_request(const struct grpc_http_request *request, int64
 {
     const char *timeout = request->headers[TIMEOUT];
     if (is_from_a_page(request))
-        return lapse_fail(error, LAPSE_PERMISSION_DENIED,
-                          "a web page asks: nodes serve programs, which must not send Origin or Sec-Fetch-Site");
+        return lapse_fail(
+            error, LAPSE_PERMISSION_DENIED,
+            "requests from a web page are not allowed; a client must not send the Origin or Sec-Fetch-Site header");
     lapse_result result = check_method(request, error);
     if (lapse_is_ok(result))
         result = check_verb(request, error);
     if (lapse_is_ok(result))
         result = check_body(request, error);
     if (lapse_is_ok(result) && timeout != NULL && !json_call_timeout(slice_str(timeout), timeout_ms))
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "Connect-Timeout-Ms: up to 10 digits");
+        result =
+            lapse_fail(error, LAPSE_INVALID_ARGUMENT, "invalid Connect-Timeout-Ms header: expected up to 10 digits");
     return result;
 }
 
@@ -100,7 +105,8 @@ static lapse_result read_request(const struct grpc_http_request *request, struct
     struct exchange *exchange = request->state;
     const char *last_event_id = request->headers[LAST_EVENT_ID];
     if (request->is_get ? body.len > 0 : request->query != NULL)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the message of a GET is in its query, of a POST in its body");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "a GET request must have the message in its query string, and a POST request in its body");
     if (exchange->method == NULL)
         return lapse_ok();
     lapse_result result =

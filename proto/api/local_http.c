@@ -50,13 +50,15 @@ lapse_result local_http_check(const struct local_http_caller *caller, const char
     const char *origin = caller->origin == NULL ? NULL : strstr(caller->origin, "://");
     /* Accept a missing Host header. Browsers always send it, but health checks with HTTP/1.0 do not. */
     if (caller->host != NULL && !is_accepted(caller->host, hosts))
-        return lapse_fail(error, LAPSE_PERMISSION_DENIED,
-                          "the Host \"%.60s\" is not this machine: ask for localhost, or add the name to http.hosts",
-                          caller->host);
+        return lapse_fail(
+            error, LAPSE_PERMISSION_DENIED,
+            "the Host header \"%.60s\" does not name this machine; use localhost, or add the name to http.hosts",
+            caller->host);
     if ((caller->origin != NULL && (origin == NULL || !is_accepted(origin + 3, hosts))) ||
         (caller->fetch_site != NULL && strcasecmp(caller->fetch_site, "cross-site") == 0))
         return lapse_fail(error, LAPSE_PERMISSION_DENIED,
-                          "a web page of another site asks (%.60s): programs must not send Origin or Sec-Fetch-Site",
+                          "requests from a web page of another site (%.60s) are not allowed; a client must not send "
+                          "Origin or Sec-Fetch-Site",
                           caller->origin == NULL ? "Sec-Fetch-Site: cross-site" : caller->origin);
     return lapse_ok();
 }
@@ -65,6 +67,6 @@ lapse_result local_http_hosts_validate(const char *hosts, struct lapse_error *er
 {
     if (strspn(hosts, NAME_CHARACTERS ", ") != strlen(hosts))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "\"%s\"; accepted: names without scheme and port, with commas between", hosts);
+                          "\"%s\" is invalid: expected comma-separated host names without scheme and port", hosts);
     return lapse_ok();
 }

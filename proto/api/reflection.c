@@ -136,13 +136,14 @@ static void put_response(struct wire_writer *writer, const struct question *ques
         if (descriptor_file_by_name(question->argument, &file))
             put_files(writer, &file);
         else
-            put_error(writer, LAPSE_NOT_FOUND, "no file of that name is served");
+            put_error(writer, LAPSE_NOT_FOUND, "file not found: this server has no .proto file with that name");
         break;
     case REQUEST_FILE_CONTAINING_SYMBOL:
         if (descriptor_file_by_symbol(question->argument, &file))
             put_files(writer, &file);
         else
-            put_error(writer, LAPSE_NOT_FOUND, "no service, method, message or enum of that name is served");
+            put_error(writer, LAPSE_NOT_FOUND,
+                      "symbol not found: this server has no service, method, message or enum with that name");
         break;
     case REQUEST_LIST_SERVICES:
         put_services(writer);
@@ -152,7 +153,7 @@ static void put_response(struct wire_writer *writer, const struct question *ques
         put_error(writer, LAPSE_NOT_FOUND, "proto3 messages have no extensions");
         break;
     default:
-        put_error(writer, LAPSE_UNIMPLEMENTED, "this server doesn't know what was asked");
+        put_error(writer, LAPSE_UNIMPLEMENTED, "this server does not support this type of reflection request");
         break;
     }
 }
@@ -168,7 +169,7 @@ lapse_result reflection_answer(struct slice request, struct buf *out, struct lap
     wire_put_bytes(&writer, RESPONSE_ORIGINAL_REQUEST, request);
     put_response(&writer, &question);
     if (writer.failed)
-        return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "the answer is larger than a message may be");
+        return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "the response exceeds the maximum message size");
     return lapse_ok();
 }
 
@@ -185,7 +186,8 @@ static void on_message(struct grpc_call *call, struct slice request)
         /* The send queue fills up only if the client sends requests faster than it reads responses, as an attacker
          * would. */
         if (!grpc_call_send(call, blob))
-            grpc_call_finish(call, LAPSE_RESOURCE_EXHAUSTED, "read the answers before asking on");
+            grpc_call_finish(call, LAPSE_RESOURCE_EXHAUSTED,
+                             "too many unread responses; read them before you send more requests");
         blob_unref(blob);
     }
     buf_free(&answer);

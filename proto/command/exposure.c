@@ -78,7 +78,7 @@ lapse_result locations_validate(struct slice locations, struct slice scope, stru
     while (lapse_is_ok(result) && location_next(&locations, &pattern, &name)) {
         if (name.len == 0 || !scope_has_pattern(scope, pattern))
             return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                              "locations: each line must have a pattern of the scope, a space and a name");
+                              "locations: each line must consist of one of the scope's patterns, a space and a name");
         result = printable_validate(name, LIMIT_LOCATION_NAME, "location", error);
     }
     return result;
@@ -89,7 +89,8 @@ static lapse_result validate_session(const struct unverified_session *session, s
     const struct slice names[] = {session->subject, session->presenter, session->requester};
     if (random_id_is_zero(&session->id) || (session->login_key.len != 0 && session->login_key.len != LOGIN_KEY_BYTES))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "sessions: each must have an id of 16 random bytes, and a login_key of %d bytes or none",
+                          "sessions: each session must have an id of 16 random bytes, and its login_key must be empty "
+                          "or have %d bytes",
                           LOGIN_KEY_BYTES);
     lapse_result result = printable_validate(session->description, LIMIT_SESSION_DESCRIPTION, "description", error);
     if (lapse_is_ok(result))

@@ -29,7 +29,8 @@ static lapse_result validate_provenance(const struct store_filter *filter, struc
 {
     lapse_result result = lapse_ok();
     if (filter->policy_version != 0 && filter->policy.len == 0)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "policy_version says nothing without a policy; name it");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "policy_version cannot be used without a policy; also set policy");
     if (filter->binding.len > 0)
         result = principal_validate(filter->binding, "binding", error);
     if (lapse_is_ok(result) && filter->person.len > 0)
@@ -61,9 +62,10 @@ bool filter_has_only_person(const struct store_filter *filter)
 lapse_result filter_validate(const struct store_filter *filter, struct lapse_error *error)
 {
     if (filter->person.len == 0 && filter->responsible.len == 0 && !has_other_members(filter))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "the filter takes every grant; give subject, resource, requester, approver, ticket, policy, "
-                          "binding, label, person, responsible or parent (resource \"*\" if you mean all)");
+        return lapse_fail(
+            error, LAPSE_INVALID_ARGUMENT,
+            "the filter is empty and would match every grant; set subject, resource, requester, approver, ticket, "
+            "policy, binding, label, person, responsible or parent (use resource \"*\" to match all grants)");
     if ((filter->states & ~STATES_LIVE) != 0)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "only PENDING, APPROVED and ACTIVE grants can be revoked");
     lapse_result result = validate_names(filter, error);

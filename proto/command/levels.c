@@ -42,9 +42,8 @@ lapse_result level_admits(uint32_t level, struct slice command, struct lapse_err
     uint32_t needed = level_of_command(command);
     if (needed <= level)
         return lapse_ok();
-    return lapse_fail(
-        error, LAPSE_FAILED_PRECONDITION,
-        "this takes feature level %u, and the cluster is at %u: upgrade all nodes and enforcement points, "
-        "then call `lapse cluster upgrade`",
-        needed, level);
+    return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                      "this operation requires feature level %u, but the cluster is at level %u; upgrade all nodes and "
+                      "enforcement points, then run `lapse cluster upgrade`",
+                      needed, level);
 }

@@ -16,7 +16,8 @@
 #define LEVEL_FIRST 1u
 
 /* The error message of a node that is too old. The arguments are the cluster's level and the node's highest level. */
-#define LEVEL_TOO_OLD "the cluster is at feature level %u and this program knows %u: upgrade this node first"
+#define LEVEL_TOO_OLD                                                                                                  \
+    "the cluster is at feature level %u, but this binary supports only level %u; upgrade this node first"
 
 struct message_layout;
 

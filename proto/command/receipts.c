@@ -94,8 +94,9 @@ static lapse_result validate_receipt(const struct receipt *receipt, struct lapse
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a receipt's level must be between 1 and %d", RECEIPT_FAILED);
     if (receipt->others.len % sizeof receipt->instance.bytes != 0 ||
         (receipt->others.len > 0 && receipt->level != RECEIPT_ENFORCED))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "only a receipt ENFORCED may have other instances, and each has 16 bytes");
+        return lapse_fail(
+            error, LAPSE_INVALID_ARGUMENT,
+            "only a receipt with the level ENFORCED may list other instances, and each instance ID must have 16 bytes");
     if (receipt->time_ms < 0 || receipt->time_ms > LIMIT_TIME_MS_MAX)
         return lapse_fail(error, LAPSE_OUT_OF_RANGE, "a receipt's time must be between 0 and %lld",
                           (long long)LIMIT_TIME_MS_MAX);
@@ -116,7 +117,7 @@ lapse_result receipts_validate(struct slice receipts, struct lapse_error *error)
     if (found < 0)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "receipts are malformed; add them with receipts_add");
     if (n == 0 || n > LIMIT_RECEIPTS_PER_COMMAND)
-        return lapse_fail(error, LAPSE_OUT_OF_RANGE, "a command has %u receipts; give 1 to %u", n,
+        return lapse_fail(error, LAPSE_OUT_OF_RANGE, "the command has %u receipts; it must have 1 to %u", n,
                           LIMIT_RECEIPTS_PER_COMMAND);
     return lapse_ok();
 }

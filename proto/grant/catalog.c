@@ -13,8 +13,9 @@ lapse_result catalog_decode(struct slice bytes, struct catalog *out, struct laps
     lapse_result result = point_id_validate(catalog.point, error);
     for (uint32_t i = 0; i < catalog.n_entries && lapse_is_ok(result); i++) {
         const struct catalog_entry *entry = &catalog.entries[i];
-        result = entry->n_actions > 0 ? resource_validate(entry->resource, false, error)
-                                      : lapse_fail(error, LAPSE_INVALID_ARGUMENT, "actions: name at least one");
+        result = entry->n_actions > 0
+                     ? resource_validate(entry->resource, false, error)
+                     : lapse_fail(error, LAPSE_INVALID_ARGUMENT, "actions is empty; specify at least one action");
         for (uint32_t a = 0; a < entry->n_actions && lapse_is_ok(result); a++)
             result = action_validate(entry->actions[a], error);
     }

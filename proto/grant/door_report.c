@@ -16,7 +16,8 @@ lapse_result probe_report_decode(struct slice bytes, struct probe_report *out, s
     if (lapse_is_ok(result))
         result = resource_validate(report.resource, false, error);
     if (lapse_is_ok(result) && report.rounds == 0 && report.unknown == 0)
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "rounds is missing: report what has been tested");
+        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                            "rounds is missing; a report must contain at least one test round");
     if (lapse_is_ok(result))
         result = text_validate(report.finding, LIMIT_REASON, "finding", error);
     if (lapse_is_ok(result))

@@ -88,8 +88,8 @@ lapse_result principal_validate(struct slice principal, const char *field, struc
     lapse_result result = validate_required(principal, LIMIT_PRINCIPAL, field, error);
     if (lapse_is_ok(result) && !has_principal_characters(principal))
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                            "%s has a space, quote, backslash, asterisk or unprintable character; use a SPIFFE ID or "
-                            "kind:name",
+                            "%s has a space, quote, backslash, asterisk or unprintable character, which is not "
+                            "allowed; use a SPIFFE ID or kind:name",
                             field);
     return result;
 }
@@ -105,7 +105,7 @@ lapse_result member_validate(struct slice member, struct lapse_error *error)
 static lapse_result validate_not_blank(struct slice text, const char *field, struct lapse_error *error)
 {
     if (text.len > 0 && text_is_blank(text))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s has nothing but blanks; write something, or leave it out",
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s contains only whitespace; enter a value or omit the field",
                           field);
     return lapse_ok();
 }
@@ -196,11 +196,11 @@ static lapse_result refuse_resource(struct slice resource, bool pattern, struct 
         resource_spell(text_unescape(path, bytes), spelled, sizeof spelled, &len) &&
         is_valid_path(slice_of(spelled, len)))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "resource has characters that are written as in a URL; write %s%s", spelled,
+                          "resource contains characters that must be percent-encoded as in a URL; write %s%s", spelled,
                           subtree ? "/*" : "");
     return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                      "resource must be segments of A-Z a-z 0-9 . _ : @ + = ~ - (others as in a URL, a space as %%20) "
-                      "joined by single slashes, without '.' and '..'%s",
+                      "resource must be a path of segments separated by single slashes, without '.' or '..' segments; "
+                      "percent-encode characters other than A-Z a-z 0-9 . _ : @ + = ~ - (a space is %%20)%s",
                       pattern ? "; it may end in /*" : "");
 }
 
@@ -225,13 +225,14 @@ lapse_result scope_validate(struct slice scope, struct lapse_error *error)
     uint32_t n = 0;
     lapse_result result = length_validate(scope, LIMIT_SCOPE, "scope", error);
     if (lapse_is_ok(result) && scope.len > 0 && scope.data[scope.len - 1] == ' ')
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "scope ends in a space");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "scope must not end in a space");
     while (lapse_is_ok(result) && scope_next(&scope, &pattern)) {
         if (++n > LIMIT_SCOPE_PATTERNS)
-            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "scope has more than %d patterns; join some by /*",
-                              LIMIT_SCOPE_PATTERNS);
+            return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                              "scope has more than %d patterns; combine some of them with /*", LIMIT_SCOPE_PATTERNS);
         if (n > 1 && slice_compare(last, pattern) >= 0)
-            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "scope must be sorted, each pattern given once");
+            return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                              "scope must be sorted and must not contain duplicate patterns");
         result = resource_validate(pattern, true, error);
         last = pattern;
     }
@@ -245,7 +246,7 @@ static lapse_result validate_simple_name(struct slice word, size_t max, const ch
     for (size_t i = 0; good && i < word.len; i++)
         good = memchr(":@+=~", word.data[i], 5) == NULL;
     if (lapse_is_ok(result) && !good)
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s must be of A-Z a-z 0-9 . _ -", field);
+        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s may contain only A-Z a-z 0-9 . _ -", field);
     return result;
 }
 
@@ -256,7 +257,7 @@ lapse_result object_name_validate(struct slice name, const char *field, struct l
 
 lapse_result point_id_validate(struct slice id, struct lapse_error *error)
 {
-    return validate_simple_name(id, LIMIT_POINT_ID, "point id", error);
+    return validate_simple_name(id, LIMIT_POINT_ID, "point ID", error);
 }
 
 lapse_result point_address_validate(struct slice address, struct lapse_error *error)
@@ -264,8 +265,9 @@ lapse_result point_address_validate(struct slice address, struct lapse_error *er
     lapse_result result = length_validate(address, LIMIT_POINT_ADDRESS, "address", error);
     for (size_t i = 0; i < address.len && lapse_is_ok(result); i++)
         if (address.data[i] <= ' ' || address.data[i] > '~')
-            result = lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                                "address has a blank or a character that is not ASCII; write postgresql://HOST:PORT");
+            result =
+                lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                           "address contains whitespace or a non-ASCII character; use the form postgresql://HOST:PORT");
     return result;
 }
 
@@ -275,7 +277,7 @@ lapse_result action_validate(struct slice action, struct lapse_error *error)
     if (lapse_is_ok(result) &&
         (!is_all_in_class(action, IN_ACTION) || !is_all_in_class(slice_of(action.data, 1), STARTS_ACTION)))
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                            "action must be a lower-case word: a-z first, then a-z 0-9 . _ -");
+                            "action must be a lower-case word that starts with a-z and contains only a-z 0-9 . _ -");
     return result;
 }
 
@@ -285,6 +287,6 @@ lapse_result network_validate(struct slice cidr, struct lapse_error *error)
     const char *why = NULL;
     lapse_result result = validate_required(cidr, LIMIT_NETWORK, "network", error);
     if (lapse_is_ok(result) && !network_parse_strict(cidr, &network, &why))
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "network is not in CIDR form: %s", why);
+        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "network is not in CIDR notation: %s", why);
     return result;
 }

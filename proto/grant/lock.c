@@ -54,13 +54,14 @@ static lapse_result login_key_validate(struct slice key, struct lapse_error *err
         good = memchr("0123456789abcdef", key.data[i], 16) != NULL;
     return good ? lapse_ok()
                 : lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                             "target: a login is named by its key, 64 hexadecimal digits");
+                             "target must be the login's key, which has 64 hexadecimal digits");
 }
 
 static lapse_result validate_target(const struct lock *lock, struct lapse_error *error)
 {
     if (lock->target.len == 0)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "target is missing; say whom or what to lock");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "target is missing; specify the subject, resource or enforcement point to lock");
     if (lock->kind == LOCK_SUBJECT)
         return principal_validate(lock->target, "target", error);
     if (lock->kind == LOCK_LOGIN)
@@ -73,11 +74,10 @@ lapse_result lock_decode(struct slice bytes, struct lock *out, struct lapse_erro
 {
     struct lock lock = {0};
     if (!lock_read(bytes, &lock))
-        return lapse_fail(
-            error, LAPSE_INVALID_ARGUMENT,
-            "lock is not a canonical lapse.v1.Lock: a field is unknown, empty, out of order or not valid");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "lock is not a canonical lapse.v1.Lock: a field is unknown, empty, out of order or invalid");
     if (lock.kind == 0)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "lock: kind is missing; give subject, resource or point");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "lock: kind is missing; specify subject, resource or point");
     lapse_result result = validate_target(&lock, error);
     if (lapse_is_ok(result))
         result = text_validate(lock.reason, LIMIT_REASON, "reason", error);

@@ -43,7 +43,8 @@ struct lock {
 
 /* Maximum length of a lock's name, which is "subject:TARGET", "resource:TARGET", "point:TARGET" or "login:TARGET". */
 #define LOCK_NAME_SIZE (sizeof "resource:" - 1 + LIMIT_RESOURCE)
-_Static_assert(LOCK_NAME_SIZE <= LIMIT_OBJECT_NAME && LIMIT_RESOURCE >= LIMIT_PRINCIPAL, "each name fits");
+_Static_assert(LOCK_NAME_SIZE <= LIMIT_OBJECT_NAME && LIMIT_RESOURCE >= LIMIT_PRINCIPAL,
+               "the name must fit in an object name");
 /* Writes the name of the lock on `target` to `name`, and returns it as a slice. `target` must have at most
  * LIMIT_RESOURCE bytes. */
 struct slice lock_name(enum lock_kind kind, struct slice target, char name[LOCK_NAME_SIZE]);

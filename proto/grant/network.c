@@ -77,7 +77,7 @@ bool network_parse_strict(struct slice text, struct network *network, const char
 {
     char copy[LIMIT_NETWORK + 1], again[INET6_ADDRSTRLEN];
     struct network parsed;
-    *why = "write it as address/prefix, like 10.0.0.0/8 or 2001:db8::/32";
+    *why = "write it as address/prefix, such as 10.0.0.0/8 or 2001:db8::/32";
     if (!slice_to_cstr(text, copy, sizeof copy) || strlen(copy) != text.len)
         return false;
     char *slash = strchr(copy, '/');
@@ -86,7 +86,7 @@ bool network_parse_strict(struct slice text, struct network *network, const char
     *slash = '\0';
     if (!parse_ip(copy, &parsed) || !parse_prefix(slash + 1, parsed.prefix, &parsed.prefix))
         return false;
-    *why = "clear the bits behind its prefix";
+    *why = "the host bits after the prefix must be zero";
     if (!host_bits_zero(&parsed))
         return false;
     *why = "write the address in its canonical (shortest, lower-case) form";

@@ -167,8 +167,8 @@ static lapse_result refuse_name(enum whose whose, const char *field, struct slic
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s \"%.*s\" has two domains; write user:NAME@DOMAIN", field,
                           len, (const char *)text.data);
     return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                      "%s \"%.*s\" takes in people of the cluster's own domains, who are called user:NAME here; write "
-                      "user:* for them, and a longer pattern for others",
+                      "%s \"%.*s\" also matches users in the cluster's local domains, whose names have the form "
+                      "user:NAME; write user:* for them, and a more specific pattern for other users",
                       field, len, (const char *)text.data);
 }
 
@@ -188,13 +188,13 @@ static lapse_result write_person(struct name name, const char *field, char room[
 {
     size_t start = strlen(USER), len = 0;
     if (name.text.len == 0 && !name.open)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s names nobody; write user:NAME", field);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s has an empty user name; write user:NAME", field);
     memcpy(room, USER, start);
     if (!fold_case(name.text, room + start, LIMIT_PRINCIPAL - start - name.open, &len))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "%s is longer than %d bytes, or not text that can be compared; a name has letters that "
-                          "Unicode knows",
-                          field, LIMIT_PRINCIPAL);
+        return lapse_fail(
+            error, LAPSE_INVALID_ARGUMENT,
+            "%s is longer than %d bytes or cannot be normalized; a name must consist of assigned Unicode characters",
+            field, LIMIT_PRINCIPAL);
     if (name.open)
         room[start + len++] = '*';
     *canonical = slice_of(room, start + len);
@@ -231,7 +231,7 @@ static lapse_result canonicalize_certified(struct slice text, struct slice own, 
     struct slice name = text_unescape(skip_bytes(text, strlen(CERTIFIED)), plain + start);
     lapse_result result = principal_validate(slice_of(plain, start + name.len), field, error);
     if (lapse_is_ok(result) && (name.len == 0 || name.data[0] == '@'))
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s names nobody; write user:NAME", field);
+        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s has an empty user name; write user:NAME", field);
     if (lapse_is_ok(result))
         result = canonicalize_name(slice_of(plain, start + name.len), own, field, made_room, &made, error);
     if (!lapse_is_ok(result))
@@ -333,7 +333,8 @@ lapse_result domain_validate(struct slice domain, struct lapse_error *error)
     }
     return good ? lapse_ok()
                 : lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                             "domain: a DNS name in lower case, as in corp.example, at most %d bytes", LIMIT_DOMAIN);
+                             "domain must be a DNS name in lower case, such as corp.example, of at most %d bytes",
+                             LIMIT_DOMAIN);
 }
 
 bool own_domains_restore(struct own_domains *domains, struct slice list, uint64_t revision)

@@ -41,7 +41,9 @@ static inline struct slice own_domains_list(const struct own_domains *domains)
 bool own_domains_restore(struct own_domains *domains, struct slice list, uint64_t revision) LAPSE_MUST_USE;
 
 /* The error message for a call whose names were canonicalized with an outdated list. */
-#define OWN_DOMAINS_CHANGED "the cluster's own domains have just changed, and with them how names are read: ask again"
+#define OWN_DOMAINS_CHANGED                                                                                            \
+    "the cluster's local domains changed during the request, which affects how user names are resolved; retry the "    \
+    "request"
 
 /* Canonicalizes a name, or a prefix of names followed by an asterisk. `own` is the list of local domains. `*canonical`
  * points into `name` or `room`. A name without a canonical form, including an empty one, is returned unchanged, so the

@@ -10,10 +10,10 @@
 
 /* clang-format off */
 #define REQUEST "lapse request --resource RESOURCE --action ACTION --duration 15m --reason WHY"
-#define ASK_AGAIN "Ask again: " REQUEST
-#define ASK_WHY "What was refused, and why: lapse why RESOURCE ACTION"
+#define ASK_AGAIN "Request access again: " REQUEST
+#define ASK_WHY "To see why access was denied: lapse why RESOURCE ACTION"
 #define TRY_AGAIN "Try again in a few seconds."
-#define TELL_OPERATOR "Tell an operator: its log says more."
+#define TELL_OPERATOR "Ask an operator to check the enforcement point's log."
 
 /* The messages address the person who was refused. If a suggested command requires a role, the message names that
  * role. */
@@ -21,67 +21,67 @@ static const struct reason {
     const char *code, *text, *advice;
 } reasons[] = {
     /* Denials because of grants and locks. */
-    {"NO_GRANT", "there is no active grant for it", "Ask for one: " REQUEST},
-    {"OTHER_RESOURCE", "there is no grant for this resource", "Ask for one: " REQUEST},
-    {"OTHER_SUBJECT", "the grant is somebody else's", "Ask for your own: " REQUEST},
-    {"OTHER_ACTION", "the grant is for other actions", "Ask for this one: " REQUEST},
-    {"NOT_ACTIVE", "the grant still waits for an approver, or has ended", "Look at it: lapse get GRANT-ID"},
-    {"NOT_YET", "the grant has not begun", "See when it does: lapse get GRANT-ID"},
-    {"PAST_DEADLINE", "the grant has run out", ASK_AGAIN},
+    {"NO_GRANT", "there is no active grant for it", "Request one: " REQUEST},
+    {"OTHER_RESOURCE", "there is no grant for this resource", "Request one: " REQUEST},
+    {"OTHER_SUBJECT", "the grant belongs to another subject", "Request your own grant: " REQUEST},
+    {"OTHER_ACTION", "the grant is for other actions", "Request this action: " REQUEST},
+    {"NOT_ACTIVE", "the grant is still waiting for approval, or has ended", "Check its state: lapse get GRANT-ID"},
+    {"NOT_YET", "the grant is not valid yet", "Check its start time: lapse get GRANT-ID"},
+    {"PAST_DEADLINE", "the grant has expired", ASK_AGAIN},
     {"USED_UP", "the grant has no uses left", ASK_AGAIN},
-    {"BINDING_MISSING", "the grant is bound to another identity, certificate or network than was shown", "See what it is bound to: lapse get GRANT-ID"},
-    {"USE_REQUIRED", "the grant counts its uses, and none was spent", "Ask for one without a limit: " REQUEST},
-    {"LOCKED", "the person or the resource is locked", "No request helps. An operator sees why, and can lift it: lapse locks"},
-    {"UNKNOWN_TOKEN", "no live grant has this token", "Make one for an active grant: lapse token GRANT-ID"},
-    {"BAD_TOKEN", "what was shown is not a token of Lapse", "Make one for an active grant: lapse token GRANT-ID"},
+    {"BINDING_MISSING", "the grant is bound to a different identity, certificate or network than the request has", "Check the grant's binding: lapse get GRANT-ID"},
+    {"USE_REQUIRED", "the grant has a use limit, but this check does not count uses", "Request a grant without a use limit: " REQUEST},
+    {"LOCKED", "the subject or the resource is locked", "A new request will not help. An operator can see the reason and lift the lock: lapse locks"},
+    {"UNKNOWN_TOKEN", "no live grant has this token", "Create a token for an active grant: lapse token GRANT-ID"},
+    {"BAD_TOKEN", "the presented credential is not a Lapse token", "Create a token for an active grant: lapse token GRANT-ID"},
     /* Denials because of the enforcement point's state. */
-    {"STARTING", "the enforcement point has just started, and doesn't know the grants yet", TRY_AGAIN},
-    {"STALE", "the enforcement point has lost the cluster, and lets nobody in", "Try again in a minute. An operator sees whether the cluster is there: lapse cluster status"},
-    {"FENCED", "the enforcement point was replaced by another process, or locked", "Try again. If it stays so, an operator looks at: lapse points"},
-    {"FAILED", "the enforcement point can't work, and lets nobody in", TELL_OPERATOR},
-    {"OUT_OF_SCOPE", "the enforcement point doesn't guard this resource", "No grant helps here. An operator sees what it guards: lapse points"},
-    {"BUSY", "the enforcement point has too much to do", TRY_AGAIN},
-    {"BEHIND", "the enforcement point has not heard of the newest change yet", TRY_AGAIN},
-    {"CLUSTER_TIMEOUT", "the cluster did not answer the enforcement point in time", "Try again. One use of the grant may be lost."},
-    {"NO_CONNECTION", "the enforcement point could not end this connection later, so it doesn't let it in", TELL_OPERATOR},
-    {"SESSION_REFUSED", "the enforcement point could not end this session later, so it doesn't let it in", TELL_OPERATOR},
-    {"OTHER", "the enforcement point has refused", ASK_WHY},
+    {"STARTING", "the enforcement point is starting and has not loaded the grants yet", TRY_AGAIN},
+    {"STALE", "the enforcement point has lost contact with the cluster and denies all access", "Try again in a minute. An operator can check the cluster's health: lapse cluster status"},
+    {"FENCED", "the enforcement point was replaced by another process, or locked", "Try again. If the error persists, an operator can check the enforcement point: lapse points"},
+    {"FAILED", "the enforcement point has failed and denies all access", TELL_OPERATOR},
+    {"OUT_OF_SCOPE", "this resource is outside the enforcement point's scope", "A grant will not help. An operator can check the scope: lapse points"},
+    {"BUSY", "the enforcement point is overloaded", TRY_AGAIN},
+    {"BEHIND", "the enforcement point has not received the latest change yet", TRY_AGAIN},
+    {"CLUSTER_TIMEOUT", "the enforcement point's request to the cluster timed out", "Try again. One use of the grant may have been consumed."},
+    {"NO_CONNECTION", "the enforcement point rejects this connection, because it could not close it on revocation", TELL_OPERATOR},
+    {"SESSION_REFUSED", "the enforcement point rejects this session, because it could not terminate it on revocation", TELL_OPERATOR},
+    {"OTHER", "the enforcement point denied access", ASK_WHY},
     /* Denials because of the request. */
-    {"BAD_REQUEST", "the enforcement point can't read the request", TELL_OPERATOR},
-    {"NO_MAP", "the enforcement point knows no resource for this address", "Check the address. If it is right, an operator adds a map for it."},
-    {"NO_ACTION", "the enforcement point knows no action for this method", "If you need it, an operator adds it to the map."},
-    {"NO_SUBJECT", "the enforcement point doesn't know who you are", "Log in, or show a certificate or a token."},
+    {"BAD_REQUEST", "the enforcement point cannot parse the request", TELL_OPERATOR},
+    {"NO_MAP", "the enforcement point has no resource mapping for this address", "Check the address. If it is correct, ask an operator to add a mapping for it."},
+    {"NO_ACTION", "the enforcement point has no action mapping for this method", "If you need this method, ask an operator to add it to the mapping."},
+    {"NO_SUBJECT", "the enforcement point cannot identify you", "Log in, or present a certificate or a token."},
     {"SIGNER_REMOVED", "your certificate was signed by a node that was removed from the cluster",
- "Renew it, and connect again: lapse login"},
+ "Renew the certificate and reconnect: lapse login"},
     {"NO_VALUE", "the request lacks a value that the enforcement point needs", TELL_OPERATOR},
-    {"AMBIGUOUS_VALUE", "a value in the request can be read in more than one way", "Send it once, in its plain spelling."},
-    {"BAD_VALUE", "nobody and nothing can have such a name", "Check its spelling."},
-    {"FOREIGN_CALLER", "the enforcement point doesn't answer this caller", TELL_OPERATOR},
+    {"AMBIGUOUS_VALUE", "a value in the request is ambiguous", "Send the value only once, without special encoding."},
+    {"BAD_VALUE", "the request contains an invalid name", "Check its spelling."},
+    {"FOREIGN_CALLER", "the enforcement point does not accept requests from this caller", TELL_OPERATOR},
     /* Denials at the gateway for AI agents. */
-    {"NO_REASON", "the call has no reason or ticket", "Call again with one."},
-    {"PENDING", "the request still waits for an approver", "See who decides: lapse get GRANT-ID"},
-    {"DENIED", "the request was denied", "See who did, and why: lapse get GRANT-ID"},
-    {"REFUSED", "the cluster has refused the request", ASK_WHY},
+    {"NO_REASON", "the tool call has no reason or ticket", "Call again with a reason or a ticket."},
+    {"PENDING", "the request is still waiting for approval", "See who can approve it: lapse get GRANT-ID"},
+    {"DENIED", "the request was denied", "See who denied it and why: lapse get GRANT-ID"},
+    {"REFUSED", "the cluster rejected the request", ASK_WHY},
 
     /* Reasons why a session or request ended. */
     {"REVOKED", "it was revoked", ASK_AGAIN},
-    {"EXPIRED", "its time is over", ASK_AGAIN},
-    {"COMPLETED", "it was given back", ASK_AGAIN},
-    {"EXHAUSTED", "its uses are spent", ASK_AGAIN},
-    {"CANCELLED", "it was withdrawn", ASK_AGAIN},
-    {"TIMED_OUT", "nobody decided in time", ASK_AGAIN},
-    {"ENDED", "this session was ended, or its grant", "See whether you still have the grant: lapse get GRANT-ID"},
+    {"EXPIRED", "it expired", ASK_AGAIN},
+    {"COMPLETED", "it was released", ASK_AGAIN},
+    {"EXHAUSTED", "it reached its use limit", ASK_AGAIN},
+    {"CANCELLED", "it was cancelled", ASK_AGAIN},
+    {"TIMED_OUT", "it timed out waiting for approval", ASK_AGAIN},
+    {"ENDED", "this session was terminated, or its grant ended", "Check whether the grant is still active: lapse get GRANT-ID"},
 
     /* Incomplete revocations, as evidence reports them. */
     {"NOT_ENDED", "existing sessions may be open", "An operator can list the access that may still be open, and how to resolve it: lapse exposures"},
 
     /* Failed calls. The call's own error message is more specific than these. */
-    {"PERMISSION_DENIED", "you may not do this", "See your name and your roles: lapse whoami"},
-    {"UNAUTHENTICATED", "the cluster doesn't accept your certificate", "With single sign-on, log in again: lapse login"},
-    {"FAILED_PRECONDITION", "this is not possible now", "See the grant's state: lapse get GRANT-ID"},
-    {"NOT_FOUND", "there is no such thing", "An hour after its end, a grant is only in the records: lapse evidence GRANT-ID"},
-    {"UNAVAILABLE", "no node can answer now", "See what one node knows: lapse cluster status --stale"},
-    {"UNKNOWN", "it is not known whether the change was made", "Repeat the command with --request-id REQUEST-ID: it is never done twice."},
+    {"PERMISSION_DENIED", "permission denied", "Check your identity and roles: lapse whoami"},
+    {"UNAUTHENTICATED", "the cluster does not accept your certificate", "If you use single sign-on, log in again: lapse login"},
+    {"FAILED_PRECONDITION", "the operation is not possible in the current state", "Check the grant's state: lapse get GRANT-ID"},
+    {"NOT_FOUND", "the object was not found", "One hour after a grant ends, it remains only in the audit log: lapse evidence GRANT-ID"},
+    {"UNAVAILABLE", "no cluster node is available", "Check a single node's status: lapse cluster status --stale"},
+    {"UNKNOWN", "it is not known whether the change was applied", "Retry the command with --request-id REQUEST-ID: the change is applied at most once."},
 };
 /* clang-format on */
 

@@ -9,7 +9,8 @@ lapse_result standing_finding_validate(const struct standing_finding *finding, s
 {
     lapse_result result = object_name_validate(finding->kind, "kind", error);
     if (lapse_is_ok(result) && finding->account.len == 0)
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "account is missing: say who has it");
+        result =
+            lapse_fail(error, LAPSE_INVALID_ARGUMENT, "account is missing; specify the account that has the access");
     if (lapse_is_ok(result))
         result = printable_validate(finding->account, LIMIT_STANDING_ACCOUNT, "account", error);
     return lapse_is_ok(result) ? printable_validate(finding->detail, LIMIT_REASON, "detail", error) : result;
@@ -26,12 +27,13 @@ static lapse_result validate_report(const struct standing_scan *scan, struct lap
         is_stamped = is_stamped || finding.first_seen_ms != 0 || finding.scan.len > 0;
         result = n < LIMIT_STANDING_BATCH
                      ? standing_finding_validate(&finding, error)
-                     : lapse_fail(error, LAPSE_INVALID_ARGUMENT, "changes: at most %u; send the others next",
+                     : lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                                  "changes has more than %u entries; send the rest in the next report",
                                   LIMIT_STANDING_BATCH);
     }
     if (lapse_is_ok(result) && is_stamped)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "scan: the cluster sets names, times and counts; leave them out");
+                          "scan: the cluster sets the names, times and counts; omit them");
     return result;
 }
 
@@ -40,7 +42,8 @@ lapse_result standing_scan_decode(struct slice bytes, bool is_kept, struct stand
 {
     struct standing_scan scan = {0};
     if (bytes.len > LIMIT_STANDING_REPORT_BYTES)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "scan: at most %u bytes; send fewer changes at once",
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "scan exceeds the limit of %u bytes; send fewer changes in each report",
                           LIMIT_STANDING_REPORT_BYTES);
     if (!standing_scan_read(bytes, &scan))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
@@ -54,7 +57,7 @@ lapse_result standing_scan_decode(struct slice bytes, bool is_kept, struct stand
         result = printable_validate(scan.problem, LIMIT_REASON, "problem", error);
     if (lapse_is_ok(result) && (scan.interval_ms == 0 || scan.interval_ms > LIMIT_STANDING_EVERY_MS))
         result =
-            lapse_fail(error, LAPSE_INVALID_ARGUMENT, "interval_ms: must be from 1 to %u", LIMIT_STANDING_EVERY_MS);
+            lapse_fail(error, LAPSE_INVALID_ARGUMENT, "interval_ms must be between 1 and %u", LIMIT_STANDING_EVERY_MS);
     if (lapse_is_ok(result) && !is_kept)
         result = validate_report(&scan, error);
     if (lapse_is_ok(result))

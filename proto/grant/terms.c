@@ -61,21 +61,21 @@ lapse_result person_validate(struct slice name, const char *field, struct lapse_
 {
     lapse_result result = principal_validate(name, field, error);
     if (lapse_is_ok(result) && !slice_starts_with(name, slice_str("user:")))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s: it takes a person, \"user:NAME\"", field);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s must be a user, in the form \"user:NAME\"", field);
     return result;
 }
 
 static lapse_result validate_actions(const struct grant *terms, struct lapse_error *error)
 {
     if (terms->n_actions == 0 || terms->n_actions > LIMIT_ACTIONS)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "actions has %u members; give 1 to %d", terms->n_actions,
-                          LIMIT_ACTIONS);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "actions has %u elements; it must have 1 to %d",
+                          terms->n_actions, LIMIT_ACTIONS);
     for (uint32_t i = 0; i < terms->n_actions; i++) {
         lapse_result result = action_validate(terms->actions[i], error);
         if (!lapse_is_ok(result))
             return result;
         if (i > 0 && slice_compare(terms->actions[i - 1], terms->actions[i]) >= 0)
-            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "actions must be sorted, each given once");
+            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "actions must be sorted and must not contain duplicates");
     }
     return lapse_ok();
 }
@@ -83,7 +83,7 @@ static lapse_result validate_actions(const struct grant *terms, struct lapse_err
 static lapse_result validate_labels(const struct grant *terms, struct lapse_error *error)
 {
     if (terms->n_labels > LIMIT_LABELS)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "labels has %u members; give at most %d", terms->n_labels,
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "labels has %u elements; the limit is %d", terms->n_labels,
                           LIMIT_LABELS);
     for (uint32_t i = 0; i < terms->n_labels; i++) {
         const struct grant_label *label = &terms->labels[i];
@@ -95,7 +95,8 @@ static lapse_result validate_labels(const struct grant *terms, struct lapse_erro
         if (!lapse_is_ok(result))
             return result;
         if (i > 0 && slice_compare(terms->labels[i - 1].key, label->key) >= 0)
-            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "labels must be sorted by key, each key given once");
+            return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                              "labels must be sorted by key and must not contain duplicate keys");
     }
     return lapse_ok();
 }
@@ -107,13 +108,14 @@ static lapse_result validate_binding(const struct grant_binding *binding, struct
     /* A person's SPIFFE ID has already been canonicalized to "user:NAME". */
     if (lapse_is_ok(result) && id.len > 0 && !slice_starts_with(id, slice_str("spiffe://")) &&
         !slice_starts_with(id, slice_str("user:")))
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "binding.spiffe_id is no SPIFFE ID: spiffe://DOMAIN/PATH");
+        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                            "binding.spiffe_id must be a SPIFFE ID, in the form spiffe://DOMAIN/PATH");
     if (!lapse_is_ok(result))
         return result;
     if (binding->certificate_sha256.len != 0 && binding->certificate_sha256.len != CERTIFICATE_SHA256_BYTES)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "binding.certificate_sha256 must have 32 bytes");
     if (binding->n_networks > LIMIT_NETWORKS)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "binding.networks has %u members; give at most %d",
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "binding.networks has %u elements; the limit is %d",
                           binding->n_networks, LIMIT_NETWORKS);
     for (uint32_t i = 0; i < binding->n_networks && lapse_is_ok(result); i++)
         result = network_validate(binding->networks[i], error);
@@ -150,14 +152,15 @@ static lapse_result validate_strings(const struct grant *terms, struct lapse_err
 static lapse_result validate_time(int64_t time_ms, const char *field, struct lapse_error *error)
 {
     if (time_ms < -LIMIT_TIME_MS_MAX || time_ms > LIMIT_TIME_MS_MAX)
-        return lapse_fail(error, LAPSE_OUT_OF_RANGE, "%s lies too far away: it is in milliseconds since 1970", field);
+        return lapse_fail(error, LAPSE_OUT_OF_RANGE,
+                          "%s is out of range; specify it in milliseconds since the Unix epoch", field);
     return lapse_ok();
 }
 
 static lapse_result validate_numbers(const struct grant *terms, struct lapse_error *error)
 {
     if (terms->duration_ms < 0 || terms->duration_ms > LIMIT_DURATION_MS_MAX)
-        return lapse_fail(error, LAPSE_OUT_OF_RANGE, "the duration must be above 0 and at most %lld days",
+        return lapse_fail(error, LAPSE_OUT_OF_RANGE, "the duration must be greater than 0 and at most %lld days",
                           (long long)(LIMIT_DURATION_MS_MAX / 86400000));
     if (terms->max_uses > LIMIT_USES_MAX)
         return lapse_fail(error, LAPSE_OUT_OF_RANGE, "max_uses must be at most %u", LIMIT_USES_MAX);
@@ -197,10 +200,9 @@ lapse_result terms_validate_extension(const struct grant *terms, struct lapse_er
                                 binding->certificate_sha256.len > 0 || binding->n_networks > 0;
     if (has_inherited_fields || !grant_id_is_zero(terms->parent) || terms->not_before_ms != 0 || terms->max_uses > 0 ||
         terms->break_glass)
-        return lapse_fail(
-            error, LAPSE_INVALID_ARGUMENT,
-            "an extension is for what the grant was for, and begins at once: leave out subject, resource, "
-            "actions, binding, labels, parent, not_before, max_uses and break_glass");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "an extension inherits the parameters of its grant and starts immediately; omit subject, "
+                          "resource, actions, binding, labels, parent, not_before, max_uses and break_glass");
     lapse_result result = validate_strings(terms, error);
     return lapse_is_ok(result) ? validate_numbers(terms, error) : result;
 }

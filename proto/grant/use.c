@@ -15,8 +15,8 @@ lapse_result use_batch_decode(struct slice bytes, struct use_batch *out, struct 
         if (!lapse_is_ok(grant_id_parse(use.grant_id, &id)) || use.count == 0 || use.count > UINT32_MAX ||
             use.first_ms > use.last_ms || use.point.len + use.subject.len + use.resource.len > 0)
             return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                              "uses: each has a grant's id, a count of 1 to 2^32 - 1, a first_ms that isn't after its "
-                              "last_ms, and nothing else");
+                              "uses: each entry must have a valid grant_id, a count between 1 and 2^32-1, a first_ms "
+                              "that is not after its last_ms, and no other fields");
     }
     *out = batch;
     return lapse_ok();

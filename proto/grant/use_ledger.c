@@ -11,7 +11,7 @@
 
 #define QUEUES 11u
 _Static_assert(LIMIT_USE_PAUSE_MS_MIN << (QUEUES - 1) == LIMIT_USE_PAUSE_MS_MAX,
-               "the last queue has the longest pause");
+               "the last queue must have the longest pause");
 #define BUCKETS_MIN 16u
 #define VISITS_MAX (8 * LIMIT_USE_BATCH)
 

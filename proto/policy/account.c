@@ -25,7 +25,8 @@ static lapse_result validate_certificate(const struct account *account, struct l
 {
     lapse_result result = person_validate(account->id, "id", error);
     if (lapse_is_ok(result) && slice_equal(account->id, account->person))
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "id: that is the person's own name; give the other one");
+        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                            "id is the same as person; specify the additional name that the certificate contains");
     return result;
 }
 
@@ -37,13 +38,14 @@ static lapse_result validate_account(const struct account *account, struct lapse
                        account->id.len == 0
                    ? lapse_ok()
                    : lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                                "an account that is expected has a key (SHA-256, 32 bytes) and an end, and no id yet");
+                                "a pending account link must have a key (SHA-256, 32 bytes) and until_ms, and no "
+                                "issuer or id");
     if (lapse_is_ok(result) && account_is_certificate(account))
         return validate_certificate(account, error);
     if (lapse_is_ok(result))
         result = object_name_validate(account->issuer, "issuer", error);
     if (lapse_is_ok(result) && account->id.len == 0)
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "id is missing: what the issuer knows the account by");
+        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "id is missing; specify the account's ID at the issuer");
     return lapse_is_ok(result) ? text_validate(account->id, LIMIT_PRINCIPAL, "id", error) : result;
 }
 
@@ -76,8 +78,8 @@ lapse_result account_decode(struct slice bytes, bool stored, struct account *out
     lapse_result result = validate_account(&account, error);
     if (lapse_is_ok(result) && !(stored ? is_stored(&account) : is_new(&account)))
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                            "account: give its person with issuer and id, or with key and until_ms; all else is the "
-                            "cluster's");
+                            "account: set person together with either issuer and id, or key and until_ms; the cluster "
+                            "sets all other fields");
     if (lapse_is_ok(result))
         *out = account;
     return result;

@@ -34,7 +34,7 @@ static inline bool account_is_certificate(const struct account *account)
 
 /* Maximum length of an account's name, which is "ISSUER ID" or the key in hexadecimal. */
 #define ACCOUNT_NAME_SIZE (LIMIT_POLICY + 1 + LIMIT_PRINCIPAL)
-_Static_assert(ACCOUNT_NAME_SIZE <= LIMIT_OBJECT_NAME, "each name fits");
+_Static_assert(ACCOUNT_NAME_SIZE <= LIMIT_OBJECT_NAME, "the name must fit in an object name");
 /* Writes an account's name to `name`, and returns it as a slice. `issuer` must have at most LIMIT_POLICY bytes, and
  * `id` at most LIMIT_PRINCIPAL. */
 struct slice account_name(struct slice issuer, struct slice id, char name[ACCOUNT_NAME_SIZE]);

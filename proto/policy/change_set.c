@@ -84,18 +84,19 @@ static const char *check_item(const struct change_item *item)
     const int values =
         (item->issuer.len > 0) + (item->policy.len > 0) + (item->eligibility.len > 0) + has_roles(&item->roles);
     if (item->kind == 0 || item->name.len == 0 || !slice_is_text(item->name, false))
-        return "give its kind and its name";
+        return "the kind or the name is missing or invalid";
     if (values != puts || (puts && (is_roles ? item->roles.n_roles == 0 : !has_name(value_of(item), item->name))))
-        return "give one value of its kind and with its name, or none for a removal or a domain";
+        return "an item must have exactly one value that matches its kind and name; a removal or a domain must have no "
+               "value";
     if ((member_roles_bits(&item->roles) | member_roles_bits(&item->expected_roles)) > ROLE_ALL)
-        return "the roles are requester, approver, operator, auditor, enforcer and prober";
+        return "unknown role; the roles are requester, approver, operator, auditor, enforcer and prober";
     if ((!is_roles && has_roles(&item->expected_roles)) ||
         (item->version != 0 && (is_roles || item->kind == ITEM_DOMAIN)))
-        return "`expected_roles` is for roles, and `version` for issuers, policies and eligibility";
+        return "`expected_roles` is valid only for roles, and `version` only for issuers, policies and eligibility";
     if (item->expected_roles.owner.len > 0 &&
         item->expected_roles.expires_ms == 0) /* The owner would never be compared, but would appear in the event. */
-        return "`expected_roles` has an owner only with the `expires_ms` of its term";
-    return item->barrier != 0 ? "barrier is the cluster's; leave it out" : NULL;
+        return "`expected_roles` may have an owner only with `expires_ms`";
+    return item->barrier != 0 ? "the cluster sets barrier; omit it" : NULL;
 }
 
 static lapse_result check_items(struct slice items, struct lapse_error *error)
@@ -110,10 +111,10 @@ static lapse_result check_items(struct slice items, struct lapse_error *error)
         const char *why = check_item(&item);
         const bool adds_domain = item.kind == ITEM_DOMAIN && !item.remove;
         if (adds_domain && is_past_domains)
-            why = "new domains come first, since the names behind them depend on them";
+            why = "new domains must come first, because the names in later items depend on them";
         for (uint32_t i = 0; i < n && why == NULL; i++)
             if (seen[i].kind == item.kind && slice_equal(seen[i].name, item.name))
-                why = "an earlier item is about the same; leave one out";
+                why = "an earlier item changes the same object; remove one of them";
         if (why != NULL)
             return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "changes: item %u: %s", n + 1, why);
         is_past_domains = !adds_domain;
@@ -127,12 +128,12 @@ lapse_result change_set_decode(struct slice bytes, struct change_set *out, struc
 {
     struct change_set set = {0};
     if (bytes.len > LIMIT_CHANGE_BYTES || !change_set_read(bytes, &set) || set.n_items == 0 || set.first_revision != 0)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "changes: send a lapse.v1.ChangeSet of 1 to %u items and at most %u bytes, without "
-                          "first_revision",
-                          LIMIT_CHANGE_ITEMS, LIMIT_CHANGE_BYTES);
+        return lapse_fail(
+            error, LAPSE_INVALID_ARGUMENT,
+            "changes must be a lapse.v1.ChangeSet of 1 to %u items and at most %u bytes, without first_revision",
+            LIMIT_CHANGE_ITEMS, LIMIT_CHANGE_BYTES);
     if (set.reason.len == 0)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "changes: reason is missing; say why");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "changes: reason is missing; state the reason for the change");
     lapse_result result = text_validate(set.reason, LIMIT_REASON, "reason", error);
     if (lapse_is_ok(result))
         result = text_validate(set.source, LIMIT_CHANGE_SOURCE, "source", error);

@@ -23,7 +23,7 @@ static lapse_result validate_terms(const struct eligibility *e, struct lapse_err
     if (lapse_is_ok(result))
         result = member_validate(e->member, error);
     if (lapse_is_ok(result) && e->n_resources == 0)
-        result = fail_missing("resources", "name at least one, or \"*\"", error);
+        result = fail_missing("resources", "specify at least one resource, or \"*\"", error);
     if (lapse_is_ok(result))
         result = validate_resources(e->resources, e->n_resources, error);
     for (uint32_t i = 0; i < e->n_actions && lapse_is_ok(result); i++)
@@ -31,9 +31,9 @@ static lapse_result validate_terms(const struct eligibility *e, struct lapse_err
     if (lapse_is_ok(result))
         result = text_validate(e->reason, LIMIT_REASON, "reason", error);
     if (lapse_is_ok(result) && e->reason.len == 0)
-        result = fail_missing("reason", "say why it is needed", error);
+        result = fail_missing("reason", "state why the eligibility is needed", error);
     if (lapse_is_ok(result) && e->expires_ms == 0)
-        result = fail_missing("expires_ms", "eligibility has an end", error);
+        result = fail_missing("expires_ms", "an eligibility must have an expiry time", error);
     return result;
 }
 
@@ -45,7 +45,7 @@ static lapse_result validate_stored(const struct eligibility *e, struct lapse_er
     bool good = e->expires_ms > 0 && e->put_ms > 0 && e->revision > 0 &&
                 (e->certified_by.len > 0) == (e->certified_ms > 0) && (e->used_ms > 0) == (e->uses > 0);
     if (lapse_is_ok(result) && !good)
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "eligibility contradicts itself");
+        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the eligibility has inconsistent fields");
     return result;
 }
 
@@ -58,7 +58,7 @@ static bool has_no_store_fields(const struct eligibility *e)
 static lapse_result fail_store_fields(struct lapse_error *error)
 {
     return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                      "by whom, when, uses, items and revision are for the cluster to fill; leave them out");
+                      "the cluster sets the author, timestamps, uses, items and revision; omit them");
 }
 
 static lapse_result validate_campaign_terms(const struct campaign *c, struct lapse_error *error)
@@ -71,7 +71,7 @@ static lapse_result validate_campaign_terms(const struct campaign *c, struct lap
     if (lapse_is_ok(result))
         result = text_validate(c->reason, LIMIT_REASON, "reason", error);
     if (lapse_is_ok(result) && c->due_ms == 0)
-        result = fail_missing("due_ms", "a campaign has an end", error);
+        result = fail_missing("due_ms", "a campaign must have a due date", error);
     return result;
 }
 
@@ -79,7 +79,7 @@ static lapse_result validate_campaign_stored(const struct campaign *c, struct la
 {
     lapse_result result = principal_validate(c->started_by, "started_by", error);
     if (lapse_is_ok(result) && (c->due_ms < 0 || c->started_ms == 0 || c->revision == 0 || c->uncertified > c->items))
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "campaign contradicts itself");
+        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the campaign has inconsistent fields");
     return result;
 }
 
@@ -92,9 +92,10 @@ static bool campaign_has_no_store_fields(const struct campaign *c)
 
 static lapse_result fail_not_canonical(const char *message, struct lapse_error *error)
 {
-    return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                      "%s: a field is unknown, empty, out of order, or one of more than %u; see lapse.v1", message,
-                      LIMIT_ELIGIBILITY_PATTERNS);
+    return lapse_fail(
+        error, LAPSE_INVALID_ARGUMENT,
+        "%s: a field is unknown, empty or out of order, or a list has more than %u elements; see lapse.v1", message,
+        LIMIT_ELIGIBILITY_PATTERNS);
 }
 
 lapse_result eligibility_decode(struct slice bytes, bool stored, struct eligibility *out, struct lapse_error *error)

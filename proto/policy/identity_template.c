@@ -74,11 +74,10 @@ static lapse_result check_path(struct slice path, struct lapse_error *error)
 {
     if (is_path(path))
         return lapse_ok();
-    return lapse_fail(
-        error, LAPSE_INVALID_ARGUMENT,
-        "identity \"%.*s\" is not a path of a SPIFFE ID: parts of letters, digits, \".\", \"-\" and \"_\", "
-        "a slash between each",
-        (int)path.len, (const char *)path.data);
+    return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                      "identity \"%.*s\" is not a valid SPIFFE ID path: use segments of letters, digits, \".\", \"-\" "
+                      "and \"_\", separated by slashes",
+                      (int)path.len, (const char *)path.data);
 }
 
 /* --- Validating templates ----------------------------------------------------------------------------------------- */
@@ -88,9 +87,10 @@ lapse_result claim_name_validate(struct slice name, const char *field, struct la
     lapse_result result = printable_validate(name, LIMIT_CLAIM, field, error);
     if (lapse_is_ok(result) && name.len == 0)
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                            "%s is missing; name a claim, as the issuer's tokens have it", field);
+                            "%s is missing; specify the name of a claim in the issuer's tokens", field);
     if (lapse_is_ok(result) && (find_char(name, '{') < name.len || find_char(name, '}') < name.len))
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s has a brace; write the claim's bare name", field);
+        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s contains a brace; write the claim's name without braces",
+                            field);
     return result;
 }
 
@@ -102,12 +102,14 @@ static lapse_result check_first(struct slice template, struct lapse_error *error
     struct slice first = slice_of(template.data, find_char(template, '/'));
     if (find_char(first, '{') < first.len)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "identity begins with a claim, so a token could choose anybody's; write text first: ci/%.*s",
+                          "identity begins with a claim, so a token could choose any identity; start with a literal "
+                          "segment, such as ci/%.*s",
                           (int)template.len, (const char *)template.data);
     for (size_t i = 0; i < ARRAY_LEN(reserved); i++)
         if (first.len == strlen(reserved[i]) && strncasecmp((const char *)first.data, reserved[i], first.len) == 0)
             return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                              "identity lies below %s/, where workloads can't be; begin with another word: ci/...",
+                              "identity begins with %s/, which is reserved and not available to workloads; use another "
+                              "first segment, such as ci/...",
                               reserved[i]);
     return lapse_ok();
 }
@@ -117,15 +119,15 @@ static lapse_result check_piece(const struct piece *piece, bool first, bool slas
     if (piece->claim.len == 0)
         return lapse_ok();
     if (!first && find_char(piece->text, '/') == piece->text.len)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "identity has two claims in one segment, so two workloads could get the same identity; put a "
+                          "slash before {%.*s}",
+                          (int)piece->claim.len, (const char *)piece->claim.data);
+    if (piece->slashes && slashes_before)
         return lapse_fail(
             error, LAPSE_INVALID_ARGUMENT,
-            "identity has two claims in one part, so two workloads could get the same; put a slash before "
-            "{%.*s}",
+            "identity has two claims with slashes, so two workloads could get the same identity; write {%.*s}",
             (int)piece->claim.len, (const char *)piece->claim.data);
-    if (piece->slashes && slashes_before)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "identity has two claims with slashes, so two workloads could get the same; write {%.*s}",
-                          (int)piece->claim.len, (const char *)piece->claim.data);
     return claim_name_validate(piece->claim, "identity's claim", error);
 }
 
@@ -137,8 +139,8 @@ static lapse_result check_shape(struct slice template, struct lapse_error *error
     struct piece piece;
     for (struct slice rest = template; next_piece(&rest, &piece);) {
         if (piece.text.len + 1 > sizeof path - len)
-            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "identity is too long; a SPIFFE ID has %d bytes at most",
-                              LIMIT_PRINCIPAL);
+            return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                              "identity is too long; a SPIFFE ID may have at most %d bytes", LIMIT_PRINCIPAL);
         memcpy(path + len, piece.text.data, piece.text.len);
         len += piece.text.len;
         if (piece.claim.len > 0)
@@ -151,7 +153,8 @@ lapse_result identity_template_validate(struct slice template, struct lapse_erro
 {
     lapse_result result = printable_validate(template, LIMIT_REASON, "identity", error);
     if (lapse_is_ok(result) && template.len == 0)
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "identity is missing; write a path: ci/{repository/}");
+        result =
+            lapse_fail(error, LAPSE_INVALID_ARGUMENT, "identity is missing; specify a path, such as ci/{repository/}");
     if (lapse_is_ok(result))
         result = check_first(template, error);
     bool first = true, slashes = false;
@@ -172,19 +175,20 @@ static lapse_result fill_claim(const struct piece *piece, const struct claims *c
     const char *name = (const char *)piece->claim.data;
     struct claim claim;
     if (!claims->value(claims->source, piece->claim, 0, &claim))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the token has no claim %.*s, of which its identity is made",
-                          len, name);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "the token has no claim %.*s, which the identity template requires", len, name);
     if (claim.type == CLAIM_NESTED || claim.listed)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "the token's claim %.*s is not one text, of which an identity could be made", len, name);
+                          "the token's claim %.*s is not a single string, which the identity template requires", len,
+                          name);
     if (!piece->slashes && find_char(claim.text, '/') < claim.text.len)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "the token's claim %.*s has a slash; if it may, write {%.*s/} in the issuer's rule", len,
-                          name, len, name);
+                          "the token's claim %.*s has a slash; to allow slashes, write {%.*s/} in the issuer's rule",
+                          len, name, len, name);
     if (!is_path(claim.text))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "the token's claim %.*s can't stand in a SPIFFE ID: it is empty, or has more than letters, "
-                          "digits, \".\", \"-\" and \"_\"",
+                          "the token's claim %.*s cannot be used in a SPIFFE ID: it is empty, or has characters other "
+                          "than letters, digits, \".\", \"-\" and \"_\"",
                           len, name);
     return buf_append(out, claim.text.data, claim.text.len);
 }
@@ -218,10 +222,11 @@ static lapse_result make_person(struct slice template, struct slice value, char 
     int len = snprintf(name, LIMIT_PRINCIPAL + 1, "%.*s%.*s%.*s", (int)piece.text.len, (const char *)piece.text.data,
                        (int)value.len, (const char *)value.data, (int)template.len, (const char *)template.data);
     if (len > LIMIT_PRINCIPAL)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "responsible is too long; a name has %d bytes at most",
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "responsible is too long; a name may have at most %d bytes",
                           LIMIT_PRINCIPAL);
     if (strpbrk(name, "{}") != NULL)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "responsible takes one claim at most; write user:{CLAIM}");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "responsible may contain at most one claim; write user:{CLAIM}");
     return person_validate(slice_str(name), "responsible", error);
 }
 
@@ -249,8 +254,9 @@ lapse_result person_template_fill(struct slice template, const struct claims *cl
         (!claims->value(claims->source, piece.claim, 0, &claim) || claim.type == CLAIM_NESTED || claim.listed ||
          claim.text.len == 0 || !lapse_is_ok(printable_validate(claim.text, LIMIT_PRINCIPAL, "claim", NULL)) ||
          find_char(claim.text, ':') < claim.text.len || find_char(claim.text, '/') < claim.text.len))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "the token's claim %.*s says who is responsible, and is missing or not a person's name",
-                          (int)piece.claim.len, (const char *)piece.claim.data);
+        return lapse_fail(
+            error, LAPSE_INVALID_ARGUMENT,
+            "the token's claim %.*s must name the responsible person, but it is missing or not a valid user name",
+            (int)piece.claim.len, (const char *)piece.claim.data);
     return make_person(template, claim.text, name, error);
 }

@@ -46,9 +46,8 @@ static lapse_result check_url(struct slice url, struct lapse_error *error)
 {
     lapse_result result = length_validate(url, LIMIT_ISSUER_URL, "url", error);
     if (lapse_is_ok(result) && (!is_address_text(url) || !issuer_url_is_safe(url)))
-        result =
-            REFUSE(error, "url: https://HOST..., exactly as in `iss` of its tokens, without a query; http:// only to "
-                          "127.0.0.1 or [::1]");
+        result = REFUSE(error, "url must have the form https://HOST..., exactly as in the `iss` claim of the issuer's "
+                               "tokens and without a query; http:// is allowed only for 127.0.0.1 and [::1]");
     return result;
 }
 
@@ -58,11 +57,11 @@ static lapse_result check_tests(const struct claim_test *when, uint32_t n, struc
 {
     lapse_result result = lapse_ok();
     if (n > LIMIT_CLAIM_TESTS)
-        return REFUSE(error, "when: %u tests; the limit is %u", n, LIMIT_CLAIM_TESTS);
+        return REFUSE(error, "when has %u conditions; the limit is %u", n, LIMIT_CLAIM_TESTS);
     for (uint32_t i = 0; i < n && lapse_is_ok(result); i++) {
         result = claim_name_validate(when[i].claim, "when: claim", error);
         if (lapse_is_ok(result) && when[i].pattern.len == 0)
-            result = REFUSE(error, "when: %.*s: pattern is missing; write what its value must be",
+            result = REFUSE(error, "when: %.*s: pattern is missing; specify the pattern that the claim must match",
                             (int)when[i].claim.len, (const char *)when[i].claim.data);
         if (lapse_is_ok(result))
             result = text_pattern_validate(when[i].pattern, error);
@@ -74,11 +73,12 @@ static lapse_result check_only_groups(const struct person_rule *person, struct l
 {
     lapse_result result = lapse_ok();
     if (person->only_groups.n > LIMIT_RULE_PATTERNS)
-        return REFUSE(error, "only_groups: %u patterns; the limit is %u", person->only_groups.n, LIMIT_RULE_PATTERNS);
+        return REFUSE(error, "only_groups has %u patterns; the limit is %u", person->only_groups.n,
+                      LIMIT_RULE_PATTERNS);
     if (person->only_groups.n > 0 && person->groups.len == 0)
-        return REFUSE(error, "only_groups without groups; name the claim with the groups");
+        return REFUSE(error, "only_groups requires groups; set groups to the claim that lists the user's groups");
     for (uint32_t i = 0; i < person->only_groups.n && lapse_is_ok(result); i++)
-        result = person->only_groups.items[i].len == 0 ? REFUSE(error, "only_groups: a pattern is empty; leave it out")
+        result = person->only_groups.items[i].len == 0 ? REFUSE(error, "only_groups: a pattern is empty; remove it")
                                                        : text_pattern_validate(person->only_groups.items[i], error);
     return result;
 }
@@ -90,11 +90,10 @@ static lapse_result check_id(struct slice id, struct lapse_error *error)
                                                "nickname", "phone_number",       "upn"};
     for (size_t i = 0; i < ARRAY_LEN(reassignable); i++)
         if (slice_equal(id, slice_str(reassignable[i])))
-            return REFUSE(
-                error,
-                "person.id: people can change their %s, or get somebody else's; leave it out (sub), or name a "
-                "claim that is one account's for ever",
-                reassignable[i]);
+            return REFUSE(error,
+                          "person.id: the claim %s can change or be reassigned to another user; omit person.id to use "
+                          "sub, or specify a claim that permanently identifies one account",
+                          reassignable[i]);
     return id.len == 0 ? lapse_ok() : claim_name_validate(id, "person.id", error);
 }
 
@@ -116,16 +115,18 @@ static lapse_result check_workload(const struct issuer *issuer, uint32_t at, str
     lapse_result result = object_name_validate(rule->name, "name", error);
     for (uint32_t i = 0; i < at && lapse_is_ok(result); i++)
         if (slice_equal(issuer->workloads[i].name, rule->name))
-            result = REFUSE(error, "another rule has this name; give each its own");
+            result = REFUSE(error, "another rule has this name; rule names must be unique");
     if (lapse_is_ok(result) && rule->n_when == 0)
-        result = REFUSE(error, "when is missing; say by which claim its tokens are known: others get them, too");
+        result = REFUSE(
+            error,
+            "when is missing; add a condition on a claim, because the issuer also issues tokens to other workloads");
     if (lapse_is_ok(result))
         result = check_tests(rule->when, rule->n_when, error);
     if (lapse_is_ok(result) && rule->keep.n > LIMIT_KEPT_CLAIMS)
-        result = REFUSE(error, "keep: %u claims; the limit is %d", rule->keep.n, LIMIT_KEPT_CLAIMS);
+        result = REFUSE(error, "keep has %u claims; the limit is %d", rule->keep.n, LIMIT_KEPT_CLAIMS);
     for (uint32_t i = 0; i < rule->keep.n && lapse_is_ok(result); i++)
         result = memchr(rule->keep.items[i].data, '=', rule->keep.items[i].len) != NULL
-                     ? REFUSE(error, "keep: a claim has \"=\" in it; write its bare name")
+                     ? REFUSE(error, "keep: a claim contains \"=\"; write only the claim's name")
                      : claim_name_validate(rule->keep.items[i], "keep: a claim", error);
     if (lapse_is_ok(result) && rule->responsible.len > 0)
         result = person_template_validate(rule->responsible, error);
@@ -137,9 +138,10 @@ static lapse_result check_workloads(const struct issuer *issuer, struct lapse_er
 {
     struct lapse_error inner = {0};
     if (issuer->n_workloads > LIMIT_WORKLOAD_RULES)
-        return REFUSE(error, "workloads: %u rules; the limit is %u", issuer->n_workloads, LIMIT_WORKLOAD_RULES);
+        return REFUSE(error, "workloads has %u rules; the limit is %u", issuer->n_workloads, LIMIT_WORKLOAD_RULES);
     if (issuer->scopes.len > 0 || issuer->device || issuer->consent)
-        return REFUSE(error, "scopes, device and consent are for people; workloads bring their token");
+        return REFUSE(error,
+                      "scopes, device and consent apply only to user logins; remove them from an issuer for workloads");
     for (uint32_t i = 0; i < issuer->n_workloads; i++)
         if (!lapse_is_ok(check_workload(issuer, i, &inner)))
             return REFUSE(error, "workloads: rule %u (%.*s): %s", i + 1, (int)issuer->workloads[i].name.len,
@@ -157,11 +159,11 @@ static lapse_result check_rules(const struct issuer *issuer, struct lapse_error 
 {
     bool people = !is_empty(&issuer->person), workloads = issuer->n_workloads > 0;
     if (people && workloads)
-        return REFUSE(error, "both person and workloads; a pipeline must not become a person: make two issuers of it");
+        return REFUSE(error, "the issuer has both person and workloads, so a workload could log in as a user; define "
+                             "two separate issuers");
     if (!people && !workloads)
-        return REFUSE(error,
-                      "neither person nor workloads; say which claim is the person's name, or whose tokens are of "
-                      "which workload");
+        return REFUSE(error, "the issuer has neither person nor workloads; set person to map tokens to users, or "
+                             "workloads to map them to workload identities");
     return people ? check_person(&issuer->person, error) : check_workloads(issuer, error);
 }
 
@@ -170,12 +172,14 @@ static lapse_result check_rules(const struct issuer *issuer, struct lapse_error 
 static lapse_result check_times(const struct issuer *issuer, struct lapse_error *error)
 {
     if (issuer->login_ms < 0 || issuer->login_ms > LIMIT_LOGIN_MS_MAX)
-        return REFUSE(error, "login_ms: from 1 to %lld (seven days); 0: the default", LIMIT_LOGIN_MS_MAX);
+        return REFUSE(error, "login_ms must be between 1 and %lld (seven days), or 0 for the default",
+                      LIMIT_LOGIN_MS_MAX);
     if (issuer->certificate_ms < 0 || issuer->certificate_ms > LIMIT_LOGIN_MS_MAX ||
         (issuer->login_ms > 0 && issuer->certificate_ms > issuer->login_ms))
-        return REFUSE(error, "certificate_ms: not longer than the login; 0: the default");
+        return REFUSE(error,
+                      "certificate_ms must not be negative or longer than the login's lifetime; 0 selects the default");
     if (issuer->applied_ms < 0 || issuer->applied_ms > LIMIT_TIME_MS_MAX)
-        return REFUSE(error, "applied_ms is not a time");
+        return REFUSE(error, "applied_ms is not a valid time");
     return lapse_ok();
 }
 
@@ -183,7 +187,8 @@ static lapse_result check_strings(const struct issuer *issuer, struct lapse_erro
 {
     lapse_result result = printable_validate(issuer->client_id, LIMIT_CLIENT_ID, "client_id", error);
     if (lapse_is_ok(result) && issuer->client_id.len == 0)
-        result = REFUSE(error, "client_id is missing; tokens for other programs must not count here");
+        result = REFUSE(
+            error, "client_id is missing; it is required to reject tokens that were issued for other applications");
     if (lapse_is_ok(result))
         result = text_validate(issuer->description, LIMIT_REASON, "description", error);
     if (lapse_is_ok(result))
@@ -219,14 +224,15 @@ static bool is_canonical(const struct issuer *issuer, struct slice bytes)
 lapse_result issuer_decode(struct slice bytes, struct issuer **issuer, struct lapse_error *error)
 {
     if (bytes.len > LIMIT_OBJECT_BYTES)
-        return REFUSE(error, "issuer has %zu bytes; the limit is %u: make two of it", bytes.len, LIMIT_OBJECT_BYTES);
+        return REFUSE(error, "issuer has %zu bytes; the limit is %u. Split it into two issuers", bytes.len,
+                      LIMIT_OBJECT_BYTES);
     struct decoded *decoded = mem_calloc(1, sizeof *decoded);
     lapse_result result = lapse_ok();
     if (!issuer_read(arena_copy(&decoded->arena, bytes), &decoded->issuer, &decoded->arena) ||
         !is_canonical(&decoded->issuer, bytes))
-        result =
-            REFUSE(error, "issuer is not a canonical lapse.v1.Issuer of this version: each field known, in ascending "
-                          "order, none empty");
+        result = REFUSE(
+            error,
+            "issuer is not a canonical lapse.v1.Issuer of this version: a field is unknown, empty or out of order");
     if (lapse_is_ok(result))
         result = issuer_validate(&decoded->issuer, error);
     if (lapse_is_ok(result))

@@ -127,8 +127,8 @@ static lapse_result read_groups(const struct person_rule *person, const struct c
     (void)snprintf(elsewhere, sizeof elsewhere, "_claim_names.%.*s", TEXT(person->groups));
     if (first_value(claims, elsewhere, &claim))
         return REFUSE(error,
-                      "your issuer left %.*s out of the token, since they are too many; let it send only those "
-                      "that are assigned to this application",
+                      "the issuer omitted the claim %.*s from the token, because you have too many groups; configure "
+                      "it to send only the groups that are assigned to this application",
                       TEXT(person->groups));
     for (uint32_t i = 0; claims->value(claims->source, person->groups, i, &claim); i++)
         if (!is_selected_group(person, &claim))
@@ -161,14 +161,15 @@ static lapse_result name_person(struct slice from, const struct claim *claim, st
 {
     if (claim->type != CLAIM_TEXT || claim->listed || claim->text.len == 0)
         return REFUSE(error,
-                      "the token's claim %.*s is not one text, so it names nobody; name another claim in the issuer",
+                      "the token's claim %.*s is not a single string, so it cannot be a user name; configure another "
+                      "claim in the issuer",
                       TEXT(from));
     if (claim->text.len > LIMIT_PRINCIPAL - strlen("user:") || memchr(claim->text.data, ':', claim->text.len) != NULL ||
         memchr(claim->text.data, '/', claim->text.len) != NULL ||
         memchr(claim->text.data, '\0', claim->text.len) != NULL)
         return REFUSE(error,
-                      "the token's claim %.*s is too long for a name, or has a colon or slash; name another claim in "
-                      "the issuer",
+                      "the token's claim %.*s is too long for a user name, or contains a colon or slash; configure "
+                      "another claim in the issuer",
                       TEXT(from));
     (void)snprintf(identity->subject, sizeof identity->subject, "user:%.*s", TEXT(claim->text));
     identity->given = (uint32_t)strlen("user:");
@@ -187,9 +188,10 @@ static lapse_result read_id(const struct issuer *issuer, const struct claims *cl
         claim.text.len > 0 && lapse_is_ok(printable_validate(claim.text, LIMIT_PRINCIPAL, "id", NULL)) &&
         slice_to_cstr(claim.text, identity->id, sizeof identity->id))
         return lapse_ok();
-    return REFUSE(error,
-                  "the token has no claim %.*s, or it is not one line of text: people are told apart by it (person.id)",
-                  TEXT(id));
+    return REFUSE(
+        error,
+        "the token's claim %.*s, which identifies the account (person.id), is missing or is not one line of text",
+        TEXT(id));
 }
 
 static lapse_result identify_person(const struct issuer *issuer, const struct claims *claims,
@@ -200,16 +202,18 @@ static lapse_result identify_person(const struct issuer *issuer, const struct cl
     struct claim name;
     if (failed != NULL)
         return DENY(error,
-                    "your token's claim %.*s is not what issuer %.*s asks for here; ask its administrator for access",
+                    "your token's claim %.*s does not meet the conditions of issuer %.*s; ask the identity provider's "
+                    "administrator for access",
                     TEXT(failed->claim), TEXT(issuer->name));
     if (!claims->value(claims->source, person->name, 0, &name))
         return REFUSE(error,
-                      "the token has no claim %.*s, which is the person's name; let the issuer send it, or name "
-                      "another claim",
+                      "the token has no claim %.*s, which provides the user name; configure the identity provider to "
+                      "send it, or use another claim",
                       TEXT(person->name));
     /* Some issuers let people enter any email address, so reject one that is marked as unverified. */
     if (slice_equal(person->name, slice_str("email")) && holds_text(claims, "email_verified", "false"))
-        return DENY(error, "your issuer has not verified your mail address; confirm it there, then log in again");
+        return DENY(error,
+                    "your identity provider has not verified your email address; verify it there, then log in again");
     lapse_result result = name_person(person->name, &name, identity, error);
     if (lapse_is_ok(result))
         result = read_id(issuer, claims, identity, error);
@@ -244,7 +248,7 @@ static lapse_result identify_workload(const struct issuer *issuer, struct slice 
         if (failed_test(issuer->workloads[i].when, issuer->workloads[i].n_when, claims) == NULL)
             rule = &issuer->workloads[i];
     if (rule == NULL)
-        return DENY(error, "no rule of issuer %.*s is for this token (its sub: %s); add one, or ask an operator",
+        return DENY(error, "no rule of issuer %.*s matches this token (sub: %s); ask an operator to add one",
                     TEXT(issuer->name), identity->sub);
     struct buf id;
     buf_init(&id, LIMIT_PRINCIPAL);
@@ -273,8 +277,9 @@ lapse_result issuer_identify(const struct issuer *issuer, struct slice trust_dom
     copy_if_text(claims, "acr", mapped.acr, sizeof mapped.acr);
     mapped.auth_time_ms = auth_time_ms(claims);
     if (mapped.sub[0] == '\0')
-        return REFUSE(error,
-                      "the token has no sub, or one that is not a line of text; its issuer is not an OpenID provider");
+        return REFUSE(
+            error,
+            "the token has no sub claim, or its value is not one line of text; OpenID Connect requires this claim");
     lapse_result result = issuer_names_people(issuer) ? identify_person(issuer, claims, &mapped, error)
                                                       : identify_workload(issuer, trust_domain, claims, &mapped, error);
     if (lapse_is_ok(result))

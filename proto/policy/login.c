@@ -21,10 +21,10 @@ static lapse_result validate_groups(const struct login *login, struct lapse_erro
     for (uint32_t i = 0; i < login->n_groups; i++) {
         struct slice group = login->groups[i];
         if (!principal_is_group(group) || group.len == sizeof GROUP_PREFIX - 1 || group.len > LIMIT_GROUP)
-            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "groups: each is \"group:NAME\", at most %d bytes",
-                              LIMIT_GROUP);
+            return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                              "groups: each entry must have the form \"group:NAME\" and at most %d bytes", LIMIT_GROUP);
         if (i > 0 && slice_compare(login->groups[i - 1], group) >= 0)
-            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "groups: sort them, each once");
+            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "groups must be sorted and must not contain duplicates");
         lapse_result result = principal_validate(group, "groups", error);
         if (!lapse_is_ok(result))
             return result;
@@ -37,7 +37,7 @@ lapse_result kept_claims_validate(const struct slice *claims, uint32_t n, struct
     lapse_result result = lapse_ok();
     for (uint32_t i = 0; i < n && lapse_is_ok(result); i++)
         if (claims[i].len == 0 || claims[i].data[0] == '=' || memchr(claims[i].data, '=', claims[i].len) == NULL)
-            result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "write a claim as NAME=VALUE");
+            result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a claim must have the form NAME=VALUE");
         else
             result = printable_validate(claims[i], LIMIT_KEPT_CLAIM, "a claim", error);
     return result;
@@ -48,7 +48,7 @@ static lapse_result validate_login(const struct login *login, struct lapse_error
     lapse_result result = principal_validate(login->subject, "subject", error);
     if (lapse_is_ok(result) &&
         (login->key.len != LOGIN_KEY_BYTES || (login->token.len != 0 && login->token.len != LOGIN_KEY_BYTES)))
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "key and token: a SHA-256 has 32 bytes");
+        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "key and token must be SHA-256 hashes of 32 bytes");
     if (lapse_is_ok(result))
         result = object_name_validate(login->issuer, "issuer", error);
     if (lapse_is_ok(result) && login->issuer_subject.len == 0)
@@ -89,7 +89,7 @@ lapse_result login_decode(struct slice bytes, bool stored, struct login *out, st
                           "login: a field is unknown, empty, out of order or too long; see lapse.v1");
     lapse_result result = validate_login(&login, error);
     if (lapse_is_ok(result) && !(stored ? is_stored(&login) : is_new(&login)))
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "login: name, times and revision contradict each other");
+        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "login: the name, times and revision are inconsistent");
     if (lapse_is_ok(result))
         *out = login;
     return result;
@@ -117,14 +117,16 @@ lapse_result login_meets(const struct login *login, int64_t within_ms, struct sl
     if (within_ms == 0 && by.len == 0)
         return lapse_ok();
     if (login == NULL)
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "only for who has logged in: lapse login");
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "a single sign-on login is required: lapse login");
     if (by.len > 0 && !is_one_of(by, login->authenticated_by))
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                          "log in by %.*s first: lapse login --reauthenticate --auth-method \"%.*s\"", (int)by.len,
-                          (const char *)by.data, (int)by.len, (const char *)by.data);
+        return lapse_fail(
+            error, LAPSE_FAILED_PRECONDITION,
+            "the authentication method %.*s is required: lapse login --reauthenticate --auth-method \"%.*s\"",
+            (int)by.len, (const char *)by.data, (int)by.len, (const char *)by.data);
     if (within_ms > 0 && now_ms - login->authenticated_ms > within_ms)
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                          "it was more than %lld minutes ago that you proved who you are: lapse login --reauthenticate",
-                          (long long)(within_ms / 60000));
+        return lapse_fail(
+            error, LAPSE_FAILED_PRECONDITION,
+            "you last authenticated more than %lld minutes ago; authenticate again: lapse login --reauthenticate",
+            (long long)(within_ms / 60000));
     return lapse_ok();
 }

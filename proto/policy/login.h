@@ -26,7 +26,7 @@ struct login {
 /* Maximum length of a login's name. The name is "SUBJECT KEY" with the key in hexadecimal, so that a person's logins
  * sort together. */
 #define LOGIN_NAME_SIZE (LIMIT_PRINCIPAL + 1 + 2 * LOGIN_KEY_BYTES)
-_Static_assert(LOGIN_NAME_SIZE <= LIMIT_OBJECT_NAME, "each name fits");
+_Static_assert(LOGIN_NAME_SIZE <= LIMIT_OBJECT_NAME, "the name must fit in an object name");
 /* Writes a login's name to `name`, and returns it as a slice. `subject` must have at most LIMIT_PRINCIPAL bytes, and
  * `key` exactly LOGIN_KEY_BYTES. */
 struct slice login_name(struct slice subject, struct slice key, char name[LOGIN_NAME_SIZE]);

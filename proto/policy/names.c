@@ -314,7 +314,7 @@ static lapse_result canonicalize_items(struct command *command, struct making *m
     }
     set.items = buf_slice(&items);
     if (lapse_is_ok(result) && (writer.failed || !lapse_is_ok(change_set_encode(&set, &encoded))))
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "changes: too long; send fewer items");
+        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the change set is too long; send fewer items");
     if (lapse_is_ok(result))
         command->apply_changes.changes = arena_copy(making->arena, buf_slice(&encoded));
     buf_free(&encoded);

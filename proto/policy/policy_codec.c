@@ -37,10 +37,12 @@ lapse_result policy_decode_draft(struct slice bytes, struct policy **policy, str
 {
     size_t rules = count_rules(bytes);
     if (bytes.len > LIMIT_OBJECT_BYTES)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "policy has %zu bytes; the limit is %u: make two of it",
-                          bytes.len, LIMIT_OBJECT_BYTES);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "policy has %zu bytes; the limit is %u. Split it into two policies", bytes.len,
+                          LIMIT_OBJECT_BYTES);
     if (rules > LIMIT_RULES_PER_POLICY)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "policy has %zu rules; the limit is %u: make two of it", rules,
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "policy has %zu rules; the limit is %u. Split it into two policies", rules,
                           LIMIT_RULES_PER_POLICY);
     struct decoded *decoded = mem_calloc(1, sizeof *decoded);
     if (policy_read(arena_copy(&decoded->arena, bytes), &decoded->policy, &decoded->arena) &&
@@ -49,9 +51,9 @@ lapse_result policy_decode_draft(struct slice bytes, struct policy **policy, str
         return lapse_ok();
     }
     policy_free(&decoded->policy);
-    return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                      "policy is not a canonical lapse.v1.Policy of this version: each field known, in ascending "
-                      "order, none empty");
+    return lapse_fail(
+        error, LAPSE_INVALID_ARGUMENT,
+        "policy is not a canonical lapse.v1.Policy of this version: a field is unknown, empty or out of order");
 }
 
 lapse_result policy_decode(struct slice bytes, struct policy **policy, struct lapse_error *error)

@@ -189,20 +189,22 @@ static lapse_result require_duration(const struct requirement *at, const struct 
     if (max_ms == 0 || requested_duration_ms(request) <= max_ms)
         return lapse_ok();
     if (request->terms->access_started_ms > 0)
-        return UNMET(at, "at most %s from the beginning of the first grant to the end of its extensions; ask for less",
+        return UNMET(at,
+                     "the limit is %s from the start of the first grant to the end of its extensions; request a "
+                     "shorter duration",
                      duration_text(max_ms).text);
-    return UNMET(at, "at most %s at a time; ask for less", duration_text(max_ms).text);
+    return UNMET(at, "a grant may last at most %s; request a shorter duration", duration_text(max_ms).text);
 }
 
 static lapse_result require_text(const struct requirement *at, const char *what, const struct policy_text *rule,
                                  struct slice text)
 {
     if (text.len == 0)
-        return rule->required ? UNMET(at, "needs a %s; give one", what) : lapse_ok();
+        return rule->required ? UNMET(at, "the request needs a %s; add one", what) : lapse_ok();
     if (text_length(text) < rule->min_length)
-        return UNMET(at, "the %s needs at least %u characters that can be seen; say more", what, rule->min_length);
+        return UNMET(at, "the %s needs at least %u visible characters; add more detail", what, rule->min_length);
     if (!text_matches(rule->pattern, text))
-        return UNMET(at, "the %s must have the form %.*s", what, (int)rule->pattern.len,
+        return UNMET(at, "the %s must match the pattern %.*s", what, (int)rule->pattern.len,
                      (const char *)rule->pattern.data);
     return lapse_ok();
 }
@@ -220,12 +222,12 @@ static lapse_result require_own_spiffe_id(const struct requirement *at, const st
 {
     struct slice given = request->terms->binding.spiffe_id, subject = request->terms->subject;
     if (given.len == 0 && policy_own_spiffe_id(request).len == 0)
-        return UNMET(at, "the grant must be bound to the SPIFFE ID of %.*s; give it", (int)subject.len,
+        return UNMET(at, "the grant must be bound to the SPIFFE ID of %.*s; add it to the request", (int)subject.len,
                      (const char *)subject.data);
     if (given.len > 0 && !slice_equal(given, subject))
         return UNMET(at,
-                     "the grant must be bound to the SPIFFE ID of its subject, not to another's; leave it out or "
-                     "give that of %.*s",
+                     "the grant must be bound to the SPIFFE ID of its subject, not to another's; omit the ID or "
+                     "specify that of %.*s",
                      (int)subject.len, (const char *)subject.data);
     return lapse_ok();
 }
@@ -240,7 +242,7 @@ static lapse_result require_binding(const struct requirement *at, const struct p
     const char *missing = rule->bind_certificate && binding->certificate_sha256.len == 0 ? "certificate"
                           : rule->bind_network && binding->n_networks == 0               ? "network"
                                                                                          : NULL;
-    return missing == NULL ? lapse_ok() : UNMET(at, "the grant must be bound to a %s; give one", missing);
+    return missing == NULL ? lapse_ok() : UNMET(at, "the grant must be bound to a %s; add one to the request", missing);
 }
 
 static lapse_result require_uses(const struct requirement *at, uint32_t max_uses)
@@ -248,7 +250,7 @@ static lapse_result require_uses(const struct requirement *at, uint32_t max_uses
     uint32_t most = at->rule->max_uses;
     if (most == 0 || (max_uses > 0 && max_uses <= most))
         return lapse_ok();
-    return UNMET(at, "the grant must be for a number of uses; set max_uses, at most %u", most);
+    return UNMET(at, "the grant must have a use limit; set max_uses to at most %u", most);
 }
 
 static lapse_result require_login(const struct requirement *at, const struct policy_request *request)
@@ -284,7 +286,8 @@ static lapse_result require_claims(const struct requirement *at, const struct gr
         const uint8_t *value = (const uint8_t *)memchr(claim.data, '=', claim.len) + 1;
         if (!has_claim(accepted, slice_of(claim.data, (size_t)(value - claim.data)), terms))
             return UNMET(at,
-                         "only for a login that says %.*s; log in with such a token, by an issuer that keeps the claim",
+                         "the login must have the claim %.*s; log in with a token that has it, through an issuer that "
+                         "lists it under keep",
                          (int)claim.len, (const char *)claim.data);
     }
     return lapse_ok();
@@ -326,7 +329,7 @@ static lapse_result require_responsible(const struct requirement *at, const stru
     const struct grant *terms = request->terms;
     if (at->rule->responsible.n == 0 && terms->responsible_by == RESPONSIBLE_BY_REQUEST && !request->granted &&
         !request->long_ago)
-        return UNMET(at, "%s", "lets no request name a responsible person; leave responsible out");
+        return UNMET(at, "%s", "the request must not name a responsible person; omit responsible");
     if (!lacks_responsible(at->rule, request))
         return lapse_ok();
     const struct slice first = at->rule->responsible.items[0];
@@ -335,9 +338,9 @@ static lapse_result require_responsible(const struct requirement *at, const stru
         first.data[first.len - 1] != '*')
         return lapse_ok();
     if (terms->responsible.len == 0)
-        return UNMET(at, "needs a responsible person, such as one of %.*s; name one", (int)first.len,
-                     (const char *)first.data);
-    return UNMET(at, "%.*s is not among those who may be responsible for this, such as %.*s",
+        return UNMET(at, "the request needs a responsible person who matches a pattern such as %.*s; specify one",
+                     (int)first.len, (const char *)first.data);
+    return UNMET(at, "%.*s is not allowed as the responsible person; specify a user who matches a pattern such as %.*s",
                  (int)terms->responsible.len, (const char *)terms->responsible.data, (int)first.len,
                  (const char *)first.data);
 }
@@ -354,7 +357,7 @@ static lapse_result require_terms(const struct requirement *at, const struct pol
 {
     const struct grant *terms = request->terms;
     if (at->rule->no_wildcards && terms->resource.len > 0 && terms->resource.data[terms->resource.len - 1] == '*')
-        return UNMET(at, "%s", "allows no wildcard; ask for one resource by its full name");
+        return UNMET(at, "%s", "no wildcard is allowed; request one resource by its full name");
     lapse_result result = request->previews ? lapse_ok() : require_duration(at, request);
     if (lapse_is_ok(result))
         result = require_login(at, request);
@@ -395,14 +398,16 @@ static lapse_result check_rate_limits(const struct requirement *at, const struct
 {
     const struct policy_limits *limits = &at->rule->limits;
     if (limits->requests > 0 && (usage->overflow || usage->requests >= limits->requests))
-        return PAST_LIMIT(at, "at most %u requests in %s for one subject; wait", limits->requests,
+        return PAST_LIMIT(at, "a subject may have at most %u requests in %s; try again later", limits->requests,
                           duration_text(limits->window_ms).text);
     if (limits->resources > 0 && (usage->overflow || usage->resources > limits->resources))
-        return PAST_LIMIT(at, "at most %u different resources in %s for one subject; wait", limits->resources,
-                          duration_text(limits->window_ms).text);
+        return PAST_LIMIT(at, "a subject may request at most %u different resources in %s; try again later",
+                          limits->resources, duration_text(limits->window_ms).text);
     if (limits->cool_down_ms > 0 &&
         (usage->overflow || (usage->since_end_ms >= 0 && usage->since_end_ms < limits->cool_down_ms)))
-        return PAST_LIMIT(at, "a grant or request of the subject for this has just ended; wait for %s from its end",
+        return PAST_LIMIT(at,
+                          "the subject's previous grant or request for this access has just ended; wait for the "
+                          "cool-down of %s after its end",
                           duration_text(limits->cool_down_ms).text);
     return lapse_ok();
 }
@@ -417,7 +422,7 @@ static lapse_result check_limits(const struct requirement *at, const struct poli
         return lapse_ok();
     lookups->usage(lookups->arg, request, at->policy, at->rule, &usage);
     if (limits->concurrent > 0 && (usage.overflow || usage.concurrent >= limits->concurrent))
-        return PAST_LIMIT(at, "at most %u grants and open requests at a time for one subject; end or withdraw one",
+        return PAST_LIMIT(at, "a subject may have at most %u grants and open requests at a time; drop or cancel one",
                           limits->concurrent);
     lapse_result result = check_rate_limits(at, &usage);
     if (lapse_is_ok(result) || !limits->hold)
@@ -470,11 +475,11 @@ static lapse_result refuse_denied(const struct policy_decision *denied, const st
     struct slice why = denied->rule->description;
     if (!is_denied_by(denied->rule, question, false))
         return lapse_fail(error, LAPSE_PERMISSION_DENIED,
-                          NAME_FORMAT " denies this to a group, and nobody knows whether %.*s is in it: have them log "
-                                      "in first (lapse login)",
+                          NAME_FORMAT " denies this request to a group, and the groups of %.*s are unknown; that user "
+                                      "must log in first (lapse login)",
                           NAME_ARGS(denied->policy, denied->rule), (int)question->terms->subject.len,
                           (const char *)question->terms->subject.data);
-    return lapse_fail(error, LAPSE_PERMISSION_DENIED, NAME_FORMAT " denies this%s%.*s",
+    return lapse_fail(error, LAPSE_PERMISSION_DENIED, NAME_FORMAT " denies this request%s%.*s",
                       NAME_ARGS(denied->policy, denied->rule), why.len > 0 ? ": " : "", (int)why.len,
                       (const char *)why.data);
 }
@@ -487,7 +492,7 @@ static lapse_result add_how_to_widen(lapse_result result, const struct policy *p
         return result;
     const size_t len = strlen(error->message);
     const int n = snprintf(error->message + len, sizeof error->message - len,
-                           ". To allow more, an operator edits the policy and applies it: lapse policy show %.*s",
+                           ". To allow more, an operator can edit the policy: lapse policy show %.*s",
                            (int)policy->name.len, (const char *)policy->name.data);
     if ((size_t)n >= sizeof error->message - len)
         error->message[len] = '\0';
@@ -503,15 +508,16 @@ static lapse_result refuse_unmatched(struct question *question, struct lapse_err
     while (i < n && !may_allow(policies[i], terms))
         i++;
     if (i == n && terms->policy.len > 0)
-        return lapse_fail(error, LAPSE_PERMISSION_DENIED,
-                          "no policy %.*s has been applied; name another one, or none to have the first that allows it",
-                          (int)terms->policy.len, (const char *)terms->policy.data);
+        return lapse_fail(
+            error, LAPSE_PERMISSION_DENIED,
+            "policy %.*s not found; specify another policy, or omit it to use the first policy that allows the request",
+            (int)terms->policy.len, (const char *)terms->policy.data);
     lapse_result result =
         lapse_fail(error, LAPSE_PERMISSION_DENIED,
-                   "no rule of %s%.*s lets this requester ask for all of this subject, resource and actions%s; ask "
-                   "for what a policy has a rule for",
+                   "no rule of %s%.*s allows this requester to request this combination of subject, resource and "
+                   "actions%s; request access that a policy rule covers",
                    terms->policy.len > 0 ? "policy " : "any policy", (int)terms->policy.len,
-                   (const char *)terms->policy.data, terms->break_glass ? " by break-glass" : "");
+                   (const char *)terms->policy.data, terms->break_glass ? " as break-glass access" : "");
     for (; i < n; i++)
         for (uint32_t r = 0; r < policies[i]->n_rules; r++)
             if (policies[i]->rules[r].fallback && may_allow(policies[i], terms) && !is_named(question))
@@ -526,14 +532,14 @@ static const char *find_fault_for_role(const struct question *question)
     const struct grant *terms = question->terms;
     const struct grant_binding *binding = &terms->binding;
     if (!question->for_itself)
-        return "is not requested for somebody else: let them ask";
+        return "cannot be requested for another subject; the subject must request it";
     if (!grant_id_is_zero(terms->parent))
-        return "is not derived from another grant: leave the parent out";
+        return "cannot be derived from another grant; omit the parent";
     if (terms->n_actions != 1 || !slice_equal(terms->actions[0], slice_str(POWER_ACTION)))
-        return "has one action: ask for \"" POWER_ACTION "\"";
+        return "has only one action; request \"" POWER_ACTION "\"";
     if (terms->max_uses > 0 || binding->certificate_sha256.len > 0 || binding->n_networks > 0 ||
         (binding->spiffe_id.len > 0 && !slice_equal(binding->spiffe_id, terms->subject)))
-        return "has no number of uses, and is bound to nothing but its subject: leave these out";
+        return "cannot have a use limit, and can be bound only to its subject; omit the limit and other bindings";
     return NULL;
 }
 
@@ -559,8 +565,8 @@ lapse_result policy_decide(const struct policy *const *policies, uint32_t n, con
     }
     if (search.unmet.rule == NULL && question.for_role)
         return lapse_fail(error, LAPSE_PERMISSION_DENIED,
-                          "no %srule names exactly %.*s for this requester (a pattern never gives a role); ask an "
-                          "operator for one",
+                          "no %srule names exactly %.*s for this requester, and a wildcard pattern never grants a "
+                          "role; ask an operator to add a rule",
                           request->terms->break_glass ? "break-glass " : "", (int)request->terms->resource.len,
                           (const char *)request->terms->resource.data);
     if (search.unmet.rule == NULL)
@@ -613,7 +619,8 @@ lapse_result policy_confirm(const struct policy *const *policies, uint32_t n, co
     if (now.allowed.rule == then.allowed.rule)
         return lapse_ok();
     return lapse_fail(error, LAPSE_PERMISSION_DENIED,
-                      "by their groups " NAME_FORMAT " is the one for %.*s, and another one decided: request it again",
+                      "based on the subject's groups, " NAME_FORMAT
+                      " applies to %.*s, but a different rule decided the request; request the grant again",
                       NAME_ARGS(now.allowed.policy, now.allowed.rule), (int)request->terms->subject.len,
                       (const char *)request->terms->subject.data);
 }

@@ -62,7 +62,7 @@ static lapse_result principal_pattern(struct slice pattern, struct lapse_error *
     pattern.len--;
     if (ends_in_domain(pattern))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "\"%.*s*\" takes in other trust domains that begin so; write %.*s/*", (int)pattern.len,
+                          "\"%.*s*\" also matches other trust domains with this prefix; write %.*s/*", (int)pattern.len,
                           (const char *)pattern.data, (int)pattern.len, (const char *)pattern.data);
     return principal_validate(pattern, "pattern", error);
 }
@@ -72,7 +72,7 @@ static lapse_result people_pattern(struct slice pattern, struct lapse_error *err
     lapse_result result = principal_pattern(pattern, error);
     if (lapse_is_ok(result) && !principal_is_person(pattern) && !principal_is_group(pattern))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "only people are responsible; write user:NAME, user:* or group:NAME");
+                          "only a user can be responsible; write user:NAME, user:* or group:NAME");
     return result;
 }
 
@@ -81,7 +81,7 @@ static lapse_result claim_pattern(struct slice pattern, struct lapse_error *erro
     lapse_result result = kept_claims_validate(&pattern, 1, error);
     if (lapse_is_ok(result) && memchr(pattern.data, '*', pattern.len - 1) != NULL)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "a claim has one asterisk at most, at its end: it stands for whatever follows");
+                          "a claim pattern may have only one asterisk, at its end, where it matches any suffix");
     return result;
 }
 
@@ -104,7 +104,7 @@ static lapse_result check_patterns(struct site *site, const char *member, const 
                                    pattern_fn check)
 {
     if (patterns->n > LIMIT_RULE_PATTERNS)
-        return REFUSE(site, member, -1, "%u patterns; the limit is %u: make two rules", patterns->n,
+        return REFUSE(site, member, -1, "has %u patterns; the limit is %u. Split the rule into two rules", patterns->n,
                       LIMIT_RULE_PATTERNS);
     for (uint32_t i = 0; i < patterns->n; i++) {
         lapse_result result = prefix_error(site, check(patterns->items[i], error_at(site, member, (int)i)));
@@ -125,7 +125,7 @@ static lapse_result check_joined(struct site *site, const char *member, const st
     for (uint32_t i = 0; lapse_is_ok(result) && i < patterns->n; i++)
         len += patterns->items[i].len + (i > 0);
     if (lapse_is_ok(result) && len > LIMIT_STEP_PATTERNS)
-        result = REFUSE(site, member, -1, "the patterns have %zu bytes in all; shorten them to at most %d", len,
+        result = REFUSE(site, member, -1, "the patterns have %zu bytes in total; shorten them to at most %d", len,
                         LIMIT_STEP_PATTERNS);
     return result;
 }
@@ -159,10 +159,10 @@ static lapse_result check_text(struct site *site, const char *member, const stru
         return result;
     text_pattern_lengths(text->pattern, &fewest, &most);
     if (fewest > max)
-        return REFUSE(site, member, -1, "the pattern asks for %u characters; the most there can be are %u", fewest,
+        return REFUSE(site, member, -1, "the pattern requires %u characters, but the field may have at most %u", fewest,
                       max);
     if (most < text->min_length)
-        return REFUSE(site, member, -1, "min_length is %u, and what matches the pattern has at most %u characters",
+        return REFUSE(site, member, -1, "min_length is %u, but the pattern matches at most %u characters",
                       text->min_length, most);
     return result;
 }
@@ -225,8 +225,8 @@ static lapse_result check_people(struct site *site, const struct policy_rule *ru
     for (uint32_t chosen = 1; chosen < 1u << rule->n_steps; chosen++)
         if ((chosen & open) == 0 && !has_enough_people(rule, chosen))
             return REFUSE(site, "steps", 31 - __builtin_clz(chosen),
-                          "asks for more approvers than it lists persons (one counts once, and never the requester "
-                          "unless self_approval is set); list more");
+                          "requires more approvers than it lists (each user counts once, and the requester counts only "
+                          "if self_approval is set); list more approvers");
     return lapse_ok();
 }
 
@@ -234,7 +234,7 @@ static lapse_result check_steps(struct site *site, const struct policy_rule *rul
 {
     uint32_t total = 0;
     if (rule->n_steps > LIMIT_STEPS)
-        return REFUSE(site, "steps", -1, "%u steps; the limit is %d", rule->n_steps, LIMIT_STEPS);
+        return REFUSE(site, "steps", -1, "has %u steps; the limit is %d", rule->n_steps, LIMIT_STEPS);
     for (uint32_t s = 0; s < rule->n_steps; s++) {
         const struct policy_step *step = &rule->steps[s];
         lapse_result result = check_joined(site, "steps", &step->approvers);
@@ -245,7 +245,8 @@ static lapse_result check_steps(struct site *site, const struct policy_rule *rul
         total += step->count > LIMIT_APPROVALS ? LIMIT_APPROVALS + 1 : step->count == 0 ? 1 : step->count;
     }
     if (total > LIMIT_APPROVALS)
-        return REFUSE(site, "steps", -1, "more than %d approvals, which is the limit; ask for fewer", LIMIT_APPROVALS);
+        return REFUSE(site, "steps", -1, "requires more than %d approvals, which is the limit; reduce the counts",
+                      LIMIT_APPROVALS);
     return check_people(site, rule);
 }
 
@@ -253,11 +254,14 @@ static lapse_result check_approval(struct site *site, const struct policy_rule *
 {
     lapse_result result = check_steps(site, rule);
     if (lapse_is_ok(result) && rule->automatic && rule->n_steps > 0)
-        result = REFUSE(site, "automatic", -1, "contradicts the steps of approval; leave one of them out");
+        result =
+            REFUSE(site, "automatic", -1, "cannot be combined with approval steps; remove one of the two settings");
     if (lapse_is_ok(result) && rule->automatic && rule->approve_together)
-        result = REFUSE(site, "approve_together", -1, "contradicts automatic, by which nobody approves; leave one out");
+        result = REFUSE(site, "approve_together", -1,
+                        "cannot be combined with automatic, which needs no approver; remove one of the two settings");
     if (lapse_is_ok(result) && rule->automatic && rule->self_approval)
-        result = REFUSE(site, "self_approval", -1, "contradicts automatic, by which nobody approves; leave one out");
+        result = REFUSE(site, "self_approval", -1,
+                        "cannot be combined with automatic, which needs no approver; remove one of the two settings");
     if (lapse_is_ok(result))
         result = check_ms(site, "decide_within_ms", rule->decide_within_ms, LIMIT_PENDING_MS_MAX);
     return result;
@@ -273,11 +277,11 @@ static lapse_result check_limits(struct site *site, const struct policy_limits *
         result = check_ms(site, "limits", limits->cool_down_ms, LIMIT_POLICY_WINDOW_MS);
     if (lapse_is_ok(result) && windowed != (limits->window_ms > 0))
         result = REFUSE(site, "limits", -1,
-                        windowed ? "requests and resources are counted in a window; set window"
-                                 : "a window is for requests or resources; set one of them");
+                        windowed ? "a limit on requests or resources requires a time window; set window"
+                                 : "a window requires a limit on requests or resources; set one of them");
     if (lapse_is_ok(result) && limits->hold && !windowed && limits->cool_down_ms == 0)
         result = REFUSE(site, "limits", -1,
-                        "nothing is held without a limit of requests or resources or a cool_down; set one");
+                        "manual approval above a limit requires requests, resources or cool_down; set one of them");
     return result;
 }
 
@@ -291,9 +295,10 @@ static bool has_budget(const struct policy_rule *rule)
 static lapse_result check_budget(struct site *site, const struct policy_rule *rule)
 {
     if (has_budget(rule) && rule->budget.time_ms == 0)
-        return REFUSE(site, "budget", -1, "each task has an end; set time");
+        return REFUSE(site, "budget", -1, "a task must have a time limit; set time");
     if (has_budget(rule) && rule->in_task)
-        return REFUSE(site, "in_task", -1, "contradicts budget, by which a request begins a task; leave one out");
+        return REFUSE(site, "in_task", -1,
+                      "cannot be combined with budget, which starts a new task; remove one of the two settings");
     lapse_result result = check_ms(site, "budget_time", rule->budget.time_ms, LIMIT_DURATION_MS_MAX);
     if (lapse_is_ok(result))
         result = check_count(site, "budget_uses", rule->budget.uses, LIMIT_USES_MAX);
@@ -306,9 +311,11 @@ static lapse_result check_budget(struct site *site, const struct policy_rule *ru
 static lapse_result check_break_glass(struct site *site, const struct policy_rule *rule)
 {
     if (!rule->break_glass && rule->review_within_ms != 0)
-        return REFUSE(site, "review_within_ms", -1, "only break-glass is reviewed; set break_glass or leave it out");
+        return REFUSE(site, "review_within_ms", -1,
+                      "applies only to break-glass rules; set break_glass or remove this setting");
     if (!rule->break_glass && rule->reviewers.n > 0)
-        return REFUSE(site, "reviewers", -1, "only break-glass is reviewed; set break_glass or leave them out");
+        return REFUSE(site, "reviewers", -1,
+                      "applies only to break-glass rules; set break_glass or remove this setting");
     lapse_result result = check_ms(site, "review_within_ms", rule->review_within_ms, LIMIT_REVIEW_MS_MAX);
     return lapse_is_ok(result) ? check_joined(site, "reviewers", &rule->reviewers) : result;
 }
@@ -367,9 +374,11 @@ static lapse_result check_scope(struct site *site, const struct policy_rule *rul
         result = prefix_error(
             site, text_validate(rule->description, LIMIT_REASON, "description", error_at(site, "description", -1)));
     if (lapse_is_ok(result) && rule->requesters.n == 0)
-        result = REFUSE(site, "requesters", -1, "missing; say whom the rule is for, \"*\" for everybody");
+        result = REFUSE(site, "requesters", -1,
+                        "is missing; list the requesters that the rule applies to, or \"*\" for all");
     if (lapse_is_ok(result) && rule->resources.n == 0)
-        result = REFUSE(site, "resources", -1, "missing; say what the rule is for, \"*\" for everything");
+        result =
+            REFUSE(site, "resources", -1, "is missing; list the resources that the rule applies to, or \"*\" for all");
     if (lapse_is_ok(result))
         result = check_patterns(site, "requesters", &rule->requesters, principal_pattern);
     if (lapse_is_ok(result))
@@ -414,7 +423,9 @@ static lapse_result check_rule(struct site *site, const struct policy_rule *rule
     lapse_result result = check_scope(site, rule);
     const char *member = lapse_is_ok(result) && rule->deny ? find_field_invalid_for_deny(rule) : NULL;
     if (member != NULL)
-        return REFUSE(site, member, -1, "contradicts deny, which refuses whatever it matches; leave one of them out");
+        return REFUSE(
+            site, member, -1,
+            "cannot be combined with deny, which rejects every matching request; remove one of the two settings");
     if (lapse_is_ok(result))
         result = check_requirements(site, rule);
     if (lapse_is_ok(result))
@@ -435,7 +446,7 @@ static lapse_result check_place(struct site *site, const struct policy *policy, 
     const struct policy_rule *rule = &policy->rules[i], *hider;
     for (uint32_t before = 0; before < i; before++)
         if (slice_equal(policy->rules[before].name, rule->name))
-            return REFUSE(site, "name", -1, "an earlier rule has that name, too");
+            return REFUSE(site, "name", -1, "an earlier rule has that name; rule names must be unique");
     hider = policy_rule_hidden_by(policy, i);
     if (hider == NULL)
         return lapse_ok();
@@ -443,10 +454,13 @@ static lapse_result check_place(struct site *site, const struct policy *policy, 
      * must reject the same policies. */
     for (uint32_t r = 0; r < rule->resources.n && !hider->deny; r++)
         if (power_role_of(rule->resources.items[r]) != 0)
-            return REFUSE(site, "name", -1, "names a role: put it before rule %.*s, or in a policy of its own",
+            return REFUSE(site, "name", -1,
+                          "this rule grants a role, so it must come before rule %.*s or be in a policy of its own",
                           (int)hider->name.len, (const char *)hider->name.data);
-    return REFUSE(site, "name", -1, "never decides: rule %.*s %s all that it could take; remove it or put it first",
-                  (int)hider->name.len, (const char *)hider->name.data, hider->deny ? "denies" : "takes");
+    return REFUSE(
+        site, "name", -1,
+        "this rule is unreachable, because rule %.*s %s every request that it matches; remove it or move it up",
+        (int)hider->name.len, (const char *)hider->name.data, hider->deny ? "denies" : "decides");
 }
 
 static lapse_result check_rules(struct site *site, const struct policy *policy)
@@ -485,7 +499,7 @@ static lapse_result check_head(struct site *site, const struct policy *policy)
         result =
             prefix_error(site, text_validate(policy->removed, LIMIT_REASON, "removed", error_at(site, "removed", -1)));
     if (lapse_is_ok(result) && policy->n_rules == 0)
-        result = REFUSE(site, "rules", -1, "missing; a policy without rules allows nothing and refuses nothing");
+        result = REFUSE(site, "rules", -1, "is missing; a policy needs at least one rule");
     if (lapse_is_ok(result))
         result = check_count(site, "rules", policy->n_rules, LIMIT_RULES_PER_POLICY);
     return result;

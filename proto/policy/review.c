@@ -31,11 +31,11 @@ const char *review_decode(struct slice bytes, struct review *out)
     struct review review = {.verdict = 0};
     struct grant_id id;
     if (!review_read(bytes, &review))
-        return "a review with a field that is unknown, empty, out of order or not valid";
+        return "a review has a field that is unknown, empty, out of order or invalid";
     if (!lapse_is_ok(grant_id_parse(review.name, &id)) || !has_valid_names(&review) || !has_valid_strings(&review))
-        return "a review with a text that is not valid";
+        return "a review has an invalid string";
     if (review.opened_ms <= 0 || review.due_ms <= review.opened_ms)
-        return "a review whose times contradict each other";
+        return "a review has inconsistent times";
     *out = review;
     return NULL;
 }

@@ -7,21 +7,22 @@
 #include "proto/grant/identifiers.h"
 #include "proto/model.h"
 
-_Static_assert(LIMIT_PRINCIPAL <= LIMIT_SCIM_NAME, "an externalId can be a key");
+_Static_assert(LIMIT_PRINCIPAL <= LIMIT_SCIM_NAME, "an externalId must fit in a key");
 
 lapse_result scim_client_decode(struct slice bytes, bool stored, struct scim_client *out, struct lapse_error *error)
 {
     struct scim_client sender = {0};
     if (!scim_client_read(bytes, &sender))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "sender: a field is unknown, empty, out of order or too long; see lapse.v1.ScimClient");
+                          "client: a field is unknown, empty, out of order or too long; see lapse.v1.ScimClient");
     if (!stored && (sender.old_token_sha256.len > 0 || sender.old_until_ms != 0 || sender.put_by.len > 0 ||
                     sender.put_ms != 0 || sender.revision != 0 || sender.removed))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "sender: send name, issuer and token_sha256; the rest is the store's");
+                          "client: set only name, issuer and token_sha256; the cluster sets all other fields");
     if (sender.token_sha256.len != (sender.removed ? 0 : SHA256_BYTES) ||
         sender.old_token_sha256.len != (sender.old_until_ms == 0 ? 0 : SHA256_BYTES))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "token_sha256: a SHA-256 has %d bytes", SHA256_BYTES);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "token_sha256 must be a SHA-256 hash of %d bytes",
+                          SHA256_BYTES);
     lapse_result result = object_name_validate(sender.name, "name", error);
     if (lapse_is_ok(result))
         result = length_validate(sender.name, LIMIT_SCIM_CLIENT_NAME, "name", error);
@@ -46,8 +47,8 @@ static lapse_result check_line(struct slice text, size_t max, const char *field,
 {
     if (text.len <= max && slice_is_text(text, false))
         return lapse_ok();
-    return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s: at most %zu bytes of UTF-8, without control characters",
-                      field, max);
+    return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                      "%s must be at most %zu bytes of UTF-8, without control characters", field, max);
 }
 
 lapse_result scim_resource_decode(struct slice bytes, bool stored, struct scim_resource *out, struct lapse_error *error)
@@ -57,7 +58,7 @@ lapse_result scim_resource_decode(struct slice bytes, bool stored, struct scim_r
     if (!scim_resource_read(bytes, &resource) || !scim_place_parse(resource.name, &place) || resource.deleted ||
         resource.joined != 0 || resource.left != 0 || (resource.inactive && place.type == SCIM_GROUPS) ||
         (!stored && (resource.created_ms != 0 || resource.modified_ms != 0 || resource.revision != 0)))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "not a user or a group; see lapse.v1.ScimResource");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "invalid SCIM user or group; see lapse.v1.ScimResource");
     const char *called = place.type == SCIM_USERS ? "userName" : "displayName";
     if (resource.external_name.len == 0)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s is missing", called);

@@ -11,8 +11,8 @@ static struct slice all[] = {TEXT("*")};
 
 static struct policy_rule rule = {
     .name = TEXT("one-resource-for-an-hour"),
-    .description = TEXT("One resource by its full name, for yourself, for at most an hour, with a reason. "
-                        "Another person approves."),
+    .description = TEXT("Request one resource by its full name, for yourself, for at most one hour, with a reason. "
+                        "Another user must approve."),
     .fallback = true,
     .requesters = {all, 1},
     .resources = {all, 1},
@@ -25,7 +25,7 @@ static struct policy_rule rule = {
 const struct policy policy_starter = {
     .name = TEXT("starter"),
     .description =
-        TEXT("Holds for resources that no other rule names. To allow more, edit this policy or add another."),
+        TEXT("Applies to resources that no other rule names. To allow more, edit this policy or add another."),
     .rules = &rule,
     .n_rules = 1,
 };

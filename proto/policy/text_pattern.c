@@ -33,7 +33,7 @@ struct chain {
     struct state states[LIMIT_TEXT_STATES];
     uint32_t n;
 };
-_Static_assert(LIMIT_TEXT_PATTERN <= UINT8_MAX, "places in it are kept in a byte");
+_Static_assert(LIMIT_TEXT_PATTERN <= UINT8_MAX, "offsets in a pattern must fit in one byte");
 
 static const char specials[] = ".[]\\*+?{}()|^$-";
 
@@ -68,9 +68,10 @@ static uint32_t read_member(struct slice pattern, size_t *at)
 static lapse_result parse_escape(struct slice pattern, size_t *at, struct lapse_error *error)
 {
     if (*at + 1 >= pattern.len || !is_special(pattern.data[*at + 1]))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "pattern, character %zu: a backslash stands before one of %s only; write classes like [0-9]",
-                          *at + 1, specials);
+        return lapse_fail(
+            error, LAPSE_INVALID_ARGUMENT,
+            "pattern, character %zu: a backslash may escape only one of %s; write a character class as [0-9]", *at + 1,
+            specials);
     *at += 2;
     return lapse_ok();
 }
@@ -86,7 +87,7 @@ static lapse_result parse_member(struct slice pattern, size_t *at, uint32_t *cha
     }
     if (pattern.data[start] == '[')
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "pattern, character %zu: \"[\" in a class needs a backslash before it", start + 1);
+                          "pattern, character %zu: \"[\" in a character class needs a backslash before it", start + 1);
     *character = read_character(pattern, at);
     return lapse_ok();
 }
@@ -103,7 +104,8 @@ static lapse_result parse_members(struct slice pattern, size_t *at, struct lapse
     uint32_t low = 0, high = 0;
     while (*at < pattern.len && (pattern.data[*at] != ']' || *at == start)) {
         if (pattern.data[*at] == ']')
-            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "pattern, character %zu: a class is empty", *at + 1);
+            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "pattern, character %zu: the character class is empty",
+                              *at + 1);
         lapse_result result = parse_member(pattern, at, &low, error);
         if (!lapse_is_ok(result))
             return result;
@@ -115,12 +117,11 @@ static lapse_result parse_members(struct slice pattern, size_t *at, struct lapse
             return result;
         if (high < low)
             return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                              "pattern: a range that ends before it begins, behind "
-                              "character %zu",
-                              start);
+                              "pattern: a range ends before it begins, in the character class at character %zu", start);
     }
     if (*at == pattern.len)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "pattern: the class behind character %zu has no \"]\"", start);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "pattern: the character class at character %zu has no closing \"]\"", start);
     ++*at;
     return lapse_ok();
 }
@@ -135,16 +136,15 @@ static lapse_result parse_item(struct slice pattern, size_t *at, struct lapse_er
         return parse_members(pattern, at, error);
     }
     if (c == '*' || c == '+' || c == '?' || c == '{')
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "pattern, character %zu: \"%c\" has nothing to repeat; put a backslash before it to mean "
-                          "itself",
-                          *at + 1, c);
-    if (is_special(c) && c != '.' && c != '-')
         return lapse_fail(
             error, LAPSE_INVALID_ARGUMENT,
-            "pattern, character %zu: \"%c\" means nothing here (the whole text has to match; there are no "
-            "groups and no alternatives); put a backslash before it to mean itself",
+            "pattern, character %zu: \"%c\" has nothing to repeat; escape it with a backslash to match it literally",
             *at + 1, c);
+    if (is_special(c) && c != '.' && c != '-')
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "pattern, character %zu: \"%c\" is not supported (a pattern matches the whole string, and "
+                          "has no groups or alternatives); escape it with a backslash to match it literally",
+                          *at + 1, c);
     (void)read_character(pattern, at);
     return lapse_ok();
 }
@@ -219,7 +219,7 @@ static lapse_result parse_pattern(struct slice pattern, struct chain *chain, str
             return result;
         if (!add_states(chain, state, fewest, most))
             return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                              "pattern: its repetitions come to more than %u characters; ask for fewer",
+                              "pattern: the repetitions expand to more than %u characters; use smaller counts",
                               LIMIT_TEXT_STATES);
     }
     return lapse_ok();

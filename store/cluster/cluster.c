@@ -9,13 +9,13 @@
 static const char *key_check(const struct store *store, struct slice value)
 {
     (void)store;
-    return value.len == RECOVERY_KEY_BYTES ? NULL : "bad recovery key";
+    return value.len == RECOVERY_KEY_BYTES ? NULL : "invalid recovery key";
 }
 
 static const char *far_nodes_check(const struct store *store, struct slice value)
 {
     (void)store;
-    return value.len == 0 ? NULL : "bad word about far nodes";
+    return value.len == 0 ? NULL : "invalid setting for distant nodes";
 }
 
 static lapse_result preference_decode(struct slice value, struct leader_preference *preference,
@@ -26,15 +26,15 @@ static lapse_result preference_decode(struct slice value, struct leader_preferen
     for (uint32_t i = 0; is_good && i < preference->n_nodes; i++)
         is_good = preference->nodes[i].id != 0 && preference_rank(preference, preference->nodes[i].id) == i;
     return is_good ? lapse_ok()
-                   : lapse_fail(error, LAPSE_INVALID_ARGUMENT, "nodes: name at most %u nodes by their ids, each once",
-                                LIMIT_PEERS);
+                   : lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                                "nodes must list at most %u node IDs, without duplicates", LIMIT_PEERS);
 }
 
 static const char *preference_check(const struct store *store, struct slice value)
 {
     struct leader_preference preference;
     bool is_good = lapse_is_ok(preference_decode(value, &preference, NULL)) && preference.set_ms <= store->time_ms;
-    return is_good ? NULL : "bad preference for a leader";
+    return is_good ? NULL : "invalid leader preference";
 }
 
 static const struct {
@@ -50,7 +50,7 @@ static const char *check_cluster_object(const struct store *store, const struct 
     for (size_t i = 0; i < ARRAY_LEN(names); i++)
         if (object->due_ms == 0 && slice_equal(object->name, slice_str(names[i].name)))
             return names[i].check(store, object->value);
-    return "bad object of the cluster";
+    return "invalid cluster object";
 }
 
 const struct object_module cluster_module = {.check = check_cluster_object};
@@ -72,7 +72,7 @@ lapse_result preference_validate(const struct command *command, struct lapse_err
     struct leader_preference preference;
     lapse_result result = preference_decode(command->prefer_leader.preference, &preference, error);
     if (lapse_is_ok(result) && preference.set_ms != 0)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "set_ms is the cluster's: leave it out");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the cluster sets set_ms; omit it");
     return result;
 }
 

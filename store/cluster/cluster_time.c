@@ -27,7 +27,7 @@ const char *cluster_time_check(const struct store *store, struct slice value)
 {
     struct cluster_time time = {0};
     (void)store;
-    return cluster_time_read(value, &time) ? NULL : "bad state of the clock";
+    return cluster_time_read(value, &time) ? NULL : "invalid clock state";
 }
 
 static void publish_time(struct apply *apply, enum store_event_type type, const struct cluster_time *time)
@@ -47,9 +47,10 @@ lapse_result cluster_time_validate(const struct command *command, struct lapse_e
 {
     if (command->set_time.time_ms <= 0 || command->set_time.time_ms > CLUSTER_TIME_MS_MAX)
         return lapse_fail(error, LAPSE_OUT_OF_RANGE,
-                          "the time must be in milliseconds since 1970, and not so far ahead");
+                          "the time is out of range; specify it in milliseconds since the Unix epoch");
     if (command->set_time.grants > TIME_GRANTS_REVOKE)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "grants are kept, or they end");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "grants has an unknown value; specify whether to keep or revoke the grants");
     return lapse_ok();
 }
 
@@ -57,7 +58,8 @@ static lapse_result mark_unverified(struct apply *apply)
 {
     struct cluster_time time = apply->store->cluster_time;
     if (time.unverified)
-        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION, "cluster time is in doubt already");
+        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
+                          "cluster time is already marked as unverified");
     time.unverified = true;
     if (apply_acts(apply, lapse_ok()))
         publish_time(apply, STORE_EVENT_TIME_UNVERIFIED, &time);
@@ -77,20 +79,21 @@ static lapse_result check_running(struct apply *apply, int64_t ahead_ms)
     int64_t slow_until_ms = apply->store->cluster_time.slow_until_ms;
     bool is_slow = slow_until_ms > apply->now_ms;
     if (apply->command->principal.len == 0)
-        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION, "cluster time is known already");
+        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION, "cluster time is already verified");
     if (is_slow && apply->command->set_time.grants != TIME_GRANTS_REVOKE &&
         llabs(slow_until(apply->now_ms, ahead_ms) - slow_until_ms) <= TOLERANCE_MS)
-        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                          "cluster time runs slower already, until it is right: wait");
+        return lapse_fail(
+            apply_error(apply), LAPSE_FAILED_PRECONDITION,
+            "cluster time is already running slower to correct this offset; wait until the correction is complete");
     if (is_slow) /* The earlier correction may have been a mistake. This command cancels or replaces it. */
         return lapse_ok();
     if (ahead_ms < -TOLERANCE_MS)
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                          "cluster time is %lld s behind that, and can't be set forward while enforcement points count "
-                          "on it: see \"Wrong clocks\" in docs/operations/clocks.md",
+                          "cluster time is %lld s behind the requested time, and cannot be set forward while "
+                          "enforcement points depend on it; see \"Wrong clocks\" in docs/operations/clocks.md",
                           (long long)(-ahead_ms / 1000));
     if (ahead_ms <= TOLERANCE_MS)
-        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION, "cluster time is right already");
+        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION, "cluster time is already correct");
     return lapse_ok();
 }
 
@@ -109,11 +112,10 @@ static lapse_result check_grants(struct apply *apply, int64_t ahead_ms)
         return bulk_revocations_have_room(apply, &all_grants.filter);
     if (store->states[GRANT_ACTIVE] + store->states[GRANT_APPROVED] == 0)
         return lapse_ok();
-    return lapse_fail(
-        apply_error(apply), LAPSE_FAILED_PRECONDITION,
-        "cluster time is %lld s ahead: while it runs slower, grants in force last longer, by up to as much. "
-        "Say whether they are kept or end: --keep-grants or --revoke-grants",
-        (long long)(ahead_ms / 1000));
+    return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
+                      "cluster time is %lld s ahead. Slowing it down prolongs current grants by up to that amount, so "
+                      "specify --keep-grants or --revoke-grants",
+                      (long long)(ahead_ms / 1000));
 }
 
 static lapse_result correct_time(struct apply *apply)

@@ -26,7 +26,7 @@ const char *epoch_check(const struct store *store, struct slice value)
                    start.hash.len == CHAIN_HASH_BYTES && start.time_ms <= store->time_ms &&
                    start.opened_ms <= store->time_ms &&
                    (start.signature.len == 0 || start.signature.len == EPOCH_SIGNATURE_BYTES);
-    return is_good ? NULL : "bad beginning of the epoch";
+    return is_good ? NULL : "invalid epoch start record";
 }
 
 lapse_result epochs_permit(struct apply *apply)
@@ -62,7 +62,7 @@ lapse_result epochs_validate(const struct command *command, struct lapse_error *
     }
     if (command->type == COMMAND_OPEN_CLUSTER && command->open_cluster.signature.len != 0 &&
         command->open_cluster.signature.len != EPOCH_SIGNATURE_BYTES)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a signature has %d bytes", EPOCH_SIGNATURE_BYTES);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the signature must have %d bytes", EPOCH_SIGNATURE_BYTES);
     return lapse_ok();
 }
 
@@ -88,7 +88,7 @@ static lapse_result begin_new_epoch(struct apply *apply)
                                       .time_ms = apply->now_ms,
                                       .opened_by = command->begin_epoch.recovery_operator};
     if (command->begin_epoch.epoch >> 32 <= store->epoch >> 32)
-        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION, "the cluster has reached that epoch already");
+        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION, "the cluster has already reached that epoch");
     if (!apply_acts(apply, lapse_ok()))
         return lapse_ok();
     store->epoch = command->begin_epoch.epoch;
@@ -120,10 +120,11 @@ static lapse_result open_restored_cluster(struct apply *apply)
     struct epoch_start start = {0};
     if (!store_epoch_start(apply->store, &start) || start.epoch != command->open_cluster.epoch)
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                          "that isn't the cluster's epoch, or it needs no opening: look at `lapse cluster status`");
+                          "cannot open the cluster: the epoch does not match, or the cluster was not restored; check "
+                          "`lapse cluster status`");
     if (start.opened_ms != 0 &&
         (command->open_cluster.signature.len == 0 || slice_equal(start.signature, command->open_cluster.signature)))
-        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION, "the cluster is open already");
+        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION, "the cluster is already open");
     if (!apply_acts(apply, lapse_ok()))
         return lapse_ok();
     start.opened_ms = start.opened_ms == 0 ? apply->now_ms : start.opened_ms;

@@ -30,7 +30,8 @@ lapse_result level_validate(const struct command *command, struct lapse_error *e
     lapse_result result = lapse_ok();
     if (command->set_feature_level.feature_level <= LEVEL_FIRST ||
         command->set_feature_level.feature_level > level_newest())
-        return lapse_fail(error, LAPSE_OUT_OF_RANGE, "feature levels go from %u to %u here, and only up", LEVEL_FIRST,
+        return lapse_fail(error, LAPSE_OUT_OF_RANGE,
+                          "the feature level can only be raised, and this node supports levels %u to %u", LEVEL_FIRST,
                           level_newest());
     while (lapse_is_ok(result) && scope_next(&rest, &id))
         result = point_id_validate(id, error);
@@ -69,7 +70,7 @@ static lapse_result check_skipped_points(struct apply *apply)
     while (scope_next(&rest, &id))
         if (find_live(apply->store, id) == NULL)
             return lapse_fail(&apply->outcome->error, LAPSE_NOT_FOUND,
-                              "no enforcement point %.*s is registered: nothing has to be left behind", (int)id.len,
+                              "cannot skip the point: no enforcement point %.*s is registered", (int)id.len,
                               (const char *)id.data);
     return lapse_ok();
 }
@@ -101,16 +102,17 @@ static lapse_result check_points(struct apply *apply)
     }
     if (n == 0)
         return lapse_ok();
-    return lapse_fail(&apply->outcome->error, LAPSE_FAILED_PRECONDITION,
-                      "%zu enforcement points are too old for level %u: upgrade them, or leave them behind: %.200s", n,
-                      apply->command->set_feature_level.feature_level, names);
+    return lapse_fail(
+        &apply->outcome->error, LAPSE_FAILED_PRECONDITION,
+        "found %zu enforcement point%s too old for feature level %u; upgrade or skip (--skip-point): %.200s", n,
+        n == 1 ? "" : "s", apply->command->set_feature_level.feature_level, names);
 }
 
 lapse_result level_apply(struct apply *apply)
 {
     const struct command *command = apply->command;
     if (command->set_feature_level.feature_level <= apply->store->level)
-        return lapse_fail(&apply->outcome->error, LAPSE_ALREADY_EXISTS, "the cluster is at feature level %u already",
+        return lapse_fail(&apply->outcome->error, LAPSE_ALREADY_EXISTS, "the cluster is already at feature level %u",
                           apply->store->level);
     lapse_result result = check_skipped_points(apply);
     if (lapse_is_ok(result))

@@ -8,8 +8,8 @@ static const char *check_cursor(const struct store *store, const struct object *
 {
     if (!lapse_is_ok(printable_validate(object->name, LIMIT_POLICY, "webhook", NULL)) || object->due_ms != 0 ||
         object->value.len != OBJECT_HOOK_BYTES)
-        return "bad webhook";
-    return object_hook_revision(object) > store->revision ? "a webhook from the future" : NULL;
+        return "invalid webhook cursor";
+    return object_hook_revision(object) > store->revision ? "a webhook cursor is newer than the snapshot" : NULL;
 }
 
 const struct object_module hook_module = {.check = check_cursor};
@@ -17,7 +17,7 @@ const struct object_module hook_module = {.check = check_cursor};
 lapse_result hooks_validate(const struct command *command, struct lapse_error *error)
 {
     if (command->set_webhook_cursor.name.len == 0)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "webhook is missing; name one");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the webhook's name is missing");
     return printable_validate(command->set_webhook_cursor.name, LIMIT_POLICY, "webhook", error);
 }
 
@@ -29,9 +29,10 @@ lapse_result hooks_apply(struct apply *apply)
     const struct object *was = object_find(&store->objects, OBJECT_HOOK, command->set_webhook_cursor.name);
     uint8_t bytes[OBJECT_HOOK_BYTES];
     if (command->set_webhook_cursor.revision > store->revision)
-        return lapse_fail(error, LAPSE_OUT_OF_RANGE, "nothing has that revision yet");
+        return lapse_fail(error, LAPSE_OUT_OF_RANGE, "the cluster has not reached that revision");
     if (was == NULL && store->objects.kinds[OBJECT_HOOK].n == LIMIT_HOOKS)
-        return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "%u webhooks are known, which is the limit", LIMIT_HOOKS);
+        return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "the cluster has reached the limit of %u webhooks",
+                          LIMIT_HOOKS);
     /* A former leader may submit a revision that its successor has already passed. */
     if (was != NULL && object_hook_revision(was) >= command->set_webhook_cursor.revision)
         return lapse_ok();

@@ -91,10 +91,12 @@ static lapse_result check_known(struct apply *apply, uint32_t item)
     const struct point_item *point = points_at(&apply->store->points, item);
     if (!point_is_registered(point))
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                          "this instance was ended; drop the cache and register with a new instance");
+                          "this enforcement point instance is no longer registered; discard the cache and register "
+                          "with a new instance ID");
     if (!is_same_registration(apply->store, point, apply->command))
         return lapse_fail(apply_error(apply), LAPSE_ALREADY_EXISTS,
-                          "this instance is registered with other terms; draw a new instance to change them");
+                          "this instance is already registered with different parameters; register with a new instance "
+                          "ID to change them");
     return report_unchanged(apply, u48_get(point->revision));
 }
 
@@ -112,16 +114,17 @@ static lapse_result check_id(struct apply *apply)
         n++;
         if (!slice_equal(string_at(chunks, item->principal), apply->command->principal))
             return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
-                              "another principal has a point of that id registered; choose another id");
+                              "another principal has registered an enforcement point with this ID; choose another ID");
     }
     if (n >= LIMIT_POINT_INSTANCES)
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
-                          "%u instances of that id are not ended yet; wait until their leases have run out", n);
+                          "%u instances with this point ID are still registered, which is the limit; wait until their "
+                          "leases have expired",
+                          n);
     if (!point_owner_allows(store, apply->command->register_point.point, apply->command->principal))
-        return lapse_fail(
-            apply_error(apply), LAPSE_PERMISSION_DENIED,
-            "that id is another principal's: choose another id. When its machine was replaced, an operator "
-            "takes the role enforcer from the old one");
+        return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
+                          "this point ID belongs to another principal; choose another ID. If its machine was replaced, "
+                          "an operator can remove the enforcer role from the old principal");
     return lapse_ok();
 }
 
@@ -132,12 +135,13 @@ static lapse_result check_points(struct apply *apply)
     string_id principal = strings_find(&store->strings, apply->command->principal);
     uint32_t first, registered = points->n;
     if (registered >= LIMIT_POINTS - 1) /* The last slot is reserved for points_register_unknown(). */
-        return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED, "%u points are registered, which is the limit",
-                          registered);
+        return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
+                          "the cluster has reached the limit of %u registered enforcement points", registered);
     uint32_t own = points_of_principal(points, principal, &first);
     if (own >= LIMIT_POINTS_PER_PRINCIPAL)
-        return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
-                          "%u points are registered by this principal, which is the limit; use another one", own);
+        return lapse_fail(
+            apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
+            "this principal has reached the limit of %u registered enforcement points; use another principal", own);
     return lapse_ok();
 }
 
@@ -192,9 +196,10 @@ static lapse_result level_permits_point(struct apply *apply)
         apply->command->register_point.feature_level > 0 ? apply->command->register_point.feature_level : LEVEL_FIRST;
     if (known >= apply->store->level)
         return lapse_ok();
-    return lapse_fail(&apply->outcome->error, LAPSE_PERMISSION_DENIED,
-                      "this point knows feature level %u, and the cluster is at %u: upgrade the point", known,
-                      apply->store->level);
+    return lapse_fail(
+        &apply->outcome->error, LAPSE_PERMISSION_DENIED,
+        "this enforcement point supports feature level %u, but the cluster is at level %u; upgrade the point", known,
+        apply->store->level);
 }
 
 lapse_result apply_register(struct apply *apply)
@@ -204,7 +209,8 @@ lapse_result apply_register(struct apply *apply)
     lapse_result result = apply_permit(apply);
     if (lapse_is_ok(result) && !store_may_guard(store, command->principal, command->register_point.scope))
         result = lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
-                            "the role enforcer doesn't let it guard all of this scope; ask an operator, or name less");
+                            "the caller's enforcer role does not cover the whole scope; narrow the scope, or ask an "
+                            "operator to extend the role");
     const struct object *lock = locks_of_point(store, command->register_point.point, apply->now_ms);
     if (lapse_is_ok(result) && lock != NULL)
         result = locks_refuse(lock, LAPSE_PERMISSION_DENIED, apply_error(apply));
@@ -287,7 +293,7 @@ lapse_result apply_end_point(struct apply *apply)
     uint32_t item = points_find(&apply->store->points, &apply->command->deregister_point.instance);
     if (!points_is_registered(apply->store, item))
         return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND,
-                          "no such instance is registered; there is nothing to end");
+                          "cannot deregister the enforcement point: no such instance is registered");
     struct store *store = apply->store;
     const enum point_end end = apply->command->deregister_point.cause;
     const string_id id = strings_ref(&store->strings, points_at(&store->points, item)->id);
@@ -314,7 +320,7 @@ static lapse_result check_session_grant(struct apply *apply, uint32_t point)
     struct slice scope = store_string(store, points_at(&store->points, point)->scope);
     if (!scope_overlaps(scope, store_string(store, store_record(store, slot)->resource)))
         return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
-                          "the grant is for nothing that this point guards");
+                          "the grant is for a resource outside this enforcement point's scope");
     /* The report may arrive after the grant has ended or was locked. That session matters most to an auditor. */
     if (u48_get(store_record(store, slot)->activated_ms) == 0)
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
@@ -338,7 +344,8 @@ static lapse_result check_session_share(struct apply *apply, uint32_t point)
     if (own < n_free)
         return lapse_ok();
     return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
-                      "%u sessions are open at the points of %.*s, and %u places are left for all: end some of them",
+                      "the enforcement points of this principal have reached their quota: %u sessions are open for "
+                      "%.*s, and the cluster has capacity for %u more; close some sessions",
                       own, SHOWN(store_string(store, principal)), n_free);
 }
 
@@ -346,11 +353,11 @@ static lapse_result check_session_capacity(struct apply *apply, uint32_t point)
 {
     const struct store *store = apply->store;
     if (store->sessions.n >= LIMIT_SESSIONS)
-        return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED, "%u sessions are open, which is the limit",
-                          LIMIT_SESSIONS);
+        return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
+                          "the cluster has reached the limit of %u open sessions", LIMIT_SESSIONS);
     if (points_at(&store->points, point)->sessions >= LIMIT_SESSIONS_PER_POINT)
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
-                          "%u sessions are open at this point, which is the limit", LIMIT_SESSIONS_PER_POINT);
+                          "this enforcement point has reached the limit of %u open sessions", LIMIT_SESSIONS_PER_POINT);
     return check_session_share(apply, point);
 }
 
@@ -441,8 +448,9 @@ static lapse_result continue_session(struct apply *apply, uint32_t item, uint32_
     struct grant_id left = session->grant;
     if (!is_own_session(store, item, point) ||
         !slice_equal(store_string(store, session->description), apply->command->report_session_start.description))
-        return lapse_fail(apply_error(apply), LAPSE_ALREADY_EXISTS,
-                          "this session has begun with other terms; draw a new id for each");
+        return lapse_fail(
+            apply_error(apply), LAPSE_ALREADY_EXISTS,
+            "a session with this ID has already started with different parameters; generate a new ID for each session");
     const bool has_moved = grant_id_compare(left, apply->command->report_session_start.grant) != 0;
     if (!has_moved && session->point == point)
         return report_unchanged(apply, store->revision);
@@ -507,7 +515,8 @@ lapse_result apply_session_end(struct apply *apply)
     if (item == 0 && !grant_id_is_zero(apply->command->report_session_end.grant))
         return end_forgotten_session(apply, point);
     if (item == 0 || !is_own_session(store, item, point))
-        return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND, "this instance has no such session open");
+        return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND,
+                          "session not found: this instance has no open session with that ID");
     if (!apply_acts(apply, result))
         return result;
     apply->outcome->grant = session_at(&store->sessions, item)->grant;
@@ -526,8 +535,9 @@ lapse_result apply_end_session(struct apply *apply)
     const struct command *command = apply->command;
     uint32_t item = sessions_find(&store->sessions, &store->points, &command->terminate_session.session);
     if (item == 0)
-        return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND,
-                          "no such session is open: it is over, or the id is wrong (`lapse sessions` lists them)");
+        return lapse_fail(
+            apply_error(apply), LAPSE_NOT_FOUND,
+            "no such session is open: it has ended, or the ID is wrong. `lapse sessions` lists the open sessions");
     uint32_t slot = slot_find(store, session_at(&store->sessions, item)->grant);
     lapse_result result = transitions_permit(store, transitions_find(COMMAND_TERMINATE_SESSION, GRANT_NONE), command,
                                              slot, apply_error(apply));

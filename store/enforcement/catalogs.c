@@ -28,10 +28,12 @@ static lapse_result check_capacity(struct apply *apply, const struct object **fo
     if (own < LIMIT_CATALOGS_PER_PRINCIPAL && store->objects.kinds[OBJECT_CATALOG].n < LIMIT_CATALOGS)
         return lapse_ok();
     *former = oldest;
-    return oldest != NULL ? lapse_ok()
-                          : lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
-                                       "the cluster keeps %u catalogs, %u of one principal: that is the limit",
-                                       LIMIT_CATALOGS, LIMIT_CATALOGS_PER_PRINCIPAL);
+    return oldest != NULL
+               ? lapse_ok()
+               : lapse_fail(
+                     apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
+                     "cannot store the catalog: the limit is %u catalogs in the cluster and %u for one principal",
+                     LIMIT_CATALOGS, LIMIT_CATALOGS_PER_PRINCIPAL);
 }
 
 lapse_result catalogs_validate(const struct command *command, struct lapse_error *error)
@@ -51,11 +53,13 @@ lapse_result catalogs_apply(struct apply *apply)
     const struct object *owner = object_find(&store->objects, OBJECT_POINT_OWNER, catalog.point);
     if (owner == NULL || !slice_equal(owner->value, command->principal))
         return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
-                          "you have not registered a point %.*s; register it first", SHOWN(catalog.point));
+                          "you have not registered the enforcement point %.*s; register it first",
+                          SHOWN(catalog.point));
     for (uint32_t i = 0; i < catalog.n_entries; i++)
         if (!roles_guard_all(&store->roles, command->principal, catalog.entries[i].resource))
             return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
-                              "the role enforcer doesn't let it guard %.*s; ask an operator, or leave it out",
+                              "the caller's enforcer role does not cover %.*s; remove it from the catalog, or ask an "
+                              "operator to extend the role",
                               SHOWN(catalog.entries[i].resource));
     const struct object *was = object_find(&store->objects, OBJECT_CATALOG, catalog.point), *former = NULL;
     /* The usual case after a restart; it needs no log entry. */
@@ -88,7 +92,7 @@ static const char *check_catalog(const struct store *store, const struct object 
                    slice_equal(catalog.point, object->name) &&
                    object_find(&store->objects, OBJECT_POINT_OWNER, object->name) != NULL
                ? NULL
-               : "bad catalog of a point";
+               : "invalid catalog of an enforcement point";
 }
 
 const struct object_module catalog_module = {.check = check_catalog};

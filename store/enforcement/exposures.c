@@ -14,7 +14,7 @@
 /* The principal of the exposures that no enforcement point's principal owns. */
 #define CLUSTER_PRINCIPAL "lapse:cluster"
 #define HEX_DIGITS 16
-_Static_assert(LIMIT_PRINCIPAL + 2 * (1 + HEX_DIGITS) < LIMIT_OBJECT_NAME, "each name fits");
+_Static_assert(LIMIT_PRINCIPAL + 2 * (1 + HEX_DIGITS) < LIMIT_OBJECT_NAME, "the name must fit in an object name");
 
 /* --- The table --- */
 

@@ -62,7 +62,7 @@ static const char *check_owner(const struct store *store, const struct object *o
     return object->name.len > 0 && object->name.len <= LIMIT_POINT_ID && object->due_ms > 0 &&
                    lapse_is_ok(principal_validate(object->value, "principal", NULL))
                ? NULL
-               : "bad owner of a point's id";
+               : "invalid owner of an enforcement point ID";
 }
 
 static void expire_owner(struct apply *apply, const struct object *object)

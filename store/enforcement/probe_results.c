@@ -10,7 +10,7 @@
 #include "store/enforcement/limits.h"
 
 #define REPORT_NAME_SIZE (LIMIT_PRINCIPAL + 1 + LIMIT_POLICY)
-_Static_assert(REPORT_NAME_SIZE <= LIMIT_OBJECT_NAME, "each name fits");
+_Static_assert(REPORT_NAME_SIZE <= LIMIT_OBJECT_NAME, "the name must fit in an object name");
 
 /* Returns the name "PROBER TARGET". With an empty target, the result is the prefix of all of the prober's names. */
 static struct slice format_report_name(struct slice prober, struct slice target, char name[REPORT_NAME_SIZE])
@@ -39,14 +39,16 @@ static lapse_result check_capacity(struct apply *apply, const struct object *was
 {
     const struct store *store = apply->store;
     if (was != NULL && was->due_ms - LIMIT_DOOR_KEPT_MS + LIMIT_PROBE_REPORT_MS > apply->now_ms)
-        return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
-                          "you have just reported this door: add what comes now to the next report, %d s later",
-                          LIMIT_PROBE_REPORT_MS / 1000);
+        return lapse_fail(
+            apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
+            "this probe target was just reported; send the new results with the next report, %d s after the last one",
+            LIMIT_PROBE_REPORT_MS / 1000);
     if (was == NULL && (store->objects.kinds[OBJECT_PROBE_REPORT].n >= LIMIT_DOORS ||
                         count_targets(store, apply->command->principal) >= LIMIT_DOORS_PER_PROBER))
-        return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
-                          "%u doors have been reported within a day, %u by one prober: that is the limit", LIMIT_DOORS,
-                          LIMIT_DOORS_PER_PROBER);
+        return lapse_fail(
+            apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
+            "too many probe targets were reported in one day: the limit is %u in the cluster and %u for one prober",
+            LIMIT_DOORS, LIMIT_DOORS_PER_PROBER);
     return lapse_ok();
 }
 
@@ -83,7 +85,7 @@ static const char *check_report(const struct store *store, const struct object *
     return object->due_ms > 0 && lapse_is_ok(probe_report_decode(object->value, &report, NULL)) &&
                    object->name.len > report.target.len && object->name.len <= REPORT_NAME_SIZE
                ? NULL
-               : "bad report about a door";
+               : "invalid probe report";
 }
 
 static void expire_report(struct apply *apply, const struct object *object)

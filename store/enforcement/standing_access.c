@@ -43,22 +43,23 @@ static lapse_result charge_report(struct apply *apply, bool is_new, struct stand
                                               standing_finding_name(scan->name, &finding, name)) == NULL;
     if (is_new && (store->objects.kinds[OBJECT_STANDING_SCAN].n >= LIMIT_STANDING_SCANS ||
                    count_with_prefix(store, OBJECT_STANDING_SCAN, reporter) >= LIMIT_STANDING_SCANS_PER_PRINCIPAL))
-        return lapse_fail(
-            apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
-            "the cluster keeps the standing access of %u databases, and of %u for one principal: that is the limit",
-            LIMIT_STANDING_SCANS, LIMIT_STANDING_SCANS_PER_PRINCIPAL);
+        return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
+                          "cannot store the scan of standing access: the limit is %u databases in the cluster and %u "
+                          "for one principal",
+                          LIMIT_STANDING_SCANS, LIMIT_STANDING_SCANS_PER_PRINCIPAL);
     if (store->objects.kinds[OBJECT_STANDING_FINDING].n + n_new > LIMIT_STANDING_FINDINGS ||
         count_with_prefix(store, OBJECT_STANDING_FINDING, reporter) + n_new > LIMIT_STANDING_FINDINGS_PER_PRINCIPAL ||
         count_with_prefix(store, OBJECT_STANDING_FINDING, scan->name) + n_new > LIMIT_STANDING_FINDINGS_PER_SCAN)
         return lapse_fail(
             apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
-            "the cluster keeps %u findings, %u for one principal and %u for one database: that is the limit",
+            "cannot store the findings: the limit is %u in the cluster, %u for one principal and %u for one database",
             LIMIT_STANDING_FINDINGS, LIMIT_STANDING_FINDINGS_PER_PRINCIPAL, LIMIT_STANDING_FINDINGS_PER_SCAN);
     scan->rate_limit_ms = max_i64(scan->rate_limit_ms, apply->now_ms) + LIMIT_STANDING_REPORT_COST_MS +
                           (int64_t)n * LIMIT_STANDING_FINDING_COST_MS;
     if (scan->rate_limit_ms - apply->now_ms > LIMIT_STANDING_DEBT_MS + (n == 0 ? LIMIT_STANDING_DEBT_RESERVE_MS : 0))
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
-                          "too much has been reported about this database within a few hours: report the rest later");
+                          "rate limit exceeded: too many findings were reported for this database within a few hours; "
+                          "report the rest later");
     return lapse_ok();
 }
 
@@ -132,8 +133,9 @@ lapse_result standing_apply(struct apply *apply)
     if (!lapse_is_ok(result))
         return result;
     if (!roles_guard_all(&apply->store->roles, command->principal, scan.resource))
-        return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
-                          "the role enforcer doesn't let it guard this resource; ask an operator");
+        return lapse_fail(
+            apply_error(apply), LAPSE_PERMISSION_DENIED,
+            "the caller's enforcer role does not cover this resource; ask an operator to extend the role");
     scan.name = standing_scan_name(command->principal, &scan, name);
     const struct object *was = object_find(&apply->store->objects, OBJECT_STANDING_SCAN, scan.name);
     CHECK(was == NULL || standing_scan_read(was->value, &before));
@@ -173,7 +175,7 @@ static const char *check_scan(const struct store *store, const struct object *ob
                    scan.findings == count_with_prefix(store, OBJECT_STANDING_FINDING, scan.name) &&
                    scan.findings <= LIMIT_STANDING_FINDINGS_PER_SCAN
                ? NULL
-               : "bad scan of standing access";
+               : "invalid scan of standing access";
 }
 
 static const char *check_finding(const struct store *store, const struct object *object)
@@ -185,7 +187,7 @@ static const char *check_finding(const struct store *store, const struct object 
                    object_find(&store->objects, OBJECT_STANDING_SCAN, finding.scan) != NULL &&
                    slice_equal(object->name, standing_finding_name(finding.scan, &finding, name))
                ? NULL
-               : "bad finding of standing access";
+               : "invalid finding of standing access";
 }
 
 /* Removes an expired scan. A long list of findings is removed in several steps, each the size of one report. The scan

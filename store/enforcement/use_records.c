@@ -34,20 +34,24 @@ static lapse_result check_point(struct apply *apply, const struct point_item *po
     const struct store *store = apply->store;
     struct grant_use use;
     if (point->use.complete != 0)
-        return lapse_fail(apply_error(apply), LAPSE_ABORTED, "this instance has sent its last batch; register anew");
+        return lapse_fail(apply_error(apply), LAPSE_ABORTED,
+                          "this instance has already sent its last batch; register a new instance");
     for (struct slice uses = batch->uses; grant_use_next(&uses, &use);) {
         uint32_t slot = slot_of(store, &use);
         if (slot != 0 && !scope_overlaps(store_string(store, point->scope),
                                          store_string(store, store_record(store, slot)->resource)))
-            return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
-                              "grant %.*s is for nothing that this point guards; report only what it has let in",
-                              SHOWN(use.grant_id));
+            return lapse_fail(
+                apply_error(apply), LAPSE_PERMISSION_DENIED,
+                "grant %.*s is outside this enforcement point's scope; report only access that the point has allowed",
+                SHOWN(use.grant_id));
     }
     /* An instance's last batch is exempt from the rate limit, because there is only one and it cannot be postponed. */
     int64_t wait_ms = paid_ms(point, apply->now_ms) - apply->now_ms;
     if (wait_ms > 0 && !batch->last)
-        return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
-                          "this point has reported much use: send the batch again in %lld ms", (long long)wait_ms);
+        return lapse_fail(
+            apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
+            "rate limit exceeded: this enforcement point has sent too many usage records; retry the batch in %lld ms",
+            (long long)wait_ms);
     return lapse_ok();
 }
 
@@ -114,7 +118,8 @@ static lapse_result apply_node_batch(struct apply *apply, struct use_batch *batc
     for (struct slice uses = batch->uses; !is_known && grant_use_next(&uses, &use);)
         is_known = slot_of(apply->store, &use) != 0;
     if (!is_known)
-        return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND, "none of these grants is kept any more; drop the batch");
+        return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND,
+                          "the cluster no longer stores any of these grants; discard the batch");
     if (apply_acts(apply, lapse_ok()))
         record_all(apply, batch, apply->command->record_use.node);
     return lapse_ok();

@@ -164,7 +164,7 @@ lapse_result bulk_revocations_have_room(struct apply *apply, const struct store_
     if (apply->store->bulk_revocations.n < most || bulk_revocation_is_short(apply->store, filter))
         return lapse_ok();
     return lapse_fail(&apply->outcome->error, LAPSE_RESOURCE_EXHAUSTED,
-                      "%u revocations of many grants are at work, which is the limit; wait for one to end%s", most,
+                      "%u bulk revocations are in progress, which is the limit; wait for one to complete%s", most,
                       offboards ? ", and lock the subject meanwhile" : "");
 }
 
@@ -311,14 +311,14 @@ const char *bulk_revocations_read(struct store *store, struct slice bytes)
         !names_are_valid(&bulk_revocation.person_names, bulk_revocation.filter.person) ||
         !names_are_valid(&bulk_revocation.responsible_names, bulk_revocation.filter.responsible) ||
         !grant_id_is_zero(bulk_revocation.filter.task_id))
-        return "bad sweep";
+        return "invalid bulk revocation";
     if (bulk_revocations->n == LIMIT_BULK_REVOCATIONS)
-        return "too many sweeps";
+        return "too many bulk revocations";
     if (bulk_revocation.id == 0 || bulk_revocation.id > store->revision ||
         (bulk_revocations->n > 0 && bulk_revocations->entries[bulk_revocations->n - 1].id >= bulk_revocation.id))
-        return "sweeps out of order";
+        return "bulk revocations are out of order";
     if (!position_is_valid(&bulk_revocation, bulk_revocations->n == 0))
-        return "a sweep that is in no place";
+        return "a bulk revocation has an invalid position";
     struct bulk_revocation_entry *entry = add_entry(store, &(struct bulk_revocation){
                                                                .id = bulk_revocation.id,
                                                                .filter = bulk_revocation.filter,

@@ -52,7 +52,7 @@ static const char *check_review(const struct store *store, const struct object *
     bool good = slice_equal(review.name, object->name) && object->due_ms == (review.overdue ? 0 : review.due_ms);
     good = good && review.verdict == 0 && review.comment.len == 0 && review.closed_by.len == 0 && review.closed_ms == 0;
     good = good && review.revision > 0 && review.revision <= store->revision && review.opened_ms <= store->time_ms;
-    return good ? NULL : "a review that contradicts itself";
+    return good ? NULL : "a review has inconsistent fields";
 }
 
 /* Joins the approvers' names with spaces. `text` must have capacity for all of them. */
@@ -108,9 +108,9 @@ const struct object_module review_module = {.check = check_review, .due = mark_o
 lapse_result reviews_validate(const struct command *command, struct lapse_error *error)
 {
     if (command->close_review.verdict != REVIEW_JUSTIFIED && command->close_review.verdict != REVIEW_MISUSED)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "verdict is missing; give justified or misused");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "verdict is missing; specify justified or misused");
     if (command->close_review.comment.len == 0)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "comment is missing; say what you have found");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "comment is missing; describe the result of the review");
     return lapse_ok();
 }
 
@@ -132,11 +132,11 @@ static lapse_result check_reviewer(struct apply *apply, const struct review *rev
     struct principal reviewer = groups_of_caller(apply->store, who, apply->command->login, &login);
     if (is_involved(apply->store, review, who))
         return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
-                          "whoever requested, had or approved a grant doesn't review it; ask another approver%s%.*s",
+                          "the requester, subject or approver of a grant cannot review it; ask another approver%s%.*s",
                           review->reviewers.len > 0 ? ", one of " : "", SHOWN(review->reviewers));
     if (!principal_is_in_any(review->reviewers, &reviewer))
-        return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED, "it is reviewed by one of %.*s; ask one of them",
-                          SHOWN(review->reviewers));
+        return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
+                          "only these reviewers may close the review: %.*s; ask one of them", SHOWN(review->reviewers));
     return lapse_ok();
 }
 
@@ -150,7 +150,7 @@ lapse_result reviews_apply(struct apply *apply)
     const struct object *object = object_find(&store->objects, OBJECT_REVIEW, slice_str(id));
     if (object == NULL)
         return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND,
-                          "no review of grant %s is open; look at the list of open reviews", id);
+                          "no review of grant %s is open; check the list of open reviews", id);
     reviews_read(object, &review);
     lapse_result result = check_reviewer(apply, &review);
     if (!apply_acts(apply, result))

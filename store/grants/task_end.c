@@ -48,7 +48,7 @@ lapse_result tasks_apply_end(struct apply *apply, struct task *task)
     lapse_result result = permit_end(apply, task, root);
     if (lapse_is_ok(result) && (task->ended_ms > 0 || state == TASK_EXPIRED))
         result = lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                            "can't %s: task %s %s already; `lapse task show` says how it ended",
+                            "cannot %s: task %s %s already; `lapse task show` shows how it ended",
                             command_type_name(command->type), id, tasks_state_name(state));
     if (!apply_acts(apply, result))
         return result;
@@ -101,7 +101,7 @@ static void end_by_clock(struct apply *apply, struct task *task)
     for (uint32_t i = 0; i < n && expires; i++)
         if (state_at(store, slots[i], apply->now_ms) == GRANT_PENDING)
             transition_end(apply, slots[i], transitions_find(TRANSITION_PARENT_ENDED, GRANT_PENDING), (struct slice){0},
-                           slice_str("its task has had its time"));
+                           slice_str("its task has expired"));
 }
 
 static void handle_due_task(struct apply *apply, const struct object *object)

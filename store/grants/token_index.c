@@ -113,7 +113,7 @@ const char *tokens_link(struct store *store)
         /* snapshot_grant.c rejects a token on a grant that was never active. */
         CHECK(store_record(store, slot)->state == GRANT_ACTIVE);
         if (tokens_find(store, token) != 0)
-            return "two live grants with one token";
+            return "two live grants have the same token";
         tokens_add(store, slot);
     }
     return NULL;

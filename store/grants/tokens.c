@@ -41,7 +41,7 @@ static bool is_bound(const struct grant_binding *binding)
 static const char *rule_of(const struct grant *grant, char text[RULE_TEXT])
 {
     if (!grant_id_is_zero(grant->parent))
-        return "its own rule, or its parent's,";
+        return "the rule of this grant or of its parent";
     (void)snprintf(text, RULE_TEXT, "rule %.*s of policy %.*s", (int)grant->rule.len, (const char *)grant->rule.data,
                    (int)grant->policy.len, (const char *)grant->policy.data);
     return text;
@@ -55,17 +55,17 @@ static lapse_result check_rule(struct apply *apply, uint32_t slot)
     char text[RULE_TEXT];
     slot_read(apply->store, slot, &grant);
     if (grant.token_rule == TOKEN_RULE_FORBIDDEN)
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s lets its grants have no token", rule_of(&grant, text));
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s does not allow tokens", rule_of(&grant, text));
     if (grant.token_rule == TOKEN_RULE_BOUND && !is_bound(&grant.binding))
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                          "%s wants a grant with a token bound: request one with a SPIFFE ID, a certificate or a "
-                          "network",
+                          "%s allows a token only for a bound grant; request a grant that is bound to a SPIFFE ID, a "
+                          "certificate or a network",
                           rule_of(&grant, text));
     if (grant.token_sha256.len > 0)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                          "the grant has a token already, and there is no second one; request a new grant");
+                          "the grant already has a token, and can have only one; request a new grant");
     if (tokens_find(apply->store, apply->command->set_token.token_sha256) != 0)
-        return lapse_fail(error, LAPSE_ALREADY_EXISTS, "another live grant has this token; draw a new one");
+        return lapse_fail(error, LAPSE_ALREADY_EXISTS, "another live grant has this token; generate a new token");
     return lapse_ok();
 }
 
@@ -80,7 +80,7 @@ static lapse_result find_grant(struct apply *apply, uint32_t *slot)
     grant_id_format(command->set_token.grant, id);
     *slot = slot_find(store, command->set_token.grant);
     if (*slot == 0)
-        return lapse_fail(error, LAPSE_NOT_FOUND, "no grant %s here; check the id", id);
+        return lapse_fail(error, LAPSE_NOT_FOUND, "grant %s not found; check the ID", id);
     lapse_result result = transitions_permit(store, transition, command, *slot, error);
     if (lapse_is_ok(result) && state_at(store, *slot, apply->now_ms) != GRANT_ACTIVE)
         result = transitions_wrong_state(store, COMMAND_SET_TOKEN, *slot, apply->now_ms, error);

@@ -81,15 +81,16 @@ static bool is_name_in_use(const struct store *store, struct slice name)
 static lapse_result check_capacity(struct apply *apply, struct slice person)
 {
     if (accounts_remove_all(apply, person, false) >= LIMIT_ACCOUNTS_PER_PERSON)
-        return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
-                          "%.*s has %u accounts, which is the limit: an operator removes those that aren't used (lapse "
-                          "account remove)",
-                          SHOWN(person), LIMIT_ACCOUNTS_PER_PERSON);
+        return lapse_fail(
+            apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
+            "%.*s has reached the limit of %u accounts; an operator can remove unused ones (lapse account remove)",
+            SHOWN(person), LIMIT_ACCOUNTS_PER_PERSON);
     if (apply->store->objects.kinds[OBJECT_ACCOUNT].n < LIMIT_ACCOUNTS)
         return lapse_ok();
-    return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
-                      "%u accounts of people are known, which is the limit; remove those of who has left",
-                      LIMIT_ACCOUNTS);
+    return lapse_fail(
+        apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
+        "the cluster has reached the limit of %u accounts; an operator can remove the accounts of former users",
+        LIMIT_ACCOUNTS);
 }
 
 /* One issuer may add an account only while it has fewer accounts than there are free slots. */
@@ -100,24 +101,22 @@ static lapse_result check_share(struct apply *apply, struct slice issuer)
     uint32_t n = store_objects_count(apply->store, OBJECT_ACCOUNT, account_name(issuer, (struct slice){0}, name));
     if (n + apply->store->objects.kinds[OBJECT_ACCOUNT].n < LIMIT_ACCOUNTS)
         return lapse_ok();
-    return lapse_fail(
-        apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
-        "%u people are known by %.*s, which is the limit beside the others: an operator removes those who "
-        "have left (lapse account remove)",
-        n, SHOWN(issuer));
+    return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
+                      "cannot create the account: the quota of %u accounts for issuer %.*s is used up. An operator can "
+                      "remove unused ones (lapse account remove)",
+                      n, SHOWN(issuer));
 }
 
 static lapse_result identify_new(struct apply *apply, const struct login *login, struct account *account)
 {
-    const char *why = is_name_in_use(apply->store, login->subject) ? "is somebody here already"
-                      : text_imitates(login->subject)              ? "can be taken for another name"
+    const char *why = is_name_in_use(apply->store, login->subject) ? "is already in use"
+                      : text_imitates(login->subject)              ? "can be mistaken for another name"
                                                                    : NULL;
     if (why != NULL)
-        return lapse_fail(
-            apply_error(apply), LAPSE_PERMISSION_DENIED,
-            "%.*s %s: if that is you, ask an operator for `lapse account add`, or show your certificate, `lapse login "
-            "--with-certificate`; your account at %.*s is %.*s",
-            SHOWN(login->subject), why, SHOWN(login->issuer), SHOWN(login->issuer_subject));
+        return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
+                          "the name %.*s %s. If it is yours, ask an operator to run `lapse account add`, or run `lapse "
+                          "login --with-certificate`. Your account at %.*s is %.*s",
+                          SHOWN(login->subject), why, SHOWN(login->issuer), SHOWN(login->issuer_subject));
     *account = (struct account){.person = login->subject, .origin = ACCOUNT_FIRST_LOGIN, .bound_by = login->subject};
     return check_share(apply, login->issuer);
 }
@@ -128,20 +127,18 @@ lapse_result accounts_identify(struct apply *apply, const struct login *login, s
     struct account expected;
     bool known = store_account_by(apply->store, login, account);
     if (!known && accounts_find(apply->store, login->issuer, login->issuer_subject) != NULL)
-        return lapse_fail(
-            apply_error(apply), LAPSE_PERMISSION_DENIED,
-            "your id at %.*s is another account's sub: an operator must look at person.id in the issuer's "
-            "document",
-            SHOWN(login->issuer));
+        return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
+                          "your account ID at %.*s equals the sub claim of another account; ask an operator to check "
+                          "person.id in the issuer's configuration",
+                          SHOWN(login->issuer));
     if (object == NULL)
         return known ? lapse_ok() : identify_new(apply, login, account);
     expected = accounts_read(object);
     if (known && !slice_equal(account->person, expected.person))
-        return lapse_fail(
-            apply_error(apply), LAPSE_PERMISSION_DENIED,
-            "this account is %.*s here, and your certificate says %.*s: log in with another account, or ask "
-            "an operator (lapse account)",
-            SHOWN(account->person), SHOWN(expected.person));
+        return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
+                          "this account belongs to %.*s, but your certificate is for %.*s; log in with another "
+                          "account, or ask an operator (lapse account)",
+                          SHOWN(account->person), SHOWN(expected.person));
     if (!known)
         *account =
             (struct account){.person = expected.person, .origin = ACCOUNT_BY_CERTIFICATE, .bound_by = expected.person};
@@ -261,7 +258,7 @@ lapse_result accounts_validate(const struct command *command, struct lapse_error
     if (command->type == COMMAND_ADD_ACCOUNT)
         return account_decode(command->add_account.account, false, &account, error);
     if (command->remove_account.name.len == 0)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "name is missing; the list of accounts has it");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "name is missing; the list of accounts shows the names");
     return printable_validate(command->remove_account.name, LIMIT_OBJECT_NAME, "name", error);
 }
 
@@ -271,12 +268,12 @@ static lapse_result check_names(struct apply *apply, const struct account *accou
 {
     struct slice person = accounts_person(apply->store, account->person);
     if (!slice_equal(person, account->person))
-        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION, "%.*s is %.*s here: name that one",
+        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
+                          "%.*s is an additional name of %.*s; specify the primary name instead",
                           SHOWN(account->person), SHOWN(person));
     if (account_is_certificate(account) && accounts_index_next(apply->store, account->id, NULL) != NULL)
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                          "%.*s has accounts of their own (lapse account list): remove these first",
-                          SHOWN(account->id));
+                          "%.*s has accounts of their own (lapse account list); remove them first", SHOWN(account->id));
     if (!account_is_certificate(account))
         return lapse_ok();
     /* A lock on either name would extend to the other one, without a barrier, and could lock out the last operator. */
@@ -291,7 +288,7 @@ static lapse_result check_added(struct apply *apply, const struct account *accou
     if (!lapse_is_ok(result))
         return result;
     if (!account_is_certificate(account) && object_find(&apply->store->objects, OBJECT_ISSUER, account->issuer) == NULL)
-        return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND, "no issuer %.*s; look at `lapse issuer list`",
+        return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND, "issuer %.*s not found; see `lapse issuer list`",
                           SHOWN(account->issuer));
     if (object == NULL) {
         result = leavers_permit_account(apply, account->issuer, account->id);
@@ -299,9 +296,11 @@ static lapse_result check_added(struct apply *apply, const struct account *accou
     }
     struct slice person = accounts_read(object).person;
     if (slice_equal(person, account->person))
-        return lapse_fail(apply_error(apply), LAPSE_ALREADY_EXISTS, "this account is %.*s already", SHOWN(person));
+        return lapse_fail(apply_error(apply), LAPSE_ALREADY_EXISTS, "this account already belongs to %.*s",
+                          SHOWN(person));
     return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                      "this account is %.*s; if that was wrong, remove it first (lapse account remove)", SHOWN(person));
+                      "this account belongs to %.*s; if that is wrong, remove it first (lapse account remove)",
+                      SHOWN(person));
 }
 
 static lapse_result add_by_operator(struct apply *apply, struct account *account)
@@ -328,17 +327,18 @@ static lapse_result check_expected(struct apply *apply, const struct account *ac
     const struct command *command = apply->command;
     if (!slice_equal(account->person, command->principal))
         return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
-                          "only who holds the certificate of %.*s may expect an account for them",
+                          "only a caller with the certificate of %.*s may link an account to that user",
                           SHOWN(account->person));
     if (command->login.len > 0)
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                          "this is a login's certificate: it takes the one that your cluster's authority has signed "
-                          "(--cert and --key)");
+                          "this is a login's certificate, but the operation requires a certificate that the cluster's "
+                          "CA has signed (--cert and --key)");
     if (account->until_ms <= apply->now_ms || account->until_ms > apply->now_ms + LIMIT_ACCOUNT_EXPECTED_MS)
-        return lapse_fail(apply_error(apply), LAPSE_OUT_OF_RANGE, "until_ms: within %lld minutes",
+        return lapse_fail(apply_error(apply), LAPSE_OUT_OF_RANGE, "until_ms must be within the next %lld minutes",
                           (long long)(LIMIT_ACCOUNT_EXPECTED_MS / 60000));
     if (find_expected(apply->store, account->key) != NULL)
-        return lapse_fail(apply_error(apply), LAPSE_ALREADY_EXISTS, "this key is expected already; make a new key");
+        return lapse_fail(apply_error(apply), LAPSE_ALREADY_EXISTS,
+                          "an account link is already pending for this key; generate a new key");
     lapse_result result = locks_permit(apply, command->principal, (struct slice){0});
     if (lapse_is_ok(result))
         result = check_names(apply, account);
@@ -396,15 +396,15 @@ lapse_result accounts_permit_apart(struct apply *apply, struct slice person)
         return lapse_ok();
     const struct object *bar = locks_of_principal(apply->store, person, apply->now_ms);
     if (bar != NULL && bar->kind == OBJECT_LEAVER && leaver_read(bar->value, &leaver) && leaver.state != LEAVER_RETIRED)
-        return lapse_fail(
-            apply_error(apply), LAPSE_FAILED_PRECONDITION,
-            "%.*s is disabled, and their certificate %.*s would get in again: offboard them first (lapse offboard)",
-            SHOWN(person), SHOWN(name));
+        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
+                          "%.*s is disabled, and this change would restore access for their certificate name %.*s; "
+                          "offboard the user first (lapse offboard)",
+                          SHOWN(person), SHOWN(name));
     if (!accounts_same(apply->store, apply->command->principal, person))
         return lapse_ok();
     return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
-                      "%.*s and %.*s are one person, you: whether that is over, another operator says", SHOWN(person),
-                      SHOWN(name));
+                      "%.*s and %.*s are both your own names, which you cannot separate; ask another operator",
+                      SHOWN(person), SHOWN(name));
 }
 
 /* Callers cannot remove the account that they are logged in with. They could not log in again, and if they are the last
@@ -418,10 +418,9 @@ static lapse_result check_removed(struct apply *apply, const struct account *acc
     if (!store_login_of_caller(apply->store, command->principal, command->login, &login) ||
         !login_is_by(&login, account))
         return lapse_ok();
-    return lapse_fail(
-        apply_error(apply), LAPSE_FAILED_PRECONDITION,
-        "you are logged in by this account: log in by another one first (lapse login --issuer), call with a "
-        "certificate, or let another operator do it");
+    return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
+                      "you are logged in with this account; log in with another one first (lapse login --issuer), use "
+                      "a certificate, or ask another operator");
 }
 
 static lapse_result remove_one(struct apply *apply)
@@ -429,7 +428,7 @@ static lapse_result remove_one(struct apply *apply)
     const struct object *object =
         object_find(&apply->store->objects, OBJECT_ACCOUNT, apply->command->remove_account.name);
     if (object == NULL)
-        return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND, "no such account; look at `lapse account list`");
+        return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND, "account not found; see `lapse account list`");
     const struct account account = accounts_read(object);
     lapse_result result = check_removed(apply, &account);
     if (apply_acts(apply, result))
@@ -466,11 +465,11 @@ static const char *check_account(const struct store *store, const struct object 
 {
     struct account account;
     if (!lapse_is_ok(account_decode(object->value, true, &account, NULL)) || !slice_equal(account.name, object->name))
-        return "bad account";
+        return "invalid account";
     return account.until_ms == object->due_ms && account.revision <= store->revision &&
                    account.since_ms <= store->time_ms && account.confirmed_ms <= store->time_ms
                ? NULL
-               : "an account that can't be";
+               : "an account has inconsistent fields";
 }
 
 const struct object_module account_module = {.check = check_account, .due = delete_account};

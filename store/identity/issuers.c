@@ -17,9 +17,9 @@ lapse_result issuers_validate(const struct command *command, struct lapse_error 
         return result;
     if (issuer->version != 0 || issuer->applied_by.len > 0 || issuer->applied_ms != 0 || issuer->revision != 0 ||
         issuer->removed.len > 0)
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                            "issuer: version, applied_by, applied_ms, revision and removed are the cluster's; leave "
-                            "them out");
+        result =
+            lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                       "issuer: the cluster sets version, applied_by, applied_ms, revision and removed; omit them");
     issuer_free(issuer);
     return result;
 }
@@ -53,13 +53,13 @@ static lapse_result check_accounts(struct apply *apply, const struct object *was
     CHECK(lapse_is_ok(result));
     if (!slice_equal(before->url, issuer->url) || !issuer_names_people(issuer))
         result = lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                            "people have accounts at %.*s: give the other provider a name of its own here, then "
-                            "`lapse account move`",
+                            "users have accounts at %.*s, so this issuer cannot be replaced; add the new provider "
+                            "under a name of its own, then run `lapse account move`",
                             SHOWN(before->url));
     else if (issuer_id_claim(before).len > 0 && !slice_equal(issuer_id_claim(before), issuer_id_claim(issuer)))
         result = lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                            "people's accounts are known by the claim %.*s: leave person.id as it was, or make another "
-                            "issuer of it, then `lapse account move`",
+                            "cannot change person.id, because the claim %.*s identifies existing accounts; keep it, or "
+                            "add another issuer and run `lapse account move`",
                             SHOWN(before->person.id));
     issuer_free(before);
     return result;
@@ -70,14 +70,13 @@ static lapse_result check_put(struct apply *apply, const struct issuer *issuer)
     const struct object *was = find_issuer(apply->store, issuer->name);
     uint64_t expected = apply->command->put_issuer.expected_version, version = expected == 0 ? 0 : issuers_version(was);
     if (expected != version)
-        return lapse_fail(
-            apply_error(apply), LAPSE_FAILED_PRECONDITION,
-            "the issuer has version %llu, not %llu (0: there is none); look at what has changed and put it "
-            "again",
-            (unsigned long long)version, (unsigned long long)expected);
+        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
+                          "the issuer has version %llu, not %llu (0 means that it does not exist); review the changes "
+                          "and apply it again",
+                          (unsigned long long)version, (unsigned long long)expected);
     if (was == NULL && apply->store->objects.kinds[OBJECT_ISSUER].n == LIMIT_ISSUERS)
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
-                          "there are %u issuers, which is the limit; remove one", LIMIT_ISSUERS);
+                          "the cluster has reached the limit of %u issuers; remove one", LIMIT_ISSUERS);
     return check_accounts(apply, was, issuer);
 }
 
@@ -119,24 +118,22 @@ static lapse_result remove_one(struct apply *apply)
     struct issuer *issuer;
     struct object last;
     if (was == NULL)
-        return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND, "no issuer %.*s; look at `lapse issuer list`",
+        return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND, "issuer %.*s not found; see `lapse issuer list`",
                           SHOWN(command->remove_issuer.name));
     if (accounts_by(apply->store, command->remove_issuer.name))
-        return lapse_fail(
-            apply_error(apply), LAPSE_FAILED_PRECONDITION,
-            "people are known by their accounts at %.*s: move these to another issuer (lapse account move), or "
-            "remove them, too (lapse issuer remove --accounts)",
-            SHOWN(command->remove_issuer.name));
+        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
+                          "issuer %.*s still has accounts; move them to another issuer (lapse account move), or remove "
+                          "them with it (lapse issuer remove --accounts)",
+                          SHOWN(command->remove_issuer.name));
     if (scim_clients_of(apply->store, command->remove_issuer.name))
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                          "a SCIM sender speaks for %.*s: remove it first (lapse scim remove)",
+                          "issuer %.*s still has a SCIM client; remove it first (lapse scim remove)",
                           SHOWN(command->remove_issuer.name));
     if (logins_by(apply->store, command->remove_issuer.name))
-        return lapse_fail(
-            apply_error(apply), LAPSE_FAILED_PRECONDITION,
-            "people or workloads are logged in by %.*s; log them out first (lapse logout --issuer), or wait until "
-            "their logins end",
-            SHOWN(command->remove_issuer.name));
+        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
+                          "users or workloads are logged in through issuer %.*s; log them out first (lapse logout "
+                          "--issuer), or wait until their logins expire",
+                          SHOWN(command->remove_issuer.name));
     if (!apply_acts(apply, lapse_ok()))
         return lapse_ok();
     lapse_result result = issuer_decode(was->value, &issuer, apply_error(apply));
@@ -157,12 +154,12 @@ static const char *check_issuer(const struct store *store, const struct object *
 {
     struct issuer *issuer;
     if (!lapse_is_ok(issuer_decode(object->value, &issuer, NULL)))
-        return "bad issuer";
+        return "invalid issuer";
     bool good = slice_equal(issuer->name, object->name) && object->due_ms == 0 && issuer->removed.len == 0 &&
                 issuer->version > 0 && issuer->version == issuer->revision && issuer->revision <= store->revision &&
                 issuer->applied_by.len > 0 && issuer->applied_ms <= store->time_ms;
     issuer_free(issuer);
-    return good ? NULL : "an issuer that was never put";
+    return good ? NULL : "an issuer has inconsistent fields";
 }
 
 const struct object_module issuer_module = {.check = check_issuer};

@@ -98,8 +98,8 @@ static lapse_result check_unnamed(struct apply *apply, struct slice domain)
     if (!is_found(&search))
         return lapse_ok();
     return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                      "%.200s is named in roles, policies, locks or grants: end or remove that first (grants leave an "
-                      "hour after their end)",
+                      "%.200s is named in roles, policies, locks or grants; remove these references first (a grant is "
+                      "removed one hour after it ends)",
                       search.found);
 }
 
@@ -166,12 +166,12 @@ static lapse_result check_change(struct apply *apply, bool is_there)
     if (!command->set_local_domain.add)
         return is_there ? lapse_ok()
                         : lapse_fail(apply_error(apply), LAPSE_NOT_FOUND,
-                                     "this is no own domain of the cluster; `lapse cluster domains list` shows them");
+                                     "this is not a local domain of the cluster; see `lapse cluster domains list`");
     if (is_there)
-        return lapse_fail(apply_error(apply), LAPSE_ALREADY_EXISTS, "this is an own domain of the cluster already");
+        return lapse_fail(apply_error(apply), LAPSE_ALREADY_EXISTS, "this is already a local domain of the cluster");
     if (count_domains(&apply->store->own_domains) == LIMIT_LOCAL_DOMAINS)
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
-                          "there are %d own domains, which is the limit; remove one", LIMIT_LOCAL_DOMAINS);
+                          "the cluster has reached the limit of %d local domains; remove one", LIMIT_LOCAL_DOMAINS);
     return check_unnamed(apply, command->set_local_domain.domain);
 }
 

@@ -74,7 +74,7 @@ void locks_put_login(struct apply *apply, const struct login *login)
     char hex[2 * LOGIN_KEY_BYTES + 1];
     struct slice why = command_get_reason(apply->command);
     const char *otherwise =
-        apply->command->type == COMMAND_LOG_IN ? "its token was shown with a new key" : "logged out";
+        apply->command->type == COMMAND_LOG_IN ? "its token was presented with a new key" : "logged out";
     slice_to_hex(login->key, hex);
     locks_put(apply, &(struct lock){.kind = LOCK_LOGIN,
                                     .target = slice_str(hex),

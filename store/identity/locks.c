@@ -41,7 +41,7 @@ static uint32_t count_leaver_locks(const struct store *store)
 static lapse_result reason_validate(struct slice reason, struct lapse_error *error)
 {
     if (reason.len == 0)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "reason is missing; say why");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "reason is missing; state the reason for the audit log");
     return text_validate(reason, LIMIT_REASON, "reason", error);
 }
 
@@ -55,10 +55,10 @@ static lapse_result validate_lock(const struct command *command, struct lapse_er
     if (lock.name.len > 0 || lock.locked_by.len > 0 || lock.locked_ms != 0 || lock.revision != 0 || lock.offboarded ||
         lock.lifted.len > 0 || lock.subject.len > 0 || lock.n_other_names > 0)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "name, locked_by, locked_ms, revision, offboarded, lifted, subject and other_names are the "
-                          "store's; leave them out");
+                          "the cluster sets name, locked_by, locked_ms, revision, offboarded, lifted, subject and "
+                          "other_names; omit them");
     if (lock.kind == LOCK_LOGIN)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a login is ended by `lapse logout`");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a login cannot be locked directly; use `lapse logout`");
     return reason_validate(lock.reason, error);
 }
 
@@ -71,7 +71,7 @@ lapse_result locks_validate(const struct command *command, struct lapse_error *e
         return lapse_is_ok(result) ? reason_validate(command->offboard.reason, error) : result;
     }
     if (command->unlock.name.len == 0)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "name is missing; the list of locks has it");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "name is missing; the list of locks shows the names");
     return printable_validate(command->unlock.name, LIMIT_OBJECT_NAME, "name", error);
 }
 
@@ -84,8 +84,8 @@ static lapse_result check_capacity(struct apply *apply, uint32_t most)
     if (store->objects.kinds[OBJECT_LOCK].n - store->locked_logins - count_leaver_locks(store) < most)
         return lapse_ok();
     return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
-                      "%u locks are there, which is the limit; lift some, of people who left long ago, too: once their "
-                      "certificates have run out nothing is left to lock",
+                      "the cluster has reached the limit of %u locks; lift some, such as those of former users whose "
+                      "certificates have expired",
                       most);
 }
 
@@ -98,11 +98,11 @@ static lapse_result check_target(struct apply *apply, const struct lock *lock)
     const struct object *was = object_find(&store->objects, OBJECT_LOCK, lock_name(lock->kind, lock->target, name));
     if (lock->kind == LOCK_SUBJECT && accounts_same(store, lock->target, apply->command->principal))
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                          "nobody locks themselves out; let another operator do it");
+                          "you cannot lock yourself; ask another operator");
     if (was != NULL && locks_read(was).offboarded && !lock->offboarded)
-        return lapse_fail(
-            apply_error(apply), LAPSE_FAILED_PRECONDITION,
-            "it was offboarded, which has no end; lift that first if it should be locked for a time only");
+        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
+                          "the subject was offboarded, which is a permanent lock; lift that lock first to replace it "
+                          "with a temporary one");
     lapse_result result = lock->kind == LOCK_SUBJECT
                               ? role_expiries_permit_lock(apply, accounts_person(store, lock->target))
                               : lapse_ok();
@@ -114,10 +114,10 @@ static lapse_result check_target(struct apply *apply, const struct lock *lock)
 static lapse_result check_until(struct apply *apply, const struct lock *lock)
 {
     if (lock->until_ms != 0 && lock->until_ms <= apply->now_ms)
-        return lapse_fail(apply_error(apply), LAPSE_OUT_OF_RANGE, "until_ms has passed already");
+        return lapse_fail(apply_error(apply), LAPSE_OUT_OF_RANGE, "until_ms is in the past");
     if (lock->until_ms > apply->now_ms + LIMIT_LOCK_MS_MAX)
         return lapse_fail(apply_error(apply), LAPSE_OUT_OF_RANGE,
-                          "until_ms is more than %lld days ahead; leave it out to lock until it is lifted",
+                          "until_ms is more than %lld days ahead; omit it to keep the lock until it is lifted",
                           (long long)(LIMIT_LOCK_MS_MAX / 86400000));
     return lapse_ok();
 }
@@ -164,10 +164,10 @@ static lapse_result apply_unlock(struct apply *apply)
 {
     const struct object *object = object_find(&apply->store->objects, OBJECT_LOCK, apply->command->unlock.name);
     if (object == NULL)
-        return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND, "no lock of that name; look at the list of locks");
+        return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND, "lock not found; check the name in the list of locks");
     if (locks_read(object).kind == LOCK_LOGIN)
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                          "a login that was ended doesn't come back; log in again, which takes a new key");
+                          "a terminated login cannot be restored; log in again with a new key");
     if (lock_is_of_leaver(object->name))
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                           "cannot lift the lock, because a SCIM client has disabled the person. Enable the account at "
@@ -262,7 +262,7 @@ static const char *check_lock(const struct store *store, const struct object *ob
     struct lock lock;
     char name[LOCK_NAME_SIZE];
     if (!lapse_is_ok(lock_decode(object->value, &lock, NULL)) || !is_canonical(&lock, object->value))
-        return "bad lock";
+        return "invalid lock";
     bool good = slice_equal(object->name, locks_format_name(&lock, name)) && slice_equal(object->name, lock.name) &&
                 object->due_ms == lock.until_ms && lock.until_ms >= 0 && lock.lifted.len == 0 &&
                 lapse_is_ok(reason_validate(lock.reason, NULL)) &&
@@ -273,7 +273,7 @@ static const char *check_lock(const struct store *store, const struct object *ob
            (lock.kind == LOCK_SUBJECT || lock.n_other_names == 0);
     for (uint32_t i = 0; i < lock.n_other_names && good; i++)
         good = lapse_is_ok(principal_validate(lock.other_names[i], "other_names", NULL));
-    return good ? NULL : "a lock that can't be";
+    return good ? NULL : "a lock has inconsistent fields";
 }
 
 const struct object_module lock_module = {.check = check_lock, .due = expire_lock};

@@ -33,7 +33,7 @@ lapse_result logins_validate(const struct command *command, struct lapse_error *
         return principal_validate(command->release_name.name, "name", error);
     default:
         if ((command->log_out.name.len == 0) == (command->log_out.subject.len == 0))
-            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "give a subject, or the name of one login");
+            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "specify either a subject or the name of one login");
         return command->log_out.name.len > 0 ? lapse_ok()
                                              : principal_validate(command->log_out.subject, "subject", error);
     }
@@ -46,8 +46,8 @@ static lapse_result free_name(struct apply *apply)
     struct slice name = apply->command->release_name.name;
     struct login login;
     if (accounts_remove_all(apply, name, false) == 0)
-        return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND, "nobody has logged in as %.*s; the name is free",
-                          SHOWN(name));
+        return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND,
+                          "no account has logged in as %.*s, so the name is already free", SHOWN(name));
     if (store_login(apply->store, name, (struct slice){0}, &login))
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION, "%.*s is logged in; log them out first",
                           SHOWN(name));
@@ -81,9 +81,10 @@ static lapse_result check_others(struct apply *apply, const struct login *login)
     }
     if (n < most && kept < LIMIT_LOGINS_ENDED * most)
         return login_shares_check(apply->store, login, apply_error(apply));
-    return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
-                      "%u logins of %.*s, %u in all: one of the two is at its limit (%u, %u); wait for one to end", n,
-                      SHOWN(login->subject), apply->store->objects.kinds[OBJECT_LOGIN].n, most, LIMIT_LOGINS);
+    return lapse_fail(
+        apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
+        "too many logins: %u for %.*s and %u in the cluster (the limits are %u and %u); wait for a login to expire", n,
+        SHOWN(login->subject), apply->store->objects.kinds[OBJECT_LOGIN].n, most, LIMIT_LOGINS);
 }
 
 static lapse_result check_login(struct apply *apply, const struct login *login)
@@ -91,10 +92,10 @@ static lapse_result check_login(struct apply *apply, const struct login *login)
     const struct store *store = apply->store;
     if (object_find(&store->objects, OBJECT_ISSUER, login->issuer) == NULL)
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                          "issuer %.*s was removed; look at the list of issuers", SHOWN(login->issuer));
+                          "issuer %.*s was removed; check the list of issuers", SHOWN(login->issuer));
     if (login->until_ms <= apply->now_ms || login_kept_until(login) > apply->now_ms + LIMIT_LOGIN_MS_MAX)
         return lapse_fail(apply_error(apply), LAPSE_OUT_OF_RANGE,
-                          "a login ends within %lld days, and so does a workload's token",
+                          "a login and a workload's token must expire within the next %lld days",
                           (long long)(LIMIT_LOGIN_MS_MAX / 86400000));
     if (locks_of_login(store, login->key, apply->now_ms) != NULL)
         return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED, LOGIN_HAS_ENDED);
@@ -130,7 +131,7 @@ static lapse_result log_in(struct apply *apply, const struct login *claimed)
     const struct object *before =
         object_find(&apply->store->objects, OBJECT_LOGIN, login_name(login->subject, login->key, name));
     if (before != NULL && !begins_again(apply, before, login))
-        return lapse_fail(apply_error(apply), LAPSE_ALREADY_EXISTS, "this key has a login already; make a new key");
+        return lapse_fail(apply_error(apply), LAPSE_ALREADY_EXISTS, "this key already has a login; generate a new key");
     lapse_result result = check_login(apply, login);
     if (!apply_acts(apply, result))
         return result;
@@ -192,7 +193,7 @@ static lapse_result log_out(struct apply *apply)
         return result;
     const struct login_filter which = {.subject = subject, .name = command->log_out.name};
     if (subject.len == 0 || subject.len > LIMIT_PRINCIPAL || logins_end_matching(apply, &which, false) == 0)
-        return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND, "%.*s is not logged in; look at `lapse logins`",
+        return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND, "%.*s is not logged in; see `lapse logins`",
                           SHOWN(subject));
     if (!apply_acts(apply, result))
         return result;
@@ -222,11 +223,11 @@ static const char *check_login_object(const struct store *store, const struct ob
 {
     struct login login;
     if (!lapse_is_ok(login_decode(object->value, true, &login, NULL)) || !slice_equal(login.name, object->name))
-        return "bad login";
+        return "invalid login";
     bool is_due = object->due_ms == login.until_ms || object->due_ms == login_kept_until(&login);
     return is_due && login.revision <= store->revision && login.confirmed_ms <= store->time_ms
                ? NULL
-               : "a login that can't be";
+               : "a login has inconsistent fields";
 }
 
 static void expire_login(struct apply *apply, const struct object *object)

@@ -9,10 +9,10 @@ lapse_result certificates_validate(const struct command *command, struct lapse_e
 {
     if (command->login.len > 0)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                          "this is a login's certificate, and ends with the login: call with the one that you keep "
-                          "offline (--cert and --key)");
+                          "this is a login's certificate, which expires with the login; use the certificate that you "
+                          "keep offline (--cert and --key)");
     if (command->register_certificate.expires_ms <= 0 || command->register_certificate.expires_ms > LIMIT_TIME_MS_MAX)
-        return lapse_fail(error, LAPSE_OUT_OF_RANGE, "this certificate has no end that can be told");
+        return lapse_fail(error, LAPSE_OUT_OF_RANGE, "the certificate's expiry time is missing or out of range");
     return lapse_ok();
 }
 
@@ -24,8 +24,8 @@ static lapse_result check_bound(struct apply *apply)
     if ((roles_bound(&apply->store->roles, name) & ROLE_OPERATOR) != 0)
         return lapse_ok();
     return lapse_fail(&apply->outcome->error, LAPSE_FAILED_PRECONDITION,
-                      "%.*s is an operator by a group or a prefix of names only: bind the role to this name first "
-                      "(lapse cluster roles set)",
+                      "%.*s has the operator role only through a group or a name prefix; bind the role to this name "
+                      "first (lapse cluster roles set)",
                       (int)name.len, (const char *)name.data);
 }
 

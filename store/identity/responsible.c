@@ -43,7 +43,7 @@ static lapse_result check_present(struct apply *apply, struct slice person)
     if (locks_of_principal(apply->store, person, apply->now_ms) == NULL)
         return lapse_ok();
     return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                      "%.*s is responsible for this, and is locked or has left; ask an operator", SHOWN(person));
+                      "the responsible person %.*s is locked or disabled; ask an operator", SHOWN(person));
 }
 
 lapse_result responsible_propose(struct apply *apply, struct grant *terms, uint32_t parent)
@@ -69,10 +69,10 @@ lapse_result responsible_propose(struct apply *apply, struct grant *terms, uint3
 
     if (requested.len > 0 && principal_is_person(requester) && principal_is_person(terms->subject))
         return lapse_fail(apply_error(apply), LAPSE_INVALID_ARGUMENT,
-                          "only a workload's grant has a responsible person; leave responsible out");
+                          "only a workload's grant can have a responsible person; omit responsible");
     if (requested.len > 0 && !accounts_same(store, requested, terms->responsible))
         return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
-                          "%.*s is responsible for this, and a request can't name somebody else; leave responsible out",
+                          "the responsible person is %.*s, and the request cannot name another user; omit responsible",
                           SHOWN(terms->responsible));
     /* The login's responsible person must not be locked, even if another person is inherited. */
     return check_present(apply, by_login);
@@ -101,13 +101,13 @@ lapse_result responsible_check(struct apply *apply, const struct grant *terms)
         return lapse_ok();
     if (terms->responsible_by == RESPONSIBLE_BY_REQUEST && terms->rule.len == 0)
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                          "only a policy's rule lets a request name a responsible person; leave responsible out");
+                          "a request may name a responsible person only if a policy rule allows it; omit responsible");
     bool named = terms->responsible_by == RESPONSIBLE_BY_LOGIN || terms->responsible_by == RESPONSIBLE_BY_REQUEST;
     lapse_result result = check_present(apply, terms->responsible);
     if (lapse_is_ok(result) && named && !can_be_responsible(apply->store, terms->responsible))
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                          "%.*s would be responsible for this, but is not known here or has no role; have them log in, "
-                          "or ask an operator for a role for them",
+                          "the responsible person %.*s is unknown or has no role; that user must log in, or an "
+                          "operator must assign them a role",
                           SHOWN(terms->responsible));
     return result;
 }

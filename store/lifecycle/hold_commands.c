@@ -15,7 +15,7 @@ static const struct hold_module *const modules[] = {
 lapse_result holds_validate(const struct command *command, struct lapse_error *error)
 {
     if (command_get_name(command).len == 0)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "name is missing; `lapse lifecycle show` has it");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "name is missing; `lapse lifecycle show` lists the holds");
     return printable_validate(command_get_name(command), LIMIT_HOLD_NAME, "name", error);
 }
 
@@ -27,11 +27,11 @@ lapse_result holds_apply(struct apply *apply)
     bool confirms = command->type == COMMAND_CONFIRM_HOLD;
     if (!holds_find(store, command_get_name(command), &hold))
         return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND,
-                          "no hold %.*s: it may be resolved; look at `lapse lifecycle show`",
+                          "hold %.*s not found; it may already be resolved. See `lapse lifecycle show`",
                           SHOWN(command_get_name(command)));
     if (confirms && command->confirm_hold.max_people > 0 && hold.people > command->confirm_hold.max_people)
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                          "this hold lists %u people, not %u; look at them again (lapse lifecycle show)", hold.people,
+                          "this hold now lists %u users, not %u; review them again (lapse lifecycle show)", hold.people,
                           command->confirm_hold.max_people);
     const struct hold_module *module = modules[hold.kind];
     lapse_result result = module->check == NULL ? lapse_ok() : module->check(apply, &hold);
@@ -57,7 +57,7 @@ static const char *check_hold(const struct store *store, const struct object *ob
     bool good = hold_read(object->value, &hold) && hold.name.len > 0 && slice_equal(hold.name, object->name) &&
                 slice_equal(holds_first_word(hold.name), hold.name) && object->due_ms == 0 && hold.kind > 0 &&
                 (size_t)hold.kind < ARRAY_LEN(modules) && hold.people > 0 && hold.revision <= store->revision;
-    return good ? NULL : "bad hold";
+    return good ? NULL : "invalid hold";
 }
 
 const struct object_module hold_module = {.check = check_hold};

@@ -40,7 +40,8 @@
 #include "store/lookup/scim_lookup.h"
 
 #define HOLD_PREFIX "leavers:"
-_Static_assert(sizeof HOLD_PREFIX - 1 + LIMIT_SCIM_CLIENT_NAME <= LIMIT_HOLD_NAME, "each sender can have a hold");
+_Static_assert(sizeof HOLD_PREFIX - 1 + LIMIT_SCIM_CLIENT_NAME <= LIMIT_HOLD_NAME,
+               "the name of a SCIM client's hold must fit");
 
 #define HOUR_MS (3600LL * 1000)
 /* Number of a closed hold's leavers that are processed per millisecond. */
@@ -212,8 +213,8 @@ lapse_result leavers_have_room(struct apply *apply, const struct scim_client *se
                   LIMIT_LEAVERS / 2;
     return fits ? lapse_ok()
                 : lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
-                             "too many accounts are disabled or held: an operator looks at `lapse lifecycle show`, "
-                             "and forgets those who left long ago (lapse scim enable)");
+                             "too many accounts are disabled or on hold; an operator can review them with `lapse "
+                             "lifecycle show`, and remove the records of former users (lapse scim enable)");
 }
 
 static void hold(struct apply *apply, struct leaver *leaver)
@@ -227,8 +228,9 @@ static void hold(struct apply *apply, struct leaver *leaver)
                      &(struct held_person){
                          .person = leaver->person, .reason = leavers_reason(leaver, reason), .since_ms = apply->now_ms},
                      0);
-    (void)snprintf(reason, sizeof reason, "SCIM sender %.*s wants more than %u people disabled within an hour",
-                   SHOWN(leaver->scim_client), store_lifecycle(apply->store).leavers_max);
+    const uint32_t limit = store_lifecycle(apply->store).leavers_max;
+    (void)snprintf(reason, sizeof reason, "SCIM client %.*s tried to disable more than %u user%s within an hour",
+                   SHOWN(leaver->scim_client), limit, limit == 1 ? "" : "s");
     holds_update(apply, HOLD_LEAVERS, slice_str(name), slice_str(reason));
 }
 
@@ -270,7 +272,7 @@ void leavers_enable(struct apply *apply, const struct scim_client *sender, struc
         return;
     struct leaver leaver = leavers_read(object);
     if (!leavers_is_shut_out(&leaver) || leaver.person.len == 0 || leavers_name_is_free(apply->store, &leaver)) {
-        remove_one(apply, object, slice_str("enabled by its sender"));
+        remove_one(apply, object, slice_str("enabled by its SCIM client"));
     } else if (leaver.state != LEAVER_RETURNING) {
         leaver.state = LEAVER_RETURNING;
         leaver.retires_ms = 0;
@@ -282,7 +284,8 @@ lapse_result leavers_validate(const struct command *command, struct lapse_error 
 {
     return command->enable_account.name.len > 0
                ? lapse_ok()
-               : lapse_fail(error, LAPSE_INVALID_ARGUMENT, "name is missing; `lapse scim leavers` has issuer and id");
+               : lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                            "name is missing; `lapse scim leavers` lists the issuers and IDs");
 }
 
 lapse_result leavers_apply(struct apply *apply)
@@ -290,10 +293,10 @@ lapse_result leavers_apply(struct apply *apply)
     const struct object *object = store_object(apply->store, OBJECT_LEAVER, apply->command->enable_account.name);
     if (object == NULL)
         return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND,
-                          "this account is not disabled; look at `lapse scim leavers`");
+                          "this account is not disabled; see `lapse scim leavers`");
     if (leavers_read(object).ending)
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                          "their grants are still being revoked; try again in a moment");
+                          "the user's grants are still being revoked; try again in a moment");
     if (apply_acts(apply, lapse_ok()))
         remove_one(apply, object, apply->command->enable_account.reason);
     return lapse_ok();
@@ -334,12 +337,13 @@ static void begin_release(struct apply *apply, struct slice hold, struct slice b
 static lapse_result check_hold(struct apply *apply, const struct hold *hold)
 {
     if (apply->command->type == COMMAND_CONFIRM_HOLD && leavers_confirmed(apply->store, 0) >= LIMIT_MOVERS_CONFIRMED)
-        return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
-                          "%u holds of leavers are being carried out, which is the limit; try again in a moment",
-                          LIMIT_MOVERS_CONFIRMED);
+        return lapse_fail(
+            apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
+            "%u confirmed holds of leavers are being processed, which is the limit; try again in a moment",
+            LIMIT_MOVERS_CONFIRMED);
     return hold->name.len > strlen(HOLD_PREFIX)
                ? lapse_ok()
-               : lapse_fail(apply_error(apply), LAPSE_INTERNAL, "this hold names no sender");
+               : lapse_fail(apply_error(apply), LAPSE_INTERNAL, "this hold does not name a SCIM client");
 }
 
 /* Each leaver gets its own bulk revocation. The barrier of the confirmation completes after all of them. */
@@ -428,10 +432,10 @@ static const char *check_key(const struct store *store, const struct object *key
                        key->name.data[key->name.len - LEAVER_REVISION_DIGITS - 1] == ' ' && key->due_ms > 0 &&
                        revision_of(key) > 0 && key->value.len <= LIMIT_PRINCIPAL
                    ? NULL
-                   : "bad work on a hold of leavers";
+                   : "invalid progress record for a hold of leavers";
     bool is_leavers = memchr("=?!#@", key->name.data[0], 5) != NULL;
     return is_leavers || (key->name.len > SCIM_ID_LEN && scim_id_is_valid(scim_id_of(key->name))) ? NULL
-                                                                                                  : "bad SCIM key";
+                                                                                                  : "invalid SCIM key";
 }
 
 static void key_due(struct apply *apply, const struct object *key)
@@ -462,7 +466,7 @@ static const char *check_leaver(const struct store *store, const struct object *
         good = leaver.state == LEAVER_DISABLED && object->due_ms == 0;
     else if (good)
         good = lapse_is_ok(principal_validate(leaver.person, "person", NULL));
-    return good ? NULL : "bad leaver";
+    return good ? NULL : "invalid leaver";
 }
 
 static void leaver_due(struct apply *apply, const struct object *object)

@@ -15,7 +15,7 @@ static lapse_result decode_settings(struct slice bytes, struct lifecycle_setting
     if (settings->movers_max > LIMIT_MOVERS_MAX || settings->leavers_max > LIMIT_LEAVERS_MAX ||
         settings->leavers_kept_ms > LIMIT_LEAVERS_KEPT_MS_MAX)
         return lapse_fail(error, LAPSE_OUT_OF_RANGE,
-                          "settings: at most %u movers and %u leavers, who are kept for at most %lld days",
+                          "settings: the limits are %u movers, %u leavers, and a retention of %lld days for leavers",
                           LIMIT_MOVERS_MAX, LIMIT_LEAVERS_MAX, (long long)(LIMIT_LEAVERS_KEPT_MS_MAX / 86400000));
     return lapse_ok();
 }
@@ -26,8 +26,9 @@ lapse_result lifecycle_validate(const struct command *command, struct lapse_erro
     lapse_result result = decode_settings(command->set_lifecycle.settings, &settings, error);
     if (lapse_is_ok(result) &&
         (command->set_lifecycle.settings.len == 0 || settings.set_by.len > 0 || settings.revision != 0))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "settings: give at least one; set_by and revision are the cluster's, leave them out");
+        return lapse_fail(
+            error, LAPSE_INVALID_ARGUMENT,
+            "settings: specify at least one setting, and omit set_by and revision, which the cluster sets");
     return result;
 }
 
@@ -57,5 +58,5 @@ const char *lifecycle_check(const struct store *store, struct slice value)
     struct lifecycle_settings settings;
     bool good = lapse_is_ok(decode_settings(value, &settings, NULL)) && settings.movers_max > 0 &&
                 settings.leavers_max > 0 && settings.leavers_kept_ms > 0 && settings.revision <= store->revision;
-    return good ? NULL : "bad lifecycle settings";
+    return good ? NULL : "invalid lifecycle settings";
 }

@@ -48,7 +48,8 @@
 #define RULES_PER_GRANT LIMIT_RULES_PER_POLICY
 #define ELIGIBILITIES_PER_GRANT 4u
 
-_Static_assert(sizeof "spared" + LIMIT_PRINCIPAL + 1 + LIMIT_HOLD_NAME <= LIMIT_OBJECT_NAME, "each name fits");
+_Static_assert(sizeof "spared" + LIMIT_PRINCIPAL + 1 + LIMIT_HOLD_NAME <= LIMIT_OBJECT_NAME,
+               "the name must fit in an object name");
 
 /* One slice of work. */
 struct run {
@@ -224,16 +225,16 @@ static bool is_slice_full(const struct run *run)
 static const char *describe_cause(struct slice cause)
 {
     if (slice_starts_with(cause, slice_str("policy:")))
-        return "a newer version of this policy doesn't allow their grants";
+        return "a newer version of this policy does not allow their grants";
     if (slice_starts_with(cause, slice_str("by:")))
-        return "who requested their grants has lost what allowed that";
+        return "the requester of their grants is no longer allowed to request them";
     if (principal_is_group(cause))
         return "they are no longer in this group";
     if (slice_equal(cause, slice_str("roles")))
-        return "they no longer have the role requester";
+        return "they no longer have the requester role";
     if (slice_equal(cause, slice_str("eligibility")))
-        return "their eligibility has ended, or has become narrower";
-    return "they have no groups at all any more: look at the issuer's claim for groups, and at their accounts";
+        return "their eligibility has ended or was narrowed";
+    return "they no longer have any groups; check the issuer's groups claim and their accounts";
 }
 
 /* Admits or holds the people who are listed under one cause. Returns true if any person was admitted. */
@@ -453,12 +454,13 @@ static lapse_result check_hold(struct apply *apply, const struct hold *hold)
     const struct store *store = apply->store;
     if (apply->command->type == COMMAND_CONFIRM_HOLD && movers_confirmed(store, 0) >= LIMIT_MOVERS_CONFIRMED)
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
-                          "%u holds are being carried out, which is the limit; try again in a moment",
+                          "%u confirmed holds are being processed, which is the limit; try again in a moment",
                           LIMIT_MOVERS_CONFIRMED);
     if (apply->command->type == COMMAND_DISMISS_HOLD &&
         holds_range(store, OBJECT_MOVER, SPARED, NULL) + holds_people(store, hold->name, NULL) > LIMIT_MOVERS_SPARED)
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
-                          "more than %u people would keep grants by dismissed holds; put the cause right instead",
+                          "cannot dismiss the hold: more than %u users would keep their grants because of dismissed "
+                          "holds; fix the cause instead",
                           LIMIT_MOVERS_SPARED);
     return lapse_ok();
 }
@@ -520,7 +522,7 @@ static const char *check_mover_object(const struct store *store, const struct ob
         good = good && object->due_ms == 0 && lapse_is_ok(principal_validate(value.by, "by", NULL));
     else
         good = good && object->due_ms == 0 && slice_equal(object->name, MOVERS_WORK);
-    return good ? NULL : "bad work of movers";
+    return good ? NULL : "invalid progress record for movers";
 }
 
 static void expire_mover_object(struct apply *apply, const struct object *object)

@@ -24,7 +24,8 @@ lapse_result scim_clients_validate(const struct command *command, struct lapse_e
     if (lapse_is_ok(result) && (change->rotate != (scim_client.issuer.len == 0) || change->overlap_ms < 0 ||
                                 change->overlap_ms > (change->rotate ? LIMIT_SCIM_OVERLAP_MS_MAX : 0)))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "a new sender has an issuer and no overlap; one that rotates its token has no issuer");
+                          "a new SCIM client needs an issuer and no overlap; a token rotation needs an overlap within "
+                          "the limit and no issuer");
     return result;
 }
 
@@ -50,7 +51,8 @@ static lapse_result check_token(struct apply *apply, struct slice sha256)
     for (uint32_t i = 0; (object = object_at(&apply->store->objects, OBJECT_SCIM_CLIENT, i)) != NULL; i++) {
         const struct scim_client other = scim_clients_read(object);
         if (scim_client_has_token(&other, sha256, apply->now_ms))
-            return lapse_fail(apply_error(apply), LAPSE_ALREADY_EXISTS, "this token is in use; draw a new one");
+            return lapse_fail(apply_error(apply), LAPSE_ALREADY_EXISTS,
+                              "this token is already in use; generate a new token");
     }
     return lapse_ok();
 }
@@ -62,15 +64,15 @@ static lapse_result add_client(struct apply *apply, struct scim_client *scim_cli
     if (was != NULL)
         return lapse_fail(apply_error(apply), LAPSE_ALREADY_EXISTS,
                           scim_clients_read(was).removed
-                              ? "sender %.*s is still being removed; try again in a moment"
-                              : "sender %.*s exists; `lapse scim rotate` gives it a new token",
+                              ? "SCIM client %.*s is still being removed; try again in a moment"
+                              : "SCIM client %.*s already exists; use `lapse scim rotate` to replace its token",
                           SHOWN(scim_client->name));
     if (object_find(objects, OBJECT_ISSUER, scim_client->issuer) == NULL)
-        return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND, "no issuer %.*s; look at `lapse issuer list`",
+        return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND, "issuer %.*s not found; see `lapse issuer list`",
                           SHOWN(scim_client->issuer));
     if (objects->kinds[OBJECT_SCIM_CLIENT].n >= LIMIT_SCIM_CLIENTS)
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
-                          "there are %u senders, which is the limit; remove one", LIMIT_SCIM_CLIENTS);
+                          "the cluster has reached the limit of %u SCIM clients; remove one", LIMIT_SCIM_CLIENTS);
     lapse_result result = check_token(apply, scim_client->token_sha256);
     if (apply_acts(apply, result))
         store_client(apply, scim_client);
@@ -89,12 +91,12 @@ lapse_result scim_clients_apply(struct apply *apply)
     if (!removes && !command->put_scim_client.rotate)
         return add_client(apply, &requested);
     if (!scim_clients_find(apply->store, requested.name, &was))
-        return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND, "no sender %.*s; look at `lapse scim list`",
+        return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND, "SCIM client %.*s not found; see `lapse scim list`",
                           SHOWN(requested.name));
     if (removes && leavers_are_held(apply->store, requested.name))
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                          "leavers of %.*s are held: confirm or dismiss that first (lapse lifecycle show). To shut "
-                          "the sender out now, rotate its token with --now",
+                          "leavers of SCIM client %.*s are held; confirm or dismiss the hold first (lapse lifecycle "
+                          "show). To block the client immediately, rotate its token with --now",
                           SHOWN(requested.name));
     if (!removes)
         result = check_token(apply, requested.token_sha256);
@@ -118,7 +120,7 @@ static const char *check_client(const struct store *store, const struct object *
                    slice_equal(scim_client.name, object->name) && scim_client.revision <= store->revision &&
                    scim_client.removed == (object->due_ms != 0)
                ? NULL
-               : "bad SCIM sender";
+               : "invalid SCIM client";
 }
 
 /* Deletes the data of a removed client. This disables no person and removes no person from a group. */

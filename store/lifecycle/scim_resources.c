@@ -139,7 +139,7 @@ static lapse_result check_share(struct apply *apply, const struct change *change
     if (own + store->objects.kinds[kind].n + 2 * more <= object_kind_max(kind))
         return lapse_ok();
     return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
-                      "this sender has %u %s, which is the limit beside the others: send fewer", own,
+                      "this SCIM client has reached its quota of %u %s; provision fewer of them", own,
                       kind == OBJECT_SCIM_MEMBER ? "memberships" : "users and groups");
 }
 
@@ -155,20 +155,22 @@ static lapse_result check_put(struct apply *apply, const struct change *change, 
     const struct scim_place *place = &change->place;
     char name_buf[SCIM_NAME_SIZE];
     if (change->was.revision != apply->command->put_scim_resource.expected_revision)
-        return lapse_fail(apply_error(apply), LAPSE_ABORTED, "it has changed meanwhile: send the request again");
+        return lapse_fail(apply_error(apply), LAPSE_ABORTED,
+                          "the resource was modified concurrently; retry the request");
     if (count_others(store, place, SCIM_BY_NAME, now->external_name) > 0)
         return lapse_fail(apply_error(apply), LAPSE_ALREADY_EXISTS, "another %s",
                           place->type == SCIM_USERS ? "user has this userName" : "group has this displayName");
     if (count_others(store, place, SCIM_BY_EXTERNAL_ID, now->external_id) >= LIMIT_SCIM_NAMESAKES)
         return lapse_fail(apply_error(apply), LAPSE_ALREADY_EXISTS,
-                          "%u others have this externalId, which is the limit", LIMIT_SCIM_NAMESAKES);
+                          "%u other resources have this externalId, which is the limit", LIMIT_SCIM_NAMESAKES);
     if (change->was.revision != 0)
         return lapse_ok();
     if (place->type == SCIM_GROUPS &&
         store_objects_count(store, OBJECT_SCIM_RESOURCE, start_of_groups(change, name_buf)) >= LIMIT_SCIM_GROUPS)
-        return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
-                          "this sender has %u groups, which is the limit: send only those that matter here",
-                          LIMIT_SCIM_GROUPS);
+        return lapse_fail(
+            apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
+            "this SCIM client has %u groups, which is the limit; provision only the groups that Lapse needs",
+            LIMIT_SCIM_GROUPS);
     return check_share(apply, change, OBJECT_SCIM_RESOURCE, 1);
 }
 
@@ -306,7 +308,8 @@ static lapse_result delete_one(struct apply *apply, const struct change *change)
     bool is_user = place->type == SCIM_USERS;
     if (!is_user && scim_first(store, OBJECT_SCIM_MEMBER,
                                scim_member_name(place->scim_client, place->id, (struct slice){0}, name_buf)))
-        return lapse_fail(apply_error(apply), LAPSE_ABORTED, "members have joined meanwhile: send the request again");
+        return lapse_fail(apply_error(apply), LAPSE_ABORTED,
+                          "members were added to the group concurrently; retry the request");
     lapse_result result = is_user ? leavers_have_room(apply, &change->sender, last.external_id) : lapse_ok();
     if (!apply_acts(apply, result))
         return result;
@@ -338,7 +341,7 @@ lapse_result scim_resources_validate(const struct command *command, struct lapse
     if (command->type == COMMAND_PUT_SCIM_RESOURCE)
         return scim_resource_decode(command->put_scim_resource.resource, false, &resource, error);
     if (!scim_place_parse(command_get_name(command), &place))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "name: not that of a user or a group");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "name does not identify a SCIM user or group");
     if (command->type == COMMAND_DELETE_SCIM_RESOURCE)
         return lapse_ok();
     const struct slice ids = command->update_scim_members.user_ids;
@@ -347,7 +350,7 @@ lapse_result scim_resources_validate(const struct command *command, struct lapse
     for (size_t at = 0; good && at < ids.len; at += SCIM_ID_LEN)
         good = scim_id_is_valid(slice_of(ids.data + at, SCIM_ID_LEN));
     return good ? lapse_ok()
-                : lapse_fail(error, LAPSE_INVALID_ARGUMENT, "it takes a group, and from 1 to %u ids of users",
+                : lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the command requires a group and 1 to %u user IDs",
                              LIMIT_SCIM_MEMBERS_PER_COMMAND);
 }
 
@@ -360,10 +363,10 @@ lapse_result scim_resources_apply(struct apply *apply)
     CHECK((!puts || scim_resource_read(command->put_scim_resource.resource, &now)) &&
           scim_place_parse(now.name, &change.place));
     if (!scim_clients_find(apply->store, change.place.scim_client, &change.sender))
-        return lapse_fail(apply_error(apply), LAPSE_UNAUTHENTICATED, "this sender was removed");
+        return lapse_fail(apply_error(apply), LAPSE_UNAUTHENTICATED, "this SCIM client was removed");
     if (!find_resource(apply->store, &change.place, &change.was) &&
         (!puts || command->put_scim_resource.expected_revision != 0))
-        return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND, "there is no such user or group");
+        return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND, "user or group not found");
     if (puts)
         return put_resource(apply, &change, &now);
     return command->type == COMMAND_DELETE_SCIM_RESOURCE ? delete_one(apply, &change) : change_members(apply, &change);
@@ -378,7 +381,7 @@ static const char *check_resource(const struct store *store, const struct object
                    slice_equal(resource.name, object->name) && resource.revision > 0 &&
                    resource.revision <= store->revision && object->due_ms == 0
                ? NULL
-               : "bad SCIM user or group";
+               : "invalid SCIM user or group";
 }
 
 static const char *check_member(const struct store *store, const struct object *object)
@@ -387,7 +390,7 @@ static const char *check_member(const struct store *store, const struct object *
     return object->name.len > 2 * SCIM_ID_LEN && scim_id_is_valid(scim_id_of(object->name)) && object->value.len == 0 &&
                    object->due_ms == 0
                ? NULL
-               : "bad member of a SCIM group";
+               : "invalid member of a SCIM group";
 }
 
 const struct object_module scim_resource_module = {.check = check_resource};

@@ -56,11 +56,12 @@ uint32_t extension_others(const struct apply *apply, uint32_t slot, uint32_t oth
 static const char *find_obstacle(const struct grant *old)
 {
     if (!grant_id_is_zero(old->parent))
-        return "was derived from another one and ends with that; derive a new one from what goes on";
+        return "was derived from another grant and cannot be extended; derive a new grant from an active parent";
     if (old->break_glass)
-        return "is for an emergency, and each time has a review of its own; ask for break-glass again";
+        return "is a break-glass grant and cannot be extended, because each one needs its own review; request "
+               "break-glass access again";
     if (old->max_uses > 0)
-        return "is for a number of uses; request a new one";
+        return "has a use limit and cannot be extended; request a new one";
     return NULL;
 }
 
@@ -74,23 +75,23 @@ static lapse_result check_old(struct apply *apply, uint32_t slot, const struct g
     grant_id_format(old->id, id);
     if (!slice_equal(old->requester, caller) && !slice_equal(old->subject, caller))
         return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
-                          "only the requester or the subject of grant %s may extend it; request one of your own", id);
+                          "only the requester or the subject of grant %s may extend it; request your own grant", id);
     if (state != GRANT_ACTIVE)
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                          "grant %s is %s, and only an ACTIVE one can be extended; request a new one", id,
+                          "grant %s is %s, and only an ACTIVE grant can be extended; request a new one", id,
                           grant_state_name(state));
     if (obstacle != NULL)
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION, "grant %s %s", id, obstacle);
     if (is_live(apply, next)) {
         grant_id_format(store_record(apply->store, next)->id, other);
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                          "grant %s has an extension, %s, already; extend that one, or cancel it if it is undecided",
+                          "grant %s already has an extension, %s; extend that one, or cancel it if it is still pending",
                           id, other);
     }
     if (extension_others(apply, slot, others) == LIMIT_EXTENSIONS)
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                          "grant %s and %u before it that it extends are all active; wait until one has ended", id,
-                          LIMIT_EXTENSIONS);
+                          "grant %s and the %u earlier grants that it extends are all active; wait until one has ended",
+                          id, LIMIT_EXTENSIONS);
     return lapse_ok();
 }
 
@@ -105,7 +106,7 @@ static lapse_result fill_times(struct apply *apply, const struct grant *old, str
     if (terms->deadline_ms > old->deadline_ms)
         return lapse_ok();
     return lapse_fail(apply_error(apply), LAPSE_OUT_OF_RANGE,
-                      "the grant lasts until then already; name a later deadline");
+                      "the grant is already valid until that time; specify a later deadline");
 }
 
 lapse_result extension_fill(struct apply *apply, struct grant *terms)
@@ -115,7 +116,8 @@ lapse_result extension_fill(struct apply *apply, struct grant *terms)
     uint32_t slot = slot_find(apply->store, terms->extends);
     grant_id_format(terms->extends, id);
     if (slot == 0)
-        return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND, "no grant %s here to extend; request a new one", id);
+        return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND, "cannot extend grant %s: not found; request a new one",
+                          id);
     slot_read(apply->store, slot, &old);
     lapse_result result = check_old(apply, slot, &old);
     if (!lapse_is_ok(result))

@@ -9,11 +9,11 @@ static const char *next_step_advice(int command, enum grant_state state)
         return "`lapse exposures --grant ID` lists its sessions that may still be open";
     switch (state) {
     case GRANT_PENDING:
-        return "it waits for an approver to decide, or CANCEL it";
+        return "wait for an approver's decision, or cancel the request";
     case GRANT_APPROVED:
         return "it becomes active at its not_before; until then it can be cancelled or revoked";
     case GRANT_ACTIVE:
-        return "the decision has been made; REVOKE it to end it";
+        return "it is already approved; revoke it to end the access";
     default:
         return "request a new one";
     }
@@ -27,14 +27,14 @@ lapse_result transitions_wrong_state(const struct store *store, int command, uin
     enum grant_state seen = state_at(store, slot, now_ms);
     grant_id_format(record->id, id);
     if (seen == (enum grant_state)record->state)
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "can't %s: grant %s is %s since revision %llu; %s",
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "cannot %s: grant %s is %s since revision %llu; %s",
                           command_type_name(command), id, grant_state_name(seen),
                           (unsigned long long)u48_get(record->revision), next_step_advice(command, seen));
     const char *why = seen == GRANT_EXPIRED                ? "is past its deadline"
                       : seen == GRANT_TIMED_OUT            ? "was not decided in time"
-                      : bulk_revocations_take(store, slot) ? "was revoked with others"
-                                                           : "has lost its parent";
-    return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "can't %s: grant %s %s (%s); %s", command_type_name(command),
+                      : bulk_revocations_take(store, slot) ? "was revoked by a bulk revocation"
+                                                           : "ended with its parent grant";
+    return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "cannot %s: grant %s %s (%s); %s", command_type_name(command),
                       id, why, grant_state_name(seen), next_step_advice(command, seen));
 }
 

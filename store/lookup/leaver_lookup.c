@@ -80,10 +80,11 @@ lapse_result leavers_refuse(const struct object *object, enum lapse_code code, s
     const struct leaver leaver = leavers_read(object);
     const struct slice who = leaver.person.len > 0 ? leaver.person : slice_str("this account");
     if (leaver.state == LEAVER_RETURNING)
-        return lapse_fail(error, code, "%.*s was disabled, and is enabled with their next login at %.*s (lapse login)",
-                          SHOWN(who), SHOWN(leaver.issuer));
+        return lapse_fail(
+            error, code, "%.*s was disabled, and will be enabled at their next login through issuer %.*s (lapse login)",
+            SHOWN(who), SHOWN(leaver.issuer));
     return lapse_fail(error, code,
-                      "%.*s is disabled (by SCIM sender %.*s): ask those who keep your company's accounts, or an "
+                      "%.*s is disabled (by SCIM client %.*s); ask your identity provider's administrator, or an "
                       "operator (lapse scim leavers)",
                       SHOWN(who), SHOWN(leaver.scim_client));
 }
@@ -108,7 +109,7 @@ bool leavers_hold_covers(const struct store *store, uint64_t barrier, struct sli
 
 struct slice leavers_reason(const struct leaver *leaver, char room[LIMIT_REASON])
 {
-    (void)snprintf(room, LIMIT_REASON, "disabled by SCIM sender %.*s", SHOWN(leaver->scim_client));
+    (void)snprintf(room, LIMIT_REASON, "disabled by SCIM client %.*s", SHOWN(leaver->scim_client));
     return slice_str(room);
 }
 

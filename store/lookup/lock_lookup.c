@@ -108,7 +108,7 @@ lapse_result locks_refuse(const struct object *object, enum lapse_code code, str
     /* Truncate the strings so that the advice after them always fits. The list of locks shows the whole reason. */
     int target = lock.target.len > 100 ? 100 : (int)lock.target.len;
     int reason = lock.reason.len > 100 ? 100 : (int)lock.reason.len;
-    return lapse_fail(error, code, "%.*s is %s (%.*s): ask an operator to lift that", target,
+    return lapse_fail(error, code, "%.*s is %s (%.*s); ask an operator to lift the lock", target,
                       (const char *)lock.target.data, lock.offboarded ? "offboarded" : "locked", reason,
                       (const char *)lock.reason.data);
 }

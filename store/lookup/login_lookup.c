@@ -144,8 +144,8 @@ static lapse_result permit_persons(struct apply *apply)
     for (uint32_t i = 0; i < n; i++)
         if (principal_is_group(names[i]))
             return lapse_fail(apply_error(apply), LAPSE_INVALID_ARGUMENT,
-                              "%.*s is a group, and this takes a person or a workload: do it for each of its members "
-                              "(`lapse logins` lists them)",
+                              "%.*s is a group, but this operation requires a user or a workload; run it for each of "
+                              "its members (`lapse logins` lists them)",
                               SHOWN(names[i]));
     return lapse_ok();
 }

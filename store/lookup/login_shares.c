@@ -166,8 +166,8 @@ static lapse_result fail_quota_exhausted(const struct login *login, struct slice
                                          struct lapse_error *error)
 {
     return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
-                      "issuer %.*s has %u logins%s%.*s, which is the limit beside the others; wait until some end, or "
-                      "end some that nobody needs (lapse logins, lapse logout)",
+                      "issuer %.*s has %u logins%s%.*s and has reached its quota; wait until some expire, or log out "
+                      "unused ones (lapse logins, lapse logout)",
                       SHOWN(login->issuer), n, group.len > 0 ? " of " : "", SHOWN(group));
 }
 

@@ -128,7 +128,8 @@ lapse_result apply_find(struct apply *apply, uint32_t *slot, const struct transi
         char id[GRANT_ID_TEXT_SIZE];
         grant_id_format(command_get_grant(apply->command), id);
         return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND,
-                          "no grant %s here; check the id, or look into the audit log if it ended a while ago", id);
+                          "grant %s not found; check the ID, or search the audit log if the grant ended some time ago",
+                          id);
     }
     slot_prefetch(apply->store, *slot);
     enum grant_state state = state_at(apply->store, *slot, apply->now_ms);

@@ -85,12 +85,13 @@ lapse_result role_grants_check_room(struct apply *apply, const struct grant *ter
         return lapse_ok();
     if (is_of(store, first_of(store, terms->subject) + LIMIT_ROLE_GRANTS_PER_SUBJECT - 1, terms->subject))
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
-                          "%.*s has %u grants and open requests for roles, which is the limit; end or cancel one",
+                          "%.*s has %u grants and open requests for roles, which is the limit; drop or cancel one",
                           SHOWN(terms->subject), LIMIT_ROLE_GRANTS_PER_SUBJECT);
     if (store->role_grants.n >= LIMIT_ROLE_GRANTS)
-        return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
-                          "%u grants and open requests for roles exist, which is the limit; end or deny some",
-                          LIMIT_ROLE_GRANTS);
+        return lapse_fail(
+            apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
+            "the cluster has reached the limit of %u grants and open requests for roles; revoke or deny some",
+            LIMIT_ROLE_GRANTS);
     return lapse_ok();
 }
 
@@ -210,7 +211,7 @@ static const char *find_obstacle_in_policy(const struct store *store, const stru
         obstacle = "change a policy that allows or denies a role";
     for (uint32_t i = 0; obstacle == NULL && policy != NULL && i < policy->n_rules; i++)
         if ((policy->rules[i].automatic || policy->rules[i].self_approval) && !has_rule(was, &policy->rules[i]))
-            obstacle = "add or change a rule that gives access without another person's approval";
+            obstacle = "add or change a rule that grants access without another person's approval";
     policy_free(policy);
     policy_free(was);
     return obstacle;
@@ -244,8 +245,8 @@ static bool changes_admin_eligibility(const struct store *store, const struct co
     return names_role(&put) || names_role(&was);
 }
 
-#define LIFTS_LOCK "lift or change a lock that keeps somebody from a role"
-#define SHUTS_OUT "shut a standing operator out"
+#define LIFTS_LOCK "lift or change a lock that blocks a user's role"
+#define SHUTS_OUT "lock, offboard or log out a standing operator"
 
 /* Describes the part of the command that requires a standing role, or returns NULL. The command has been validated. */
 static const char *find_obstacle(const struct store *store, const struct command *command, uint32_t slot)
@@ -264,13 +265,13 @@ static const char *find_obstacle(const struct store *store, const struct command
     case COMMAND_APPLY_CHANGES: /* Each item is checked separately. */
         return NULL;
     case COMMAND_CLOSE_REVIEW:
-        return reviews_role(store, command->close_review.grant) ? "review how somebody took a role" : NULL;
+        return reviews_role(store, command->close_review.grant) ? "review a break-glass grant of a role" : NULL;
     case COMMAND_APPROVE: /* They may approve neither their own next role grant, nor that of their approver. */
         return role_of(store, slot) != 0 ? "approve a request for a role" : NULL;
     case COMMAND_SET_ROLES:
         return ((command->set_roles.roles | roles_bound(&store->roles, command->set_roles.member)) &
                 ~(uint32_t)ROLE_REQUESTER) != 0
-                   ? "give or take another role than requester"
+                   ? "assign or remove a role other than requester"
                    : NULL;
     case COMMAND_APPLY_POLICY:
     case COMMAND_REMOVE_POLICY:
@@ -293,13 +294,13 @@ static const char *find_obstacle(const struct store *store, const struct command
         subject = command->offboard.subject;
         if ((standing_admin_roles_of(store, subject) & ROLE_OPERATOR) == 0 &&
             (own_roles_of(store, subject) & ~(uint32_t)ROLE_REQUESTER) != 0)
-            return "offboard somebody with another role than requester (lock them now)";
+            return "offboard a user who has a role other than requester (you can lock them instead)";
         break;
     case COMMAND_LOG_OUT:
         subject = logins_subject_of(command);
         break;
     default:
-        return "do this";
+        return "perform this operation";
     }
     return subject.len <= LIMIT_PRINCIPAL && (standing_admin_roles_of(store, subject) & ROLE_OPERATOR) != 0 ? SHUTS_OUT
                                                                                                             : NULL;

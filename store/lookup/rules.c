@@ -2,21 +2,24 @@
 
 #include "base/check.h"
 
-#define ASK_REQUESTER "ask an operator for the role requester"
+#define ASK_REQUESTER "this requires the requester role; ask an operator to assign it"
 #define OTHER_APPROVER                                                                                                 \
-    "it takes the role approver, and nobody decides on a grant for themselves or their agents; ask another approver"
-#define REQUESTER_OR_OPERATOR "only its requester, its responsible person or an operator may; ask one of them"
-#define REQUESTER_OR_SUBJECT "only its requester or subject may say that the task is done"
-#define ENFORCERS "only enforcement points that guard its resource report uses; ask an operator for the role enforcer"
-#define REVOKERS "only an operator, one who approved it, its requester or its responsible person may; ask one of them"
-#define OPERATORS "only an operator may; ask one"
-#define POINTS "only enforcement points register and report sessions; ask an operator for the role enforcer"
-#define REVIEWERS "only an approver may, and never on their own; ask another approver"
-#define REQUESTER_OR_SUBJECT_TOKEN "only its requester or subject may have its token"
-#define OPERATOR_OR_SUBJECT "only an operator or who is in it may; ask an operator"
-#define PROBERS "only who tests whether access ends reports about doors; ask an operator for the role prober"
-#define SCANNERS "only enforcement points report standing access; ask an operator for the role enforcer"
-#define CLUSTER "only the cluster itself may"
+    "this requires the approver role, and approvers cannot decide requests for themselves or their AI agents; ask "    \
+    "another approver"
+#define REQUESTER_OR_OPERATOR "only its requester, its responsible person or an operator may do this; ask one of them"
+#define REQUESTER_OR_SUBJECT "only its requester or subject may complete a grant or task"
+#define ENFORCERS                                                                                                      \
+    "only enforcement points whose scope covers the resource may do this; ask an operator to assign the enforcer role"
+#define REVOKERS                                                                                                       \
+    "only an operator, one of its approvers, its requester or its responsible person may do this; ask one of them"
+#define OPERATORS "only an operator may do this; ask a user with the operator role"
+#define POINTS "only enforcement points may register and report sessions; ask an operator to assign the enforcer role"
+#define REVIEWERS "only an approver may close a review, and not for their own grant; ask another approver"
+#define REQUESTER_OR_SUBJECT_TOKEN "only its requester or subject may create a grant's token"
+#define OPERATOR_OR_SUBJECT "only an operator or the session's subject may do this; ask an operator"
+#define PROBERS "reporting probe results requires the prober role; ask an operator to assign it"
+#define SCANNERS "only enforcement points may report standing access; ask an operator to assign the enforcer role"
+#define CLUSTER "only the cluster itself may run this internal command"
 
 #define MAY_REVOKE (BY_OPERATOR | BY_ITS_APPROVER | BY_THE_REQUESTER | BY_THE_RESPONSIBLE)
 #define MAY_CANCEL (BY_OPERATOR | BY_THE_REQUESTER | BY_THE_RESPONSIBLE)

@@ -35,7 +35,7 @@ struct string_cell {
     uint16_t len;
     uint8_t bytes[];
 };
-_Static_assert(offsetof(struct string_cell, bytes) == 10, "most strings are short");
+_Static_assert(offsetof(struct string_cell, bytes) == 10, "the cell header must stay small");
 
 /* The metadata of a chunk. `used` cells are allocated now, and `fresh` cells have ever been allocated. */
 struct string_chunk {

@@ -84,11 +84,12 @@ static lapse_result apply_use(struct apply *apply)
     slot_read_shared(apply->store, slot, &terms);
     uint32_t uses = store_record(apply->store, slot)->uses, max = terms.max_uses;
     if (max > 0 && count > max - uses)
-        return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED, "%u uses asked for, %u of %u left", count,
+        return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
+                          "cannot record %u more use%s: the grant has %u of %u left", count, count == 1 ? "" : "s",
                           max - uses, max);
     if (count == 0 && (max == 0 || uses < max))
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                          "the grant is not used up; count 0 only ends one that is");
+                          "the grant is not used up; a count of 0 is valid only for a grant that has no uses left");
     if (count > 0)
         result = tasks_spend(apply, &terms, count);
     if (!apply_acts(apply, result))
@@ -125,7 +126,7 @@ static struct slice timeout_reason(const struct store *store, uint32_t slot)
     if (store_record(store, slot)->state != GRANT_PENDING)
         return (struct slice){0};
     slot_read(store, slot, &grant);
-    return waiting_is_complete(&grant) ? slice_str("its subject didn't log in in time") : (struct slice){0};
+    return waiting_is_complete(&grant) ? slice_str("its subject did not log in before the timeout") : (struct slice){0};
 }
 
 /* Handles the first timer of HEAP_LIVE. The caller has checked that it is due at this command's time. */
@@ -188,8 +189,9 @@ static lapse_result check_prober(struct apply *apply, const struct command_set_r
     if ((change->roles & ROLE_PROBER) == 0)
         return lapse_ok();
     if (principal_is_group(member) || member.data[member.len - 1] == '*')
-        return lapse_fail(apply_error(apply), LAPSE_INVALID_ARGUMENT,
-                          "a group or a prefix of names can't be a prober: name each probe");
+        return lapse_fail(
+            apply_error(apply), LAPSE_INVALID_ARGUMENT,
+            "the prober role cannot be assigned to a group or a name prefix; assign it to each probe by name");
     return lapse_ok();
 }
 
@@ -198,13 +200,16 @@ static lapse_result check_binding(struct apply *apply, const struct command_set_
     const struct roles *roles = &apply->store->roles;
     uint32_t bound = roles_bound(roles, change->member);
     if (principal_is_group(change->member) && (change->roles & ROLE_ENFORCER) != 0)
-        return lapse_fail(apply_error(apply), LAPSE_INVALID_ARGUMENT,
-                          "a group can't be an enforcer: name each enforcement point");
+        return lapse_fail(
+            apply_error(apply), LAPSE_INVALID_ARGUMENT,
+            "the enforcer role cannot be assigned to a group; assign it to each enforcement point by name");
     if (bound == 0 && change->roles == 0)
-        return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND, "that member has no binding; look at the list of roles");
+        return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND,
+                          "that member has no role binding; check the list of roles");
     if (bound == 0 && roles->n >= LIMIT_ROLE_BINDINGS)
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
-                          "%u bindings exist, which is the limit; bind prefixes ended by an asterisk instead",
+                          "the cluster has reached the limit of %u role bindings; bind roles to name prefixes that end "
+                          "in an asterisk instead",
                           LIMIT_ROLE_BINDINGS);
     return check_prober(apply, change);
 }
@@ -239,7 +244,7 @@ static lapse_result apply_init(struct apply *apply)
         return result;
     if (store->epoch != 0)
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                          "this cluster is initialised already; start a new one on empty nodes");
+                          "this cluster is already initialised; use empty nodes to create a new cluster");
     store->epoch = command->init.epoch;
     memcpy(store->cluster, command->init.cluster.data, command->init.cluster.len);
     store->cluster_len = (uint32_t)command->init.cluster.len;
@@ -310,7 +315,7 @@ static lapse_result replay_outcome(struct apply *apply, const struct key_entry *
         return lapse_fail(apply_error(apply), LAPSE_UNAVAILABLE, OWN_DOMAINS_CHANGED);
     if (entry->content != content)
         return lapse_fail(apply_error(apply), LAPSE_ALREADY_EXISTS,
-                          "this request_id was used for a different command; choose a new one");
+                          "this request_id was already used for a different command; choose a new one");
     apply->outcome->repeated = true;
     apply->outcome->grant = entry->grant;
     apply->outcome->revision = u48_get(entry->revision);

@@ -61,19 +61,21 @@ static lapse_result check_turn(struct apply *apply, const struct grant *grant)
     struct principal approver = groups_of_caller(apply->store, who, apply->command->login, &login);
     struct turn turn = turn_of(grant);
     struct slice waits_for = turn.approvers.len > 0 ? turn.approvers : any;
+    const char *plural = turn.missing == 1 ? "" : "s";
     if (has_approved(apply->store, grant, who))
         return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
-                          "%.*s has approved it already and counts once; it takes %u more of %.*s", SHOWN(who),
-                          turn.missing, SHOWN(waits_for));
+                          "%.*s has approved it already and counts only once; it needs %u more approval%s from %.*s",
+                          SHOWN(who), turn.missing, plural, SHOWN(waits_for));
     if (principal_is_in_any(turn.approvers, &approver))
         return lapse_ok();
     if (comes_later(grant, &turn, &approver))
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                          "it is not the turn of %.*s yet: step %u of %u comes first and takes %u more of %.*s",
-                          SHOWN(who), turn.step + 1, grant->n_steps, turn.missing, SHOWN(waits_for));
-    return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
-                      "step %u of %u takes %u more of %.*s, and %.*s is not one of them; ask one who is", turn.step + 1,
-                      grant->n_steps, turn.missing, SHOWN(waits_for), SHOWN(who));
+                          "%.*s cannot approve yet: step %u of %u comes first and needs %u more approval%s from %.*s",
+                          SHOWN(who), turn.step + 1, grant->n_steps, turn.missing, plural, SHOWN(waits_for));
+    return lapse_fail(
+        apply_error(apply), LAPSE_PERMISSION_DENIED,
+        "step %u of %u needs %u more approval%s from %.*s, and %.*s is not one of them; ask one of these approvers",
+        turn.step + 1, grant->n_steps, turn.missing, plural, SHOWN(waits_for), SHOWN(who));
 }
 
 /* Rejects the extension of a revoked grant. REVOKE cancels such a request itself, but a bulk revocation affects only
@@ -84,7 +86,8 @@ static lapse_result check_extended(struct apply *apply, uint32_t slot)
     if (extended == 0 || state_at(apply->store, extended, apply->now_ms) != GRANT_REVOKED)
         return lapse_ok();
     return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                      "the grant that it extends has been revoked; deny it, and have a new one requested");
+                      "the grant that this request extends has been revoked; deny the request, and ask the requester "
+                      "to request a new grant");
 }
 
 static void add_approval(struct apply *apply, uint32_t slot, bool last)

@@ -32,9 +32,10 @@ static lapse_result check_barred(struct apply *apply, struct slice principal)
     const struct object *review = reviews_bar(apply->store, principal);
     if (review == NULL)
         return lapse_ok();
-    return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                      "%.*s is barred: the review of break-glass grant %.*s is overdue; have an approver close it",
-                      SHOWN(principal), SHOWN(review->name));
+    return lapse_fail(
+        apply_error(apply), LAPSE_FAILED_PRECONDITION,
+        "%.*s is blocked, because the review of break-glass grant %.*s is overdue; ask an approver to close the review",
+        SHOWN(principal), SHOWN(review->name));
 }
 
 static lapse_result check_people(struct apply *apply, const struct grant *terms)
@@ -56,7 +57,7 @@ static lapse_result check_times(struct apply *apply, const struct grant *terms)
         return lapse_fail(apply_error(apply), LAPSE_OUT_OF_RANGE, "not_before is more than %lld days ahead",
                           (long long)(LIMIT_NOT_BEFORE_AHEAD_MS_MAX / 86400000));
     if (terms->deadline_ms > 0 && terms->deadline_ms <= now)
-        return lapse_fail(apply_error(apply), LAPSE_OUT_OF_RANGE, "the deadline has passed already");
+        return lapse_fail(apply_error(apply), LAPSE_OUT_OF_RANGE, "the deadline is in the past");
     if (terms->deadline_ms > 0 && terms->deadline_ms <= start)
         return lapse_fail(apply_error(apply), LAPSE_OUT_OF_RANGE, "the deadline must be later than not_before");
     if (terms->access_started_ms > 0)
@@ -65,12 +66,13 @@ static lapse_result check_times(struct apply *apply, const struct grant *terms)
         return lapse_fail(apply_error(apply), LAPSE_OUT_OF_RANGE, "the deadline is more than %lld days after the start",
                           (long long)(LIMIT_DURATION_MS_MAX / 86400000));
     if (terms->pending_until_ms > 0 && terms->pending_until_ms <= now)
-        return lapse_fail(apply_error(apply), LAPSE_OUT_OF_RANGE, "pending_until has passed already");
+        return lapse_fail(apply_error(apply), LAPSE_OUT_OF_RANGE, "pending_until is in the past");
     if (terms->pending_until_ms > now + LIMIT_PENDING_MS_MAX)
         return lapse_fail(apply_error(apply), LAPSE_OUT_OF_RANGE, "pending_until is more than %lld days ahead",
                           (long long)(LIMIT_PENDING_MS_MAX / 86400000));
     if (terms->break_glass && terms->not_before_ms > now)
-        return lapse_fail(apply_error(apply), LAPSE_OUT_OF_RANGE, "break-glass is for now; leave not_before out");
+        return lapse_fail(apply_error(apply), LAPSE_OUT_OF_RANGE,
+                          "a break-glass grant must start immediately; omit not_before");
     return lapse_ok();
 }
 
@@ -102,22 +104,25 @@ static lapse_result check_parent(struct apply *apply, const struct grant *terms,
     char id[GRANT_ID_TEXT_SIZE];
     grant_id_format(terms->parent, id);
     if (slot == 0)
-        return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND, "no parent grant %s here; name a live one", id);
+        return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND, "parent grant %s not found; specify a live grant", id);
     slot_read(apply->store, slot, parent);
     if (!slice_equal(parent->subject, apply->command->principal) && !slice_equal(parent->subject, terms->subject))
-        return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
-                          "parent grant %s belongs to neither the requester nor the subject; name one of theirs", id);
+        return lapse_fail(
+            apply_error(apply), LAPSE_PERMISSION_DENIED,
+            "parent grant %s belongs to neither the requester nor the subject; specify one of their grants", id);
     enum grant_state state = state_at(apply->store, slot, apply->now_ms);
     if (state != GRANT_APPROVED && state != GRANT_ACTIVE)
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                          "parent grant %s is %s; name one that is APPROVED or ACTIVE", id, grant_state_name(state));
+                          "parent grant %s is %s; specify a grant that is APPROVED or ACTIVE", id,
+                          grant_state_name(state));
     if (!resource_covers(parent->resource, terms->resource) || !actions_covered(parent, terms))
         return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
-                          "parent grant %s doesn't cover the resource and all actions asked for; ask for less", id);
+                          "parent grant %s does not cover the requested resource and actions; narrow the request", id);
     if (depth_of(apply->store, slot) >= LIMIT_GRANT_DEPTH)
-        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                          "parent grant %s has %u ancestors already; request from one further up", id,
-                          LIMIT_GRANT_DEPTH - 1);
+        return lapse_fail(
+            apply_error(apply), LAPSE_FAILED_PRECONDITION,
+            "parent grant %s already has %u ancestors, which is the limit; use one of its ancestors as the parent", id,
+            LIMIT_GRANT_DEPTH - 1);
     return lapse_ok();
 }
 
@@ -173,8 +178,8 @@ static lapse_result narrow_depth(struct apply *apply, struct grant *terms, uint3
     if (left < 0) {
         grant_id_format(terms->parent, id);
         return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
-                          "the rule of parent grant %s, or of one above it, lets no more be derived from it; request "
-                          "one without a parent",
+                          "the rule of parent grant %s, or of one of its ancestors, allows no further delegation; "
+                          "request a grant without a parent",
                           id);
     }
     if (terms->delegation_depth > left)
@@ -197,23 +202,23 @@ static lapse_result check_capacity(struct apply *apply, const struct grant *term
     struct store *store = apply->store;
     if (store_live(store) >= store->live_max)
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
-                          "%u grants are live, which is the limit; end some that aren't needed", store->live_max);
+                          "the cluster has reached the limit of %u live grants; drop or revoke unused grants",
+                          store->live_max);
     const struct requester *requester = requesters_find(store, apply->command->principal);
     if (requester != NULL && requester->live_bytes >= store->requester_bytes_max)
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
-                          "the live grants of %.*s take %llu MiB, which is the limit for one requester; end some that "
-                          "aren't needed, or ask with shorter texts",
+                          "the live grants of %.*s use %llu MiB, which is the limit for one requester; drop unused "
+                          "grants, or use shorter justifications and labels",
                           SHOWN(apply->command->principal), (unsigned long long)(store->requester_bytes_max >> 20));
     if (grant_approvals_needed(terms) > 0 && requester != NULL && requester->pending >= LIMIT_PENDING_PER_REQUESTER)
-        return lapse_fail(
-            apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
-            "%u requests of %.*s wait for an approver, which is the limit; cancel those that aren't needed",
-            requester->pending, SHOWN(apply->command->principal));
+        return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
+                          "%u requests of %.*s are waiting for approval, which is the limit; cancel the requests that "
+                          "you no longer need",
+                          requester->pending, SHOWN(apply->command->principal));
     if (slot_find(store, apply->command->request.grant) != 0 || (terms->break_glass && has_review(apply))) {
         char id[GRANT_ID_TEXT_SIZE];
         grant_id_format(apply->command->request.grant, id);
-        return lapse_fail(apply_error(apply), LAPSE_ALREADY_EXISTS, "grant %s exists already; request with a new id",
-                          id);
+        return lapse_fail(apply_error(apply), LAPSE_ALREADY_EXISTS, "grant %s already exists; retry with a new ID", id);
     }
     lapse_result result = role_grants_check_room(apply, terms);
     return lapse_is_ok(result) ? decision_check_review(apply, terms, apply->command->principal) : result;
@@ -244,7 +249,7 @@ static void require_approval_if_stopped(const struct apply *apply, struct grant 
         return;
     terms->automatic = terms->self_approval = false;
     terms->needs_manual_approval = true;
-    terms->manual_approval_reason = slice_str("somebody has denied or revoked the same before");
+    terms->manual_approval_reason = slice_str("the same access was denied or revoked before");
 }
 
 lapse_result request_check(struct apply *apply, struct grant *terms, uint32_t parent, struct task_request *task)

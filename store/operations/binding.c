@@ -39,7 +39,8 @@ static void inherit_if_empty(struct slice parent, struct slice *child)
 static lapse_result reject_wider_binding(struct lapse_error *error, const char *member)
 {
     return lapse_fail(error, LAPSE_PERMISSION_DENIED,
-                      "binding.%s goes beyond the parent grant's; leave it empty to have the parent's", member);
+                      "binding.%s is wider than the parent grant's binding; omit it to inherit the parent's binding",
+                      member);
 }
 
 static lapse_result keep_identity(const struct grant_binding *parent, struct grant_binding *child,
@@ -60,12 +61,12 @@ static lapse_result bind_to_new_subject(const struct grant_binding *parent, cons
     struct slice own = policy_own_spiffe_id(request), id = child->spiffe_id.len > 0 ? child->spiffe_id : own;
     if (parent->spiffe_id.len > 0 && !slice_equal(id, request->terms->subject))
         return lapse_fail(error, LAPSE_PERMISSION_DENIED,
-                          "the parent grant is bound to its holder's SPIFFE ID, so binding.spiffe_id must be that of "
-                          "the subject to whom it is passed on; give it");
+                          "the parent grant is bound to its subject's SPIFFE ID, so the derived grant must be bound "
+                          "too; set binding.spiffe_id to the new subject's SPIFFE ID");
     if (parent->certificate_sha256.len > 0 && child->certificate_sha256.len == 0)
         return lapse_fail(error, LAPSE_PERMISSION_DENIED,
-                          "the parent grant is bound to its holder's certificate, so binding.certificate_sha256 must "
-                          "be that of the subject to whom it is passed on; give it");
+                          "the parent grant is bound to its subject's certificate, so the derived grant must be bound "
+                          "too; set binding.certificate_sha256 to the hash of the new subject's certificate");
     if (parent->spiffe_id.len > 0)
         child->spiffe_id = id;
     return lapse_ok();

@@ -85,18 +85,19 @@ static lapse_result check_items(struct apply *apply, struct slice items)
     while (change_item_next(&items, &item)) {
         if (!is_as_read(apply->store, &item))
             return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                              "%s %.*s: changed since it was read; look at the differences again (lapse diff)",
+                              "%s %.*s: changed since it was read; review the differences again (lapse diff)",
                               item_kind_words(item.kind), SHOWN(item.name));
         /* The store does not know which certificates belong to this domain. They may be those of all operators. */
         if (item.kind == ITEM_DOMAIN && item.remove)
             return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                              "domain %.*s: its people would lose their roles, perhaps you too; keep it, or remove it "
-                              "by name (lapse cluster domains remove)",
+                              "domain %.*s: removing it would remove its users' roles, possibly including yours; keep "
+                              "it, or remove it explicitly (lapse cluster domains remove)",
                               SHOWN(item.name));
         /* Under the old name, the caller could perform operations on themselves that are forbidden. */
         if (item.kind == ITEM_DOMAIN && principal_is_under(apply->command->principal, item.name))
             return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                              "domain %.*s: it would change your own name; add it first (lapse cluster domains add)",
+                              "domain %.*s: adding it would change your own name; add it separately first (lapse "
+                              "cluster domains add)",
                               SHOWN(item.name));
     }
     return lapse_ok();
@@ -182,14 +183,14 @@ static lapse_result try_items(struct apply *apply, const struct change_set *set,
         result = apply_item(apply, set, &item, true, &expiries_set, dispatch);
         if (lapse_is_ok(result) && !lapse_is_ok(apply_permit(apply)))
             result = lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                                "you would be an operator no longer; keep that role, or ask another operator");
+                                "you would no longer be an operator; keep that role, or ask another operator");
         if (!lapse_is_ok(result))
             result = fail_for(&item, apply_error(apply), apply_error(apply));
     }
     if (lapse_is_ok(result) && had_policy && store->objects.kinds[OBJECT_POLICY].n == 0)
         result = lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                            "no policy would be left, and requesters could ask for anything; keep one, or remove the "
-                            "last one by name (lapse policy remove --last)");
+                            "no policy would be left, so requesters could request any access; keep one policy, or "
+                            "remove the last one explicitly (lapse policy remove --last)");
     roll_back_items(store, &before, &journal);
     return result;
 }

@@ -25,8 +25,9 @@ static lapse_result validate_undecided(const struct grant *terms, struct lapse_e
                    basis->outlives || terms->task_root || terms->manual_approval_reason.len > 0 ||
                    terms->responsible_by != 0 || terms->n_claims > 0;
     if (decided)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "policy_version, rule, steps, ... are what the cluster makes of a request; leave them out");
+        return lapse_fail(
+            error, LAPSE_INVALID_ARGUMENT,
+            "the cluster sets policy_version, rule, steps and the other decision fields; omit them from the request");
     return lapse_ok();
 }
 
@@ -38,11 +39,12 @@ static lapse_result validate_through(const struct command *command, struct lapse
         return lapse_ok();
     if (!slice_equal(terms->requested_via, command->principal) || (login != 0 && login != LOGIN_KEY_BYTES) ||
         (token != 0 && token != SHA256_BYTES))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "presenter: give a subject, and hashes of %d bytes or none",
-                          SHA256_BYTES);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "presenter: subject is required, and each hash must be empty or have %d bytes", SHA256_BYTES);
     if (!grant_id_is_zero(terms->parent) || !grant_id_is_zero(terms->extends) || terms->break_glass)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "a door asks for a plain grant: leave out parent, extends and break_glass");
+                          "an enforcement point may request only a plain grant for a presenter; omit parent, extends "
+                          "and break_glass");
     return lapse_ok();
 }
 
@@ -55,14 +57,14 @@ static lapse_result validate_request(const struct command *command, struct lapse
     if (!lapse_is_ok(result))
         return result;
     if (terms->justification.len == 0)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "justification is missing; say why");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "justification is missing; state why you need the access");
     /* An extension without either lasts as long as the grant that it extends. */
     if (has_duration == (terms->deadline_ms != 0) && (has_duration || !extends))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "give either a duration or a deadline");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "specify either a duration or a deadline");
     if (terms->deadline_ms > 0 && terms->deadline_ms <= terms->not_before_ms)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "deadline must be later than not_before");
     if (grant_id_compare(terms->parent, command->request.grant) == 0)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a grant can't be its own parent");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a grant cannot be its own parent");
     result = validate_through(command, error);
     return lapse_is_ok(result) ? validate_undecided(terms, error) : result;
 }
@@ -77,9 +79,11 @@ static lapse_result validate_count(const char *field, uint32_t count, uint32_t m
 static lapse_result validate_roles(struct slice member, uint32_t roles, struct slice scope, struct lapse_error *error)
 {
     if ((roles & ~ROLE_ALL) != 0)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "roles has unknown bits: %#x; known are %#x", roles, ROLE_ALL);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "roles has unknown bits: %#x; the valid bits are %#x", roles,
+                          ROLE_ALL);
     if (scope.len > 0 && (roles & ROLE_ENFORCER) == 0)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a scope is for the role enforcer; add it or leave it out");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "a scope applies only to the enforcer role; add that role or omit the scope");
     lapse_result result = scope_validate(scope, error);
     return lapse_is_ok(result) ? member_validate(member, error) : result;
 }
@@ -89,12 +93,13 @@ static lapse_result validate_init(const struct command *command, struct lapse_er
     if (command->init.epoch == 0 || command->init.epoch > INT64_MAX)
         return lapse_fail(error, LAPSE_OUT_OF_RANGE, "epoch must be between 1 and 2^63-1");
     if (command->init.feature_level > level_newest())
-        return lapse_fail(error, LAPSE_OUT_OF_RANGE, "feature level %u: %u is the highest here",
+        return lapse_fail(error, LAPSE_OUT_OF_RANGE,
+                          "feature level %u is not supported; this node supports at most level %u",
                           command->init.feature_level, level_newest());
     if (command->init.cluster.len == 0)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "cluster is missing");
     if (command->init.recovery_key.len != 0 && command->init.recovery_key.len != RECOVERY_KEY_BYTES)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a recovery key has %d bytes", RECOVERY_KEY_BYTES);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the recovery key must have %d bytes", RECOVERY_KEY_BYTES);
     lapse_result result = printable_validate(command->init.cluster, LIMIT_CLUSTER, "cluster", error);
     if (lapse_is_ok(result) && command->init.local_domain.len > 0)
         result = domain_validate(command->init.local_domain, error);
@@ -106,7 +111,7 @@ static lapse_result validate_init(const struct command *command, struct lapse_er
 static lapse_result validate_instance(const struct random_id *instance, struct lapse_error *error)
 {
     if (random_id_is_zero(instance))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "instance is missing; draw 16 random bytes");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "instance is missing; generate 16 random bytes");
     return lapse_ok();
 }
 
@@ -118,7 +123,8 @@ static lapse_result validate_register(const struct command_register_point *regis
     if (lapse_is_ok(result))
         result = printable_validate(registration->advisory, LIMIT_ADVISORY, "advisory", error);
     if (lapse_is_ok(result) && registration->scope.len == 0)
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "scope is missing; name what the point guards");
+        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                            "scope is missing; specify the resources that the enforcement point protects");
     if (lapse_is_ok(result))
         result = scope_validate(registration->scope, error);
     if (lapse_is_ok(result) &&
@@ -128,7 +134,8 @@ static lapse_result validate_register(const struct command_register_point *regis
     if (lapse_is_ok(result) && registration->grace_ms > LIMIT_GRACE_MS_MAX)
         result = lapse_fail(error, LAPSE_OUT_OF_RANGE, "grace must be at most %u ms", LIMIT_GRACE_MS_MAX);
     if (lapse_is_ok(result) && registration->ends > TERMINATION_CANCEL_ONLY)
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "ends: not a value of TerminationMode that this node knows");
+        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                            "ends has a TerminationMode value that this node does not support");
     if (lapse_is_ok(result))
         result = point_address_validate(registration->address, error);
     if (lapse_is_ok(result))
@@ -147,7 +154,7 @@ static lapse_result validate_register(const struct command_register_point *regis
 static lapse_result validate_session_id(const struct random_id *session, struct lapse_error *error)
 {
     if (random_id_is_zero(session))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "session is missing: its id has 16 random bytes");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "session is missing; its ID must be 16 random bytes");
     return lapse_ok();
 }
 
@@ -245,11 +252,11 @@ static lapse_result validate_common(const struct command *command, struct lapse_
     if (!is_internal(command->type) || command->principal.len > 0)
         result = principal_validate(command->principal, "principal", error);
     if (lapse_is_ok(result) && is_keyless(command) && !request_key_is_zero(&command->key))
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the cluster's own commands take no request key");
+        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "an internal command must not have a request key");
     if (lapse_is_ok(result) && requires_grant(command->type) && grant_id_is_zero(command_get_grant(command)))
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "grant id is missing");
+        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "grant ID is missing");
     if (lapse_is_ok(result) && command->login.len != 0 && command->login.len != LOGIN_KEY_BYTES)
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "login: a SHA-256 has %d bytes", LOGIN_KEY_BYTES);
+        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "login must be a SHA-256 hash of %d bytes", LOGIN_KEY_BYTES);
     if (lapse_is_ok(result))
         result = text_validate(comment_or_reason(command), LIMIT_REASON, "comment or reason", error);
     return result;

@@ -50,10 +50,11 @@ lapse_result decision_check_approvers(struct apply *apply, const struct grant *t
         const struct grant_step *step = terms->n_steps == 0 ? &any : &terms->steps[i];
         struct slice whom = step->approvers.len > 0 ? step->approvers : slice_str("any other approver");
         if (!has_approvers(apply, terms, step))
-            return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                              "nobody could approve this: it takes %u of %.*s, and there are not so many with the role "
-                              "approver; an operator gives it with `lapse cluster roles set`",
-                              step->count, SHOWN(whom));
+            return lapse_fail(
+                apply_error(apply), LAPSE_FAILED_PRECONDITION,
+                "this request could never be approved: it needs %u approval%s from %.*s, and too few of them have the "
+                "approver role. An operator can assign the role with `lapse cluster roles set`",
+                step->count, step->count == 1 ? "" : "s", SHOWN(whom));
     }
     return lapse_ok();
 }
@@ -74,13 +75,15 @@ lapse_result decision_make(struct apply *apply, const struct grant *terms, uint3
     if (decision->deadline_ms > parent_deadline_ms)
         decision->deadline_ms = parent_deadline_ms;
     if (decision->deadline_ms <= start_ms)
-        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                          "its parent ends before it would start; request a new one with an earlier not_before");
+        return lapse_fail(
+            apply_error(apply), LAPSE_FAILED_PRECONDITION,
+            "the parent grant expires before this grant would start; request a new one with an earlier not_before");
     struct grant above;
     slot_read_shared(store, parent, &above);
     if (record->state == GRANT_APPROVED && start_ms < above.not_before_ms)
-        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                          "its parent is not active yet; approve it once the parent is");
+        return lapse_fail(
+            apply_error(apply), LAPSE_FAILED_PRECONDITION,
+            "the parent grant is not active yet; approve this request after the parent has become active");
     return lapse_ok();
 }
 
@@ -103,10 +106,11 @@ lapse_result decision_check_review(struct apply *apply, const struct grant *term
         return lapse_ok();
     if (!reviews_have_room(apply->store))
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
-                          "%u break-glass reviews are open, which is the limit; have some closed", LIMIT_REVIEWS);
+                          "%u break-glass reviews are open, which is the limit; ask an approver to close some",
+                          LIMIT_REVIEWS);
     if (reviews_of_requester(apply->store, requester) >= LIMIT_REVIEWS_PER_REQUESTER)
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
-                          "%u break-glass reviews of %.*s are open, which is the limit; have some closed",
+                          "%u break-glass reviews of %.*s are open, which is the limit; ask an approver to close some",
                           LIMIT_REVIEWS_PER_REQUESTER, SHOWN(requester));
     return lapse_ok();
 }
@@ -122,9 +126,10 @@ lapse_result decision_check_locks(struct apply *apply, uint32_t slot, const stru
     for (uint32_t i = 0; i < grant->n_approvals && lapse_is_ok(result); i++) {
         struct slice approver = grant->approvals[i].approver;
         if (locks_of_principal(apply->store, approver, apply->now_ms) != NULL)
-            result = lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                                "%.*s, who approved it before, is locked: request it anew, or have the lock lifted",
-                                SHOWN(approver));
+            result = lapse_fail(
+                apply_error(apply), LAPSE_FAILED_PRECONDITION,
+                "the earlier approver %.*s is locked; request the grant again, or ask an operator to lift the lock",
+                SHOWN(approver));
     }
     return result;
 }

@@ -85,10 +85,11 @@ static const struct {
 lapse_result dispatch_validate(const struct command *command, struct lapse_error *error)
 {
     if (command_get_object(command).len > LIMIT_OBJECT_BYTES)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%zu bytes: a policy, lock or eligibility has at most %u",
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "the object has %zu bytes; a policy, lock or eligibility may have at most %u",
                           command_get_object(command).len, LIMIT_OBJECT_BYTES);
     if (command_get_name(command).len > LIMIT_OBJECT_NAME)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "name: at most %d bytes", LIMIT_OBJECT_NAME);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "name must have at most %d bytes", LIMIT_OBJECT_NAME);
     if (commands[command->type].apply == NULL)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "unknown command %d", (int)command->type);
     return commands[command->type].validate == NULL ? lapse_ok() : commands[command->type].validate(command, error);

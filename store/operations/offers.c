@@ -264,9 +264,9 @@ static void describe_actions(const struct offer_question *question, struct slice
         len += (size_t)snprintf(list + len, sizeof list - len, "%s%.*s", i == 0 ? "" : ", ", SHOWN(answer->actions[i]));
     if (is_absent)
         SET_MESSAGE(answer, "%.*s has no action %.*s%s%s", SHOWN(question->resource), SHOWN(action),
-                    len > 0 ? "; you may ask for: " : "", list);
+                    len > 0 ? "; you may request: " : "", list);
     else
-        SET_MESSAGE(answer, "on %.*s you may ask for: %s", SHOWN(question->resource), list);
+        SET_MESSAGE(answer, "on %.*s you may request: %s", SHOWN(question->resource), list);
 }
 
 /* Explains why `action` is not among the caller's offers. It is empty if the caller named no action and has no offers
@@ -289,17 +289,17 @@ static void explain_missing_offer(struct survey *survey, const struct offer_ques
     if (answer->missing && is_served)
         describe_actions(question, action, true, answer);
     else if (answer->missing && question->connectable && is_in_catalogs(survey, resource, any, false))
-        SET_MESSAGE(
-            answer,
-            "%.*s is not behind a `lapse proxy` with an address; ask with `lapse request`, then use your own client",
-            SHOWN(resource));
+        SET_MESSAGE(answer,
+                    "%.*s is not served by a `lapse proxy` that has an address; request access with `lapse request`, "
+                    "then use your own client",
+                    SHOWN(resource));
     else if (answer->missing)
         SET_MESSAGE(answer, "%s serves %.*s%s", question->connectable ? "no `lapse proxy`" : "no enforcement point",
                     SHOWN(resource), near);
     else if (answer->n_actions > 0 && !may_know && question->connectable)
         describe_actions(question, action, false, answer);
     else if (answer->n_actions == 0 && !(may_know && is_silent) && near[0] != '\0')
-        SET_MESSAGE(answer, "%.*s is not in the list of what you may open%s", SHOWN(resource), near);
+        SET_MESSAGE(answer, "%.*s is not in the list of resources that you may connect to%s", SHOWN(resource), near);
 }
 
 void store_find_offer(const struct store *store, const struct store_previewer *who, int64_t now_ms,

@@ -32,8 +32,8 @@ static lapse_result check_enforcer(struct apply *apply)
         !resource_covers(slice_str(DOORS_ASK_FOR), resource) ||
         !roles_guard_all(&store->roles, command->principal, resource))
         return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
-                          "only an enforcer of this resource may ask for a presenter, and only below %s; leave the "
-                          "presenter out",
+                          "only an enforcer of this resource may request a grant for a presenter, and only under %s; "
+                          "omit the presenter",
                           DOORS_ASK_FOR);
     return lapse_ok();
 }
@@ -55,7 +55,7 @@ static lapse_result switch_to_presenter(struct apply *apply, struct command *as)
     if (slot == 0 || state_at(store, slot, apply->now_ms) != GRANT_ACTIVE ||
         !slice_equal(store_string(store, store_record(store, slot)->subject), as->principal))
         return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
-                          "the token is not that of an active grant of the presenter; show one that is");
+                          "the token does not belong to an active grant of the presenter; present a valid token");
     apply->token_slot = slot;
     return locks_permit(apply, store_string(store, store_record(store, slot)->requester), (struct slice){0});
 }
@@ -89,8 +89,8 @@ static lapse_result check_token(struct apply *apply)
     if (token_acts_as_subject(apply))
         return lapse_ok();
     return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
-                      "somebody else has requested this token's grant, so it allows nothing but that grant; ask its "
-                      "requester for more");
+                      "another principal requested this token's grant, so the token cannot be used to request further "
+                      "grants; ask that requester for more access");
 }
 
 /* --- The subject's existing grants -------------------------------------------------------------------------------- */
@@ -188,7 +188,8 @@ static lapse_result request_as_presenter(struct apply *apply)
     struct holdings found;
     if (find_holdings(apply, NULL, &found) > LIMIT_POLICY_LOOKS)
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
-                          "the presenter has had more than %u grants in an hour; request one for a whole subtree",
+                          "the presenter has had more than %u grants within an hour; request one grant for the whole "
+                          "resource subtree",
                           LIMIT_POLICY_LOOKS);
     const uint32_t same = found.has != 0 ? found.has : found.waits;
     apply->stopped_slot = found.stopped;

@@ -29,7 +29,7 @@ enum way {
     WAY_CHILDREN = 2,
     WAY_INDEX = 3, /* Plus an enum index_kind. */
 };
-_Static_assert(WAY_INDEX + INDEX_KINDS <= 8, "three bits");
+_Static_assert(WAY_INDEX + INDEX_KINDS <= 8, "the scan method must fit in three bits");
 
 #define INDEX_COUNT_MAX 65536u
 #define ORDER_BITS 37

@@ -35,11 +35,10 @@ lapse_result waiting_check_room(struct apply *apply, struct slice subject)
         }
     if (n < LIMIT_WAITING_PER_PERSON && own < LIMIT_WAITING_PER_REQUESTER)
         return lapse_ok();
-    return lapse_fail(
-        apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
-        "%u requests wait until %.*s logs in for the first time, %u of them yours: one of the two is at its "
-        "limit (%u, %u); withdraw some",
-        n, SHOWN(subject), own, LIMIT_WAITING_PER_PERSON, LIMIT_WAITING_PER_REQUESTER);
+    return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
+                      "too many requests are waiting: %u wait until %.*s logs in for the first time, including %u of "
+                      "yours (the limits are %u and %u); cancel some of them",
+                      n, SHOWN(subject), own, LIMIT_WAITING_PER_PERSON, LIMIT_WAITING_PER_REQUESTER);
 }
 
 bool waiting_is_complete(const struct grant *grant)
@@ -50,9 +49,10 @@ bool waiting_is_complete(const struct grant *grant)
 lapse_result waiting_refuse_more(struct apply *apply, const struct grant *grant)
 {
     return waiting_is_complete(grant)
-               ? lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                            "it is approved, and begins when %.*s has logged in for the first time",
-                            SHOWN(grant->subject))
+               ? lapse_fail(
+                     apply_error(apply), LAPSE_FAILED_PRECONDITION,
+                     "the request is already approved, and the grant starts when %.*s has logged in for the first time",
+                     SHOWN(grant->subject))
                : lapse_ok();
 }
 

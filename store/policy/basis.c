@@ -192,7 +192,7 @@ static bool lacks_role(const struct store *store, const struct grant *grant, con
     }
     loss->person = requester->name;
     strcpy(loss->cause, "roles");
-    (void)snprintf(loss->reason, sizeof loss->reason, "%.*s no longer has the role requester", WHOLE(requester->name));
+    (void)snprintf(loss->reason, sizeof loss->reason, "%.*s no longer has the requester role", WHOLE(requester->name));
     return true;
 }
 
@@ -213,7 +213,7 @@ static bool lacks_eligibility(const struct store *store, const struct grant *gra
     loss->person = requester->name;
     strcpy(loss->cause, "eligibility");
     (void)snprintf(loss->reason, sizeof loss->reason, "eligibility %.*s of %.*s %s", WHOLE(name),
-                   WHOLE(requester->name), object == NULL ? "has ended" : "no longer covers this");
+                   WHOLE(requester->name), object == NULL ? "has ended" : "no longer covers this grant");
     return true;
 }
 
@@ -282,7 +282,7 @@ bool basis_is_lost(const struct store *store, const struct grant *grant, int64_t
     loss->part = BASIS_POLICY;
     loss->person = grant->subject;
     basis_name_cause(loss, "policy:", grant->policy);
-    (void)snprintf(loss->reason, sizeof loss->reason, "a newer version of its policy %.*s doesn't allow it",
+    (void)snprintf(loss->reason, sizeof loss->reason, "a newer version of its policy %.*s does not allow it",
                    WHOLE(grant->policy));
     return true;
 }
@@ -293,5 +293,5 @@ lapse_result basis_permit(struct apply *apply, const struct grant *grant)
     if (!basis_is_lost(apply->store, grant, apply->now_ms, BASIS_ROLE, &loss, &(struct basis_cost){0}))
         return lapse_ok();
     return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                      "nothing allows this request any more: %.150s; deny it, or put that right first", loss.reason);
+                      "this request is no longer allowed: %.150s; deny it, or fix the cause first", loss.reason);
 }

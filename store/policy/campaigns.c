@@ -38,16 +38,17 @@ static lapse_result check_start(struct apply *apply, const struct campaign *camp
     const struct object_table *objects = &apply->store->objects;
     struct lapse_error *error = &apply->outcome->error;
     if (campaign->due_ms <= apply->now_ms)
-        return lapse_fail(error, LAPSE_OUT_OF_RANGE, "due_ms has passed already; leave people time to certify");
+        return lapse_fail(error, LAPSE_OUT_OF_RANGE,
+                          "due_ms is in the past; choose a date that leaves time for certification");
     if (campaign->due_ms > apply->now_ms + LIMIT_ELIGIBILITY_MS_MAX)
         return lapse_fail(error, LAPSE_OUT_OF_RANGE, "due_ms is more than %lld days away",
                           (long long)(LIMIT_ELIGIBILITY_MS_MAX / 86400000));
     if (object_find(objects, OBJECT_CAMPAIGN, campaign->name) != NULL)
         return lapse_fail(error, LAPSE_ALREADY_EXISTS,
-                          "a campaign of this name is under way; close it, or choose another name");
+                          "a campaign with this name is in progress; close it, or choose another name");
     if (objects->kinds[OBJECT_CAMPAIGN].n == LIMIT_CAMPAIGNS)
-        return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "%u campaigns are under way, which is the limit; close some",
-                          LIMIT_CAMPAIGNS);
+        return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
+                          "%u campaigns are in progress, which is the limit; close some", LIMIT_CAMPAIGNS);
     return lapse_ok();
 }
 
@@ -102,7 +103,7 @@ lapse_result campaign_close(struct apply *apply)
         object_find(&apply->store->objects, OBJECT_CAMPAIGN, apply->command->close_campaign.name);
     if (object == NULL)
         return lapse_fail(&apply->outcome->error, LAPSE_NOT_FOUND,
-                          "no campaign of this name is under way; look at the list of campaigns");
+                          "no campaign with this name is in progress; check the list of campaigns");
     if (apply_acts(apply, lapse_ok()))
         end_campaign(apply, object, apply->command->close_campaign.reason);
     return lapse_ok();
@@ -172,8 +173,8 @@ static const char *check_campaign(const struct store *store, const struct object
     struct campaign campaign;
     if (!lapse_is_ok(campaign_decode(object->value, true, &campaign, NULL)) ||
         !slice_equal(campaign.name, object->name) || campaign.due_ms != object->due_ms)
-        return "bad campaign";
-    return campaign.revision > store->revision ? "a campaign from the future" : NULL;
+        return "invalid campaign";
+    return campaign.revision > store->revision ? "a campaign is newer than the snapshot" : NULL;
 }
 
 const struct object_module campaign_module = {.check = check_campaign, .due = advance_campaign};

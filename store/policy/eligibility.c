@@ -49,7 +49,8 @@ lapse_result eligibility_validate(const struct command *command, struct lapse_er
         return campaign_decode(command->start_campaign.campaign, false, &campaign, error);
     case COMMAND_CERTIFY_ELIGIBILITY:
         if (command->certify_eligibility.expires_ms == 0)
-            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "expires_ms is missing; say until when it is needed");
+            return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                              "expires_ms is missing; specify when the eligibility expires");
         return object_name_validate(command->certify_eligibility.name, "name", error);
     default:
         return object_name_validate(command_get_name(command), "name", error);
@@ -61,10 +62,11 @@ lapse_result eligibility_validate(const struct command *command, struct lapse_er
 static lapse_result check_expiry(struct apply *apply, int64_t expires_ms)
 {
     if (expires_ms <= apply->now_ms)
-        return lapse_fail(apply_error(apply), LAPSE_OUT_OF_RANGE, "expires_ms has passed already; name a later end");
+        return lapse_fail(apply_error(apply), LAPSE_OUT_OF_RANGE, "expires_ms is in the past; specify a later time");
     if (expires_ms > apply->now_ms + LIMIT_ELIGIBILITY_MS_MAX)
         return lapse_fail(apply_error(apply), LAPSE_OUT_OF_RANGE,
-                          "expires_ms is more than %lld days away; certify it again when its end is near",
+                          "expires_ms is more than %lld days away; choose an earlier time, and certify the eligibility "
+                          "again before it expires",
                           (long long)(LIMIT_ELIGIBILITY_MS_MAX / 86400000));
     return lapse_ok();
 }
@@ -91,14 +93,15 @@ static lapse_result check_capacity(struct apply *apply, const struct eligibility
     struct usage_count count = {eligibility->member, eligibility->name, 0};
     if (!replaces && store->objects.kinds[OBJECT_ELIGIBILITY].n == LIMIT_ELIGIBILITIES)
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
-                          "there are %u eligibilities, which is the limit; remove some, or use prefixes",
+                          "the cluster has reached the limit of %u eligibilities; remove some, or use name prefixes",
                           LIMIT_ELIGIBILITIES);
     if (!is_prefix(eligibility->member))
         eligibility_each_of(store, eligibility->member, count_other, &count);
     if (count.n >= LIMIT_ELIGIBILITIES_PER_MEMBER)
-        return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
-                          "this member has %u eligibilities, which is the limit; remove some, or join their resources",
-                          LIMIT_ELIGIBILITIES_PER_MEMBER);
+        return lapse_fail(
+            apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
+            "this member has reached the limit of %u eligibilities; remove some, or combine their resources",
+            LIMIT_ELIGIBILITIES_PER_MEMBER);
     return lapse_ok();
 }
 
@@ -124,12 +127,12 @@ static lapse_result check_own(struct apply *apply, const struct eligibility *eli
 {
     if (!is_prefix(eligibility->member) && accounts_same(apply->store, eligibility->member, apply->command->principal))
         return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
-                          "nobody makes themselves eligible; ask another operator");
+                          "you cannot make yourself eligible; ask another operator");
     bool own =
         was != NULL && (eligibility_is_own(apply, was->member) || eligibility_is_own(apply, eligibility->member));
     if (own && eligibility->expires_ms > was->expires_ms)
         return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
-                          "nobody prolongs their own eligibility; ask another operator");
+                          "you cannot extend your own eligibility; ask another operator");
     return lapse_ok();
 }
 
@@ -178,10 +181,11 @@ static lapse_result find_eligibility(struct apply *apply, const struct object **
         object_find(&apply->store->objects, OBJECT_ELIGIBILITY, command_get_name(apply->command));
     if (object == NULL)
         return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND,
-                          "no eligibility of this name; look at the list of eligibilities");
+                          "eligibility not found; check the name in the list of eligibilities");
     const struct eligibility eligibility = eligibility_of(object);
     if (is_expired(apply->store, &eligibility, apply->now_ms))
-        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION, "this eligibility has ended; put a new one");
+        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
+                          "this eligibility has expired; create a new one");
     *out = object;
     return lapse_ok();
 }
@@ -200,7 +204,7 @@ static lapse_result certify_one(struct apply *apply)
     struct eligibility eligibility = eligibility_of(object);
     if (eligibility_is_own(apply, eligibility.member))
         return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
-                          "nobody certifies their own eligibility; ask an operator whom it doesn't take in");
+                          "you cannot certify your own eligibility; ask an operator to whom it does not apply");
     if (!apply_acts(apply, result))
         return result;
     movers_lost(apply, eligibility.member);
@@ -354,8 +358,8 @@ static const char *check_eligibility(const struct store *store, const struct obj
     struct eligibility eligibility;
     if (!lapse_is_ok(eligibility_decode(object->value, true, &eligibility, NULL)) ||
         !slice_equal(eligibility.name, object->name) || eligibility.expires_ms != object->due_ms)
-        return "bad eligibility";
-    return eligibility.revision > store->revision ? "an eligibility from the future" : NULL;
+        return "invalid eligibility";
+    return eligibility.revision > store->revision ? "an eligibility is newer than the snapshot" : NULL;
 }
 
 static void expire_eligibility(struct apply *apply, const struct object *object)

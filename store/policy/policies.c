@@ -24,10 +24,10 @@ static uint32_t rules_in_all(const struct store *store)
 static const char *check_decoded(const struct store *store, const struct object *object, const struct policy *policy)
 {
     if (!slice_equal(policy->name, object->name) || object->due_ms != 0 || policy->removed.len > 0)
-        return "a policy under another name";
+        return "a policy does not match its object";
     if (policy->version == 0 || policy->version != policy->revision || policy->revision > store->revision ||
         policy->applied_by.len == 0 || policy->applied_ms == 0 || policy->applied_ms > store->time_ms)
-        return "a policy that was never applied";
+        return "a policy has an invalid version, author or time";
     return policy->n_rules > LIMIT_POLICY_RULES - rules_in_all(store) ? "too many rules" : NULL;
 }
 
@@ -35,7 +35,7 @@ static const char *check_policy_object(const struct store *store, const struct o
 {
     struct policy *policy;
     if (!lapse_is_ok(policy_decode(object->value, &policy, NULL)))
-        return "bad policy";
+        return "invalid policy";
     const char *why = check_decoded(store, object, policy);
     policy_free(policy);
     return why;
@@ -55,9 +55,9 @@ lapse_result policies_validate(const struct command *command, struct lapse_error
         return result;
     if (policy->version != 0 || policy->applied_by.len > 0 || policy->applied_ms != 0 || policy->revision != 0 ||
         policy->removed.len > 0)
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                            "policy: version, applied_by, applied_ms, revision and removed are the cluster's; leave "
-                            "them out");
+        result =
+            lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                       "policy: the cluster sets version, applied_by, applied_ms, revision and removed; omit them");
     policy_free(policy);
     return result;
 }
@@ -69,10 +69,10 @@ static lapse_result check_version(struct apply *apply, const struct policy *was)
         return lapse_ok();
     if (was == NULL)
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                          "the policy is not applied, so it has no version %llu; look at the list of policies",
+                          "the policy does not exist, so it has no version %llu; check the list of policies",
                           (unsigned long long)expected);
     return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                      "the policy has version %llu, not %llu; look at what has changed and apply again",
+                      "the policy has version %llu, not %llu; review the changes and apply it again",
                       (unsigned long long)was->version, (unsigned long long)expected);
 }
 
@@ -82,10 +82,10 @@ static lapse_result check_capacity(struct apply *apply, const struct policy *was
     uint32_t others = rules_in_all(store) - (was == NULL ? 0 : was->n_rules);
     if (was == NULL && store->objects.kinds[OBJECT_POLICY].n == LIMIT_POLICIES)
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
-                          "%u policies are applied, which is the limit; remove one", LIMIT_POLICIES);
+                          "the cluster has reached the limit of %u policies; remove one", LIMIT_POLICIES);
     if (policy->n_rules > LIMIT_POLICY_RULES - others)
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
-                          "the policies would have %u rules in all; the limit is %u", others + policy->n_rules,
+                          "the policies would have %u rules in total; the limit is %u", others + policy->n_rules,
                           LIMIT_POLICY_RULES);
     return lapse_ok();
 }
@@ -96,8 +96,8 @@ static lapse_result encode_policy(struct apply *apply, const struct policy *poli
     buf_init(bytes, LIMIT_OBJECT_BYTES);
     if (lapse_is_ok(policy_encode(policy, bytes)))
         return lapse_ok();
-    return lapse_fail(apply_error(apply), LAPSE_INVALID_ARGUMENT, "policy has more than %u bytes; make two of it",
-                      LIMIT_OBJECT_BYTES);
+    return lapse_fail(apply_error(apply), LAPSE_INVALID_ARGUMENT,
+                      "policy has more than %u bytes; split it into two policies", LIMIT_OBJECT_BYTES);
 }
 
 /* Sets `*same` if the stored policy is identical. Applying it again changes nothing, so a repository can apply it in
@@ -159,7 +159,7 @@ static void revoke_disallowed(struct apply *apply, const struct policy *policy)
     const struct bulk_revocation bulk_revocation = {.filter = filter_of(policy),
                                                     .by = apply->command->principal,
                                                     .reason =
-                                                        slice_str("a newer version of its policy doesn't allow it")};
+                                                        slice_str("a newer version of its policy does not allow it")};
     bulk_revocations_begin(apply, &bulk_revocation, true);
 }
 
@@ -223,8 +223,7 @@ static lapse_result remove_policy(struct apply *apply)
     const struct policy *was = policies_find(apply->store, command->remove_policy.name);
     struct buf bytes;
     if (was == NULL)
-        return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND,
-                          "no policy %.*s is applied; look at the list of policies",
+        return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND, "policy %.*s not found; check the list of policies",
                           (int)command->remove_policy.name.len, (const char *)command->remove_policy.name.data);
     if (!apply_acts(apply, lapse_ok()))
         return lapse_ok();

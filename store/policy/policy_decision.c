@@ -99,16 +99,19 @@ static void fill_from_rule(struct apply *apply, const struct policy_decision *de
 static lapse_result decide_by_builtin_rule(struct apply *apply, struct grant *terms)
 {
     if (terms->policy.len > 0)
-        return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
-                          "no policy %.*s has been applied, nor any other; name none to ask under the built-in rule",
-                          (int)terms->policy.len, (const char *)terms->policy.data);
+        return lapse_fail(
+            apply_error(apply), LAPSE_PERMISSION_DENIED,
+            "policy %.*s not found, and the cluster has no policies; omit the policy to use the built-in rule",
+            (int)terms->policy.len, (const char *)terms->policy.data);
     if (power_role_of(terms->resource) != 0)
-        return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
-                          "a role needs a policy with a rule that names %.*s; none is applied", SHOWN(terms->resource));
+        return lapse_fail(
+            apply_error(apply), LAPSE_PERMISSION_DENIED,
+            "a request for a role needs a policy with a rule that names %.*s, but the cluster has no policies",
+            SHOWN(terms->resource));
     if (!terms->break_glass)
         return basis_fill(apply, NULL, NULL, terms);
     return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
-                      "break-glass needs a policy with a break-glass rule; none is applied");
+                      "break-glass access needs a policy with a break-glass rule, but the cluster has no policies");
 }
 
 static bool passes_on(const struct apply *apply, const struct grant *terms)

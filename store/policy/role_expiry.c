@@ -41,8 +41,8 @@ static struct object object_of(struct store *store, const struct role_expiry *ex
 static lapse_result refuse_last(struct apply *apply, struct slice member)
 {
     return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                      "%.*s is the last operator (a group, a prefix, one who is locked or has the role for less than "
-                      "%lld days doesn't count); bind another one first",
+                      "%.*s is the last operator; assign the role to another user first (groups, prefixes, locked "
+                      "users and roles that expire within %lld days do not count)",
                       SHOWN(member), (long long)(LIMIT_ROLE_EXPIRY_BRIEF_MS / 86400000));
 }
 
@@ -82,16 +82,16 @@ static lapse_result check_expiry(struct apply *apply, uint32_t roles, int64_t ex
     const struct object *was = find_in_force(apply->store, member);
     if ((roles & POWER_ROLES) == 0)
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                          "only the roles approver, operator and auditor have an owner and an end: give %.*s one of "
-                          "them, or leave these out",
+                          "only the roles approver, operator and auditor can have an owner and an expiry; assign one "
+                          "of them to %.*s, or omit these settings",
                           SHOWN(member));
     if (expires_ms != 0 && (expires_ms <= apply->now_ms || expires_ms > apply->now_ms + LIMIT_ROLE_EXPIRY_MS_MAX))
         return lapse_fail(apply_error(apply), LAPSE_OUT_OF_RANGE,
-                          "the end must be within the next %lld days; certify the roles again when it is near",
+                          "the expiry must be within the next %lld days; certify the roles again before they expire",
                           (long long)(LIMIT_ROLE_EXPIRY_MS_MAX / 86400000));
     if (was != NULL && expires_ms > role_expiries_read(was).expires_ms && eligibility_is_own(apply, member))
         return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
-                          "nobody prolongs or certifies their own roles; ask an operator who isn't among %.*s",
+                          "you cannot extend or certify your own roles; ask an operator who does not match %.*s",
                           SHOWN(member));
     return lapse_ok();
 }
@@ -281,8 +281,8 @@ static const char *check_expiry_object(const struct store *store, const struct o
     if (!role_expiry_read(object->value, &expiry) || !slice_equal(expiry.member, object->name) ||
         !lapse_is_ok(member_validate(expiry.member, NULL)) || expiry.expires_ms <= 0 ||
         due_ms_of(&expiry) != object->due_ms)
-        return "bad term of a role binding";
-    return expiry.revision > store->revision ? "a term from the future" : NULL;
+        return "invalid role expiry";
+    return expiry.revision > store->revision ? "a role expiry is newer than the snapshot" : NULL;
 }
 
 const struct object_module role_expiry_module = {.check = check_expiry_object, .due = expire_binding};

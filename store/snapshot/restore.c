@@ -74,20 +74,20 @@ static const char *read_header(struct store_restore *restore, struct slice bytes
     const bool is_newer = header.format_version >= SNAPSHOT_FORMAT_VERSION && header.level > level_newest();
     restore->newer_level = is_newer ? header.level : 0;
     if (!is_known || restore->newer_level != 0)
-        return "bad header";
+        return "invalid header";
     if (header.format_version != SNAPSHOT_FORMAT_VERSION)
         return "unknown format version";
     if (header.chain.len != sizeof store->chain.hash)
-        return "bad head of the audit chain";
+        return "invalid head of the audit chain";
     if (header.level < LEVEL_FIRST || header.epoch > INT64_MAX || header.revision >= U48_MAX ||
         header.time_ms > LIMIT_TIME_MS_MAX)
-        return "header out of range";
+        return "a header field is out of range";
     if (!lapse_is_ok(printable_validate(header.cluster, LIMIT_CLUSTER, "cluster", NULL)) ||
         (header.cluster.len == 0) != (header.epoch == 0))
-        return "bad cluster name";
+        return "invalid cluster name";
     if (!own_domains_restore(&store->own_domains, header.domains, header.domains_revision) ||
         header.domains_revision > header.revision)
-        return "bad own domains";
+        return "invalid local domains";
     level_set(store, header.level);
     store->epoch = header.epoch;
     store->revision = header.revision;
@@ -105,12 +105,12 @@ static const char *read_role(struct store_restore *restore, struct slice bytes)
     struct role_binding binding = {0};
     if (!disk_role_binding_read(bytes, &binding) || !lapse_is_ok(member_validate(binding.member, NULL)) ||
         binding.roles == 0 || (binding.roles & ~ROLE_ALL) != 0)
-        return "bad role binding";
+        return "invalid role binding";
     if (!lapse_is_ok(scope_validate(binding.scope, NULL)) ||
         (binding.scope.len > 0 && (binding.roles & ROLE_ENFORCER) == 0))
-        return "bad scope of a role binding";
+        return "invalid scope of a role binding";
     if (binding.certificate_expires_ms < 0 || binding.certificate_expires_ms > LIMIT_TIME_MS_MAX)
-        return "bad certificate's end of a role binding";
+        return "invalid certificate expiry in a role binding";
     if (roles->n == LIMIT_ROLE_BINDINGS)
         return "too many role bindings";
     if (roles->n > 0 && slice_compare(role_member(&roles->entries[roles->n - 1]), binding.member) >= 0)
@@ -133,7 +133,7 @@ static const char *read_grant(struct store_restore *restore, struct slice bytes)
         return "grants out of order";
     if (grant.revision > store->revision || grant.requested_ms > store->time_ms || grant.approved_ms > store->time_ms ||
         grant.activated_ms > store->time_ms || grant.end_recorded_ms > store->time_ms)
-        return "a grant from the future";
+        return "a grant is newer than the snapshot";
     if (!grant_state_is_ended(grant.state) && store_live(store) >= store->live_max)
         return "too many live grants";
     snapshot_grant_insert(store, &grant);
@@ -160,7 +160,7 @@ static const char *read_key(struct store_restore *restore, struct slice bytes)
     struct store *store = restore->store;
     struct key_entry entry = {0};
     if (!decode_key(bytes, &entry))
-        return "bad request key";
+        return "invalid request key";
     if (store->keys.n >= store->keys.max)
         return "too many request keys";
     const struct key_entry *newest = keys_newest(&store->keys);
@@ -177,7 +177,7 @@ static const char *read_trailer(struct store_restore *restore, struct slice byte
 {
     struct snapshot_trailer trailer = {0};
     if (!snapshot_trailer_read(bytes, &trailer))
-        return "bad trailer";
+        return "invalid trailer";
     if (trailer.roles != restore->n_roles || trailer.grants != restore->n_grants ||
         trailer.request_keys != restore->n_keys || trailer.bulk_revocations != restore->n_bulk_revocations ||
         trailer.points != restore->points.n_points || trailer.barriers != restore->points.n_barriers ||
@@ -192,7 +192,7 @@ static const char *read_record(struct store_restore *restore, uint32_t number, s
 {
     bool once = number == DISK_SNAPSHOT_HEADER || number == DISK_SNAPSHOT_TRAILER;
     if (restore->last_field == 0 && number != DISK_SNAPSHOT_HEADER)
-        return "no header";
+        return "the header is missing";
     if (number < restore->last_field || (once && number == restore->last_field))
         return "records out of order";
     restore->last_field = number;
@@ -258,7 +258,7 @@ static lapse_result read_pending(struct store_restore *restore, struct lapse_err
         rest.len = size;
         struct wire_reader reader = wire_reader(size == SIZE_MAX ? (struct slice){0} : rest);
         if (size == SIZE_MAX || !wire_next(&reader, &field))
-            return report_damage(restore, "not a record", error);
+            return report_damage(restore, "invalid record", error);
         const char *why = read_record(restore, field.number, field.bytes);
         if (why != NULL)
             return report_damage(restore, why, error);
@@ -273,7 +273,7 @@ lapse_result store_restore_feed(struct store_restore *restore, struct slice byte
 {
     lapse_result result = restore->failure;
     if (!lapse_is_ok(result))
-        return lapse_fail(error, result.code, "snapshot is damaged; start again with another one");
+        return lapse_fail(error, result.code, "snapshot is damaged; restart the restore with another one");
     while (bytes.len > 0 && lapse_is_ok(result)) {
         size_t piece = bytes.len < PIECE_BYTES ? bytes.len : PIECE_BYTES;
         result = buf_append(&restore->pending, bytes.data, piece);
@@ -300,12 +300,12 @@ static bool digest_agrees(const struct store_restore *restore)
 static lapse_result finish_restore(struct store_restore *restore, struct lapse_error *error)
 {
     if (!lapse_is_ok(restore->failure))
-        return lapse_fail(error, restore->failure.code, "snapshot is damaged; start again with another one");
+        return lapse_fail(error, restore->failure.code, "snapshot is damaged; restart the restore with another one");
     if (restore->last_field != DISK_SNAPSHOT_TRAILER || restore->pending.len > 0)
-        return report_damage(restore, "it ends too early", error);
+        return report_damage(restore, "it is truncated", error);
     const char *why = restore_points_link(restore->store);
     if (why == NULL && !digest_agrees(restore))
-        why = "its digest is another";
+        why = "digest mismatch";
     if (why == NULL)
         why = snapshot_grants_link(restore->store);
     if (why == NULL)

@@ -71,12 +71,12 @@ const char *restore_point(struct store *store, struct restored_points *read, str
 {
     struct disk_point point = {0};
     if (!disk_point_read(bytes, &point) || !point_valid(&point))
-        return "bad point";
+        return "invalid enforcement point";
     if (point.revision <= read->revision || !is_valid_revision(store, point.revision) ||
         !is_past(store, point.registered_ms))
         return "points out of order";
     if (points_find(&store->points, &point.instance) != 0)
-        return "two points of one instance";
+        return "two points have the same instance ID";
     bool fits = point.state == POINT_OVER ? store->points.n_over < LIMIT_RECEIPTS + LIMIT_RECEIPTS_OPEN
                                           : store->points.n < LIMIT_POINTS;
     if (!fits)
@@ -201,7 +201,7 @@ const char *restore_barrier(struct store *store, struct restored_points *read, s
 {
     struct disk_barrier barrier = {0};
     if (!disk_barrier_read(bytes, &barrier) || !barrier_valid(store, &barrier))
-        return "bad barrier";
+        return "invalid barrier";
     uint64_t previous = read->n_barriers == 0 ? 0 : read->revision;
     if (barrier.id <= previous || !is_valid_revision(store, barrier.id))
         return "barriers out of order";
@@ -237,15 +237,15 @@ static const char *insert_place(struct store *store, const struct barrier_item *
     uint32_t n = places_filled(track), item = find_point(store, record->point);
     struct receipt_entry *entries = track->block == NULL ? NULL : track->block->entries;
     if (entries == NULL || n == track->block->n)
-        return "a barrier with more receipts than points";
+        return "a barrier has more receipts than points";
     if (item == 0 || record->point >= u48_get(track->revision) ||
         (n > 0 && record->point <= u48_get(entries[n - 1].revision)))
         return "receipts out of order";
     struct point_item *point = points_at(&store->points, item);
     if (record->level == 0 && (!point_is_registered(point) || u48_get(track->done_revision) != 0))
-        return "a barrier that waits in vain";
+        return "a barrier waits for a receipt that can never arrive";
     if (record->told && u48_get(track->done_revision) != 0)
-        return "bad receipt";
+        return "invalid receipt";
     entries[n] = (struct receipt_entry){
         .revision = u48_of(record->point),
         .time_ms = u48_of(record->time_ms),
@@ -271,22 +271,22 @@ const char *restore_receipts(struct store *store, struct restored_points *read, 
     struct wire_reader reader = wire_reader(bytes);
     struct wire_field field;
     if (!wire_next(&reader, &field) || field.number != DISK_BARRIER_RECEIPTS_BARRIER || field.type != WIRE_VARINT)
-        return "bad receipts";
+        return "invalid receipts";
     uint32_t item = barriers_find(&store->barriers, field.value), n = 0;
     const struct barrier_item *barrier = item == 0 ? NULL : barrier_at(&store->barriers, item);
     if (barrier == NULL || barrier->track == 0)
-        return "receipts without their barrier";
+        return "receipts refer to a missing barrier";
     for (; wire_next(&reader, &field); n++) {
         struct disk_place place = {0};
         if (field.number != DISK_BARRIER_RECEIPTS_PLACES || field.type != WIRE_BYTES ||
             !disk_place_read(field.bytes, &place) || !place_valid(&place))
-            return "bad receipt";
+            return "invalid receipt";
         const char *why = insert_place(store, barrier, track_at(&store->barriers, barrier->track), &place);
         if (why != NULL)
             return why;
     }
     if (reader.failed || n == 0 || n > SNAPSHOT_PLACES)
-        return "bad receipts";
+        return "invalid receipts";
     read->n_receipts++;
     return NULL;
 }
@@ -296,13 +296,13 @@ const char *restore_session(struct store *store, struct restored_points *read, s
     struct disk_session session = {0};
     if (!disk_session_read(bytes, &session) || grant_id_is_zero(session.grant) || !is_past(store, session.started_ms) ||
         !lapse_is_ok(printable_validate(session.description, LIMIT_SESSION_DESCRIPTION, "description", NULL)))
-        return "bad session";
+        return "invalid session";
     /* The first session's ID must also be greater than zero. */
     if (memcmp(read->session.bytes, session.id.bytes, sizeof session.id.bytes) >= 0)
         return "sessions out of order";
     uint32_t point = find_point(store, session.point);
     if (point == 0 || !point_is_registered(points_at(&store->points, point)))
-        return "a session without its point";
+        return "a session refers to a missing point";
     if (store->sessions.n >= LIMIT_SESSIONS || points_at(&store->points, point)->sessions >= LIMIT_SESSIONS_PER_POINT)
         return "too many sessions";
     const struct session_item item = {
@@ -340,7 +340,7 @@ static const char *list_kept(struct barriers *barriers, struct kept *kept, uint3
         qsort(kept, n, sizeof kept[0], compare_kept);
     for (uint32_t i = 0; i < n; i++) {
         if (i > 0 && kept[i].done_revision == kept[i - 1].done_revision)
-            return "two barriers done by one event";
+            return "two barriers have the same completion revision";
         barriers_append(barriers, &barriers->kept, kept[i].item);
     }
     return NULL;
@@ -358,13 +358,13 @@ static const char *check_track(const struct store *store, const struct barrier_i
 {
     const struct track_item *track = track_at(&store->barriers, barrier->track);
     if (places_filled(track) != (track->block == NULL ? 0 : track->block->n))
-        return "a barrier with fewer receipts than points";
+        return "a barrier has fewer receipts than points";
     if (u48_get(track->revision) == 0) {
         ++*n_in_progress;
-        return is_in_progress(store, u48_get(barrier->id)) ? NULL : "a barrier without its sweep";
+        return is_in_progress(store, u48_get(barrier->id)) ? NULL : "a barrier refers to a missing bulk revocation";
     }
     bool open = u48_get(track->done_revision) == 0;
-    return open == (track->counts[0] > 0) ? NULL : "an open barrier that waits for nobody";
+    return open == (track->counts[0] > 0) ? NULL : "a barrier's state does not match its outstanding receipts";
 }
 
 static const char *check_barriers(struct store *store, struct kept *kept, uint32_t *n_kept)
@@ -383,7 +383,7 @@ static const char *check_barriers(struct store *store, struct kept *kept, uint32
     }
     return n_in_progress == store->bulk_revocations.n + movers_confirmed(store, 0) + leavers_confirmed(store, 0)
                ? NULL
-               : "a sweep without its barrier";
+               : "a bulk revocation has no barrier";
 }
 
 static const char *check_points(const struct store *store)
@@ -391,7 +391,7 @@ static const char *check_points(const struct store *store)
     for (uint32_t item = 1; item < store->points.items.n_items; item++) {
         const struct point_item *point = points_at(&store->points, item);
         if (point->state == POINT_OVER && point->named == 0)
-            return "a point that is over and in no receipt";
+            return "no receipt refers to a deregistered point";
     }
     return NULL;
 }

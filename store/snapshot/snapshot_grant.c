@@ -18,7 +18,7 @@ static const char *check_strings(const struct grant *grant)
     for (uint32_t i = 0; i < grant->n_approvals; i++)
         good = good && lapse_is_ok(principal_validate(grant->approvals[i].approver, "approver", NULL)) &&
                lapse_is_ok(text_validate(grant->approvals[i].comment, LIMIT_REASON, "comment", NULL));
-    return good ? NULL : "a grant with a text or time that is not valid";
+    return good ? NULL : "a grant has an invalid string or time";
 }
 
 /* Checks that a policy rule can have produced these parameters. */
@@ -36,7 +36,7 @@ static const char *check_rule(const struct grant *grant)
     good = good && (grant->token_sha256.len == 0 || grant->activated_revision > 0);
     /* A break-glass grant is never APPROVED with a later start. Its review opens in the command that decides it. */
     good = good && !(grant->break_glass && grant->state == GRANT_APPROVED);
-    return good ? NULL : "a grant under a rule that is not valid";
+    return good ? NULL : "a grant has invalid rule settings";
 }
 
 /* Each approval has its own revision, after that of the request. The last approval is the decision, unless the grant
@@ -62,7 +62,7 @@ static const char *check_approvals(struct grant *grant)
     }
     good = good && n <= grant_approvals_needed(grant) && (!approved || before <= grant->approved_revision);
     grant->approved_ms = approved ? before_ms : 0;
-    return good ? NULL : "a grant whose approvals contradict each other";
+    return good ? NULL : "a grant has inconsistent approvals";
 }
 
 /* Checks that the grant has passed through the states that precede its current state, in order. */
@@ -85,7 +85,7 @@ static const char *check_steps(const struct grant *grant)
     good = good && (grant->duration_ms > 0 || grant->deadline_ms > 0);
     good = good && grant_id_is_zero(grant->extends) == (grant->access_started_ms == 0) &&
            grant->access_started_ms <= grant->requested_ms;
-    return good ? NULL : "a grant whose steps contradict each other";
+    return good ? NULL : "a grant has an inconsistent history";
 }
 
 const char *snapshot_grant_decode(struct slice bytes, struct grant *grant)
@@ -93,7 +93,7 @@ const char *snapshot_grant_decode(struct slice bytes, struct grant *grant)
     memset(grant, 0, sizeof *grant);
     if (!disk_grant_read(bytes, grant) || grant_id_is_zero(grant->id) || grant->state == 0 ||
         (grant->token_sha256.len > 0 && grant->token_sha256.len != TOKEN_HASH_BYTES))
-        return "bad grant";
+        return "invalid grant";
     const char *why = check_strings(grant);
     if (why == NULL)
         why = check_rule(grant);
@@ -196,24 +196,24 @@ static const char *link_parent(struct store *store, uint32_t slot)
     slot_read_shared(store, slot, &terms);
     uint32_t extended = grant_id_is_zero(terms.extends) ? 0 : slot_find(store, terms.extends);
     if (extended != 0 && requested_revision_of(store, extended) >= requested_revision_of(store, slot))
-        return "a grant older than what it extends";
+        return "an extension is older than the grant that it extends";
     extension_link(store, terms.extends, slot);
     if (!grant_id_is_zero(terms.task_id) && !grant_state_is_ended((enum grant_state)store_record(store, slot)->state)) {
         if (task_grants_live(store, terms.task_id, NULL) == LIMIT_TASK_GRANTS)
-            return "a task with too many grants";
+            return "a task has too many grants";
         task_grants_add(store, terms.task_id, slot);
     }
     if (grant_id_is_zero(terms.parent))
         return NULL;
     uint32_t parent = slot_find(store, terms.parent), depth = 1;
     if (parent == 0)
-        return "a grant without its parent";
+        return "a grant refers to a missing parent";
     if (requested_revision_of(store, parent) >= requested_revision_of(store, slot))
-        return "a grant older than its parent";
+        return "a grant is older than its parent";
     for (uint32_t above = parent; above != 0; above = parent_index_parent(store, above))
         depth++;
     if (depth > LIMIT_GRANT_DEPTH)
-        return "a grant too far below its ancestors";
+        return "a grant has too many ancestors";
     parent_index_adopt(store, parent, slot);
     return NULL;
 }
@@ -223,7 +223,7 @@ static const char *link_all(struct store *store, struct step *steps)
     uint32_t n = sort_requests(store, steps);
     for (uint32_t i = 0; i < n; i++) {
         if (i > 0 && steps[i].revision == steps[i - 1].revision)
-            return "two grants of one revision";
+            return "two grants have the same revision";
         for (int kind = 0; kind < INDEX_APPROVER; kind++)
             index_add(store, steps[i].slot, (enum index_kind)kind);
         const char *why = link_parent(store, steps[i].slot);

@@ -27,7 +27,7 @@ struct receipt_entry {
     bool not_ended; /* Sessions that the point had admitted may still be open. */
     bool told;      /* An event contains this receipt. Meaningful only while the barrier is open. */
 };
-_Static_assert(sizeof(struct receipt_entry) == 24, "a million of them are kept");
+_Static_assert(sizeof(struct receipt_entry) == 24, "the store keeps up to a million receipts");
 
 /* The entries of a track. A block is copied before it is changed while a view reads it. */
 struct receipt_block {
@@ -68,7 +68,7 @@ struct barrier_item {
     uint32_t check_only : 1; /* A check-only point may have admitted the access. */
     uint32_t untracked : 1;
 };
-_Static_assert(sizeof(struct barrier_item) == 48, "each revocation leaves one");
+_Static_assert(sizeof(struct barrier_item) == 48, "the store keeps one barrier for each revocation");
 
 struct barrier_list {
     uint32_t oldest, newest, n;

@@ -50,7 +50,7 @@ struct links {
     uint32_t has_extra_approvals : 1; /* See extra_approvals.h. */
     struct list_place index[INDEX_KINDS];
 };
-_Static_assert(sizeof(struct links) == 48, "a million of them are kept");
+_Static_assert(sizeof(struct links) == 48, "the store keeps up to a million of these");
 
 /* The grants that have the same string in the same indexed field, in insertion order. */
 struct index_list {

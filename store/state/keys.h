@@ -22,7 +22,7 @@ struct key_entry {
     uint32_t next;    /* Link in the hash chain. */
     struct u48 time_ms, revision;
 };
-_Static_assert(sizeof(struct key_entry) == 52, "a million of them are kept");
+_Static_assert(sizeof(struct key_entry) == 52, "the store keeps up to a million request keys");
 
 struct key_segment {
     struct key_entry entries[KEY_SEGMENT];

@@ -310,7 +310,7 @@ const char *object_read(struct object_table *table, struct store_digest *sum, st
 {
     struct object object = {0};
     if (!decode_object(bytes, &object))
-        return "bad object";
+        return "invalid object";
     if (!in_order(table, &object))
         return "objects out of order";
     if (table->kinds[object.kind].n == object_kind_max(object.kind))

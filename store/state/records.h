@@ -55,7 +55,7 @@ struct record {
     uint32_t times_used;
     struct u48 first_use_ms, last_use_ms;
 };
-_Static_assert(sizeof(struct record) == 132, "no holes: the numbers are hashed");
+_Static_assert(sizeof(struct record) == 132, "the digest requires a record without padding");
 _Static_assert(SLAB_ITEMS == 4096 / sizeof(struct record), "a slab fills one page");
 
 /* Returns the record in a directory of slabs, which is either the store's or a view's. */

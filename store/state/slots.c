@@ -42,7 +42,7 @@ void slot_paths(const struct store *store, const struct command *command, struct
         return;
     const struct slice values[] = {command->request.terms.justification, command->request.terms.subject,
                                    command->request.terms.resource, command->request.terms.ticket};
-    _Static_assert(2 + ARRAY_LEN(values) <= COMMAND_PATHS, "a path for each");
+    _Static_assert(2 + ARRAY_LEN(values) <= COMMAND_PATHS, "each value needs a path");
     /* The command has not been validated yet. Strings that are too long will be rejected later. */
     for (size_t i = 0; i < ARRAY_LEN(values); i++)
         if (values[i].len > 0 && values[i].len <= STRING_BYTES_MAX)
@@ -120,7 +120,7 @@ void slot_give(struct store *store, uint32_t slot)
 static string_id intern_pair(struct store *store, struct slice first, struct slice second)
 {
     uint8_t bytes[LIMIT_JUSTIFICATION + 1 + LIMIT_TASK];
-    _Static_assert(sizeof bytes >= LIMIT_PRINCIPAL + 1 + LIMIT_REASON, "both pairs fit");
+    _Static_assert(sizeof bytes >= LIMIT_PRINCIPAL + 1 + LIMIT_REASON, "the buffer must hold either pair");
     if (second.len == 0)
         return strings_intern(&store->strings, first);
     CHECK(first.len + 1 + second.len <= sizeof bytes);

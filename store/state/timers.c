@@ -20,7 +20,7 @@
 #define CHILDREN 4u
 /* links.timer is the position in the heap + 1, with this bit set for HEAP_ENDED. It is 0 if the grant has no timer. */
 #define ENDED_BIT 0x8000000u
-_Static_assert(LIMIT_LIVE_GRANTS + LIMIT_ENDED_GRANTS < ENDED_BIT, "each has its place");
+_Static_assert(LIMIT_LIVE_GRANTS + LIMIT_ENDED_GRANTS < ENDED_BIT, "each heap position must be below ENDED_BIT");
 
 static int64_t due_of(const struct timer *timer)
 {

@@ -74,7 +74,7 @@ lapse_result task_request_find(struct apply *apply, struct grant *terms, struct 
     request->manual_approval_reason[0] = '\0';
     if (!grant_id_is_zero(above) && !grant_id_is_zero(named) && grant_id_compare(above, named) != 0)
         return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
-                          "the grant that this derives from belongs to another task; name no task");
+                          "the parent grant belongs to another task; omit the task ID");
     if (!grant_id_is_zero(above)) {
         terms->task_id = above;
     } else if (grant_id_is_zero(named)) {
@@ -85,7 +85,7 @@ lapse_result task_request_find(struct apply *apply, struct grant *terms, struct 
     } else if (!tasks_find(apply->store, named, &request->task) ||
                !tasks_involve(apply->store, &request->task, caller)) {
         return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
-                          "%.*s has no task with that id; look at `lapse task list`", SHOWN(caller));
+                          "%.*s has no task with that ID; see `lapse task list`", SHOWN(caller));
     }
     request->relation = TASK_WITHIN;
     return tasks_find_active(apply, terms->task_id, &request->task);
@@ -133,7 +133,7 @@ static void require_approval_after_refusals(const struct store *store, struct gr
         (void)snprintf(request->manual_approval_reason, sizeof request->manual_approval_reason,
                        "%.*s was refused in its task%s%.*s, and %s", SHOWN(refusal->resource),
                        refusal->by.len > 0 ? " by " : "", SHOWN(refusal->by),
-                       again ? "this asks for it again" : "this may serve the same purpose");
+                       again ? "this request asks for it again" : "this request may serve the same purpose");
         require_manual_approval(terms, request);
         if (again)
             return;
@@ -152,9 +152,10 @@ static lapse_result check_started(struct apply *apply, struct grant *terms, stru
     grant_id_format(task->id, id);
     if (!has_budget)
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                          "task %s is not approved; wait for its first request, or make that again", id);
+                          "task %s is not approved; wait for the approval of its first request, or repeat that request",
+                          id);
     (void)snprintf(request->manual_approval_reason, sizeof request->manual_approval_reason,
-                   "its task %s is not approved, and this would start it with the budget of rule %.*s", id,
+                   "its task %s is not approved, and this request would start it with the budget of rule %.*s", id,
                    SHOWN(task->rule));
     require_manual_approval(terms, request);
     return lapse_ok();
@@ -165,9 +166,10 @@ static lapse_result fail_budget_exhausted(struct apply *apply, const struct task
 {
     char id[GRANT_ID_TEXT_SIZE];
     grant_id_format(task->id, id);
-    return lapse_fail(apply_error(apply), code,
-                      "task %s has a budget of %u %s, which doesn't allow this; stop, and tell whoever gave the task",
-                      id, budget, what);
+    return lapse_fail(
+        apply_error(apply), code,
+        "the request exceeds the budget of task %s (%u %s); stop, and inform the user who assigned the task", id,
+        budget, what);
 }
 
 static lapse_result check_budget(struct apply *apply, const struct grant *terms, struct task_request *request)
@@ -184,8 +186,7 @@ static lapse_result check_budget(struct apply *apply, const struct grant *terms,
         return fail_budget_exhausted(apply, task, budget->helpers, "helpers", LAPSE_RESOURCE_EXHAUSTED);
     if (task_grants_live(apply->store, task->id, NULL) == LIMIT_TASK_GRANTS)
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
-                          "%u grants of this task are live, which is the limit; end some that aren't needed",
-                          LIMIT_TASK_GRANTS);
+                          "this task has reached the limit of %u live grants; drop unused grants", LIMIT_TASK_GRANTS);
     return request->new_helper ? tasks_check_room(apply, task, terms->subject, false) : lapse_ok();
 }
 
@@ -208,7 +209,7 @@ static lapse_result check_pause(struct apply *apply, bool begins, struct task_re
     grant_id_format(ended->id, id);
     if (begins)
         (void)snprintf(request->manual_approval_reason, sizeof request->manual_approval_reason,
-                       "the task %s of %.*s has just ended, and this would give it a new budget", id,
+                       "the task %s of %.*s has just ended, and this request would give it a new budget", id,
                        SHOWN(command->principal));
     return lapse_ok();
 }
@@ -218,10 +219,13 @@ static lapse_result start_task(struct apply *apply, struct grant *terms, struct 
     const struct command *command = apply->command;
     struct task before;
     if (tasks_find(apply->store, command->request.grant, &before))
-        return lapse_fail(apply_error(apply), LAPSE_ALREADY_EXISTS, "a task has that id; request with a new one");
+        return lapse_fail(apply_error(apply), LAPSE_ALREADY_EXISTS,
+                          "a task with that ID already exists; retry with a new ID");
     if (!grant_id_is_zero(terms->extends)) /* The end of the task would not revoke the earlier grant. */
-        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                          "that grant has no task, and rule %.*s begins one; request a new one", SHOWN(terms->rule));
+        return lapse_fail(
+            apply_error(apply), LAPSE_FAILED_PRECONDITION,
+            "cannot extend a grant without a task under rule %.*s, which starts a task; request a new one",
+            SHOWN(terms->rule));
     if (request->manual_approval_reason[0] != '\0')
         require_manual_approval(terms, request);
     request->relation = TASK_BEGINS;
@@ -264,7 +268,8 @@ lapse_result task_request_decide(struct apply *apply, struct grant *terms, struc
         if (!needs_task)
             return lapse_ok();
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                          "policy %.*s, rule %.*s: only within a task; begin one under a rule that has a budget",
+                          "policy %.*s, rule %.*s: this access is allowed only within a task; start one under a rule "
+                          "that has a budget",
                           SHOWN(terms->policy), SHOWN(terms->rule));
     }
     /* Enforcement points report uses only for grants that have a maximum. No enforcement point uses a role grant. */
@@ -329,7 +334,7 @@ lapse_result tasks_cut_deadline(struct apply *apply, const struct grant *terms, 
         (void)store_get(apply->store, terms->extends, &extended);
     if (last_ms <= max_i64(start_ms, extended.deadline_ms))
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                          "its task's time is over before this would give any; ask for an earlier time, or stop");
+                          "the task expires before this grant would add any time; request an earlier start, or stop");
     *deadline_ms = min_i64(*deadline_ms, last_ms);
     return lapse_ok();
 }
@@ -366,7 +371,7 @@ lapse_result tasks_permit_approval(struct apply *apply, const struct grant *gran
         (slice_equal(grant->requester, approver) || accounts_same(apply->store, task.requester, approver)))
         return lapse_ok();
     return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
-                      "%.*s works in the same task, and so doesn't approve this; ask another approver",
+                      "%.*s takes part in the same task and cannot approve this request; ask another approver",
                       SHOWN(approver));
 }
 

@@ -19,7 +19,7 @@
 
 #define ID_LEN (GRANT_ID_TEXT_SIZE - 1)
 #define NAME_SIZE (1 + LIMIT_PRINCIPAL + 1 + GRANT_ID_TEXT_SIZE)
-_Static_assert(NAME_SIZE <= LIMIT_OBJECT_NAME, "each name fits");
+_Static_assert(NAME_SIZE <= LIMIT_OBJECT_NAME, "the name must fit in an object name");
 
 /* The value of an OBJECT_TASK_CARRIED whose member has no approved grant in the task yet. */
 #define ONLY_REQUESTED "?"
@@ -27,7 +27,7 @@ _Static_assert(NAME_SIZE <= LIMIT_OBJECT_NAME, "each name fits");
 const char *tasks_state_name(enum task_state state)
 {
     static const char *const names[] = {[TASK_ACTIVE] = "is active",
-                                        [TASK_EXPIRED] = "has had its time",
+                                        [TASK_EXPIRED] = "has expired",
                                         [TASK_REVOKED] = "was revoked",
                                         [TASK_COMPLETED] = "was completed"};
     return names[state];
@@ -80,8 +80,8 @@ lapse_result tasks_find_active(struct apply *apply, struct grant_id id, struct t
         return lapse_ok();
     grant_id_format(id, text);
     return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                      "task %s %s: nothing more is done in it; stop, and tell whoever gave the task", text,
-                      found ? tasks_state_name(state) : "is not here");
+                      "task %s %s and allows no further access; stop, and inform the user who assigned the task", text,
+                      found ? tasks_state_name(state) : "was not found");
 }
 
 int64_t tasks_paused_until(const struct task *task)
@@ -198,21 +198,21 @@ lapse_result tasks_check_room(struct apply *apply, const struct task *task, stru
     char name[NAME_SIZE];
     if (store_objects_count(store, OBJECT_TASK_CARRIED, join_names(member, none, name)) >= LIMIT_TASKS_CARRIED)
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
-                          "%.*s is in %u tasks, those in their pause included, which is the limit; give each agent a "
-                          "name of its own, or set a shorter pause",
+                          "%.*s has reached the limit of %u tasks, including ended tasks that are in their pause; give "
+                          "each AI agent a name of its own, or set a shorter pause",
                           SHOWN(member), LIMIT_TASKS_CARRIED);
     const bool has_many =
         store_objects_count(store, OBJECT_TASK_CARRIED, requested_name(task->requester, none, name)) >= LIMIT_TASKS_FEW;
     /* Capacity for the tasks' AI agents is reserved, and not available to helpers. */
     if (!begins && members >= (has_many ? LIMIT_TASK_MEMBERS / 2 : LIMIT_TASK_MEMBERS - LIMIT_TASKS))
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
-                          "all tasks together have %u agents and helpers, and there is no room for another helper in "
-                          "those of %.*s; try again later",
+                          "all tasks together have %u AI agents and helpers, so the tasks of %.*s cannot have another "
+                          "helper; try again later",
                           members, SHOWN(task->requester));
     if (begins && (tasks >= (has_many ? LIMIT_TASKS / 2 : LIMIT_TASKS) || members + 2 > LIMIT_TASK_MEMBERS))
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
-                          "%u tasks are kept, and there is no room for another one of %.*s; try again later", tasks,
-                          SHOWN(task->requester));
+                          "the cluster stores %u tasks and has no capacity for another task of %.*s; try again later",
+                          tasks, SHOWN(task->requester));
     return lapse_ok();
 }
 
@@ -499,7 +499,7 @@ const char *tasks_check_object(const struct store *store, const struct object *o
         (task.ended_by.len > 0 && !is_principal(task.ended_by)) ||
         !lapse_is_ok(text_validate(task.reason, LIMIT_REASON, "reason", NULL)) ||
         !lapse_is_ok(resource_validate(task.scope, true, NULL)))
-        return "bad task";
+        return "invalid task";
     const struct task_budget *budget = &task.budget;
     bool good = budget->time_ms > 0 && budget->time_ms <= LIMIT_DURATION_MS_MAX && budget->uses <= LIMIT_USES_MAX &&
                 budget->pause_ms <= LIMIT_TASK_PAUSE_MS_MAX && task.uses <= budget->uses && task.started_ms > 0 &&
@@ -508,7 +508,7 @@ const char *tasks_check_object(const struct store *store, const struct object *o
                 object_find(&store->objects, OBJECT_TASK_CARRIED, requested_name(task.requester, object->name, name));
     bool is_due = object->due_ms == due_of(&task) || (task.ended_ms > 0 && object->due_ms >= kept_until(&task) &&
                                                       !second_at(store, OBJECT_TASK_MEMBER, object->name, 0, &member));
-    return good && is_due ? NULL : "a task that can't be";
+    return good && is_due ? NULL : "a task has inconsistent fields";
 }
 
 /* A member has two objects. Each requires the other object and the task. */
@@ -518,7 +518,7 @@ static const char *check_member(const struct store *store, const struct object *
     char name[NAME_SIZE];
     if (object->name.len < ID_LEN + 2 || object->name.len >= NAME_SIZE || object->due_ms != 0 ||
         (object->value.len > 0 && !(is_carried && slice_equal(object->value, slice_str(ONLY_REQUESTED)))))
-        return "bad member of a task";
+        return "invalid task member";
     const size_t len = object->name.len - ID_LEN - 1;
     const struct slice id = slice_of(object->name.data + (is_carried ? len + 1 : 0), ID_LEN),
                        member = slice_of(object->name.data + (is_carried ? 0 : ID_LEN + 1), len);
@@ -530,7 +530,7 @@ static const char *check_member(const struct store *store, const struct object *
         good = is_principal(member) &&
                (is_carried ? object_find(&store->objects, OBJECT_TASK_MEMBER, join_names(id, member, name))
                            : object_find(&store->objects, OBJECT_TASK_CARRIED, join_names(member, id, name))) != NULL;
-    return good ? NULL : "a member without its task";
+    return good ? NULL : "a task member refers to a missing task";
 }
 
 const struct object_module task_member_module = {.check = check_member};
