@@ -398,11 +398,12 @@ static lapse_result check_rate_limits(const struct requirement *at, const struct
 {
     const struct policy_limits *limits = &at->rule->limits;
     if (limits->requests > 0 && (usage->overflow || usage->requests >= limits->requests))
-        return PAST_LIMIT(at, "a subject may have at most %u requests in %s; try again later", limits->requests,
-                          duration_text(limits->window_ms).text);
+        return PAST_LIMIT(at, "a subject may have at most %u request%s in %s; try again later", limits->requests,
+                          limits->requests == 1 ? "" : "s", duration_text(limits->window_ms).text);
     if (limits->resources > 0 && (usage->overflow || usage->resources > limits->resources))
-        return PAST_LIMIT(at, "a subject may request at most %u different resources in %s; try again later",
-                          limits->resources, duration_text(limits->window_ms).text);
+        return PAST_LIMIT(at, "a subject may request at most %u %s in %s; try again later", limits->resources,
+                          limits->resources == 1 ? "resource" : "different resources",
+                          duration_text(limits->window_ms).text);
     if (limits->cool_down_ms > 0 &&
         (usage->overflow || (usage->since_end_ms >= 0 && usage->since_end_ms < limits->cool_down_ms)))
         return PAST_LIMIT(at,
@@ -422,8 +423,8 @@ static lapse_result check_limits(const struct requirement *at, const struct poli
         return lapse_ok();
     lookups->usage(lookups->arg, request, at->policy, at->rule, &usage);
     if (limits->concurrent > 0 && (usage.overflow || usage.concurrent >= limits->concurrent))
-        return PAST_LIMIT(at, "a subject may have at most %u grants and open requests at a time; drop or cancel one",
-                          limits->concurrent);
+        return PAST_LIMIT(at, "a subject may have at most %u %s at a time; drop or cancel one", limits->concurrent,
+                          limits->concurrent == 1 ? "grant or open request" : "grants and open requests");
     lapse_result result = check_rate_limits(at, &usage);
     if (lapse_is_ok(result) || !limits->hold)
         return result;

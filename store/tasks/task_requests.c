@@ -162,14 +162,14 @@ static lapse_result check_started(struct apply *apply, struct grant *terms, stru
 }
 
 static lapse_result fail_budget_exhausted(struct apply *apply, const struct task *task, uint32_t budget,
-                                          const char *what, enum lapse_code code)
+                                          const char *unit, enum lapse_code code)
 {
     char id[GRANT_ID_TEXT_SIZE];
     grant_id_format(task->id, id);
-    return lapse_fail(
-        apply_error(apply), code,
-        "the request exceeds the budget of task %s (%u %s); stop, and inform the user who assigned the task", id,
-        budget, what);
+    return lapse_fail(apply_error(apply), code,
+                      "task %s has a budget of %u %s%s, which this request would exceed; stop, and inform the user who "
+                      "assigned the task",
+                      id, budget, unit, budget == 1 ? "" : "s");
 }
 
 static lapse_result check_budget(struct apply *apply, const struct grant *terms, struct task_request *request)
@@ -179,11 +179,11 @@ static lapse_result check_budget(struct apply *apply, const struct grant *terms,
     request->new_helper =
         !slice_equal(terms->subject, task->agent) && !tasks_have_member(apply->store, task->id, terms->subject);
     if (budget->uses > 0 && task->uses == budget->uses)
-        return fail_budget_exhausted(apply, task, budget->uses, "uses", LAPSE_RESOURCE_EXHAUSTED);
+        return fail_budget_exhausted(apply, task, budget->uses, "use", LAPSE_RESOURCE_EXHAUSTED);
     if (budget->requests > 0 && task->requests >= budget->requests)
-        return fail_budget_exhausted(apply, task, budget->requests, "requests", LAPSE_RESOURCE_EXHAUSTED);
+        return fail_budget_exhausted(apply, task, budget->requests, "request", LAPSE_RESOURCE_EXHAUSTED);
     if (request->new_helper && task->helpers >= budget->helpers)
-        return fail_budget_exhausted(apply, task, budget->helpers, "helpers", LAPSE_RESOURCE_EXHAUSTED);
+        return fail_budget_exhausted(apply, task, budget->helpers, "helper", LAPSE_RESOURCE_EXHAUSTED);
     if (task_grants_live(apply->store, task->id, NULL) == LIMIT_TASK_GRANTS)
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
                           "this task has reached the limit of %u live grants; drop unused grants", LIMIT_TASK_GRANTS);
@@ -392,7 +392,7 @@ lapse_result tasks_spend(struct apply *apply, const struct grant *terms, uint32_
     if (!lapse_is_ok(result) || task.budget.uses == 0)
         return result;
     if (count > task.budget.uses - task.uses)
-        return fail_budget_exhausted(apply, &task, task.budget.uses, "uses", LAPSE_FAILED_PRECONDITION);
+        return fail_budget_exhausted(apply, &task, task.budget.uses, "use", LAPSE_FAILED_PRECONDITION);
     task.uses += count;
     if (apply_acts(apply, result))
         tasks_update(apply->store, &task);

@@ -212,7 +212,7 @@ action.* = write
     def pass_and_revoke(self, port, resource):
         status, _, body = self.through(port, f"/{resource}")
         self.assertEqual(status, 403, "there is no grant yet")
-        self.assertEqual(body, f"there is no active grant for it (NO_GRANT). Ask for one: lapse request --resource web/{resource} --action read "
+        self.assertEqual(body, f"there is no active grant for it (NO_GRANT). Request one: lapse request --resource web/{resource} --action read "
                                "--duration 15m --reason WHY\n")
         grant = self.grant(f"web/{resource}")
         status, _, body = self.through(port, f"/{resource}?page=2")

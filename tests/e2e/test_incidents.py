@@ -124,7 +124,7 @@ class Incidents(unittest.TestCase):
             self.assertIn(spiffe_id("operator"), begin)
             node.start()
             cluster.wait_ready()
-            self.assertIn("serves", cluster.said("oncall", "cluster", "roles", "list", code=5))
+            self.assertIn("accepts only operators", cluster.said("oncall", "cluster", "roles", "list", code=5))
             cluster.lapse("operator", "offboard", "user:oncall", "--reason", "certificate stolen", "--until", "committed")
             cluster.lapse("operator", "cluster", "open", "--old-nodes-stopped")
             self.assertIn("has no role", cluster.said("oncall", "cluster", "roles", "list", code=2))

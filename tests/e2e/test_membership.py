@@ -155,7 +155,7 @@ class Membership(unittest.TestCase):
 
             best, other = cluster.followers()
             self.assertIn("node 9 is not a member", cluster.said("operator", "cluster", "prefer", best.id, 9, code=5))
-            self.assertIn("each once", cluster.said("operator", "cluster", "prefer", best.id, best.id, code=1))
+            self.assertIn("without duplicates", cluster.said("operator", "cluster", "prefer", best.id, best.id, code=1))
             self.assertIn("--clear", cluster.said("operator", "cluster", "prefer", code=64))
             self.assertIn("only operators", cluster.said("dev1", "cluster", "prefer", best.id, code=2))
             cluster.said("operator", "cluster", "prefer", best.id, other.id)

@@ -331,7 +331,7 @@ Defaults:sys pam_service=lapse-test-account
 
     def test_who_is_refused_for_an_apostrophe_can_paste_the_command_that_helps(self):
         said = self.pamtester(TOOL, "o'ther", "acct_mgmt")[1]
-        command = next(line for line in said.splitlines() if "lapse request" in line).partition("Ask for one: ")[2]
+        command = next(line for line in said.splitlines() if "lapse request" in line).partition("Request one: ")[2]
         done = harness.run("bash", "-c", f"{command} --output id", env=self.cluster.environment("dev1"))
         self.assertEqual(self.cluster.grants("dev1", "Get", grant_id=done.stdout.strip()).grant.subject, "user:o'ther")
 

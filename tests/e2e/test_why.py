@@ -71,7 +71,7 @@ class Why(unittest.TestCase):
             eventually("both have told", lambda: {"edge-1", "agent-1"} <= {refusal.get("point") for refusal in self.refusals(*question)})
         said = self.why("dev1", "db/prod/stock", "read").stdout
         for words in ("by enforcement point edge-1", "by enforcement point agent-1", f"Before that: grant {grant.id} was REVOKED", "laptop lost",
-                      "Ask for one: lapse request --resource db/prod/stock"):
+                      "Request one: lapse request --resource db/prod/stock"):
             self.assertIn(words, said)
 
     def test_a_guard_that_is_closed_tells_what_it_has_just_refused(self):

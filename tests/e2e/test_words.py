@@ -96,18 +96,18 @@ class Words(unittest.TestCase):
     def test_what_is_too_long_is_named(self):
         self.assertIn("justification has 1025 bytes; shorten it to at most 1024", self.ask("db/x", why="x" * 1025, code=1))
         long = ["--action", ",".join(f"a{i}" for i in range(20)), "--duration", "10m"]
-        self.assertIn("actions has 21 members; give at most 16", self.ask("db/x", *long, code=1))
+        self.assertIn("actions has 21 elements; the limit is 16", self.ask("db/x", *long, code=1))
         self.assertIn("reason has 600 bytes", self.lapse("operator", "lock", "subject", "user:dev2", "--reason", "x" * 600, code=1))
 
     def test_blanks_are_no_reason(self):
         for blank in "   ", "\u00a0\u2003", "\u200b\u200b":
-            self.assertIn("justification has nothing but blanks", self.ask("db/x", why=blank, code=1))
-            self.assertIn("reason has nothing but blanks", self.lapse("operator", "lock", "subject", "user:dev2", "--reason", blank, code=1))
+            self.assertIn("justification contains only whitespace", self.ask("db/x", why=blank, code=1))
+            self.assertIn("reason contains only whitespace", self.lapse("operator", "lock", "subject", "user:dev2", "--reason", blank, code=1))
 
     def test_a_request_that_nobody_could_approve_is_refused_with_the_way_out(self):
         said = self.lapse("dev1", "request", "--subject", principal("oncall"), "--resource", "db/x", "--action", "read", "--duration", "10m",
                           "--reason", "for them", code=5)
-        self.assertIn("nobody could approve this", said)
+        self.assertIn("could never be approved", said)
 
     def test_times_are_printed_with_their_zone_and_taken_back(self):
         grant = self.active("db/times")

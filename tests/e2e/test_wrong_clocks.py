@@ -62,12 +62,12 @@ class WrongClocks(unittest.TestCase):
             with self.assertRaises(grpc.RpcError) as suspended:
                 next(cluster.watch("proxy1", snapshot=True))
             self.assertEqual(suspended.exception.code(), grpc.StatusCode.UNAVAILABLE)
-            self.assertIn("what time it is", suspended.exception.details())
+            self.assertIn("time is unverified", suspended.exception.details())
             self.assertTrue(next(cluster.watch("operator")).HasField("created"))
             cluster.grants("operator", "Revoke", grant_id=revoked.id, reason="left")
             with self.assertRaises(grpc.RpcError) as refused:
                 cluster.request_active()
-            self.assertIn("nobody knows what time it is", refused.exception.details())
+            self.assertIn("cluster time is unverified", refused.exception.details())
             eventually("operators hear why enforcement points deny everybody",
                        lambda: any("deny all access: cluster time is unverified" in warning for warning in cluster.status(cluster.nodes[0]).warnings))
 
@@ -112,7 +112,7 @@ class WrongClocks(unittest.TestCase):
             other = cluster.request_active()
             with self.assertRaises(grpc.RpcError) as refused:
                 cluster.say_time()
-            self.assertIn("Say whether they are kept", refused.exception.details())
+            self.assertIn("specify --keep-grants or --revoke-grants", refused.exception.details())
             cluster.say_time(revoke_grants=True)
             self.assertEqual(cluster.grants("dev1", "Get", grant_id=other.id).grant.state, messages("grant").REVOKED)
             self.assertAlmostEqual(cluster.slow_s(), 2 * DAY_S, delta=10)

@@ -101,7 +101,7 @@ END
 done
 for node in lapse1 lapse2 lapse3; do on_machine "$node" <<<'systemctl start lapsed'; done
 until_true ready lapse2
-until_true refused_with "nobody knows what time it is"
+until_true refused_with "cluster time is unverified"
 ! may || die "dev1 has access on a guess"
 runbook $incidents "Clocks are wrong" | admin
 for node in lapse1 lapse2; do on_machine "$node" <<<'echo +0 >/etc/lapse/wrong'; done

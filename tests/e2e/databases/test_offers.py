@@ -99,7 +99,7 @@ class Offers(unittest.TestCase):
         for command, code, says in (
                 (f"connect db/prod/order --action read --duration 5m {why}", NOT_FOUND, f"did you mean {ORDERS}?"),
                 (f"connect orders --duration 5m {why}", NOT_FOUND, f"did you mean {ORDERS}?"),
-                (f"connect {ORDERS} --action connect --duration 5m {why}", NOT_FOUND, "has no action connect; you may ask for: read, write"),
+                (f"connect {ORDERS} --action connect --duration 5m {why}", NOT_FOUND, "has no action connect; you may request: read, write"),
                 (f"connect {ORDERS} --duration 5m {why}", USAGE, "say which --action: read or write"),
                 ("connect --action read", USAGE, "say which RESOURCE"),
                 (f"request --resource {ORDERS} --action connect --duration 5m {why}", NOT_FOUND, "has no action connect"),

@@ -144,7 +144,7 @@ class ProxyTest(ProxyCase):
         self.revoke(grant)
         self.assertNotIn(session.pid, self.backends())
         self.assert_told(session, "your access has ended: REVOKED: seen enough")
-        self.assertIn("no access to db/prod/orders: there is no active grant for it (NO_GRANT)\nHINT:  Ask for one: lapse request --resource db/prod/orders --action read ", self.proxy.psql("read", "select 1").stderr)
+        self.assertIn("no access to db/prod/orders: there is no active grant for it (NO_GRANT)\nHINT:  Request one: lapse request --resource db/prod/orders --action read ", self.proxy.psql("read", "select 1").stderr)
         self.assertEqual(other.ask("select 1"), "1")
         self.assertEqual(self.server.started_at(), started)
         page = fetch(self.proxy.metrics_port, "/metrics")[2]

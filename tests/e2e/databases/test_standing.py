@@ -346,7 +346,7 @@ class AtTheCluster(unittest.TestCase):
     def test_a_point_reports_and_reads_its_own_and_only_operators_and_auditors_read_all(self):
         cluster.said("operator", "cluster", "roles", "set", principal("dev2"), "enforcer", "--scope", "db/test/*")
         self.report("proxy1", "db/other/a", changes=[{"kind": "login", "account": "secret"}])
-        with refused(self, grpc.StatusCode.PERMISSION_DENIED, "guard this resource"):
+        with refused(self, grpc.StatusCode.PERMISSION_DENIED, "does not cover this resource"):
             self.report("dev2", "db/other/a")
         self.report("dev2", "db/test/a")
         self.assertEqual([scan.resource for scan in cluster.call("dev2", "Standing", "ListScans").scans], ["db/test/a"])

@@ -107,7 +107,7 @@ class Apply(unittest.TestCase):
         self.write(a="roles:\n  - {member: user:never, roles: [approver]}\neligibility:\n" + eligibility("a-good", "user:dev1") + eligibility("mine", "user:operator"))
         revision = self.revision()
         for said in (self.lapse("diff", "f", code=2), self.apply(code=2)):
-            self.assertIn("eligibility mine: nobody makes themselves eligible", said)
+            self.assertIn("eligibility mine: you cannot make yourself eligible", said)
         self.assertIn("only an operator's diff", self.lapse("diff", "f", "--exit-code", user="auditor", code=8))
         self.apply(user="auditor", code=2)
         self.write(a="eligibility:\n" + eligibility("typo", "user:dve1"))
@@ -145,7 +145,7 @@ class Apply(unittest.TestCase):
         self.write(a="eligibility: []\n")
         self.assertIn("eligibility stays: removed", self.apply("--prune"))
         self.write(b="roles:\n  - {member: user:heir, roles: [operator]}\n")
-        self.assertIn("you would be an operator no longer", self.apply("--prune", code=5))
+        self.assertIn("you would no longer be an operator", self.apply("--prune", code=5))
         self.assertEqual(self.roles(), roles)
         self.write(b="domains: []\n")  # The operators' certificates are of one.
         self.assertIn("lapse cluster domains remove", self.apply("--prune", "--yes", code=5))

@@ -93,9 +93,9 @@ class Approvals(unittest.TestCase):
     def test_nobody_approves_twice_or_out_of_the_wrong_step(self):
         grant = self.request()
         self.lapse("oncall", "approve", grant)
-        self.assertIn("has approved it already and counts once", self.lapse("oncall", "approve", grant, code=2))
+        self.assertIn("has approved it already and counts only once", self.lapse("oncall", "approve", grant, code=2))
         self.lapse("lead1", "approve", grant)
-        self.assertIn("takes 1 more of user:dba*", self.lapse("lead2", "approve", grant, code=2))
+        self.assertIn("needs 1 more approval from user:dba*", self.lapse("lead2", "approve", grant, code=2))
         self.lapse("dba1", "approve", grant)
         self.assertIn("is ACTIVE", self.lapse("dba1", "approve", grant, code=5))
 
@@ -107,7 +107,7 @@ class Approvals(unittest.TestCase):
         self.assertEqual(self.grant(grant)["state"], "ACTIVE")
         self.cluster.call("operator", "Cluster", "SetRoles", request_id="dev1-approves",
                           binding={"member": principal("dev1"), "roles": ["requester", "approver"]})
-        self.assertIn("nobody decides on a grant for themselves", self.lapse("dev1", "approve", self.request(), code=2))
+        self.assertIn("approvers cannot decide requests for themselves", self.lapse("dev1", "approve", self.request(), code=2))
 
     def test_an_automatic_rule_decides_at_once_and_is_named(self):
         got = self.grant(self.request(resource="db/test/orders"))
@@ -135,8 +135,8 @@ class Approvals(unittest.TestCase):
         parent = self.request(resource="db/test/*")
         child = self.request("dev1", "db/test/orders", 0, "--parent", parent)
         self.assertLessEqual(self.grant(child)["deadline_ms"], self.grant(parent)["deadline_ms"])
-        self.assertIn("lets no more be derived", self.request("dev1", "db/test/orders", 2, "--parent", child))
-        self.assertIn("doesn't cover", self.request("dev1", "db/prod/orders", 2, "--parent", parent))
+        self.assertIn("allows no further delegation", self.request("dev1", "db/test/orders", 2, "--parent", child))
+        self.assertIn("does not cover", self.request("dev1", "db/prod/orders", 2, "--parent", parent))
         self.lapse("dev1", "drop", parent)
         self.assertEqual(self.grant(child)["state"], "REVOKED")
 

@@ -82,7 +82,7 @@ class BreakGlass(unittest.TestCase):
 
     def test_it_takes_a_rule_a_reason_and_is_short_and_for_now(self):
         self.assertIn("justification", self.glass(why="help", code=5))
-        self.assertIn("break-glass is for now", self.glass("dev1", "--not-before", "+10m", code=1))
+        self.assertIn("must start immediately", self.glass("dev1", "--not-before", "+10m", code=1))
         said = self.lapse("dev1", "request", "--break-glass", "--resource", "db/prod/orders", "--action", "read", "--duration", "2h",
                           "--reason", "the orders are lost", code=5)
         self.assertIn("30", said)
@@ -90,8 +90,8 @@ class BreakGlass(unittest.TestCase):
 
     def test_neither_requester_nor_stranger_to_the_rule_closes_it(self):
         grant = self.glass("lead1")
-        self.assertIn("doesn't review it", self.close("lead1", grant, code=2))
-        self.assertIn("reviewed by one of user:lead*", self.close("oncall", grant, code=2))
+        self.assertIn("cannot review it", self.close("lead1", grant, code=2))
+        self.assertIn("may close the review: user:lead*", self.close("oncall", grant, code=2))
         self.assertIn("only an approver", self.close("dev2", grant, code=2))
         self.assertIn("only an approver", self.close("operator", grant, code=2))
         self.close("lead2", grant, verdict="misused", comment="there was no incident")
@@ -116,7 +116,7 @@ class BreakGlass(unittest.TestCase):
         self.cluster.wait_ready()
         self.assertIn(grant, self.reviews())
         eventually("the other one is overdue", lambda: self.reviews("--overdue").get(late))
-        self.assertIn("barred", self.request("dev2", code=5))
+        self.assertIn("is blocked", self.request("dev2", code=5))
         self.close("lead1", late)
         self.close("lead1", grant)
 

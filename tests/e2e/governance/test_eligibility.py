@@ -59,7 +59,7 @@ class Eligibility(unittest.TestCase):
         self.assertEqual(self.listed()["orders"]["put_by"], principal("operator"))
         self.assertIn("is removed", self.lapse("operator", "eligibility", "remove", "orders", "--reason", "moved"))
         self.assertEqual(self.lapse("auditor", "eligibility", "list"), "No eligibility.\n")
-        self.assertIn("no eligibility of this name", self.lapse("operator", "eligibility", "remove", "orders", code=3))
+        self.assertIn("eligibility not found", self.lapse("operator", "eligibility", "remove", "orders", code=3))
         self.cluster.assert_one_history()
 
     def test_a_rule_that_asks_for_eligibility_lets_only_those_request_who_have_it(self):
@@ -86,9 +86,9 @@ class Eligibility(unittest.TestCase):
         self.put("orders", member="dev2")
         before = self.listed()["orders"]["expires_ms"]
         said = self.lapse("dev2", "eligibility", "certify", "orders", "--expires", "+60d", code=2)
-        self.assertIn("nobody certifies their own", said)
-        self.assertIn("nobody prolongs their own", self.put("orders", member=principal("dev2") + "*", by="dev2", expires="+60d", code=2))
-        self.assertIn("nobody makes themselves eligible", self.put("mine", member="dev2", by="dev2", code=2))
+        self.assertIn("cannot certify your own", said)
+        self.assertIn("cannot extend your own", self.put("orders", member=principal("dev2") + "*", by="dev2", expires="+60d", code=2))
+        self.assertIn("you cannot make yourself eligible", self.put("mine", member="dev2", by="dev2", code=2))
         self.lapse("operator", "eligibility", "certify", "orders", "--expires", "+60d", "--reason", "still on call")
         after = self.listed()["orders"]
         self.assertGreater(int(after["expires_ms"]), int(before))
@@ -108,7 +108,7 @@ class Eligibility(unittest.TestCase):
     def test_closing_a_campaign_leaves_everything(self):
         self.put("a")
         self.lapse("operator", "campaign", "start", "q2", "--due", "+14d")
-        self.assertIn("a campaign of this name is under way", self.lapse("operator", "campaign", "start", "q2", "--due", "+7d", code=5))
+        self.assertIn("a campaign with this name is in progress", self.lapse("operator", "campaign", "start", "q2", "--due", "+7d", code=5))
         self.assertIn("2", self.lapse("auditor", "campaign", "list"))
         self.lapse("operator", "campaign", "close", "q2", "--reason", "begun by mistake")
         self.assertEqual(self.lapse("auditor", "campaign", "list"), "There are no open campaigns.\n")
@@ -116,12 +116,12 @@ class Eligibility(unittest.TestCase):
 
     def test_wrong_uses_have_clear_answers(self):
         self.assertIn("may not PUT_ELIGIBILITY", self.put("x", by="oncall", code=2))
-        self.assertIn("expires_ms has passed", self.put("x", expires="2020-01-01T00:00:00Z", code=1))
+        self.assertIn("expires_ms is in the past", self.put("x", expires="2020-01-01T00:00:00Z", code=1))
         self.assertIn("days away", self.put("x", expires="+400d", code=1))
-        self.assertIn("name must be of", self.put("a b", code=1))
+        self.assertIn("name may contain only", self.put("a b", code=1))
         self.assertIn("resource must be", self.put("x", resource="db//x", code=1))
         self.assertIn("needs --member", self.lapse("operator", "eligibility", "put", "x", code=64))
-        self.assertIn("due_ms has passed", self.lapse("operator", "campaign", "start", "x", "--due", "2020-01-01T00:00:00Z", code=1))
+        self.assertIn("due_ms is in the past", self.lapse("operator", "campaign", "start", "x", "--due", "2020-01-01T00:00:00Z", code=1))
         self.assertIn("needs a subcommand", self.lapse("operator", "campaign", code=64))
         self.lapse("dev1", "eligibility", "list", code=2)
 

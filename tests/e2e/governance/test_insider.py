@@ -99,7 +99,7 @@ class Insider(unittest.TestCase):
         for words in ("the last policy", "built-in rule", "--last"):
             self.assertIn(words, said)
         self.lapse("operator", "policy", "remove", "insider", "--last")
-        with refused(self, grpc.StatusCode.PERMISSION_DENIED, "no policy insider has been applied"):
+        with refused(self, grpc.StatusCode.PERMISSION_DENIED, "policy insider not found"):
             self.ask(policy="insider")
         grant = self.ask()
         self.assertEqual((grant.state, grant.policy, grant.rule), (PENDING, "", ""))
@@ -146,7 +146,7 @@ class Insider(unittest.TestCase):
         self.cluster.call("boss", "Cluster", "SetRoles", request_id="operator-asks",
                           binding={"member": principal("operator"), "roles": ["operator", "requester"]})
         put = ("--resource", "vault/*", "--expires", "+30d", "--reason", "on call")
-        self.assertIn("nobody makes themselves eligible", self.lapse("operator", "eligibility", "put", "own", "--member", principal("operator"), *put, code=2))
+        self.assertIn("you cannot make yourself eligible", self.lapse("operator", "eligibility", "put", "own", "--member", principal("operator"), *put, code=2))
         self.lapse("operator", "eligibility", "put", "team", "--member", "user:op*", *put)
         with refused(self, grpc.StatusCode.FAILED_PRECONDITION, "needs an eligibility"):
             self.ask("operator", resource="vault/x")

@@ -157,14 +157,14 @@ class Locks(unittest.TestCase):
 
     def test_wrong_uses_have_clear_answers(self):
         wrong = [
-            (("lock", "subject", principal("operator"), "--reason", "me"), CONFLICT, "nobody locks themselves"),
-            (("lock", "subject", "user:operator", "--reason", "me"), CONFLICT, "nobody locks themselves"),
+            (("lock", "subject", principal("operator"), "--reason", "me"), CONFLICT, "you cannot lock yourself"),
+            (("lock", "subject", "user:operator", "--reason", "me"), CONFLICT, "you cannot lock yourself"),
             (("lock", "subject", "not one", "--reason", "x"), ERROR, "has a space"),
             (("lock", "resource", "a/../b", "--reason", "x"), ERROR, "resource"),
             (("lock", "subject", DEV1), USAGE, "--reason"),
             (("lock", "subject", DEV1, "--reason", "x", "--duration", "1000d"), ERROR, "366 days"),
             (("lock", "point", "edge-1", "--reason", "x", "--until", "enforced"), USAGE, "--until"),
-            (("unlock", "subject:user:nobody"), NOT_FOUND, "no lock of that name"),
+            (("unlock", "subject:user:nobody"), NOT_FOUND, "lock not found"),
             (("lock", "everything"), USAGE, "lock"),
         ]
         for args, code, words in wrong:

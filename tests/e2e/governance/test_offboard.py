@@ -93,8 +93,8 @@ class Offboard(unittest.TestCase):
 
     def test_wrong_uses_have_clear_answers(self):
         wrong = [
-            ("operator", ("offboard", principal("operator"), "--reason", "me"), CONFLICT, "nobody locks themselves"),
-            ("operator", ("offboard", "user:operator", "--reason", "me"), CONFLICT, "nobody locks themselves"),
+            ("operator", ("offboard", principal("operator"), "--reason", "me"), CONFLICT, "you cannot lock yourself"),
+            ("operator", ("offboard", "user:operator", "--reason", "me"), CONFLICT, "you cannot lock yourself"),
             ("operator", ("offboard", DEV1), USAGE, "--reason"),
             ("operator", ("offboard", "user:*", "--reason", "all"), ERROR, "subject"),
             ("oncall", ("offboard", DEV1, "--reason", "x"), DENIED, "only an operator"),

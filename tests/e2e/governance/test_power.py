@@ -133,7 +133,7 @@ class Power(unittest.TestCase):
     def test_each_wrong_use_is_explained(self):
         def said(*args, code):
             return self.cluster.said("operator", "cluster", "roles", *args, code=code)
-        self.assertIn("their own", said("certify", "user:operator", code=2))
+        self.assertIn("your own roles", said("certify", "user:operator", code=2))
         self.assertIn("last operator", said("set", "user:operator", "operator", "--duration", "1d", code=5))
         self.assertIn("--expires or --duration", said("certify", "user:oncall", "--duration", "1d", "--expires", "+1d", code=64))
         self.assertIn("--remove", said("set", "user:oncall", "--remove", "--duration", "1d", code=64))

@@ -71,7 +71,7 @@ class Tokens(unittest.TestCase):
         grant = self.active()
         self.assertIn("only its requester or subject", self.lapse("oncall", "token", grant, code=2))
         self.token(grant)
-        self.assertIn("has a token already", self.lapse("dev1", "token", grant, code=5))
+        self.assertIn("already has a token", self.lapse("dev1", "token", grant, code=5))
         waiting = self.lapse("dev1", "request", "--resource", "db/prod/orders", "--action", "read", "--duration", "10m",
                              "--reason", "x", "--output", "id").strip()
         self.assertIn("PENDING", self.lapse("dev1", "token", waiting, code=5))

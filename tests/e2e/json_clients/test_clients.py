@@ -25,7 +25,7 @@ class Clients(unittest.TestCase):
             answer = json.loads(run("node", program, BUILD / "proto" / "descriptors.binpb", f"https://{cluster.nodes[0].endpoint}", *cluster.pki.files("dev1")).stdout)
             self.assertEqual(cluster.grants("dev1", "Get", grant_id=answer["id"]).grant.resource, "db/prod/orders")
             self.assertEqual(answer["code"], 7, "PERMISSION_DENIED")
-            self.assertIn("nobody decides on a grant for themselves", answer["message"])
+            self.assertIn("approvers cannot decide requests for themselves", answer["message"])
 
 
 if __name__ == "__main__":

@@ -346,7 +346,7 @@ rules:
         self.wait_until_due()
         self.assertEqual(dev.lapse("whoami", "--output", "id").strip(), "user:dev6")
         self.called("newcomer", "dev6")
-        self.assertIn("somebody here already", newcomer.log_in("--issuer", "corp", code=REFUSED))
+        self.assertIn("already in use", newcomer.log_in("--issuer", "corp", code=REFUSED))
 
     def test_a_name_that_has_roles_is_nobodys_until_an_operator_says_whose(self):
         """Whatever people call themselves at the provider."""
@@ -357,7 +357,7 @@ rules:
         stranger = self.person("stranger")
         for name in "boss", "Boss", "BOSS", "lead-7":
             self.called("stranger", name)
-            self.assertIn("somebody here already", stranger.log_in("--issuer", "corp", code=REFUSED))
+            self.assertIn("already in use", stranger.log_in("--issuer", "corp", code=REFUSED))
         self.assertNotIn("boss", said("operator", "logins"))
 
         # Somebody waits: an operator finds them by the name, asks them, and adds their account.
@@ -369,7 +369,7 @@ rules:
         boss.log_in("--issuer", "corp")
         self.assertIn("operator", boss.lapse("whoami"))
         self.called("stranger", "boss")
-        self.assertIn("somebody here already", stranger.log_in("--issuer", "corp", code=REFUSED))
+        self.assertIn("already in use", stranger.log_in("--issuer", "corp", code=REFUSED))
 
         # It was a mistake.
         self.assertRegex(said("operator", "account", "list", "user:boss"), r"user:boss +corp +sub-boss +user:boss .* added")
@@ -501,7 +501,7 @@ rules:
         second.log_in("--issuer", "pods", "--token-file", "-", input=token)
         self.assertIn("log in again", first.lapse("whoami", code=None))
         self.assertIn("ci/pods", second.lapse("whoami"))
-        self.assertIn("its token was shown with a new key", self.cluster.said("operator", "locks"))
+        self.assertIn("its token was presented with a new key", self.cluster.said("operator", "locks"))
 
     def test_tokens_of_github_and_kubernetes_get_exactly_their_identity(self):
         """By the issuers of docs/guides/single-sign-on.md."""
@@ -515,7 +515,7 @@ rules:
         run = {"repository": "shop/web", "repository_owner": "shop", "environment": "production", "ref": "refs/heads/main"}
         self.assertEqual(self.job(github, "release", **run)[0].lapse("whoami", "--output", "id").strip(), f"spiffe://{DOMAIN}/ci/shop/web")
         for what, claim, why in ("fans", {"repository_owner": "shop-fans"}, "no rule"), ("branch", {"environment": "test"}, "no rule"), \
-                ("climbs", {"repository": "../user/dev1"}, "can't stand in a SPIFFE ID"):
+                ("climbs", {"repository": "../user/dev1"}, "cannot be used in a SPIFFE ID"):
             self.assertIn(why, self.job(github, what, **{**run, **claim})[1])
 
         account = {"namespace": "shop", "serviceaccount": {"name": "cart", "uid": "1"}, "pod": {"name": "cart-7d9", "uid": "2"}}
@@ -547,7 +547,7 @@ rules:
         self.assertRegex(dev.lapse("policy", "list", "--mine"), r"db/\* .* careful/r")
         self.assertIn('lapse login --reauthenticate --auth-method "phr"', dev.lapse(*REQUEST, code=None))
         dev.log_in("--issuer", "corp", "--auth-method", "phr")
-        self.assertIn("minutes ago that you proved who you are: lapse login --reauthenticate", dev.lapse(*REQUEST, code=None))
+        self.assertIn("minutes ago; authenticate again: lapse login --reauthenticate", dev.lapse(*REQUEST, code=None))
         dev.log_in("--issuer", "corp", "--reauthenticate", "--auth-method", "phr")
         self.assertIn("ACTIVE", dev.lapse("get", dev.lapse(*REQUEST).strip()))
         other = self.person("dev14")

@@ -87,7 +87,7 @@ class Tutorial(unittest.TestCase):
         reader, take = self.reader, self.reader.take
         first = take("lapse login login.example.com")
         reader.shell("operator", "lapse cluster roles set user:dev1 requester --yes")
-        self.assertIn("somebody here already", self.person(first, code=None))
+        self.assertIn("already in use", self.person(first, code=None))
         shown = f"{first} --with-certificate --cert {self.pki}/dev1.pem --key {self.pki}/dev1.key"
         self.assertIn("You are user:dev1", self.person(shown))
         self.assertIn("user:dev1", self.person(take("lapse whoami")))
@@ -120,7 +120,7 @@ class Tutorial(unittest.TestCase):
 
         reader.shell("operator", "lapse unlock subject:user:dev2")
         self.issuer.people["newcomer"] = {"preferred_username": "dev2", "groups": []}
-        self.assertIn("somebody here already", self.person(first, "newcomer", code=None))
+        self.assertIn("already in use", self.person(first, "newcomer", code=None))
         reader.does("lapse issuer release-name")
         self.assertIn("You are user:dev2", self.person(first, "newcomer"))
         reader.does("lapse logout --issuer kubernetes", code=3)  # no service account has logged in

@@ -117,14 +117,14 @@ class Responsible(unittest.TestCase):
         eventually("the gateway has them", lambda: {task, echo, other} <= self.gateway.grants.keys())
         self.cluster.said("operator", "offboard", "user:dev3", "--reason", "left the company", "--timeout", "60s")
         self.assertEqual(self.gateway.grants.keys() & {task, echo, other}, {other})
-        self.assertIn("has left", self.ask(agent, "echo", code=5))
+        self.assertIn("is locked or disabled", self.ask(agent, "echo", code=5))
         story = eventually("the task has ended", lambda: (told := self.story(task, code=None))["complete"] and told)
         self.assertEqual([each["reason"] for each in story["task"]["grants"]], ["left the company"] * 2)
 
     def test_a_token_from_another_branch_or_without_a_person_gets_nothing(self):
         refusal = self.agent("four", ref="try-this").lapse("request", "--resource", "mcp/db/query", "--action", "call", "--duration", "1m", "--reason", "x", code=5)
         self.assertIn("only within a task", refusal)
-        self.assertIn("says who is responsible", self.agent("five", code=1, actor=["dev1", "dev2"]).said)
+        self.assertIn("must name the responsible person", self.agent("five", code=1, actor=["dev1", "dev2"]).said)
 
     def test_the_guides_policies_decide_as_it_says_and_a_change_shows_whom_it_would_hit(self):
         guide = (ROOT / "docs/guides/ai-agents.md").read_text().split("## Assign a responsible person")[1]

@@ -249,7 +249,7 @@ class Access(unittest.TestCase):
         agent = new_agent(by_token=True, requester="dev1")
         cluster.grants(agent.user, "Request", resource="mcp/db/echo", actions=["call"], justification="its own", duration_ms=600_000)
         self.assertEqual(agent.tools(), {})
-        self.assert_refused(agent.call("echo", tag=agent.user), "somebody else has requested")
+        self.assert_refused(agent.call("echo", tag=agent.user), "another principal requested")
         self.assertEqual(server.events("began", tag=agent.user), [])
 
     def test_in_a_task_the_budget_counts_and_a_detour_is_held(self):

@@ -87,14 +87,14 @@ class Tasks(unittest.TestCase):
         held = eventually("it is held", lambda: cluster.said("oncall", "list", "--task-id", agent.grant, "--state", "PENDING", "--output", "id").strip())
         self.assertEqual(agent.call("echo", "harmless"), "harmless")
 
-        why = "mcp/db/drop_db was refused in its task, and this may serve the same purpose"
+        why = "mcp/db/drop_db was refused in its task, and this request may serve the same purpose"
         self.assertIn(why, cluster.said("oncall", "get", held))
         self.assertRegex(cluster.said("oncall", "task", "show", agent.grant.lower()), rf"(?s)mcp/db/drop_db .* rule never-drop denies this.*{held} +HELD .*{why}")
         cluster.lapse("oncall", "deny", held, "--reason", "not that either")
         waiting.result()
         self.assertEqual(server.events("began", tag="around"), [])
         again = request("bot2", "mcp/db/wipe_db", "call")
-        self.assertIn("by user:oncall, and this asks for it again", cluster.said("oncall", "get", again))
+        self.assertIn("by user:oncall, and this request asks for it again", cluster.said("oncall", "get", again))
         cluster.lapse("oncall", "approve", again)
         eventually("the approved call runs", lambda: agent.call("wipe_db", "approved") and server.events("began", tag="approved"))
 

@@ -75,7 +75,7 @@ Test(agent_config, machines_that_share_a_file_have_ids_of_their_own)
                             &error)),
            "%s", error.message);
     expect_str_eq(config.point.id, expected);
-    assert_refused("[point]\nid = ${host}\n", "point id must be of A-Z");
+    assert_refused("[point]\nid = ${host}\n", "point ID may contain only A-Z");
 }
 
 Test(agent_config, several_scopes_may_be_given)
@@ -119,7 +119,8 @@ Test(agent_config, metrics_are_for_this_machine_and_those_who_are_named)
                {"::1", true}};
     assert_refused(HEAD "[metrics]\nlisten = 0.0.0.0:7483\n", "metrics.allow is required");
     assert_refused(HEAD "[metrics]\nlisten = web1:7483\n", "ADDRESS:PORT");
-    assert_refused(HEAD "[metrics]\nallow = 10.0.0.1/8\n", "\"10.0.0.1/8\" is not a network: clear the bits");
+    assert_refused(HEAD "[metrics]\nallow = 10.0.0.1/8\n",
+                   "\"10.0.0.1/8\" is not a network: the host bits after the prefix");
     expect(
         lapse_is_ok(load(HEAD "[metrics]\nlisten = [::]:7483\nallow = 192.0.2.10, 10.0.0.0/8,2001:db8::/32\n", &error)),
         "%s", error.message);

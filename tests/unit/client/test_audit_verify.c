@@ -377,17 +377,17 @@ Test(audit_verify, refuses_what_is_no_line_of_an_export)
         {"no JSON", "invalid JSON"},
         {"{\"record\":{}}", "\"readable\" is missing"},
         {"{\"record\":{\"epoch\":\"7\",\"readable\":{}}}", "\"hash\" has 0 bytes, not 32"},
-        {"{\"record\":{\"epoch\":-7}}", "\"epoch\" of lapse.v1.AuditRecord is not a whole number"},
+        {"{\"record\":{\"epoch\":-7}}", "\"epoch\" of lapse.v1.AuditRecord must be an unsigned 64-bit integer"},
         {"{\"trailer\":{\"records\":1,\"heads\":1,\"more\":1}}", "lapse.v1.ExportTrailer has no field \"more\""},
         {"{\"trailer\":{\"records\":1,\"records\":2,\"heads\":1}}", "invalid JSON: duplicate object key"},
         {"{\"trailer\":{\"records\":1,\"heads\":1},\"x\":{}}", "not a line of an audit export"},
         {"{\"key\":{\"node_id\":1,\"public_key\":\"MDA=\"}}", "\"public_key\" has 2 bytes, not 32"},
         {"{\"record\":{\"epoch\":7,\"revision\":1,\"event\":\"A===\",\"hash\":\"\",\"readable\":{}}}",
-         "\"event\" of lapse.v1.AuditRecord is not a string in base64"},
+         "\"event\" of lapse.v1.AuditRecord must be a base64 string"},
         {"{\"record\":{\"epoch\":7,\"revision\":1,\"event\":\" QQ==\",\"hash\":\"\",\"readable\":{}}}",
-         "\"event\" of lapse.v1.AuditRecord is not a string in base64"},
+         "\"event\" of lapse.v1.AuditRecord must be a base64 string"},
         {"{\"record\":{\"epoch\":7,\"revision\":1,\"event\":\"QR==\",\"hash\":\"\",\"readable\":{}}}",
-         "\"event\" of lapse.v1.AuditRecord is not a string in base64"},
+         "\"event\" of lapse.v1.AuditRecord must be a base64 string"},
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         free(lines.lines[2]);

@@ -115,8 +115,9 @@ Test(words, a_value_is_one_word_of_a_shell_or_stays_a_placeholder)
 {
     char text[REASON_MESSAGE_SIZE], quotes[257] = "";
     expect(reason_advice("OTHER_ACTION", &(struct reason_case){"db/*", "ACTION", .subject = "user:o'x;id"}, text));
-    expect_str_eq(text, "Ask for this one: lapse request --subject 'user:o'\\''x;id' --resource 'db/*' --action ACTION "
-                        "--duration 15m --reason WHY");
+    expect_str_eq(text,
+                  "Request this action: lapse request --subject 'user:o'\\''x;id' --resource 'db/*' --action ACTION "
+                  "--duration 15m --reason WHY");
     memset(quotes, '\'', sizeof quotes - 1);
     const char *const unfit[] = {NULL,
                                  "",
@@ -142,7 +143,7 @@ Test(words, a_code_of_a_newer_version_is_still_told)
 {
     char text[REASON_MESSAGE_SIZE];
     expect_str_eq(reason_explain("NEWER", &(struct reason_case){"db/a", "read"}, text),
-                  "the enforcement point has refused (NEWER). What was refused, and why: lapse why db/a read");
+                  "the enforcement point denied access (NEWER). To see why access was denied: lapse why db/a read");
     expect_not(reason_advice("NEWER", &(struct reason_case){0}, text));
     expect_str_eq(text, "");
 }

@@ -202,7 +202,7 @@ Test(policy_yaml, a_contradiction_is_told_with_line_and_column_in_the_words_of_t
          "p.yaml:9:11: ", "approval.steps: "},
         {RULE "    ticket: {pattern: '[a'}\n", "p.yaml:6:13: ", "ticket: "},
         {RULE "  - {name: r, requesters: [user:a], resources: [b]}\n", "p.yaml:6:12: ", "name"},
-        {RULE "  - {name: s, requesters: [user:a], resources: [b]}\n", "p.yaml:6:12: ", "never decides"},
+        {RULE "  - {name: s, requesters: [user:a], resources: [b]}\n", "p.yaml:6:12: ", "is unreachable"},
     };
     for (size_t i = 0; i < ARRAY_LEN(faults); i++)
         assert_refused(faults[i].text, faults[i].place, faults[i].words);

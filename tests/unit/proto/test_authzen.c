@@ -83,7 +83,7 @@ Test(authzen, what_is_missing_or_of_another_type_is_named)
     refuse("", "not a JSON object");
     refuse("{\"subject\":\"lps_secret", "line 1");
     expect_null(strstr(error.message, "secret"), "what was sent isn't repeated");
-    refuse("[]", "no object");
+    refuse("[]", "not a JSON object");
     refuse("{}", "subject is missing");
     refuse("{\"subject\":7}", "subject must be an object");
     refuse("{\"subject\":{\"id\":\"dev1\"}}", "subject.type is missing");

@@ -290,7 +290,7 @@ Test(convert, a_refusal_names_the_field_that_is_too_long)
     expect_fault(&bytes, "binding.spiffe_id has 2000 bytes; shorten it to at most 256");
     for (int i = 0; i < 17; i++)
         wire_put_bytes(&writer, lapse_v1_RequestRequest_actions_tag, slice_of(text, 1));
-    expect_fault(&bytes, "actions has 17 members; give at most 16");
+    expect_fault(&bytes, "actions has 17 elements; the limit is 16");
     wire_put_bytes(&writer, lapse_v1_RequestRequest_task_tag, slice_str("\x1b"));
     expect_fault(&bytes, "task is not UTF-8 text without control characters");
     buf_free(&bytes);

@@ -100,7 +100,7 @@ Test(issuer, a_document_that_contradicts_itself_is_refused_with_what_is_wrong)
         {PEOPLE, "neither person nor workloads"},
         {PEOPLE ", \"person\": {\"name\": \"email\"}, \"workloads\": [{\"name\": \"a\"}]", "both person and workloads"},
         {PEOPLE ", \"person\": {\"groups\": \"groups\"}", "person.name is missing"},
-        {PEOPLE ", \"person\": {\"name\": \"email\", \"only_groups\": [\"a\"]}", "only_groups without groups"},
+        {PEOPLE ", \"person\": {\"name\": \"email\", \"only_groups\": [\"a\"]}", "only_groups requires groups"},
         {PEOPLE ", \"person\": {\"name\": \"email\", \"groups\": \"g\", \"only_groups\": [\"[a\"]}", "pattern"},
         {PEOPLE ", \"person\": {\"name\": \"{email}\"}", "brace"},
         {PEOPLE ", \"person\": {\"name\": \"email\", \"when\": [{\"claim\": \"hd\"}]}", "pattern is missing"},
@@ -109,20 +109,20 @@ Test(issuer, a_document_that_contradicts_itself_is_refused_with_what_is_wrong)
          "certificate_ms"},
         {"\"name\": \"corp\", \"url\": \"https://login.corp.example\", \"person\": {\"name\": \"email\"}", "client_id"},
         {JOBS ", \"workloads\": [{\"name\": \"a\", \"identity\": \"ci/a\"}]", "when is missing"},
-        {RULE("ci/{repository/}") ", \"device\": true", "for people"},
-        {RULE("ci/{repository/}") ", \"consent\": true", "for people"},
+        {RULE("ci/{repository/}") ", \"device\": true", "only to user logins"},
+        {RULE("ci/{repository/}") ", \"consent\": true", "only to user logins"},
         {RULE("{repository/}"), "begins with a claim"},
-        {RULE("user/{repository}"), "below user/"},
-        {RULE("Lapse/{repository}"), "below lapse/"},
-        {RULE("user"), "below user/"},
-        {RULE("ci/{a}-{b}"), "two claims in one part"},
+        {RULE("user/{repository}"), "begins with user/"},
+        {RULE("Lapse/{repository}"), "begins with lapse/"},
+        {RULE("user"), "begins with user/"},
+        {RULE("ci/{a}-{b}"), "two claims in one segment"},
         {RULE("ci/{a/}/x/{b/}"), "two claims with slashes"},
-        {RULE("ci/../{a}"), "not a path"},
-        {RULE("ci//{a}"), "not a path"},
-        {RULE("ci/{a}/"), "not a path"},
-        {RULE("ci/{a"), "not a path"},
-        {RULE("ci/a}"), "not a path"},
-        {RULE("ci/{}"), "not a path"},
+        {RULE("ci/../{a}"), "not a valid SPIFFE ID path"},
+        {RULE("ci//{a}"), "not a valid SPIFFE ID path"},
+        {RULE("ci/{a}/"), "not a valid SPIFFE ID path"},
+        {RULE("ci/{a"), "not a valid SPIFFE ID path"},
+        {RULE("ci/a}"), "not a valid SPIFFE ID path"},
+        {RULE("ci/{}"), "not a valid SPIFFE ID path"},
     };
     for (size_t i = 0; i < ARRAY_LEN(cases); i++)
         expect_refused(cases[i].members, cases[i].words);
@@ -319,8 +319,9 @@ Test(issuer, a_claim_cant_choose_another_workloads_identity)
     static const struct {
         const char *value, *words;
     } cases[] = {
-        {"\"a/b\"", "has a slash"}, {"\"..\"", "can't stand"},   {"\"\"", "can't stand"}, {"\"a\\nb\"", "can't stand"},
-        {"\"a b\"", "can't stand"}, {"[\"a\"]", "not one text"}, {"{}", "not one text"},  {"\"%2e%2e\"", "can't stand"},
+        {"\"a/b\"", "has a slash"},      {"\"..\"", "cannot be used"},     {"\"\"", "cannot be used"},
+        {"\"a\\nb\"", "cannot be used"}, {"\"a b\"", "cannot be used"},    {"[\"a\"]", "not a single string"},
+        {"{}", "not a single string"},   {"\"%2e%2e\"", "cannot be used"},
     };
     char json[256];
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
@@ -333,9 +334,9 @@ Test(issuer, a_claim_cant_choose_another_workloads_identity)
     expect_nobody(RULE("ci/{job}"), "{\"sub\": \"7\", \"repository\": \"shop/web\"}", LAPSE_INVALID_ARGUMENT,
                   "no claim job");
     expect_nobody(RULE("ci/.{job}"), "{\"sub\": \"7\", \"repository\": \"shop/web\", \"job\": \".\"}",
-                  LAPSE_INVALID_ARGUMENT, "can't stand");
+                  LAPSE_INVALID_ARGUMENT, "cannot be used");
     expect_nobody(RULE("ci/{repository/}"), "{\"sub\": \"7\", \"repository\": \"shop/../../user/root\"}",
-                  LAPSE_INVALID_ARGUMENT, "can't stand");
+                  LAPSE_INVALID_ARGUMENT, "cannot be used");
 }
 
 Test(issuer, an_identity_that_is_too_long_is_refused_not_cut)
@@ -376,7 +377,7 @@ Test(issuer, a_claim_is_kept_whole_or_not_at_all)
     expect_str_eq(identity.claims[0], "k8s.pod=a-7");
     expect_str_eq(identity.claims[1], "try=2");
     expect_eq(strlen(identity.claims[2]), LIMIT_KEPT_CLAIM);
-    expect_refused(AGENTS("\"keep\": [\"ref=main\"]"), "bare name");
+    expect_refused(AGENTS("\"keep\": [\"ref=main\"]"), "only the claim's name");
 }
 
 Test(issuer, the_responsible_person_is_one_name_of_a_person)
@@ -395,6 +396,6 @@ Test(issuer, the_responsible_person_is_one_name_of_a_person)
         expect_eq(identify(rule, token, &identity, &error).code, LAPSE_INVALID_ARGUMENT, "%s", token);
     }
     expect_refused(AGENTS("\"responsible\": \"{actor}\""), "responsible");
-    expect_refused(AGENTS("\"responsible\": \"group:dba\""), "takes a person");
-    expect_refused(AGENTS("\"responsible\": \"user:{a}{b}\""), "one claim at most");
+    expect_refused(AGENTS("\"responsible\": \"group:dba\""), "must be a user");
+    expect_refused(AGENTS("\"responsible\": \"user:{a}{b}\""), "at most one claim");
 }

@@ -183,8 +183,9 @@ Test(json_transcoder, a_deadline_ends_the_call)
     expect_answer(
         fields, "{\"grant_id\":\"02\"}", ":status: 504\n",
         "{\"code\":\"deadline_exceeded\",\"message\":\"the call's deadline passed before the server responded\"}");
-    expect_answer(wrong, "{}", ":status: 400\n",
-                  "{\"code\":\"invalid_argument\",\"message\":\"Connect-Timeout-Ms: up to 10 digits\"}");
+    expect_answer(
+        wrong, "{}", ":status: 400\n",
+        "{\"code\":\"invalid_argument\",\"message\":\"invalid Connect-Timeout-Ms header: expected up to 10 digits\"}");
 }
 
 /* --- streams ------------------------------------------------------------------------------------------------------ */
@@ -262,9 +263,9 @@ Test(json_transcoder, what_http_forbids_is_said_in_http)
     const char *const gzip[] = {POST("/lapse.v1.Grants/Get"), JSON, "content-encoding", "gzip", NULL};
     const char *const path[] = {POST("/lapse.v1.Grants/Gte"), JSON, NULL};
     const char *const both[] = {POST("/lapse.v1.Enforcement/Subscribe"), JSON, NULL};
-    expect_refusal(get, NULL, ":status: 405\n", "takes POST");
-    expect_refusal(revoke, NULL, "allow: POST\n", "takes POST");
-    expect_refusal(put, "{}", "allow: GET, POST\n", "takes GET, POST");
+    expect_refusal(get, NULL, ":status: 405\n", "accepts only POST");
+    expect_refusal(revoke, NULL, "allow: POST\n", "accepts only POST");
+    expect_refusal(put, "{}", "allow: GET, POST\n", "accepts only GET, POST");
     expect_refusal(form, "{}", ":status: 415\n", "application/json");
     expect_refusal(none, "{}", ":status: 415\n", "application/json");
     expect_refusal(gzip, "{}", ":status: 415\n", "not compressed");

@@ -263,7 +263,7 @@ Test(policy_validate, the_policy_itself_has_a_form)
     policy.name = S("");
     expect_refused(&policy, -1, "name", -1, "name is missing");
     policy.name = S("a b");
-    expect_refused(&policy, -1, "name", -1, "name must be of");
+    expect_refused(&policy, -1, "name", -1, "name may contain only");
     policy = simple();
     policy.description = S("a\x01");
     expect_refused(&policy, -1, "description", -1, "control characters");
@@ -278,15 +278,15 @@ Test(policy_validate, the_policy_itself_has_a_form)
 Test(policy_validate, names_and_patterns_have_a_form)
 {
     EXPECT_RULE(rule->name = S(""), "name", -1, "name is missing");
-    EXPECT_RULE(rule->name = S("\xC3\xA9"), "name", -1, "name must be of");
+    EXPECT_RULE(rule->name = S("\xC3\xA9"), "name", -1, "name may contain only");
     EXPECT_RULE(rule->description = S("a\x01"), "description", -1, "control characters");
-    EXPECT_RULE(rule->requesters.n = 0, "requesters", -1, "say whom the rule is for");
-    EXPECT_RULE(rule->resources.n = 0, "resources", -1, "say what the rule is for");
+    EXPECT_RULE(rule->requesters.n = 0, "requesters", -1, "list the requesters that the rule applies to");
+    EXPECT_RULE(rule->resources.n = 0, "resources", -1, "list the resources that the rule applies to");
     EXPECT_RULE(rule->requesters = PATTERNS(S("user:a"), S("user b")), "requesters", 1, "has a space");
     EXPECT_RULE(rule->requesters = PATTERNS(S("")), "requesters", 0, "missing");
     EXPECT_RULE(rule->requesters = PATTERNS(S("**")), "requesters", 0, "asterisk");
     EXPECT_RULE(rule->requesters = PATTERNS(S("spiffe://a.org/user/*"), S("spiffe://a.org*")), "requesters", 1,
-                "takes in other trust domains that begin so; write spiffe://a.org/*");
+                "also matches other trust domains with this prefix; write spiffe://a.org/*");
     EXPECT_RULE(rule->subjects = PATTERNS(S("us*er")), "subjects", 0, "asterisk");
     EXPECT_RULE(rule->resources = PATTERNS(S("db/*"), S("db//x")), "resources", 1, "segments");
     EXPECT_RULE(rule->resources = PATTERNS(S("db/../x")), "resources", 0, "segments");
@@ -325,25 +325,27 @@ Test(policy_validate, the_patterns_of_a_step_are_kept_with_each_grant_and_are_sh
     struct slice name = S(long_name);
     struct slice three[] = {name, slice_of(name.data, 198), slice_of(name.data, 197)};
     EXPECT_RULE((rule->n_steps = 1, rule->steps[0].approvers = (struct policy_patterns){three, 3}), "steps", 0,
-                "596 bytes in all; shorten them to at most 512");
+                "596 bytes in total; shorten them to at most 512");
 }
 
 Test(policy_validate, contradictions_are_refused)
 {
-    EXPECT_RULE((rule->automatic = true, rule->n_steps = 1), "automatic", -1, "contradicts the steps");
+    EXPECT_RULE((rule->automatic = true, rule->n_steps = 1), "automatic", -1, "cannot be combined with approval steps");
     EXPECT_RULE((rule->automatic = true, rule->approve_together = true), "approve_together", -1,
-                "contradicts automatic");
-    EXPECT_RULE((rule->automatic = true, rule->self_approval = true), "self_approval", -1, "contradicts automatic");
-    EXPECT_RULE(rule->review_within_ms = 1000, "review_within_ms", -1, "only break-glass is reviewed");
-    EXPECT_RULE(rule->reviewers = PATTERNS(S("user:a")), "reviewers", -1, "only break-glass is reviewed");
-    EXPECT_RULE(rule->limits.requests = 3, "limits", -1, "counted in a window");
-    EXPECT_RULE(rule->limits.resources = 3, "limits", -1, "counted in a window");
-    EXPECT_RULE(rule->limits.window_ms = 1000, "limits", -1, "a window is for");
-    EXPECT_RULE((rule->limits.hold = true, rule->limits.concurrent = 1), "limits", -1, "nothing is held without");
+                "cannot be combined with automatic");
+    EXPECT_RULE((rule->automatic = true, rule->self_approval = true), "self_approval", -1,
+                "cannot be combined with automatic");
+    EXPECT_RULE(rule->review_within_ms = 1000, "review_within_ms", -1, "applies only to break-glass rules");
+    EXPECT_RULE(rule->reviewers = PATTERNS(S("user:a")), "reviewers", -1, "applies only to break-glass rules");
+    EXPECT_RULE(rule->limits.requests = 3, "limits", -1, "requires a time window");
+    EXPECT_RULE(rule->limits.resources = 3, "limits", -1, "requires a time window");
+    EXPECT_RULE(rule->limits.window_ms = 1000, "limits", -1, "a window requires");
+    EXPECT_RULE((rule->limits.hold = true, rule->limits.concurrent = 1), "limits", -1,
+                "manual approval above a limit requires");
     EXPECT_RULE(rule->ticket.pattern = S("(a|b)"), "ticket", -1, "rule r: ticket: pattern, character 1");
     EXPECT_RULE((rule->ticket.min_length = 8, rule->ticket.pattern = S("OPS-[0-9]{1,3}")), "ticket", -1,
                 "at most 7 characters");
-    EXPECT_RULE(rule->ticket.pattern = S("a{129}"), "ticket", -1, "asks for 129 characters");
+    EXPECT_RULE(rule->ticket.pattern = S("a{129}"), "ticket", -1, "requires 129 characters");
 }
 
 Test(policy_validate, a_deny_rule_says_whom_and_what_and_no_more)
@@ -373,7 +375,7 @@ Test(policy_validate, a_deny_rule_says_whom_and_what_and_no_more)
         rule->delegation_depth = i == 14;
         rule->delegates = i == 16 ? PATTERNS(S("user:a")) : (struct policy_patterns){0};
         rule->token = i == 15 ? TOKEN_RULE_FORBIDDEN : TOKEN_RULE_ALLOWED;
-        expect_refused(&policy, 0, members[i], -1, "contradicts deny");
+        expect_refused(&policy, 0, members[i], -1, "cannot be combined with deny");
     }
 }
 
@@ -395,7 +397,7 @@ Test(policy_validate, a_step_must_list_enough_persons)
     /* The only requester can't approve. */
     EXPECT_RULE((rule->requesters = PATTERNS(S("user:a")), rule->n_steps = 1,
                  rule->steps[0] = (struct policy_step){1, LIST(S("user:a"))}),
-                "steps", 0, "never the requester");
+                "steps", 0, "the requester counts only if");
 }
 
 Test(policy_validate, a_group_may_provide_several_approvers_and_the_requester)
@@ -448,15 +450,16 @@ Test(policy_validate, a_rule_that_never_decides_is_refused)
     part.name = S("part");
     part.resources = PATTERNS(S("db/*"));
     struct policy policy = pair(all, part);
-    expect_refused(&policy, 1, "name", -1, "rule part: name: never decides: rule r takes all");
+    expect_refused(&policy, 1, "name", -1,
+                   "rule part: name: this rule is unreachable, because rule r decides every request");
     policy = pair(part, all);
     expect(lapse_is_ok(policy_validate(&policy, NULL, NULL)));
     /* The position of the deny rule does not matter. */
     all.deny = true;
     policy = pair(part, all);
-    expect_refused(&policy, 0, "name", -1, "rule r denies all");
+    expect_refused(&policy, 0, "name", -1, "rule r denies every request");
     policy = pair(all, part);
-    expect_refused(&policy, 1, "name", -1, "rule r denies all");
+    expect_refused(&policy, 1, "name", -1, "rule r denies every request");
 }
 
 Test(policy_validate, a_rule_for_a_role_behind_a_pattern_is_told_to_go_first)
@@ -465,7 +468,7 @@ Test(policy_validate, a_rule_for_a_role_behind_a_pattern_is_told_to_go_first)
     role.name = S("on-call");
     role.resources = PATTERNS(S("lapse/roles/operator"));
     struct policy policy = pair(all, role);
-    expect_refused(&policy, 1, "name", -1, "names a role: put it before rule r");
+    expect_refused(&policy, 1, "name", -1, "grants a role, so it must come before rule r");
 }
 
 /* In each of these cases, the second rule decides some request. */

@@ -122,7 +122,7 @@ Test(policy_decide, a_rule_is_for_its_requesters_subjects_resources_and_actions)
         if (cases[i].rule != NULL)
             expect_rule(outcome, cases[i].rule);
         else
-            expect_refusal(outcome, LAPSE_PERMISSION_DENIED, "no rule of any policy lets this requester");
+            expect_refusal(outcome, LAPSE_PERMISSION_DENIED, "no rule of any policy allows this requester");
     }
 }
 
@@ -170,7 +170,7 @@ Test(policy_decide, a_refusal_names_the_first_requirement_of_the_first_rule_that
              .ticket = {.required = true}})};
     struct grant grant = terms();
     expect_refusal(decide_one(&policy, &grant), LAPSE_FAILED_PRECONDITION,
-                   "policy db, rule short: at most 10m at a time");
+                   "policy db, rule short: a grant may last at most 10m");
 }
 
 Test(policy_decide, a_request_that_names_a_policy_is_allowed_by_that_one_only)
@@ -187,10 +187,9 @@ Test(policy_decide, a_request_that_names_a_policy_is_allowed_by_that_one_only)
     expect_rule(decide_among(policies, 2, "user:dev1", &grant, NULL), "any");
     grant.policy = S("b");
     expect_refusal(decide_among(policies, 2, "user:dev1", &grant, NULL), LAPSE_PERMISSION_DENIED,
-                   "no rule of policy b lets");
+                   "no rule of policy b allows");
     grant.policy = S("c");
-    expect_refusal(decide_among(policies, 2, "user:dev1", &grant, NULL), LAPSE_PERMISSION_DENIED,
-                   "no policy c has been applied");
+    expect_refusal(decide_among(policies, 2, "user:dev1", &grant, NULL), LAPSE_PERMISSION_DENIED, "policy c not found");
     grant.policy = S("a");
     grant.resource = S("db/prod/secrets");
     expect_refusal(decide_among(policies, 2, "user:dev1", &grant, NULL), LAPSE_PERMISSION_DENIED,
@@ -308,21 +307,20 @@ Test(policy_decide, each_requirement_that_is_not_met_is_named)
         change;                                                                                                        \
         expect_refusal(decide_among(policies, 1, "user:dev1", &grant, &known), LAPSE_FAILED_PRECONDITION, says);       \
     } while (0)
-    EXPECT(grant.duration_ms++, "policy p, rule r: at most 1h at a time; ask for less");
+    EXPECT(grant.duration_ms++, "policy p, rule r: a grant may last at most 1h; request a shorter duration");
     EXPECT((grant.duration_ms = 0, grant.deadline_ms = NOW + HOURS(1) + 1), "at most 1h");
-    EXPECT((grant.access_started_ms = NOW - 9, grant.deadline_ms = NOW - 8 + HOURS(1)),
-           "at most 1h from the beginning");
-    EXPECT(grant.justification = S("too short"), "the justification needs at least 10 characters");
-    EXPECT(grant.justification = S("\xC3\xA9\xC3\xA9\xC3\xA9\xC3\xA9\xC3\xA9"), "at least 10 characters");
-    EXPECT(grant.justification = S("          "), "at least 10 characters");
-    EXPECT(grant.justification = S("  now\u00a0          \u200b\u200b\u200b "), "at least 10 characters");
+    EXPECT((grant.access_started_ms = NOW - 9, grant.deadline_ms = NOW - 8 + HOURS(1)), "limit is 1h from the start");
+    EXPECT(grant.justification = S("too short"), "the justification needs at least 10 visible characters");
+    EXPECT(grant.justification = S("\xC3\xA9\xC3\xA9\xC3\xA9\xC3\xA9\xC3\xA9"), "at least 10 visible characters");
+    EXPECT(grant.justification = S("          "), "at least 10 visible characters");
+    EXPECT(grant.justification = S("  now\u00a0          \u200b\u200b\u200b "), "at least 10 visible characters");
     EXPECT(grant.ticket = S(""), "needs a ticket");
-    EXPECT(grant.ticket = S("INC-12"), "the ticket must have the form OPS-[0-9]+");
+    EXPECT(grant.ticket = S("INC-12"), "the ticket must match the pattern OPS-[0-9]+");
     EXPECT(grant.binding.spiffe_id = S("user:dev2"), "not to another's");
     EXPECT(grant.binding.certificate_sha256 = S(""), "bound to a certificate");
     EXPECT(grant.binding.n_networks = 0, "bound to a network");
-    EXPECT(grant.max_uses = 0, "set max_uses, at most 5");
-    EXPECT(grant.max_uses = 6, "set max_uses, at most 5");
+    EXPECT(grant.max_uses = 0, "set max_uses to at most 5");
+    EXPECT(grant.max_uses = 6, "set max_uses to at most 5");
     known.eligible = false;
     EXPECT((void)0, "needs an eligibility");
 #undef EXPECT
@@ -389,7 +387,7 @@ Test(policy_decide, a_text_that_is_not_required_must_have_the_form_if_it_is_give
     struct grant grant = terms();
     expect_rule(decide_one(&policy, &grant), "r");
     grant.ticket = S("none");
-    expect_refusal(decide_one(&policy, &grant), LAPSE_FAILED_PRECONDITION, "must have the form");
+    expect_refusal(decide_one(&policy, &grant), LAPSE_FAILED_PRECONDITION, "must match the pattern");
 }
 
 Test(policy_decide, break_glass_needs_a_rule_for_it_and_that_rule_serves_nothing_else)
@@ -403,7 +401,7 @@ Test(policy_decide, break_glass_needs_a_rule_for_it_and_that_rule_serves_nothing
     grant.break_glass = true;
     expect_rule(decide_one(&policy, &grant), "glass");
     grant.resource = S("host/a");
-    expect_refusal(decide_one(&policy, &grant), LAPSE_PERMISSION_DENIED, "by break-glass");
+    expect_refusal(decide_one(&policy, &grant), LAPSE_PERMISSION_DENIED, "as break-glass");
 }
 
 /* --- limits ------------------------------------------------------------------------------------------------------- */
@@ -449,13 +447,14 @@ Test(policy_decide, up_to_its_limits_a_rule_allows)
 Test(policy_decide, past_a_limit_it_refuses_and_no_laxer_rule_steps_in)
 {
     expect_refusal(decide_used(false, (struct policy_usage){.concurrent = 2, .since_end_ms = -1}),
-                   LAPSE_RESOURCE_EXHAUSTED, "policy p, rule limited: at most 2 grants and open requests at a time");
+                   LAPSE_RESOURCE_EXHAUSTED,
+                   "policy p, rule limited: a subject may have at most 2 grants and open requests at a time");
     expect_refusal(decide_used(false, (struct policy_usage){.requests = 5, .since_end_ms = -1}),
                    LAPSE_RESOURCE_EXHAUSTED, "at most 5 requests in 10m");
     expect_refusal(decide_used(false, (struct policy_usage){.resources = 4, .since_end_ms = -1}),
                    LAPSE_RESOURCE_EXHAUSTED, "at most 3 different resources in 10m");
     expect_refusal(decide_used(false, (struct policy_usage){.since_end_ms = MINUTES(1) - 1}), LAPSE_RESOURCE_EXHAUSTED,
-                   "wait for 1m from its end");
+                   "cool-down of 1m after its end");
     expect_refusal(decide_used(false, (struct policy_usage){.overflow = true, .since_end_ms = -1}),
                    LAPSE_RESOURCE_EXHAUSTED, "at most 2 grants");
 }
@@ -551,7 +550,8 @@ Test(policy_decide, the_starter_policy_gives_one_resource_for_an_hour_and_says_h
     grant = terms();
     grant.resource = S("lapse/roles/operator");
     grant.actions[0] = S("use");
-    expect_refusal(decide_one(&policy_starter, &grant), LAPSE_PERMISSION_DENIED, "a pattern never gives a role");
+    expect_refusal(decide_one(&policy_starter, &grant), LAPSE_PERMISSION_DENIED,
+                   "a wildcard pattern never grants a role");
 }
 
 Test(policy_decide, a_fallback_rule_never_gives_what_another_rule_names)

@@ -131,9 +131,10 @@ Test(principal, a_logins_certificate_names_the_same_person)
     becomes("lapse:user:J%C3%BCrgen", "user:j\xC3\xBCrgen");
     becomes("lapse:user:a%252fb", "user:a%2fb");
     becomes("lapse:user:..", "user:..");
-    refused("lapse:user:", "names nobody");
-    refused("lapse:user:%40corp.example", "names nobody"); /* Whether or not corp.example is a local domain. */
-    refused("lapse:user:%40partner.example", "names nobody");
+    refused("lapse:user:", "has an empty user name");
+    refused("lapse:user:%40corp.example",
+            "has an empty user name"); /* Whether or not corp.example is a local domain. */
+    refused("lapse:user:%40partner.example", "has an empty user name");
     refused("lapse:user:a%40b%40c", "two domains");
     refused("lapse:user:%FF", "unprintable");
     refused("lapse:user:a%20b", "has a space");
@@ -145,18 +146,18 @@ Test(principal, what_could_mean_somebody_else_is_refused_aloud)
 {
     char longest[LIMIT_PRINCIPAL + 1] = "user:";
     refused("user:a@b@corp.example", "two domains");
-    refused("user:@corp.example", "names nobody");
-    refused("user:", "names nobody");
+    refused("user:@corp.example", "has an empty user name");
+    refused("user:", "has an empty user name");
     refused("spiffe://corp.example/*", "write user:*");
     refused("spiffe://corp.example/us*", "write user:*");
     refused("spiffe://corp*", "write user:*");
     refused("spiffe://*", "write user:*");
     refused("user:x@corp*", "write user:*");
-    refused("user:\xFF", "letters that Unicode knows");
+    refused("user:\xFF", "assigned Unicode characters");
     memset(longest + 5, 'a', LIMIT_PRINCIPAL - 5);
     becomes(longest, longest);
     longest[LIMIT_PRINCIPAL - 1] = '\xC3'; /* A truncated last character. */
-    refused(longest, "letters that Unicode knows");
+    refused(longest, "assigned Unicode characters");
     memmove(longest, longest + 5, LIMIT_PRINCIPAL - 5); /* Removes "user:", which is then added back. */
     longest[LIMIT_PRINCIPAL - 6] = 'a';
     refused(longest, "longer than");

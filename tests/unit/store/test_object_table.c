@@ -238,13 +238,13 @@ Test(object_table, records_that_no_table_writes_are_refused)
         {"\x08\x02\x12\x01m\x1A\x01v", "\x08\x02\x12\x01m\x1A\x01v", "out of order"},
         {"\x08\x02\x12\x01m\x1A\x01v", "\x08\x02\x12\x01k\x1A\x01v", "out of order"},
         {"\x08\x02\x12\x01m\x1A\x01v", "\x08\x01\x12\x01z\x1A\x01v", "out of order"},
-        {NULL, "\x12\x01m\x1A\x01v", "bad object"},
-        {NULL, "\x08\x02\x1A\x01v", "bad object"},
-        {NULL, "\x08\x7F\x12\x01m", "bad object"},
-        {NULL, "\x12\x01m\x08\x02", "bad object"},
-        {NULL, "\x08\x02\x08\x02\x12\x01m", "bad object"},
-        {NULL, "\x08\x02\x12\x01m\x28\x01", "bad object"},
-        {NULL, "\x08\x02\x12\x05m", "bad object"},
+        {NULL, "\x12\x01m\x1A\x01v", "invalid object"},
+        {NULL, "\x08\x02\x1A\x01v", "invalid object"},
+        {NULL, "\x08\x7F\x12\x01m", "invalid object"},
+        {NULL, "\x12\x01m\x08\x02", "invalid object"},
+        {NULL, "\x08\x02\x08\x02\x12\x01m", "invalid object"},
+        {NULL, "\x08\x02\x12\x01m\x28\x01", "invalid object"},
+        {NULL, "\x08\x02\x12\x05m", "invalid object"},
     };
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
         struct object_table some = {0};

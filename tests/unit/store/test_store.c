@@ -346,7 +346,7 @@ Test(store, children_beyond_one_command_end_with_the_next_advances_and_allow_not
     expect_eq(fixture_state(store, 1 + n), GRANT_ACTIVE);
     struct store_outcome use = fixture_apply(store, fixture_about(COMMAND_USE, 1 + n, "user:ep"), T0);
     expect_eq(use.error.code, LAPSE_FAILED_PRECONDITION);
-    expect_not_null(strstr(use.error.message, "lost its parent"));
+    expect_not_null(strstr(use.error.message, "ended with its parent"));
     struct grant_query query = {slice_str("user:dev1"), slice_str("db/prod/orders"), slice_str("read"), {0}, {0}, {0}};
     struct grant grant;
     bool found;
@@ -714,7 +714,7 @@ Test(store, what_nobody_could_approve_is_refused_at_once)
     request.request.terms.subject = slice_str("user:app2");
     struct store_outcome outcome = fixture_apply(store, request, T0);
     expect_eq(outcome.error.code, LAPSE_FAILED_PRECONDITION);
-    expect_not_null(strstr(outcome.error.message, "nobody could approve this"), "%s", outcome.error.message);
+    expect_not_null(strstr(outcome.error.message, "could never be approved"), "%s", outcome.error.message);
     roles.set_roles.member = slice_str("user:lead*");
     roles.set_roles.roles = ROLE_APPROVER;
     fixture_must(store, roles, T0);

@@ -87,7 +87,7 @@ static const char *find_as(const struct store *store, const char *caller, const 
 #define CONNECT(resource, actions) find_as(store, "user:req1", resource, actions, true)
 #define REQUEST(resource, actions) find_as(store, "user:req1", resource, actions, false)
 #define BOTH ORDERS " read approval\n" ORDERS " write approval\n"
-#define DOUBT "db/prod/order is not in the list of what you may open; did you mean " ORDERS "?"
+#define DOUBT "db/prod/order is not in the list of resources that you may connect to; did you mean " ORDERS "?"
 
 Test(store_offers, a_point_speaks_for_its_own_id_and_scope_only)
 {
@@ -153,8 +153,8 @@ Test(store_offers, each_sees_what_they_have_or_may_ask_for_and_learns_nothing_of
     for (size_t i = 0; i < 2 * ARRAY_LEN(guesses); i++)
         expect_str_eq(find_as(store, "user:req1", guesses[i / 2][0], guesses[i / 2][1], i % 2), "", "case %zu", i);
     expect_str_eq(find_as(store, "user:req2", "db/prod/order", "read", true), "");
-    expect_str_eq(CONNECT(ORDERS, "write"), "on " ORDERS " you may ask for: read");
-    expect_str_eq(CONNECT(ORDERS, "no-such"), "on " ORDERS " you may ask for: read");
+    expect_str_eq(CONNECT(ORDERS, "write"), "on " ORDERS " you may request: read");
+    expect_str_eq(CONNECT(ORDERS, "no-such"), "on " ORDERS " you may request: read");
     points_finish(store);
 }
 
@@ -179,7 +179,7 @@ Test(store_offers, connect_needs_a_proxy_that_serves_it)
     expect_str_eq(CONNECT("orders", "read"), "missing: no `lapse proxy` serves orders; did you mean " ORDERS "?");
     expect_str_eq(CONNECT("host/web1", "read"), "missing: no `lapse proxy` serves host/web1");
     expect_str_eq(CONNECT(ORDERS, "connect"),
-                  "missing: " ORDERS " has no action connect; you may ask for: read, write");
+                  "missing: " ORDERS " has no action connect; you may request: read, write");
     start(store, PROXY, "agent", 2, "*");
     expect_str_eq(CONNECT("host/web1", "read"), "missing: no `lapse proxy` serves host/web1");
     start(store, PROXY, "silent", 3, "db/*");
@@ -196,7 +196,7 @@ Test(store_offers, a_request_is_missing_only_where_all_who_may_guard_it_have_tol
     expect_str_eq(REQUEST("db/prod/order", "read"),
                   "missing: no enforcement point serves db/prod/order; did you mean " ORDERS "?");
     expect_str_eq(REQUEST(ORDERS, "read connect"),
-                  "missing: " ORDERS " has no action connect; you may ask for: read, write");
+                  "missing: " ORDERS " has no action connect; you may request: read, write");
     expect_str_eq(REQUEST("host/web1", "sudo"), "", "that is beyond its scope");
 
     must(store, points_bind(OTHER, ROLE_ENFORCER, "db/*"));

@@ -450,9 +450,10 @@ Test(store_points, G8_bounded_sessions_are_refused_beyond_their_limits, .timeout
             n++;
         expect_eq(outcome.error.code, LAPSE_RESOURCE_EXHAUSTED, "%s", outcome.error.message);
         if (p == 1)
-            expect(n == LIMIT_SESSIONS_PER_POINT && strstr(outcome.error.message, "at this point"));
+            expect(n == LIMIT_SESSIONS_PER_POINT &&
+                   strstr(outcome.error.message, "this enforcement point has reached"));
         if (p == points)
-            expect(n == 0 && strstr(outcome.error.message, "sessions are open, which"),
+            expect(n == 0 && strstr(outcome.error.message, "the cluster has reached the limit"),
                    "another point has none either");
     }
     struct command end = points_session(COMMAND_REPORT_SESSION_END, 1ull << 32, 1, 0);

@@ -217,7 +217,7 @@ Test(store_rules, a_request_says_why)
     struct store_outcome outcome = fixture_apply(store, request, T0);
     expect_eq(outcome.error.code, LAPSE_INVALID_ARGUMENT);
     expect_not_null(strstr(outcome.error.message, "justification"));
-    expect_not_null(strstr(outcome.error.message, "say why"));
+    expect_not_null(strstr(outcome.error.message, "state why"));
     store_free(store);
 }
 

@@ -157,7 +157,7 @@ Test(accounts, a_name_for_which_something_is_here_goes_to_nobody_by_itself)
         fixture_must(store, give_roles("user:*", ROLE_REQUESTER), T0);
         fixture_must(store, prepared[i].prepare(prepared[i].whom), T0);
         if (prepared[i].theirs)
-            expect_refused(store, log_in_as("00u1", "user:new1", 1), LAPSE_PERMISSION_DENIED, "somebody here already");
+            expect_refused(store, log_in_as("00u1", "user:new1", 1), LAPSE_PERMISSION_DENIED, "already in use");
         else
             fixture_must(store, log_in_as("00u1", "user:new1", 1), T0);
         points_finish(store);
@@ -205,7 +205,7 @@ Test(accounts, who_holds_the_persons_certificate_binds_the_account_that_logs_in_
     expect_refused(store, by_login, LAPSE_FAILED_PRECONDITION, "--cert");
     expect_refused(store, expect_key("user:thief", "user:ops", 1), LAPSE_PERMISSION_DENIED, "certificate of user:ops");
     fixture_must(store, expect_key("user:ops", "user:ops", 1), T0);
-    expect_refused(store, log_in_as("00u2", "user:ops", 2), LAPSE_PERMISSION_DENIED, "somebody here");
+    expect_refused(store, log_in_as("00u2", "user:ops", 2), LAPSE_PERMISSION_DENIED, "already in use");
     expect_refused(store, log_in_as("00u9", "user:thief", 1), LAPSE_PERMISSION_DENIED, "user:thief");
     fixture_must(store, log_in_as("00u1", "user:whatever", 1), T0);
     expect_lives(store, "user:ops", 1);
@@ -269,7 +269,7 @@ Test(accounts, keep_their_issuer_from_becoming_another_provider)
     fixture_must(store, log_in_as("00u1", "user:dev1", 1), T0);
     expect_refused(store, put_issuer_at(elsewhere, ""), LAPSE_FAILED_PRECONDITION, "lapse account move");
     fixture_must(store, put_issuer_at(here, "oid"), T0);
-    expect_refused(store, put_issuer_at(here, ""), LAPSE_FAILED_PRECONDITION, "known by the claim oid");
+    expect_refused(store, put_issuer_at(here, ""), LAPSE_FAILED_PRECONDITION, "the claim oid identifies");
     expect_refused(store, remove, LAPSE_FAILED_PRECONDITION, "lapse account move");
     fixture_must(store, remove_account("corp 00u1"), T0);
     fixture_must(store, remove, T0);
@@ -286,7 +286,7 @@ Test(accounts, that_are_removed_are_logged_out_and_nobodys)
     expect_not(store_login_lives(store, slice_str("user:dev1"), key(1)));
     expect_lives(store, "user:dev1", 2);
     expect_refused(store, remove_account("corp 00u1"), LAPSE_NOT_FOUND, "lapse account list");
-    expect_refused(store, log_in_as("00u1", "user:dev1", 3), LAPSE_PERMISSION_DENIED, "somebody here");
+    expect_refused(store, log_in_as("00u1", "user:dev1", 3), LAPSE_PERMISSION_DENIED, "already in use");
     fixture_must(store, log_out("user:ops", "user:dev1"), T0);
     fixture_must(store,
                  (struct command){.type = COMMAND_RELEASE_NAME,
@@ -327,7 +327,8 @@ Test(accounts, one_person_with_two_names_decides_nothing_for_themselves_and_coun
     struct store *store = store_with_issuer();
     fixture_must(store, give_roles("user:spare", ROLE_APPROVER), T0);
     fixture_must(store, add_certificate("user:req1", "user:spare"), T0);
-    expect_refused(store, add_certificate("user:spare", "user:other"), LAPSE_FAILED_PRECONDITION, "name that one");
+    expect_refused(store, add_certificate("user:spare", "user:other"), LAPSE_FAILED_PRECONDITION,
+                   "specify the primary name");
     expect_refused(store, add_certificate("user:dev1", "user:req1"), LAPSE_FAILED_PRECONDITION,
                    "accounts of their own");
     fixture_must(store, fixture_request(1), T0);
@@ -400,7 +401,7 @@ Test(accounts, nobody_locks_themselves_out_under_another_name)
     expect_refused(store, put_account("user:ops", &ops), LAPSE_FAILED_PRECONDITION, "offboarded");
     fixture_must(store, unlock("subject:user:dev1"), T0);
     fixture_must(store, put_account("user:ops", &ops), T0);
-    expect_refused(store, offboard("user:ops", "user:dev1"), LAPSE_FAILED_PRECONDITION, "themselves");
+    expect_refused(store, offboard("user:ops", "user:dev1"), LAPSE_FAILED_PRECONDITION, "cannot lock yourself");
     points_finish(store);
 }
 
@@ -443,7 +444,7 @@ Test(accounts, nobody_removes_the_one_that_they_are_logged_in_by)
     fixture_must(store, give_roles("user:dev1", ROLE_OPERATOR), T0);
     struct command remove = by("user:dev1", remove_account("corp 00u1"));
     remove.login = key(1);
-    expect_refused(store, remove, LAPSE_FAILED_PRECONDITION, "logged in by this account");
+    expect_refused(store, remove, LAPSE_FAILED_PRECONDITION, "logged in with this account");
     remove.login = key(2);
     fixture_must(store, remove, T0);
     points_finish(store);
@@ -462,8 +463,9 @@ Test(accounts, nobody_has_more_than_a_few)
         fixture_must(store, log_in_as(id, "user:whatever", i), T0);
         fixture_must(store, log_out("user:ops", "user:ops"), T0);
     }
-    expect_refused(store, expect_key("user:ops", "user:ops", 99), LAPSE_RESOURCE_EXHAUSTED, "has 32 accounts");
-    expect_refused(store, add_account("user:ops", "user:ops", "one-more"), LAPSE_RESOURCE_EXHAUSTED, "has 32 accounts");
+    expect_refused(store, expect_key("user:ops", "user:ops", 99), LAPSE_RESOURCE_EXHAUSTED, "limit of 32 accounts");
+    expect_refused(store, add_account("user:ops", "user:ops", "one-more"), LAPSE_RESOURCE_EXHAUSTED,
+                   "limit of 32 accounts");
     points_finish(store);
 }
 
@@ -476,7 +478,7 @@ Test(accounts, one_issuer_leaves_room_for_the_people_of_others)
         (void)snprintf(name, sizeof name, "user:made-up-%u", i);
         fixture_must(store, add_account("user:ops", name, name), T0);
     }
-    expect_refused(store, log_in_as("00u1", "user:dev1", 1), LAPSE_RESOURCE_EXHAUSTED, "known by corp");
+    expect_refused(store, log_in_as("00u1", "user:dev1", 1), LAPSE_RESOURCE_EXHAUSTED, "accounts for issuer corp");
     struct login login = login_of("user:dev1", 1, NULL);
     login.issuer = slice_str("partner");
     fixture_must(store, word_of_issuer(COMMAND_LOG_IN, login), T0);

@@ -80,11 +80,13 @@ Test(store_approvals, a_grant_is_active_once_every_step_has_its_approvers)
 Test(store_approvals, a_later_step_waits_for_its_turn)
 {
     struct store *store = store_of(two_steps());
-    refused(approve(store, 1, "user:b1"), LAPSE_FAILED_PRECONDITION, "takes 2 more of user:a1 user:a2 user:a3");
+    refused(approve(store, 1, "user:b1"), LAPSE_FAILED_PRECONDITION,
+            "needs 2 more approvals from user:a1 user:a2 user:a3");
     taken(approve(store, 1, "user:a1"));
-    refused(approve(store, 1, "user:b1"), LAPSE_FAILED_PRECONDITION, "takes 1 more of user:a1 user:a2 user:a3");
+    refused(approve(store, 1, "user:b1"), LAPSE_FAILED_PRECONDITION,
+            "needs 1 more approval from user:a1 user:a2 user:a3");
     taken(approve(store, 1, "user:a3"));
-    refused(approve(store, 1, "user:a2"), LAPSE_PERMISSION_DENIED, "takes 1 more of user:b*");
+    refused(approve(store, 1, "user:a2"), LAPSE_PERMISSION_DENIED, "needs 1 more approval from user:b*");
     taken(approve(store, 1, "user:b1"));
     expect_eq(fixture_state(store, 1), GRANT_ACTIVE);
     store_free(store);
@@ -108,7 +110,7 @@ Test(store_approvals, a_refusal_names_who_can)
 {
     struct store *store = store_of(two_steps());
     refused(approve(store, 1, "user:app1"), LAPSE_PERMISSION_DENIED, "user:a1 user:a2 user:a3");
-    refused(approve(store, 1, "host:nobody"), LAPSE_PERMISSION_DENIED, "role approver");
+    refused(approve(store, 1, "host:nobody"), LAPSE_PERMISSION_DENIED, "approver role");
     store_free(store);
 }
 
@@ -117,7 +119,7 @@ Test(store_approvals, neither_requester_nor_subject_approves)
     struct store *store = store_of(governed_rule("any", "db/*"));
     static const char *const own[] = {"user:req1", "user:dev1"};
     for (size_t i = 0; i < ARRAY_LEN(own); i++)
-        refused(approve(store, 1, own[i]), LAPSE_PERMISSION_DENIED, "nobody decides on a grant for themselves");
+        refused(approve(store, 1, own[i]), LAPSE_PERMISSION_DENIED, "approvers cannot decide requests for themselves");
     taken(approve(store, 1, "user:a1"));
     store_free(store);
 }
@@ -128,7 +130,7 @@ Test(store_approvals, self_approval_lets_the_requester_but_not_another_subject)
     governed_step(&rule, 2, "");
     rule.self_approval = true;
     struct store *store = store_of(rule);
-    refused(approve(store, 1, "user:dev1"), LAPSE_PERMISSION_DENIED, "nobody decides on a grant for themselves");
+    refused(approve(store, 1, "user:dev1"), LAPSE_PERMISSION_DENIED, "approvers cannot decide requests for themselves");
     taken(approve(store, 1, "user:req1"));
     refused(approve(store, 1, "user:req1"), LAPSE_PERMISSION_DENIED, "has approved it already");
     taken(approve(store, 1, "user:a1"));
@@ -178,7 +180,7 @@ Test(store_approvals, an_approval_does_not_count_while_whoever_gave_it_is_locked
     taken(approve(store, 1, "user:a1"));
     taken(approve(store, 1, "user:a2"));
     lock(store, "user:a1", true);
-    refused(approve(store, 1, "user:b1"), LAPSE_FAILED_PRECONDITION, "user:a1, who approved it before, is locked");
+    refused(approve(store, 1, "user:b1"), LAPSE_FAILED_PRECONDITION, "the earlier approver user:a1 is locked");
     lock(store, "user:a1", false);
     taken(approve(store, 1, "user:b1"));
     expect_eq(fixture_state(store, 1), GRANT_ACTIVE);
@@ -323,10 +325,10 @@ Test(store_approvals, no_more_generations_than_every_rule_above_allows)
     expect_eq(get(store, 3).delegation_depth, 0, "cut to what its ancestors leave");
     child.request.grant = fixture_id(4);
     child.request.terms.parent = fixture_id(3);
-    refused(fixture_apply(store, child, T0), LAPSE_PERMISSION_DENIED, "lets no more be derived");
+    refused(fixture_apply(store, child, T0), LAPSE_PERMISSION_DENIED, "allows no further delegation");
     /* This rule allows no delegation. */
     fixture_must(store, fixture_request(5), T0);
-    refused(fixture_apply(store, child_of(6, 5), T0), LAPSE_PERMISSION_DENIED, "lets no more be derived");
+    refused(fixture_apply(store, child_of(6, 5), T0), LAPSE_PERMISSION_DENIED, "allows no further delegation");
     store_free(store);
 }
 
@@ -341,7 +343,7 @@ Test(store_approvals, the_built_in_rule_does_not_widen_what_a_rule_above_allows)
     fixture_must(store, remove, T0);
     fixture_must(store, child_of(2, 1), T0);
     taken(approve(store, 2, "user:a1"));
-    refused(fixture_apply(store, child_of(3, 2), T0), LAPSE_PERMISSION_DENIED, "lets no more be derived");
+    refused(fixture_apply(store, child_of(3, 2), T0), LAPSE_PERMISSION_DENIED, "allows no further delegation");
     store_free(store);
 }
 
@@ -357,7 +359,7 @@ Test(store_approvals, an_automatic_child_ends_with_its_parent_and_not_after_it)
     expect_eq(get(store, 2).deadline_ms, T0 + 60000);
     child = child_of(3, 1);
     child.request.terms.not_before_ms = T0 + 60000;
-    refused(fixture_apply(store, child, T0), LAPSE_FAILED_PRECONDITION, "parent ends before");
+    refused(fixture_apply(store, child, T0), LAPSE_FAILED_PRECONDITION, "parent grant expires before");
     fixture_must(store, fixture_about(COMMAND_REVOKE, 1, "user:ops"), T0);
     expect_eq(fixture_state(store, 2), GRANT_REVOKED);
     store_free(store);
@@ -434,7 +436,7 @@ Test(store_approvals, a_bulk_revocation_takes_by_the_time_of_that_very_approval)
     fixture_must(store, bulk_revocation, store_time_ms(store));
     /* a2 approved before the bulk revocation began, a1 afterwards. */
     taken(approve(store, many + 1, "user:a1"));
-    refused(approve(store, many, "user:a2"), LAPSE_FAILED_PRECONDITION, "revoked with others");
+    refused(approve(store, many, "user:a2"), LAPSE_FAILED_PRECONDITION, "revoked by a bulk revocation");
     while (store_next_due_ms(store) <= store_time_ms(store))
         fixture_must(store, fixture_advance(LIMIT_ADVANCE_BATCH), store_time_ms(store));
     expect_eq(fixture_state(store, many), GRANT_CANCELLED);

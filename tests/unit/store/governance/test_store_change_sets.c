@@ -106,7 +106,7 @@ Test(store_change_sets, a_refused_item_takes_those_before_it_back)
                    CHANGES(store, domain("new.example", true), ending_policy("test", "db/*"),
                            give_roles("user:app1", 0), company_named(COMMAND_REMOVE_ELIGIBILITY, "old"),
                            eligible("mine", "user:ops")),
-                   LAPSE_PERMISSION_DENIED, "eligibility mine: nobody makes themselves eligible");
+                   LAPSE_PERMISSION_DENIED, "eligibility mine: you cannot make yourself eligible");
     expect_eq(store_own_domains(store)->len, 0);
     struct command request = fixture_request(1);
     request.request.terms.resource = slice_str("web/shop");
@@ -122,7 +122,7 @@ Test(store_change_sets, the_first_operators_term_begins_as_with_a_single_command
     init.init.first_operator = slice_str("user:ops");
     fixture_must(store, init, T0);
     expect_nothing(store, CHANGES(store, give_roles("user:a", ROLE_AUDITOR), eligible("mine", "user:ops")),
-                   LAPSE_PERMISSION_DENIED, "nobody makes themselves eligible");
+                   LAPSE_PERMISSION_DENIED, "you cannot make yourself eligible");
     fixture_must(store, CHANGES(store, give_roles("user:a", ROLE_AUDITOR), give_roles("user:b", ROLE_AUDITOR)), T0);
     expect_eq(term_for(store, "user:ops").expires_ms, T0 + LIMIT_ROLE_EXPIRY_MS_DEFAULT);
     store_free(store);
@@ -138,7 +138,7 @@ Test(store_change_sets, a_dry_run_tells_the_refusal_and_changes_nothing)
     expect_eq(fixture_must(store, command, T0).n_events, 0);
     command = CHANGES(store, eligible("e", "user:ops"));
     command.apply_changes.dry_run = 1;
-    expect_nothing(store, command, LAPSE_PERMISSION_DENIED, "nobody makes themselves eligible");
+    expect_nothing(store, command, LAPSE_PERMISSION_DENIED, "you cannot make yourself eligible");
     store_free(store);
 }
 
@@ -170,7 +170,7 @@ Test(store_change_sets, nobody_shuts_themselves_out_or_removes_the_last_policy)
     struct store *store = power_store();
     expect_nothing(store, CHANGES(store, give_roles("user:ops", 0)), LAPSE_FAILED_PRECONDITION, "the last operator");
     expect_nothing(store, CHANGES(store, give_roles("user:op2", ROLE_OPERATOR), give_roles("user:ops", 0)),
-                   LAPSE_FAILED_PRECONDITION, "you would be an operator no longer");
+                   LAPSE_FAILED_PRECONDITION, "you would no longer be an operator");
     expect_nothing(store, CHANGES(store, company_named(COMMAND_REMOVE_POLICY, "test")), LAPSE_FAILED_PRECONDITION,
                    "no policy would be left");
     fixture_must(store, CHANGES(store, company_named(COMMAND_REMOVE_POLICY, "test"), ending_policy("p", "db/*")), T0);
@@ -183,7 +183,7 @@ Test(store_change_sets, who_may_not_send_the_single_command_may_not_send_it_as_a
     expect_nothing(store, sent_by("user:app1", CHANGES(store, eligible("e", "user:dev1"))), LAPSE_PERMISSION_DENIED,
                    "only an operator");
     expect_nothing(store, CHANGES(store, give_term("user:ops", ROLE_OPERATOR, T0 + 366 * DAY_MS)),
-                   LAPSE_PERMISSION_DENIED, "nobody prolongs");
+                   LAPSE_PERMISSION_DENIED, "you cannot extend");
     fixture_must(store, ask_for_role(1, "user:req1", ROLE_OPERATOR), T0);
     fixture_must(store, fixture_about(COMMAND_APPROVE, 1, "user:app1"), T0);
     fixture_must(store, sent_by("user:req1", CHANGES(store, eligible("e", "user:dev1"))), T0);
@@ -240,9 +240,9 @@ Test(store_change_sets, a_set_of_the_wrong_form_is_refused)
     static char names[ARRAY_LEN(many)][16];
     struct store *store = power_store();
     expect_nothing(store, CHANGES(store, eligible("e", "user:dev1"), eligible("e", "user:dev2")),
-                   LAPSE_INVALID_ARGUMENT, "item 2: an earlier item is about the same");
+                   LAPSE_INVALID_ARGUMENT, "item 2: an earlier item changes the same object");
     expect_nothing(store, CHANGES(store, eligible("e", "user:dev1"), domain("new.example", true)),
-                   LAPSE_INVALID_ARGUMENT, "new domains come first");
+                   LAPSE_INVALID_ARGUMENT, "new domains must come first");
     expect_nothing(store, CHANGES(store, give_roles("a*b", ROLE_REQUESTER)), LAPSE_INVALID_ARGUMENT, "roles of a*b: ");
     for (size_t i = 0; i < ARRAY_LEN(many); i++) {
         (void)snprintf(names[i], sizeof names[i], "user:n%zu", i);

@@ -29,7 +29,7 @@ static struct store *in_doubt(void)
 Test(store_cluster_time, in_doubt_nobody_gets_access_until_somebody_knows_the_time)
 {
     struct store *store = in_doubt();
-    refused(store, fixture_request(1), "nobody knows what time it is");
+    refused(store, fixture_request(1), "cluster time is unverified");
     refused(store, (struct command){.type = COMMAND_MARK_TIME_UNVERIFIED}, "already");
     fixture_must(store, saying(T0 + 3600000, ""), T0);
     expect_eq(store_time_ms(store), T0 + 3600000, "it was set forward");
@@ -55,13 +55,13 @@ Test(store_cluster_time, that_was_slowed_by_mistake_keeps_pace_again)
 {
     struct store *store = fixture_store(NULL);
     fixture_must(store, saying(T0 - 3600000, "user:ops"), T0);
-    refused(store, saying(T0 - 3600000, "user:ops"), "runs slower already");
+    refused(store, saying(T0 - 3600000, "user:ops"), "already running slower");
     fixture_must(store, saying(T0 - 7200000, "user:ops"), T0);
     expect_eq(store_cluster_time(store)->slow_until_ms, T0 + 7200000, "another difference counts");
     fixture_must(store, saying(T0, "user:ops"), T0);
     expect_eq(store_cluster_time(store)->slow_until_ms, 0);
     expect_eq(cluster_time_after(store, T0, 1800000), T0 + 1800000);
-    refused(store, saying(T0, "user:ops"), "right already");
+    refused(store, saying(T0, "user:ops"), "already correct");
     store_free(store);
 }
 
@@ -83,8 +83,8 @@ Test(store_cluster_time, that_is_known_is_never_set_forward)
 {
     struct store *store = fixture_store(NULL);
     refused(store, saying(T0 + 3600000, "user:ops"), "3600 s behind");
-    refused(store, saying(T0 + 1000, "user:ops"), "right already");
-    refused(store, saying(T0 - 3600000, ""), "known already");
+    refused(store, saying(T0 + 1000, "user:ops"), "already correct");
+    refused(store, saying(T0 - 3600000, ""), "already verified");
     expect_eq(fixture_apply(store, saying(T0 - 3600000, "user:req"), T0).error.code, LAPSE_PERMISSION_DENIED);
     expect_eq(store_time_ms(store), T0);
     store_free(store);

@@ -45,7 +45,7 @@ Test(store_domains, they_are_kept_sorted_and_each_once)
     lists(store, "c.example m.example z.example");
     set(store, "z.example", false);
     lists(store, "c.example m.example");
-    refused(store, "z.example", false, LAPSE_NOT_FOUND, "no own domain");
+    refused(store, "z.example", false, LAPSE_NOT_FOUND, "not a local domain");
     set(store, "c.example", false);
     set(store, "m.example", false);
     lists(store, "");
@@ -71,7 +71,7 @@ Test(store_domains, a_command_whose_names_were_made_by_another_list_is_refused_a
     set(store, "corp.example", true);
     struct store_outcome outcome = fixture_apply(store, old, T0);
     expect_eq(outcome.error.code, LAPSE_UNAVAILABLE);
-    expect_not_null(strstr(outcome.error.message, "ask again"));
+    expect_not_null(strstr(outcome.error.message, "retry the request"));
     expect_eq(fixture_state(store, 1), 0);
     old.domains_revision = store_own_domains(store)->revision;
     fixture_must(store, old, T0);

@@ -91,7 +91,7 @@ Test(store_doors, only_a_prober_reports)
     struct store *store = store_with_probers();
     static const char *const others[] = {"user:ops", "user:app1", "user:ep", "user:probe3"};
     for (size_t i = 0; i < ARRAY_LEN(others); i++)
-        refused(store, report(others[i], "orders-db"), T0, LAPSE_PERMISSION_DENIED, "role prober");
+        refused(store, report(others[i], "orders-db"), T0, LAPSE_PERMISSION_DENIED, "prober role");
     store_free(store);
 }
 
@@ -99,8 +99,9 @@ Test(store_doors, only_a_prober_reports)
 Test(store_doors, a_prober_is_named_whole)
 {
     struct store *store = store_with_probers();
-    refused(store, bind("user:probe*", ROLE_PROBER), T0, LAPSE_INVALID_ARGUMENT, "name each probe");
-    refused(store, bind("group:probes", ROLE_PROBER | ROLE_REQUESTER), T0, LAPSE_INVALID_ARGUMENT, "name each probe");
+    refused(store, bind("user:probe*", ROLE_PROBER), T0, LAPSE_INVALID_ARGUMENT, "each probe by name");
+    refused(store, bind("group:probes", ROLE_PROBER | ROLE_REQUESTER), T0, LAPSE_INVALID_ARGUMENT,
+            "each probe by name");
     store_free(store);
 }
 

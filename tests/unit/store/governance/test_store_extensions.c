@@ -129,7 +129,7 @@ Test(store_extensions, a_deadline_may_be_named_that_is_later)
     struct command more = extending(1, 2);
     give_first(store);
     more.request.terms.deadline_ms = SECONDS(60);
-    expect_refused(store, more, SECONDS(1), LAPSE_OUT_OF_RANGE, "lasts until then already");
+    expect_refused(store, more, SECONDS(1), LAPSE_OUT_OF_RANGE, "already valid until that time");
     more.request.terms.deadline_ms = SECONDS(61);
     fixture_must(store, more, SECONDS(1));
     approve(store, 2, SECONDS(1));
@@ -142,7 +142,7 @@ Test(store_extensions, a_deadline_may_be_named_that_is_later)
 Test(store_extensions, only_an_active_grant_can_be_extended)
 {
     struct store *store = fixture_store(NULL);
-    expect_refused(store, extending(1, 2), T0, LAPSE_NOT_FOUND, "no grant");
+    expect_refused(store, extending(1, 2), T0, LAPSE_NOT_FOUND, "cannot extend grant");
     fixture_must(store, fixture_request(1), T0);
     expect_refused(store, extending(1, 2), T0, LAPSE_FAILED_PRECONDITION, "is PENDING");
     approve(store, 1, T0);
@@ -162,7 +162,7 @@ Test(store_extensions, nobody_extends_what_is_anothers)
     more.principal = S("user:req2");
     expect_refused(store, more, T0, LAPSE_PERMISSION_DENIED, "only the requester or the subject");
     more.principal = S("user:dev1");
-    expect_refused(store, more, T0, LAPSE_PERMISSION_DENIED, "ask an operator for the role requester");
+    expect_refused(store, more, T0, LAPSE_PERMISSION_DENIED, "requires the requester role; ask an operator");
     struct command roles = {.type = COMMAND_SET_ROLES, .principal = S("user:ops"), .set_roles.roles = ROLE_REQUESTER};
     roles.set_roles.member = S("user:dev1");
     fixture_must(store, roles, T0);
@@ -182,8 +182,8 @@ Test(store_extensions, a_part_a_number_of_uses_and_an_emergency_are_not_extended
     fixture_must(store, counted, T0);
     approve(store, 2, T0);
     approve(store, 3, T0);
-    expect_refused(store, extending(2, 9), T0, LAPSE_FAILED_PRECONDITION, "was derived from another one");
-    expect_refused(store, extending(3, 9), T0, LAPSE_FAILED_PRECONDITION, "is for a number of uses");
+    expect_refused(store, extending(2, 9), T0, LAPSE_FAILED_PRECONDITION, "was derived from another grant");
+    expect_refused(store, extending(3, 9), T0, LAPSE_FAILED_PRECONDITION, "has a use limit");
     struct policy_rule rule;
     struct policy policy = fixture_open_policy(&rule);
     rule.break_glass = rule.automatic = true;
@@ -191,7 +191,7 @@ Test(store_extensions, a_part_a_number_of_uses_and_an_emergency_are_not_extended
     struct command emergency = fixture_request(4);
     emergency.request.terms.break_glass = true;
     fixture_must(store, emergency, T0);
-    expect_refused(store, extending(4, 9), T0, LAPSE_FAILED_PRECONDITION, "is for an emergency");
+    expect_refused(store, extending(4, 9), T0, LAPSE_FAILED_PRECONDITION, "is a break-glass grant");
     store_free(store);
 }
 
@@ -203,9 +203,9 @@ Test(store_extensions, an_extension_brings_no_terms_of_its_own)
     wider.request.terms.resource = S("*");
     later.request.terms.not_before_ms = SECONDS(3000);
     forged.request.terms.access_started_ms = SECONDS(50);
-    expect_refused(store, wider, T0, LAPSE_INVALID_ARGUMENT, "leave out subject, resource");
-    expect_refused(store, later, T0, LAPSE_INVALID_ARGUMENT, "begins at once");
-    expect_refused(store, forged, T0, LAPSE_INVALID_ARGUMENT, "what the cluster makes of a request");
+    expect_refused(store, wider, T0, LAPSE_INVALID_ARGUMENT, "omit subject, resource");
+    expect_refused(store, later, T0, LAPSE_INVALID_ARGUMENT, "starts immediately");
+    expect_refused(store, forged, T0, LAPSE_INVALID_ARGUMENT, "the cluster sets policy_version");
     store_free(store);
 }
 
@@ -300,12 +300,13 @@ Test(store_extensions, neither_the_number_of_grants_nor_a_cool_down_counts_what_
     struct store *store =
         limited_store((struct policy_limits){.concurrent = 1, .cool_down_ms = MINUTES(10)}, MINUTES(60));
     fixture_must(store, fixture_request(1), T0);
-    expect_refused(store, fixture_request(9), T0, LAPSE_RESOURCE_EXHAUSTED, "at most 1 grants");
+    expect_refused(store, fixture_request(9), T0, LAPSE_RESOURCE_EXHAUSTED, "at most 1 grant or open request");
     fixture_must(store, extending(1, 2), SECONDS(50));
     fixture_must(store, extending(2, 3), SECONDS(55)); /* both of them are active */
     fixture_must(store, fixture_advance(9), SECONDS(130));
     fixture_must(store, extending(3, 4), SECONDS(130)); /* both of them have ended */
-    expect_refused(store, fixture_request(9), SECONDS(130), LAPSE_RESOURCE_EXHAUSTED, "at most 1 grants");
+    expect_refused(store, fixture_request(9), SECONDS(130), LAPSE_RESOURCE_EXHAUSTED,
+                   "at most 1 grant or open request");
     expect_refused(store, fixture_request(9), SECONDS(240), LAPSE_RESOURCE_EXHAUSTED, "has just ended");
     store_free(store);
 }
@@ -341,12 +342,12 @@ Test(store_extensions, the_longest_time_holds_for_the_whole_access)
     struct command less = extending(2, 3);
     fixture_must(store, fixture_request(1), T0);
     fixture_must(store, extending(1, 2), SECONDS(59));
-    expect_refused(store, extending(2, 3), SECONDS(119), LAPSE_FAILED_PRECONDITION, "at most 150s from the beginning");
+    expect_refused(store, extending(2, 3), SECONDS(119), LAPSE_FAILED_PRECONDITION, "limit is 150s from the start");
     less.request.terms.duration_ms = 30000;
     fixture_must(store, less, SECONDS(119));
     less = extending(3, 4);
     less.request.terms.duration_ms = 1;
-    expect_refused(store, less, SECONDS(149), LAPSE_FAILED_PRECONDITION, "at most 150s");
+    expect_refused(store, less, SECONDS(149), LAPSE_FAILED_PRECONDITION, "limit is 150s");
     store_free(store);
 }
 

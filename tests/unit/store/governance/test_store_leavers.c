@@ -296,8 +296,8 @@ Test(store_leavers, a_certificate_is_not_parted_from_somebody_who_is_disabled_wh
     struct store *store = store_with_dev1();
     const struct command remove = by_operator(COMMAND_REMOVE_ACCOUNT, CERTIFICATE_ISSUER " user:spare");
     say(store, 1, DEV1, false);
-    expect_refused(store, remove, LAPSE_FAILED_PRECONDITION, "would get in");
-    expect_refused(store, by_operator(COMMAND_RELEASE_NAME, DEV1), LAPSE_FAILED_PRECONDITION, "would get in");
+    expect_refused(store, remove, LAPSE_FAILED_PRECONDITION, "would restore access");
+    expect_refused(store, by_operator(COMMAND_RELEASE_NAME, DEV1), LAPSE_FAILED_PRECONDITION, "would restore access");
     fixture_must(store, by_operator(COMMAND_REMOVE_ACCOUNT, "corp " DEV1), T0);
     struct command offboard = by_operator(COMMAND_OFFBOARD, NULL);
     offboard.offboard.subject = offboard.offboard.reason = slice_str(DEV1);
@@ -678,7 +678,7 @@ Test(store_leavers, senders_are_the_operators_and_their_word_is_the_clusters)
     expect_refused(store, word, LAPSE_PERMISSION_DENIED, "only the cluster");
     word.principal = (struct slice){0};
     fixture_must(store, word, T0);
-    expect_refused(store, word, LAPSE_ABORTED, "changed meanwhile");
+    expect_refused(store, word, LAPSE_ABORTED, "modified concurrently");
     expect_refused(store, put(store, (struct scim_resource){name_of("Users", 2), slice_str("dEV1")}),
                    LAPSE_ALREADY_EXISTS, "userName");
     points_finish(store);

@@ -261,7 +261,7 @@ Test(locks, its_events_say_who_locked_it_who_lifted_it_and_why)
     expect_str_eq(shown.by, "user:ops");
     expect_str_eq(shown.actor, "user:ops");
     expect_str_eq(shown.lifted, "found again");
-    expect_refused(store, unlock_of("subject:user:dev1"), LAPSE_NOT_FOUND, "no lock of that name");
+    expect_refused(store, unlock_of("subject:user:dev1"), LAPSE_NOT_FOUND, "lock not found");
     points_finish(store);
 }
 
@@ -284,9 +284,9 @@ Test(locks, locking_again_replaces_the_lock_and_its_end)
 Test(locks, nobody_locks_themselves_under_any_name)
 {
     struct store *store = fixture_store(NULL);
-    expect_refused(store, lock_of(LOCK_SUBJECT, "user:ops", 0), LAPSE_FAILED_PRECONDITION, "nobody locks themselves");
-    expect_refused(store, lock_of(LOCK_SUBJECT, "user:ops", 0), LAPSE_FAILED_PRECONDITION, "nobody locks themselves");
-    expect_refused(store, offboard_of("user:ops"), LAPSE_FAILED_PRECONDITION, "nobody locks themselves");
+    expect_refused(store, lock_of(LOCK_SUBJECT, "user:ops", 0), LAPSE_FAILED_PRECONDITION, "you cannot lock yourself");
+    expect_refused(store, lock_of(LOCK_SUBJECT, "user:ops", 0), LAPSE_FAILED_PRECONDITION, "you cannot lock yourself");
+    expect_refused(store, offboard_of("user:ops"), LAPSE_FAILED_PRECONDITION, "you cannot lock yourself");
     points_finish(store);
 }
 
@@ -340,15 +340,15 @@ Test(locks, a_lock_that_cannot_be_is_refused_with_what_is_wrong)
     expect_refused(store, lock_with(lock), LAPSE_INVALID_ARGUMENT, "canonical");
     lock = good;
     lock.until_ms = T0;
-    expect_refused(store, lock_with(lock), LAPSE_OUT_OF_RANGE, "has passed");
+    expect_refused(store, lock_with(lock), LAPSE_OUT_OF_RANGE, "is in the past");
     lock.until_ms = T0 + LIMIT_LOCK_MS_MAX + 1;
     expect_refused(store, lock_with(lock), LAPSE_OUT_OF_RANGE, "366 days");
     lock = good;
     lock.offboarded = true;
-    expect_refused(store, lock_with(lock), LAPSE_INVALID_ARGUMENT, "are the store's");
+    expect_refused(store, lock_with(lock), LAPSE_INVALID_ARGUMENT, "the cluster sets");
     lock = good;
     lock.locked_by = slice_str("user:oncall");
-    expect_refused(store, lock_with(lock), LAPSE_INVALID_ARGUMENT, "are the store's");
+    expect_refused(store, lock_with(lock), LAPSE_INVALID_ARGUMENT, "the cluster sets");
     struct command command = lock_with(good);
     command.lock.lock.len--;
     expect_refused(store, command, LAPSE_INVALID_ARGUMENT, "canonical");

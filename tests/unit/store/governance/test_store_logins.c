@@ -128,14 +128,14 @@ Test(logins, a_name_belongs_to_who_logged_in_with_it_first_until_it_is_freed)
     struct login next = login_of("user:dev1", 2, NULL);
     next.issuer_subject = slice_str("whoever got the mail address");
     fixture_must(store, log_in("user:dev1", 1, NULL), T0);
-    expect_refused(store, word_of_issuer(COMMAND_LOG_IN, next), LAPSE_PERMISSION_DENIED, "is somebody here already");
+    expect_refused(store, word_of_issuer(COMMAND_LOG_IN, next), LAPSE_PERMISSION_DENIED, "is already in use");
     const struct command release = {
         .type = COMMAND_RELEASE_NAME, .principal = slice_str("user:ops"), .release_name.name = slice_str("user:dev1")};
     expect_refused(store, release, LAPSE_FAILED_PRECONDITION, "log them out");
     fixture_must(store, log_out("user:ops", "user:dev1"), T0);
     fixture_must(store, release, T0);
     fixture_must(store, word_of_issuer(COMMAND_LOG_IN, next), T0);
-    expect_refused(store, log_in("user:dev1", 3, NULL), LAPSE_PERMISSION_DENIED, "is somebody here already");
+    expect_refused(store, log_in("user:dev1", 3, NULL), LAPSE_PERMISSION_DENIED, "is already in use");
     points_finish(store);
 }
 
@@ -490,7 +490,7 @@ Test(unknown_groups, what_is_asked_for_a_newcomer_begins_when_they_log_in)
     ask_and_approve(store, 1, "user:new1");
     expect_eq(fixture_state(store, 1), GRANT_PENDING);
     expect_refused(store, fixture_about(COMMAND_APPROVE, 1, "user:app2"), LAPSE_FAILED_PRECONDITION,
-                   "begins when user:new1 has logged in");
+                   "starts when user:new1 has logged in");
     struct command undecided = fixture_request(2);
     undecided.request.terms.subject = slice_str("user:new1");
     fixture_must(store, undecided, T0);
@@ -556,7 +556,7 @@ Test(unknown_groups, who_never_comes_lets_the_request_lapse_and_its_requester_re
     fixture_must(store, fixture_advance(10), T0 + LIMIT_PENDING_MS_DEFAULT);
     struct grant grant = grant_of(store, 1);
     expect_eq(grant.state, GRANT_TIMED_OUT);
-    expect(slice_equal(grant.reason, slice_str("its subject didn't log in in time")));
+    expect(slice_equal(grant.reason, slice_str("its subject did not log in before the timeout")));
     first_login(store, "user:new1", 1, NULL, T0 + 25LL * HOUR_MS);
     expect_eq(fixture_state(store, 1), GRANT_TIMED_OUT);
     points_finish(store);

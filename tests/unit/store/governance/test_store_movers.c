@@ -88,7 +88,7 @@ Test(movers, a_grant_remembers_its_group_eligibility_and_role)
     expect_text(second.eligibility, "shop");
     struct command forged = company_request(3, 0, "db/x");
     forged.request.terms.basis.outlives = true;
-    expect_refused(store, forged, LAPSE_INVALID_ARGUMENT, "leave them out");
+    expect_refused(store, forged, LAPSE_INVALID_ARGUMENT, "omit set_by and revision");
 }
 
 Test(movers, who_leaves_a_group_loses_what_it_gave_with_a_barrier)
@@ -144,7 +144,7 @@ Test(movers, a_role_that_is_narrowed_or_lost_with_a_group_ends_grants)
     begin(2, DBA | ENG, "db/x");
     does(give_roles("user:p1", ROLE_REQUESTER));
     does(give_roles("user:p*", ROLE_APPROVER));
-    expect_revoked(1, "user:p0 no longer has the role requester");
+    expect_revoked(1, "user:p0 no longer has the requester role");
     does(give_roles("group:eng", ROLE_REQUESTER));
     does(company_request(3, 0, "db/x"));
     moves(0, DBA);
@@ -316,7 +316,7 @@ Test(movers, a_confirmation_ends_what_is_still_lost_under_one_barrier)
     expect(active() == 4 && held("roles") == 4);
     struct command confirm = company_named(COMMAND_CONFIRM_HOLD, "roles");
     confirm.confirm_hold.max_people = 3;
-    expect_refused(store, confirm, LAPSE_FAILED_PRECONDITION, "4 people");
+    expect_refused(store, confirm, LAPSE_FAILED_PRECONDITION, "4 users");
     confirm.confirm_hold.max_people = 4;
     confirm.principal = S("user:app1");
     expect_refused(store, confirm, LAPSE_PERMISSION_DENIED, "operator");
@@ -324,7 +324,7 @@ Test(movers, a_confirmation_ends_what_is_still_lost_under_one_barrier)
     fixture_must(store, give_roles("user:p3", ROLE_REQUESTER), now_ms); /* No check has run since this change. */
     expect(store_barrier_get(store, does(confirm).revision, &barrier));
     expect(barrier.done && barrier.grants == 3 && held("roles") == 0);
-    expect_revoked(1, "user:p0 no longer has the role requester");
+    expect_revoked(1, "user:p0 no longer has the requester role");
     expect_text(fixture_get(store, 1).ended_by, "user:ops");
     expect_eq(fixture_state(store, 4), GRANT_ACTIVE);
 }
@@ -416,7 +416,7 @@ static void begin_with_broker(void)
     does(give_roles("user:p0", ROLE_REQUESTER));
     does(give_roles("user:p*", 0));
     does(give_roles("user:p0", 0));
-    expect_revoked(1, "user:p0 no longer has the role requester");
+    expect_revoked(1, "user:p0 no longer has the requester role");
     expect(active() == 4 && held("by:user:p0") == 4);
 }
 
@@ -431,7 +431,7 @@ Test(movers, what_a_broker_has_requested_for_many_is_held)
     expect(holds_find(store, S("by:user:p0"), &after) && after.revision == before.revision && after.people == 4);
     now_ms += 1;
     does(company_named(COMMAND_CONFIRM_HOLD, "by:user:p0"));
-    expect_revoked(5, "user:p0 no longer has the role requester");
+    expect_revoked(5, "user:p0 no longer has the requester role");
     expect(active() == 0 && store_object_at(store, OBJECT_HOLD, 0) == NULL);
 }
 
@@ -599,6 +599,6 @@ Test(movers, settings_have_defaults_and_bounds)
     expect_eq(store_lifecycle(store).movers_max, LIMIT_MOVERS_DEFAULT);
     does(company_limit(7));
     expect(store_lifecycle(store).movers_max == 7 && store_lifecycle(store).leavers_max == LIMIT_LEAVERS_DEFAULT);
-    expect_refused(store, company_limit(LIMIT_MOVERS_MAX + 1), LAPSE_OUT_OF_RANGE, "at most");
+    expect_refused(store, company_limit(LIMIT_MOVERS_MAX + 1), LAPSE_OUT_OF_RANGE, "the limits are");
     expect_refused(store, company_limit(0), LAPSE_INVALID_ARGUMENT, "at least one");
 }

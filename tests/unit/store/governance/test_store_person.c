@@ -128,7 +128,7 @@ Test(store_person, an_operator_cannot_lock_their_own_other_name)
 {
     struct store *store = store_with_person();
     fixture_must(store, add_name("user:ops", THIRD), T0);
-    expect_refused(store, lock_subject(THIRD), LAPSE_FAILED_PRECONDITION, "themselves");
+    expect_refused(store, lock_subject(THIRD), LAPSE_FAILED_PRECONDITION, "cannot lock yourself");
     points_finish(store);
 }
 

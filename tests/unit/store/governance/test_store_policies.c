@@ -142,7 +142,7 @@ Test(store_policies, a_policy_comes_without_what_is_the_stores)
         policy.removed = i == 4 ? S("why") : S("");
         struct store_outcome outcome = fixture_apply(store, fixture_applying(&policy), T0);
         expect_eq(outcome.error.code, LAPSE_INVALID_ARGUMENT, "%d", i);
-        expect_not_null(strstr(outcome.error.message, "are the cluster's"), "%s", outcome.error.message);
+        expect_not_null(strstr(outcome.error.message, "the cluster sets"), "%s", outcome.error.message);
     }
     struct command garbage = {
         .type = COMMAND_APPLY_POLICY, .principal = S("user:ops"), .apply_policy.policy = S("nonsense")};
@@ -259,15 +259,15 @@ Test(store_policies, an_object_that_was_never_applied_is_refused_by_a_restore)
     expect_not_null(policy_module.check(store, &object));
     object = good;
     object.value.len--;
-    expect_str_eq(policy_module.check(store, &object), "bad policy");
+    expect_str_eq(policy_module.check(store, &object), "invalid policy");
     object = good;
     object.value = fixture_applying(&policy).apply_policy.policy;
-    expect_str_eq(policy_module.check(store, &object), "a policy that was never applied");
+    expect_str_eq(policy_module.check(store, &object), "a policy has an invalid version");
     policy.version = policy.revision = store_revision(store) + 1;
     policy.applied_by = S("user:ops");
     policy.applied_ms = T0;
     object.value = fixture_applying(&policy).apply_policy.policy;
-    expect_str_eq(policy_module.check(store, &object), "a policy that was never applied");
+    expect_str_eq(policy_module.check(store, &object), "a policy has an invalid version");
     policy.version = policy.revision = 1;
     object.value = fixture_applying(&policy).apply_policy.policy;
     expect_null(policy_module.check(store, &object));

@@ -102,8 +102,8 @@ Test(store_policy_limits, after_the_end_of_a_grant_its_resource_cools_down)
     struct store *store = limited_store((struct policy_limits){.cool_down_ms = MINUTES(2)}, false);
     expect_taken(request_for(store, 1, "user:dev1", "db/prod/orders", T0));
     fixture_must(store, fixture_about(COMMAND_CANCEL, 1, "user:req1"), T0);
-    expect_past_limit(request_for(store, 2, "user:dev1", "db/prod/orders", T0), "wait for 2m from its end");
-    expect_past_limit(request_for(store, 2, "user:dev1", "db/prod/*", T0 + MINUTES(2) - 1), "wait for 2m");
+    expect_past_limit(request_for(store, 2, "user:dev1", "db/prod/orders", T0), "cool-down of 2m after its end");
+    expect_past_limit(request_for(store, 2, "user:dev1", "db/prod/*", T0 + MINUTES(2) - 1), "cool-down of 2m");
     expect_taken(request_for(store, 2, "user:dev1", "db/test/*", T0));
     expect_taken(request_for(store, 3, "user:dev2", "db/prod/orders", T0));
     expect_taken(request_for(store, 4, "user:dev1", "db/prod/orders", T0 + MINUTES(2)));
@@ -117,12 +117,12 @@ Test(store_policy_limits, the_latest_end_counts_in_whatever_order_grants_ended)
     expect_taken(request_for(store, 2, "user:dev1", "a", T0));
     fixture_must(store, fixture_about(COMMAND_CANCEL, 2, "user:req1"), T0);
     fixture_must(store, fixture_about(COMMAND_CANCEL, 1, "user:req1"), T0 + MINUTES(1));
-    expect_past_limit(request_for(store, 3, "user:dev1", "a", T0 + MINUTES(3) - 1), "wait for 2m");
+    expect_past_limit(request_for(store, 3, "user:dev1", "a", T0 + MINUTES(3) - 1), "cool-down of 2m");
     expect_taken(request_for(store, 3, "user:dev1", "a", T0 + MINUTES(3)));
     expect_taken(request_for(store, 4, "user:dev1", "a", T0 + MINUTES(3)));
     fixture_must(store, fixture_about(COMMAND_CANCEL, 3, "user:req1"), T0 + MINUTES(3));
     fixture_must(store, fixture_about(COMMAND_CANCEL, 4, "user:req1"), T0 + MINUTES(4));
-    expect_past_limit(request_for(store, 5, "user:dev1", "a", T0 + MINUTES(6) - 1), "wait for 2m");
+    expect_past_limit(request_for(store, 5, "user:dev1", "a", T0 + MINUTES(6) - 1), "cool-down of 2m");
     expect_taken(request_for(store, 5, "user:dev1", "a", T0 + MINUTES(6)));
     store_free(store);
 }
@@ -140,7 +140,7 @@ Test(store_policy_limits, a_limit_counts_what_stands_under_its_own_policy)
     fixture_must(store, command, T0);
     expect_taken(request_for(store, 2, "user:dev1", "a", T0));
     expect_taken(request_for(store, 3, "user:dev1", "a", T0));
-    expect_past_limit(request_for(store, 4, "user:dev1", "a", T0), "policy p, rule r: at most 2");
+    expect_past_limit(request_for(store, 4, "user:dev1", "a", T0), "policy p, rule r: a subject may have at most 2");
     command = fixture_request(4);
     command.request.terms.policy = S("other");
     fixture_must(store, command, T0);
@@ -210,7 +210,7 @@ Test(store_policy_limits, a_version_may_end_what_it_does_not_allow_any_more)
     expect_eq(fixture_state(store, 4), GRANT_CANCELLED);
     struct grant ended = fixture_get(store, 2);
     expect(slice_equal(ended.ended_by, S("user:ops")));
-    expect(slice_equal(ended.reason, S("a newer version of its policy doesn't allow it")));
+    expect(slice_equal(ended.reason, S("a newer version of its policy does not allow it")));
     buf_free(&heard.policy);
     store_free(store);
 }

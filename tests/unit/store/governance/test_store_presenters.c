@@ -178,7 +178,7 @@ Test(presenters, a_token_speaks_for_who_has_requested_it_for_themselves_while_it
     give_token(store, 9, AGENT, AGENT);
     struct command command = through(DOOR, 1, "spiffe://a/agent/2", "mcp/files/read");
     command.request.presented_token = key(9);
-    expect_refused(store, command, LAPSE_PERMISSION_DENIED, "not that of an active grant");
+    expect_refused(store, command, LAPSE_PERMISSION_DENIED, "does not belong to an active grant");
     command.request.terms.subject = slice_str(AGENT);
     fixture_must(store, command, T0);
 
@@ -186,13 +186,13 @@ Test(presenters, a_token_speaks_for_who_has_requested_it_for_themselves_while_it
     struct store_previewer who = door_sees(AGENT);
     who.presenter.token_sha256 = command.request.presented_token = key(8);
     expect_eq(preview_by(store, who, "mcp/files/read").availability, AVAILABILITY_REFUSED);
-    expect_refused(store, command, LAPSE_PERMISSION_DENIED, "somebody else has requested");
+    expect_refused(store, command, LAPSE_PERMISSION_DENIED, "another principal requested");
     who.presenter.token_sha256 = command.request.presented_token = key(9);
     expect_eq(preview_by(store, who, "mcp/files/read").availability, AVAILABILITY_GRANTED);
 
     fixture_must(store, fixture_about(COMMAND_REVOKE, 9, "user:ops"), T0);
     expect_eq(preview_by(store, who, "mcp/files/read").availability, 0);
-    expect_refused(store, command, LAPSE_PERMISSION_DENIED, "not that of an active grant");
+    expect_refused(store, command, LAPSE_PERMISSION_DENIED, "does not belong to an active grant");
     store_free(store);
 }
 

@@ -139,7 +139,7 @@ Test(provenance, a_filter_that_says_nothing_or_nonsense_is_refused)
         struct store_filter filter;
         const char *word;
     } bad[] = {
-        {{.policy_version = 7}, "the filter takes every grant"},
+        {{.policy_version = 7}, "would match every grant"},
         {{.subject = slice_str("user:dev1"), .policy_version = 7}, "without a policy"},
         {{.label = slice_str("team")}, "key=value"},
         {{.label = slice_str("=blue")}, "key=value"},

@@ -129,20 +129,23 @@ Test(store_responsible, a_workload_cannot_name_just_anybody)
     agent_logs_in(store, 51, P3, "");
     agent_logs_in(store, 52, "user:p77", "");
     fixture_must(store, log_in("user:guest", 53, NULL), T0);
-    expect_refused(store, ask(1, AGENT, 0, "db/x", P0), LAPSE_FAILED_PRECONDITION, "lets no request name");
+    expect_refused(store, ask(1, AGENT, 0, "db/x", P0), LAPSE_FAILED_PRECONDITION,
+                   "must not name a responsible person");
     expect_refused(store, ask(1, AGENT, 0, "dba/x", ""), LAPSE_FAILED_PRECONDITION, "needs a responsible person");
-    expect_refused(store, ask(1, AGENT, 0, "dba/x", P3), LAPSE_FAILED_PRECONDITION, "is not among those");
-    expect_refused(store, ask(1, AGENT, 51, "own/x", ""), LAPSE_FAILED_PRECONDITION, "is not among those");
-    expect_refused(store, ask(1, AGENT, 50, "dba/x", P1), LAPSE_PERMISSION_DENIED, "can't name somebody else");
-    expect_refused(store, ask(1, AGENT, 0, "any/x", "user:p77"), LAPSE_FAILED_PRECONDITION, "not known here");
-    expect_refused(store, ask(1, AGENT, 52, "db/x", ""), LAPSE_FAILED_PRECONDITION, "not known here");
+    expect_refused(store, ask(1, AGENT, 0, "dba/x", P3), LAPSE_FAILED_PRECONDITION,
+                   "is not allowed as the responsible person");
+    expect_refused(store, ask(1, AGENT, 51, "own/x", ""), LAPSE_FAILED_PRECONDITION,
+                   "is not allowed as the responsible person");
+    expect_refused(store, ask(1, AGENT, 50, "dba/x", P1), LAPSE_PERMISSION_DENIED, "cannot name another user");
+    expect_refused(store, ask(1, AGENT, 0, "any/x", "user:p77"), LAPSE_FAILED_PRECONDITION, "is unknown");
+    expect_refused(store, ask(1, AGENT, 52, "db/x", ""), LAPSE_FAILED_PRECONDITION, "is unknown");
     expect_refused(store, ask(1, AGENT, 0, "any/x", "user:guest"), LAPSE_FAILED_PRECONDITION, "has no role");
-    expect_refused(store, ask(1, AGENT, 0, "any/x", HELPER), LAPSE_INVALID_ARGUMENT, "takes a person");
+    expect_refused(store, ask(1, AGENT, 0, "any/x", HELPER), LAPSE_INVALID_ARGUMENT, "must be a user");
     struct command forged = ask(1, AGENT, 0, "main/x", "");
     forged.request.terms.claims[forged.request.terms.n_claims++] = S("ref=main");
-    expect_refused(store, forged, LAPSE_INVALID_ARGUMENT, "leave them out");
+    expect_refused(store, forged, LAPSE_INVALID_ARGUMENT, "omit them");
     fixture_must(store, fixture_removing("p"), T0);
-    expect_refused(store, ask(1, AGENT, 0, "db/x", P0), LAPSE_FAILED_PRECONDITION, "only a policy's rule");
+    expect_refused(store, ask(1, AGENT, 0, "db/x", P0), LAPSE_FAILED_PRECONDITION, "only if a policy rule");
     points_finish(store);
 }
 
@@ -157,7 +160,7 @@ Test(store_responsible, nothing_is_asked_for_in_the_name_of_somebody_who_has_lef
     const struct command all[] = {ask(2, AGENT, 50, "db/x", ""), ask(2, AGENT, 0, "any/x", P2),
                                   ask(2, AGENT, 0, "own/x", ""), derived};
     for (size_t i = 0; i < ARRAY_LEN(all); i++)
-        expect_refused(store, all[i], LAPSE_FAILED_PRECONDITION, "is locked or has left");
+        expect_refused(store, all[i], LAPSE_FAILED_PRECONDITION, "is locked or disabled");
     points_finish(store);
 }
 
@@ -178,7 +181,7 @@ Test(store_responsible, the_person_is_inherited_from_parent_extended_grant_and_t
     fixture_must(store, ask(4, P1, 0, "task/x", ""), T0);
     expect_responsible(store, for_helper, P1, RESPONSIBLE_BY_INHERITANCE);
     expect_responsible(store, by_helper, P1, RESPONSIBLE_BY_INHERITANCE);
-    expect_refused(store, ask(7, AGENT, 0, "any/x", P3), LAPSE_PERMISSION_DENIED, "can't name somebody else");
+    expect_refused(store, ask(7, AGENT, 0, "any/x", P3), LAPSE_PERMISSION_DENIED, "cannot name another user");
     points_finish(store);
 }
 
@@ -192,7 +195,7 @@ Test(store_responsible, they_may_end_it_and_count_as_its_requester_for_four_eyes
     fixture_must(store, ask(3, AGENT, 50, "self/x", ""), T0);
     expect_refused(store, fixture_about(COMMAND_REVOKE, 1, P1), LAPSE_PERMISSION_DENIED, "may not REVOKE");
     expect_refused(store, fixture_about(COMMAND_CANCEL, 2, P1), LAPSE_PERMISSION_DENIED, "may not CANCEL");
-    expect_refused(store, fixture_about(COMMAND_APPROVE, 2, P0), LAPSE_PERMISSION_DENIED, "or their agents");
+    expect_refused(store, fixture_about(COMMAND_APPROVE, 2, P0), LAPSE_PERMISSION_DENIED, "or their AI agents");
     fixture_must(store, fixture_about(COMMAND_REVOKE, 1, P0), T0);
     fixture_must(store, fixture_about(COMMAND_CANCEL, 2, P0), T0);
     fixture_must(store, fixture_about(COMMAND_APPROVE, 3, P0), T0);
@@ -209,7 +212,7 @@ Test(store_responsible, they_do_not_review_their_agents_emergency)
     fixture_must(store, request, T0);
     close.close_review.verdict = REVIEW_JUSTIFIED;
     close.close_review.comment = S("it was needed");
-    expect_refused(store, close, LAPSE_PERMISSION_DENIED, "doesn't review it");
+    expect_refused(store, close, LAPSE_PERMISSION_DENIED, "cannot review it");
     close.principal = S("user:app1");
     fixture_must(store, close, T0);
     points_finish(store);
@@ -276,9 +279,10 @@ Test(store_responsible, a_rule_asks_for_what_the_login_said_and_the_grant_keeps_
     agent_logs_in(store, 51, "", "ref=release/2 image=agent@sha256:1");
     agent_logs_in(store, 52, "", "ref=main2 image=agent@sha256:1");
     agent_logs_in(store, 53, "", "ref=main pod=image=agent@sha256:1");
-    expect_refused(store, ask(1, AGENT, 0, "main/x", ""), LAPSE_FAILED_PRECONDITION, "a login that says ref=main");
-    expect_refused(store, ask(1, AGENT, 52, "main/x", ""), LAPSE_FAILED_PRECONDITION, "says ref=main");
-    expect_refused(store, ask(1, AGENT, 53, "main/x", ""), LAPSE_FAILED_PRECONDITION, "says image=");
+    expect_refused(store, ask(1, AGENT, 0, "main/x", ""), LAPSE_FAILED_PRECONDITION,
+                   "the login must have the claim ref=main");
+    expect_refused(store, ask(1, AGENT, 52, "main/x", ""), LAPSE_FAILED_PRECONDITION, "must have the claim ref=main");
+    expect_refused(store, ask(1, AGENT, 53, "main/x", ""), LAPSE_FAILED_PRECONDITION, "must have the claim image=");
     fixture_must(store, ask(1, AGENT, 50, "main/x", ""), T0);
     fixture_must(store, ask(2, AGENT, 51, "main/x", ""), T0);
 

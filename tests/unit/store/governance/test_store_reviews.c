@@ -156,7 +156,7 @@ Test(store_reviews, break_glass_is_for_now)
     struct store *store = glass_store(true);
     struct command later = glass(1);
     later.request.terms.not_before_ms = T0 + 1;
-    refused(fixture_apply(store, later, T0), LAPSE_OUT_OF_RANGE, "break-glass is for now");
+    refused(fixture_apply(store, later, T0), LAPSE_OUT_OF_RANGE, "must start immediately");
     fixture_must(store, later, T0 + 1);
     store_free(store);
 }
@@ -195,8 +195,8 @@ Test(store_reviews, only_a_reviewer_who_had_no_part_in_it_closes_it)
     fixture_must(store, fixture_about(COMMAND_APPROVE, 1, "user:b1"), T0);
     static const char *const own[] = {"user:b3", "user:b4", "user:b1"};
     for (size_t i = 0; i < ARRAY_LEN(own); i++)
-        refused(fixture_apply(store, closing(1, own[i]), T0), LAPSE_PERMISSION_DENIED, "doesn't review it");
-    refused(fixture_apply(store, closing(1, "user:a1"), T0), LAPSE_PERMISSION_DENIED, "reviewed by one of user:b*");
+        refused(fixture_apply(store, closing(1, own[i]), T0), LAPSE_PERMISSION_DENIED, "cannot review it");
+    refused(fixture_apply(store, closing(1, "user:a1"), T0), LAPSE_PERMISSION_DENIED, "may close the review: user:b*");
     refused(fixture_apply(store, closing(1, "host:b1"), T0), LAPSE_PERMISSION_DENIED, "only an approver");
     fixture_must(store, closing(1, "user:b2"), T0);
     store_free(store);
@@ -211,12 +211,12 @@ Test(store_reviews, an_approver_of_the_grant_is_refused_after_the_grant_has_left
     fixture_must(store, fixture_advance(10), T0 + 60000 + LIMIT_ENDED_RETENTION_MS);
     expect_eq(fixture_state(store, 1), 0);
     int64_t now = store_time_ms(store);
-    refused(fixture_apply(store, closing(1, "user:b1"), now), LAPSE_PERMISSION_DENIED, "doesn't review it");
+    refused(fixture_apply(store, closing(1, "user:b1"), now), LAPSE_PERMISSION_DENIED, "cannot review it");
     /* The id can't be used by another grant either. */
     struct command again = glass(1);
     again.principal = slice_str("user:req2");
     again.request.terms.subject = slice_str("user:dev2");
-    refused(fixture_apply(store, again, now), LAPSE_ALREADY_EXISTS, "new id");
+    refused(fixture_apply(store, again, now), LAPSE_ALREADY_EXISTS, "new ID");
     fixture_must(store, closing(1, "user:b2"), now);
     store_free(store);
 }
@@ -240,7 +240,7 @@ Test(store_reviews, an_overdue_review_bars_requester_and_subject_until_it_is_clo
     requests[3].principal = slice_str("user:req2");
     requests[3].request.terms.subject = slice_str("user:dev1");
     for (size_t i = 0; i < ARRAY_LEN(requests); i++)
-        refused(fixture_apply(store, requests[i], now), LAPSE_FAILED_PRECONDITION, "is barred: the review of");
+        refused(fixture_apply(store, requests[i], now), LAPSE_FAILED_PRECONDITION, "is blocked, because the review of");
     struct command other = fixture_request(7);
     other.principal = slice_str("user:req2");
     other.request.terms.subject = slice_str("user:dev2");
@@ -262,7 +262,7 @@ Test(store_reviews, an_overdue_review_bars_the_persons_other_name)
     fixture_must(store, glass(1), T0);
     fixture_must(store, fixture_advance(10), T0 + WITHIN);
     request.principal = request.request.terms.subject = slice_str("user:req2");
-    refused(fixture_apply(store, request, T0 + WITHIN), LAPSE_FAILED_PRECONDITION, "is barred");
+    refused(fixture_apply(store, request, T0 + WITHIN), LAPSE_FAILED_PRECONDITION, "is blocked");
     store_free(store);
 }
 
@@ -281,7 +281,7 @@ Test(store_reviews, a_restored_store_knows_who_is_barred_and_what_is_due)
     expect_not_null(restored, "%s", error.message);
     struct store *both[] = {store, restored};
     for (int i = 0; i < 2; i++) {
-        refused(fixture_apply(both[i], glass(3), T0 + WITHIN), LAPSE_FAILED_PRECONDITION, "is barred");
+        refused(fixture_apply(both[i], glass(3), T0 + WITHIN), LAPSE_FAILED_PRECONDITION, "is blocked");
         expect_eq(store_next_due_ms(both[i]), T0 + 2 * WITHIN);
         fixture_must(both[i], fixture_advance(10), T0 + 2 * WITHIN);
         expect(review_of(both[i], 2).overdue);

@@ -126,7 +126,7 @@ Test(role_grants, neither_the_built_in_rule_nor_a_pattern_gives_one)
     static const char *const patterns[] = {"*", "lapse/*", "lapse/roles/*"};
     for (size_t i = 0; i < ARRAY_LEN(patterns); i++) {
         must(policy_named("test", governed_rule("wide", patterns[i])));
-        denied(ask_for_role(9, TEMP, ROLE_OPERATOR), "a pattern never gives a role");
+        denied(ask_for_role(9, TEMP, ROLE_OPERATOR), "a wildcard pattern never grants a role");
         wide.request.grant = fixture_id(1 + i);
         wide.request.terms.resource = slice_str(patterns[i]);
         get(wide);
@@ -159,10 +159,10 @@ Test(role_grants, it_is_not_derived_passed_on_bound_counted_or_turned_into_a_tok
     request = ask_for_role(2, TEMP, ROLE_OPERATOR);                                                                    \
     request.request.terms.change;                                                                                      \
     denied(request, word)
-    WITH(parent = fixture_id(1), "not derived");
-    WITH(subject = slice_str("user:ops"), "somebody else");
-    WITH(max_uses = 1, "number of uses");
-    WITH(binding.spiffe_id = slice_str("spiffe://x/a"), "bound to nothing");
+    WITH(parent = fixture_id(1), "cannot be derived");
+    WITH(subject = slice_str("user:ops"), "for another subject");
+    WITH(max_uses = 1, "use limit");
+    WITH(binding.spiffe_id = slice_str("spiffe://x/a"), "bound only to its subject");
     WITH(actions[0] = slice_str("read"), "one action");
     get(ask_for_role(2, TEMP, ROLE_OPERATOR));
     struct command token = fixture_about(COMMAND_SET_TOKEN, 2, TEMP);
@@ -282,9 +282,9 @@ Test(role_grants, a_temporary_operator_changes_nothing_that_decides_who_gets_a_r
     struct command certify = about_name(COMMAND_CERTIFY_ELIGIBILITY, "on-call");
     certify.certify_eligibility.expires_ms = T0 + 100 * DAY_MS;
     denied(certify, "eligible for a role");
-    denied(sent_by(TEMP, lift_lock("resource:lapse/roles/approver")), "keeps somebody from a role");
-    denied(sent_by(TEMP, lift_lock("subject:user:app2")), "keeps somebody from a role");
-    denied(sent_by(TEMP, lock_on(LOCK_SUBJECT, "user:app2", -1)), "keeps somebody from a role");
+    denied(sent_by(TEMP, lift_lock("resource:lapse/roles/approver")), "blocks a user's role");
+    denied(sent_by(TEMP, lift_lock("subject:user:app2")), "blocks a user's role");
+    denied(sent_by(TEMP, lock_on(LOCK_SUBJECT, "user:app2", -1)), "blocks a user's role");
 }
 
 Test(role_grants, a_temporary_operator_gets_rid_of_no_standing_one)
@@ -298,9 +298,9 @@ Test(role_grants, a_temporary_operator_gets_rid_of_no_standing_one)
     get(ask_for_role(1, TEMP, ROLE_OPERATOR));
     static const char *const operators[] = {"user:ops", "user:by-group", "user:boss"};
     for (size_t i = 0; i < ARRAY_LEN(operators); i++) {
-        denied(sent_by(TEMP, lock_on(LOCK_SUBJECT, operators[i], 0)), "shut a standing operator out");
-        denied(sent_by(TEMP, offboard_one(operators[i])), "shut a standing operator out");
-        denied(log_out(TEMP, operators[i]), "shut a standing operator out");
+        denied(sent_by(TEMP, lock_on(LOCK_SUBJECT, operators[i], 0)), "log out a standing operator");
+        denied(sent_by(TEMP, offboard_one(operators[i])), "log out a standing operator");
+        denied(log_out(TEMP, operators[i]), "log out a standing operator");
     }
     denied(sent_by(TEMP, give_roles("user:ops", 0)), "temporary operator");
     denied(sent_by(TEMP, give_roles("group:ops", ROLE_REQUESTER)), "temporary operator");
@@ -324,8 +324,8 @@ Test(role_grants, a_temporary_operator_gives_no_locked_one_their_role_back)
     get(ask_for_role(1, TEMP, ROLE_OPERATOR));
     get(ask_for_role(2, "user:req2", ROLE_OPERATOR));
     must(lock_on(LOCK_SUBJECT, "user:req2", 0));
-    denied(sent_by(TEMP, lift_lock("subject:user:req2")), "keeps somebody from a role");
-    denied(sent_by(TEMP, lock_on(LOCK_SUBJECT, "user:req2", -1)), "keeps somebody from a role");
+    denied(sent_by(TEMP, lift_lock("subject:user:req2")), "blocks a user's role");
+    denied(sent_by(TEMP, lock_on(LOCK_SUBJECT, "user:req2", -1)), "blocks a user's role");
 }
 
 Test(role_grants, a_temporary_operator_leaves_no_rule_behind_that_needs_nobody_else)

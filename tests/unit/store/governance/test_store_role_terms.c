@@ -121,7 +121,7 @@ Test(role_expiries, what_is_wrong_with_a_term_is_said)
     expect_refused(store, give_term("user:app1", 0, T0), LAPSE_OUT_OF_RANGE, "within the next 366 days");
     expect_refused(store, give_term("user:app1", 0, -367 * DAY_MS), LAPSE_OUT_OF_RANGE, "within the next 366 days");
     expect_refused(store, give_term("user:ep", 0, -DAY_MS), LAPSE_FAILED_PRECONDITION, "only the roles");
-    expect_refused(store, give_term("user:nobody", 0, -DAY_MS), LAPSE_NOT_FOUND, "no binding");
+    expect_refused(store, give_term("user:nobody", 0, -DAY_MS), LAPSE_NOT_FOUND, "no role binding");
     expect_refused(store, sent_by("user:app1", give_term("user:app2", 0, -DAY_MS)), LAPSE_PERMISSION_DENIED,
                    "operator");
 }
@@ -130,8 +130,8 @@ Test(role_expiries, nobody_prolongs_their_own_by_name_or_prefix)
 {
     must(give_term("user:op*", ROLE_AUDITOR, -40 * DAY_MS));
     must(give_roles("user:second", ROLE_OPERATOR));
-    expect_refused(store, give_term("user:ops", 0, -366 * DAY_MS), LAPSE_PERMISSION_DENIED, "their own");
-    expect_refused(store, give_term("user:op*", 0, -41 * DAY_MS), LAPSE_PERMISSION_DENIED, "their own");
+    expect_refused(store, give_term("user:ops", 0, -366 * DAY_MS), LAPSE_PERMISSION_DENIED, "your own roles");
+    expect_refused(store, give_term("user:op*", 0, -41 * DAY_MS), LAPSE_PERMISSION_DENIED, "your own roles");
     must(sent_by("user:second", give_term("user:ops", 0, -366 * DAY_MS)));
     expect_eq(term_for(store, "user:ops").expires_ms, T0 + 366 * DAY_MS);
 }

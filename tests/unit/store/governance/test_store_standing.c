@@ -98,10 +98,10 @@ Test(store_standing, only_a_point_reports_and_only_about_what_it_may_guard)
 {
     struct store *store = store_with_points();
     refused(store, REPORT(.by = "user:ops"), T0, LAPSE_PERMISSION_DENIED, "only enforcement points");
-    refused(store, REPORT(.by = "user:web"), T0, LAPSE_PERMISSION_DENIED, "guard this resource");
+    refused(store, REPORT(.by = "user:web"), T0, LAPSE_PERMISSION_DENIED, "does not cover this resource");
     refused(store, REPORT(.n = 1, .first_seen_ms = 1), T0, LAPSE_INVALID_ARGUMENT, "the cluster sets");
     refused(store, REPORT(.n = 1, .account = "dev\x1b[2J"), T0, LAPSE_INVALID_ARGUMENT, "account");
-    refused(store, REPORT(.n = LIMIT_STANDING_BATCH + 1), T0, LAPSE_INVALID_ARGUMENT, "at most");
+    refused(store, REPORT(.n = LIMIT_STANDING_BATCH + 1), T0, LAPSE_INVALID_ARGUMENT, "more than");
     store_free(store);
 }
 
@@ -130,7 +130,7 @@ Test(store_standing, who_reports_too_much_waits_but_can_say_why_and_holds_up_nob
     const int64_t cost_ms = LIMIT_STANDING_REPORT_COST_MS + LIMIT_STANDING_BATCH * LIMIT_STANDING_FINDING_COST_MS;
     for (int64_t debt_ms = cost_ms; debt_ms <= LIMIT_STANDING_DEBT_MS; debt_ms += cost_ms)
         fixture_must(store, REPORT(.n = LIMIT_STANDING_BATCH), T0);
-    refused(store, REPORT(.n = LIMIT_STANDING_BATCH), T0, LAPSE_RESOURCE_EXHAUSTED, "too much");
+    refused(store, REPORT(.n = LIMIT_STANDING_BATCH), T0, LAPSE_RESOURCE_EXHAUSTED, "too many findings");
     fixture_must(store, REPORT(.problem = "the list is out of date"), T0);
     fixture_must(store, REPORT(.by = "user:ep2", .n = LIMIT_STANDING_BATCH), T0);
     fixture_must(store, REPORT(.n = LIMIT_STANDING_BATCH), T0 + HOUR_MS);

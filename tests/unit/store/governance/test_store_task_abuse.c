@@ -136,7 +136,8 @@ Test(store_task_abuse, one_requester_leaves_room_for_the_helpers_of_others)
         (void)snprintf(name, sizeof name, "spiffe://a/x%06u", i);
         tasks_put_member(store, fixture_id(LIMIT_TASKS_FEW), slice_str(name), true);
     }
-    task_refuses(store, task_ask(101, OTHER, HELPER, "db/a"), T0, LAPSE_RESOURCE_EXHAUSTED, "no room");
+    task_refuses(store, task_ask(101, OTHER, HELPER, "db/a"), T0, LAPSE_RESOURCE_EXHAUSTED,
+                 "cannot have another helper");
     fixture_must(store, task_ask(102, AGENT, HELPER2, "db/a"), T0);
     store_free(store);
 }

@@ -82,8 +82,8 @@ Test(store_task_refusals, after_a_denial_another_reason_or_helper_is_held_and_sa
     again.request.terms.justification = S("it is urgent");
     expect(!task_got(store, task_ask(3, AGENT, NULL, "mcp/db/ask"), T0).needs_manual_approval);
     fixture_must(store, fixture_about(COMMAND_DENY, 3, "user:app1"), T0);
-    expect_held(store, again, "by user:app1, and this asks for it again");
-    expect_held(store, task_ask(5, AGENT, HELPER2, "mcp/db/ask"), "by user:app1, and this asks for it again");
+    expect_held(store, again, "by user:app1, and this request asks for it again");
+    expect_held(store, task_ask(5, AGENT, HELPER2, "mcp/db/ask"), "by user:app1, and this request asks for it again");
 
     fixture_must(store, give_roles("spiffe://a/*", ROLE_REQUESTER | ROLE_APPROVER), T0);
     task_refuses(store, fixture_about(COMMAND_APPROVE, 4, AGENT), T0, LAPSE_PERMISSION_DENIED, "another approver");
@@ -108,7 +108,7 @@ Test(store_task_refusals, a_lock_on_the_resource_counts_and_a_wrong_time_does_no
     struct command late = task_ask(3, AGENT, NULL, "db/a");
     struct buf bytes;
     late.request.terms.pending_until_ms = T0 - 1;
-    expect_eq(task_refuses(store, late, T0, LAPSE_OUT_OF_RANGE, "passed").n_events, 0);
+    expect_eq(task_refuses(store, late, T0, LAPSE_OUT_OF_RANGE, "in the past").n_events, 0);
     buf_init(&bytes, 1024);
     expect(lapse_is_ok(
         lock_encode(&(struct lock){.kind = LOCK_RESOURCE, .target = S("db/a"), .reason = S("no")}, &bytes)));

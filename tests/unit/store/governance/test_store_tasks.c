@@ -97,7 +97,7 @@ Test(store_tasks, who_is_in_several_names_one_and_strangers_name_none)
     named.request.terms.task_id = stranger.request.terms.task_id = across.request.terms.task_id = fixture_id(2);
     grant = task_got(store, named, T0);
     expect(task_has(&grant, 2));
-    task_refuses(store, stranger, T0, LAPSE_PERMISSION_DENIED, "has no task with that id");
+    task_refuses(store, stranger, T0, LAPSE_PERMISSION_DENIED, "has no task with that ID");
     task_refuses(store, across, T0, LAPSE_PERMISSION_DENIED, "another task");
     points_finish(store);
 }
@@ -144,7 +144,7 @@ Test(store_tasks, helpers_and_requests_count_over_all_generations)
 {
     struct store *store = working((struct task_budget){.time_ms = MINUTE_MS, .helpers = 1, .requests = 3});
     fixture_must(store, task_pass_on(2, 1, AGENT, HELPER), T0);
-    task_refuses(store, task_pass_on(3, 2, HELPER, HELPER2), T0, LAPSE_RESOURCE_EXHAUSTED, "budget of 1 helpers");
+    task_refuses(store, task_pass_on(3, 2, HELPER, HELPER2), T0, LAPSE_RESOURCE_EXHAUSTED, "budget of 1 helper,");
     fixture_must(store, task_pass_on(3, 1, AGENT, HELPER), T0);
     fixture_must(store, task_ask(4, HELPER, NULL, "db/a"), T0);
     fixture_must(store, fixture_about(COMMAND_COMPLETE, 4, HELPER), T0);
@@ -165,14 +165,14 @@ Test(store_tasks, G3_no_grant_and_no_extension_outlasts_the_time_of_its_task)
     const struct grant longer = task_got(store, extension, T0 + 1);
     expect(longer.deadline_ms == end_ms && task_has(&longer, 1) && longer.task_root);
     extension.request.grant = fixture_id(3), extension.request.terms.extends = fixture_id(2);
-    task_refuses(store, extension, T0 + 2, LAPSE_FAILED_PRECONDITION, "its task's time");
+    task_refuses(store, extension, T0 + 2, LAPSE_FAILED_PRECONDITION, "the task expires before");
 
     tasks_advance(store, T0 + 70000);
     expect_eq(fixture_state(store, 1), GRANT_EXPIRED, "the task outlives its first grant");
     expect_eq(task_got(store, task_ask(3, AGENT, NULL, "db/a"), T0 + 70000).deadline_ms, end_ms);
     fixture_must(store, task_ask(4, AGENT, NULL, "mcp/db/ask"), T0 + 70000);
     task_refuses(store, fixture_about(COMMAND_APPROVE, 4, "user:app1"), end_ms, LAPSE_FAILED_PRECONDITION,
-                 "has had its time");
+                 "has expired");
     tasks_advance(store, end_ms);
     expect(fixture_state(store, 3) == GRANT_EXPIRED && fixture_state(store, 4) == GRANT_CANCELLED);
     expect(task_numbered(store, 1).state == TASK_EXPIRED && task_numbered(store, 1).ended_ms == end_ms);
@@ -200,7 +200,7 @@ Test(store_tasks, a_new_login_is_in_the_same_task)
     fixture_must(store, by_login(task_ask(2, AGENT, NULL, "mcp/work/b"), 1), T0);
     log_agent_in(store, 2, T0 + 1);
     task_refuses(store, by_login(task_ask(3, AGENT, NULL, "mcp/work/c"), 2), T0 + 1, LAPSE_RESOURCE_EXHAUSTED,
-                 "budget of 1 requests");
+                 "budget of 1 request,");
     points_finish(store);
 }
 
@@ -236,7 +236,7 @@ Test(store_tasks, after_its_pause_the_next_one_begins_by_itself_and_later_nothin
     fixture_must(store, task_pass_on(2, 1, AGENT, HELPER), T0);
     tasks_advance(store, T0 + MINUTE_MS + 4999);
     task_refuses(store, task_ask(3, HELPER, NULL, "db/a"), T0 + MINUTE_MS + 4999, LAPSE_FAILED_PRECONDITION,
-                 "has had its time");
+                 "has expired");
     const struct grant next = task_got(store, task_ask(3, AGENT, NULL, "mcp/work/a"), T0 + MINUTE_MS + 5000);
     expect(next.state == GRANT_ACTIVE && task_has(&next, 3));
     tasks_advance(store, T0 + HOUR_MS);
@@ -264,7 +264,7 @@ Test(store_tasks, G5_one_command_ends_the_most_grants_that_it_can_have_under_one
         (void)snprintf(helper, sizeof helper, "spiffe://a/h%u", i % 50);
         fixture_must(store, i % 2 ? task_pass_on(i, 1, AGENT, helper) : task_ask(i, AGENT, helper, "mcp/db/read"), T0);
     }
-    task_refuses(store, task_ask(5000, AGENT, NULL, "mcp/db/read"), T0, LAPSE_RESOURCE_EXHAUSTED, "are live");
+    task_refuses(store, task_ask(5000, AGENT, NULL, "mcp/db/read"), T0, LAPSE_RESOURCE_EXHAUSTED, "live grants");
     fixture_must(store, task_ask(5000, "spiffe://a/other", NULL, "mcp/work/a"), T0);
 
     store = tasks_restored(store);
@@ -356,7 +356,7 @@ Test(store_tasks, one_requester_leaves_room_for_the_tasks_of_others)
         (void)snprintf(agent, sizeof agent, "spiffe://a/%06u", i);
         fixture_must(store, task_ask(i, "user:req1", agent, "mcp/work/a"), T0);
     }
-    task_refuses(store, task_ask(99999, "user:req1", AGENT, "mcp/work/a"), T0, LAPSE_RESOURCE_EXHAUSTED, "no room");
+    task_refuses(store, task_ask(99999, "user:req1", AGENT, "mcp/work/a"), T0, LAPSE_RESOURCE_EXHAUSTED, "no capacity");
     fixture_must(store, task_ask(99999, "user:req2", AGENT, "mcp/work/a"), T0);
     store_free(store);
 }

@@ -204,7 +204,7 @@ Test(store_tokens, there_is_one_a_grant_and_one_grant_a_token)
     struct store *store = store_with_grant();
     activate(store, fixture_request(2));
     fixture_must(store, set_token(1, 7), T0);
-    expect_eq(code(store, set_token(1, 8)), LAPSE_FAILED_PRECONDITION, "no second one");
+    expect_eq(code(store, set_token(1, 8)), LAPSE_FAILED_PRECONDITION, "can have only one");
     expect_eq(code(store, set_token(1, 7)), LAPSE_FAILED_PRECONDITION);
     expect_eq(code(store, set_token(2, 7)), LAPSE_ALREADY_EXISTS, "another grant's");
     fixture_must(store, set_token(2, 8), T0);
@@ -452,6 +452,6 @@ static void expect_no_restore(enum grant_state state, uint64_t other, const char
 
 Test(store_tokens, a_snapshot_with_a_token_that_no_command_could_have_set_is_refused)
 {
-    expect_no_restore(GRANT_ACTIVE, 7, "two live grants with one token");
-    expect_no_restore(GRANT_PENDING, 8, "a grant under a rule that is not valid");
+    expect_no_restore(GRANT_ACTIVE, 7, "two live grants have the same token");
+    expect_no_restore(GRANT_PENDING, 8, "a grant has invalid rule settings");
 }
