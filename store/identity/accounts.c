@@ -115,7 +115,7 @@ static lapse_result identify_new(struct apply *apply, const struct login *login,
     if (why != NULL)
         return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
                           "the name %.*s %s. If it is yours, ask an operator to run `lapse account add`, or run `lapse "
-                          "login --with-certificate`. Your account at %.*s is %.*s",
+                          "login --with-certificate`; your account at %.*s is %.*s",
                           SHOWN(login->subject), why, SHOWN(login->issuer), SHOWN(login->issuer_subject));
     *account = (struct account){.person = login->subject, .origin = ACCOUNT_FIRST_LOGIN, .bound_by = login->subject};
     return check_share(apply, login->issuer);

@@ -157,7 +157,7 @@ class Words(unittest.TestCase):
             said = self.lapse("dev1", *request, "--timeout", "200ms", code=4)
         finally:
             self.cluster.nodes[0].resume()
-        again = re.search(r"Repeat the command with (--request-id) (\S+):", said)
+        again = re.search(r"Retry the command with (--request-id) (\S+):", said)
         self.assertTrue(again, said)
         self.assertIn(f"request id {again[2]})", said)
         for _ in range(2):

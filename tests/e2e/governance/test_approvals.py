@@ -78,7 +78,7 @@ class Approvals(unittest.TestCase):
         self.assertIn("step 1 of 2 comes first", self.lapse("dba1", "approve", grant, code=5))
         self.lapse("oncall", "approve", grant, "--reason", "fine with me")
         said = self.lapse("dba1", "approve", grant, code=5)
-        self.assertIn("takes 1 more of user:lead* user:oncall", said)
+        self.assertIn("needs 1 more approval from user:lead* user:oncall", said)
         self.lapse("lead1", "approve", grant, "--reason", "agreed")
         self.assertEqual(self.grant(grant)["state"], "PENDING")
         self.lapse("dba1", "approve", grant, "--reason", "replica is down, so be it")
