@@ -1,66 +1,74 @@
 #!/usr/bin/python3
-"""Writes the C functions that write and read protobuf messages of plain structs: docs/design/store.md#schemas-and-codecs.
+"""Generates C functions that encode and decode protobuf messages as plain structs (docs/design/store.md#schemas-and-codecs).
 
   codecs.py DESCRIPTORS MESSAGES.ini OUTPUT.h OUTPUT.c
 
-For each section of MESSAGES.ini, a message of the descriptors, straight-line code without allocation:
+Each section of MESSAGES.ini names a message of the descriptors. For each one, the script generates these functions, which do
+not allocate memory:
 
   void NAME_write(struct wire_writer *out, const struct STRUCT *value)
-      its fields, in ascending order, none that is empty
+      Encodes the fields in ascending order, and omits empty fields.
   void NAME_put(struct wire_writer *out, uint32_t number, const struct STRUCT *value)
-      all of it as a field of an outer message; nothing for NULL
+      Encodes the message as a field of an outer message. Writes nothing if `value` is NULL.
   bool NAME_read(struct slice bytes, struct STRUCT *value)
-      into a struct that was zeroed; false, and anything in the struct, unless the bytes are what NAME_write writes
+      Decodes into a zeroed struct. Returns false unless the bytes are exactly as NAME_write encodes them; the struct's
+      contents are then undefined.
 
-A field goes with the struct's member of the same name, a repeated one with an array and n_MEMBER beside it; the array's
-size is the bound. A number in a oneof has has_MEMBER beside it: it may be 0 and there all the same. In MESSAGES.ini:
+A field maps to the struct member of the same name. A repeated field maps to an array, whose size is the limit, and to the
+count n_MEMBER. A number in a oneof also has the flag has_MEMBER, because it can be present and 0.
+
+MESSAGES.ini has one section for the whole file, and one for each message:
 
   [codec]
-  include = headers that declare the structs
-  header = how the source includes OUTPUT.h
-  uses = OTHER.ini           whose codecs serve for fields; beside MESSAGES.ini
-  numbers = lapse.v1:FIELD   a package whose field numbers the header declares: FIELD_EVENT_GRANT for Event.grant
+  include = HEADERS          The headers that declare the structs.
+  header = HEADERS           The headers that OUTPUT.c includes, among them OUTPUT.h.
+  uses = OTHER.ini           Another file whose codecs may be used for fields. The path is relative to MESSAGES.ini.
+  numbers = lapse.v1:FIELD   Declares constants for a package's field numbers, such as FIELD_EVENT_GRANT for Event.grant.
 
   [lapse.disk.v1.GrantTerms]
-  prefix = terms             the functions' prefix; default: the message's name, as grant_terms
-  struct = grant             default: prefix; "new" or "new:grant": the header declares it, with its members
-  only = write               or read; default: both
-  clear = yes                also NAME_clear(value): as if it had been read from nothing, but for what lies in lists
-  parts = own:1 shared:8     also NAME_write_own, fields 1 to 7, and NAME_write_shared, the others
-  check = yes                NAME_read also asks bool NAME_check(value), written by hand, about what it has read
-  union = FIELD              a tagged union: which other fields there may be depends on this one, an enum. For each of
-                             its values that has any:
-  VALUE = FIELD FIELD        the member `value`, a struct NAME_value of its own, has these fields. They have greater
-                             numbers than those that all values have.
-  hash = yes                 also uint64_t NAME_hash(hash, value). A message field needs such a function of its own
-  oneof = ONEOF              of struct = new: a tagged union of the messages in this oneof, exactly one of which is
-                             required. Declares `enum NAME_ONEOF`, its member ONEOF, NAME_ONEOF_name(), and for each
-                             alternative a `struct NAME_ALTERNATIVE`. NAME_read zeroes the alternative that it reads. A
-                             field of an alternative that is a message of another package is `encoded`
-  ALTERNATIVE.FIELD = words  the options of a field of an alternative; *.FIELD applies to all alternatives
-  accessors = FIELD FIELD    NAME_has_FIELD, NAME_get_FIELD and NAME_set_FIELD, for fields that mean the same in several
-                             alternatives. `object` stands for the message of another package
-  layout = yes               a `struct message_layout` for this message and for each message that it can contain
+  prefix = terms             The prefix of the functions. The default is the message's name, such as grant_terms.
+  struct = grant             The name of the struct; the default is the prefix. With "new" or "new:grant", OUTPUT.h
+                             declares the struct.
+  only = write               Generates only the encoder (write) or only the decoder (read). The default is both.
+  clear = yes                Also generates NAME_clear(value), which resets the struct as if it had been decoded from an
+                             empty message. It does not clear the elements of lists.
+  parts = own:1 shared:8     Also generates NAME_write_own for fields 1 to 7, and NAME_write_shared for the other fields.
+  check = yes                NAME_read also validates the result with a hand-written function, bool NAME_check(value).
+  union = FIELD              Makes the struct a tagged union. FIELD is an enum that determines which other fields may be
+                             present. Add the following line for each enum value that has such fields.
+  VALUE = FIELD FIELD        Puts these fields into the member `value`, of type struct NAME_value. Their numbers must be
+                             greater than those of the fields that all enum values share.
+  hash = yes                 Also generates uint64_t NAME_hash(hash, value). Each nested message needs this option, too.
+  oneof = ONEOF              With struct = new, declares a tagged union of the messages in this oneof, exactly one of which
+                             is required. It generates `enum NAME_ONEOF`, the member ONEOF, NAME_ONEOF_name(), and a
+                             `struct NAME_ALTERNATIVE` for each alternative. NAME_read zeroes the alternative that it
+                             decodes. In an alternative, a message of another package gets the option `encoded`.
+  ALTERNATIVE.FIELD = OPTIONS
+                             Sets the options of a field of an alternative. *.FIELD applies to all alternatives.
+  accessors = FIELD FIELD    Generates NAME_has_FIELD, NAME_get_FIELD and NAME_set_FIELD for fields that have the same meaning
+                             in several alternatives. The name `object` selects the message of another package.
+  layout = yes               Generates a `struct message_layout` for this message and for each message that it can contain.
 
-and for a field that is special, FIELD = words of these:
+A line FIELD = OPTIONS in a message's section sets these options for one field:
 
-  MEMBER          another name, or a path (binding.spiffe_id); "." for a message whose fields lie in this same struct
-  -               it isn't in the struct: never written, refused when read
-  max:N           a number's greatest value, a text's greatest length, the greatest count of a repeated message
-  required        refused without it
-  always:N        this number, which isn't in the struct
-  text            refused unless it is text (slice_is_text)
-  ahead           a moment that a caller names: it may be negative (time_of_caller); other numbers are not
-  pointer         the member points to the message; NULL: none
-  encoded         the member is a slice of the message's own bytes; whoever reads it judges them
-  list            MEMBER points to as many as there are, in `arena`, which NAME_read then takes as third argument
-  count:MEMBER    of a repeated field, when it isn't n_MEMBER
-  walk            of a repeated field: the member is the slice of its encoded items, as NAME_put writes them one by one.
-                  NAME_read reads them all and keeps none; then ITEM_next(&slice, &item) can't fail but at the end
-  write:FUNCTION  written by FUNCTION(out, number, value)
-  type:STRUCT     of struct = new: a member that isn't a slice, or a smaller number (type:uint8_t)
-  enum:ENUM       of struct = new: the member has this enum type
-  unhashed        NAME_hash omits the field
+  MEMBER          The member's name, or a path such as binding.spiffe_id, if it differs from the field's name. "." stores the
+                  fields of a nested message in the same struct.
+  -               The struct has no such member. The field is never encoded, and the decoder rejects it.
+  max:N           The maximum value of a number, length of a string, or count of a repeated message.
+  required        The decoder rejects a message without this field.
+  always:N        The field always has the value N, and the struct has no member for it.
+  text            The decoder rejects a value for which slice_is_text() is false.
+  ahead           The field is a time from a caller, which may be negative (time_of_caller). Other numbers may not be negative.
+  pointer         The member points to the nested message, and is NULL if the message is absent.
+  encoded         The member is a slice of the encoded nested message. The code that decodes it must validate it.
+  list            The member points to an array of any length. NAME_read allocates it in `arena`, its third argument.
+  count:MEMBER    The member that holds the count of a repeated field, if it is not n_MEMBER.
+  walk            The member is a slice of a repeated field's items, each encoded by NAME_put. NAME_read validates the items
+                  without storing them, so that ITEM_next(&slice, &item) later returns false only at the end.
+  write:FUNCTION  FUNCTION(out, number, value) encodes the field.
+  type:STRUCT     With struct = new, sets the type of a member that is not a slice, or is a smaller number (type:uint8_t).
+  enum:ENUM       With struct = new, gives the member this enum type.
+  unhashed        NAME_hash omits the field.
 """
 import configparser
 import pathlib
@@ -87,7 +95,7 @@ def read_case(member, test, required):
 
 
 class Schema:
-    """All messages, and the values of all enums, by full name."""
+    """All messages and the values of all enums, indexed by full name."""
 
     def __init__(self, path):
         self.messages, self.enums = {}, {}
@@ -103,7 +111,7 @@ class Schema:
 
 
 class Member:
-    """A field and where its value lies."""
+    """A field and the struct member that stores its value."""
 
     def __init__(self, field, words):
         self.field, self.number, self.name = field, field.number, field.name
@@ -130,7 +138,7 @@ class Member:
 class Codec:
     def __init__(self, full_name, section, schema, codecs):
         if "." + full_name not in schema.messages:
-            sys.exit(f"{full_name}: there is no such message")
+            sys.exit(f"{full_name}: message not found in the descriptors")
         self.full_name, self.schema, self.codecs = full_name, schema, codecs
         self.message = schema.messages["." + full_name]
         words = dict(section)
@@ -157,10 +165,10 @@ class Codec:
         if words:
             sys.exit(f"{full_name} has no field {', '.join(words)}")
         if self.only != "write" and any(m.optional for m in self.members):
-            sys.exit(f"{full_name}: nothing here reads a number in a oneof yet")
+            sys.exit(f"{full_name}: decoding a number in a oneof is not supported")
 
     def take_variants(self, fields, words):
-        """A codec for each value of the union's tag that has fields."""
+        """Returns a codec for each value of the union's tag that has fields."""
         tag = next(field for field in fields if field.name == self.union)
         variants = []
         for value, number in self.schema.enums[tag.type_name].items():
@@ -175,7 +183,7 @@ class Codec:
         return variants
 
     def inner(self, member):
-        """The codec of a field that is a message."""
+        """Returns the codec of a field that is a message."""
         name = member.field.type_name[1:]
         if name not in self.codecs:
             sys.exit(f"{self.full_name}.{member.field.name} needs a section [{name}]")
@@ -184,7 +192,7 @@ class Codec:
     def needs_arena(self):
         return any(not m.left_out and ("list" in m or (m.is_message and self.inner(m).needs_arena())) for m in self.members)
 
-    # --- the header
+    # --- Header
 
     def c_type(self, m):
         if "walk" in m:
@@ -236,7 +244,7 @@ class Codec:
         text += f"void {self.name}_clear(struct {self.struct} *value);\n" if self.clears else ""
         return text
 
-    # --- writing
+    # --- Encoding
 
     def put(self, m):
         if "write" in m:
@@ -289,13 +297,13 @@ class Codec:
             fields += f"    switch ((uint32_t)value->{self.tag()}) {{\n{''.join(cases)}    }}\n"
         return f"{self.writer(part)}\n{{\n{fields}}}\n"
 
-    # --- reading
+    # --- Decoding
 
     def tag(self):
         return next(m.name for m in self.members if m.field.name == self.union)
 
     def read_variant(self):
-        """A function for the fields that depend on the tag."""
+        """Returns the C function that decodes the fields that depend on the tag."""
         cases = (f"    case {v.tag}: /* {v.value} */\n        return {v.name}_read(rest, READ_PART(value->{v.value.lower()}));\n" for v in self.variants)
         return f"""static bool {self.name}_read_variant(struct slice rest, struct {self.struct} *value)
 {{
@@ -314,7 +322,7 @@ class Codec:
     if (!wire_take(list, &field))
         return false;
     bool good = {self.name}_read(field.bytes, READ_PART(*value));
-    CHECK(good); /* as it was when the list was read */
+    CHECK(good); /* The items were validated when the list was decoded. */
     return true;
 }}
 """
@@ -354,7 +362,7 @@ class Codec:
         return f"{macro}(&field, {most or 'SIZE_MAX'}, {value})" + (" && slice_is_text(field.bytes, false)" if "text" in m else "")
 
     def read_cases(self):
-        """The `case` of each field, and the number of fields that are required."""
+        """Returns the `case` of each field, and the number of required fields."""
         read = [m for m in self.members if not m.left_out]
         return "".join(read_case(m, self.take(m), m.required) for m in read), sum(m.required for m in read)
 
@@ -457,7 +465,7 @@ class OneofCodec(Codec):
         cases = (f"    case {a.number}: /* {a.field.name} */\n        {statement(a)};\n        break;\n" for a in self.alternatives if statement(a))
         return f"    switch ((uint32_t)value->{self.oneof}) {{\n{''.join(cases)}    }}\n"
 
-    # --- the header
+    # --- Header
 
     def member_lines(self):
         union = [f"        struct {a.codec.struct} {a.name};" for a in self.filled]
@@ -476,7 +484,7 @@ class OneofCodec(Codec):
             text += f"#define {self.name.upper()}_LAYOUT_FIELDS {sum(len(self.schema.messages[name].field) for name in self.layouts)}\n"
         return text
 
-    # --- the source
+    # --- Source
 
     def write_fields(self, first, end):
         def write(a):
@@ -545,7 +553,7 @@ def layout_name(full_name):
 
 
 def numbers(schema, package, prefix):
-    """An enum of a package's field numbers, message by message."""
+    """Returns a C enum of the field numbers of all messages in a package."""
     for name, message in schema.messages.items():
         if name.rpartition(".")[0] == "." + package and message.field:
             lines = (f"    {prefix}_{snake(message.name)}_{field.name} = {field.number},".upper() for field in message.field)
@@ -554,7 +562,7 @@ def numbers(schema, package, prefix):
 
 def read_config(path):
     config = configparser.ConfigParser(interpolation=None)
-    config.optionxform = str  # an enum's values are upper case
+    config.optionxform = str  # Keys keep their case, because enum values are upper case.
     with open(path) as file:
         config.read_file(file)
     return config
@@ -577,7 +585,7 @@ def main():
             if "walk" in member and member.is_message:
                 codec.inner(member).walked = True
     with open(header, "w") as file:
-        file.write("/* Generated by proto/codecs.py, which says what these functions do. */\n#pragma once\n")
+        file.write("/* Generated by proto/codecs.py, which documents these functions. */\n#pragma once\n")
         file.write(includes + "\n" + "".join("".join(numbers(schema, *word.split(":"))) for word in config["codec"].get("numbers", "").split()) + "\n".join(codec.prototypes() for codec in written))
     with open(source, "w") as file:
         file.write("".join(f'#include "{name}"\n' for name in config["codec"]["header"].split()))

@@ -1,5 +1,7 @@
 #!/usr/bin/python3
-"""Writes a file's bytes as a C array: embed.py INPUT OUTPUT.c NAME declares `const unsigned char NAME[]` and `const size_t NAME_len`."""
+"""Writes the bytes of a file as a C array: embed.py INPUT OUTPUT.c NAME
+
+The output defines `const unsigned char NAME[]` and `const size_t NAME_len`."""
 import sys
 
 

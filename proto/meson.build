@@ -1,5 +1,5 @@
-# The schemas, the words that all rooms share, and the messages of the API.
-python = find_program('/usr/bin/python3', 'python3') # Debian's nanopb module belongs to Debian's python
+# Builds the schemas, the data types that all components share, and the messages of the API.
+python = find_program('/usr/bin/python3', 'python3') # Only Debian's Python has Debian's nanopb module.
 nanopb_generator = find_program('nanopb_generator.py')
 protoc = find_program('protoc')
 proto_root = meson.current_source_dir()
@@ -11,7 +11,7 @@ served_protos = [
   'lapse/v1/governance.proto', 'lapse/v1/login.proto', 'lapse/v1/export.proto',
   'grpc/health/v1/health.proto', 'grpc/reflection/v1/reflection.proto', 'grpc/reflection/v1alpha/reflection.proto']
 
-# What server reflection answers from: all served files with their dependencies, in an order protoc fixes.
+# The descriptors for server reflection: all served files with their dependencies, in the order that protoc chooses.
 descriptor_set = custom_target('descriptor set',
   input: files(served_protos), output: 'descriptors.binpb',
   command: [protoc, '-I', proto_root, '--include_imports', '--descriptor_set_out=@OUTPUT@', served_protos])
@@ -19,7 +19,7 @@ descriptor_array = custom_target('descriptor array',
   input: ['embed.py', descriptor_set], output: 'descriptors.c',
   command: [python, '@INPUT0@', '@INPUT1@', '@OUTPUT@', 'proto_descriptors'])
 
-# The same calls as JSON, for those who don't speak gRPC: nodes serve it, and it is installed beside the .proto files.
+# The OpenAPI description of the JSON API. Nodes serve it, and it is installed with the .proto files.
 described_protos = ['lapse/v1/grants.proto', 'lapse/v1/governance.proto', 'lapse/v1/login.proto', 'lapse/v1/audit.proto', 'lapse/v1/enforcement.proto',
   'lapse/v1/cluster.proto', 'lapse/v1/export.proto']
 described_set = custom_target('descriptor set with comments',
@@ -33,7 +33,7 @@ openapi_array = custom_target('OpenAPI array',
   input: ['embed.py', openapi], output: 'openapi.c',
   command: [python, '@INPUT0@', '@INPUT1@', '@OUTPUT@', 'proto_openapi'])
 
-# Generated code is not ours to warn about.
+# The project's warning options do not apply to nanopb's generated code.
 pb_lib = static_library('lapse-pb', lapse_v1_pb, descriptor_array,
   dependencies: [nanopb_dep],
   override_options: ['warning_level=0', 'werror=false'])
@@ -62,10 +62,10 @@ command_codecs = custom_target('command codecs',
   input: [codec_generator, model_descriptors, 'command/commands.ini'], output: ['commands.h', 'commands.c'],
   depend_files: files('model.ini'), command: [python, '@INPUT@', '@OUTPUT@'])
 
-# What a grant, a command and a policy are, with their bytes: all that nodes, enforcement points and clients share.
+# Grants, commands and policies with their encodings. Nodes, enforcement points and clients share this library.
 model_lib = static_library('lapse-model', model_codecs, command_codecs, grant_attributes,
   files(
-  'grant/catalog.c', 'grant/chain.c', 'grant/door_report.c', 'grant/grant.c', 'grant/identifiers.c', 'grant/lock.c', 'grant/network.c', 'grant/principal.c', 'grant/standing.c', 'grant/terms.c', 'grant/token.c'),
+  'grant/catalog.c', 'grant/chain.c', 'grant/probe_report.c', 'grant/grant.c', 'grant/identifiers.c', 'grant/lock.c', 'grant/network.c', 'grant/principal.c', 'grant/standing.c', 'grant/terms.c', 'grant/token.c'),
   files('grant/reasons.c', 'grant/use.c', 'grant/use_ledger.c'),
   files(
   'command/command.c', 'command/event.c', 'command/exposure.c', 'command/filter.c', 'command/levels.c', 'command/levels_table.c', 'command/receipts.c'),
@@ -93,12 +93,12 @@ proto_lib = static_library('lapse-proto', answer_codecs,
   pb_headers, implicit_include_directories: false, link_with: pb_lib, dependencies: proto_deps)
 proto_dep = declare_dependency(link_with: proto_lib, sources: [pb_headers, answer_codecs[0]], dependencies: proto_deps)
 
-# AuthZEN, in JSON, and who may ask: a library of its own, so that liblapse needs no JSON for it.
+# AuthZEN messages and the checks of local HTTP callers. A separate library keeps liblapse independent of JSON.
 authzen_lib = static_library('lapse-authzen', 'api/authzen.c', 'api/local_http.c', implicit_include_directories: false,
   dependencies: [model_dep, jansson_dep])
 authzen_dep = declare_dependency(link_with: authzen_lib, dependencies: [model_dep, jansson_dep])
 
-# Messages and calls in JSON: a library of its own, so that liblapse needs none.
+# Messages and calls in JSON. A separate library keeps liblapse independent of JSON.
 json_deps = [proto_dep, authzen_dep, jansson_dep, ssl_dep]
 json_lib = static_library('lapse-json', openapi_array,
   'api/claims.c', 'api/json_call.c', 'api/json_read.c', 'api/json_record.c', 'api/json_text.c', 'api/json_transcoder.c', 'api/json_write.c',

@@ -1,8 +1,8 @@
 #!/usr/bin/python3
-"""Describes the calls of lapse.v1 as JSON in OpenAPI 3.1: openapi.py DESCRIPTORS VERSION OUTPUT.json
+"""Generates the OpenAPI 3.1 description of the JSON API of lapse.v1: openapi.py DESCRIPTORS VERSION OUTPUT.json
 
-From the .proto files alone, with their comments: DESCRIPTORS is a FileDescriptorSet with source info. What the calls have in common stands in the description of
-the whole; the rules are proto/api/json_call.h's."""
+DESCRIPTORS is a FileDescriptorSet with source info, so the comments of the .proto files become descriptions. The top-level description states the rules that apply to
+all methods, which proto/api/json_call.h implements."""
 
 import json
 import sys
@@ -11,21 +11,21 @@ from google.protobuf.descriptor_pb2 import FieldDescriptorProto as Field
 from google.protobuf.descriptor_pb2 import FileDescriptorSet, MethodOptions
 
 PACKAGE = "lapse.v1"
-# Where nobody has a certificate yet: the login port, which isn't described here.
-ELSEWHERE = {"Authentication"}
+# The services of the login port, whose callers have no certificate yet. The document omits them.
+LOGIN_SERVICES = {"Authentication"}
 
-ABOUT = """Who may have access, for how long, and who approved it. The calls are those of gRPC, on the same port, and the caller is who its certificate names.
+DESCRIPTION = """The API for requesting, approving, checking and revoking temporary access. It has the same methods and port as the gRPC API. The client certificate identifies the caller.
 
-POST a call's message as JSON. An error has a code and a message that says what to do. `Connect-Timeout-Ms` is a deadline. With the header `lapse-stale`, calls that
-only read are answered from what the node has, without asking a quorum. A call that changes something is safely repeated with the same `request_id`.
+Send a request message as JSON with POST. An error response has a code and a message. The header `Connect-Timeout-Ms` sets a timeout. With the header `lapse-stale`, the node serves
+a read-only request from its local state, without contacting a quorum. A request that changes state can safely be retried with the same `request_id`.
 
-Streams are server-sent events: each `data` is a message, and the event `end` says how it ended. Repeat a call with the header `Last-Event-ID` to go on behind the event
-of that id."""
+Streams use server-sent events. Each `data` field contains a message, and the event `end` contains the final status. To resume a stream after an event, repeat the request with
+that event's ID in the header `Last-Event-ID`."""
 
-# What is written instead of some answers: proto/api/json_record.h.
+# The JSON API returns these responses in a readable form (proto/api/json_record.h).
 WRITTEN_AS = {"QueryResponse": "ReadableQueryResponse", "TailResponse": "ReadableTailResponse"}
 
-# Path of a declaration inside its file, as SourceCodeInfo has it: field numbers of descriptor.proto, and indices.
+# SourceCodeInfo identifies a declaration by a path of these field numbers of descriptor.proto and of indexes.
 MESSAGE, ENUM, SERVICE = 4, 5, 6
 MESSAGE_FIELD, MESSAGE_NESTED, MESSAGE_ENUM, ENUM_VALUE, SERVICE_METHOD = 2, 3, 4, 2, 2
 
@@ -39,21 +39,21 @@ SCALARS = {
 }
 
 
-def short(name):
-    """"Grant" of ".lapse.v1.Grant"."""
+def short_name(name):
+    """Returns a name without its package, such as Grant for .lapse.v1.Grant."""
     return name.removeprefix(f".{PACKAGE}.")
 
 
 def reference(name):
-    return {"$ref": f"#/components/schemas/{WRITTEN_AS.get(short(name), short(name))}"}
+    return {"$ref": f"#/components/schemas/{WRITTEN_AS.get(short_name(name), short_name(name))}"}
 
 
-def described(schema, text):
+def add_description(schema, text):
     return {**schema, "description": text} if text else schema
 
 
 class Comments:
-    """What stands before a declaration, as one paragraph a line of thought."""
+    """The comments of a file's declarations, each joined into one line."""
 
     def __init__(self, file):
         self.by_path = {tuple(location.path): location.leading_comments + location.trailing_comments for location in file.source_code_info.location}
@@ -68,22 +68,22 @@ def field_schema(field):
 
 
 def message_schema(message, comments, path):
-    properties = {field.name: described(field_schema(field), comments.of(*path, MESSAGE_FIELD, i)) for i, field in enumerate(message.field)}
+    properties = {field.name: add_description(field_schema(field), comments.of(*path, MESSAGE_FIELD, i)) for i, field in enumerate(message.field)}
     text = [comments.of(*path)]
     for i in range(len(message.oneof_decl)):
         members = [field.name for field in message.field if field.HasField("oneof_index") and field.oneof_index == i]
         text += [f"At most one of {', '.join(members)}."] if len(members) > 1 else []
-    return described({"type": "object", "properties": properties}, "\n\n".join(filter(None, text)))
+    return add_description({"type": "object", "properties": properties}, "\n\n".join(filter(None, text)))
 
 
 def enum_schema(enum, comments, path):
     values = [(value.name, comments.of(*path, ENUM_VALUE, i)) for i, value in enumerate(enum.value)]
     text = [comments.of(*path)] + [f"{name}: {about}" for name, about in values if about]
-    return described({"type": "string", "enum": [name for name, _ in values]}, "\n\n".join(filter(None, text)))
+    return add_description({"type": "string", "enum": [name for name, _ in values]}, "\n\n".join(filter(None, text)))
 
 
 def schemas_of(file, comments):
-    """All messages and enums that a file declares, by their short names."""
+    """Yields the short name and the schema of each message and enum that a file declares."""
 
     def walk(scope, message, path):
         name = scope + message.name
@@ -99,63 +99,63 @@ def schemas_of(file, comments):
         yield enum.name, enum_schema(enum, comments, (ENUM, i))
 
 
-def answer_of(method):
+def response_of(method):
     message = reference(method.output_type)
     if not method.server_streaming:
-        return {"description": "The answer.", "content": {"application/json": {"schema": message}}}
+        return {"description": "The response message.", "content": {"application/json": {"schema": message}}}
     events = {"type": "string", "contentMediaType": "application/json", "contentSchema": message}
-    return {"description": "Events, each with a message as its data.", "content": {"text/event-stream": {"schema": events}}}
+    return {"description": "A stream of events, each with one response message as its data.", "content": {"text/event-stream": {"schema": events}}}
 
 
-def operation(service, method, text, suffix=""):
+def build_operation(service, method, text, suffix=""):
     return {
         "operationId": f"{service}.{method.name}{suffix}",
         "tags": [service],
         **({"description": text} if text else {}),
-        "responses": {"200": answer_of(method), "default": {"$ref": "#/components/responses/Error"}},
+        "responses": {"200": response_of(method), "default": {"$ref": "#/components/responses/Error"}},
     }
 
 
 def path_item(service, method, text):
     message = {"application/json": {"schema": reference(method.input_type)}}
-    item = {"post": {**operation(service, method, text), "requestBody": {"content": message}}}
+    item = {"post": {**build_operation(service, method, text), "requestBody": {"content": message}}}
     if method.server_streaming and method.options.idempotency_level == MethodOptions.NO_SIDE_EFFECTS:
-        last = {"name": "Last-Event-ID", "in": "header", "description": "Go on behind this event.", "schema": {"type": "string"}}
-        query = {"name": "message", "in": "query", "description": "The call's message.", "content": message}
-        item["get"] = {**operation(service, method, text, ".get"), "parameters": [query, last]}
+        last = {"name": "Last-Event-ID", "in": "header", "description": "Resumes the stream after the event with this ID.", "schema": {"type": "string"}}
+        query = {"name": "message", "in": "query", "description": "The request message.", "content": message}
+        item["get"] = {**build_operation(service, method, text, ".get"), "parameters": [query, last]}
     return item
 
 
-def referenced(value):
-    """Names of the schemas that a part of the document refers to."""
+def find_references(value):
+    """Yields the names of the schemas that a part of the document refers to."""
     if isinstance(value, dict):
         if "$ref" in value:
             yield value["$ref"].rpartition("/")[2]
         for inner in value.values():
-            yield from referenced(inner)
+            yield from find_references(inner)
     elif isinstance(value, list):
         for inner in value:
-            yield from referenced(inner)
+            yield from find_references(inner)
 
 
-def needed(paths, schemas):
-    """Those of the schemas that the paths need, directly or by others."""
-    found, waiting = set(), {name for name in referenced(paths) if name in schemas}
+def select_schemas(paths, schemas):
+    """Returns the schemas that the paths refer to, directly or indirectly."""
+    found, waiting = set(), {name for name in find_references(paths) if name in schemas}
     while waiting:
         found |= waiting
-        waiting = {inner for name in waiting for inner in referenced(schemas[name])} - found
+        waiting = {inner for name in waiting for inner in find_references(schemas[name])} - found
     return {name: schemas[name] for name in sorted(found)}
 
 
-def document(files, version):
+def build_document(files, version):
     paths, schemas, tags = {}, {}, []
     for file in files:
         comments = Comments(file)
         schemas.update(schemas_of(file, comments))
         for i, service in enumerate(file.service):
-            if service.name in ELSEWHERE:
+            if service.name in LOGIN_SERVICES:
                 continue
-            tags.append(described({"name": service.name}, comments.of(SERVICE, i)))
+            tags.append(add_description({"name": service.name}, comments.of(SERVICE, i)))
             for j, method in enumerate(service.method):
                 if not method.client_streaming:
                     text = comments.of(SERVICE, i, SERVICE_METHOD, j)
@@ -163,13 +163,13 @@ def document(files, version):
     error = {"type": "object", "required": ["code"], "properties": {"code": {"type": "string"}, "message": {"type": "string"}}}
     return {
         "openapi": "3.1.0",
-        "info": {"title": "Lapse", "version": version, "description": ABOUT, "license": {"name": "Apache-2.0", "identifier": "Apache-2.0"}},
+        "info": {"title": "Lapse", "version": version, "description": DESCRIPTION, "license": {"name": "Apache-2.0", "identifier": "Apache-2.0"}},
         "security": [{"certificate": []}],
         "tags": tags,
         "paths": paths,
         "components": {
-            "schemas": needed(paths, schemas),
-            "responses": {"Error": {"description": "Why not.", "content": {"application/json": {"schema": error}}}},
+            "schemas": select_schemas(paths, schemas),
+            "responses": {"Error": {"description": "The request failed.", "content": {"application/json": {"schema": error}}}},
             "securitySchemes": {"certificate": {"type": "mutualTLS", "description": "The client's certificate."}},
         },
     }
@@ -180,7 +180,7 @@ def main():
     with open(descriptors, "rb") as file:
         files = [each for each in FileDescriptorSet.FromString(file.read()).file if each.package == PACKAGE]
     with open(target, "w") as file:
-        json.dump(document(files, version), file, ensure_ascii=False, indent=1)
+        json.dump(build_document(files, version), file, ensure_ascii=False, indent=1)
         file.write("\n")
 
 

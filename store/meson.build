@@ -1,4 +1,4 @@
-# The store knows base and the shared vocabulary: no I/O, no clock, no threads of its own.
+# The store depends only on base and proto. It uses no I/O, clock or threads.
 store_lib = static_library('lapse-store',
   files(
     'memory/item_pool.c', 'memory/order.c', 'memory/slabs.c', 'memory/strings.c', 'memory/table.c'),
@@ -44,6 +44,6 @@ store_lib = static_library('lapse-store',
     'operations/presenters.c', 'operations/query.c', 'operations/store.c', 'operations/waiting.c'),
   files(
     'snapshot/restore.c', 'snapshot/restore_points.c', 'snapshot/snapshot_grant.c', 'snapshot/view.c', 'snapshot/view_points.c'),
-  implicit_include_directories: false, # our limits.h is not libc's
+  implicit_include_directories: false, # store/limits.h must not hide the C library's limits.h.
   override_options: busy_options, dependencies: model_dep)
 store_dep = declare_dependency(link_with: store_lib, dependencies: model_dep)

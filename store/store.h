@@ -371,17 +371,17 @@ struct store_previewer {
  * of examined grants to `*looked`. The slices of `access_preview` are valid until the next apply or preview, and its
  * refusal points into `error`. Returns PERMISSION_DENIED or FAILED_PRECONDITION if the caller may not receive
  * information about the presenter. */
-lapse_result store_preview(const struct store *store, const struct store_previewer *who, struct slice resource,
+lapse_result store_preview(const struct store *store, const struct store_previewer *previewer, struct slice resource,
                            struct slice action, int64_t now_ms, struct access_preview *access_preview, uint32_t *looked,
                            struct lapse_error *error) LAPSE_MUST_USE;
 
 /* Visits offers: the resources and actions that enforcement points serve and that the caller holds or may request
- * (docs/design/enforcement.md#catalogs). `who` must have no presenter.
+ * (docs/design/enforcement.md#catalogs). `previewer` must have no presenter.
  *
  * The offers are ordered by resource and action, and each is valid only during its visit. Start with `*cursor` set to
  * 0. Returns true if there may be more, and `*cursor` is then the position at which to resume. */
-bool store_list_offers(const struct store *store, const struct store_previewer *who, int64_t now_ms, uint64_t *cursor,
-                       void (*visit)(void *arg, const struct offer *offer), void *arg);
+bool store_list_offers(const struct store *store, const struct store_previewer *previewer, int64_t now_ms,
+                       uint64_t *cursor, void (*visit)(void *arg, const struct offer *offer), void *arg);
 /* These structs correspond to lapse.v1.FindOfferRequest and FindOfferResponse. The response's slices are valid until
  * the next apply. */
 struct offer_question {
@@ -395,8 +395,8 @@ struct offer_answer {
     struct slice actions[LIMIT_CATALOG_ACTIONS];
     uint32_t n_actions;
 };
-void store_find_offer(const struct store *store, const struct store_previewer *who, int64_t now_ms,
-                      const struct offer_question *question, struct offer_answer *answer);
+void store_find_offer(const struct store *store, const struct store_previewer *previewer, int64_t now_ms,
+                      const struct offer_question *query, struct offer_answer *response);
 
 /* Snapshots. store_freeze() captures the state in O(slabs), which takes well under 10 ms for a million grants. The
  * store then continues to apply commands, and copies each slab before changing it. store_view_read() may run on another

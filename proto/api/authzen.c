@@ -35,13 +35,13 @@ static lapse_result read_string(const json_t *from, const char *path, const char
 
 /* --- Subject, resource and action --------------------------------------------------------------------------------- */
 
-static lapse_result read_token(const char *path, const char *text, struct authzen_question *question,
+static lapse_result read_token(const char *path, const char *text, struct authzen_question *request,
                                struct lapse_error *error)
 {
-    if (!token_hash(slice_str(text), question->token_sha256))
+    if (!token_hash(slice_str(text), request->token_sha256))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "%s is not a bearer token: expected " TOKEN_PREFIX " followed by 43 characters", path);
-    question->has_token = true;
+    request->has_token = true;
     return lapse_ok();
 }
 
@@ -50,7 +50,7 @@ static bool begins_with(const char *text, const char *beginning)
     return strncmp(text, beginning, strlen(beginning)) == 0;
 }
 
-static lapse_result read_subject(const json_t *root, struct authzen_question *question, struct lapse_error *error)
+static lapse_result read_subject(const json_t *root, struct authzen_question *request, struct lapse_error *error)
 {
     const json_t *subject = NULL;
     char type[LIMIT_SUBJECT + 1] = "", id[LIMIT_SUBJECT + 1] = "";
@@ -62,18 +62,18 @@ static lapse_result read_subject(const json_t *root, struct authzen_question *qu
     if (!lapse_is_ok(result))
         return result;
     if (strcmp(type, "token") == 0)
-        return read_token("subject.id", id, question, error);
+        return read_token("subject.id", id, request, error);
     size_t len = strlen(type);
     bool whole = begins_with(id, "spiffe://") || (begins_with(id, type) && id[len] == ':');
-    int written = whole ? snprintf(question->subject, sizeof question->subject, "%s", id)
-                        : snprintf(question->subject, sizeof question->subject, "%s:%s", type, id);
-    if (written < 0 || (size_t)written >= sizeof question->subject)
+    int written = whole ? snprintf(request->subject, sizeof request->subject, "%s", id)
+                        : snprintf(request->subject, sizeof request->subject, "%s:%s", type, id);
+    if (written < 0 || (size_t)written >= sizeof request->subject)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "subject: type and id together are longer than %d bytes",
                           LIMIT_SUBJECT);
     return lapse_ok();
 }
 
-static lapse_result read_resource(const json_t *root, struct authzen_question *question, struct lapse_error *error)
+static lapse_result read_resource(const json_t *root, struct authzen_question *request, struct lapse_error *error)
 {
     const json_t *resource = NULL;
     char type[LIMIT_RESOURCE + 1];
@@ -81,16 +81,16 @@ static lapse_result read_resource(const json_t *root, struct authzen_question *q
     if (lapse_is_ok(result))
         result = read_string(resource, "resource", "type", true, type, sizeof type, error);
     if (lapse_is_ok(result))
-        result = read_string(resource, "resource", "id", true, question->resource, sizeof question->resource, error);
+        result = read_string(resource, "resource", "id", true, request->resource, sizeof request->resource, error);
     return result;
 }
 
-static lapse_result read_action(const json_t *root, struct authzen_question *question, struct lapse_error *error)
+static lapse_result read_action(const json_t *root, struct authzen_question *request, struct lapse_error *error)
 {
     const json_t *action = NULL;
     lapse_result result = read_object(root, "action", &action, error);
     if (lapse_is_ok(result))
-        result = read_string(action, "action", "name", true, question->action, sizeof question->action, error);
+        result = read_string(action, "action", "name", true, request->action, sizeof request->action, error);
     return result;
 }
 
@@ -104,8 +104,7 @@ static int hex_digit(char c)
     return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
 }
 
-static lapse_result read_certificate(const json_t *context, struct authzen_question *question,
-                                     struct lapse_error *error)
+static lapse_result read_certificate(const json_t *context, struct authzen_question *request, struct lapse_error *error)
 {
     char text[65] = "";
     lapse_result result = read_string(context, "context", "certificate_sha256", false, text, sizeof text, error);
@@ -115,39 +114,39 @@ static lapse_result read_certificate(const json_t *context, struct authzen_quest
     for (size_t i = 0; i < 32 && good; i++) {
         int high = hex_digit(text[2 * i]), low = hex_digit(text[2 * i + 1]);
         good = high >= 0 && low >= 0;
-        question->certificate_sha256[i] = (uint8_t)(good ? high << 4 | low : 0);
+        request->certificate_sha256[i] = (uint8_t)(good ? high << 4 | low : 0);
     }
     if (!good)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "context.certificate_sha256 must be 64 hexadecimal digits");
-    question->has_certificate = true;
+    request->has_certificate = true;
     return result;
 }
 
-static lapse_result read_address(const json_t *context, struct authzen_question *question, struct lapse_error *error)
+static lapse_result read_address(const json_t *context, struct authzen_question *request, struct lapse_error *error)
 {
     struct network parsed;
     lapse_result result =
-        read_string(context, "context", "address", false, question->address, sizeof question->address, error);
-    if (lapse_is_ok(result) && question->address[0] != '\0' && !address_parse(slice_str(question->address), &parsed))
+        read_string(context, "context", "address", false, request->address, sizeof request->address, error);
+    if (lapse_is_ok(result) && request->address[0] != '\0' && !address_parse(slice_str(request->address), &parsed))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "context.address must be an IP address");
     return result;
 }
 
-static lapse_result read_context_token(const json_t *context, struct authzen_question *question,
+static lapse_result read_context_token(const json_t *context, struct authzen_question *request,
                                        struct lapse_error *error)
 {
     char text[TOKEN_LENGTH + 1] = "";
     const json_t *value = json_object_get(context, "token");
     if (value == NULL)
         return lapse_ok();
-    if (question->has_token)
+    if (request->has_token)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "context.token must be omitted if the subject is a token");
     if (json_is_string(value))
         (void)slice_to_cstr(slice_str(json_string_value(value)), text, sizeof text);
-    return read_token("context.token", text, question, error);
+    return read_token("context.token", text, request, error);
 }
 
-static lapse_result read_context(const json_t *root, struct authzen_question *question, struct lapse_error *error)
+static lapse_result read_context(const json_t *root, struct authzen_question *request, struct lapse_error *error)
 {
     const json_t *context = json_object_get(root, "context");
     if (context == NULL)
@@ -155,34 +154,34 @@ static lapse_result read_context(const json_t *root, struct authzen_question *qu
     if (!json_is_object(context))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "context must be an object");
     lapse_result result =
-        read_string(context, "context", "spiffe_id", false, question->spiffe_id, sizeof question->spiffe_id, error);
+        read_string(context, "context", "spiffe_id", false, request->spiffe_id, sizeof request->spiffe_id, error);
     if (lapse_is_ok(result))
-        result = read_certificate(context, question, error);
+        result = read_certificate(context, request, error);
     if (lapse_is_ok(result))
-        result = read_address(context, question, error);
-    return lapse_is_ok(result) ? read_context_token(context, question, error) : result;
+        result = read_address(context, request, error);
+    return lapse_is_ok(result) ? read_context_token(context, request, error) : result;
 }
 
 /* --- The whole request -------------------------------------------------------------------------------------------- */
 
-static lapse_result read_request(const json_t *root, struct authzen_question *question, struct lapse_error *error)
+static lapse_result read_request(const json_t *root, struct authzen_question *request, struct lapse_error *error)
 {
-    lapse_result result = read_subject(root, question, error);
+    lapse_result result = read_subject(root, request, error);
     if (lapse_is_ok(result))
-        result = read_resource(root, question, error);
+        result = read_resource(root, request, error);
     if (lapse_is_ok(result))
-        result = read_action(root, question, error);
-    return lapse_is_ok(result) ? read_context(root, question, error) : result;
+        result = read_action(root, request, error);
+    return lapse_is_ok(result) ? read_context(root, request, error) : result;
 }
 
-lapse_result authzen_parse(struct slice json, struct authzen_question *question, struct lapse_error *error)
+lapse_result authzen_parse(struct slice json, struct authzen_question *request, struct lapse_error *error)
 {
     json_error_t where;
     lapse_result result;
-    struct authzen_question taken = {.has_token = false};
+    struct authzen_question parsed = {.has_token = false};
     json_t *root = json_loadb((const char *)json.data, json.len, JSON_REJECT_DUPLICATES, &where);
     if (json_is_object(root))
-        result = read_request(root, &taken, error);
+        result = read_request(root, &parsed, error);
     else if (root != NULL)
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the body is valid JSON, but not a JSON object");
     else /* Omit jansson's message, because it may quote a token from the body. */
@@ -190,7 +189,7 @@ lapse_result authzen_parse(struct slice json, struct authzen_question *question,
                             where.line, where.column);
     json_decref(root);
     if (lapse_is_ok(result))
-        *question = taken;
+        *request = parsed;
     return result;
 }
 
@@ -201,18 +200,18 @@ static void put_text(json_t *object, const char *key, const char *text)
         CHECK(json_object_set_new(object, key, value) == 0);
 }
 
-char *authzen_render(const struct authzen_answer *answer)
+char *authzen_render(const struct authzen_answer *response)
 {
     json_t *context = json_object(), *root = json_object();
     CHECK(context != NULL && root != NULL);
-    put_text(context, "reason", answer->reason);
-    put_text(context, "detail", answer->detail);
-    put_text(context, "grant", answer->grant);
-    put_text(context, "subject", answer->subject);
-    CHECK(json_object_set_new(context, "revision", json_integer((json_int_t)answer->revision)) == 0);
-    if (answer->decision)
-        CHECK(json_object_set_new(context, "valid_for_ms", json_integer(answer->valid_for_ms)) == 0);
-    CHECK(json_object_set_new(root, "decision", json_boolean(answer->decision)) == 0);
+    put_text(context, "reason", response->reason);
+    put_text(context, "detail", response->detail);
+    put_text(context, "grant", response->grant);
+    put_text(context, "subject", response->subject);
+    CHECK(json_object_set_new(context, "revision", json_integer((json_int_t)response->revision)) == 0);
+    if (response->decision)
+        CHECK(json_object_set_new(context, "valid_for_ms", json_integer(response->valid_for_ms)) == 0);
+    CHECK(json_object_set_new(root, "decision", json_boolean(response->decision)) == 0);
     CHECK(json_object_set_new(root, "context", context) == 0);
     char *text = json_dumps(root, JSON_COMPACT);
     CHECK(text != NULL);

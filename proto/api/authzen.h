@@ -34,7 +34,7 @@ struct authzen_question {
 
 /* Parses a request. Returns INVALID_ARGUMENT with a message that never includes a token. It does not validate the
  * subject, resource and action, because an invalid value results in a denial instead of an error. */
-lapse_result authzen_parse(struct slice json, struct authzen_question *question,
+lapse_result authzen_parse(struct slice json, struct authzen_question *request,
                            struct lapse_error *error) LAPSE_MUST_USE;
 
 /* A response to render. Strings are NUL-terminated, and are omitted if they are empty or NULL. */
@@ -45,7 +45,7 @@ struct authzen_answer {
     int64_t valid_for_ms; /* Omitted for a denial. */
 };
 /* Returns the body of the response, which the caller must free. Members that are not valid UTF-8 are omitted. */
-char *authzen_render(const struct authzen_answer *answer);
+char *authzen_render(const struct authzen_answer *response);
 
 /* Returns true if a Content-Type header is application/json. `content_type` is NULL if the header is absent. */
 bool authzen_is_json(const char *content_type);

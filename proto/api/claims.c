@@ -35,9 +35,9 @@ static bool value_at(const void *source, struct slice name, uint32_t i, struct c
         claim->type = CLAIM_TEXT;
         claim->text = slice_of(json_string_value(value), json_string_length(value));
     } else if (json_is_number(value) || json_is_boolean(value)) {
-        size_t len = json_dumpb(value, claim->room, sizeof claim->room, JSON_ENCODE_ANY);
+        size_t len = json_dumpb(value, claim->buf, sizeof claim->buf, JSON_ENCODE_ANY);
         claim->type = CLAIM_SCALAR;
-        claim->text = slice_of(claim->room, len < sizeof claim->room ? len : sizeof claim->room);
+        claim->text = slice_of(claim->buf, len < sizeof claim->buf ? len : sizeof claim->buf);
     }
     return value != NULL;
 }

@@ -20,7 +20,7 @@ enum { REQUEST_SERVICE = 1, RESPONSE_STATUS = 1 };
 struct watcher {
     struct watcher *next, **link;
     struct grpc_call *call;
-    enum serving_status told; /* The last status that was sent. */
+    enum serving_status sent_status; /* The last status that was sent. */
 };
 
 struct health {
@@ -95,9 +95,9 @@ static void on_check(struct grpc_call *call, struct slice request)
 static void send_status(struct watcher *watcher, enum serving_status status)
 {
     uint8_t message[2];
-    if (watcher->told == status)
+    if (watcher->sent_status == status)
         return;
-    watcher->told = status;
+    watcher->sent_status = status;
     struct blob *blob = blob_new(status_message(status, message));
     if (!grpc_call_send(watcher->call, blob))
         grpc_call_finish(watcher->call, LAPSE_RESOURCE_EXHAUSTED,

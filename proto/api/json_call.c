@@ -109,7 +109,7 @@ unsigned json_call_http_status(enum lapse_code code)
 
 lapse_result json_call_write(const struct schema_method *method, struct slice message, struct buf *out)
 {
-    return json_of_answer(method->answer, message, out);
+    return json_of_response(method->answer, message, out);
 }
 
 lapse_result json_call_status(enum lapse_code code, const char *message, struct buf *out)
@@ -180,7 +180,7 @@ static bool watch_resume(struct slice id, struct wire_writer *request)
 static void tail_begin(struct json_stream *stream, struct slice request)
 {
     uint64_t from = find_field(request, lapse_v1_TailRequest_from_revision_tag).value;
-    stream->told = from > 0 ? from - 1 : 0;
+    stream->sent_revision = from > 0 ? from - 1 : 0;
 }
 
 /* Writes the message's revision as the ID. A signed head may refer to an older record; it then gets no ID, so that IDs
@@ -191,9 +191,9 @@ static bool tail_id(struct json_stream *stream, struct slice message, char id[ID
     struct slice head = find_field(message, lapse_v1_TailResponse_head_tag).bytes;
     uint64_t revision = record.len > 0 ? find_field(record, lapse_v1_AuditRecord_revision_tag).value
                                        : find_field(head, lapse_v1_SignedHead_revision_tag).value;
-    if (revision <= stream->told)
+    if (revision <= stream->sent_revision)
         return false;
-    stream->told = revision;
+    stream->sent_revision = revision;
     (void)snprintf(id, ID_SIZE, "%" PRIu64, revision);
     return true;
 }

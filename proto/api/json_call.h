@@ -47,7 +47,7 @@ unsigned json_call_http_status(enum lapse_code code);
 struct json_stream {
     const struct schema_method *method;
     bool from_now; /* The watch starts from now, so its first message is a position from which it can resume. */
-    uint64_t told; /* The revision of the last ID that was sent. */
+    uint64_t sent_revision; /* The revision of the last ID that was sent. */
 };
 
 /* Initializes a stream for the request in `message`. If `last_event_id` is not empty, it appends the resume position to

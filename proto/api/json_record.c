@@ -35,9 +35,9 @@ static lapse_result put_record(uint32_t number, struct slice record, struct buf 
     return writer.failed ? lapse_failed(LAPSE_RESOURCE_EXHAUSTED) : result;
 }
 
-static lapse_result make_readable(uint32_t records, struct slice answer, struct buf *out)
+static lapse_result add_decoded_events(uint32_t records, struct slice response, struct buf *out)
 {
-    struct wire_reader reader = wire_reader(answer);
+    struct wire_reader reader = wire_reader(response);
     struct wire_field field;
     lapse_result result = lapse_ok();
     for (const uint8_t *from = reader.at; lapse_is_ok(result) && wire_next(&reader, &field); from = reader.at)
@@ -46,18 +46,18 @@ static lapse_result make_readable(uint32_t records, struct slice answer, struct 
     return result;
 }
 
-lapse_result json_of_answer(const char *name, struct slice answer, struct buf *out)
+lapse_result json_of_response(const char *name, struct slice response, struct buf *out)
 {
     for (size_t i = 0; i < sizeof readables / sizeof *readables; i++) {
         if (strcmp(readables[i].name, name) != 0)
             continue;
         struct buf readable;
         buf_init(&readable, 2 * LIMIT_MESSAGE_OUT);
-        lapse_result result = make_readable(readables[i].records, answer, &readable);
+        lapse_result result = add_decoded_events(readables[i].records, response, &readable);
         if (lapse_is_ok(result))
             result = json_of_message(readables[i].readable, buf_slice(&readable), out);
         buf_free(&readable);
         return result;
     }
-    return json_of_message(name, answer, out);
+    return json_of_message(name, response, out);
 }

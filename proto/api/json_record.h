@@ -9,6 +9,6 @@
 #include "base/bytes.h"
 
 /* Works like json_of_message() for a response of any type `name`, and adds the decoded events to audit records. */
-lapse_result json_of_answer(const char *name, struct slice answer, struct buf *out) LAPSE_MUST_USE;
+lapse_result json_of_response(const char *name, struct slice response, struct buf *out) LAPSE_MUST_USE;
 
 #endif

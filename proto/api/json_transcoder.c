@@ -134,7 +134,7 @@ static lapse_result write_end(const struct grpc_http_request *request, bool has_
     return has_begun ? json_stream_end(code, message, out) : json_call_status(code, message, out);
 }
 
-static struct grpc_http_head answer_head(const struct grpc_http_request *request, enum lapse_code code)
+static struct grpc_http_head response_head(const struct grpc_http_request *request, enum lapse_code code)
 {
     const struct exchange *exchange = request->state;
     bool streams = code == LAPSE_OK && exchange->method != NULL && exchange->method->server_streams;
@@ -160,7 +160,7 @@ const struct grpc_transcoder json_transcoder = {
     .read = read_request,
     .write = write_message,
     .end = write_end,
-    .head = answer_head,
+    .head = response_head,
 };
 
 /* --- The OpenAPI document ----------------------------------------------------------------------------------------- */

@@ -33,26 +33,26 @@ enum {
 /* Upper bound on the number of files that this build serves. A test checks it. */
 #define FILES_MAX 32
 
-struct question {
+struct query {
     struct slice host;
     uint32_t kind; /* A REQUEST_ constant; 0 if none was set. */
     struct slice argument;
 };
 
-static lapse_result parse_request(struct slice request, struct question *question, struct lapse_error *error)
+static lapse_result parse_request(struct slice request, struct query *query, struct lapse_error *error)
 {
     struct wire_reader reader = wire_reader(request);
     struct wire_field field;
-    *question = (struct question){0};
+    *query = (struct query){0};
     while (wire_next(&reader, &field)) {
         if (field.type != WIRE_BYTES)
             continue;
         if (field.number == REQUEST_HOST)
-            question->host = field.bytes;
+            query->host = field.bytes;
         /* If several members of the oneof are present, the last one wins. */
         if (field.number >= REQUEST_FILE_BY_FILENAME && field.number <= REQUEST_LIST_SERVICES) {
-            question->kind = field.number;
-            question->argument = field.bytes;
+            query->kind = field.number;
+            query->argument = field.bytes;
         }
     }
     if (reader.failed)
@@ -128,18 +128,18 @@ static void put_services(struct wire_writer *writer)
     wire_end(writer, mark);
 }
 
-static void put_response(struct wire_writer *writer, const struct question *question)
+static void put_response(struct wire_writer *writer, const struct query *query)
 {
     struct descriptor_file file;
-    switch (question->kind) {
+    switch (query->kind) {
     case REQUEST_FILE_BY_FILENAME:
-        if (descriptor_file_by_name(question->argument, &file))
+        if (descriptor_file_by_name(query->argument, &file))
             put_files(writer, &file);
         else
             put_error(writer, LAPSE_NOT_FOUND, "file not found: this server has no .proto file with that name");
         break;
     case REQUEST_FILE_CONTAINING_SYMBOL:
-        if (descriptor_file_by_symbol(question->argument, &file))
+        if (descriptor_file_by_symbol(query->argument, &file))
             put_files(writer, &file);
         else
             put_error(writer, LAPSE_NOT_FOUND,
@@ -160,14 +160,14 @@ static void put_response(struct wire_writer *writer, const struct question *ques
 
 lapse_result reflection_answer(struct slice request, struct buf *out, struct lapse_error *error)
 {
-    struct question question;
-    lapse_result result = parse_request(request, &question, error);
+    struct query query;
+    lapse_result result = parse_request(request, &query, error);
     if (!lapse_is_ok(result))
         return result;
     struct wire_writer writer = wire_writer(out);
-    wire_put_bytes(&writer, RESPONSE_VALID_HOST, question.host);
+    wire_put_bytes(&writer, RESPONSE_VALID_HOST, query.host);
     wire_put_bytes(&writer, RESPONSE_ORIGINAL_REQUEST, request);
-    put_response(&writer, &question);
+    put_response(&writer, &query);
     if (writer.failed)
         return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "the response exceeds the maximum message size");
     return lapse_ok();
@@ -176,13 +176,13 @@ lapse_result reflection_answer(struct slice request, struct buf *out, struct lap
 static void on_message(struct grpc_call *call, struct slice request)
 {
     struct lapse_error error = {0};
-    struct buf answer;
-    buf_init(&answer, LIMIT_MESSAGE_OUT);
-    lapse_result result = reflection_answer(request, &answer, &error);
+    struct buf response;
+    buf_init(&response, LIMIT_MESSAGE_OUT);
+    lapse_result result = reflection_answer(request, &response, &error);
     if (!lapse_is_ok(result)) {
         grpc_call_finish(call, result.code, error.message);
     } else {
-        struct blob *blob = blob_new(buf_slice(&answer));
+        struct blob *blob = blob_new(buf_slice(&response));
         /* The send queue fills up only if the client sends requests faster than it reads responses, as an attacker
          * would. */
         if (!grpc_call_send(call, blob))
@@ -190,7 +190,7 @@ static void on_message(struct grpc_call *call, struct slice request)
                              "too many unread responses; read them before you send more requests");
         blob_unref(blob);
     }
-    buf_free(&answer);
+    buf_free(&response);
 }
 
 static void on_half_close(struct grpc_call *call)

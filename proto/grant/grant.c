@@ -115,11 +115,11 @@ const char *grant_verdict_name(enum grant_verdict verdict)
     return (unsigned)verdict < ARRAY_LEN(names) ? names[verdict] : "UNKNOWN";
 }
 
-int64_t time_of_caller(int64_t asked_ms, int64_t now_ms)
+int64_t time_of_caller(int64_t caller_ms, int64_t now_ms)
 {
-    if (asked_ms < -LIMIT_TIME_MS_MAX)
+    if (caller_ms < -LIMIT_TIME_MS_MAX)
         return LIMIT_TIME_MS_MAX;
-    return asked_ms < 0 ? now_ms - asked_ms : asked_ms;
+    return caller_ms < 0 ? now_ms - caller_ms : caller_ms;
 }
 
 bool resource_covers(struct slice pattern, struct slice path)

@@ -184,7 +184,7 @@ struct grant {
 
 /* Converts a time from a request to cluster time. A negative value -N means N ms from now, so that the caller's clock
  * does not matter and a retry sends the same value. */
-int64_t time_of_caller(int64_t asked_ms, int64_t now_ms);
+int64_t time_of_caller(int64_t caller_ms, int64_t now_ms);
 
 /* Returns true if the request fixed the deadline, either explicitly or by extending another grant's deadline. */
 static inline bool grant_deadline_is_fixed(const struct grant *grant)

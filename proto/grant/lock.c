@@ -15,7 +15,7 @@ struct slice lock_name(enum lock_kind kind, struct slice target, char name[LOCK_
     return slice_of(name, len + target.len);
 }
 
-bool lock_is_about(const struct lock *lock, struct slice principal)
+bool lock_names_principal(const struct lock *lock, struct slice principal)
 {
     if (lock->kind != LOCK_SUBJECT || principal.len == 0)
         return false;
@@ -43,8 +43,8 @@ bool lock_denies(const struct lock *lock, const struct grant_query *query, int64
         return is_lock_for_key(lock, query->key);
     if (lock->kind == LOCK_RESOURCE)
         return resource_overlaps(lock->target, query->resource);
-    return lock_is_about(lock, query->subject) || lock_is_about(lock, query->spiffe_id) ||
-           lock_is_about(lock, query->requester);
+    return lock_names_principal(lock, query->subject) || lock_names_principal(lock, query->spiffe_id) ||
+           lock_names_principal(lock, query->requester);
 }
 
 static lapse_result login_key_validate(struct slice key, struct lapse_error *error)

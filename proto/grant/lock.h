@@ -70,7 +70,7 @@ static inline bool lock_holds(const struct lock *lock, int64_t now_ms)
  * - A point lock denies no query, because the point's instance is terminated instead. */
 bool lock_denies(const struct lock *lock, const struct grant_query *query, int64_t now_ms);
 /* Returns true if this is a subject lock and the principal is its target or one of its other names. */
-bool lock_is_about(const struct lock *lock, struct slice principal);
+bool lock_names_principal(const struct lock *lock, struct slice principal);
 
 /* Decodes and validates a lock. All fields must be known and in ascending order. Returns INVALID_ARGUMENT otherwise.
  * The slices point into `bytes`. */

@@ -24,7 +24,7 @@ struct name {
     bool open;
 };
 
-enum whose {
+enum name_kind {
     NO_PERSON,  /* A workload, or a name in another trust domain. It stays unchanged. */
     PERSON,     /* A person. `name` has been stripped of its kind, path and local domain. */
     MIXED,      /* A prefix that matches both people and other principals. */
@@ -68,7 +68,7 @@ static bool is_local_domain(struct slice own, struct name domain)
 }
 
 /* Strips a local domain from `name`, which is the part after "user:". */
-static enum whose strip_domain(struct name *name, struct slice own)
+static enum name_kind strip_domain(struct name *name, struct slice own)
 {
     size_t at = find_char(name->text, '@');
     if (at == name->text.len)
@@ -82,7 +82,7 @@ static enum whose strip_domain(struct name *name, struct slice own)
     return name->open ? MIXED : PERSON;
 }
 
-static enum whose strip_path(struct name *name, struct slice own)
+static enum name_kind strip_path(struct name *name, struct slice own)
 {
     struct slice user_path = slice_str(USER_PATH), rest = skip_bytes(name->text, strlen(SCHEME));
     size_t slash = find_char(rest, '/');
@@ -95,7 +95,7 @@ static enum whose strip_path(struct name *name, struct slice own)
     return strip_domain(name, own);
 }
 
-static enum whose split_name(struct name *name, struct slice own)
+static enum name_kind split_name(struct name *name, struct slice own)
 {
     if (starts_with(name->text, SCHEME))
         return strip_path(name, own);
@@ -115,7 +115,7 @@ static struct name name_of(struct slice text)
 bool principal_is_under(struct slice text, struct slice domain)
 {
     struct name before = name_of(text), after = before;
-    enum whose was = split_name(&before, slice_of(NULL, 0));
+    enum name_kind was = split_name(&before, slice_of(NULL, 0));
     return text.len > 0 && (split_name(&after, domain) != was || !slice_equal(before.text, after.text));
 }
 
@@ -160,10 +160,11 @@ static bool fold_case(struct slice text, char *out, size_t size, size_t *len)
 
 /* --- Canonical form ----------------------------------------------------------------------------------------------- */
 
-static lapse_result refuse_name(enum whose whose, const char *field, struct slice text, struct lapse_error *error)
+static lapse_result refuse_name(enum name_kind name_kind, const char *field, struct slice text,
+                                struct lapse_error *error)
 {
     int len = text.len > 100 ? 100 : (int)text.len;
-    if (whose == TWO_DOMAINS)
+    if (name_kind == TWO_DOMAINS)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s \"%.*s\" has two domains; write user:NAME@DOMAIN", field,
                           len, (const char *)text.data);
     return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
@@ -176,53 +177,54 @@ static lapse_result refuse_name(enum whose whose, const char *field, struct slic
 static bool is_canonical(struct slice text, const struct name *name)
 {
     size_t start = strlen(USER);
-    bool as_kept = name->text.data == text.data + start && name->text.len + start + name->open == text.len &&
-                   name->text.len > 0 && memcmp(text.data, USER, start) == 0;
-    for (size_t i = 0; as_kept && i < name->text.len; i++)
-        as_kept = name->text.data[i] < 0x80 && lower_ascii(name->text.data[i]) == name->text.data[i];
-    return as_kept;
+    bool is_unchanged = name->text.data == text.data + start && name->text.len + start + name->open == text.len &&
+                        name->text.len > 0 && memcmp(text.data, USER, start) == 0;
+    for (size_t i = 0; is_unchanged && i < name->text.len; i++)
+        is_unchanged = name->text.data[i] < 0x80 && lower_ascii(name->text.data[i]) == name->text.data[i];
+    return is_unchanged;
 }
 
-static lapse_result write_person(struct name name, const char *field, char room[LIMIT_PRINCIPAL],
+static lapse_result write_person(struct name name, const char *field, char buf[LIMIT_PRINCIPAL],
                                  struct slice *canonical, struct lapse_error *error)
 {
     size_t start = strlen(USER), len = 0;
     if (name.text.len == 0 && !name.open)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s has an empty user name; write user:NAME", field);
-    memcpy(room, USER, start);
-    if (!fold_case(name.text, room + start, LIMIT_PRINCIPAL - start - name.open, &len))
+    memcpy(buf, USER, start);
+    if (!fold_case(name.text, buf + start, LIMIT_PRINCIPAL - start - name.open, &len))
         return lapse_fail(
             error, LAPSE_INVALID_ARGUMENT,
             "%s is longer than %d bytes or cannot be normalized; a name must consist of assigned Unicode characters",
             field, LIMIT_PRINCIPAL);
     if (name.open)
-        room[start + len++] = '*';
-    *canonical = slice_of(room, start + len);
+        buf[start + len++] = '*';
+    *canonical = slice_of(buf, start + len);
     return lapse_ok();
 }
 
-static lapse_result canonicalize_name(struct slice text, struct slice own, const char *field,
-                                      char room[LIMIT_PRINCIPAL], struct slice *canonical, struct lapse_error *error)
+static lapse_result canonicalize_name(struct slice text, struct slice own, const char *field, char buf[LIMIT_PRINCIPAL],
+                                      struct slice *canonical, struct lapse_error *error)
 {
     struct name name = name_of(text);
     *canonical = text;
     if (name.text.len == 0)
         return lapse_ok();
-    enum whose whose = split_name(&name, own);
-    if (whose == NO_PERSON || (whose == PERSON && text.len <= LIMIT_PRINCIPAL && is_canonical(text, &name)))
+    enum name_kind name_kind = split_name(&name, own);
+    if (name_kind == NO_PERSON || (name_kind == PERSON && text.len <= LIMIT_PRINCIPAL && is_canonical(text, &name)))
         return lapse_ok();
-    return whose == PERSON ? write_person(name, field, room, canonical, error) : refuse_name(whose, field, text, error);
+    return name_kind == PERSON ? write_person(name, field, buf, canonical, error)
+                               : refuse_name(name_kind, field, text, error);
 }
 
 /* Decodes and canonicalizes the name in a login's certificate. No later step validates it, so it is fully validated
  * here, including the check for asterisks. Its validity must not depend on the local domains, which may change while a
  * connection is open. */
 static lapse_result canonicalize_certified(struct slice text, struct slice own, const char *field,
-                                           char room[LIMIT_PRINCIPAL], struct slice *canonical,
+                                           char buf[LIMIT_PRINCIPAL], struct slice *canonical,
                                            struct lapse_error *error)
 {
     uint8_t plain[LIMIT_PRINCIPAL];
-    char made_room[LIMIT_PRINCIPAL];
+    char canonical_buf[LIMIT_PRINCIPAL];
     struct slice made;
     size_t start = strlen(USER);
     if (text.len > LIMIT_PRINCIPAL)
@@ -233,11 +235,11 @@ static lapse_result canonicalize_certified(struct slice text, struct slice own, 
     if (lapse_is_ok(result) && (name.len == 0 || name.data[0] == '@'))
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s has an empty user name; write user:NAME", field);
     if (lapse_is_ok(result))
-        result = canonicalize_name(slice_of(plain, start + name.len), own, field, made_room, &made, error);
+        result = canonicalize_name(slice_of(plain, start + name.len), own, field, canonical_buf, &made, error);
     if (!lapse_is_ok(result))
         return result;
-    memcpy(room, made.data, made.len);
-    *canonical = slice_of(room, made.len);
+    memcpy(buf, made.data, made.len);
+    *canonical = slice_of(buf, made.len);
     return result;
 }
 
@@ -280,36 +282,36 @@ bool group_spell(struct slice name, bool open, char *out, size_t size, size_t *l
 }
 
 /* Canonicalizes a group's name, which may be in the provider's spelling or already percent-encoded. */
-static lapse_result canonicalize_group(struct slice text, const char *field, char room[LIMIT_PRINCIPAL],
+static lapse_result canonicalize_group(struct slice text, const char *field, char buf[LIMIT_PRINCIPAL],
                                        struct slice *canonical, struct lapse_error *error)
 {
     uint8_t plain[LIMIT_PRINCIPAL];
     struct name name = name_of(text);
     size_t len = 0;
     if (text.len > LIMIT_PRINCIPAL || !group_spell(text_unescape(skip_bytes(name.text, strlen(GROUP)), plain),
-                                                   name.open, room, LIMIT_PRINCIPAL - name.open, &len))
+                                                   name.open, buf, LIMIT_PRINCIPAL - name.open, &len))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s is longer than %d bytes", field, LIMIT_PRINCIPAL);
     if (name.open)
-        room[len++] = '*';
-    *canonical = slice_of(room, len);
+        buf[len++] = '*';
+    *canonical = slice_of(buf, len);
     return lapse_ok();
 }
 
-lapse_result principal_canonical(struct slice text, struct slice own, const char *field, char room[LIMIT_PRINCIPAL],
+lapse_result principal_canonical(struct slice text, struct slice own, const char *field, char buf[LIMIT_PRINCIPAL],
                                  struct slice *canonical, struct lapse_error *error)
 {
     if (slice_starts_with(text, slice_str(GROUP)))
-        return canonicalize_group(text, field, room, canonical, error);
-    return starts_with(text, CERTIFIED) ? canonicalize_certified(text, own, field, room, canonical, error)
-                                        : canonicalize_name(text, own, field, room, canonical, error);
+        return canonicalize_group(text, field, buf, canonical, error);
+    return starts_with(text, CERTIFIED) ? canonicalize_certified(text, own, field, buf, canonical, error)
+                                        : canonicalize_name(text, own, field, buf, canonical, error);
 }
 
 lapse_result principal_make(char name[LIMIT_PRINCIPAL + 1], const struct own_domains *own, const char *field,
                             struct lapse_error *error)
 {
-    char room[LIMIT_PRINCIPAL];
+    char buf[LIMIT_PRINCIPAL];
     struct slice canonical;
-    lapse_result result = principal_canonical(slice_str(name), own_domains_list(own), field, room, &canonical, error);
+    lapse_result result = principal_canonical(slice_str(name), own_domains_list(own), field, buf, &canonical, error);
     if (lapse_is_ok(result))
         CHECK(slice_to_cstr(canonical, name, LIMIT_PRINCIPAL + 1));
     return result;

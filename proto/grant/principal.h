@@ -46,14 +46,14 @@ bool own_domains_restore(struct own_domains *domains, struct slice list, uint64_
     "request"
 
 /* Canonicalizes a name, or a prefix of names followed by an asterisk. `own` is the list of local domains. `*canonical`
- * points into `name` or `room`. A name without a canonical form, including an empty one, is returned unchanged, so the
+ * points into `name` or `buf`. A name without a canonical form, including an empty one, is returned unchanged, so the
  * caller must still call principal_validate().
  *
  * Returns INVALID_ARGUMENT, with `field` in the message, in these cases:
  * - A person's name is empty, has two domains, is not UTF-8 or is too long.
  * - A pattern covers both people and workloads.
  * - The name after "lapse:user:" is invalid. */
-lapse_result principal_canonical(struct slice name, struct slice own, const char *field, char room[LIMIT_PRINCIPAL],
+lapse_result principal_canonical(struct slice name, struct slice own, const char *field, char buf[LIMIT_PRINCIPAL],
                                  struct slice *canonical, struct lapse_error *error) LAPSE_MUST_USE;
 
 /* Writes "group:" followed by the provider's name of a group. Spaces, quotes and backslashes are percent-encoded,

@@ -5,7 +5,7 @@
 #include "proto/grant/grant.h"
 
 /* Enforcement points can act on behalf of a user only for resources in this subtree. */
-#define DOORS_ASK_FOR "mcp/*"
+#define PRESENTER_RESOURCES "mcp/*"
 
 /* lapse.v1.Availability documents the values. */
 enum availability {

@@ -10,10 +10,10 @@
 
 /* clang-format off */
 #define REQUEST "lapse request --resource RESOURCE --action ACTION --duration 15m --reason WHY"
-#define ASK_AGAIN "Request access again: " REQUEST
-#define ASK_WHY "To see why access was denied: lapse why RESOURCE ACTION"
+#define REQUEST_AGAIN "Request access again: " REQUEST
+#define EXPLAIN_DENIAL "To see why access was denied: lapse why RESOURCE ACTION"
 #define TRY_AGAIN "Try again in a few seconds."
-#define TELL_OPERATOR "Ask an operator to check the enforcement point's log."
+#define CHECK_POINT_LOG "Ask an operator to check the enforcement point's log."
 
 /* The messages address the person who was refused. If a suggested command requires a role, the message names that
  * role. */
@@ -27,8 +27,8 @@ static const struct reason {
     {"OTHER_ACTION", "the grant is for other actions", "Request this action: " REQUEST},
     {"NOT_ACTIVE", "the grant is still waiting for approval, or has ended", "Check its state: lapse get GRANT-ID"},
     {"NOT_YET", "the grant is not valid yet", "Check its start time: lapse get GRANT-ID"},
-    {"PAST_DEADLINE", "the grant has expired", ASK_AGAIN},
-    {"USED_UP", "the grant has no uses left", ASK_AGAIN},
+    {"PAST_DEADLINE", "the grant has expired", REQUEST_AGAIN},
+    {"USED_UP", "the grant has no uses left", REQUEST_AGAIN},
     {"BINDING_MISSING", "the grant is bound to a different identity, certificate or network than the request has", "Check the grant's binding: lapse get GRANT-ID"},
     {"USE_REQUIRED", "the grant has a use limit, but this check does not count uses", "Request a grant without a use limit: " REQUEST},
     {"LOCKED", "the subject or the resource is locked", "A new request will not help. An operator can see the reason and lift the lock: lapse locks"},
@@ -38,38 +38,38 @@ static const struct reason {
     {"STARTING", "the enforcement point is starting and has not loaded the grants yet", TRY_AGAIN},
     {"STALE", "the enforcement point has lost contact with the cluster and denies all access", "Try again in a minute. An operator can check the cluster's health: lapse cluster status"},
     {"FENCED", "the enforcement point was replaced by another process, or locked", "Try again. If the error persists, an operator can check the enforcement point: lapse points"},
-    {"FAILED", "the enforcement point has failed and denies all access", TELL_OPERATOR},
+    {"FAILED", "the enforcement point has failed and denies all access", CHECK_POINT_LOG},
     {"OUT_OF_SCOPE", "this resource is outside the enforcement point's scope", "A grant will not help. An operator can check the scope: lapse points"},
     {"BUSY", "the enforcement point is overloaded", TRY_AGAIN},
     {"BEHIND", "the enforcement point has not received the latest change yet", TRY_AGAIN},
     {"CLUSTER_TIMEOUT", "the enforcement point's request to the cluster timed out", "Try again. One use of the grant may have been consumed."},
-    {"NO_CONNECTION", "the enforcement point rejects this connection, because it could not close it on revocation", TELL_OPERATOR},
-    {"SESSION_REFUSED", "the enforcement point rejects this session, because it could not terminate it on revocation", TELL_OPERATOR},
-    {"OTHER", "the enforcement point denied access", ASK_WHY},
+    {"NO_CONNECTION", "the enforcement point rejects this connection, because it could not close it on revocation", CHECK_POINT_LOG},
+    {"SESSION_REFUSED", "the enforcement point rejects this session, because it could not terminate it on revocation", CHECK_POINT_LOG},
+    {"OTHER", "the enforcement point denied access", EXPLAIN_DENIAL},
     /* Denials because of the request. */
-    {"BAD_REQUEST", "the enforcement point cannot parse the request", TELL_OPERATOR},
+    {"BAD_REQUEST", "the enforcement point cannot parse the request", CHECK_POINT_LOG},
     {"NO_MAP", "the enforcement point has no resource mapping for this address", "Check the address. If it is correct, ask an operator to add a mapping for it."},
     {"NO_ACTION", "the enforcement point has no action mapping for this method", "If you need this method, ask an operator to add it to the mapping."},
     {"NO_SUBJECT", "the enforcement point cannot identify you", "Log in, or present a certificate or a token."},
     {"SIGNER_REMOVED", "your certificate was signed by a node that was removed from the cluster",
  "Renew the certificate and reconnect: lapse login"},
-    {"NO_VALUE", "the request lacks a value that the enforcement point needs", TELL_OPERATOR},
+    {"NO_VALUE", "the request lacks a value that the enforcement point needs", CHECK_POINT_LOG},
     {"AMBIGUOUS_VALUE", "a value in the request is ambiguous", "Send the value only once, without special encoding."},
     {"BAD_VALUE", "the request contains an invalid name", "Check its spelling."},
-    {"FOREIGN_CALLER", "the enforcement point does not accept requests from this caller", TELL_OPERATOR},
+    {"FOREIGN_CALLER", "the enforcement point does not accept requests from this caller", CHECK_POINT_LOG},
     /* Denials at the gateway for AI agents. */
     {"NO_REASON", "the tool call has no reason or ticket", "Call again with a reason or a ticket."},
     {"PENDING", "the request is still waiting for approval", "See who can approve it: lapse get GRANT-ID"},
     {"DENIED", "the request was denied", "See who denied it and why: lapse get GRANT-ID"},
-    {"REFUSED", "the cluster rejected the request", ASK_WHY},
+    {"REFUSED", "the cluster rejected the request", EXPLAIN_DENIAL},
 
     /* Reasons why a session or request ended. */
-    {"REVOKED", "it was revoked", ASK_AGAIN},
-    {"EXPIRED", "it expired", ASK_AGAIN},
-    {"COMPLETED", "it was released", ASK_AGAIN},
-    {"EXHAUSTED", "it reached its use limit", ASK_AGAIN},
-    {"CANCELLED", "it was cancelled", ASK_AGAIN},
-    {"TIMED_OUT", "it timed out waiting for approval", ASK_AGAIN},
+    {"REVOKED", "it was revoked", REQUEST_AGAIN},
+    {"EXPIRED", "it expired", REQUEST_AGAIN},
+    {"COMPLETED", "it was released", REQUEST_AGAIN},
+    {"EXHAUSTED", "it reached its use limit", REQUEST_AGAIN},
+    {"CANCELLED", "it was cancelled", REQUEST_AGAIN},
+    {"TIMED_OUT", "it timed out waiting for approval", REQUEST_AGAIN},
     {"ENDED", "this session was terminated, or its grant ended", "Check whether the grant is still active: lapse get GRANT-ID"},
 
     /* Incomplete revocations, as evidence reports them. */
@@ -109,7 +109,7 @@ const char *reason_point_failure(const char *code)
 
 /* The part of REASON_MESSAGE_SIZE that is reserved for the table's strings. A value is inserted completely or not at
  * all. */
-#define WORDS_BYTES 256u
+#define TABLE_STRING_BYTES 256u
 
 /* Appends a value, quoted as one shell word. Returns false if it is unsafe or does not fit. The values are untrusted;
  * for example, a link determines the resource. */
@@ -124,7 +124,7 @@ static bool add_value(char *out, size_t *len, const char *value)
     size_t needed = n + 2;
     for (size_t i = 0; i < n; i++)
         needed += value[i] == '\'' ? 3 : 0;
-    if (*len + needed > REASON_MESSAGE_SIZE - WORDS_BYTES)
+    if (*len + needed > REASON_MESSAGE_SIZE - TABLE_STRING_BYTES)
         return false;
     *len += (size_t)sprintf(out + *len, "%s", quotes ? "'" : "");
     for (; *value != '\0'; value++)
@@ -135,12 +135,12 @@ static bool add_value(char *out, size_t *len, const char *value)
 
 /* Appends the advice to the `len` bytes in `out`, and fills in its placeholders. Returns false if a placeholder
  * remains. */
-static bool add_advice(const char *advice, const struct reason_case *about, char *out, size_t len)
+static bool add_advice(const char *advice, const struct reason_case *details, char *out, size_t len)
 {
-    const char *const values[][2] = {{"RESOURCE", about->resource},
-                                     {"ACTION", about->action},
-                                     {"GRANT-ID", about->grant},
-                                     {"REQUEST-ID", about->request_id}};
+    const char *const values[][2] = {{"RESOURCE", details->resource},
+                                     {"ACTION", details->action},
+                                     {"GRANT-ID", details->grant},
+                                     {"REQUEST-ID", details->request_id}};
     bool whole = true;
     while (*advice != '\0') {
         size_t i = 0;
@@ -151,9 +151,9 @@ static bool add_advice(const char *advice, const struct reason_case *about, char
             continue;
         }
         whole = whole && i == ARRAY_LEN(values);
-        if (about->subject != NULL && strncmp(advice, "--resource ", 11) == 0) {
+        if (details->subject != NULL && strncmp(advice, "--resource ", 11) == 0) {
             len += (size_t)sprintf(out + len, "--subject ");
-            const bool named = add_value(out, &len, about->subject);
+            const bool named = add_value(out, &len, details->subject);
             len += (size_t)sprintf(out + len, "%s ", named ? "" : "PRINCIPAL");
             whole = whole && named;
         }
@@ -164,17 +164,17 @@ static bool add_advice(const char *advice, const struct reason_case *about, char
     return whole;
 }
 
-bool reason_advice(const char *code, const struct reason_case *about, char out[REASON_MESSAGE_SIZE])
+bool reason_advice(const char *code, const struct reason_case *details, char out[REASON_MESSAGE_SIZE])
 {
     const struct reason *reason = find_reason(code);
-    return add_advice(reason != NULL ? reason->advice : "", about, out, 0) && reason != NULL;
+    return add_advice(reason != NULL ? reason->advice : "", details, out, 0) && reason != NULL;
 }
 
-const char *reason_explain(const char *code, const struct reason_case *about, char out[REASON_MESSAGE_SIZE])
+const char *reason_explain(const char *code, const struct reason_case *details, char out[REASON_MESSAGE_SIZE])
 {
     const struct reason *reason = find_reason(code);
     const int len = snprintf(out, REASON_MESSAGE_SIZE, "%s (%.40s). ",
                              (reason != NULL ? reason : find_reason("OTHER"))->text, code);
-    (void)add_advice(reason != NULL ? reason->advice : ASK_WHY, about, out, (size_t)len);
+    (void)add_advice(reason != NULL ? reason->advice : EXPLAIN_DENIAL, details, out, (size_t)len);
     return out;
 }

@@ -28,10 +28,10 @@ const char *reason_point_failure(const char *code);
 
 /* Writes the next step as sentences. A suggested command comes last, quoted for a shell and without a final period.
  * Writes "" for a code that is unknown or needs no action. Returns false in that case, and if a placeholder remains. */
-bool reason_advice(const char *code, const struct reason_case *about, char out[REASON_MESSAGE_SIZE]);
+bool reason_advice(const char *code, const struct reason_case *details, char out[REASON_MESSAGE_SIZE]);
 
 /* Writes the meaning, the code and the advice on one line, and returns `out`. For example: "the grant has expired
  * (PAST_DEADLINE). Request access again: lapse request ...". */
-const char *reason_explain(const char *code, const struct reason_case *about, char out[REASON_MESSAGE_SIZE]);
+const char *reason_explain(const char *code, const struct reason_case *details, char out[REASON_MESSAGE_SIZE]);
 
 #endif

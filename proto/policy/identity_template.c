@@ -214,8 +214,8 @@ lapse_result identity_template_fill(struct slice template, const struct claims *
 /* --- Templates for people ----------------------------------------------------------------------------------------- */
 
 /* Writes the template to `name`, with `value` in place of its claim, if it has one. */
-static lapse_result make_person(struct slice template, struct slice value, char name[LIMIT_PRINCIPAL + 1],
-                                struct lapse_error *error)
+static lapse_result format_person_name(struct slice template, struct slice value, char name[LIMIT_PRINCIPAL + 1],
+                                       struct lapse_error *error)
 {
     struct piece piece;
     (void)next_piece(&template, &piece);
@@ -240,7 +240,7 @@ lapse_result person_template_validate(struct slice template, struct lapse_error 
     bool has_claim = piece.text.len < template.len;
     if (lapse_is_ok(result) && has_claim)
         result = claim_name_validate(piece.claim, "responsible's claim", error);
-    return lapse_is_ok(result) ? make_person(template, slice_str(has_claim ? "x" : ""), name, error) : result;
+    return lapse_is_ok(result) ? format_person_name(template, slice_str(has_claim ? "x" : ""), name, error) : result;
 }
 
 lapse_result person_template_fill(struct slice template, const struct claims *claims, char name[LIMIT_PRINCIPAL + 1],
@@ -258,5 +258,5 @@ lapse_result person_template_fill(struct slice template, const struct claims *cl
             error, LAPSE_INVALID_ARGUMENT,
             "the token's claim %.*s must name the responsible person, but it is missing or not a valid user name",
             (int)piece.claim.len, (const char *)piece.claim.data);
-    return make_person(template, claim.text, name, error);
+    return format_person_name(template, claim.text, name, error);
 }

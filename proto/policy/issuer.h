@@ -94,8 +94,8 @@ enum claim_type {
 struct claim {
     enum claim_type type;
     bool listed;       /* The value is an element of a list. */
-    struct slice text; /* Points into the claims or into `room`. */
-    char room[32];
+    struct slice text; /* Points into the claims or into `buf`. */
+    char buf[32];
 };
 
 /* A token's claims, in any representation; proto/api/claims.h wraps JSON. */

@@ -41,7 +41,7 @@ static void copy_if_text(const struct claims *claims, const char *name, char *ou
 static int64_t auth_time_ms(const struct claims *claims)
 {
     struct claim claim;
-    char text[sizeof claim.room], *end = text;
+    char text[sizeof claim.buf], *end = text;
     if (!first_value(claims, "auth_time", &claim) || claim.type != CLAIM_SCALAR ||
         !slice_to_cstr(claim.text, text, sizeof text))
         return 0;

@@ -176,34 +176,34 @@ lapse_result object_each_name(enum object_kind kind, struct slice value, bool st
 
 /* --- Canonical form ----------------------------------------------------------------------------------------------- */
 
-struct making {
+struct naming {
     struct slice own;
     struct arena *arena;
 };
 
 static lapse_result canonicalize_name(void *arg, struct slice *name, const char *field, struct lapse_error *error)
 {
-    const struct making *making = arg;
-    char room[LIMIT_PRINCIPAL];
+    const struct naming *naming = arg;
+    char buf[LIMIT_PRINCIPAL];
     struct slice canonical;
-    lapse_result result = principal_canonical(*name, making->own, field, room, &canonical, error);
+    lapse_result result = principal_canonical(*name, naming->own, field, buf, &canonical, error);
     if (lapse_is_ok(result) && !slice_equal(canonical, *name))
-        *name = arena_copy(making->arena, canonical);
+        *name = arena_copy(naming->arena, canonical);
     return result;
 }
 
 lapse_result name_canonical(struct slice *name, const char *field, struct slice own, struct arena *arena,
                             struct lapse_error *error)
 {
-    struct making making = {own, arena};
-    return canonicalize_name(&making, name, field, error);
+    struct naming naming = {own, arena};
+    return canonicalize_name(&naming, name, field, error);
 }
 
 lapse_result filter_canonical(struct store_filter *filter, struct slice own, struct arena *arena,
                               struct lapse_error *error)
 {
-    struct making making = {own, arena};
-    struct names names = {.visit = canonicalize_name, .arg = &making, .error = error, .result = lapse_ok()};
+    struct naming naming = {own, arena};
+    struct names names = {.visit = canonicalize_name, .arg = &naming, .error = error, .result = lapse_ok()};
     visit_name(&names, &filter->subject, "subject");
     visit_name(&names, &filter->requester, "requester");
     visit_name(&names, &filter->approver, "approver");
@@ -222,7 +222,7 @@ lapse_result policy_each_name(struct policy *policy, name_visit visit, void *arg
 
 lapse_result policy_canonical(struct policy *policy, struct slice own, struct arena *arena, struct lapse_error *error)
 {
-    return policy_each_name(policy, canonicalize_name, &(struct making){own, arena}, error);
+    return policy_each_name(policy, canonicalize_name, &(struct naming){own, arena}, error);
 }
 
 static enum object_kind kind_of_value(enum command_type type)
@@ -243,7 +243,7 @@ static enum object_kind kind_of_value(enum command_type type)
     }
 }
 
-static lapse_result canonicalize_object(struct command *command, struct making *making, struct lapse_error *error)
+static lapse_result canonicalize_object(struct command *command, struct naming *naming, struct lapse_error *error)
 {
     enum object_kind kind = kind_of_value(command->type);
     struct buf changed;
@@ -252,24 +252,24 @@ static lapse_result canonicalize_object(struct command *command, struct making *
         return lapse_ok();
     buf_init(&changed, LIMIT_OBJECT_BYTES);
     lapse_result result =
-        object_each_name(kind, command_get_object(command), false, canonicalize_name, making, &changed, error);
+        object_each_name(kind, command_get_object(command), false, canonicalize_name, naming, &changed, error);
     if (lapse_is_ok(result) && !slice_equal(buf_slice(&changed), command_get_object(command)))
-        command_set_object(command, arena_copy(making->arena, buf_slice(&changed)));
+        command_set_object(command, arena_copy(naming->arena, buf_slice(&changed)));
     buf_free(&changed);
     return result;
 }
 
 /* Canonicalizes the principal in the name of a subject lock, which is "subject:NAME". */
-static lapse_result canonicalize_lock_name(struct command *command, struct making *making, struct lapse_error *error)
+static lapse_result canonicalize_lock_name(struct command *command, struct naming *naming, struct lapse_error *error)
 {
     struct slice start = slice_str("subject:"), target = command->unlock.name;
     char name[LOCK_NAME_SIZE];
     if (!slice_starts_with(target, start))
         return lapse_ok();
     target = slice_of(target.data + start.len, target.len - start.len);
-    lapse_result result = canonicalize_name(making, &target, "name", error);
+    lapse_result result = canonicalize_name(naming, &target, "name", error);
     if (lapse_is_ok(result) && target.len <= LIMIT_PRINCIPAL)
-        command->unlock.name = arena_copy(making->arena, lock_name(LOCK_SUBJECT, target, name));
+        command->unlock.name = arena_copy(naming->arena, lock_name(LOCK_SUBJECT, target, name));
     return result;
 }
 
@@ -291,7 +291,7 @@ lapse_result change_item_canonical(struct change_item *item, struct slice own, s
 
 /* Canonicalizes the items of a change set, taking the domains that it adds into account. command_validate() reports a
  * malformed set. */
-static lapse_result canonicalize_items(struct command *command, struct making *making, struct lapse_error *error)
+static lapse_result canonicalize_items(struct command *command, struct naming *naming, struct lapse_error *error)
 {
     struct change_set set = {0};
     struct change_item item;
@@ -299,24 +299,24 @@ static lapse_result canonicalize_items(struct command *command, struct making *m
     if (command->apply_changes.changes.len > LIMIT_CHANGE_BYTES ||
         !change_set_read(command->apply_changes.changes, &set))
         return lapse_ok();
-    buf_init(&own, making->own.len + LIMIT_CHANGE_BYTES);
+    buf_init(&own, naming->own.len + LIMIT_CHANGE_BYTES);
     buf_init(&items, LIMIT_MESSAGE_OUT);
     buf_init(&encoded, LIMIT_MESSAGE_OUT);
     struct wire_writer writer = wire_writer(&items);
-    lapse_result result = buf_append(&own, making->own.data, making->own.len);
+    lapse_result result = buf_append(&own, naming->own.data, naming->own.len);
     while (lapse_is_ok(result) && change_item_next(&set.items, &item)) {
         if (item.kind == ITEM_DOMAIN && !item.remove)
             result =
                 buf_printf(&own, "%s%.*s", own.len > 0 ? " " : "", (int)item.name.len, (const char *)item.name.data);
         if (lapse_is_ok(result))
-            result = change_item_canonical(&item, buf_slice(&own), making->arena, error);
+            result = change_item_canonical(&item, buf_slice(&own), naming->arena, error);
         change_item_put(&writer, FIELD_CHANGE_SET_ITEMS, &item);
     }
     set.items = buf_slice(&items);
     if (lapse_is_ok(result) && (writer.failed || !lapse_is_ok(change_set_encode(&set, &encoded))))
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the change set is too long; send fewer items");
     if (lapse_is_ok(result))
-        command->apply_changes.changes = arena_copy(making->arena, buf_slice(&encoded));
+        command->apply_changes.changes = arena_copy(naming->arena, buf_slice(&encoded));
     buf_free(&encoded);
     buf_free(&items);
     buf_free(&own);
@@ -326,8 +326,8 @@ static lapse_result canonicalize_items(struct command *command, struct making *m
 lapse_result command_canonical(struct command *command, struct slice own, struct arena *arena,
                                struct lapse_error *error)
 {
-    struct making making = {own, arena};
-    struct names names = {.visit = canonicalize_name, .arg = &making, .error = error, .result = lapse_ok()};
+    struct naming naming = {own, arena};
+    struct names names = {.visit = canonicalize_name, .arg = &naming, .error = error, .result = lapse_ok()};
     switch (command->type) {
     case COMMAND_REQUEST:
         visit_name(&names, &command->request.terms.subject, "subject");
@@ -350,11 +350,11 @@ lapse_result command_canonical(struct command *command, struct slice own, struct
     case COMMAND_REVOKE_MATCHING:
         return filter_canonical(&command->revoke_matching.filter, own, arena, error);
     case COMMAND_UNLOCK:
-        return canonicalize_lock_name(command, &making, error);
+        return canonicalize_lock_name(command, &naming, error);
     case COMMAND_APPLY_CHANGES:
-        return canonicalize_items(command, &making, error);
+        return canonicalize_items(command, &naming, error);
     default:
-        return canonicalize_object(command, &making, error);
+        return canonicalize_object(command, &naming, error);
     }
     return names.result;
 }

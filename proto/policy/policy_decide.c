@@ -26,7 +26,7 @@
     (int)(policy)->name.len, (const char *)(policy)->name.data, (int)(rule)->name.len, (const char *)(rule)->name.data
 
 /* A request, prepared once for all rules. */
-struct question {
+struct query {
     const struct policy *const *policies;
     uint32_t n_policies;
     enum { NAMED_UNKNOWN, NAMED_NO, NAMED_YES } named; /* Cached result of is_named(). */
@@ -37,10 +37,9 @@ struct question {
     bool for_role;   /* The request is for an admin role. */
 };
 
-static struct question question_of(const struct policy *const *policies, uint32_t n,
-                                   const struct policy_request *request)
+static struct query new_query(const struct policy *const *policies, uint32_t n, const struct policy_request *request)
 {
-    struct question question = {
+    struct query query = {
         .policies = policies,
         .n_policies = n,
         .request = request,
@@ -51,16 +50,16 @@ static struct question question_of(const struct policy *const *policies, uint32_
         .for_role = power_role_of(request->terms->resource) != 0,
     };
     if (request->long_ago)
-        question.requester.groups.unknown = question.subject.groups.unknown = true;
-    return question;
+        query.requester.groups.unknown = query.subject.groups.unknown = true;
+    return query;
 }
 
 /* --- Matching principals, resources and actions ------------------------------------------------------------------- */
 
 /* Returns true for an existing grant, for which uncertain groups match allow rules but not deny rules. */
-static bool is_lenient(const struct question *question)
+static bool is_lenient(const struct query *query)
 {
-    return question->request->long_ago || question->request->granted;
+    return query->request->long_ago || query->request->granted;
 }
 
 static bool action_in(const struct policy_patterns *actions, struct slice action)
@@ -80,63 +79,62 @@ static uint32_t actions_in(const struct policy_patterns *actions, const struct g
 }
 
 static bool resource_in(const struct policy_patterns *resources, struct slice resource,
-                        bool (*matches)(struct slice pattern, struct slice resource))
+                        bool (*rule_matches)(struct slice pattern, struct slice resource))
 {
     for (uint32_t i = 0; i < resources->n; i++)
-        if (matches(resources->items[i], resource))
+        if (rule_matches(resources->items[i], resource))
             return true;
     return false;
 }
 
 /* Returns true if a deny rule matches. With `perhaps`, a possible match through uncertain or unknown groups is
  * sufficient. */
-static bool is_denied_by(const struct policy_rule *rule, const struct question *question, bool perhaps)
+static bool is_denied_by(const struct policy_rule *rule, const struct query *query, bool perhaps)
 {
-    const struct grant *terms = question->terms;
-    const struct principal *subject = &question->subject;
-    perhaps = perhaps && !is_lenient(question);
-    bool subject_perhaps = perhaps && !question->request->waits;
+    const struct grant *terms = query->terms;
+    const struct principal *subject = &query->subject;
+    perhaps = perhaps && !is_lenient(query);
+    bool subject_perhaps = perhaps && !query->request->waits;
     return resource_in(&rule->resources, terms->resource, resource_overlaps) &&
            (rule->actions.n == 0 || actions_in(&rule->actions, terms) > 0) &&
-           (policy_principal_in(&rule->requesters, &question->requester, perhaps) ||
+           (policy_principal_in(&rule->requesters, &query->requester, perhaps) ||
             policy_principal_in(&rule->requesters, subject, subject_perhaps)) &&
            (rule->subjects.n == 0 || policy_principal_in(&rule->subjects, subject, subject_perhaps));
 }
 
 /* Returns true if the rule accepts the subject, which may be the requester itself, one of the rule's subjects, or a
  * delegate. */
-static bool accepts_subject(const struct policy_rule *rule, const struct question *question)
+static bool accepts_subject(const struct policy_rule *rule, const struct query *query)
 {
-    bool perhaps = is_lenient(question);
-    if (question->request->passes_on && policy_principal_in(&rule->delegates, &question->subject, perhaps))
+    bool perhaps = is_lenient(query);
+    if (query->request->passes_on && policy_principal_in(&rule->delegates, &query->subject, perhaps))
         return true;
-    return rule->subjects.n == 0 ? question->for_itself
-                                 : policy_principal_in(&rule->subjects, &question->subject, perhaps);
+    return rule->subjects.n == 0 ? query->for_itself : policy_principal_in(&rule->subjects, &query->subject, perhaps);
 }
 
 /* Returns true if an ordinary allow rule overlaps the requested resource. The rules are scanned once per request. */
-static bool is_named(struct question *question)
+static bool is_named(struct query *query)
 {
-    for (uint32_t p = 0; question->named == NAMED_UNKNOWN && p < question->n_policies; p++)
-        for (uint32_t r = 0; r < question->policies[p]->n_rules; r++) {
-            const struct policy_rule *rule = &question->policies[p]->rules[r];
+    for (uint32_t p = 0; query->named == NAMED_UNKNOWN && p < query->n_policies; p++)
+        for (uint32_t r = 0; r < query->policies[p]->n_rules; r++) {
+            const struct policy_rule *rule = &query->policies[p]->rules[r];
             if (!rule->deny && !rule->fallback &&
-                resource_in(&rule->resources, question->terms->resource, resource_overlaps))
-                question->named = NAMED_YES;
+                resource_in(&rule->resources, query->terms->resource, resource_overlaps))
+                query->named = NAMED_YES;
         }
-    if (question->named == NAMED_UNKNOWN)
-        question->named = NAMED_NO;
-    return question->named == NAMED_YES;
+    if (query->named == NAMED_UNKNOWN)
+        query->named = NAMED_NO;
+    return query->named == NAMED_YES;
 }
 
-static bool matches(const struct policy_rule *rule, struct question *question)
+static bool rule_matches(const struct policy_rule *rule, struct query *query)
 {
-    const struct grant *terms = question->terms;
+    const struct grant *terms = query->terms;
     return rule->break_glass == terms->break_glass && resource_in(&rule->resources, terms->resource, resource_covers) &&
-           (!question->for_role || resource_in(&rule->resources, terms->resource, slice_equal)) &&
+           (!query->for_role || resource_in(&rule->resources, terms->resource, slice_equal)) &&
            (rule->actions.n == 0 || actions_in(&rule->actions, terms) == terms->n_actions) &&
-           policy_principal_in(&rule->requesters, &question->requester, is_lenient(question)) &&
-           accepts_subject(rule, question) && !(rule->fallback && is_named(question));
+           policy_principal_in(&rule->requesters, &query->requester, is_lenient(query)) &&
+           accepts_subject(rule, query) && !(rule->fallback && is_named(query));
 }
 
 /* --- Requirements ------------------------------------------------------------------------------------------------- */
@@ -447,21 +445,21 @@ static bool may_allow(const struct policy *policy, const struct grant *terms)
 }
 
 /* Evaluates the rules of one policy. Returns true if no further rule can change the result. */
-static bool search_policy(struct search *search, const struct policy *policy, struct question *question,
+static bool search_policy(struct search *search, const struct policy *policy, struct query *query,
                           const struct policy_lookups *lookups)
 {
-    bool named = may_allow(policy, question->terms);
+    bool named = may_allow(policy, query->terms);
     for (uint32_t i = 0; i < policy->n_rules; i++) {
         const struct policy_rule *rule = &policy->rules[i];
         const struct policy_decision here = {.policy = policy, .rule = rule};
         if (rule->deny) {
-            if (is_denied_by(rule, question, true)) {
+            if (is_denied_by(rule, query, true)) {
                 search->denied = here;
                 return true;
             }
-        } else if (named && search->allowed.rule == NULL && matches(rule, question)) {
+        } else if (named && search->allowed.rule == NULL && rule_matches(rule, query)) {
             const struct requirement at = {.policy = policy, .rule = rule};
-            if (lapse_is_ok(require_all(&at, question->request, lookups)))
+            if (lapse_is_ok(require_all(&at, query->request, lookups)))
                 search->allowed = here;
             else if (search->unmet.rule == NULL)
                 search->unmet = here;
@@ -470,16 +468,16 @@ static bool search_policy(struct search *search, const struct policy *policy, st
     return false;
 }
 
-static lapse_result refuse_denied(const struct policy_decision *denied, const struct question *question,
+static lapse_result refuse_denied(const struct policy_decision *denied, const struct query *query,
                                   struct lapse_error *error)
 {
     struct slice why = denied->rule->description;
-    if (!is_denied_by(denied->rule, question, false))
+    if (!is_denied_by(denied->rule, query, false))
         return lapse_fail(error, LAPSE_PERMISSION_DENIED,
                           NAME_FORMAT " denies this request to a group, and the groups of %.*s are unknown; that user "
                                       "must log in first (lapse login)",
-                          NAME_ARGS(denied->policy, denied->rule), (int)question->terms->subject.len,
-                          (const char *)question->terms->subject.data);
+                          NAME_ARGS(denied->policy, denied->rule), (int)query->terms->subject.len,
+                          (const char *)query->terms->subject.data);
     return lapse_fail(error, LAPSE_PERMISSION_DENIED, NAME_FORMAT " denies this request%s%.*s",
                       NAME_ARGS(denied->policy, denied->rule), why.len > 0 ? ": " : "", (int)why.len,
                       (const char *)why.data);
@@ -500,11 +498,11 @@ static lapse_result add_how_to_widen(lapse_result result, const struct policy *p
     return result;
 }
 
-static lapse_result refuse_unmatched(struct question *question, struct lapse_error *error)
+static lapse_result refuse_unmatched(struct query *query, struct lapse_error *error)
 {
-    const struct policy *const *policies = question->policies;
-    const struct grant *terms = question->terms;
-    const uint32_t n = question->n_policies;
+    const struct policy *const *policies = query->policies;
+    const struct grant *terms = query->terms;
+    const uint32_t n = query->n_policies;
     uint32_t i = 0;
     while (i < n && !may_allow(policies[i], terms))
         i++;
@@ -521,18 +519,18 @@ static lapse_result refuse_unmatched(struct question *question, struct lapse_err
                    (const char *)terms->policy.data, terms->break_glass ? " as break-glass access" : "");
     for (; i < n; i++)
         for (uint32_t r = 0; r < policies[i]->n_rules; r++)
-            if (policies[i]->rules[r].fallback && may_allow(policies[i], terms) && !is_named(question))
+            if (policies[i]->rules[r].fallback && may_allow(policies[i], terms) && !is_named(query))
                 return add_how_to_widen(result, policies[i], error);
     return result;
 }
 
 /* Validates a request for a role. Nodes check only the subject and state of a role grant, so it must have no other
  * conditions, which they would not enforce. Returns NULL on success, or a static error message. */
-static const char *find_fault_for_role(const struct question *question)
+static const char *find_fault_for_role(const struct query *query)
 {
-    const struct grant *terms = question->terms;
+    const struct grant *terms = query->terms;
     const struct grant_binding *binding = &terms->binding;
-    if (!question->for_itself)
+    if (!query->for_itself)
         return "cannot be requested for another subject; the subject must request it";
     if (!grant_id_is_zero(terms->parent))
         return "cannot be derived from another grant; omit the parent";
@@ -548,15 +546,15 @@ lapse_result policy_decide(const struct policy *const *policies, uint32_t n, con
                            const struct policy_lookups *lookups, struct policy_decision *decision,
                            struct lapse_error *error)
 {
-    struct question question = question_of(policies, n, request);
-    const char *fault = question.for_role ? find_fault_for_role(&question) : NULL;
+    struct query query = new_query(policies, n, request);
+    const char *fault = query.for_role ? find_fault_for_role(&query) : NULL;
     struct search search = {0};
     if (fault != NULL)
         return lapse_fail(error, LAPSE_PERMISSION_DENIED, "a role %s", fault);
-    for (uint32_t i = 0; i < n && !search_policy(&search, policies[i], &question, lookups); i++)
+    for (uint32_t i = 0; i < n && !search_policy(&search, policies[i], &query, lookups); i++)
         continue;
     if (search.denied.rule != NULL)
-        return refuse_denied(&search.denied, &question, error);
+        return refuse_denied(&search.denied, &query, error);
     if (search.allowed.rule != NULL) {
         const struct requirement at = {search.allowed.policy, search.allowed.rule, error};
         lapse_result result = check_limits(&at, request, lookups, &search.allowed.needs_manual_approval);
@@ -564,14 +562,14 @@ lapse_result policy_decide(const struct policy *const *policies, uint32_t n, con
             *decision = search.allowed;
         return result;
     }
-    if (search.unmet.rule == NULL && question.for_role)
+    if (search.unmet.rule == NULL && query.for_role)
         return lapse_fail(error, LAPSE_PERMISSION_DENIED,
                           "no %srule names exactly %.*s for this requester, and a wildcard pattern never grants a "
                           "role; ask an operator to add a rule",
                           request->terms->break_glass ? "break-glass " : "", (int)request->terms->resource.len,
                           (const char *)request->terms->resource.data);
     if (search.unmet.rule == NULL)
-        return refuse_unmatched(&question, error);
+        return refuse_unmatched(&query, error);
     const struct requirement at = {search.unmet.policy, search.unmet.rule, error};
     lapse_result result = require_all(&at, request, lookups);
     return at.rule->fallback ? add_how_to_widen(result, at.policy, error) : result;
@@ -579,20 +577,20 @@ lapse_result policy_decide(const struct policy *const *policies, uint32_t n, con
 
 bool policy_allows_part(const struct policy *const *policies, uint32_t n, const struct policy_request *request)
 {
-    struct question question = question_of(policies, n, request);
+    struct query query = new_query(policies, n, request);
     const struct grant *terms = request->terms;
     bool by_ordinary = false, by_fallback = false, is_all_named = false;
     for (uint32_t p = 0; p < n; p++)
         for (uint32_t r = 0; r < policies[p]->n_rules; r++) {
             const struct policy_rule *rule = &policies[p]->rules[r];
             const bool covers = resource_in(&rule->resources, terms->resource, resource_covers);
-            if (rule->deny && covers && is_denied_by(rule, &question, true))
+            if (rule->deny && covers && is_denied_by(rule, &query, true))
                 return false;
             is_all_named = is_all_named || (covers && !rule->deny && !rule->fallback);
             if (!rule->deny && !rule->break_glass &&
                 resource_in(&rule->resources, terms->resource, resource_overlaps) &&
                 (rule->actions.n == 0 || actions_in(&rule->actions, terms) == terms->n_actions) &&
-                policy_principal_in(&rule->requesters, &question.requester, false) && accepts_subject(rule, &question))
+                policy_principal_in(&rule->requesters, &query.requester, false) && accepts_subject(rule, &query))
                 *(rule->fallback ? &by_fallback : &by_ordinary) = true;
         }
     return by_ordinary || (by_fallback && !is_all_named);
@@ -600,9 +598,9 @@ bool policy_allows_part(const struct policy *const *policies, uint32_t n, const 
 
 static struct search search_all(const struct policy *const *policies, uint32_t n, const struct policy_request *request)
 {
-    struct question question = question_of(policies, n, request);
+    struct query query = new_query(policies, n, request);
     struct search search = {0};
-    for (uint32_t i = 0; i < n && !search_policy(&search, policies[i], &question, NULL); i++)
+    for (uint32_t i = 0; i < n && !search_policy(&search, policies[i], &query, NULL); i++)
         continue;
     return search;
 }
@@ -614,8 +612,8 @@ lapse_result policy_confirm(const struct policy *const *policies, uint32_t n, co
     before.subject_groups = (struct groups){0};
     const struct search then = search_all(policies, n, &before), now = search_all(policies, n, request);
     if (now.denied.rule != NULL) {
-        struct question question = question_of(policies, n, request);
-        return refuse_denied(&now.denied, &question, error);
+        struct query query = new_query(policies, n, request);
+        return refuse_denied(&now.denied, &query, error);
     }
     if (now.allowed.rule == then.allowed.rule)
         return lapse_ok();
@@ -668,14 +666,14 @@ static bool needs_no_other_approvals(const struct policy *policy, const struct p
 bool policy_keeps(const struct policy *const *policies, uint32_t n, const struct policy_request *request,
                   const struct policy_lookups *lookups, bool approvals)
 {
-    struct question question = question_of(policies, n, request);
+    struct query query = new_query(policies, n, request);
     bool allowed = false;
     for (uint32_t p = 0; p < n; p++)
         for (uint32_t r = 0; r < policies[p]->n_rules; r++) {
             const struct requirement at = {.policy = policies[p], .rule = &policies[p]->rules[r]};
-            if (at.rule->deny && is_denied_by(at.rule, &question, false))
+            if (at.rule->deny && is_denied_by(at.rule, &query, false))
                 return false;
-            allowed = allowed || (!at.rule->deny && matches(at.rule, &question) &&
+            allowed = allowed || (!at.rule->deny && rule_matches(at.rule, &query) &&
                                   (!approvals || needs_no_other_approvals(at.policy, at.rule, request->terms)) &&
                                   lapse_is_ok(require_all(&at, request, lookups)));
         }
@@ -690,8 +688,8 @@ bool policy_still_allows(const struct policy *policy, const struct grant *grant)
                                            .now_ms = grant->requested_ms,
                                            .passes_on = !grant_id_is_zero(grant->parent),
                                            .long_ago = true};
-    struct question question = question_of(&policy, 1, &request);
+    struct query query = new_query(&policy, 1, &request);
     struct search search = {0};
-    (void)search_policy(&search, policy, &question, NULL);
+    (void)search_policy(&search, policy, &query, NULL);
     return search.denied.rule == NULL && search.allowed.rule != NULL;
 }

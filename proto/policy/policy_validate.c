@@ -441,7 +441,7 @@ static lapse_result check_rule(struct site *site, const struct policy_rule *rule
 
 /* --- The whole policy --------------------------------------------------------------------------------------------- */
 
-static lapse_result check_place(struct site *site, const struct policy *policy, uint32_t i)
+static lapse_result check_reachable(struct site *site, const struct policy *policy, uint32_t i)
 {
     const struct policy_rule *rule = &policy->rules[i], *hider;
     for (uint32_t before = 0; before < i; before++)
@@ -476,7 +476,7 @@ static lapse_result check_rules(struct site *site, const struct policy *policy)
     for (uint32_t i = 0; lapse_is_ok(result) && i < policy->n_rules; i++) {
         site->place.rule = (int)i;
         site->rule = &policy->rules[i];
-        result = check_place(site, policy, i);
+        result = check_reachable(site, policy, i);
     }
     return result;
 }

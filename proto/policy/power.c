@@ -5,15 +5,16 @@
 struct slice power_resource_of(uint32_t role)
 {
     CHECK(role == ROLE_APPROVER || role == ROLE_OPERATOR || role == ROLE_AUDITOR);
-    return slice_str(role == ROLE_APPROVER   ? POWER_RESOURCES "approver"
-                     : role == ROLE_OPERATOR ? POWER_RESOURCES "operator"
-                                             : POWER_RESOURCES "auditor");
+    return slice_str(role == ROLE_APPROVER   ? ADMIN_ROLE_RESOURCES "approver"
+                     : role == ROLE_OPERATOR ? ADMIN_ROLE_RESOURCES "operator"
+                                             : ADMIN_ROLE_RESOURCES "auditor");
 }
 
 uint32_t power_role_of(struct slice resource)
 {
     /* This runs for every request and event, so reject other resources quickly. */
-    if (resource.len < sizeof POWER_RESOURCES || memcmp(resource.data, POWER_RESOURCES, strlen(POWER_RESOURCES)) != 0)
+    if (resource.len < sizeof ADMIN_ROLE_RESOURCES ||
+        memcmp(resource.data, ADMIN_ROLE_RESOURCES, strlen(ADMIN_ROLE_RESOURCES)) != 0)
         return 0;
     for (uint32_t role = ROLE_APPROVER; role <= ROLE_AUDITOR; role <<= 1)
         if (slice_equal(resource, power_resource_of(role)))

@@ -3,15 +3,15 @@
  *
  * A principal obtains such a role in one of two ways. A role grant is an ordinary grant on a reserved resource, and
  * lasts for hours. A standing binding lasts for months, and has an owner and an expiry. */
-#ifndef LAPSE_PROTO_POLICY_POWER_H
-#define LAPSE_PROTO_POLICY_POWER_H
+#ifndef LAPSE_PROTO_POLICY_ADMIN_ROLES_H
+#define LAPSE_PROTO_POLICY_ADMIN_ROLES_H
 
 #include "proto/command/command.h"
 
 #define POWER_ROLES ((uint32_t)(ROLE_APPROVER | ROLE_OPERATOR | ROLE_AUDITOR))
 #define POWER_N_ROLES 3
 /* A role's resource is this prefix followed by the role's name. */
-#define POWER_RESOURCES "lapse/roles/"
+#define ADMIN_ROLE_RESOURCES "lapse/roles/"
 /* The only action of a role grant. */
 #define POWER_ACTION "use"
 

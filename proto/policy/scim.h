@@ -56,12 +56,12 @@ struct leaver {
 /* These two functions decode and validate a message. All fields must be known, non-empty and in ascending order. If
  * `stored` is false, the bytes come from a command, and must omit the fields that the store sets. They return
  * INVALID_ARGUMENT and name the invalid field. */
-lapse_result scim_client_decode(struct slice bytes, bool stored, struct scim_client *sender,
+lapse_result scim_client_decode(struct slice bytes, bool stored, struct scim_client *client,
                                 struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result scim_resource_decode(struct slice bytes, bool stored, struct scim_resource *resource,
                                   struct lapse_error *error) LAPSE_MUST_USE;
 /* Returns true if the token with this SHA-256 is valid at cluster time `now_ms`. */
-bool scim_client_has_token(const struct scim_client *sender, struct slice sha256, int64_t now_ms);
+bool scim_client_has_token(const struct scim_client *client, struct slice sha256, int64_t now_ms);
 
 /* --- Names -------------------------------------------------------------------------------------------------------- */
 
@@ -80,18 +80,18 @@ struct scim_place {
     struct slice id;
 };
 /* Splits a resource's name into its parts. Returns false if it is malformed. */
-bool scim_place_parse(struct slice name, struct scim_place *place) LAPSE_MUST_USE;
+bool scim_resource_path_parse(struct slice name, struct scim_place *path) LAPSE_MUST_USE;
 
-/* The following functions write a name to `room` and return it as a slice. If the last part is empty, the result is the
+/* The following functions write a name to `buf` and return it as a slice. If the last part is empty, the result is the
  * common prefix of all such names. A client's name must have at most LIMIT_POLICY bytes, and IDs must be valid. */
 #define SCIM_NAME_SIZE (LIMIT_POLICY + 2 * (1 + SCIM_ID_LEN) + 1)
-struct slice scim_resource_name(const struct scim_place *place, char room[SCIM_NAME_SIZE]);
-struct slice scim_member_name(struct slice sender, struct slice group, struct slice user, char room[SCIM_NAME_SIZE]);
-/* scim_key_name() writes the name of the index entry for the resource at `place`. Names are compared ignoring ASCII
+struct slice scim_resource_name(const struct scim_place *path, char buf[SCIM_NAME_SIZE]);
+struct slice scim_member_name(struct slice client, struct slice group, struct slice user, char buf[SCIM_NAME_SIZE]);
+/* scim_key_name() writes the name of the index entry for the resource at `path`. Names are compared ignoring ASCII
  * case, and externalIds exactly (RFC 7643). `value` must have at most LIMIT_SCIM_NAME bytes. */
 enum scim_key { SCIM_BY_NAME, SCIM_BY_EXTERNAL_ID };
-struct slice scim_key_name(const struct scim_place *place, enum scim_key by, struct slice value,
-                           char room[SCIM_NAME_SIZE]);
+struct slice scim_key_name(const struct scim_place *path, enum scim_key by, struct slice value,
+                           char buf[SCIM_NAME_SIZE]);
 /* Returns the ID at the end of the name of a resource, member or key. */
 static inline struct slice scim_id_of(struct slice name)
 {

@@ -282,10 +282,10 @@ static bool item_accepts(const struct chain *chain, const struct state *state, u
 }
 
 /* A bit set of the positions between states that the matcher may have reached. Position n is the end of the chain. */
-#define PLACE_WORDS (LIMIT_TEXT_STATES / 64 + 1)
+#define POSITION_WORDS (LIMIT_TEXT_STATES / 64 + 1)
 
 struct places {
-    uint64_t words[PLACE_WORDS];
+    uint64_t words[POSITION_WORDS];
 };
 
 /* Size of the cache of accepting states. Every ASCII character has its own slot. */

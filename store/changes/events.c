@@ -14,7 +14,7 @@ static void name_barrier(const struct apply *apply, struct store_event *event)
 void events_emit_at_revision(struct apply *apply, struct store_event *event)
 {
     struct store *store = apply->store;
-    CHECK(!apply->asks);
+    CHECK(!apply->is_dry_run);
     if (apply->rehearses)
         return;
     event->revision = store->revision;
@@ -47,9 +47,9 @@ void events_emit_at_revision(struct apply *apply, struct store_event *event)
         .has_barrier_points = event->has_barrier_points,
         .barrier_points = event->barrier_points,
         .level = event->type == STORE_EVENT_INITIALIZED || event->type == STORE_EVENT_LEVEL_RAISED ? store->level : 0};
-    buf_clear(&store->told);
-    CHECK(lapse_is_ok(event_encode(&outgoing, &store->told)));
-    event->encoded = buf_slice(&store->told);
+    buf_clear(&store->event_buf);
+    CHECK(lapse_is_ok(event_encode(&outgoing, &store->event_buf)));
+    event->encoded = buf_slice(&store->event_buf);
     chain_extend(&store->chain, store->epoch, event->encoded);
     event->head = &store->chain;
     apply->outcome->n_events++;

@@ -12,7 +12,7 @@ static const char *key_check(const struct store *store, struct slice value)
     return value.len == RECOVERY_KEY_BYTES ? NULL : "invalid recovery key";
 }
 
-static const char *far_nodes_check(const struct store *store, struct slice value)
+static const char *distant_nodes_check(const struct store *store, struct slice value)
 {
     (void)store;
     return value.len == 0 ? NULL : "invalid setting for distant nodes";
@@ -41,8 +41,9 @@ static const struct {
     const char *name;
     const char *(*check)(const struct store *store, struct slice value);
 } names[] = {
-    {CLUSTER_EPOCH, epoch_check},         {CLUSTER_RECOVERY_KEY, key_check},    {CLUSTER_TIME, cluster_time_check},
-    {CLUSTER_FAR_NODES, far_nodes_check}, {CLUSTER_LIFECYCLE, lifecycle_check}, {CLUSTER_PREFERENCE, preference_check},
+    {CLUSTER_EPOCH, epoch_check},         {CLUSTER_RECOVERY_KEY, key_check},
+    {CLUSTER_TIME, cluster_time_check},   {CLUSTER_DISTANT_NODES, distant_nodes_check},
+    {CLUSTER_LIFECYCLE, lifecycle_check}, {CLUSTER_PREFERENCE, preference_check},
 };
 
 static const char *check_cluster_object(const struct store *store, const struct object *object)
@@ -57,11 +58,11 @@ const struct object_module cluster_module = {.check = check_cluster_object};
 
 /* --- Distant nodes ------------------------------------------------------------------------------------------------ */
 
-lapse_result far_nodes_apply(struct apply *apply)
+lapse_result distant_nodes_apply(struct apply *apply)
 {
     /* The command is idempotent, because a leader may not know whether its first attempt succeeded. */
     if (apply_acts(apply, lapse_ok()))
-        objects_write(apply->store, &(struct object){.kind = OBJECT_CLUSTER, .name = slice_str(CLUSTER_FAR_NODES)});
+        objects_write(apply->store, &(struct object){.kind = OBJECT_CLUSTER, .name = slice_str(CLUSTER_DISTANT_NODES)});
     return lapse_ok();
 }
 

@@ -7,7 +7,7 @@
 /* Validates the cluster's own objects in a snapshot. */
 extern const struct object_module cluster_module;
 /* Permanently enables the lease rules for distant nodes. The command is idempotent. */
-lapse_result far_nodes_apply(struct apply *apply) LAPSE_MUST_USE;
+lapse_result distant_nodes_apply(struct apply *apply) LAPSE_MUST_USE;
 /* Validates a leader preference. */
 lapse_result preference_validate(const struct command *command, struct lapse_error *error) LAPSE_MUST_USE;
 /* Stores the leader preference. */

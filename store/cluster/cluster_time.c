@@ -109,7 +109,7 @@ static lapse_result check_grants(struct apply *apply, int64_t ahead_ms)
     if (ahead_ms <= TOLERANCE_MS || command->principal.len == 0 || command->set_time.grants == TIME_GRANTS_KEEP)
         return lapse_ok();
     if (command->set_time.grants == TIME_GRANTS_REVOKE)
-        return bulk_revocations_have_room(apply, &all_grants.filter);
+        return bulk_revocations_check_capacity(apply, &all_grants.filter);
     if (store->states[GRANT_ACTIVE] + store->states[GRANT_APPROVED] == 0)
         return lapse_ok();
     return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,

@@ -58,7 +58,8 @@ static const struct point_item *find_live(const struct store *store, struct slic
 {
     const struct points *points = &store->points;
     uint8_t *const *chunks = store->strings.chunks;
-    for (uint32_t i = points_behind(points, chunks, id, 0), at; (at = points_with_id(points, chunks, id, i)) != 0; i++)
+    for (uint32_t i = points_upper_bound(points, chunks, id, 0), at; (at = points_with_id(points, chunks, id, i)) != 0;
+         i++)
         if (points_at(points, at)->state == POINT_LIVE)
             return points_at(points, at);
     return NULL;

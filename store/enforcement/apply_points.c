@@ -59,7 +59,7 @@ static void retire_point(struct store *store, uint32_t item)
     strings_unref(&store->strings, point->locations);
     point->principal = point->scope = point->address = point->locations = 0;
     point->level = 0;
-    point->state = POINT_OVER;
+    point->state = POINT_DEREGISTERED;
     if (point->named > 0) {
         digest_add(&store->sum, point_digest(point, store->strings.chunks));
         return;
@@ -108,7 +108,7 @@ static lapse_result check_id(struct apply *apply)
     uint8_t *const *chunks = store->strings.chunks;
     uint32_t n = 0;
     const struct slice id = apply->command->register_point.point;
-    for (uint32_t i = points_behind(points, chunks, id, 0), at; (at = points_with_id(points, chunks, id, i)) != 0;
+    for (uint32_t i = points_upper_bound(points, chunks, id, 0), at; (at = points_with_id(points, chunks, id, i)) != 0;
          i++) {
         const struct point_item *item = points_at(points, at);
         n++;
@@ -150,7 +150,7 @@ void points_fence(struct apply *apply, struct slice id)
     struct store *store = apply->store;
     struct points *points = &store->points;
     uint8_t *const *chunks = store->strings.chunks;
-    for (uint32_t i = points_behind(points, chunks, id, 0), at; (at = points_with_id(points, chunks, id, i)) != 0;
+    for (uint32_t i = points_upper_bound(points, chunks, id, 0), at; (at = points_with_id(points, chunks, id, i)) != 0;
          i++) {
         const struct point_item *item = points_at(points, at);
         if (item->state != POINT_LIVE)
@@ -228,7 +228,7 @@ lapse_result apply_register(struct apply *apply)
         return result;
     points_fence(apply, command->register_point.point);
     insert_point(apply, command);
-    point_owner_keep(apply, command->register_point.point, command->principal);
+    point_owner_reserve(apply, command->register_point.point, command->principal);
     return lapse_ok();
 }
 
@@ -300,8 +300,8 @@ lapse_result apply_end_point(struct apply *apply)
     emit_point_event(apply, STORE_EVENT_POINT_ENDED, item, end);
     exposures_note_end(apply, item, end, apply->command->deregister_point.confirmed_revision);
     point_owner_left(apply, store_string(store, id));
-    barriers_give_up(apply, item,
-                     end == POINT_END_LEFT || end == POINT_END_LEFT_OPEN ? RECEIPT_LEFT : RECEIPT_LEASE_EXPIRED);
+    barriers_record_departure(
+        apply, item, end == POINT_END_LEFT || end == POINT_END_LEFT_OPEN ? RECEIPT_LEFT : RECEIPT_LEASE_EXPIRED);
     retire_point(store, item);
     point_owner_follow(store, store_string(store, id));
     strings_unref(&store->strings, id);

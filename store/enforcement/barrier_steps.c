@@ -44,7 +44,7 @@ static void retire_block(struct barriers *barriers, struct receipt_block *block)
 static void release_point(struct store *store, uint32_t point)
 {
     struct point_item *item = points_at(&store->points, point);
-    if (--item->named > 0 || item->state != POINT_OVER)
+    if (--item->named > 0 || item->state != POINT_DEREGISTERED)
         return;
     digest_sub(&store->sum, point_digest(item, store->strings.chunks));
     strings_unref(&store->strings, item->id);
@@ -55,7 +55,7 @@ static void drop_track(struct store *store, uint32_t track)
 {
     struct barriers *barriers = &store->barriers;
     struct receipt_block *block = track_at(barriers, track)->block;
-    barriers->places -= track_weight(track_at(barriers, track));
+    barriers->n_entries -= track_weight(track_at(barriers, track));
     digest_sub(&store->sum, track_at(barriers, track)->receipts_sum);
     for (uint32_t i = 0; block != NULL && i < block->n; i++) {
         CHECK(block->entries[i].level != 0);
@@ -64,7 +64,7 @@ static void drop_track(struct store *store, uint32_t track)
     }
     strings_unref(&store->strings, track_at(barriers, track)->selector);
     retire_block(barriers, block);
-    slabs_give(&barriers->tracks, track);
+    slabs_release(&barriers->tracks, track);
 }
 
 static void drop_oldest(struct store *store, struct barrier_list *list)
@@ -80,7 +80,7 @@ static void drop_oldest(struct store *store, struct barrier_list *list)
         drop_track(store, place->track);
     strings_unref(&store->strings, place->scope);
     table_remove(&barriers->table, item, id);
-    slabs_give(&barriers->items, item);
+    slabs_release(&barriers->items, item);
 }
 
 static int64_t done_ms(const struct barriers *barriers, uint32_t item)
@@ -105,7 +105,7 @@ void barriers_evict(struct store *store, uint32_t max, int64_t now_ms)
 static uint32_t new_item(struct apply *apply, struct grant_id grant, string_id scope, uint64_t grants)
 {
     struct barriers *barriers = &apply->store->barriers;
-    uint32_t item = slabs_take(&barriers->items);
+    uint32_t item = slabs_acquire(&barriers->items);
     struct barrier_item *place = slabs_edit(&barriers->items, item);
     place->scope = scope;
     place->grant = grant;
@@ -153,11 +153,12 @@ static void fill_track(struct store *store, uint32_t track, uint32_t n)
 static bool free_capacity(struct store *store, uint32_t n)
 {
     struct barriers *barriers = &store->barriers;
-    if (barriers->places_open + n > (barriers->open.n < LIMIT_BARRIERS_OPEN_FEW ? LIMIT_RECEIPTS_OPEN : LIMIT_RECEIPTS))
+    if (barriers->n_open_entries + n >
+        (barriers->open.n < LIMIT_BARRIERS_OPEN_FEW ? LIMIT_RECEIPTS_OPEN : LIMIT_RECEIPTS))
         return false;
     /* Many large barriers may complete at once. Remove them gradually, because their callers have yet to read them. */
-    for (const uint32_t before = barriers->places;
-         barriers->places - barriers->places_open > LIMIT_RECEIPTS && before - barriers->places < 2 * n;)
+    for (const uint32_t before = barriers->n_entries;
+         barriers->n_entries - barriers->n_open_entries > LIMIT_RECEIPTS && before - barriers->n_entries < 2 * n;)
         drop_oldest(store, &barriers->kept);
     return true;
 }
@@ -174,8 +175,8 @@ static void add_plain(struct store *store, uint32_t item)
 static void add_open(struct store *store, uint32_t item, uint32_t track)
 {
     struct barriers *barriers = &store->barriers;
-    barriers->places += track_weight(track_at(barriers, track));
-    barriers->places_open += track_weight(track_at(barriers, track));
+    barriers->n_entries += track_weight(track_at(barriers, track));
+    barriers->n_open_entries += track_weight(track_at(barriers, track));
     ((struct barrier_item *)slabs_edit(&barriers->items, item))->track = track;
     barriers_append(barriers, &barriers->open, item);
 }
@@ -249,19 +250,19 @@ static void mark_completed(struct apply *apply, uint32_t item, uint64_t revision
     struct track_item *place = slabs_edit(&barriers->tracks, track);
     place->done_ms = u48_of((uint64_t)apply->now_ms);
     place->done_revision = u48_of(revision);
-    barriers->places_open -= track_weight(place);
+    barriers->n_open_entries -= track_weight(place);
     unlink_open(barriers, item);
     barriers_append(barriers, &barriers->kept, item);
 }
 
 static void emit_receipts(struct apply *apply, const struct barrier *barrier, const struct receipt_block *block,
-                          const uint32_t *places, uint32_t n)
+                          const uint32_t *positions, uint32_t n)
 {
     struct store *store = apply->store;
     struct wire_writer writer = wire_writer(&store->receipts);
     buf_clear(&store->receipts);
     for (uint32_t i = 0; i < n; i++) {
-        const struct receipt_entry *entry = &block->entries[places[i]];
+        const struct receipt_entry *entry = &block->entries[positions[i]];
         const struct point_item *point = points_at(&store->points, entry->point);
         receipt_put(&writer, FIELD_EVENT_RECEIPTS,
                     &(struct receipt){
@@ -279,7 +280,7 @@ static void emit_receipts(struct apply *apply, const struct barrier *barrier, co
                            .type = STORE_EVENT_RECEIPTS, .barrier = barrier, .receipts = buf_slice(&store->receipts)});
 }
 
-static int compare_places(const void *a, const void *b)
+static int compare_receipt_entries(const void *a, const void *b)
 {
     uint32_t x = *(const uint32_t *)a, y = *(const uint32_t *)b;
     return x < y ? -1 : x > y;
@@ -325,12 +326,13 @@ static void update_barrier(struct apply *apply, uint32_t item)
                        store->revision + (n + LIMIT_RECEIPTS_PER_COMMAND - 1) / LIMIT_RECEIPTS_PER_COMMAND + 1);
     if (has_points && (done || n >= LIMIT_RECEIPTS_PER_COMMAND)) {
         struct barrier barrier;
-        place->told = done ? 0 : place->told + n;
+        place->emitted = done ? 0 : place->emitted + n;
         barrier_read(barriers, item, store->strings.chunks, &barrier);
         /* Sort the receipts, because a restored store does not have their order of arrival. */
-        qsort(place->untold, n, sizeof place->untold[0], compare_places);
+        qsort(place->untold, n, sizeof place->untold[0], compare_receipt_entries);
         for (uint32_t i = 0; i < n; i++)
-            place->block->entries[place->untold[i]].told = true; /* The block was just written, so no view reads it. */
+            place->block->entries[place->untold[i]].emitted =
+                true; /* The block was just written, so no view reads it. */
         for (uint32_t i = 0; i < n; i += LIMIT_RECEIPTS_PER_COMMAND)
             emit_receipts(apply, &barrier, place->block, place->untold + i,
                           n - i < LIMIT_RECEIPTS_PER_COMMAND ? n - i : LIMIT_RECEIPTS_PER_COMMAND);
@@ -348,8 +350,8 @@ static void update_barrier(struct apply *apply, uint32_t item)
 void barrier_announce(struct apply *apply, uint64_t id, struct slice scope)
 {
     struct matching matching = {apply->store, 0};
-    (void)points_over(&apply->store->points, apply->store->strings.chunks, scope, POINTS_BY_AGE, collect_point,
-                      &matching);
+    (void)points_visit_overlapping(&apply->store->points, apply->store->strings.chunks, scope, POINTS_BY_AGE,
+                                   collect_point, &matching);
     apply->barrier.id = id;
     apply->barrier.points = matching.n;
     apply->barrier.counted = true;
@@ -357,7 +359,7 @@ void barrier_announce(struct apply *apply, uint64_t id, struct slice scope)
 
 /* Clears the announcement, and returns the number of points that were matched for the barrier. The events that follow
  * concern the barrier itself. */
-static uint32_t take_announced(struct apply *apply, uint64_t id)
+static uint32_t consume_announcement(struct apply *apply, uint64_t id)
 {
     uint32_t n = apply->barrier.points;
     CHECK(apply->barrier.id == id && apply->barrier.counted);
@@ -371,14 +373,14 @@ void barrier_open(struct apply *apply, uint32_t slot, uint32_t grants)
     struct barriers *barriers = &store->barriers;
     string_id scope = strings_ref(&store->strings, store_record(store, slot)->resource);
     uint32_t item = new_item(apply, store_record(store, slot)->id, scope, grants);
-    uint32_t n = take_announced(apply, store->revision);
+    uint32_t n = consume_announcement(apply, store->revision);
     if (n == 0) {
         add_plain(store, item);
     } else if (barriers->open.n >= LIMIT_BARRIERS_OPEN || !free_capacity(store, n)) {
         ((struct barrier_item *)slabs_edit(&barriers->items, item))->untracked = true;
         add_plain(store, item);
     } else {
-        uint32_t track = slabs_take(&barriers->tracks);
+        uint32_t track = slabs_acquire(&barriers->tracks);
         fill_track(store, track, n);
         track_at(barriers, track)->revision = barrier_at(barriers, item)->id;
         add_open(store, item, track);
@@ -391,12 +393,12 @@ static void open_unfinished(struct apply *apply, struct grant_id grant, struct s
 {
     struct store *store = apply->store;
     uint32_t item = new_item(apply, grant, strings_intern(&store->strings, scope), 0);
-    uint32_t track = slabs_take(&store->barriers.tracks);
+    uint32_t track = slabs_acquire(&store->barriers.tracks);
     ((struct track_item *)slabs_edit(&store->barriers.tracks, track))->selector =
         strings_intern(&store->strings, selector);
     /* Few bulk revocations are in progress at a time, so their barriers may exceed the limit. A completed barrier is
      * removed instead. */
-    if (!free_capacity(store, 1) && store->barriers.places >= LIMIT_RECEIPTS && store->barriers.kept.n > 0)
+    if (!free_capacity(store, 1) && store->barriers.n_entries >= LIMIT_RECEIPTS && store->barriers.kept.n > 0)
         drop_oldest(store, &store->barriers.kept);
     add_open(store, item, track);
     digest_add(&store->sum, digest_of_barrier(store, item));
@@ -434,7 +436,7 @@ void barrier_begin(struct apply *apply, struct slice scope, const struct selecto
 
 void barrier_begin_grant(struct apply *apply, uint32_t slot, struct slice scope)
 {
-    (void)take_announced(apply, apply->store->revision);
+    (void)consume_announcement(apply, apply->store->revision);
     open_unfinished(apply, store_record(apply->store, slot)->id, scope, (struct slice){0});
 }
 
@@ -448,17 +450,17 @@ void barrier_finish(struct apply *apply, uint64_t id, uint64_t grants)
     CHECK(track != 0 && u48_get(track_at(barriers, track)->revision) == 0);
     digest_sub(&store->sum, digest_of_barrier(store, item));
     ((struct barrier_item *)slabs_edit(&barriers->items, item))->grants = grants & BARRIER_GRANTS_MAX;
-    uint32_t n = take_announced(apply, id);
-    barriers->places--;
-    barriers->places_open--;
-    bool room = barriers->open.n <= LIMIT_BARRIERS_OPEN && free_capacity(store, n);
-    if (room)
+    uint32_t n = consume_announcement(apply, id);
+    barriers->n_entries--;
+    barriers->n_open_entries--;
+    bool has_capacity = barriers->open.n <= LIMIT_BARRIERS_OPEN && free_capacity(store, n);
+    if (has_capacity)
         fill_track(store, track, n);
-    barriers->places += track_weight(track_at(barriers, track));
-    barriers->places_open += track_weight(track_at(barriers, track));
+    barriers->n_entries += track_weight(track_at(barriers, track));
+    barriers->n_open_entries += track_weight(track_at(barriers, track));
     ((struct track_item *)slabs_edit(&barriers->tracks, track))->revision = u48_of(store->revision);
-    ((struct barrier_item *)slabs_edit(&barriers->items, item))->untracked = !room;
-    if (n == 0 || !room)
+    ((struct barrier_item *)slabs_edit(&barriers->items, item))->untracked = !has_capacity;
+    if (n == 0 || !has_capacity)
         mark_completed(apply, item, store->revision);
     update_barrier(apply, item);
 }
@@ -578,7 +580,7 @@ void barrier_receive(struct apply *apply, const struct receipt *receipt, uint32_
         record_receipt(apply, item, point, receipt->level, receipt->time_ms);
 }
 
-void barriers_give_up(struct apply *apply, uint32_t point, enum receipt_level level)
+void barriers_record_departure(struct apply *apply, uint32_t point, enum receipt_level level)
 {
     struct store *store = apply->store;
     uint32_t item = store->barriers.open.oldest;

@@ -27,6 +27,6 @@ void barrier_open_scope(struct apply *apply, struct slice scope, const struct se
  * point that terminates no sessions. */
 void barrier_receive(struct apply *apply, const struct receipt *receipt, uint32_t point);
 /* Records a receipt of this level for a departed enforcement point in all open barriers that wait for it. */
-void barriers_give_up(struct apply *apply, uint32_t point, enum receipt_level level);
+void barriers_record_departure(struct apply *apply, uint32_t point, enum receipt_level level);
 
 #endif

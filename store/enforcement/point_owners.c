@@ -37,7 +37,7 @@ static bool free_capacity(struct store *store, struct slice principal)
     return store->objects.kinds[OBJECT_POINT_OWNER].n < LIMIT_POINT_OWNERS;
 }
 
-void point_owner_keep(struct apply *apply, struct slice id, struct slice principal)
+void point_owner_reserve(struct apply *apply, struct slice id, struct slice principal)
 {
     struct store *store = apply->store;
     const struct object *owner = object_find(&store->objects, OBJECT_POINT_OWNER, id);
@@ -51,7 +51,7 @@ void point_owner_left(struct apply *apply, struct slice id)
 {
     const struct object_table *objects = &apply->store->objects;
     if (object_find(objects, OBJECT_CATALOG, id) != NULL)
-        point_owner_keep(apply, id, object_find(objects, OBJECT_POINT_OWNER, id)->value);
+        point_owner_reserve(apply, id, object_find(objects, OBJECT_POINT_OWNER, id)->value);
 }
 
 /* --- The object module -------------------------------------------------------------------------------------------- */

@@ -6,7 +6,7 @@
  * The reports of each prober are independent. Another prober can neither replace nor block them. */
 #include "store/enforcement/probe_results.h"
 
-#include "proto/grant/door_report.h"
+#include "proto/grant/probe_report.h"
 #include "store/enforcement/limits.h"
 
 #define REPORT_NAME_SIZE (LIMIT_PRINCIPAL + 1 + LIMIT_POLICY)
@@ -52,13 +52,13 @@ static lapse_result check_capacity(struct apply *apply, const struct object *was
     return lapse_ok();
 }
 
-lapse_result doors_validate(const struct command *command, struct lapse_error *error)
+lapse_result probe_results_validate(const struct command *command, struct lapse_error *error)
 {
     struct probe_report report;
     return probe_report_decode(command->report_probe_result.result, &report, error);
 }
 
-lapse_result doors_apply(struct apply *apply)
+lapse_result probe_results_apply(struct apply *apply)
 {
     const struct command *command = apply->command;
     struct probe_report report;
@@ -93,4 +93,4 @@ static void expire_report(struct apply *apply, const struct object *object)
     object_remove(&apply->store->objects, &apply->store->sum, OBJECT_PROBE_REPORT, object->name);
 }
 
-const struct object_module door_module = {.check = check_report, .due = expire_report};
+const struct object_module probe_results_module = {.check = check_report, .due = expire_report};

@@ -5,10 +5,10 @@
 #include "store/changes/objects.h"
 
 /* Validates a probe result. */
-lapse_result doors_validate(const struct command *command, struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result probe_results_validate(const struct command *command, struct lapse_error *error) LAPSE_MUST_USE;
 /* Stores a probe result. */
-lapse_result doors_apply(struct apply *apply) LAPSE_MUST_USE;
+lapse_result probe_results_apply(struct apply *apply) LAPSE_MUST_USE;
 /* Validates probe results in a snapshot, and removes them when they expire. */
-extern const struct object_module door_module;
+extern const struct object_module probe_results_module;
 
 #endif

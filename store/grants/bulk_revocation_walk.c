@@ -51,7 +51,8 @@ static struct slice member_of(const struct store_filter *filter, int kind)
 }
 
 /* Finds the shortest index list that contains all matches, and its length. Returns false if no index applies. */
-static bool shortest_list(const struct store *store, const struct store_filter *filter, uint32_t *way, uint32_t *count)
+static bool shortest_list(const struct store *store, const struct store_filter *filter, uint32_t *method,
+                          uint32_t *count)
 {
     *count = UINT32_MAX;
     for (int kind = 0; kind < INDEX_KINDS; kind++) {
@@ -60,7 +61,7 @@ static bool shortest_list(const struct store *store, const struct store_filter *
         uint32_t n = list == NULL ? 0 : list->count;
         if (member.len == 0 || n >= *count)
             continue;
-        *way = BULK_REVOCATION_ALONG + (uint32_t)kind;
+        *method = BULK_REVOCATION_BY_INDEX + (uint32_t)kind;
         *count = n;
     }
     return *count != UINT32_MAX;
@@ -89,7 +90,7 @@ static bool has_few_own_grants(const struct store *store, struct slice name)
     for (uint32_t i = 0; i < person.n; i++) {
         const struct requester *requester = requesters_find(store, person.names[i]);
         const struct index_list *list = index_find(store, INDEX_SUBJECT, person.names[i]);
-        if (requester != NULL && requester->for_others + requester->answers_for > 0)
+        if (requester != NULL && requester->for_others + requester->responsible_for > 0)
             return false;
         count += list == NULL ? 0 : list->count;
     }
@@ -98,12 +99,12 @@ static bool has_few_own_grants(const struct store *store, struct slice name)
 
 bool bulk_revocation_is_short(const struct store *store, const struct store_filter *filter)
 {
-    uint32_t way, count;
+    uint32_t method, count;
     if (!grant_id_is_zero(filter->task_id))
         return true;
     if (!grant_id_is_zero(filter->parent))
         return has_few_children(store, filter->parent);
-    return (shortest_list(store, filter, &way, &count) && count <= LIMIT_BULK_REVOCATION_AT_ONCE) ||
+    return (shortest_list(store, filter, &method, &count) && count <= LIMIT_BULK_REVOCATION_AT_ONCE) ||
            (filter->person.len > 0 && has_few_own_grants(store, filter->person));
 }
 
@@ -119,7 +120,7 @@ static bool must_revoke(const struct store *store, const struct bulk_revocation_
                         int64_t now_ms)
 {
     return store_record(store, slot)->state != GRANT_NONE && !grant_state_is_ended(own_state_at(store, slot, now_ms)) &&
-           bulk_revocation_takes(store, entry, slot);
+           bulk_revocation_covers(store, entry, slot);
 }
 
 static void revoke_grant(struct apply *apply, struct bulk_revocation_entry *entry, uint32_t slot, struct budget *budget)
@@ -146,29 +147,30 @@ static string_id string_of(const struct bulk_revocation_entry *entry)
         [INDEX_SUBJECT] = entry->subject, [INDEX_RESOURCE] = entry->resource, [INDEX_TICKET] = entry->ticket,
         [INDEX_POLICY] = entry->policy,   [INDEX_APPROVER] = entry->approver,
     };
-    return strings[entry->way - BULK_REVOCATION_ALONG];
+    return strings[entry->method - BULK_REVOCATION_BY_INDEX];
 }
 
 static uint64_t order_of(const struct store *store, const struct bulk_revocation_entry *entry, uint32_t slot)
 {
-    if (entry->way == BULK_REVOCATION_CHILDREN)
+    if (entry->method == BULK_REVOCATION_BY_PARENT)
         return requested_revision_of(store, slot);
-    return index_order(store, (enum index_kind)(entry->way - BULK_REVOCATION_ALONG), string_of(entry), slot);
+    return index_order(store, (enum index_kind)(entry->method - BULK_REVOCATION_BY_INDEX), string_of(entry), slot);
 }
 
 static uint32_t next_along(const struct store *store, const struct bulk_revocation_entry *entry, uint32_t slot)
 {
-    if (entry->way == BULK_REVOCATION_CHILDREN)
+    if (entry->method == BULK_REVOCATION_BY_PARENT)
         return parent_index_next_child(store, 0, slot);
-    return index_next(store, (enum index_kind)(entry->way - BULK_REVOCATION_ALONG), string_of(entry), slot);
+    return index_next(store, (enum index_kind)(entry->method - BULK_REVOCATION_BY_INDEX), string_of(entry), slot);
 }
 
 static uint32_t first_along(const struct store *store, const struct bulk_revocation_entry *entry)
 {
-    if (entry->way == BULK_REVOCATION_CHILDREN)
+    if (entry->method == BULK_REVOCATION_BY_PARENT)
         return first_child(store, entry->parent);
     struct slice text = store_string(store, string_of(entry));
-    const struct index_list *list = index_find(store, (enum index_kind)(entry->way - BULK_REVOCATION_ALONG), text);
+    const struct index_list *list =
+        index_find(store, (enum index_kind)(entry->method - BULK_REVOCATION_BY_INDEX), text);
     return list == NULL ? 0 : list->head;
 }
 
@@ -181,13 +183,13 @@ void bulk_revocation_walk_begin(const struct store *store, struct bulk_revocatio
     /* A list may contain so many ended grants that scanning all live grants is cheaper. But a collecting slice examines
      * too many grants to evaluate a policy for each. */
     if (!grant_id_is_zero(entry->parent)) {
-        entry->way = BULK_REVOCATION_CHILDREN;
-    } else if (!shortest_list(store, &bulk_revocation.filter, &entry->way, &count) ||
+        entry->method = BULK_REVOCATION_BY_PARENT;
+    } else if (!shortest_list(store, &bulk_revocation.filter, &entry->method, &count) ||
                (count > live && !entry->disallowed)) {
-        entry->way = BULK_REVOCATION_COLLECTS;
+        entry->method = BULK_REVOCATION_COLLECTING;
         entry->left = live / LIMIT_BULK_REVOCATION_SCAN + 1;
     }
-    walk->next = entry->way == BULK_REVOCATION_COLLECTS ? 1 : first_along(store, entry);
+    walk->next = entry->method == BULK_REVOCATION_COLLECTING ? 1 : first_along(store, entry);
 }
 
 /* Entries after the bulk revocation's own revision were requested or approved later, and are not covered. */
@@ -258,7 +260,7 @@ static void collect_matches(const struct store *store, const struct bulk_revocat
     bool ascends = true;
     for (; count > 0 && (walk->next = slot_next_live(store, walk->next)) != 0; count--, walk->next++) {
         uint64_t revision = requested_revision_of(store, walk->next);
-        if (!bulk_revocation_takes(store, entry, walk->next))
+        if (!bulk_revocation_covers(store, entry, walk->next))
             continue;
         ascends = ascends && (run.n == 0 || run.matches[run.n - 1].revision < revision);
         ARRAY_GROW(run.matches, run.n, run.capacity);
@@ -273,7 +275,7 @@ static void collect_matches(const struct store *store, const struct bulk_revocat
 }
 
 /* Removes the oldest match from all runs. Returns false if there is none. */
-static bool take_oldest(struct bulk_revocation_walk *walk, struct bulk_revocation_match *match)
+static bool pop_oldest_match(struct bulk_revocation_walk *walk, struct bulk_revocation_match *match)
 {
     struct bulk_revocation_run *oldest = NULL;
     for (uint32_t i = 0; i < walk->n_runs; i++) {
@@ -294,7 +296,7 @@ static bool slice_end(struct apply *apply, struct bulk_revocation_entry *entry, 
     struct store *store = apply->store;
     struct bulk_revocation_match match;
     while (budget->grants > 0) {
-        if (!take_oldest(walk, &match))
+        if (!pop_oldest_match(walk, &match))
             return true;
         /* If another grant has reused the slot, it was requested after the bulk revocation started and is not
          * covered. */
@@ -312,20 +314,20 @@ bool bulk_revocation_walk_slice(struct apply *apply, struct bulk_revocation_entr
 {
     struct budget budget = {.grants = count, .below = count};
     bool done = false;
-    CHECK(entry->way != BULK_REVOCATION_WAITS);
-    if (entry->way == BULK_REVOCATION_COLLECTS) {
+    CHECK(entry->method != BULK_REVOCATION_QUEUED);
+    if (entry->method == BULK_REVOCATION_COLLECTING) {
         /* The number of slices was fixed at the start, so the last slice also examines the grants that were added
          * since. */
         bool last = --entry->left == 0;
         if (walk->next != 0)
             collect_matches(apply->store, entry, walk, last ? UINT32_MAX : LIMIT_BULK_REVOCATION_SCAN);
         if (last)
-            entry->way = BULK_REVOCATION_ENDS;
+            entry->method = BULK_REVOCATION_REVOKING;
     }
     apply->barrier.id = entry->id;
-    if (entry->way >= BULK_REVOCATION_CHILDREN)
+    if (entry->method >= BULK_REVOCATION_BY_PARENT)
         done = slice_along(apply, entry, walk, &budget);
-    else if (entry->way == BULK_REVOCATION_ENDS)
+    else if (entry->method == BULK_REVOCATION_REVOKING)
         done = slice_end(apply, entry, walk, &budget);
     apply->barrier.id = 0;
     return done;
@@ -347,19 +349,20 @@ void bulk_revocation_walk_short(struct apply *apply, struct bulk_revocation_entr
     }
 }
 
-bool bulk_revocation_way_fits(const struct store_filter *filter, uint32_t way)
+bool bulk_revocation_method_is_valid(const struct store_filter *filter, uint32_t method)
 {
-    if (way < BULK_REVOCATION_CHILDREN)
-        return way == BULK_REVOCATION_COLLECTS || way == BULK_REVOCATION_ENDS;
-    if (way == BULK_REVOCATION_CHILDREN)
+    if (method < BULK_REVOCATION_BY_PARENT)
+        return method == BULK_REVOCATION_COLLECTING || method == BULK_REVOCATION_REVOKING;
+    if (method == BULK_REVOCATION_BY_PARENT)
         return !grant_id_is_zero(filter->parent);
-    return way < BULK_REVOCATION_ALONG + INDEX_KINDS && member_of(filter, (int)(way - BULK_REVOCATION_ALONG)).len > 0;
+    return method < BULK_REVOCATION_BY_INDEX + INDEX_KINDS &&
+           member_of(filter, (int)(method - BULK_REVOCATION_BY_INDEX)).len > 0;
 }
 
 void bulk_revocation_walk_resume(const struct store *store, struct bulk_revocation_entry *entry,
                                  struct bulk_revocation_walk *walk)
 {
-    if (entry->way < BULK_REVOCATION_CHILDREN) {
+    if (entry->method < BULK_REVOCATION_BY_PARENT) {
         walk->next = 1;
         collect_matches(store, entry, walk, UINT32_MAX);
         return;
@@ -372,7 +375,7 @@ void bulk_revocation_walk_resume(const struct store *store, struct bulk_revocati
 void bulk_revocation_walk_forget(const struct store *store, const struct bulk_revocation_entry *entry,
                                  struct bulk_revocation_walk *walk, uint32_t slot)
 {
-    if (entry->way >= BULK_REVOCATION_CHILDREN && walk->next == slot)
+    if (entry->method >= BULK_REVOCATION_BY_PARENT && walk->next == slot)
         walk->next = next_along(store, entry, slot);
 }
 

@@ -14,8 +14,8 @@ bool bulk_revocation_walk_slice(struct apply *apply, struct bulk_revocation_entr
                                 struct bulk_revocation_walk *walk, uint32_t count);
 /* Revokes all grants of a short bulk revocation. */
 void bulk_revocation_walk_short(struct apply *apply, struct bulk_revocation_entry *entry);
-/* Returns true if the scan method `way` is valid for the filter. */
-bool bulk_revocation_way_fits(const struct store_filter *filter, uint32_t way);
+/* Returns true if the scan method `method` is valid for the filter. */
+bool bulk_revocation_method_is_valid(const struct store_filter *filter, uint32_t method);
 /* Restores the position of the scan after a restore. */
 void bulk_revocation_walk_resume(const struct store *store, struct bulk_revocation_entry *entry,
                                  struct bulk_revocation_walk *walk);

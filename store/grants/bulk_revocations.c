@@ -101,7 +101,7 @@ void bulk_revocation_encode(struct wire_writer *writer, const struct store *stor
                                            .by = bulk_revocation.by,
                                            .reason = bulk_revocation.reason,
                                            .grants = bulk_revocation.grants,
-                                           .way = entry->way,
+                                           .method = entry->method,
                                            .left = entry->left,
                                            .after = entry->after,
                                            .person_names = read_names(store, &entry->person_names),
@@ -145,7 +145,7 @@ static void process_slice(struct apply *apply, uint32_t count)
 {
     struct bulk_revocations *bulk_revocations = &apply->store->bulk_revocations;
     struct bulk_revocation_entry *entry = &bulk_revocations->entries[0];
-    if (entry->way == BULK_REVOCATION_WAITS)
+    if (entry->method == BULK_REVOCATION_QUEUED)
         bulk_revocation_walk_begin(apply->store, entry, &bulk_revocations->walk);
     if (!bulk_revocation_walk_slice(apply, entry, &bulk_revocations->walk, count) || !tasks_end_stopped(apply, count)) {
         update_digest(apply->store, entry);
@@ -155,12 +155,12 @@ static void process_slice(struct apply *apply, uint32_t count)
     complete_revocation(apply, entry);
 }
 
-lapse_result bulk_revocations_have_room(struct apply *apply, const struct store_filter *filter)
+lapse_result bulk_revocations_check_capacity(struct apply *apply, const struct store_filter *filter)
 {
     bool offboards = apply->command->type == COMMAND_OFFBOARD;
-    bool shuts_out = offboards || apply->command->type == COMMAND_LOCK;
+    bool blocks_subject = offboards || apply->command->type == COMMAND_LOCK;
     /* One slot is reserved for a restore. */
-    uint32_t most = shuts_out ? LIMIT_BULK_REVOCATIONS - 1 : LIMIT_BULK_REVOCATIONS - LIMIT_BULK_REVOCATIONS_KEPT;
+    uint32_t most = blocks_subject ? LIMIT_BULK_REVOCATIONS - 1 : LIMIT_BULK_REVOCATIONS - LIMIT_BULK_REVOCATIONS_KEPT;
     if (apply->store->bulk_revocations.n < most || bulk_revocation_is_short(apply->store, filter))
         return lapse_ok();
     return lapse_fail(&apply->outcome->error, LAPSE_RESOURCE_EXHAUSTED,
@@ -225,7 +225,7 @@ lapse_result bulk_revocations_apply(struct apply *apply)
         .filter = command->revoke_matching.filter, .by = command->principal, .reason = command->revoke_matching.reason};
     lapse_result result = apply_permit(apply);
     if (lapse_is_ok(result))
-        result = bulk_revocations_have_room(apply, &bulk_revocation.filter);
+        result = bulk_revocations_check_capacity(apply, &bulk_revocation.filter);
     if (apply_acts(apply, result))
         bulk_revocations_begin(apply, &bulk_revocation, false);
     return result;
@@ -243,7 +243,7 @@ bool bulk_revocations_end(struct apply *apply, uint32_t slot)
     uint32_t taken = slot, i = 0;
     if (grant_state_is_ended(own_state_at(store, slot, apply->now_ms)))
         return false;
-    while (taken != 0 && (i = bulk_revocations_find_taker(store, taken)) == store->bulk_revocations.n)
+    while (taken != 0 && (i = bulk_revocations_find_covering(store, taken)) == store->bulk_revocations.n)
         taken = parent_index_parent(store, taken);
     if (taken == 0)
         return false;
@@ -281,13 +281,13 @@ size_t bulk_revocations_bytes(const struct store *store)
 static bool position_is_valid(const struct disk_bulk_revocation *bulk_revocation, bool first)
 {
     if (bulk_revocation->after > bulk_revocation->id ||
-        (bulk_revocation->way == BULK_REVOCATION_COLLECTS) != (bulk_revocation->left > 0) ||
+        (bulk_revocation->method == BULK_REVOCATION_COLLECTING) != (bulk_revocation->left > 0) ||
         bulk_revocation->left > LIMIT_LIVE_GRANTS / LIMIT_BULK_REVOCATION_SCAN + 1)
         return false;
-    if (bulk_revocation->way < BULK_REVOCATION_CHILDREN && bulk_revocation->after != 0)
+    if (bulk_revocation->method < BULK_REVOCATION_BY_PARENT && bulk_revocation->after != 0)
         return false;
-    return bulk_revocation->way == BULK_REVOCATION_WAITS ||
-           (first && bulk_revocation_way_fits(&bulk_revocation->filter, bulk_revocation->way));
+    return bulk_revocation->method == BULK_REVOCATION_QUEUED ||
+           (first && bulk_revocation_method_is_valid(&bulk_revocation->filter, bulk_revocation->method));
 }
 
 /* Returns true if these can be the names that were recorded for this member of the filter. */
@@ -328,7 +328,7 @@ const char *bulk_revocations_read(struct store *store, struct slice bytes)
                                                            });
     entry->person_names = intern_names(store, bulk_revocation.person_names);
     entry->responsible_names = intern_names(store, bulk_revocation.responsible_names);
-    entry->way = bulk_revocation.way;
+    entry->method = bulk_revocation.method;
     entry->left = bulk_revocation.left;
     entry->after = bulk_revocation.after;
     update_digest(store, entry);
@@ -337,6 +337,6 @@ const char *bulk_revocations_read(struct store *store, struct slice bytes)
 
 void bulk_revocations_link(struct store *store)
 {
-    if (store->bulk_revocations.n > 0 && store->bulk_revocations.entries[0].way != BULK_REVOCATION_WAITS)
+    if (store->bulk_revocations.n > 0 && store->bulk_revocations.entries[0].method != BULK_REVOCATION_QUEUED)
         bulk_revocation_walk_resume(store, &store->bulk_revocations.entries[0], &store->bulk_revocations.walk);
 }

@@ -6,7 +6,7 @@
 struct slice movers_name(struct mover_name *name, struct slice word, struct slice first, struct slice second)
 {
     char rest[LIMIT_OBJECT_NAME];
-    return holds_join(word, second.len == 0 ? first : holds_join(first, second, rest), name->room);
+    return holds_join(word, second.len == 0 ? first : holds_join(first, second, rest), name->buf);
 }
 
 bool movers_get(const struct store *store, struct slice name, struct movers_work *value)
@@ -48,7 +48,7 @@ void movers_request_round(struct store *store)
 {
     struct movers_work work;
     (void)movers_get(store, MOVERS_WORK, &work);
-    work.wanted = store->movers.at_work = true;
+    work.wanted = store->movers.has_work = true;
     movers_put(store, MOVERS_WORK, &work, 0);
 }
 
@@ -73,7 +73,7 @@ void movers_lost(struct apply *apply, struct slice member)
         (movers_get(store, MOVERS_WORK, &work) && work.wanted && work.walk == 0))
         return;
     movers_put(store, movers_name(&name, MOVERS_QUEUED, member, (struct slice){0}), &(struct movers_work){0}, 0);
-    store->movers.at_work = true;
+    store->movers.has_work = true;
     /* Treat this many queued people as one change, so that they are counted together before any access is revoked. */
     uint32_t queued = holds_range(store, OBJECT_MOVER, MOVERS_QUEUED, NULL);
     if (queued > store_lifecycle(store).movers_max || queued >= LIMIT_MOVERS_QUEUED) {

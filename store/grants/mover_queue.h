@@ -14,7 +14,7 @@
 
 /* A buffer for the name of an OBJECT_MOVER. */
 struct mover_name {
-    char room[LIMIT_OBJECT_NAME];
+    char buf[LIMIT_OBJECT_NAME];
 };
 
 /* Writes "WORD FIRST SECOND" to `name` and returns it. `second` may be empty. */

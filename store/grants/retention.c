@@ -14,7 +14,7 @@ void transition_drop(struct store *store, uint32_t slot)
     index_remove_all(store, slot);
     requesters_drop(store, slot);
     uint32_t parent = parent_index_leave(store, slot);
-    slot_give(store, slot);
+    slot_release(store, slot);
     if (parent != 0)
         timers_arm(store, parent);
 }

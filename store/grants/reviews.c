@@ -13,7 +13,7 @@
 #include "store/lookup/groups.h"
 #include "store/lookup/review_index.h"
 
-bool reviews_have_room(const struct store *store)
+bool reviews_have_capacity(const struct store *store)
 {
     return store->objects.kinds[OBJECT_REVIEW].n < LIMIT_REVIEWS;
 }
@@ -114,23 +114,23 @@ lapse_result reviews_validate(const struct command *command, struct lapse_error 
     return lapse_ok();
 }
 
-/* Returns true if `who` is the grant's requester, its subject, its responsible person or one of its approvers. */
-static bool is_involved(const struct store *store, const struct review *review, struct slice who)
+/* Returns true if `caller` is the grant's requester, its subject, its responsible person or one of its approvers. */
+static bool is_involved(const struct store *store, const struct review *review, struct slice caller)
 {
     struct slice rest = review->approvers, one;
-    bool concerned = accounts_same(store, review->requester, who) || accounts_same(store, review->subject, who) ||
-                     (review->responsible.len > 0 && accounts_same(store, review->responsible, who));
+    bool concerned = accounts_same(store, review->requester, caller) || accounts_same(store, review->subject, caller) ||
+                     (review->responsible.len > 0 && accounts_same(store, review->responsible, caller));
     while (!concerned && scope_next(&rest, &one))
-        concerned = accounts_same(store, one, who);
+        concerned = accounts_same(store, one, caller);
     return concerned;
 }
 
 static lapse_result check_reviewer(struct apply *apply, const struct review *review)
 {
-    struct slice who = apply->command->principal;
+    struct slice caller = apply->command->principal;
     struct login login;
-    struct principal reviewer = groups_of_caller(apply->store, who, apply->command->login, &login);
-    if (is_involved(apply->store, review, who))
+    struct principal reviewer = groups_of_caller(apply->store, caller, apply->command->login, &login);
+    if (is_involved(apply->store, review, caller))
         return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
                           "the requester, subject or approver of a grant cannot review it; ask another approver%s%.*s",
                           review->reviewers.len > 0 ? ", one of " : "", SHOWN(review->reviewers));

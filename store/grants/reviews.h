@@ -5,7 +5,7 @@
 #include "store/changes/objects.h"
 
 /* Returns true if another review can be opened. */
-bool reviews_have_room(const struct store *store);
+bool reviews_have_capacity(const struct store *store);
 /* Returns the number of open reviews of the principal's requests. */
 uint32_t reviews_of_requester(const struct store *store, struct slice principal);
 /* Opens the review of the break-glass grant in `slot`, which has just become active. */

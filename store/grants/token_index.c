@@ -88,7 +88,7 @@ uint32_t tokens_find(const struct store *store, struct slice sha256)
 void tokens_add(struct store *store, uint32_t slot)
 {
     struct token_index *index = index_of(store);
-    uint32_t item = item_pool_take(&index->entries);
+    uint32_t item = item_pool_acquire(&index->entries);
     entry_at(index, item)->slot = slot;
     table_insert(&index->table, item, hash_entry(index, item));
 }
@@ -101,7 +101,7 @@ void tokens_forget(struct store *store, uint32_t slot)
     uint32_t item = find_entry(store, token);
     CHECK(item != 0 && entry_at(store->tokens, item)->slot == slot);
     table_remove(&store->tokens->table, item, hash_token(store, token));
-    item_pool_give(&store->tokens->entries, item);
+    item_pool_release(&store->tokens->entries, item);
 }
 
 const char *tokens_link(struct store *store)

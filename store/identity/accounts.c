@@ -240,9 +240,9 @@ struct slice accounts_leave_group(struct apply *apply, struct slice name, struct
     struct account account = accounts_read(object);
     /* A login has the groups of its own last renewal, which may be older than the account's groups. */
     bool had_login = logins_leave_group(apply, &account, group);
-    if (!groups_take(account.groups, &account.n_groups, group) && !had_login)
+    if (!groups_remove(account.groups, &account.n_groups, group) && !had_login)
         return (struct slice){0};
-    (void)groups_take(account.left_groups, &account.n_left_groups, group);
+    (void)groups_remove(account.left_groups, &account.n_left_groups, group);
     if (account.n_groups + account.n_left_groups < LIMIT_LOGIN_GROUPS)
         account.left_groups[account.n_left_groups++] = group;
     const struct object changed = encode_account(apply->store, &account);

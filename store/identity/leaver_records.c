@@ -18,7 +18,7 @@ const struct object *leavers_find(const struct store *store, struct slice issuer
     return id.len == 0 ? NULL : store_object(store, OBJECT_LEAVER, account_name(issuer, id, name));
 }
 
-bool leavers_is_shut_out(const struct leaver *leaver)
+bool leavers_is_blocked(const struct leaver *leaver)
 {
     return leaver->state >= LEAVER_DISABLED;
 }
@@ -34,7 +34,7 @@ static struct slice key_of(const struct leaver *leaver, char key_buf[LIMIT_OBJEC
         return leavers_key_at_revision('?', leaver->scim_client, leaver->revision, key_buf);
     sha256_of(&leaver->name, 1, hash);
     slice_to_hex(slice_of(hash, sizeof hash / 2), hex);
-    return leavers_key_name(leavers_is_shut_out(leaver) ? '=' : '!', leaver->person, hex, key_buf);
+    return leavers_key_name(leavers_is_blocked(leaver) ? '=' : '!', leaver->person, hex, key_buf);
 }
 
 lapse_result leavers_permit_account(struct apply *apply, struct slice issuer, struct slice id)
@@ -43,8 +43,8 @@ lapse_result leavers_permit_account(struct apply *apply, struct slice issuer, st
     if (object == NULL)
         return lapse_ok();
     const struct leaver leaver = leavers_read(object);
-    return leavers_is_shut_out(&leaver) ? leavers_refuse(object, LAPSE_PERMISSION_DENIED, apply_error(apply))
-                                        : lapse_ok();
+    return leavers_is_blocked(&leaver) ? leavers_refuse(object, LAPSE_PERMISSION_DENIED, apply_error(apply))
+                                       : lapse_ok();
 }
 
 lapse_result leavers_permit_login(struct apply *apply, const struct login *login)
@@ -60,7 +60,7 @@ lapse_result leavers_permit_login(struct apply *apply, const struct login *login
                             !leavers_read(bar).ending;
         if (leaver.state == LEAVER_RETURNING && only_returns)
             return locks_permit(apply, (struct slice){0}, (struct slice){0});
-        if (leavers_is_shut_out(&leaver) && leaver.state != LEAVER_RETURNING)
+        if (leavers_is_blocked(&leaver) && leaver.state != LEAVER_RETURNING)
             return leavers_refuse(own, LAPSE_PERMISSION_DENIED, apply_error(apply));
     }
     return locks_permit(apply, login->subject, (struct slice){0});

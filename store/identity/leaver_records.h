@@ -8,7 +8,7 @@
 /* Returns the leaver for the account with this issuer and ID, or NULL. */
 const struct object *leavers_find(const struct store *store, struct slice issuer, struct slice id);
 /* Returns true if the leaver's state denies access. A leaver that is held or is the last operator keeps access. */
-bool leavers_is_shut_out(const struct leaver *leaver);
+bool leavers_is_blocked(const struct leaver *leaver);
 /* Returns PERMISSION_DENIED if the account is disabled, even if it has never logged in. */
 lapse_result leavers_permit_account(struct apply *apply, struct slice issuer, struct slice id) LAPSE_MUST_USE;
 /* Works like locks_permit() for the login's subject, but admits an account that its SCIM client has enabled again. */

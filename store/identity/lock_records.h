@@ -7,7 +7,7 @@
 /* Writes the lock's object name to `name` and returns it. */
 struct slice locks_format_name(const struct lock *lock, char name[LOCK_NAME_SIZE]);
 /* Stores a lock with the command's caller and time. */
-void locks_put(struct apply *apply, const struct lock *asked);
+void locks_put(struct apply *apply, const struct lock *requested);
 /* Updates Lock.other_names in the locks on the names of this principal's person, after the names have changed. */
 void locks_update_names(struct apply *apply, struct slice principal);
 /* Terminates a live login by locking its key until the login expires. */

@@ -135,12 +135,12 @@ static lapse_result apply_lock(struct apply *apply)
     /* An AI agent must not continue to work without a responsible person. */
     const struct bulk_revocation agents = {
         .filter = {.responsible = lock.target}, .by = apply->command->principal, .reason = lock.reason};
-    bool ends_agents = lock.kind == LOCK_SUBJECT && responsible_for_any(apply->store, lock.target);
-    if (lapse_is_ok(result) && ends_agents)
-        result = bulk_revocations_have_room(apply, &agents.filter);
+    bool revokes_agent_grants = lock.kind == LOCK_SUBJECT && responsible_for_any(apply->store, lock.target);
+    if (lapse_is_ok(result) && revokes_agent_grants)
+        result = bulk_revocations_check_capacity(apply, &agents.filter);
     if (!apply_acts(apply, result))
         return result;
-    if (ends_agents) {
+    if (revokes_agent_grants) {
         locks_put(apply, &lock);
         bulk_revocations_begin_as_lock(apply, &agents); /* Its barrier also covers the lock. */
         return lapse_ok();
@@ -205,7 +205,7 @@ static struct lock offboarding_of(const struct apply *apply, struct slice name)
         .kind = LOCK_SUBJECT, .target = name, .reason = apply->command->offboard.reason, .offboarded = true};
 }
 
-static void offboard(struct apply *apply, struct slice name)
+static void offboard_subject(struct apply *apply, struct slice name)
 {
     const struct lock lock = offboarding_of(apply, name);
     locks_put(apply, &lock);
@@ -223,15 +223,15 @@ static lapse_result apply_offboard(struct apply *apply)
         .filter = {.person = command->offboard.subject}, .by = command->principal, .reason = command->offboard.reason};
     lapse_result result = check_target(apply, &lock);
     if (lapse_is_ok(result))
-        result = bulk_revocations_have_room(apply, &bulk_revocation.filter);
+        result = bulk_revocations_check_capacity(apply, &bulk_revocation.filter);
     if (!apply_acts(apply, result))
         return result;
-    offboard(apply, command->offboard.subject);
+    offboard_subject(apply, command->offboard.subject);
     /* Offboard each name separately, so that neither the next owner of a name nor the offboarded person regains any
      * access. */
     for (uint32_t i = 0; i < person.n; i++)
         if (!slice_equal(person.names[i], command->offboard.subject))
-            offboard(apply, person.names[i]);
+            offboard_subject(apply, person.names[i]);
     /* This comes last, so that its barrier covers all of the changes above. */
     bulk_revocations_begin(apply, &bulk_revocation, false);
     return lapse_ok();

@@ -66,7 +66,7 @@ bool logins_leave_group(struct apply *apply, const struct account *account, stru
     for (uint32_t i = logins_first(apply->store, account->person); logins_at(apply->store, i, account->person, &login);
          i++)
         if (login_is_by(&login, account) && logins_is_live(apply->store, &login) &&
-            groups_take(login.groups, &login.n_groups, group)) {
+            groups_remove(login.groups, &login.n_groups, group)) {
             logins_put(apply, STORE_EVENT_LOGIN_RENEWED, &login, login.until_ms);
             had = true;
         }

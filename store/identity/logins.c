@@ -107,7 +107,7 @@ static lapse_result check_login(struct apply *apply, const struct login *login)
 
 /* Returns true if a workload whose login has expired presents the same token again, with the key that the token is
  * bound to. */
-static bool begins_again(const struct apply *apply, const struct object *object, const struct login *login)
+static bool is_login_restart(const struct apply *apply, const struct object *object, const struct login *login)
 {
     const struct login before = logins_read(object);
     return before.token_until_ms > 0 && before.until_ms <= apply->now_ms && slice_equal(before.token, login->token);
@@ -130,7 +130,7 @@ static lapse_result log_in(struct apply *apply, const struct login *claimed)
     }
     const struct object *before =
         object_find(&apply->store->objects, OBJECT_LOGIN, login_name(login->subject, login->key, name));
-    if (before != NULL && !begins_again(apply, before, login))
+    if (before != NULL && !is_login_restart(apply, before, login))
         return lapse_fail(apply_error(apply), LAPSE_ALREADY_EXISTS, "this key already has a login; generate a new key");
     lapse_result result = check_login(apply, login);
     if (!apply_acts(apply, result))

@@ -117,7 +117,7 @@ bool responsible_for_any(const struct store *store, struct slice person)
     const struct person_names names = accounts_names(store, person);
     for (uint32_t i = 0; i < names.n; i++) {
         const struct requester *entry = requesters_find(store, names.names[i]);
-        if (entry != NULL && entry->answers_for > 0)
+        if (entry != NULL && entry->responsible_for > 0)
             return true;
     }
     return tasks_have_responsible(store, &names);

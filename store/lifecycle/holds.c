@@ -5,7 +5,7 @@
 
 /* --- People ------------------------------------------------------------------------------------------------------- */
 
-bool holds_have_room(const struct store *store, struct slice hold)
+bool holds_have_capacity(const struct store *store, struct slice hold)
 {
     const struct object_table *objects = &store->objects;
     return objects->kinds[OBJECT_HELD].n < LIMIT_HELD &&

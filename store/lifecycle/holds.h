@@ -22,7 +22,7 @@ struct hold_module {
 };
 
 /* Returns true if there is capacity for the hold and for one more person in it. */
-bool holds_have_room(const struct store *store, struct slice hold);
+bool holds_have_capacity(const struct store *store, struct slice hold);
 /* Adds a person to a hold or replaces the entry, without an event. `person->name` is ignored. A new entry requires
  * capacity. The entry expires at `due_ms`, unless that is 0. Uses store->scratch. */
 void holds_put_person(struct apply *apply, struct slice hold, const struct held_person *person, int64_t due_ms);

@@ -87,16 +87,16 @@ uint32_t store_operators_spared(const struct store *store)
     return store_objects_count(store, OBJECT_SCIM_KEY, slice_str("! "));
 }
 
-bool leavers_are_held(const struct store *store, struct slice sender)
+bool leavers_are_held(const struct store *store, struct slice client)
 {
-    return first_key(store, '?', sender) != NULL;
+    return first_key(store, '?', client) != NULL;
 }
 
 /* --- Changes ------------------------------------------------------------------------------------------------------ */
 
-static struct slice hold_of(struct slice sender, char name_buf[LIMIT_HOLD_NAME + 1])
+static struct slice hold_of(struct slice client, char name_buf[LIMIT_HOLD_NAME + 1])
 {
-    (void)snprintf(name_buf, LIMIT_HOLD_NAME + 1, HOLD_PREFIX "%.*s", (int)sender.len, (const char *)sender.data);
+    (void)snprintf(name_buf, LIMIT_HOLD_NAME + 1, HOLD_PREFIX "%.*s", (int)client.len, (const char *)client.data);
     return slice_str(name_buf);
 }
 
@@ -166,8 +166,8 @@ static void revoke_grants(struct apply *apply, struct leaver *leaver)
 
 static bool is_last_operator(const struct apply *apply, struct slice person)
 {
-    return !role_expiries_leave_way_in(apply->store, person, apply->now_ms) &&
-           role_expiries_leave_way_in(apply->store, (struct slice){0}, apply->now_ms);
+    return !role_expiries_has_other_operator(apply->store, person, apply->now_ms) &&
+           role_expiries_has_other_operator(apply->store, (struct slice){0}, apply->now_ms);
 }
 
 static void disable_leaver(struct apply *apply, struct leaver *leaver)
@@ -192,24 +192,24 @@ static void disable_leaver(struct apply *apply, struct leaver *leaver)
     revoke_grants(apply, leaver);
 }
 
-static bool has_reached_limit(const struct store *store, struct slice sender)
+static bool has_reached_limit(const struct store *store, struct slice client)
 {
-    return count_keys(store, '#', sender) >= store_lifecycle(store).leavers_max;
+    return count_keys(store, '#', client) >= store_lifecycle(store).leavers_max;
 }
 
-lapse_result leavers_have_room(struct apply *apply, const struct scim_client *sender, struct slice id)
+lapse_result leavers_check_capacity(struct apply *apply, const struct scim_client *client, struct slice id)
 {
     const struct store *store = apply->store;
     char name[ACCOUNT_NAME_SIZE], hold[LIMIT_HOLD_NAME + 1];
-    if (id.len == 0 || leavers_find(store, sender->issuer, id) != NULL)
+    if (id.len == 0 || leavers_find(store, client->issuer, id) != NULL)
         return lapse_ok();
     /* One command creates at most two leavers. */
     uint32_t n = store->objects.kinds[OBJECT_LEAVER].n + 2;
     bool fits =
-        person_of(store, account_name(sender->issuer, id, name)).len > 0
+        person_of(store, account_name(client->issuer, id, name)).len > 0
             ? n <= LIMIT_LEAVERS &&
-                  (!has_reached_limit(store, sender->name) || holds_have_room(store, hold_of(sender->name, hold)))
-            : n + store_objects_count(store, OBJECT_LEAVER, account_name(sender->issuer, (struct slice){0}, name)) <=
+                  (!has_reached_limit(store, client->name) || holds_have_capacity(store, hold_of(client->name, hold)))
+            : n + store_objects_count(store, OBJECT_LEAVER, account_name(client->issuer, (struct slice){0}, name)) <=
                   LIMIT_LEAVERS / 2;
     return fits ? lapse_ok()
                 : lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
@@ -217,12 +217,12 @@ lapse_result leavers_have_room(struct apply *apply, const struct scim_client *se
                              "lifecycle show`, and remove the records of former users (lapse scim enable)");
 }
 
-static void hold(struct apply *apply, struct leaver *leaver)
+static void put_on_hold(struct apply *apply, struct leaver *leaver)
 {
     char name[LIMIT_HOLD_NAME + 1], reason[LIMIT_REASON];
     leaver->state = LEAVER_HELD;
     leavers_put(apply, STORE_EVENT_NOT_DISABLED, leaver);
-    if (!holds_have_room(apply->store, hold_of(leaver->scim_client, name)))
+    if (!holds_have_capacity(apply->store, hold_of(leaver->scim_client, name)))
         return;
     holds_put_person(apply, slice_str(name),
                      &(struct held_person){
@@ -235,28 +235,28 @@ static void hold(struct apply *apply, struct leaver *leaver)
 }
 
 /* Only people who have an account count towards the SCIM client's limit, because the others lose no access. */
-void leavers_disable(struct apply *apply, const struct scim_client *sender, struct slice id, struct slice called)
+void leavers_disable(struct apply *apply, const struct scim_client *client, struct slice id, struct slice called)
 {
     struct store *store = apply->store;
-    const struct object *was = leavers_find(store, sender->issuer, id);
+    const struct object *was = leavers_find(store, client->issuer, id);
     char name[ACCOUNT_NAME_SIZE], name_buf[LIMIT_OBJECT_NAME];
     if (id.len == 0 || (was != NULL && leavers_read(was).state != LEAVER_RETURNING))
         return;
-    struct leaver leaver = {.name = account_name(sender->issuer, id, name),
-                            .issuer = sender->issuer,
+    struct leaver leaver = {.name = account_name(client->issuer, id, name),
+                            .issuer = client->issuer,
                             .id = id,
-                            .scim_client = sender->name,
+                            .scim_client = client->name,
                             .external_name = called,
                             .since_ms = apply->now_ms};
     leaver.person = was != NULL ? leavers_read(was).person : person_of(store, leaver.name);
     bool counts = was == NULL && leaver.person.len > 0;
-    if (counts && has_reached_limit(store, sender->name)) {
-        hold(apply, &leaver);
+    if (counts && has_reached_limit(store, client->name)) {
+        put_on_hold(apply, &leaver);
         return;
     }
     if (counts)
         objects_write(store, &(struct object){OBJECT_SCIM_KEY,
-                                              leavers_key_at_revision('#', sender->name, store->revision, name_buf),
+                                              leavers_key_at_revision('#', client->name, store->revision, name_buf),
                                               .due_ms = cluster_time_after(store, apply->now_ms, HOUR_MS)});
     disable_leaver(apply, &leaver);
 }
@@ -265,13 +265,13 @@ void leavers_disable(struct apply *apply, const struct scim_client *sender, stru
 
 /* A SCIM client alone cannot restore access, not even for a person with a certificate. The issuer must confirm the
  * person with a login. */
-void leavers_enable(struct apply *apply, const struct scim_client *sender, struct slice id)
+void leavers_enable(struct apply *apply, const struct scim_client *client, struct slice id)
 {
-    const struct object *object = leavers_find(apply->store, sender->issuer, id);
+    const struct object *object = leavers_find(apply->store, client->issuer, id);
     if (object == NULL)
         return;
     struct leaver leaver = leavers_read(object);
-    if (!leavers_is_shut_out(&leaver) || leaver.person.len == 0 || leavers_name_is_free(apply->store, &leaver)) {
+    if (!leavers_is_blocked(&leaver) || leaver.person.len == 0 || leavers_name_is_free(apply->store, &leaver)) {
         remove_one(apply, object, slice_str("enabled by its SCIM client"));
     } else if (leaver.state != LEAVER_RETURNING) {
         leaver.state = LEAVER_RETURNING;
@@ -321,16 +321,16 @@ static void disable_held(struct apply *apply, struct leaver *leaver, uint64_t ba
 {
     disable_leaver(apply, leaver);
     const struct person_names person = accounts_names(apply->store, leaver->person);
-    for (uint32_t i = 0; i < person.n && leavers_is_shut_out(leaver); i++)
+    for (uint32_t i = 0; i < person.n && leavers_is_blocked(leaver); i++)
         record_covered(apply, person.names[i], barrier);
 }
 
 static void begin_release(struct apply *apply, struct slice hold, struct slice by)
 {
-    const struct slice sender = slice_of(hold.data + strlen(HOLD_PREFIX), hold.len - strlen(HOLD_PREFIX));
+    const struct slice client = slice_of(hold.data + strlen(HOLD_PREFIX), hold.len - strlen(HOLD_PREFIX));
     char name_buf[LIMIT_OBJECT_NAME];
     objects_write(apply->store, &(struct object){OBJECT_SCIM_KEY,
-                                                 leavers_key_at_revision('>', sender, apply->store->revision, name_buf),
+                                                 leavers_key_at_revision('>', client, apply->store->revision, name_buf),
                                                  by, apply->now_ms});
 }
 
@@ -379,14 +379,14 @@ uint32_t leavers_confirmed(const struct store *store, uint64_t barrier)
 }
 
 /* Processes a few of the leavers that were held before the hold was closed. Returns true if none is left. */
-static bool release_some(struct apply *apply, const struct object *work, struct slice sender)
+static bool release_some(struct apply *apply, const struct object *work, struct slice client)
 {
     struct store *store = apply->store;
     bool confirmed = work->value.len > 0;
-    if (first_key(store, '>', sender) != work) /* An earlier hold is processed first. */
+    if (first_key(store, '>', client) != work) /* An earlier hold is processed first. */
         return false;
     for (uint32_t i = 0; i < RELEASED_AT_ONCE && (!confirmed || can_start_revocation(store)); i++) {
-        const struct object *key = first_key(store, '?', sender);
+        const struct object *key = first_key(store, '?', client);
         if (key == NULL || revision_of(key) > revision_of(work))
             return true;
         const struct object *object = store_object(store, OBJECT_LEAVER, key->value);
@@ -403,15 +403,15 @@ static bool release_some(struct apply *apply, const struct object *work, struct 
 static void process_closed_hold(struct apply *apply, const struct object *work)
 {
     struct store *store = apply->store;
-    const struct slice sender = slice_of(work->name.data + 2, work->name.len - 3 - LEAVER_REVISION_DIGITS);
+    const struct slice client = slice_of(work->name.data + 2, work->name.len - 3 - LEAVER_REVISION_DIGITS);
     bool confirmed = work->value.len > 0;
     char hold[LIMIT_HOLD_NAME + 1];
-    if (!release_some(apply, work, sender) || (confirmed && store->bulk_revocations.n > 0)) {
+    if (!release_some(apply, work, client) || (confirmed && store->bulk_revocations.n > 0)) {
         objects_write(store, &(struct object){work->kind, work->name, work->value, apply->now_ms + 1});
         return;
     }
     if (confirmed) {
-        const struct bulk_revocation all = {.id = revision_of(work), .by = work->value, .hold = hold_of(sender, hold)};
+        const struct bulk_revocation all = {.id = revision_of(work), .by = work->value, .hold = hold_of(client, hold)};
         barrier_announce(apply, all.id, slice_str("*"));
         events_emit(apply,
                     &(struct store_event){.type = STORE_EVENT_BULK_REVOCATION_COMPLETED, .bulk_revocation = &all});

@@ -8,15 +8,16 @@
 #include "store/lifecycle/holds.h"
 
 /* Returns true if leavers of this SCIM client are waiting for an operator. */
-bool leavers_are_held(const struct store *store, struct slice sender);
+bool leavers_are_held(const struct store *store, struct slice client);
 /* Returns RESOURCE_EXHAUSTED if there is no capacity to disable the account `id`. Call it before the command's first
  * change. An empty ID refers to no account. */
-lapse_result leavers_have_room(struct apply *apply, const struct scim_client *sender, struct slice id) LAPSE_MUST_USE;
+lapse_result leavers_check_capacity(struct apply *apply, const struct scim_client *client,
+                                    struct slice id) LAPSE_MUST_USE;
 /* Disables the account `id`, or adds it to a hold if the SCIM client has reached its hourly limit. `called` is the
  * user's name at the SCIM client. */
-void leavers_disable(struct apply *apply, const struct scim_client *sender, struct slice id, struct slice called);
+void leavers_disable(struct apply *apply, const struct scim_client *client, struct slice id, struct slice called);
 /* Records that the SCIM client has enabled the account `id` again. */
-void leavers_enable(struct apply *apply, const struct scim_client *sender, struct slice id);
+void leavers_enable(struct apply *apply, const struct scim_client *client, struct slice id);
 /* Validates the command with which an operator enables a person. */
 lapse_result leavers_validate(const struct command *command, struct lapse_error *error) LAPSE_MUST_USE;
 /* Enables a person on behalf of an operator. */

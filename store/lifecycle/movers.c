@@ -72,14 +72,14 @@ static struct slice name_after(struct slice name, struct slice word)
 
 static void note_work(struct store *store, const struct movers_work *work)
 {
-    store->movers.at_work =
+    store->movers.has_work =
         work->wanted || work->walk != 0 || holds_range(store, OBJECT_MOVER, MOVERS_QUEUED, NULL) > 0;
 }
 
 static bool has_object(const struct store *store, struct slice word, struct slice first, struct slice second)
 {
-    struct mover_name room;
-    return object_find(&store->objects, OBJECT_MOVER, movers_name(&room, word, first, second)) != NULL;
+    struct mover_name buf;
+    return object_find(&store->objects, OBJECT_MOVER, movers_name(&buf, word, first, second)) != NULL;
 }
 
 static uint64_t requested_revision_of(const struct store *store, uint32_t slot)
@@ -101,7 +101,7 @@ static void revoke_confirmed(struct apply *apply, uint32_t slot, const struct gr
 }
 
 /* Lists the grant's person under its cause, until the last of the person's affected grants has expired. */
-static void list(struct run *run, const struct grant *grant, const struct basis_loss *loss)
+static void list_in_hold(struct run *run, const struct grant *grant, const struct basis_loss *loss)
 {
     struct store *store = run->apply->store;
     const struct slice cause = slice_str(loss->cause);
@@ -133,8 +133,8 @@ static bool is_spared(struct run *run, const struct grant *grant, const struct b
 {
     struct store *store = run->apply->store;
     struct movers_work spared;
-    struct mover_name room;
-    const struct slice name = movers_name(&room, SPARED, loss->person, slice_str(loss->cause));
+    struct mover_name buf;
+    const struct slice name = movers_name(&buf, SPARED, loss->person, slice_str(loss->cause));
     if (!movers_get(store, name, &spared) || grant->requested_revision > spared.revision)
         return false;
     if (spared.round < run->round) {
@@ -150,9 +150,9 @@ static bool revoke_if_allowed(struct run *run, uint32_t slot, const struct grant
 {
     struct apply *apply = run->apply;
     struct movers_work value;
-    struct mover_name room;
+    struct mover_name buf;
     const struct slice cause = slice_str(loss->cause), reason = slice_str(loss->reason);
-    const struct slice confirmed = movers_name(&room, CONFIRMED, cause, (struct slice){0});
+    const struct slice confirmed = movers_name(&buf, CONFIRMED, cause, (struct slice){0});
     if (movers_get(apply->store, confirmed, &value)) {
         revoke_confirmed(apply, slot, grant, reason, &value);
         movers_put(apply->store, confirmed, &value, 0);
@@ -206,7 +206,7 @@ static void evaluate_grant(struct run *run, uint32_t slot)
         if (revoke_if_allowed(run, slot, &grant, &losses[i]))
             return;
     for (uint32_t i = 0; i < n; i++)
-        list(run, &grant, &losses[i]);
+        list_in_hold(run, &grant, &losses[i]);
 }
 
 /* Returns the slice's work so far, in units of simple grants. */
@@ -242,7 +242,7 @@ static bool settle_cause(struct run *run, struct slice cause)
 {
     struct apply *apply = run->apply;
     struct store *store = apply->store;
-    struct mover_name room;
+    struct mover_name buf;
     struct hold hold;
     uint32_t first, n = holds_people(store, cause, &first), most = store_lifecycle(store).movers_max;
     if (run->person.len > 0) {
@@ -258,7 +258,7 @@ static bool settle_cause(struct run *run, struct slice cause)
             n--;
         }
     uint32_t people = holds_people(store, cause, NULL);
-    const struct slice admitted = movers_name(&room, ADMITTED, cause, (struct slice){0});
+    const struct slice admitted = movers_name(&buf, ADMITTED, cause, (struct slice){0});
     if (holds_find(store, cause, &hold) || people + holds_range(store, OBJECT_MOVER, admitted, NULL) > most ||
         people + holds_range(store, OBJECT_MOVER, MOVED, NULL) > most * LIMIT_MOVERS_CAUSES ||
         people + holds_range(store, OBJECT_MOVER, ADMITTED, NULL) > ADMITTED_MAX) {
@@ -268,8 +268,8 @@ static bool settle_cause(struct run *run, struct slice cause)
     for (uint32_t i = n; i-- > 0;) {
         const struct held_person person = holds_read_person(object_at(&store->objects, OBJECT_HELD, first + i));
         const int64_t until_ms = apply->now_ms + LIMIT_MOVERS_WINDOW_MS;
-        movers_put(store, movers_name(&room, ADMITTED, cause, person.person), &(struct movers_work){0}, until_ms);
-        movers_put(store, movers_name(&room, MOVED, person.person, (struct slice){0}), &(struct movers_work){0},
+        movers_put(store, movers_name(&buf, ADMITTED, cause, person.person), &(struct movers_work){0}, until_ms);
+        movers_put(store, movers_name(&buf, MOVED, person.person, (struct slice){0}), &(struct movers_work){0},
                    until_ms);
         movers_remove_at(store, OBJECT_HELD, first + i);
     }
@@ -280,12 +280,11 @@ static bool settle_cause(struct run *run, struct slice cause)
 static bool settle_round(struct run *run)
 {
     struct store *store = run->apply->store;
-    struct mover_name room;
+    struct mover_name buf;
     struct movers_work spared;
     bool admitted = false;
     /* A person who has regained their basis is no longer exempt, so the next loss counts. */
-    const struct slice word =
-        run->person.len == 0 ? SPARED : movers_name(&room, SPARED, run->person, (struct slice){0});
+    const struct slice word = run->person.len == 0 ? SPARED : movers_name(&buf, SPARED, run->person, (struct slice){0});
     uint32_t first, n = holds_range(store, OBJECT_MOVER, word, &first);
     while (n-- > 0)
         if (movers_get(store, object_at(&store->objects, OBJECT_MOVER, first + n)->name, &spared) &&
@@ -293,7 +292,7 @@ static bool settle_round(struct run *run)
             movers_remove_at(store, OBJECT_MOVER, first + n);
     for (first = store->objects.kinds[OBJECT_HELD].n; first > 0;) {
         struct slice cause = holds_first_word(object_at(&store->objects, OBJECT_HELD, first - 1)->name);
-        cause = slice_of(memcpy(room.room, cause.data, cause.len), cause.len);
+        cause = slice_of(memcpy(buf.buf, cause.data, cause.len), cause.len);
         (void)holds_people(store, cause, &first);
         if (movers_is_own_hold(cause))
             admitted = settle_cause(run, cause) || admitted;
@@ -359,7 +358,7 @@ static bool run_person_round(struct run *run)
 }
 
 /* Returns the first grant of the list that the round has not examined, or 0. */
-static uint32_t first_left(const struct store *store, const struct index_list *policy, uint64_t after)
+static uint32_t first_unexamined(const struct store *store, const struct index_list *policy, uint64_t after)
 {
     if (requested_revision_of(store, policy->tail) <= after)
         return 0;
@@ -381,7 +380,7 @@ static bool run_full_round(struct run *run, uint32_t count)
             work->policy = store_string(store, policy->string);
             work->after = store->movers.next = 0;
         }
-        for (uint32_t slot = first_left(store, policy, work->after);
+        for (uint32_t slot = first_unexamined(store, policy, work->after);
              slot != 0 && requested_revision_of(store, slot) <= work->revision; slot = store->movers.next) {
             if (n_examined++ == LIMIT_BULK_REVOCATION_LOOKS || work_done(run) >= spent_max || is_slice_full(run))
                 return false;
@@ -399,7 +398,7 @@ void movers_advance(struct apply *apply, uint32_t count)
     struct run run = {.apply = apply, .events_max = apply->outcome->n_events + count};
     struct movers_work *work = &run.work;
     uint32_t first;
-    if (!store->movers.at_work)
+    if (!store->movers.has_work)
         return;
     (void)movers_get(store, MOVERS_WORK, work);
     /* Process a queued person first, who must not wait for a round over a million grants. */
@@ -433,7 +432,7 @@ void movers_link(struct store *store)
     note_work(store, &work);
     const struct index_list *policy = work.walk == 0 ? NULL : index_policy_from(store, work.policy, false);
     if (policy != NULL && slice_equal(store_string(store, policy->string), work.policy))
-        store->movers.next = first_left(store, policy, work.after);
+        store->movers.next = first_unexamined(store, policy, work.after);
 }
 
 uint32_t movers_confirmed(const struct store *store, uint64_t barrier)
@@ -470,14 +469,14 @@ static void confirm_movers(struct apply *apply, struct slice hold)
 {
     struct store *store = apply->store;
     struct movers_work work;
-    struct mover_name room;
+    struct mover_name buf;
     (void)movers_get(store, MOVERS_WORK, &work);
     const struct movers_work confirmed = {.round = work.round + 1,
                                           .revision = store->revision + 1,
                                           .by = apply->command->principal,
                                           .reason = apply->command->confirm_hold.reason};
-    movers_put(store, movers_name(&room, CONFIRMED, hold, (struct slice){0}), &confirmed, 0);
-    movers_remove_all(store, movers_name(&room, ADMITTED, hold, (struct slice){0}));
+    movers_put(store, movers_name(&buf, CONFIRMED, hold, (struct slice){0}), &confirmed, 0);
+    movers_remove_all(store, movers_name(&buf, ADMITTED, hold, (struct slice){0}));
     emit_confirmation(apply, STORE_EVENT_BULK_REVOCATION_STARTED, hold, &confirmed);
     apply->outcome->revision = confirmed.revision;
     barrier_begin(apply, slice_str("*"), &(struct selector){.kind = SELECT_HOLD, .by = confirmed.by});
@@ -489,13 +488,13 @@ static void dismiss_movers(struct apply *apply, struct slice hold)
 {
     struct store *store = apply->store;
     struct movers_work work;
-    struct mover_name room;
+    struct mover_name buf;
     uint32_t first, n = holds_people(store, hold, &first);
     (void)movers_get(store, MOVERS_WORK, &work);
     const struct movers_work spared = {.round = work.round, .revision = store->revision};
     for (uint32_t i = 0; i < n; i++) {
         const struct object *person = object_at(&store->objects, OBJECT_HELD, first + i);
-        const struct slice name = movers_name(&room, SPARED, holds_read_person(person).person, hold);
+        const struct slice name = movers_name(&buf, SPARED, holds_read_person(person).person, hold);
         const struct object *was = object_find(&store->objects, OBJECT_MOVER, name);
         movers_put(store, name, &spared, max_i64(person->due_ms, was == NULL ? 0 : was->due_ms));
     }

@@ -21,10 +21,10 @@
 /* Number of a group's most recent former names that are remembered. */
 #define FORMER_NAMES 8u
 
-static bool find_resource(const struct store *store, const struct scim_place *place, struct scim_resource *resource)
+static bool find_resource(const struct store *store, const struct scim_place *path, struct scim_resource *resource)
 {
     char name[SCIM_NAME_SIZE];
-    const struct object *object = store_object(store, OBJECT_SCIM_RESOURCE, scim_resource_name(place, name));
+    const struct object *object = store_object(store, OBJECT_SCIM_RESOURCE, scim_resource_name(path, name));
     *resource = (struct scim_resource){0};
     CHECK(object == NULL || scim_resource_read(object->value, resource));
     return object != NULL;
@@ -37,27 +37,27 @@ static struct slice value_of(const struct scim_resource *resource, enum scim_key
     return by == SCIM_BY_NAME ? resource->external_name : resource->external_id;
 }
 
-/* Returns the number of resources, other than the one at `place`, that have this name or externalId. */
-static uint32_t count_others(const struct store *store, const struct scim_place *place, enum scim_key by,
+/* Returns the number of resources, other than the one at `path`, that have this name or externalId. */
+static uint32_t count_others(const struct store *store, const struct scim_place *path, enum scim_key by,
                              struct slice value)
 {
     char name_buf[SCIM_NAME_SIZE];
-    const struct slice own = scim_key_name(place, by, value, name_buf);
+    const struct slice own = scim_key_name(path, by, value, name_buf);
     return store_objects_count(store, OBJECT_SCIM_KEY, slice_of(own.data, own.len - SCIM_ID_LEN)) -
            (store_object(store, OBJECT_SCIM_KEY, own) != NULL);
 }
 
-static void change_keys(struct store *store, const struct scim_place *place, const struct scim_resource *was,
+static void change_keys(struct store *store, const struct scim_place *path, const struct scim_resource *was,
                         const struct scim_resource *now)
 {
     char name_buf[SCIM_NAME_SIZE];
     for (enum scim_key by = SCIM_BY_NAME; by <= SCIM_BY_EXTERNAL_ID; by++) {
         if (slice_equal(value_of(was, by), value_of(now, by)))
             continue;
-        objects_discard(store, OBJECT_SCIM_KEY, scim_key_name(place, by, value_of(was, by), name_buf));
+        objects_discard(store, OBJECT_SCIM_KEY, scim_key_name(path, by, value_of(was, by), name_buf));
         if (value_of(now, by).len > 0)
             objects_write(store,
-                          &(struct object){OBJECT_SCIM_KEY, scim_key_name(place, by, value_of(now, by), name_buf)});
+                          &(struct object){OBJECT_SCIM_KEY, scim_key_name(path, by, value_of(now, by), name_buf)});
     }
 }
 
@@ -74,7 +74,7 @@ static struct slice former_names(const struct store *store, const struct scim_pl
     return key == NULL ? (struct slice){0} : key->value;
 }
 
-static bool take_name(struct slice *names, struct slice *name)
+static bool next_name(struct slice *names, struct slice *name)
 {
     const uint8_t *end = names->len == 0 ? NULL : memchr(names->data, '\n', names->len);
     if (end == NULL || end - names->data > LIMIT_SCIM_NAME)
@@ -97,23 +97,23 @@ static void remember_name(struct store *store, const struct scim_place *group, s
         len += name.len;
         names[len++] = '\n';
         n++;
-    } while (n < FORMER_NAMES && take_name(&earlier, &name));
+    } while (n < FORMER_NAMES && next_name(&earlier, &name));
     objects_write(store, &(struct object){OBJECT_SCIM_KEY, former_key(group, name_buf), slice_of(names, len)});
 }
 
 /* Returns true if any SCIM client of the issuer has an inactive user with this externalId. */
 static bool is_inactive_anywhere(const struct store *store, struct slice issuer, struct slice external_id)
 {
-    struct scim_client sender;
+    struct scim_client client;
     struct scim_resource user;
     char name_buf[SCIM_NAME_SIZE];
-    for (uint32_t at = 0; scim_clients_next(store, issuer, &at, &sender);) {
-        struct scim_place place = {.scim_client = sender.name, .type = SCIM_USERS};
-        const struct slice start = scim_key_name(&place, SCIM_BY_EXTERNAL_ID, external_id, name_buf);
+    for (uint32_t at = 0; scim_clients_next(store, issuer, &at, &client);) {
+        struct scim_place path = {.scim_client = client.name, .type = SCIM_USERS};
+        const struct slice start = scim_key_name(&path, SCIM_BY_EXTERNAL_ID, external_id, name_buf);
         uint32_t first = store_object_from(store, OBJECT_SCIM_KEY, start);
         for (uint32_t n = store_objects_count(store, OBJECT_SCIM_KEY, start); n > 0; n--) {
-            place.id = scim_id_of(store_object_at(store, OBJECT_SCIM_KEY, first + n - 1)->name);
-            if (find_resource(store, &place, &user) && user.inactive)
+            path.id = scim_id_of(store_object_at(store, OBJECT_SCIM_KEY, first + n - 1)->name);
+            if (find_resource(store, &path, &user) && user.inactive)
                 return true;
         }
     }
@@ -124,8 +124,8 @@ static bool is_inactive_anywhere(const struct store *store, struct slice issuer,
 
 /* The resource that a command refers to, before the change. */
 struct change {
-    struct scim_client sender;
-    struct scim_place place;
+    struct scim_client client;
+    struct scim_place path;
     struct scim_resource was; /* Its revision is 0 if the resource is new. */
 };
 
@@ -134,8 +134,8 @@ static lapse_result check_share(struct apply *apply, const struct change *change
 {
     const struct store *store = apply->store;
     char name_buf[SCIM_NAME_SIZE];
-    const struct slice name = scim_resource_name(&change->place, name_buf);
-    uint32_t own = store_objects_count(store, kind, slice_of(name.data, change->place.scim_client.len + 1));
+    const struct slice name = scim_resource_name(&change->path, name_buf);
+    uint32_t own = store_objects_count(store, kind, slice_of(name.data, change->path.scim_client.len + 1));
     if (own + store->objects.kinds[kind].n + 2 * more <= object_kind_max(kind))
         return lapse_ok();
     return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
@@ -145,27 +145,27 @@ static lapse_result check_share(struct apply *apply, const struct change *change
 
 static struct slice start_of_groups(const struct change *change, char name_buf[SCIM_NAME_SIZE])
 {
-    return scim_resource_name(&(struct scim_place){.scim_client = change->place.scim_client, .type = SCIM_GROUPS},
+    return scim_resource_name(&(struct scim_place){.scim_client = change->path.scim_client, .type = SCIM_GROUPS},
                               name_buf);
 }
 
 static lapse_result check_put(struct apply *apply, const struct change *change, const struct scim_resource *now)
 {
     const struct store *store = apply->store;
-    const struct scim_place *place = &change->place;
+    const struct scim_place *path = &change->path;
     char name_buf[SCIM_NAME_SIZE];
     if (change->was.revision != apply->command->put_scim_resource.expected_revision)
         return lapse_fail(apply_error(apply), LAPSE_ABORTED,
                           "the resource was modified concurrently; retry the request");
-    if (count_others(store, place, SCIM_BY_NAME, now->external_name) > 0)
+    if (count_others(store, path, SCIM_BY_NAME, now->external_name) > 0)
         return lapse_fail(apply_error(apply), LAPSE_ALREADY_EXISTS, "another %s",
-                          place->type == SCIM_USERS ? "user has this userName" : "group has this displayName");
-    if (count_others(store, place, SCIM_BY_EXTERNAL_ID, now->external_id) >= LIMIT_SCIM_NAMESAKES)
+                          path->type == SCIM_USERS ? "user has this userName" : "group has this displayName");
+    if (count_others(store, path, SCIM_BY_EXTERNAL_ID, now->external_id) >= LIMIT_SCIM_NAMESAKES)
         return lapse_fail(apply_error(apply), LAPSE_ALREADY_EXISTS,
                           "%u other resources have this externalId, which is the limit", LIMIT_SCIM_NAMESAKES);
     if (change->was.revision != 0)
         return lapse_ok();
-    if (place->type == SCIM_GROUPS &&
+    if (path->type == SCIM_GROUPS &&
         store_objects_count(store, OBJECT_SCIM_RESOURCE, start_of_groups(change, name_buf)) >= LIMIT_SCIM_GROUPS)
         return lapse_fail(
             apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
@@ -201,26 +201,26 @@ static lapse_result put_resource(struct apply *apply, const struct change *chang
     bool enables = was->inactive && !now->inactive && !moved;
     lapse_result result = check_put(apply, change, now);
     if (lapse_is_ok(result) && disables)
-        result = leavers_have_room(apply, &change->sender, now->external_id);
+        result = leavers_check_capacity(apply, &change->client, now->external_id);
     if (lapse_is_ok(result) && disables_former)
-        result = leavers_have_room(apply, &change->sender, was->external_id);
+        result = leavers_check_capacity(apply, &change->client, was->external_id);
     if (!apply_acts(apply, result))
         return result;
     now->created_ms = was->revision != 0 ? was->created_ms : apply->now_ms;
     now->modified_ms = apply->now_ms;
     now->revision = store->revision + 1;
     emit_change(apply, *now);
-    change_keys(store, &change->place, was, now);
-    if (change->place.type == SCIM_GROUPS && was->revision != 0 && !slice_equal(was->external_name, now->external_name))
-        remember_name(store, &change->place, was->external_name, now->external_name);
+    change_keys(store, &change->path, was, now);
+    if (change->path.type == SCIM_GROUPS && was->revision != 0 && !slice_equal(was->external_name, now->external_name))
+        remember_name(store, &change->path, was->external_name, now->external_name);
     if (disables_former)
-        leavers_disable(apply, &change->sender, was->external_id, was->external_name);
+        leavers_disable(apply, &change->client, was->external_id, was->external_name);
     const struct object object = encode_resource(store, now);
     objects_write(store, &object); /* This invalidates `was`. */
     if (disables)
-        leavers_disable(apply, &change->sender, now->external_id, now->external_name);
-    if (enables && !is_inactive_anywhere(store, change->sender.issuer, now->external_id))
-        leavers_enable(apply, &change->sender, now->external_id);
+        leavers_disable(apply, &change->client, now->external_id, now->external_name);
+    if (enables && !is_inactive_anywhere(store, change->client.issuer, now->external_id))
+        leavers_enable(apply, &change->client, now->external_id);
     return result;
 }
 
@@ -238,13 +238,13 @@ static void lose_group(struct apply *apply, struct slice account, struct slice c
 }
 
 /* Returns true if the user is a member of the group that currently has this name. */
-static bool is_in_group_called(const struct store *store, struct slice sender, struct slice user, struct slice name)
+static bool is_in_group_called(const struct store *store, struct slice client, struct slice user, struct slice name)
 {
     char name_buf[SCIM_NAME_SIZE];
-    const struct scim_place groups = {.scim_client = sender, .type = SCIM_GROUPS};
+    const struct scim_place groups = {.scim_client = client, .type = SCIM_GROUPS};
     const struct object *key = scim_first(store, OBJECT_SCIM_KEY, scim_key_name(&groups, SCIM_BY_NAME, name, name_buf));
     return key != NULL && store_object(store, OBJECT_SCIM_MEMBER,
-                                       scim_member_name(sender, scim_id_of(key->name), user, name_buf)) != NULL;
+                                       scim_member_name(client, scim_id_of(key->name), user, name_buf)) != NULL;
 }
 
 /* Removes the group from the user's account. Tokens identify a group by its externalId (Entra) or by its name (Okta,
@@ -256,14 +256,14 @@ static void leave_group(struct apply *apply, const struct change *change, const 
     char name_buf[ACCOUNT_NAME_SIZE];
     if (user->external_id.len == 0)
         return;
-    const struct slice account = account_name(change->sender.issuer, user->external_id, name_buf);
+    const struct slice account = account_name(change->client.issuer, user->external_id, name_buf);
     lose_group(apply, account, group->external_id);
-    struct slice former = former_names(apply->store, &change->place), name = group->external_name;
+    struct slice former = former_names(apply->store, &change->path), name = group->external_name;
     do {
-        if (count_others(apply->store, &change->place, SCIM_BY_EXTERNAL_ID, name) == 0 &&
-            !is_in_group_called(apply->store, change->place.scim_client, scim_id_of(user->name), name))
+        if (count_others(apply->store, &change->path, SCIM_BY_EXTERNAL_ID, name) == 0 &&
+            !is_in_group_called(apply->store, change->path.scim_client, scim_id_of(user->name), name))
             lose_group(apply, account, name);
-    } while (take_name(&former, &name));
+    } while (next_name(&former, &name));
 }
 
 /* A member that the client has never created is skipped, because rejecting it would also lose the other members. */
@@ -281,10 +281,10 @@ static lapse_result change_members(struct apply *apply, const struct change *cha
     *(join ? &reported.joined : &reported.left) = n;
     emit_change(apply, reported);
     for (uint32_t i = 0; i < n; i++) {
-        const struct scim_place place = {change->place.scim_client, SCIM_USERS,
-                                         slice_of(ids.data + i * SCIM_ID_LEN, SCIM_ID_LEN)};
-        const struct slice name = scim_member_name(place.scim_client, change->place.id, place.id, name_buf);
-        if (!find_resource(store, &place, &user))
+        const struct scim_place path = {change->path.scim_client, SCIM_USERS,
+                                        slice_of(ids.data + i * SCIM_ID_LEN, SCIM_ID_LEN)};
+        const struct slice name = scim_member_name(path.scim_client, change->path.id, path.id, name_buf);
+        if (!find_resource(store, &path, &user))
             continue;
         if (join) {
             objects_write(store, &(struct object){OBJECT_SCIM_MEMBER, name});
@@ -302,15 +302,15 @@ static lapse_result change_members(struct apply *apply, const struct change *cha
 static lapse_result delete_one(struct apply *apply, const struct change *change)
 {
     struct store *store = apply->store;
-    const struct scim_place *place = &change->place;
+    const struct scim_place *path = &change->path;
     struct scim_resource last = change->was;
     char start[SCIM_NAME_SIZE], name_buf[SCIM_NAME_SIZE];
-    bool is_user = place->type == SCIM_USERS;
+    bool is_user = path->type == SCIM_USERS;
     if (!is_user && scim_first(store, OBJECT_SCIM_MEMBER,
-                               scim_member_name(place->scim_client, place->id, (struct slice){0}, name_buf)))
+                               scim_member_name(path->scim_client, path->id, (struct slice){0}, name_buf)))
         return lapse_fail(apply_error(apply), LAPSE_ABORTED,
                           "members were added to the group concurrently; retry the request");
-    lapse_result result = is_user ? leavers_have_room(apply, &change->sender, last.external_id) : lapse_ok();
+    lapse_result result = is_user ? leavers_check_capacity(apply, &change->client, last.external_id) : lapse_ok();
     if (!apply_acts(apply, result))
         return result;
     last.deleted = true;
@@ -320,14 +320,13 @@ static lapse_result delete_one(struct apply *apply, const struct change *change)
         uint32_t first = store_object_from(store, OBJECT_SCIM_RESOURCE, groups);
         for (uint32_t n = store_objects_count(store, OBJECT_SCIM_RESOURCE, groups); n > 0; n--) {
             struct slice group = scim_id_of(store_object_at(store, OBJECT_SCIM_RESOURCE, first + n - 1)->name);
-            objects_discard(store, OBJECT_SCIM_MEMBER,
-                            scim_member_name(place->scim_client, group, place->id, name_buf));
+            objects_discard(store, OBJECT_SCIM_MEMBER, scim_member_name(path->scim_client, group, path->id, name_buf));
         }
-        leavers_disable(apply, &change->sender, last.external_id, last.external_name);
+        leavers_disable(apply, &change->client, last.external_id, last.external_name);
     }
-    change_keys(store, place, &last, &(struct scim_resource){0});
+    change_keys(store, path, &last, &(struct scim_resource){0});
     if (!is_user)
-        objects_discard(store, OBJECT_SCIM_KEY, former_key(place, name_buf));
+        objects_discard(store, OBJECT_SCIM_KEY, former_key(path, name_buf));
     objects_discard(store, OBJECT_SCIM_RESOURCE, apply->command->delete_scim_resource.name);
     return result;
 }
@@ -337,15 +336,15 @@ static lapse_result delete_one(struct apply *apply, const struct change *change)
 lapse_result scim_resources_validate(const struct command *command, struct lapse_error *error)
 {
     struct scim_resource resource;
-    struct scim_place place;
+    struct scim_place path;
     if (command->type == COMMAND_PUT_SCIM_RESOURCE)
         return scim_resource_decode(command->put_scim_resource.resource, false, &resource, error);
-    if (!scim_place_parse(command_get_name(command), &place))
+    if (!scim_resource_path_parse(command_get_name(command), &path))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "name does not identify a SCIM user or group");
     if (command->type == COMMAND_DELETE_SCIM_RESOURCE)
         return lapse_ok();
     const struct slice ids = command->update_scim_members.user_ids;
-    bool good = place.type == SCIM_GROUPS && ids.len > 0 && ids.len % SCIM_ID_LEN == 0 &&
+    bool good = path.type == SCIM_GROUPS && ids.len > 0 && ids.len % SCIM_ID_LEN == 0 &&
                 ids.len <= LIMIT_SCIM_MEMBERS_PER_COMMAND * SCIM_ID_LEN;
     for (size_t at = 0; good && at < ids.len; at += SCIM_ID_LEN)
         good = scim_id_is_valid(slice_of(ids.data + at, SCIM_ID_LEN));
@@ -361,10 +360,10 @@ lapse_result scim_resources_apply(struct apply *apply)
     struct change change;
     bool puts = command->type == COMMAND_PUT_SCIM_RESOURCE;
     CHECK((!puts || scim_resource_read(command->put_scim_resource.resource, &now)) &&
-          scim_place_parse(now.name, &change.place));
-    if (!scim_clients_find(apply->store, change.place.scim_client, &change.sender))
+          scim_resource_path_parse(now.name, &change.path));
+    if (!scim_clients_find(apply->store, change.path.scim_client, &change.client))
         return lapse_fail(apply_error(apply), LAPSE_UNAUTHENTICATED, "this SCIM client was removed");
-    if (!find_resource(apply->store, &change.place, &change.was) &&
+    if (!find_resource(apply->store, &change.path, &change.was) &&
         (!puts || command->put_scim_resource.expected_revision != 0))
         return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND, "user or group not found");
     if (puts)

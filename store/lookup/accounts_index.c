@@ -46,7 +46,7 @@ static struct accounts_index *index_of(struct store *store)
 void accounts_index_add(struct store *store, const struct object *object, struct slice person)
 {
     struct accounts_index *index = index_of(store);
-    uint32_t item = item_pool_take(&index->entries);
+    uint32_t item = item_pool_acquire(&index->entries);
     struct entry *entry = entry_at(index, item);
     *entry = (struct entry){.object = object, .person = person, .hash = hash_chain_text(store->seed, person)};
     table_insert(&index->table, item, entry->hash);
@@ -61,7 +61,7 @@ void accounts_index_remove(struct store *store, const struct object *object, str
         item = *next_entry(index, item);
     CHECK(item != 0);
     table_remove(&index->table, item, hash);
-    item_pool_give(&index->entries, item);
+    item_pool_release(&index->entries, item);
 }
 
 const struct object *accounts_index_next(const struct store *store, struct slice person, const struct object *after)

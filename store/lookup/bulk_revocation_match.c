@@ -88,8 +88,8 @@ static bool terms_match(const struct store *store, const struct bulk_revocation_
     return bulk_revocation->label == 0 || has_label(&terms, store_string(store, bulk_revocation->label));
 }
 
-bool bulk_revocation_takes(const struct store *store, const struct bulk_revocation_entry *bulk_revocation,
-                           uint32_t slot)
+bool bulk_revocation_covers(const struct store *store, const struct bulk_revocation_entry *bulk_revocation,
+                            uint32_t slot)
 {
     const struct record *record = store_record(store, slot);
     if (u48_get(record->requested_revision) > bulk_revocation->id)
@@ -113,17 +113,17 @@ bool bulk_revocation_takes(const struct store *store, const struct bulk_revocati
            (!bulk_revocation->disallowed || policies_disallow(store, slot));
 }
 
-uint32_t bulk_revocations_find_taker(const struct store *store, uint32_t slot)
+uint32_t bulk_revocations_find_covering(const struct store *store, uint32_t slot)
 {
     uint32_t i = 0;
-    while (i < store->bulk_revocations.n && !bulk_revocation_takes(store, &store->bulk_revocations.entries[i], slot))
+    while (i < store->bulk_revocations.n && !bulk_revocation_covers(store, &store->bulk_revocations.entries[i], slot))
         i++;
     return i;
 }
 
-bool bulk_revocations_take(const struct store *store, uint32_t slot)
+bool bulk_revocations_cover(const struct store *store, uint32_t slot)
 {
-    return bulk_revocations_find_taker(store, slot) < store->bulk_revocations.n;
+    return bulk_revocations_find_covering(store, slot) < store->bulk_revocations.n;
 }
 
 void bulk_revocation_show(const struct store *store, const struct bulk_revocation_entry *entry,

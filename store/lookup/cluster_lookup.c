@@ -42,10 +42,10 @@ int64_t cluster_time_after(const struct store *store, int64_t from_ms, int64_t d
     return from_ms + duration_ms - (slow_ms <= 0 ? 0 : min_i64(slow_ms, half_ms));
 }
 
-int64_t cluster_time_of_caller(const struct apply *apply, int64_t asked_ms)
+int64_t cluster_time_of_caller(const struct apply *apply, int64_t caller_ms)
 {
-    int64_t time_ms = time_of_caller(asked_ms, apply->now_ms);
-    return asked_ms < 0 ? cluster_time_after(apply->store, apply->now_ms, time_ms - apply->now_ms) : time_ms;
+    int64_t time_ms = time_of_caller(caller_ms, apply->now_ms);
+    return caller_ms < 0 ? cluster_time_after(apply->store, apply->now_ms, time_ms - apply->now_ms) : time_ms;
 }
 
 void cluster_time_on_put(struct store *store, struct slice value)
@@ -56,7 +56,7 @@ void cluster_time_on_put(struct store *store, struct slice value)
 
 bool store_has_far_nodes(const struct store *store)
 {
-    return object_find(&store->objects, OBJECT_CLUSTER, slice_str(CLUSTER_FAR_NODES)) != NULL;
+    return object_find(&store->objects, OBJECT_CLUSTER, slice_str(CLUSTER_DISTANT_NODES)) != NULL;
 }
 
 struct leader_preference store_preference(const struct store *store)

@@ -102,7 +102,7 @@ void eligibility_index_add(struct store *store, const struct object *object)
     struct eligibility_index *index = index_of(store);
     const struct eligibility eligibility = eligibility_of(object);
     struct key key = key_of_member(eligibility.member);
-    uint32_t item = item_pool_take(&index->entries);
+    uint32_t item = item_pool_acquire(&index->entries);
     struct entry *entry = item_pool_at(&index->entries, item);
     entry->object = object;
     entry->hash = hash_key(index, key);
@@ -124,7 +124,7 @@ void eligibility_index_remove(struct store *store, const struct object *object)
     if (key.kind != KEY_MEMBER)
         index->lengths[key.text.len]--;
     table_remove(&index->table, item, hash);
-    item_pool_give(&index->entries, item);
+    item_pool_release(&index->entries, item);
 }
 
 struct campaign_progress *eligibility_index_progress(struct store *store)

@@ -21,13 +21,13 @@
 /* --- Known groups ------------------------------------------------------------------------------------------------- */
 
 /* Reads the groups that an issuer last reported. Returns false if no issuer ever has. */
-static bool last_groups(const struct store *store, struct slice name, struct login *room, struct groups *groups)
+static bool last_groups(const struct store *store, struct slice name, struct login *buf, struct groups *groups)
 {
     struct account account;
     if (!store_account_of(store, name, &account))
         return false;
-    memcpy(room->groups, account.groups, account.n_groups * sizeof room->groups[0]);
-    *groups = (struct groups){.names = room->groups, .n = account.n_groups};
+    memcpy(buf->groups, account.groups, account.n_groups * sizeof buf->groups[0]);
+    *groups = (struct groups){.names = buf->groups, .n = account.n_groups};
     return true;
 }
 
@@ -39,7 +39,7 @@ static bool is_among(const struct groups *groups, struct slice name)
     return false;
 }
 
-bool groups_take(struct slice *groups, uint32_t *n, struct slice group)
+bool groups_remove(struct slice *groups, uint32_t *n, struct slice group)
 {
     for (uint32_t i = 0; i < *n; i++)
         if (slice_equal(groups[i], group)) {
@@ -51,13 +51,13 @@ bool groups_take(struct slice *groups, uint32_t *n, struct slice group)
 
 /* Adds the missing groups of all of the person's accounts. With `with_left`, also adds the groups that the person has
  * left only according to a SCIM client. If they do not fit, the person is treated as possibly in any group. */
-static void add_past(const struct store *store, struct slice name, bool with_left, struct login *room,
+static void add_past(const struct store *store, struct slice name, bool with_left, struct login *buf,
                      struct groups *groups)
 {
     const struct object *object = NULL;
     struct account account;
     uint32_t sure = groups->n;
-    groups->names = room->groups;
+    groups->names = buf->groups;
     while ((object = accounts_index_next(store, name, object)) != NULL) {
         CHECK(lapse_is_ok(account_decode(object->value, true, &account, NULL)));
         for (uint32_t i = 0; with_left && i < account.n_left_groups; i++)
@@ -66,21 +66,21 @@ static void add_past(const struct store *store, struct slice name, bool with_lef
             if (is_among(groups, account.groups[i]))
                 continue;
             else if (groups->n < LIMIT_LOGIN_GROUPS)
-                room->groups[groups->n++] = account.groups[i];
+                buf->groups[groups->n++] = account.groups[i];
             else
                 groups->unknown = true;
     }
     groups->past = groups->n - sure;
 }
 
-struct principal groups_of_caller(const struct store *store, struct slice name, struct slice key, struct login *room)
+struct principal groups_of_caller(const struct store *store, struct slice name, struct slice key, struct login *buf)
 {
     struct principal principal = {.name = name};
-    if (store_login_of_caller(store, name, key, room))
-        principal.groups = login_groups(room);
+    if (store_login_of_caller(store, name, key, buf))
+        principal.groups = login_groups(buf);
     else
-        room->key = (struct slice){0};
-    add_past(store, name, true, room, &principal.groups);
+        buf->key = (struct slice){0};
+    add_past(store, name, true, buf, &principal.groups);
     return principal;
 }
 
@@ -115,35 +115,35 @@ void groups_arrive(struct apply *apply, struct slice name)
     apply->arrived = list == NULL ? 0 : list->string;
 }
 
-static struct groups known_groups(const struct store *store, struct slice name, bool with_left, struct login *room)
+static struct groups known_groups(const struct store *store, struct slice name, bool with_left, struct login *buf)
 {
     struct groups groups = {0};
-    if (last_groups(store, name, room, &groups)) {
-        add_past(store, name, with_left, room, &groups);
+    if (last_groups(store, name, buf, &groups)) {
+        add_past(store, name, with_left, buf, &groups);
         return groups;
     }
-    if (store_login(store, name, (struct slice){0}, room))
-        return login_groups(room);
+    if (store_login(store, name, (struct slice){0}, buf))
+        return login_groups(buf);
     return (struct groups){.unknown = !groups_are_known(store, name)};
 }
 
-struct groups groups_of(const struct store *store, struct slice name, struct login *room)
+struct groups groups_of(const struct store *store, struct slice name, struct login *buf)
 {
-    return known_groups(store, name, true, room);
+    return known_groups(store, name, true, buf);
 }
 
-struct groups groups_not_left(const struct store *store, struct slice name, struct login *room)
+struct groups groups_not_left(const struct store *store, struct slice name, struct login *buf)
 {
-    return known_groups(store, name, false, room);
+    return known_groups(store, name, false, buf);
 }
 
 /* A workload with more logins than this is treated as possibly in any group. */
 #define LOGINS_EXAMINED_MAX 256u
 
-struct groups groups_of_token_holder(const struct store *store, struct slice name, struct login *room)
+struct groups groups_of_token_holder(const struct store *store, struct slice name, struct login *buf)
 {
     struct groups groups =
-        principal_is_person(name) ? groups_of(store, name, room) : (struct groups){.names = room->groups};
+        principal_is_person(name) ? groups_of(store, name, buf) : (struct groups){.names = buf->groups};
     char start[LOGIN_NAME_SIZE];
     const uint8_t no_key[LOGIN_KEY_BYTES] = {0};
     /* A workload's groups are those of all of its stored logins, including ended ones. */
@@ -158,7 +158,7 @@ struct groups groups_of_token_holder(const struct store *store, struct slice nam
             if (is_among(&groups, login.groups[g]))
                 continue;
             else if (groups.n < LIMIT_LOGIN_GROUPS)
-                room->groups[groups.n++] = login.groups[g];
+                buf->groups[groups.n++] = login.groups[g];
             else
                 groups.unknown = true;
     }

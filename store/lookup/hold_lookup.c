@@ -2,24 +2,24 @@
 
 #include "proto/model.h"
 
-struct slice holds_join(struct slice first, struct slice second, char room[LIMIT_OBJECT_NAME])
+struct slice holds_join(struct slice first, struct slice second, char buf[LIMIT_OBJECT_NAME])
 {
     CHECK(first.len > 0 && first.len + 1 + second.len <= LIMIT_OBJECT_NAME);
-    memcpy(room, first.data, first.len);
-    room[first.len] = ' ';
+    memcpy(buf, first.data, first.len);
+    buf[first.len] = ' ';
     if (second.len > 0)
-        memcpy(room + first.len + 1, second.data, second.len);
-    return slice_of(room, first.len + 1 + second.len);
+        memcpy(buf + first.len + 1, second.data, second.len);
+    return slice_of(buf, first.len + 1 + second.len);
 }
 
 uint32_t holds_range(const struct store *store, enum object_kind kind, struct slice word, uint32_t *first)
 {
-    char room[LIMIT_OBJECT_NAME];
-    const struct slice bound = holds_join(word, (struct slice){0}, room);
+    char buf[LIMIT_OBJECT_NAME];
+    const struct slice bound = holds_join(word, (struct slice){0}, buf);
     uint32_t from = object_lower_bound(&store->objects, kind, bound);
     if (first != NULL)
         *first = from;
-    room[word.len] = ' ' + 1;
+    buf[word.len] = ' ' + 1;
     return object_lower_bound(&store->objects, kind, bound) - from;
 }
 

@@ -4,8 +4,8 @@
 
 #include "store/state/internal.h"
 
-/* Writes "FIRST SECOND" to `room` and returns it. The result must fit. */
-struct slice holds_join(struct slice first, struct slice second, char room[LIMIT_OBJECT_NAME]);
+/* Writes "FIRST SECOND" to `buf` and returns it. The result must fit. */
+struct slice holds_join(struct slice first, struct slice second, char buf[LIMIT_OBJECT_NAME]);
 /* Returns the number of objects of this kind whose names start with `word` and a space. Sets `*first`, unless it is
  * NULL, to the position of the first object. */
 uint32_t holds_range(const struct store *store, enum object_kind kind, struct slice word, uint32_t *first);

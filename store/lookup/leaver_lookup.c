@@ -15,22 +15,22 @@ struct leaver leavers_read(const struct object *object)
     return leaver;
 }
 
-struct slice leavers_key_name(char mark, struct slice owner, const char *rest, char room[LIMIT_OBJECT_NAME])
+struct slice leavers_key_name(char mark, struct slice owner, const char *rest, char buf[LIMIT_OBJECT_NAME])
 {
     size_t len = strlen(rest);
     CHECK(owner.len > 0 && 3 + owner.len + len <= LIMIT_OBJECT_NAME);
-    room[0] = mark;
-    room[1] = room[2 + owner.len] = ' ';
-    memcpy(room + 2, owner.data, owner.len);
-    memcpy(room + 3 + owner.len, rest, len);
-    return slice_of(room, 3 + owner.len + len);
+    buf[0] = mark;
+    buf[1] = buf[2 + owner.len] = ' ';
+    memcpy(buf + 2, owner.data, owner.len);
+    memcpy(buf + 3 + owner.len, rest, len);
+    return slice_of(buf, 3 + owner.len + len);
 }
 
-struct slice leavers_key_at_revision(char mark, struct slice sender, uint64_t revision, char room[LIMIT_OBJECT_NAME])
+struct slice leavers_key_at_revision(char mark, struct slice client, uint64_t revision, char buf[LIMIT_OBJECT_NAME])
 {
     char digits[LEAVER_REVISION_DIGITS + 1];
     (void)snprintf(digits, sizeof digits, "%016" PRIx64, revision);
-    return leavers_key_name(mark, sender, digits, room);
+    return leavers_key_name(mark, client, digits, buf);
 }
 
 bool leavers_name_is_free(const struct store *store, const struct leaver *leaver)
@@ -51,10 +51,10 @@ bool leavers_name_is_free(const struct store *store, const struct leaver *leaver
 const struct object *leavers_of(const struct store *store, struct slice person)
 {
     const struct object *found = NULL, *key;
-    char room[LIMIT_OBJECT_NAME];
+    char buf[LIMIT_OBJECT_NAME];
     if (store->objects.kinds[OBJECT_LEAVER].n == 0 || !principal_is_person(person) || person.len > LIMIT_PRINCIPAL)
         return NULL;
-    const struct slice start = leavers_key_name('=', person, "", room);
+    const struct slice start = leavers_key_name('=', person, "", buf);
     for (uint32_t i = store_object_from(store, OBJECT_SCIM_KEY, start);
          (key = store_object_at(store, OBJECT_SCIM_KEY, i)) != NULL && slice_starts_with(key->name, start); i++) {
         const struct object *object = store_object(store, OBJECT_LEAVER, key->value);
@@ -78,15 +78,15 @@ bool leavers_is_disabled(const struct store *store, struct slice name)
 lapse_result leavers_refuse(const struct object *object, enum lapse_code code, struct lapse_error *error)
 {
     const struct leaver leaver = leavers_read(object);
-    const struct slice who = leaver.person.len > 0 ? leaver.person : slice_str("this account");
+    const struct slice name = leaver.person.len > 0 ? leaver.person : slice_str("this account");
     if (leaver.state == LEAVER_RETURNING)
         return lapse_fail(
             error, code, "%.*s was disabled, and will be enabled at their next login through issuer %.*s (lapse login)",
-            SHOWN(who), SHOWN(leaver.issuer));
+            SHOWN(name), SHOWN(leaver.issuer));
     return lapse_fail(error, code,
                       "%.*s is disabled (by SCIM client %.*s); ask your identity provider's administrator, or an "
                       "operator (lapse scim leavers)",
-                      SHOWN(who), SHOWN(leaver.scim_client));
+                      SHOWN(name), SHOWN(leaver.scim_client));
 }
 
 lapse_result store_is_enabled(const struct store *store, struct slice principal, struct lapse_error *error)
@@ -107,10 +107,10 @@ bool leavers_hold_covers(const struct store *store, uint64_t barrier, struct sli
                             (name.len <= LIMIT_PRINCIPAL && has_covered_key(store, name, barrier)));
 }
 
-struct slice leavers_reason(const struct leaver *leaver, char room[LIMIT_REASON])
+struct slice leavers_reason(const struct leaver *leaver, char buf[LIMIT_REASON])
 {
-    (void)snprintf(room, LIMIT_REASON, "disabled by SCIM client %.*s", SHOWN(leaver->scim_client));
-    return slice_str(room);
+    (void)snprintf(buf, LIMIT_REASON, "disabled by SCIM client %.*s", SHOWN(leaver->scim_client));
+    return slice_str(buf);
 }
 
 struct slice leavers_format_reason(const struct object *object, char buf[LIMIT_REASON])

@@ -16,11 +16,11 @@
 
 /* Decodes a stored leaver. */
 struct leaver leavers_read(const struct object *object);
-/* Writes the key "MARK OWNER REST" to `room` and returns it. With an empty `rest`, the result is the prefix of all
+/* Writes the key "MARK OWNER REST" to `buf` and returns it. With an empty `rest`, the result is the prefix of all
  * such keys of the owner. */
-struct slice leavers_key_name(char mark, struct slice owner, const char *rest, char room[LIMIT_OBJECT_NAME]);
-/* Writes the key "MARK SENDER REVISION" to `room` and returns it. */
-struct slice leavers_key_at_revision(char mark, struct slice sender, uint64_t revision, char room[LIMIT_OBJECT_NAME]);
+struct slice leavers_key_name(char mark, struct slice owner, const char *rest, char buf[LIMIT_OBJECT_NAME]);
+/* Writes the key "MARK SENDER REVISION" to `buf` and returns it. */
+struct slice leavers_key_at_revision(char mark, struct slice client, uint64_t revision, char buf[LIMIT_OBJECT_NAME]);
 /* Returns true if the leaver is retired and all of the person's earlier accounts are removed. Another person may
  * then use the name. */
 bool leavers_name_is_free(const struct store *store, const struct leaver *leaver);
@@ -33,8 +33,8 @@ lapse_result leavers_refuse(const struct object *leaver, enum lapse_code code, s
 /* Returns true if the confirmed hold with this barrier has disabled the person with this name, or may have. Later
  * changes of leavers and accounts do not affect the result. */
 bool leavers_hold_covers(const struct store *store, uint64_t barrier, struct slice name);
-/* Writes the reason for the leaver's revocations and lock to `room`, and returns it. */
-struct slice leavers_reason(const struct leaver *leaver, char room[LIMIT_REASON]);
+/* Writes the reason for the leaver's revocations and lock to `buf`, and returns it. */
+struct slice leavers_reason(const struct leaver *leaver, char buf[LIMIT_REASON]);
 /* Returns leavers_reason() for a stored leaver. */
 struct slice leavers_format_reason(const struct object *leaver, char buf[LIMIT_REASON]);
 

@@ -38,7 +38,7 @@ const struct object *locks_of_principal(const struct store *store, struct slice 
         if ((lock = locks_find(store, LOCK_SUBJECT, person.names[i], now_ms)) == NULL)
             continue;
         const struct lock found = locks_read(lock);
-        if (lock_is_about(&found, principal))
+        if (lock_names_principal(&found, principal))
             return lock;
     }
     return leavers_of(store, person.names[0]);

@@ -80,7 +80,7 @@ static struct share *create_share(struct store *store, struct slice name)
         item_pool_init(&store->login_shares->pool, sizeof(struct share));
         table_init(&store->login_shares->table, &ops, store->login_shares);
     }
-    uint32_t item = item_pool_take(&store->login_shares->pool);
+    uint32_t item = item_pool_acquire(&store->login_shares->pool);
     struct share *share = share_at(store->login_shares, item);
     *share = (struct share){
         .len = (uint32_t)name.len, .hash = hash_chain_text(store->seed, name), .name = mem_alloc(name.len + 1)};
@@ -104,7 +104,7 @@ static void adjust_share(struct store *store, struct slice name, int living, int
     table_remove(&store->login_shares->table, item, share->hash);
     free(share->name);
     share->name = NULL;
-    item_pool_give(&store->login_shares->pool, item);
+    item_pool_release(&store->login_shares->pool, item);
 }
 
 static void adjust_shares(struct store *store, const struct login *login, int living, int kept)

@@ -47,9 +47,9 @@ static bool guards_grant(const struct store *store, struct slice principal, uint
            roles_guard_some(&store->roles, principal, store_string(store, store_record(store, slot)->resource));
 }
 
-/* Computes only the bits in `asked`. `temporary` contains roles in addition to the caller's standing roles. */
-static uint32_t authority_of(const struct store *store, uint32_t asked, const struct command *command, uint32_t slot,
-                             uint32_t temporary)
+/* Computes only the bits in `requested`. `temporary` contains roles in addition to the caller's standing roles. */
+static uint32_t compute_permissions(const struct store *store, uint32_t requested, const struct command *command,
+                                    uint32_t slot, uint32_t temporary)
 {
     struct slice principal = command->principal;
     static const uint32_t by_relation =
@@ -59,10 +59,10 @@ static uint32_t authority_of(const struct store *store, uint32_t asked, const st
     if (principal.len == 0)
         return BY_CLUSTER;
     uint32_t held = 0;
-    if (slot != 0 && (asked & by_relation) != 0)
+    if (slot != 0 && (requested & by_relation) != 0)
         held |= relations_of(store, slot, principal);
     uint32_t roles = temporary;
-    if ((asked & by_role) != 0)
+    if ((requested & by_role) != 0)
         roles |= store_standing_roles(store, principal, command->login, store->time_ms);
     held |= (roles & ROLE_REQUESTER) != 0 ? BY_ROLE_REQUESTER : 0;
     held |= (roles & ROLE_OPERATOR) != 0 ? BY_OPERATOR : 0;
@@ -79,10 +79,10 @@ static lapse_result check_permission(const struct store *store, const struct tra
                                      const struct command *command, uint32_t slot, struct lapse_error *error)
 {
     struct slice principal = command->principal;
-    if ((authority_of(store, who, command, slot, 0) & who) != 0)
+    if ((compute_permissions(store, who, command, slot, 0) & who) != 0)
         return lapse_ok();
     uint32_t temporary = role_grants_roles(store, principal, store->time_ms, NULL);
-    if (temporary != 0 && (authority_of(store, who, command, slot, temporary) & who) != 0)
+    if (temporary != 0 && (compute_permissions(store, who, command, slot, temporary) & who) != 0)
         return role_grants_permit(store, command, slot, error);
     const struct object *lock = locks_of_principal(store, principal, store->time_ms);
     if (lock != NULL)

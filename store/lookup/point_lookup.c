@@ -11,7 +11,7 @@ bool points_has_registered(const struct store *store, struct slice id)
 {
     const struct points *points = &store->points;
     uint8_t *const *chunks = store->strings.chunks;
-    return points_with_id(points, chunks, id, points_behind(points, chunks, id, 0)) != 0;
+    return points_with_id(points, chunks, id, points_upper_bound(points, chunks, id, 0)) != 0;
 }
 
 lapse_result points_find_reporter(struct apply *apply, uint32_t *point)

@@ -32,7 +32,7 @@ void policy_index_add(struct store *store, const struct object *object)
     index->n_rules += policy->n_rules;
 }
 
-static uint32_t place_in(const struct policy_index *index, struct slice name)
+static uint32_t position_in(const struct policy_index *index, struct slice name)
 {
     uint32_t i = 0;
     while (i < index->n && !slice_equal(index->policies[i]->name, name))
@@ -43,7 +43,7 @@ static uint32_t place_in(const struct policy_index *index, struct slice name)
 void policy_index_remove(struct store *store, const struct object *object)
 {
     struct policy_index *index = store->policies;
-    uint32_t at = place_in(index, object->name);
+    uint32_t at = position_in(index, object->name);
     CHECK(at < index->n);
     index->n_rules -= index->policies[at]->n_rules;
     policy_free(index->policies[at]);
@@ -54,7 +54,7 @@ void policy_index_remove(struct store *store, const struct object *object)
 const struct policy *policies_find(const struct store *store, struct slice name)
 {
     const struct policy_index *index = store->policies;
-    uint32_t i = index == NULL ? 0 : place_in(index, name);
+    uint32_t i = index == NULL ? 0 : position_in(index, name);
     return index == NULL || i == index->n ? NULL : index->policies[i];
 }
 

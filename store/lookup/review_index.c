@@ -35,7 +35,7 @@ void reviews_read(const struct object *object, struct review *review)
     CHECK(why == NULL);
 }
 
-static uint32_t index_place(const struct review_index *index, struct slice name)
+static uint32_t index_position(const struct review_index *index, struct slice name)
 {
     uint32_t i = 0;
     while (i < index->n && slice_compare(index->overdue[i].object->name, name) < 0)
@@ -51,7 +51,7 @@ void review_index_add(struct store *store, const struct object *object)
     if (!review.overdue)
         return;
     ARRAY_GROW(index->overdue, index->n, index->capacity);
-    uint32_t i = index_place(index, object->name);
+    uint32_t i = index_position(index, object->name);
     memmove(&index->overdue[i + 1], &index->overdue[i], (index->n - i) * sizeof index->overdue[0]);
     index->overdue[i] = (struct barred){object, review.requester, review.subject};
     index->n++;
@@ -60,7 +60,7 @@ void review_index_add(struct store *store, const struct object *object)
 void review_index_remove(struct store *store, const struct object *object)
 {
     struct review_index *index = index_of(store);
-    uint32_t i = index_place(index, object->name);
+    uint32_t i = index_position(index, object->name);
     if (i == index->n || index->overdue[i].object != object)
         return;
     index->n--;

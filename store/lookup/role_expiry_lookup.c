@@ -79,7 +79,7 @@ bool role_expiries_has_operator(const struct store *store, struct slice member, 
             (other == OTHER_PERSON && slice_equal(accounts_person(store, name), member)) ||
             !is_dependable_operator(store, name, now_ms))
             continue;
-        if (other != OTHER_NOT_OVER || can_take_over(store, name, member, now_ms))
+        if (other != OTHER_UNEXPIRED || can_take_over(store, name, member, now_ms))
             return true;
     }
     return false;
@@ -89,10 +89,10 @@ bool role_expiries_is_kept(const struct store *store, struct slice member, int64
 {
     return role_expiries_is_lasting_operator(store, member) &&
            !role_expiries_has_operator(
-               store, member, is_dependable_operator(store, member, now_ms) ? OTHER_NOT_OVER : OTHER_BINDING, now_ms);
+               store, member, is_dependable_operator(store, member, now_ms) ? OTHER_UNEXPIRED : OTHER_BINDING, now_ms);
 }
 
-bool role_expiries_leave_way_in(const struct store *store, struct slice person, int64_t now_ms)
+bool role_expiries_has_other_operator(const struct store *store, struct slice person, int64_t now_ms)
 {
     return role_expiries_has_operator(store, person, OTHER_PERSON, now_ms);
 }

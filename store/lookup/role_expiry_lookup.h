@@ -12,7 +12,7 @@
 
 /* The operators that role_expiries_has_operator() accepts: any other binding, a binding of another person, or a binding
  * that has not expired and can replace the member's. */
-enum other_operator { OTHER_BINDING, OTHER_PERSON, OTHER_NOT_OVER };
+enum other_operator { OTHER_BINDING, OTHER_PERSON, OTHER_UNEXPIRED };
 
 /* Decodes the stored owner and expiry of a binding. */
 struct role_expiry role_expiries_read(const struct object *object);
@@ -32,7 +32,7 @@ bool role_expiries_has_operator(const struct store *store, struct slice member, 
  * includes a group or prefix while no operator is bound by name. */
 bool role_expiries_is_kept(const struct store *store, struct slice member, int64_t now_ms);
 /* Returns true if a person other than `person` is a dependable operator. */
-bool role_expiries_leave_way_in(const struct store *store, struct slice person, int64_t now_ms);
+bool role_expiries_has_other_operator(const struct store *store, struct slice person, int64_t now_ms);
 /* Returns true if the admin roles of the member's binding are in force at `now_ms`. The result does not depend on
  * whether ADVANCE has run. */
 bool role_expiries_hold(const struct store *store, struct slice member, int64_t now_ms);

@@ -78,7 +78,7 @@ void role_grants_link(struct store *store)
     }
 }
 
-lapse_result role_grants_check_room(struct apply *apply, const struct grant *terms)
+lapse_result role_grants_check_capacity(struct apply *apply, const struct grant *terms)
 {
     const struct store *store = apply->store;
     if (power_role_of(terms->resource) == 0)
@@ -246,7 +246,7 @@ static bool changes_admin_eligibility(const struct store *store, const struct co
 }
 
 #define LIFTS_LOCK "lift or change a lock that blocks a user's role"
-#define SHUTS_OUT "lock, offboard or log out a standing operator"
+#define BLOCKS_OPERATOR "lock, offboard or log out a standing operator"
 
 /* Describes the part of the command that requires a standing role, or returns NULL. The command has been validated. */
 static const char *find_obstacle(const struct store *store, const struct command *command, uint32_t slot)
@@ -302,8 +302,9 @@ static const char *find_obstacle(const struct store *store, const struct command
     default:
         return "perform this operation";
     }
-    return subject.len <= LIMIT_PRINCIPAL && (standing_admin_roles_of(store, subject) & ROLE_OPERATOR) != 0 ? SHUTS_OUT
-                                                                                                            : NULL;
+    return subject.len <= LIMIT_PRINCIPAL && (standing_admin_roles_of(store, subject) & ROLE_OPERATOR) != 0
+               ? BLOCKS_OPERATOR
+               : NULL;
 }
 
 lapse_result role_grants_permit(const struct store *store, const struct command *command, uint32_t slot,

@@ -9,7 +9,7 @@ void role_grants_mark(struct store *store, uint32_t slot, bool live);
 /* Rebuilds the index after a restore. Grants and objects must be loaded. */
 void role_grants_link(struct store *store);
 /* Returns RESOURCE_EXHAUSTED if the request would exceed a limit on role grants. */
-lapse_result role_grants_check_room(struct apply *apply, const struct grant *terms) LAPSE_MUST_USE;
+lapse_result role_grants_check_capacity(struct apply *apply, const struct grant *terms) LAPSE_MUST_USE;
 /* Returns the roles that the principal's grants give at `now_ms`. If there are any and `until_ms` is not NULL, sets
  * it to their earliest deadline. */
 uint32_t role_grants_roles(const struct store *store, struct slice principal, int64_t now_ms, int64_t *until_ms);

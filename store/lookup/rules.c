@@ -2,7 +2,7 @@
 
 #include "base/check.h"
 
-#define ASK_REQUESTER "this requires the requester role; ask an operator to assign it"
+#define NEEDS_REQUESTER "this requires the requester role; ask an operator to assign it"
 #define OTHER_APPROVER                                                                                                 \
     "this requires the approver role, and approvers cannot decide requests for themselves or their AI agents; ask "    \
     "another approver"
@@ -28,7 +28,7 @@
  * state is revealed. */
 static const struct transition transitions[] = {
     /* command           state           who                              next             event                      */
-    {COMMAND_REQUEST, GRANT_NONE, BY_ROLE_REQUESTER, GRANT_PENDING, STORE_EVENT_REQUESTED, ASK_REQUESTER},
+    {COMMAND_REQUEST, GRANT_NONE, BY_ROLE_REQUESTER, GRANT_PENDING, STORE_EVENT_REQUESTED, NEEDS_REQUESTER},
     {COMMAND_APPROVE, GRANT_PENDING, BY_OTHER_APPROVER, GRANT_APPROVED, STORE_EVENT_APPROVED, OTHER_APPROVER},
     {COMMAND_DENY, GRANT_PENDING, BY_OTHER_APPROVER, GRANT_DENIED, STORE_EVENT_DENIED, OTHER_APPROVER},
     {COMMAND_CANCEL, GRANT_PENDING, MAY_CANCEL, GRANT_CANCELLED, STORE_EVENT_CANCELLED, REQUESTER_OR_OPERATOR},

@@ -10,9 +10,9 @@ const struct object *scim_first(const struct store *store, enum object_kind kind
 /* Decodes a stored SCIM client. */
 struct scim_client scim_clients_read(const struct object *object);
 /* Finds a SCIM client by name. Returns false if it does not exist or was removed. */
-bool scim_clients_find(const struct store *store, struct slice name, struct scim_client *sender);
+bool scim_clients_find(const struct store *store, struct slice name, struct scim_client *client);
 /* Iterates over the SCIM clients of an issuer. Start with `*at` set to 0. Returns false after the last client. */
-bool scim_clients_next(const struct store *store, struct slice issuer, uint32_t *at, struct scim_client *sender);
+bool scim_clients_next(const struct store *store, struct slice issuer, uint32_t *at, struct scim_client *client);
 /* Returns true if the issuer has a SCIM client. */
 bool scim_clients_of(const struct store *store, struct slice issuer);
 

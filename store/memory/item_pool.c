@@ -19,7 +19,7 @@ void item_pool_free(struct item_pool *pool)
     *pool = (struct item_pool){0};
 }
 
-uint32_t item_pool_take(struct item_pool *pool)
+uint32_t item_pool_acquire(struct item_pool *pool)
 {
     uint32_t item = pool->free;
     if (item != 0) {
@@ -36,7 +36,7 @@ uint32_t item_pool_take(struct item_pool *pool)
     return item;
 }
 
-void item_pool_give(struct item_pool *pool, uint32_t item)
+void item_pool_release(struct item_pool *pool, uint32_t item)
 {
     memcpy(item_pool_at(pool, item), &pool->free, sizeof pool->free);
     pool->free = item;

@@ -20,8 +20,8 @@ struct item_pool {
 void item_pool_init(struct item_pool *pool, uint32_t item_size);
 void item_pool_free(struct item_pool *pool);
 /* Allocates a zeroed item. */
-uint32_t item_pool_take(struct item_pool *pool);
-void item_pool_give(struct item_pool *pool, uint32_t item);
+uint32_t item_pool_acquire(struct item_pool *pool);
+void item_pool_release(struct item_pool *pool, uint32_t item);
 
 static inline void *item_pool_at(const struct item_pool *pool, uint32_t item)
 {

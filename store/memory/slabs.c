@@ -37,7 +37,7 @@ static void add_slab(struct slabs *slabs)
     slabs->slabs[slabs->n_slabs++] = mem_calloc(SLAB_ITEMS, slabs->item_size);
 }
 
-uint32_t slabs_take(struct slabs *slabs)
+uint32_t slabs_acquire(struct slabs *slabs)
 {
     uint32_t item = slabs->free;
     if (item == 0) {
@@ -53,7 +53,7 @@ uint32_t slabs_take(struct slabs *slabs)
     return item;
 }
 
-void slabs_give(struct slabs *slabs, uint32_t item)
+void slabs_release(struct slabs *slabs, uint32_t item)
 {
     uint32_t *place = slabs_edit(slabs, item);
     memset(place, 0, slabs->item_size);

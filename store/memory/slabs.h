@@ -35,9 +35,9 @@ struct slabs {
 void slabs_init(struct slabs *slabs, uint32_t item_size);
 void slabs_free(struct slabs *slabs);
 /* Allocates a zeroed item. */
-uint32_t slabs_take(struct slabs *slabs);
+uint32_t slabs_acquire(struct slabs *slabs);
 /* Frees the item and zeroes it, except for the link of the free list. */
-void slabs_give(struct slabs *slabs, uint32_t item);
+void slabs_release(struct slabs *slabs, uint32_t item);
 /* Returns the item for changes that views could see. If a view reads the slab, it is copied first, which invalidates
  * earlier pointers into it. */
 void *slabs_edit(struct slabs *slabs, uint32_t item);

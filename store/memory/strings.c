@@ -34,7 +34,7 @@ void strings_init(struct strings *strings, uint64_t seed)
     strings->n_chunks = 1; /* Chunk 0 stays empty, so that no string has the ID 0. */
     strings->chunks_capacity = 16;
     strings->chunks = mem_calloc(strings->chunks_capacity, sizeof strings->chunks[0]);
-    strings->about = mem_calloc(strings->chunks_capacity, sizeof strings->about[0]);
+    strings->metadata = mem_calloc(strings->chunks_capacity, sizeof strings->metadata[0]);
     uint32_t size = SMALLEST_CELL;
     for (;;) {
         CHECK(strings->n_classes < STRING_CLASSES);
@@ -54,7 +54,7 @@ void strings_free(struct strings *strings)
     for (uint32_t i = 1; i < strings->n_chunks; i++)
         free(strings->chunks[i]);
     free(strings->chunks);
-    free(strings->about);
+    free(strings->metadata);
     free(strings->queue);
     table_free(&strings->table);
     memset(strings, 0, sizeof *strings);
@@ -79,14 +79,14 @@ static uint32_t new_number(struct strings *strings)
 {
     uint32_t chunk = strings->unused;
     if (chunk != 0) {
-        strings->unused = strings->about[chunk].next;
+        strings->unused = strings->metadata[chunk].next;
         strings->n_unused--;
         return chunk;
     }
     if (strings->n_chunks == strings->chunks_capacity) {
         strings->chunks_capacity *= 2;
         strings->chunks = mem_realloc(strings->chunks, strings->chunks_capacity * sizeof strings->chunks[0]);
-        strings->about = mem_realloc(strings->about, strings->chunks_capacity * sizeof strings->about[0]);
+        strings->metadata = mem_realloc(strings->metadata, strings->chunks_capacity * sizeof strings->metadata[0]);
     }
     CHECK(strings->n_chunks < UINT32_MAX / STRING_CHUNK_UNITS);
     return strings->n_chunks++;
@@ -94,36 +94,36 @@ static uint32_t new_number(struct strings *strings)
 
 static void open_chunk(struct strings *strings, uint32_t chunk)
 {
-    struct string_chunk *about = &strings->about[chunk];
+    struct string_chunk *about = &strings->metadata[chunk];
     uint32_t *first = &strings->classes[about->class].open;
     about->prev = 0;
     about->next = *first;
     if (*first != 0)
-        strings->about[*first].prev = chunk;
+        strings->metadata[*first].prev = chunk;
     *first = chunk;
 }
 
 static void close_chunk(struct strings *strings, uint32_t chunk)
 {
-    const struct string_chunk *about = &strings->about[chunk];
+    const struct string_chunk *about = &strings->metadata[chunk];
     if (about->prev != 0)
-        strings->about[about->prev].next = about->next;
+        strings->metadata[about->prev].next = about->next;
     else
         strings->classes[about->class].open = about->next;
     if (about->next != 0)
-        strings->about[about->next].prev = about->prev;
+        strings->metadata[about->next].prev = about->prev;
 }
 
-static string_id take_cell(struct strings *strings, uint32_t class)
+static string_id acquire_cell(struct strings *strings, uint32_t class)
 {
     uint32_t chunk = strings->classes[class].open;
     if (chunk == 0) {
         chunk = new_number(strings);
         strings->chunks[chunk] = mem_alloc(STRING_CHUNK_BYTES);
-        strings->about[chunk] = (struct string_chunk){.class = class};
+        strings->metadata[chunk] = (struct string_chunk){.class = class};
         open_chunk(strings, chunk);
     }
-    struct string_chunk *about = &strings->about[chunk];
+    struct string_chunk *about = &strings->metadata[chunk];
     string_id id = about->free;
     if (id != 0)
         about->free = string_cell(strings->chunks, id)->next;
@@ -139,16 +139,16 @@ static void drop_chunk(struct strings *strings, uint32_t chunk)
     close_chunk(strings, chunk);
     free(strings->chunks[chunk]);
     strings->chunks[chunk] = NULL;
-    strings->about[chunk].next = strings->unused;
+    strings->metadata[chunk].next = strings->unused;
     strings->unused = chunk;
     strings->n_unused++;
 }
 
 /* Frees a cell. The only chunk of a class with free cells is kept, because the next string would need a new one. */
-static void give_cell(struct strings *strings, string_id id)
+static void release_cell(struct strings *strings, string_id id)
 {
     uint32_t chunk = id / STRING_CHUNK_UNITS;
-    struct string_chunk *about = &strings->about[chunk];
+    struct string_chunk *about = &strings->metadata[chunk];
     string_cell(strings->chunks, id)->next = about->free;
     about->free = id;
     if (about->used-- == cells_of(strings, about->class))
@@ -196,7 +196,7 @@ string_id strings_intern(struct strings *strings, struct slice text)
     if (id != 0)
         return strings_ref(strings, id);
     uint32_t class = class_of(strings, HEADER + text.len);
-    id = take_cell(strings, class);
+    id = acquire_cell(strings, class);
     struct string_cell *cell = string_cell(strings->chunks, id);
     *cell = (struct string_cell){.refs = 1, .len = (uint16_t)text.len};
     memcpy(cell->bytes, text.data, text.len);
@@ -207,7 +207,7 @@ string_id strings_intern(struct strings *strings, struct slice text)
 static void free_string(struct strings *strings, string_id id)
 {
     table_remove(&strings->table, id, hash_item(strings, id));
-    give_cell(strings, id);
+    release_cell(strings, id);
 }
 
 void strings_unref(struct strings *strings, string_id id)

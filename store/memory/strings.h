@@ -48,8 +48,8 @@ struct string_chunk {
 
 struct strings {
     uint8_t **chunks;
-    struct string_chunk *about; /* The metadata of each chunk. */
-    uint32_t unused;            /* The first chunk number that can be reused. */
+    struct string_chunk *metadata; /* The metadata of each chunk. */
+    uint32_t unused;               /* The first chunk number that can be reused. */
     uint32_t n_unused;
     uint32_t n_chunks, chunks_capacity;
     uint64_t seed;

@@ -305,7 +305,7 @@ static lapse_result dispatch_command(struct apply *apply)
     bool is_here = (size_t)type < ARRAY_LEN(handlers) && handlers[type] != NULL;
     result = is_here ? handlers[type](apply) : dispatch_apply(apply);
     if (apply->arrived != 0)
-        waiting_go_on(apply);
+        waiting_resume(apply);
     return result;
 }
 
@@ -411,8 +411,11 @@ bool store_would_change(struct store *store, const struct command *command, int6
                         struct store_outcome *outcome)
 {
     int64_t was_ms = store->time_ms;
-    struct apply apply = {
-        .store = store, .command = command, .now_ms = advance_clock(store, time_ms), .outcome = outcome, .asks = true};
+    struct apply apply = {.store = store,
+                          .command = command,
+                          .now_ms = advance_clock(store, time_ms),
+                          .outcome = outcome,
+                          .is_dry_run = true};
     lapse_result result = run_command(&apply);
     store->time_ms = was_ms;
     return (lapse_is_ok(result) && !outcome->repeated) || apply.records_refusal;

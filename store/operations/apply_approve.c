@@ -38,44 +38,44 @@ static struct turn turn_of(const struct grant *grant)
     return (struct turn){.missing = 1};
 }
 
-static bool has_approved(const struct store *store, const struct grant *grant, struct slice who)
+static bool has_approved(const struct store *store, const struct grant *grant, struct slice caller)
 {
     for (uint32_t i = 0; i < grant->n_approvals; i++)
-        if (accounts_same(store, grant->approvals[i].approver, who))
+        if (accounts_same(store, grant->approvals[i].approver, caller))
             return true;
     return false;
 }
 
-static bool comes_later(const struct grant *grant, const struct turn *turn, const struct principal *who)
+static bool comes_later(const struct grant *grant, const struct turn *turn, const struct principal *caller)
 {
     for (uint32_t i = turn->step + 1; i < grant->n_steps; i++)
-        if (principal_is_in_any(grant->steps[i].approvers, who))
+        if (principal_is_in_any(grant->steps[i].approvers, caller))
             return true;
     return false;
 }
 
 static lapse_result check_turn(struct apply *apply, const struct grant *grant)
 {
-    struct slice who = apply->command->principal, any = slice_str("any other approver");
+    struct slice caller = apply->command->principal, any = slice_str("any other approver");
     struct login login;
-    struct principal approver = groups_of_caller(apply->store, who, apply->command->login, &login);
+    struct principal approver = groups_of_caller(apply->store, caller, apply->command->login, &login);
     struct turn turn = turn_of(grant);
     struct slice waits_for = turn.approvers.len > 0 ? turn.approvers : any;
     const char *plural = turn.missing == 1 ? "" : "s";
-    if (has_approved(apply->store, grant, who))
+    if (has_approved(apply->store, grant, caller))
         return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
                           "%.*s has approved it already and counts only once; it needs %u more approval%s from %.*s",
-                          SHOWN(who), turn.missing, plural, SHOWN(waits_for));
+                          SHOWN(caller), turn.missing, plural, SHOWN(waits_for));
     if (principal_is_in_any(turn.approvers, &approver))
         return lapse_ok();
     if (comes_later(grant, &turn, &approver))
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                           "%.*s cannot approve yet: step %u of %u comes first and needs %u more approval%s from %.*s",
-                          SHOWN(who), turn.step + 1, grant->n_steps, turn.missing, plural, SHOWN(waits_for));
+                          SHOWN(caller), turn.step + 1, grant->n_steps, turn.missing, plural, SHOWN(waits_for));
     return lapse_fail(
         apply_error(apply), LAPSE_PERMISSION_DENIED,
         "step %u of %u needs %u more approval%s from %.*s, and %.*s is not one of them; ask one of these approvers",
-        turn.step + 1, grant->n_steps, turn.missing, plural, SHOWN(waits_for), SHOWN(who));
+        turn.step + 1, grant->n_steps, turn.missing, plural, SHOWN(waits_for), SHOWN(caller));
 }
 
 /* Rejects the extension of a revoked grant. REVOKE cancels such a request itself, but a bulk revocation affects only
@@ -137,7 +137,7 @@ lapse_result apply_approve(struct apply *apply)
     if (lapse_is_ok(result))
         result = decision_check_review(apply, &grant, grant.requester);
     if (lapse_is_ok(result))
-        result = decision_make(apply, &grant, parent_index_parent(apply->store, slot), &decision);
+        result = decision_compute(apply, &grant, parent_index_parent(apply->store, slot), &decision);
     if (!apply_acts(apply, result))
         return result;
     bool last = grant.n_approvals + 1 == grant_approvals_needed(&grant) &&

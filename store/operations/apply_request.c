@@ -220,7 +220,7 @@ static lapse_result check_capacity(struct apply *apply, const struct grant *term
         grant_id_format(apply->command->request.grant, id);
         return lapse_fail(apply_error(apply), LAPSE_ALREADY_EXISTS, "grant %s already exists; retry with a new ID", id);
     }
-    lapse_result result = role_grants_check_room(apply, terms);
+    lapse_result result = role_grants_check_capacity(apply, terms);
     return lapse_is_ok(result) ? decision_check_review(apply, terms, apply->command->principal) : result;
 }
 
@@ -230,7 +230,7 @@ static uint32_t insert_grant(struct apply *apply, const struct grant *terms, uin
 {
     struct store *store = apply->store;
     const struct command *command = apply->command;
-    uint32_t slot = slot_take(store, command->request.grant);
+    uint32_t slot = slot_acquire(store, command->request.grant);
     slot_set_terms(store, slot, terms, command->principal);
     digest_add(&store->sum, digest_grant_terms(store_record(store, slot), store->strings.chunks));
     for (int kind = 0; kind < INDEX_APPROVER; kind++)
@@ -288,7 +288,7 @@ lapse_result request_check(struct apply *apply, struct grant *terms, uint32_t pa
         return result;
     narrow_token(apply->store, terms, parent);
     if (apply->waits)
-        result = waiting_check_room(apply, terms->subject);
+        result = waiting_check_capacity(apply, terms->subject);
     return lapse_is_ok(result) ? check_capacity(apply, terms) : result;
 }
 
@@ -307,7 +307,7 @@ lapse_result apply_request(struct apply *apply)
         result = request_check(apply, &terms, parent, &task);
     bool decided = lapse_is_ok(result) && grant_approvals_needed(&terms) == 0;
     if (decided)
-        result = decision_make(apply, &terms, parent, &decision);
+        result = decision_compute(apply, &terms, parent, &decision);
     if (!apply_acts(apply, result))
         return result;
     uint32_t slot = insert_grant(apply, &terms, parent);

@@ -17,12 +17,12 @@ static bool network_covered(const struct grant_binding *parent, struct slice tex
 }
 
 /* An empty string binds nothing. In the parent it allows any value, and in the child it will be inherited. */
-static bool text_kept(struct slice parent, struct slice child)
+static bool is_string_within(struct slice parent, struct slice child)
 {
     return parent.len == 0 || child.len == 0 || slice_equal(parent, child);
 }
 
-static bool networks_kept(const struct grant_binding *parent, const struct grant_binding *child)
+static bool are_networks_within(const struct grant_binding *parent, const struct grant_binding *child)
 {
     bool kept = true;
     for (uint32_t i = 0; i < child->n_networks && parent->n_networks > 0; i++)
@@ -46,9 +46,9 @@ static lapse_result reject_wider_binding(struct lapse_error *error, const char *
 static lapse_result keep_identity(const struct grant_binding *parent, struct grant_binding *child,
                                   struct lapse_error *error)
 {
-    if (!text_kept(parent->spiffe_id, child->spiffe_id))
+    if (!is_string_within(parent->spiffe_id, child->spiffe_id))
         return reject_wider_binding(error, "spiffe_id");
-    if (!text_kept(parent->certificate_sha256, child->certificate_sha256))
+    if (!is_string_within(parent->certificate_sha256, child->certificate_sha256))
         return reject_wider_binding(error, "certificate_sha256");
     inherit_if_empty(parent->spiffe_id, &child->spiffe_id);
     inherit_if_empty(parent->certificate_sha256, &child->certificate_sha256);
@@ -76,7 +76,7 @@ lapse_result binding_inherit(const struct grant *parent, const struct policy_req
                              struct grant_binding *child, struct lapse_error *error)
 {
     const struct grant_binding *above = &parent->binding;
-    if (!networks_kept(above, child))
+    if (!are_networks_within(above, child))
         return reject_wider_binding(error, "networks");
     lapse_result result = slice_equal(parent->subject, request->terms->subject)
                               ? keep_identity(above, child, error)

@@ -130,7 +130,7 @@ struct before {
     uint64_t revision;
     struct store_digest sum;
     struct own_domains own_domains;
-    bool movers_at_work;
+    bool movers_had_work;
     /* The bindings of the items' members. An entry without roles means that there was no binding. */
     struct role_entry *bindings;
     uint32_t n_bindings, capacity;
@@ -162,14 +162,14 @@ static void roll_back_items(struct store *store, struct before *before, struct o
     free(before->bindings);
     store->revision = before->revision;
     store->own_domains = before->own_domains;
-    store->movers.at_work = before->movers_at_work;
+    store->movers.has_work = before->movers_had_work;
     CHECK(memcmp(&store->sum, &before->sum, sizeof store->sum) == 0);
 }
 
 static lapse_result try_items(struct apply *apply, const struct change_set *set, dispatch_fn dispatch)
 {
     struct store *store = apply->store;
-    struct before before = {store->revision, store->sum, store->own_domains, store->movers.at_work};
+    struct before before = {store->revision, store->sum, store->own_domains, store->movers.has_work};
     const bool had_policy = store->objects.kinds[OBJECT_POLICY].n > 0;
     struct object_journal journal = {0};
     struct slice items = set->items;

@@ -48,18 +48,19 @@ lapse_result decision_check_approvers(struct apply *apply, const struct grant *t
     uint32_t n = grant_approvals_needed(terms) == 0 ? 0 : terms->n_steps == 0 ? 1 : terms->n_steps;
     for (uint32_t i = 0; i < n; i++) {
         const struct grant_step *step = terms->n_steps == 0 ? &any : &terms->steps[i];
-        struct slice whom = step->approvers.len > 0 ? step->approvers : slice_str("any other approver");
+        struct slice approvers = step->approvers.len > 0 ? step->approvers : slice_str("any other approver");
         if (!has_approvers(apply, terms, step))
             return lapse_fail(
                 apply_error(apply), LAPSE_FAILED_PRECONDITION,
                 "this request could never be approved: it needs %u approval%s from %.*s, and too few of them have the "
                 "approver role. An operator can assign the role with `lapse cluster roles set`",
-                step->count, step->count == 1 ? "" : "s", SHOWN(whom));
+                step->count, step->count == 1 ? "" : "s", SHOWN(approvers));
     }
     return lapse_ok();
 }
 
-lapse_result decision_make(struct apply *apply, const struct grant *terms, uint32_t parent, struct decision *decision)
+lapse_result decision_compute(struct apply *apply, const struct grant *terms, uint32_t parent,
+                              struct decision *decision)
 {
     struct store *store = apply->store;
     int64_t start_ms = max_i64(terms->not_before_ms, apply->now_ms);
@@ -104,7 +105,7 @@ lapse_result decision_check_review(struct apply *apply, const struct grant *term
 {
     if (!terms->break_glass)
         return lapse_ok();
-    if (!reviews_have_room(apply->store))
+    if (!reviews_have_capacity(apply->store))
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
                           "%u break-glass reviews are open, which is the limit; ask an approver to close some",
                           LIMIT_REVIEWS);

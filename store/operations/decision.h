@@ -14,8 +14,8 @@ struct decision {
 lapse_result decision_check_approvers(struct apply *apply, const struct grant *terms) LAPSE_MUST_USE;
 /* Computes the period of access. `parent` is the parent's slot, or 0. Returns FAILED_PRECONDITION if the parent is
  * not active at the start of that period. */
-lapse_result decision_make(struct apply *apply, const struct grant *terms, uint32_t parent,
-                           struct decision *decision) LAPSE_MUST_USE;
+lapse_result decision_compute(struct apply *apply, const struct grant *terms, uint32_t parent,
+                              struct decision *decision) LAPSE_MUST_USE;
 /* Moves a PENDING grant to APPROVED, and to ACTIVE if its start time has been reached. The grant's numeric fields
  * must be out of the digest (transition_edit). */
 void decision_carry_out(struct apply *apply, uint32_t slot, const struct decision *decision);

@@ -23,7 +23,7 @@ struct served {
 /* The working state of one call. */
 struct survey {
     const struct store *store;
-    struct store_previewer who;
+    struct store_previewer previewer;
     int64_t now_ms;
     struct served *served; /* Sorted by resource. */
     uint32_t n_served;
@@ -38,11 +38,11 @@ static int compare_served(const void *a, const void *b)
 
 /* Collects the catalog entries, except those that a point may no longer guard because it has lost its role or a part of
  * its scope. The caller frees `served`. */
-static struct survey survey_begin(const struct store *store, const struct store_previewer *who, int64_t now_ms)
+static struct survey survey_begin(const struct store *store, const struct store_previewer *previewer, int64_t now_ms)
 {
     const uint32_t n = store->objects.kinds[OBJECT_CATALOG].n;
     struct survey survey = {.store = store,
-                            .who = {.caller = who->caller, .login = who->login, .any_login = true},
+                            .previewer = {.caller = previewer->caller, .login = previewer->login, .any_login = true},
                             .now_ms = now_ms,
                             .served = mem_calloc(n * LIMIT_CATALOG_ENTRIES + 1, sizeof *survey.served)};
     for (uint32_t i = 0; i < n; i++) {
@@ -69,7 +69,7 @@ static bool may_request(struct survey *survey, struct slice resource, struct sli
                         struct access_preview *access_preview)
 {
     survey->judged++;
-    CHECK(lapse_is_ok(store_preview(survey->store, &survey->who, resource, action, survey->now_ms, access_preview,
+    CHECK(lapse_is_ok(store_preview(survey->store, &survey->previewer, resource, action, survey->now_ms, access_preview,
                                     &survey->looked, &survey->refusal))); /* A preview fails only for a presenter. */
     return access_preview->availability > AVAILABILITY_PARTIAL || survey->refusal.code == LAPSE_RESOURCE_EXHAUSTED;
 }
@@ -120,10 +120,10 @@ static struct served_action *merge_actions(const struct survey *survey, uint32_t
 /* The cursor is a position rather than a name, because the caller may not be allowed to see the last examined name. Its
  * upper half is the resource's first entry, and its lower half is the number of that resource's actions already
  * processed. */
-bool store_list_offers(const struct store *store, const struct store_previewer *who, int64_t now_ms, uint64_t *cursor,
-                       void (*visit)(void *arg, const struct offer *offer), void *arg)
+bool store_list_offers(const struct store *store, const struct store_previewer *previewer, int64_t now_ms,
+                       uint64_t *cursor, void (*visit)(void *arg, const struct offer *offer), void *arg)
 {
-    struct survey survey = survey_begin(store, who, now_ms);
+    struct survey survey = survey_begin(store, previewer, now_ms);
     uint32_t first = (uint32_t)(*cursor >> 32), done = (uint32_t)*cursor;
     while (first < survey.n_served && has_budget(&survey)) {
         const uint32_t end = end_of_resource(&survey, first);
@@ -230,14 +230,13 @@ static uint32_t find_actions(struct survey *survey, uint32_t first, bool connect
 
 /* Suggests a similar resource. The last path segment also counts, so "orders" is similar to "db/prod/orders". The first
  * of several equally similar names is chosen. */
-static void suggest_resource(struct survey *survey, const struct offer_question *question,
-                             char text[LIMIT_RESOURCE + 32])
+static void suggest_resource(struct survey *survey, const struct offer_question *query, char text[LIMIT_RESOURCE + 32])
 {
     char typed[LIMIT_RESOURCE + 1], name[LIMIT_RESOURCE + 1];
     size_t nearest = SIZE_MAX;
     struct slice action;
     text[0] = '\0';
-    CHECK(slice_to_cstr(question->resource, typed, sizeof typed));
+    CHECK(slice_to_cstr(query->resource, typed, sizeof typed));
     for (uint32_t i = 0; i < survey->n_served; i = end_of_resource(survey, i)) {
         struct suggestion suggestion = {.typed = typed};
         CHECK(slice_to_cstr(survey->served[i].entry.resource, name, sizeof name));
@@ -246,83 +245,85 @@ static void suggest_resource(struct survey *survey, const struct offer_question 
         if (last != NULL)
             suggest_offer(&suggestion, last + 1);
         if (suggest_name(&suggestion) == NULL || suggestion.distance >= nearest || strcmp(name, typed) == 0 ||
-            find_actions(survey, i, question->connectable, &action, 1) == 0)
+            find_actions(survey, i, query->connectable, &action, 1) == 0)
             continue;
         nearest = suggestion.distance;
         (void)snprintf(text, LIMIT_RESOURCE + 32, "; did you mean %s?", name);
     }
 }
 
-#define SET_MESSAGE(answer, ...) (void)snprintf((answer)->message, sizeof(answer)->message, __VA_ARGS__)
+#define SET_MESSAGE(response, ...) (void)snprintf((response)->message, sizeof(response)->message, __VA_ARGS__)
 
-static void describe_actions(const struct offer_question *question, struct slice action, bool is_absent,
-                             struct offer_answer *answer)
+static void describe_actions(const struct offer_question *query, struct slice action, bool is_absent,
+                             struct offer_answer *response)
 {
     char list[LIMIT_CATALOG_ACTIONS * (LIMIT_ACTION + 2) + 1] = "";
     size_t len = 0;
-    for (uint32_t i = 0; i < answer->n_actions; i++)
-        len += (size_t)snprintf(list + len, sizeof list - len, "%s%.*s", i == 0 ? "" : ", ", SHOWN(answer->actions[i]));
+    for (uint32_t i = 0; i < response->n_actions; i++)
+        len +=
+            (size_t)snprintf(list + len, sizeof list - len, "%s%.*s", i == 0 ? "" : ", ", SHOWN(response->actions[i]));
     if (is_absent)
-        SET_MESSAGE(answer, "%.*s has no action %.*s%s%s", SHOWN(question->resource), SHOWN(action),
+        SET_MESSAGE(response, "%.*s has no action %.*s%s%s", SHOWN(query->resource), SHOWN(action),
                     len > 0 ? "; you may request: " : "", list);
     else
-        SET_MESSAGE(answer, "on %.*s you may request: %s", SHOWN(question->resource), list);
+        SET_MESSAGE(response, "on %.*s you may request: %s", SHOWN(query->resource), list);
 }
 
 /* Explains why `action` is not among the caller's offers. It is empty if the caller named no action and has no offers
  * on the resource. */
-static void explain_missing_offer(struct survey *survey, const struct offer_question *question, struct slice action,
-                                  struct offer_answer *answer)
+static void explain_missing_offer(struct survey *survey, const struct offer_question *query, struct slice action,
+                                  struct offer_answer *response)
 {
     const struct store *store = survey->store;
-    const struct slice resource = question->resource, any = {0};
+    const struct slice resource = query->resource, any = {0};
     char near[LIMIT_RESOURCE + 32];
     struct access_preview access_preview;
-    const bool is_silent = has_point_without_catalog(store, resource, question->connectable);
-    const bool is_served = is_in_catalogs(survey, resource, any, question->connectable);
+    const bool is_silent = has_point_without_catalog(store, resource, query->connectable);
+    const bool is_served = is_in_catalogs(survey, resource, any, query->connectable);
     const bool may_know = action.len > 0 && may_request(survey, resource, action, &access_preview);
-    if (may_know && is_in_catalogs(survey, resource, action, question->connectable))
+    if (may_know && is_in_catalogs(survey, resource, action, query->connectable))
         return;
-    suggest_resource(survey, question, near);
+    suggest_resource(survey, query, near);
     if (may_know && !is_silent)
-        answer->missing = question->connectable || is_complete(store, resource, is_served, near[0] != '\0');
-    if (answer->missing && is_served)
-        describe_actions(question, action, true, answer);
-    else if (answer->missing && question->connectable && is_in_catalogs(survey, resource, any, false))
-        SET_MESSAGE(answer,
+        response->missing = query->connectable || is_complete(store, resource, is_served, near[0] != '\0');
+    if (response->missing && is_served)
+        describe_actions(query, action, true, response);
+    else if (response->missing && query->connectable && is_in_catalogs(survey, resource, any, false))
+        SET_MESSAGE(response,
                     "%.*s is not served by a `lapse proxy` that has an address; request access with `lapse request`, "
                     "then use your own client",
                     SHOWN(resource));
-    else if (answer->missing)
-        SET_MESSAGE(answer, "%s serves %.*s%s", question->connectable ? "no `lapse proxy`" : "no enforcement point",
+    else if (response->missing)
+        SET_MESSAGE(response, "%s serves %.*s%s", query->connectable ? "no `lapse proxy`" : "no enforcement point",
                     SHOWN(resource), near);
-    else if (answer->n_actions > 0 && !may_know && question->connectable)
-        describe_actions(question, action, false, answer);
-    else if (answer->n_actions == 0 && !(may_know && is_silent) && near[0] != '\0')
-        SET_MESSAGE(answer, "%.*s is not in the list of resources that you may connect to%s", SHOWN(resource), near);
+    else if (response->n_actions > 0 && !may_know && query->connectable)
+        describe_actions(query, action, false, response);
+    else if (response->n_actions == 0 && !(may_know && is_silent) && near[0] != '\0')
+        SET_MESSAGE(response, "%.*s is not in the list of resources that you may connect to%s", SHOWN(resource), near);
 }
 
-void store_find_offer(const struct store *store, const struct store_previewer *who, int64_t now_ms,
-                      const struct offer_question *question, struct offer_answer *answer)
+void store_find_offer(const struct store *store, const struct store_previewer *previewer, int64_t now_ms,
+                      const struct offer_question *query, struct offer_answer *response)
 {
-    *answer = (struct offer_answer){0};
-    struct survey survey = survey_begin(store, who, now_ms);
+    *response = (struct offer_answer){0};
+    struct survey survey = survey_begin(store, previewer, now_ms);
     uint32_t first = 0;
-    while (first < survey.n_served && !slice_equal(survey.served[first].entry.resource, question->resource))
+    while (first < survey.n_served && !slice_equal(survey.served[first].entry.resource, query->resource))
         first++;
     if (first < survey.n_served)
-        answer->n_actions = find_actions(&survey, first, question->connectable, answer->actions, LIMIT_CATALOG_ACTIONS);
-    struct slice rest = question->actions, action = {0};
-    if (rest.len == 0 && answer->n_actions == 0)
-        explain_missing_offer(&survey, question, action, answer);
-    while (answer->message[0] == '\0' && scope_next(&rest, &action)) {
+        response->n_actions =
+            find_actions(&survey, first, query->connectable, response->actions, LIMIT_CATALOG_ACTIONS);
+    struct slice rest = query->actions, action = {0};
+    if (rest.len == 0 && response->n_actions == 0)
+        explain_missing_offer(&survey, query, action, response);
+    while (response->message[0] == '\0' && scope_next(&rest, &action)) {
         uint32_t i = 0;
-        while (i < answer->n_actions && !slice_equal(answer->actions[i], action))
+        while (i < response->n_actions && !slice_equal(response->actions[i], action))
             i++;
-        if (i < answer->n_actions)
+        if (i < response->n_actions)
             continue;
         /* Explain only one action, because each explanation scans all points. */
-        explain_missing_offer(&survey, question, action, answer);
+        explain_missing_offer(&survey, query, action, response);
         break;
     }
     free(survey.served);

@@ -30,7 +30,7 @@ uint32_t store_points(const struct store *store)
 
 uint32_t store_point_behind(const struct store *store, struct slice id, uint64_t revision)
 {
-    return points_behind(&store->points, store->strings.chunks, id, revision);
+    return points_upper_bound(&store->points, store->strings.chunks, id, revision);
 }
 
 bool store_point_after(const struct store *store, uint64_t revision, struct point *point)
@@ -71,8 +71,8 @@ static bool visit_item(void *arg, uint32_t item)
 
 bool store_points_over(const struct store *store, struct slice resource, store_point_cb visit, void *arg)
 {
-    return points_over(&store->points, store->strings.chunks, resource, POINTS_BY_ID, visit_item,
-                       &(struct visiting){store, visit, arg});
+    return points_visit_overlapping(&store->points, store->strings.chunks, resource, POINTS_BY_ID, visit_item,
+                                    &(struct visiting){store, visit, arg});
 }
 
 bool store_session_get(const struct store *store, struct random_id id, struct session *session)

@@ -29,12 +29,12 @@ static lapse_result check_enforcer(struct apply *apply)
     const struct command *command = apply->command;
     const struct slice resource = command->request.terms.resource;
     if ((store_standing_roles(store, command->principal, command->login, apply->now_ms) & ROLE_ENFORCER) == 0 ||
-        !resource_covers(slice_str(DOORS_ASK_FOR), resource) ||
+        !resource_covers(slice_str(PRESENTER_RESOURCES), resource) ||
         !roles_guard_all(&store->roles, command->principal, resource))
         return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
                           "only an enforcer of this resource may request a grant for a presenter, and only under %s; "
                           "omit the presenter",
-                          DOORS_ASK_FOR);
+                          PRESENTER_RESOURCES);
     return lapse_ok();
 }
 
@@ -106,11 +106,11 @@ struct holdings {
  * equivalent to an earlier one with the same binding. */
 static bool is_presented(const struct grant *grant, const struct grant *terms, const struct grant_query *shown)
 {
-    const struct grant_binding *has = &grant->binding, *asked = &terms->binding;
+    const struct grant_binding *has = &grant->binding, *requested = &terms->binding;
     if (shown == NULL)
-        return grant->requested_via.len > 0 && slice_equal(has->certificate_sha256, asked->certificate_sha256) &&
-               has->n_networks == asked->n_networks &&
-               (has->n_networks == 0 || slice_equal(has->networks[0], asked->networks[0]));
+        return grant->requested_via.len > 0 && slice_equal(has->certificate_sha256, requested->certificate_sha256) &&
+               has->n_networks == requested->n_networks &&
+               (has->n_networks == 0 || slice_equal(has->networks[0], requested->networks[0]));
     struct grant_query query = *shown;
     query.resource = grant->resource;
     query.action = grant->actions[0];
@@ -305,34 +305,35 @@ static uint32_t build_preview(struct apply *apply, const struct grant_query *sho
     return looked;
 }
 
-lapse_result store_preview(const struct store *store, const struct store_previewer *who, struct slice resource,
+lapse_result store_preview(const struct store *store, const struct store_previewer *previewer, struct slice resource,
                            struct slice action, int64_t now_ms, struct access_preview *access_preview, uint32_t *looked,
                            struct lapse_error *error)
 {
-    const bool has_presenter = who->presenter.subject.len > 0;
-    struct command command = {.type = COMMAND_REQUEST,
-                              .principal = who->caller,
-                              .login = who->login,
-                              .request = {.presented_login = who->presenter.key,
-                                          .presented_token = who->presenter.token_sha256,
-                                          .terms = {.subject = has_presenter ? who->presenter.subject : who->caller,
-                                                    .requested_via = has_presenter ? who->caller : (struct slice){0},
-                                                    .resource = resource,
-                                                    .actions = {action},
-                                                    .n_actions = 1,
-                                                    .duration_ms = PREVIEW_MS}}};
+    const bool has_presenter = previewer->presenter.subject.len > 0;
+    struct command command = {
+        .type = COMMAND_REQUEST,
+        .principal = previewer->caller,
+        .login = previewer->login,
+        .request = {.presented_login = previewer->presenter.key,
+                    .presented_token = previewer->presenter.token_sha256,
+                    .terms = {.subject = has_presenter ? previewer->presenter.subject : previewer->caller,
+                              .requested_via = has_presenter ? previewer->caller : (struct slice){0},
+                              .resource = resource,
+                              .actions = {action},
+                              .n_actions = 1,
+                              .duration_ms = PREVIEW_MS}}};
     struct store_outcome outcome = {0};
-    /* With `asks` set, only scratch memory is written. */
+    /* With `is_dry_run` set, only scratch memory is written. */
     struct apply apply = {.store = (struct store *)(uintptr_t)store,
                           .command = &command,
                           .now_ms = max_i64(now_ms, store->time_ms),
                           .outcome = &outcome,
-                          .asks = true,
+                          .is_dry_run = true,
                           .previews = true,
-                          .any_login = who->any_login};
+                          .any_login = previewer->any_login};
     lapse_result result = has_presenter ? switch_to_presenter(&apply, &command) : lapse_ok();
     if (lapse_is_ok(result))
-        *looked += build_preview(&apply, &who->presenter, access_preview);
+        *looked += build_preview(&apply, &previewer->presenter, access_preview);
     *error = outcome.error;
     if (lapse_is_ok(result) && access_preview->availability <= AVAILABILITY_PARTIAL)
         access_preview->refusal = slice_str(error->message);

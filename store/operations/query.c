@@ -19,17 +19,17 @@ struct grant_id store_extension(const struct store *store, struct grant_id id)
  *
  *   cursor:  method (3 bits) | slot of the last examined grant (24) | low bits of its sort key in the list (37)
  *
- * The first call chooses the scan method (enum way), and later calls keep it. On a list, the slot gives the position
+ * The first call chooses the scan method (enum scan_method), and later calls keep it. On a list, the slot gives the position
  * immediately. If that grant has been removed, the position is found from the sort key by walking from the head. A list
  * that is too long for such a walk is not used. Scanning all slots in order needs no search for the position, and then
  * costs little more. */
-enum way {
-    WAY_NONE = 0,
-    WAY_SLOTS = 1,
-    WAY_CHILDREN = 2,
-    WAY_INDEX = 3, /* Plus an enum index_kind. */
+enum scan_method {
+    SCAN_NONE = 0,
+    SCAN_SLOTS = 1,
+    SCAN_CHILDREN = 2,
+    SCAN_INDEX = 3, /* Plus an enum index_kind. */
 };
-_Static_assert(WAY_INDEX + INDEX_KINDS <= 8, "the scan method must fit in three bits");
+_Static_assert(SCAN_INDEX + INDEX_KINDS <= 8, "the scan method must fit in three bits");
 
 #define INDEX_COUNT_MAX 65536u
 #define ORDER_BITS 37
@@ -40,7 +40,7 @@ _Static_assert(WAY_INDEX + INDEX_KINDS <= 8, "the scan method must fit in three 
 struct walk {
     const struct store *store;
     const struct store_filter *filter;
-    uint32_t way;
+    uint32_t scan_method;
     const struct index_list *list;
     uint32_t parent; /* The parent's slot. */
 };
@@ -64,12 +64,12 @@ static struct slice filter_member(const struct store_filter *filter, enum index_
 }
 
 /* Chooses the cheapest scan method. Returns false if no grant can match. */
-static bool choose_way(struct walk *walk)
+static bool choose_scan_method(struct walk *walk)
 {
     uint32_t best = INDEX_COUNT_MAX + 1;
-    walk->way = WAY_SLOTS;
+    walk->scan_method = SCAN_SLOTS;
     if (!grant_id_is_zero(walk->filter->parent)) {
-        walk->way = WAY_CHILDREN;
+        walk->scan_method = SCAN_CHILDREN;
         return slot_find(walk->store, walk->filter->parent) != 0;
     }
     for (int kind = 0; kind < INDEX_KINDS; kind++) {
@@ -81,20 +81,20 @@ static bool choose_way(struct walk *walk)
             return false;
         if (list->count < best) {
             best = list->count;
-            walk->way = WAY_INDEX + (uint32_t)kind;
+            walk->scan_method = SCAN_INDEX + (uint32_t)kind;
         }
     }
     return true;
 }
 
 /* Looks up the list or the parent for the scan method. Returns false if it no longer exists. */
-static bool enter_way(struct walk *walk)
+static bool begin_scan(struct walk *walk)
 {
-    if (walk->way == WAY_CHILDREN)
+    if (walk->scan_method == SCAN_CHILDREN)
         return (walk->parent = slot_find(walk->store, walk->filter->parent)) != 0;
-    if (walk->way < WAY_INDEX)
-        return walk->way == WAY_SLOTS;
-    enum index_kind kind = (enum index_kind)(walk->way - WAY_INDEX);
+    if (walk->scan_method < SCAN_INDEX)
+        return walk->scan_method == SCAN_SLOTS;
+    enum index_kind kind = (enum index_kind)(walk->scan_method - SCAN_INDEX);
     if (kind >= INDEX_KINDS)
         return false;
     walk->list = index_find(walk->store, kind, filter_member(walk->filter, kind));
@@ -103,17 +103,18 @@ static bool enter_way(struct walk *walk)
 
 static uint64_t order_of(const struct walk *walk, uint32_t slot)
 {
-    enum index_kind kind = walk->way >= WAY_INDEX ? (enum index_kind)(walk->way - WAY_INDEX) : INDEX_SUBJECT;
+    enum index_kind kind =
+        walk->scan_method >= SCAN_INDEX ? (enum index_kind)(walk->scan_method - SCAN_INDEX) : INDEX_SUBJECT;
     return index_order(walk->store, kind, walk->list == NULL ? 0 : walk->list->string, slot);
 }
 
 static uint32_t next_along(const struct walk *walk, uint32_t slot)
 {
-    if (walk->way == WAY_CHILDREN)
+    if (walk->scan_method == SCAN_CHILDREN)
         return parent_index_next_child(walk->store, walk->parent, slot);
     if (slot == 0)
         return walk->list->head;
-    return index_next(walk->store, (enum index_kind)(walk->way - WAY_INDEX), walk->list->string, slot);
+    return index_next(walk->store, (enum index_kind)(walk->scan_method - SCAN_INDEX), walk->list->string, slot);
 }
 
 /* Returns true if the grant in `slot` is the one that the cursor refers to. Its sort key is one of its own revisions,
@@ -124,9 +125,9 @@ static bool is_cursor_grant(const struct walk *walk, uint32_t slot, uint64_t ord
         return false;
     if ((order_of(walk, slot) & ORDER_MASK) != order)
         return false;
-    if (walk->way == WAY_CHILDREN)
+    if (walk->scan_method == SCAN_CHILDREN)
         return parent_index_parent(walk->store, slot) == walk->parent;
-    return index_holds(walk->store, (enum index_kind)(walk->way - WAY_INDEX), walk->list->string, slot);
+    return index_holds(walk->store, (enum index_kind)(walk->scan_method - SCAN_INDEX), walk->list->string, slot);
 }
 
 static uint32_t resume_scan(const struct walk *walk, uint64_t cursor)
@@ -142,9 +143,9 @@ static uint32_t resume_scan(const struct walk *walk, uint64_t cursor)
     return slot;
 }
 
-static uint64_t cursor_make(uint32_t way, uint64_t slot, uint64_t order)
+static uint64_t encode_cursor(uint32_t scan_method, uint64_t slot, uint64_t order)
 {
-    return (uint64_t)way << (ORDER_BITS + SLOT_BITS) | (slot & SLOT_MASK) << ORDER_BITS | (order & ORDER_MASK);
+    return (uint64_t)scan_method << (ORDER_BITS + SLOT_BITS) | (slot & SLOT_MASK) << ORDER_BITS | (order & ORDER_MASK);
 }
 
 /* Passes the grant to the visitor if it matches. Returns false to stop. */
@@ -166,7 +167,7 @@ static bool list_slots(const struct walk *walk, uint64_t *cursor, uint32_t scan_
     for (; should_continue && scan_max > 0 && slot < n_slots; slot++, scan_max--)
         if (store_record(walk->store, (uint32_t)slot)->state != GRANT_NONE)
             should_continue = visit_if_matches(walk, (uint32_t)slot, visit, arg);
-    *cursor = cursor_make(WAY_SLOTS, 0, slot - 1);
+    *cursor = encode_cursor(SCAN_SLOTS, 0, slot - 1);
     return slot < n_slots;
 }
 
@@ -175,7 +176,7 @@ static bool list_along(const struct walk *walk, uint64_t *cursor, uint32_t scan_
     uint32_t slot = (*cursor & ORDER_MASK) == 0 ? next_along(walk, 0) : resume_scan(walk, *cursor);
     bool should_continue = true;
     for (; should_continue && scan_max > 0 && slot != 0; scan_max--) {
-        *cursor = cursor_make(walk->way, slot > SLOT_MASK ? 0 : slot, order_of(walk, slot));
+        *cursor = encode_cursor(walk->scan_method, slot > SLOT_MASK ? 0 : slot, order_of(walk, slot));
         should_continue = visit_if_matches(walk, slot, visit, arg);
         slot = next_along(walk, slot);
     }
@@ -185,13 +186,14 @@ static bool list_along(const struct walk *walk, uint64_t *cursor, uint32_t scan_
 bool store_list(const struct store *store, const struct store_filter *filter, uint64_t *cursor, uint32_t scan_max,
                 store_visit_cb visit, void *arg)
 {
-    struct walk walk = {.store = store, .filter = filter, .way = (uint32_t)(*cursor >> (ORDER_BITS + SLOT_BITS))};
-    if (walk.way == WAY_NONE && !choose_way(&walk))
+    struct walk walk = {
+        .store = store, .filter = filter, .scan_method = (uint32_t)(*cursor >> (ORDER_BITS + SLOT_BITS))};
+    if (walk.scan_method == SCAN_NONE && !choose_scan_method(&walk))
         return false;
-    if (!enter_way(&walk))
+    if (!begin_scan(&walk))
         return false;
-    return walk.way == WAY_SLOTS ? list_slots(&walk, cursor, scan_max, visit, arg)
-                                 : list_along(&walk, cursor, scan_max, visit, arg);
+    return walk.scan_method == SCAN_SLOTS ? list_slots(&walk, cursor, scan_max, visit, arg)
+                                          : list_along(&walk, cursor, scan_max, visit, arg);
 }
 
 /* Checking
@@ -308,14 +310,14 @@ static enum grant_verdict check_token(const struct store *store, const struct gr
                                       struct grant *grant, bool *found)
 {
     uint32_t slot = tokens_find(store, query->token_sha256);
-    struct grant_query asked = *query;
-    struct search search = {.store = store, .query = &asked, .now_ms = now_ms, .slot = slot};
+    struct grant_query filter = *query;
+    struct search search = {.store = store, .query = &filter, .now_ms = now_ms, .slot = slot};
     if (slot == 0)
         return GRANT_NOT_ACTIVE;
-    if (asked.subject.len == 0)
-        asked.subject = store_string(store, store_record(store, slot)->subject);
-    asked.requester = store_string(store, store_record(store, slot)->requester);
-    if (locks_deny(store, &asked, now_ms))
+    if (filter.subject.len == 0)
+        filter.subject = store_string(store, store_record(store, slot)->subject);
+    filter.requester = store_string(store, store_record(store, slot)->requester);
+    if (locks_deny(store, &filter, now_ms))
         return GRANT_LOCKED;
     search.verdict = evaluate_grant(&search, slot);
     read_found(&search, grant);

@@ -133,7 +133,7 @@ struct store *store_new(const struct store_options *options)
      * depends on it. */
     CHECK(getentropy(&store->seed, sizeof store->seed) == 0);
     buf_init(&store->scratch, SCRATCH_BYTES);
-    buf_init(&store->told, EVENT_BUFFER_BYTES);
+    buf_init(&store->event_buf, EVENT_BUFFER_BYTES);
     buf_init(&store->receipts, EVENT_BUFFER_BYTES);
     slabs_init(&store->records, sizeof(struct record));
     strings_init(&store->strings, store->seed);
@@ -174,7 +174,7 @@ void store_free(struct store *store)
     extra_approvals_free(store);
     slabs_free(&store->records);
     buf_free(&store->scratch);
-    buf_free(&store->told);
+    buf_free(&store->event_buf);
     buf_free(&store->receipts);
     policies_free(store);
     reviews_free(store);
@@ -193,8 +193,8 @@ int64_t store_next_due_ms(const struct store *store)
     const struct object *object = object_next_due(&store->objects);
     if (object != NULL && object->due_ms < timers)
         timers = object->due_ms;
-    return (store->bulk_revocations.n > 0 || store->movers.at_work) && store->time_ms < timers ? store->time_ms
-                                                                                               : timers;
+    return (store->bulk_revocations.n > 0 || store->movers.has_work) && store->time_ms < timers ? store->time_ms
+                                                                                                : timers;
 }
 
 static uint64_t bytes_held(const struct store *store)

@@ -22,7 +22,7 @@ static bool is_pending(const struct store *store, uint32_t slot, int64_t now_ms)
     return state_at(store, slot, now_ms) == GRANT_PENDING;
 }
 
-lapse_result waiting_check_room(struct apply *apply, struct slice subject)
+lapse_result waiting_check_capacity(struct apply *apply, struct slice subject)
 {
     const struct store *store = apply->store;
     const struct index_list *list = index_find(store, INDEX_SUBJECT, subject);
@@ -85,7 +85,7 @@ static void resume_request(struct apply *apply, uint32_t slot)
     if (lapse_is_ok(result) && complete)
         result = decision_check_review(apply, &grant, grant.requester);
     if (lapse_is_ok(result) && complete)
-        result = decision_make(apply, &grant, parent_index_parent(apply->store, slot), &decision);
+        result = decision_compute(apply, &grant, parent_index_parent(apply->store, slot), &decision);
     if (!lapse_is_ok(result)) {
         deny_request(apply, slot, grant.subject);
     } else if (complete) {
@@ -94,7 +94,7 @@ static void resume_request(struct apply *apply, uint32_t slot)
     }
 }
 
-void waiting_go_on(struct apply *apply)
+void waiting_resume(struct apply *apply)
 {
     const struct store *store = apply->store;
     struct slice subject = store_string(store, apply->arrived);

@@ -14,12 +14,12 @@
 bool waiting_is_for(const struct store *store, struct slice requester, const struct grant *terms);
 /* Returns RESOURCE_EXHAUSTED if too many requests are waiting for this person. The login processes all of them in
  * one command. */
-lapse_result waiting_check_room(struct apply *apply, struct slice subject) LAPSE_MUST_USE;
+lapse_result waiting_check_capacity(struct apply *apply, struct slice subject) LAPSE_MUST_USE;
 /* Returns true if the request has all approvals and waits only for its subject. */
 bool waiting_is_complete(const struct grant *grant);
 /* Returns FAILED_PRECONDITION if the request already has all approvals. */
 lapse_result waiting_refuse_more(struct apply *apply, const struct grant *grant) LAPSE_MUST_USE;
 /* Resumes the requests that waited for the groups of `apply->arrived`. */
-void waiting_go_on(struct apply *apply);
+void waiting_resume(struct apply *apply);
 
 #endif

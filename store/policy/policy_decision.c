@@ -24,11 +24,11 @@ static bool is_eligible(void *arg, const struct policy_request *request)
     return context->eligibility.len > 0;
 }
 
-static void usage(void *arg, const struct policy_request *request, const struct policy *policy,
-                  const struct policy_rule *rule, struct policy_usage *usage)
+static void count_usage(void *arg, const struct policy_request *request, const struct policy *policy,
+                        const struct policy_rule *rule, struct policy_usage *count_usage)
 {
     const struct lookup_context *context = arg;
-    policy_usage_count(context->apply->store, request, policy, rule, usage);
+    policy_usage_count(context->apply->store, request, policy, rule, count_usage);
 }
 
 /* Appends the patterns, separated by spaces, to a buffer that has capacity for all patterns of a rule. */
@@ -152,7 +152,7 @@ lapse_result policies_decide(struct apply *apply, struct grant *terms)
 {
     struct policy_index *index = apply->store->policies;
     struct lookup_context context = {.apply = apply};
-    const struct policy_lookups asked = {&context, is_eligible, usage};
+    const struct policy_lookups lookups = {&context, is_eligible, count_usage};
     struct login requester, subject, responsible;
     struct policy_decision decision;
     if (index == NULL || index->n == 0)
@@ -171,7 +171,7 @@ lapse_result policies_decide(struct apply *apply, struct grant *terms)
         .waits = apply->waits,
         .previews = apply->previews,
         .any_login = apply->any_login};
-    lapse_result result = policy_decide((const struct policy *const *)index->policies, index->n, &request, &asked,
+    lapse_result result = policy_decide((const struct policy *const *)index->policies, index->n, &request, &lookups,
                                         &decision, apply_error(apply));
     if (!lapse_is_ok(result))
         return result;

@@ -49,7 +49,7 @@ static lapse_result refuse_last(struct apply *apply, struct slice member)
 lapse_result role_expiries_permit_lock(struct apply *apply, struct slice person)
 {
     const struct store *store = apply->store;
-    if (role_expiries_leave_way_in(store, person, apply->now_ms) ||
+    if (role_expiries_has_other_operator(store, person, apply->now_ms) ||
         !role_expiries_has_operator(store, (struct slice){0}, OTHER_BINDING, apply->now_ms))
         return lapse_ok();
     return refuse_last(apply, person);

@@ -205,7 +205,7 @@ static const char *read_record(struct store_restore *restore, uint32_t number, s
         return read_grant(restore, bytes);
     case DISK_SNAPSHOT_REQUEST_KEYS:
         return read_key(restore, bytes);
-    case DISK_SNAPSHOT_SWEEPS:
+    case DISK_SNAPSHOT_BULK_REVOCATIONS:
         restore->n_bulk_revocations++;
         return bulk_revocations_read(restore->store, bytes);
     case DISK_SNAPSHOT_POINTS:

@@ -34,7 +34,7 @@ static bool point_valid(const struct disk_point *point)
     if (use_times > U48_MAX || (point->use_sequence == 0 && (use_times != 0 || point->use_complete)))
         return false;
     if (!listed)
-        return point->state == POINT_OVER && point->principal.len == 0 && point->scope.len == 0 &&
+        return point->state == POINT_DEREGISTERED && point->principal.len == 0 && point->scope.len == 0 &&
                point->address.len == 0 && point->level == 0;
     return lapse_is_ok(principal_validate(point->principal, "principal", NULL)) && point->scope.len > 0 &&
            lapse_is_ok(scope_validate(point->scope, NULL));
@@ -77,8 +77,8 @@ const char *restore_point(struct store *store, struct restored_points *read, str
         return "points out of order";
     if (points_find(&store->points, &point.instance) != 0)
         return "two points have the same instance ID";
-    bool fits = point.state == POINT_OVER ? store->points.n_over < LIMIT_RECEIPTS + LIMIT_RECEIPTS_OPEN
-                                          : store->points.n < LIMIT_POINTS;
+    bool fits = point.state == POINT_DEREGISTERED ? store->points.n_deregistered < LIMIT_RECEIPTS + LIMIT_RECEIPTS_OPEN
+                                                  : store->points.n < LIMIT_POINTS;
     if (!fits)
         return "too many points";
     insert_point(store, &point);
@@ -150,35 +150,35 @@ static bool barrier_valid(const struct store *store, const struct disk_barrier *
 static void insert_track(struct store *store, uint32_t item, const struct disk_barrier *barrier)
 {
     struct barriers *barriers = &store->barriers;
-    uint32_t track = slabs_take(&barriers->tracks), weight = barrier->points == 0 ? 1 : barrier->points;
-    struct track_item *place = track_at(barriers, track);
-    place->revision = u48_of(barrier->revision);
-    place->selector = strings_intern(&store->strings, barrier->selector);
-    place->done_ms = u48_of(barrier->done_ms);
-    place->done_revision = u48_of(barrier->done_revision);
-    place->block = barrier->points == 0 ? NULL : receipt_block_new(barriers, barrier->points);
+    uint32_t track = slabs_acquire(&barriers->tracks), weight = barrier->points == 0 ? 1 : barrier->points;
+    struct track_item *entry = track_at(barriers, track);
+    entry->revision = u48_of(barrier->revision);
+    entry->selector = strings_intern(&store->strings, barrier->selector);
+    entry->done_ms = u48_of(barrier->done_ms);
+    entry->done_revision = u48_of(barrier->done_revision);
+    entry->block = barrier->points == 0 ? NULL : receipt_block_new(barriers, barrier->points);
     barrier_at(barriers, item)->track = track;
-    barriers->places += weight;
+    barriers->n_entries += weight;
     if (barrier->done_revision != 0)
         return; /* restore_points_link() adds it to the list of completed barriers. */
-    place->untold = barrier->points == 0 ? NULL : mem_alloc(barrier->points * sizeof place->untold[0]);
-    barriers->places_open += weight;
+    entry->untold = barrier->points == 0 ? NULL : mem_alloc(barrier->points * sizeof entry->untold[0]);
+    barriers->n_open_entries += weight;
     barriers_append(barriers, &barriers->open, item);
 }
 
 static void insert_barrier(struct store *store, const struct disk_barrier *barrier)
 {
     struct barriers *barriers = &store->barriers;
-    uint32_t item = slabs_take(&barriers->items);
-    struct barrier_item *place = barrier_at(barriers, item);
-    place->scope = strings_intern(&store->strings, barrier->scope);
-    place->grant = barrier->grant;
-    place->id = u48_of(barrier->id);
-    place->time_ms = u48_of(barrier->time_ms);
-    place->grants = barrier->grants & BARRIER_GRANTS_MAX;
-    place->outcome = barrier->outcome & 3;
-    place->check_only = barrier->check_only & 1;
-    place->untracked = barrier->untracked & 1;
+    uint32_t item = slabs_acquire(&barriers->items);
+    struct barrier_item *entry = barrier_at(barriers, item);
+    entry->scope = strings_intern(&store->strings, barrier->scope);
+    entry->grant = barrier->grant;
+    entry->id = u48_of(barrier->id);
+    entry->time_ms = u48_of(barrier->time_ms);
+    entry->grants = barrier->grants & BARRIER_GRANTS_MAX;
+    entry->outcome = barrier->outcome & 3;
+    entry->check_only = barrier->check_only & 1;
+    entry->untracked = barrier->untracked & 1;
     barriers_index(barriers, item);
     if (has_track(barrier))
         insert_track(store, item, barrier);
@@ -193,7 +193,7 @@ static bool has_capacity(const struct store *store, const struct disk_barrier *b
         return barriers->plain.n < store->ended_max;
     uint32_t weight = barrier->points == 0 ? 1 : barrier->points;
     uint32_t most = LIMIT_RECEIPTS + LIMIT_RECEIPTS_OPEN;
-    return barriers->places + weight <= most + LIMIT_BULK_REVOCATIONS + LIMIT_MOVERS_CONFIRMED &&
+    return barriers->n_entries + weight <= most + LIMIT_BULK_REVOCATIONS + LIMIT_MOVERS_CONFIRMED &&
            barriers->open.n < LIMIT_BARRIERS_OPEN + LIMIT_BULK_REVOCATIONS + LIMIT_MOVERS_CONFIRMED;
 }
 
@@ -215,15 +215,15 @@ const char *restore_barrier(struct store *store, struct restored_points *read, s
 
 /* Receipts */
 
-static bool place_valid(const struct disk_place *place)
+static bool is_receipt_entry_valid(const struct disk_receipt_entry *entry)
 {
-    bool waits = place->level == 0;
-    return place->level <= RECEIPT_RECEIVED && place->time_ms <= LIMIT_TIME_MS_MAX &&
-           lapse_is_ok(text_validate(place->reason, LIMIT_RECEIPT_REASON, "reason", NULL)) &&
-           (!waits || (place->time_ms == 0 && place->reason.len == 0 && !place->not_ended && !place->told));
+    bool waits = entry->level == 0;
+    return entry->level <= RECEIPT_RECEIVED && entry->time_ms <= LIMIT_TIME_MS_MAX &&
+           lapse_is_ok(text_validate(entry->reason, LIMIT_RECEIPT_REASON, "reason", NULL)) &&
+           (!waits || (entry->time_ms == 0 && entry->reason.len == 0 && !entry->not_ended && !entry->emitted));
 }
 
-static uint32_t places_filled(const struct track_item *track)
+static uint32_t count_filled_entries(const struct track_item *track)
 {
     uint32_t n = 0;
     for (size_t level = 0; level < ARRAY_LEN(track->counts); level++)
@@ -231,10 +231,10 @@ static uint32_t places_filled(const struct track_item *track)
     return n;
 }
 
-static const char *insert_place(struct store *store, const struct barrier_item *barrier, struct track_item *track,
-                                const struct disk_place *record)
+static const char *insert_receipt_entry(struct store *store, const struct barrier_item *barrier,
+                                        struct track_item *track, const struct disk_receipt_entry *record)
 {
-    uint32_t n = places_filled(track), item = find_point(store, record->point);
+    uint32_t n = count_filled_entries(track), item = find_point(store, record->point);
     struct receipt_entry *entries = track->block == NULL ? NULL : track->block->entries;
     if (entries == NULL || n == track->block->n)
         return "a barrier has more receipts than points";
@@ -244,7 +244,7 @@ static const char *insert_place(struct store *store, const struct barrier_item *
     struct point_item *point = points_at(&store->points, item);
     if (record->level == 0 && (!point_is_registered(point) || u48_get(track->done_revision) != 0))
         return "a barrier waits for a receipt that can never arrive";
-    if (record->told && u48_get(track->done_revision) != 0)
+    if (record->emitted && u48_get(track->done_revision) != 0)
         return "invalid receipt";
     entries[n] = (struct receipt_entry){
         .revision = u48_of(record->point),
@@ -253,7 +253,7 @@ static const char *insert_place(struct store *store, const struct barrier_item *
         .reason = strings_intern(&store->strings, record->reason),
         .level = (uint8_t)record->level,
         .not_ended = record->not_ended,
-        .told = record->told,
+        .emitted = record->emitted,
     };
     track->members += receipt_member(record->point);
     point->named++;
@@ -277,15 +277,15 @@ const char *restore_receipts(struct store *store, struct restored_points *read, 
     if (barrier == NULL || barrier->track == 0)
         return "receipts refer to a missing barrier";
     for (; wire_next(&reader, &field); n++) {
-        struct disk_place place = {0};
-        if (field.number != DISK_BARRIER_RECEIPTS_PLACES || field.type != WIRE_BYTES ||
-            !disk_place_read(field.bytes, &place) || !place_valid(&place))
+        struct disk_receipt_entry entry = {0};
+        if (field.number != DISK_BARRIER_RECEIPTS_ENTRIES || field.type != WIRE_BYTES ||
+            !disk_receipt_entry_read(field.bytes, &entry) || !is_receipt_entry_valid(&entry))
             return "invalid receipt";
-        const char *why = insert_place(store, barrier, track_at(&store->barriers, barrier->track), &place);
+        const char *why = insert_receipt_entry(store, barrier, track_at(&store->barriers, barrier->track), &entry);
         if (why != NULL)
             return why;
     }
-    if (reader.failed || n == 0 || n > SNAPSHOT_PLACES)
+    if (reader.failed || n == 0 || n > SNAPSHOT_RECEIPT_ENTRIES)
         return "invalid receipts";
     read->n_receipts++;
     return NULL;
@@ -357,7 +357,7 @@ static bool is_in_progress(const struct store *store, uint64_t id)
 static const char *check_track(const struct store *store, const struct barrier_item *barrier, uint32_t *n_in_progress)
 {
     const struct track_item *track = track_at(&store->barriers, barrier->track);
-    if (places_filled(track) != (track->block == NULL ? 0 : track->block->n))
+    if (count_filled_entries(track) != (track->block == NULL ? 0 : track->block->n))
         return "a barrier has fewer receipts than points";
     if (u48_get(track->revision) == 0) {
         ++*n_in_progress;
@@ -390,7 +390,7 @@ static const char *check_points(const struct store *store)
 {
     for (uint32_t item = 1; item < store->points.items.n_items; item++) {
         const struct point_item *point = points_at(&store->points, item);
-        if (point->state == POINT_OVER && point->named == 0)
+        if (point->state == POINT_DEREGISTERED && point->named == 0)
             return "no receipt refers to a deregistered point";
     }
     return NULL;

@@ -104,7 +104,7 @@ const char *snapshot_grant_decode(struct slice bytes, struct grant *grant)
 
 void snapshot_grant_insert(struct store *store, const struct grant *grant)
 {
-    uint32_t slot = slot_take(store, grant->id);
+    uint32_t slot = slot_acquire(store, grant->id);
     slot_set_terms(store, slot, grant, grant->requester);
     if (grant_state_is_ended(grant->state))
         slot_set_ending(store, slot, grant->ended_by, grant->reason);

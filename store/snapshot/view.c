@@ -82,7 +82,7 @@ static void copy_bulk_revocations(const struct store *store, struct store_view *
     struct wire_writer writer = wire_writer(&view->bulk_revocations);
     view->n_bulk_revocations = store->bulk_revocations.n;
     for (uint32_t i = 0; i < view->n_bulk_revocations; i++) {
-        size_t mark = wire_begin(&writer, DISK_SNAPSHOT_SWEEPS);
+        size_t mark = wire_begin(&writer, DISK_SNAPSHOT_BULK_REVOCATIONS);
         bulk_revocation_encode(&writer, store, &store->bulk_revocations.entries[i]);
         wire_end(&writer, mark);
         view->bulk_revocation_ends[i] = view->bulk_revocations.len;
@@ -199,7 +199,7 @@ static void put_terms(struct wire_writer *writer, const struct record *record, u
     own.ticket = string_at(chunks, record->ticket);
     own.policy = string_at(chunks, record->policy);
     own.deadline_ms = (int64_t)u48_get(record->deadline_ms);
-    pair_split(string_at(chunks, record->story), &own.justification, &own.task);
+    pair_split(string_at(chunks, record->justification_and_task), &own.justification, &own.task);
     size_t mark = wire_begin(writer, DISK_GRANT_TERMS);
     terms_write_own(writer, &own);
     /* The shared part is already in its canonical encoding. */

@@ -15,7 +15,7 @@ void points_view_freeze(struct points_view *view, struct store *store)
 {
     const struct barriers *barriers = &store->barriers;
     *view = (struct points_view){
-        .n_points = store->points.n + store->points.n_over,
+        .n_points = store->points.n + store->points.n_deregistered,
         .n_barriers = barriers->open.n + barriers->kept.n + barriers->plain.n,
         .n_sessions = store->sessions.n,
     };
@@ -105,7 +105,7 @@ static const struct track_item *track_of(const struct points_view *view, const s
     return barrier->track == 0 ? NULL : frozen_at(&view->tracks, barrier->track);
 }
 
-static uint32_t places_of(const struct points_view *view, uint32_t item)
+static uint32_t count_entries(const struct points_view *view, uint32_t item)
 {
     const struct track_item *track = track_of(view, frozen_at(&view->barriers, item));
     return track == NULL || track->block == NULL ? 0 : track->block->n;
@@ -115,11 +115,12 @@ static void build_batches(struct points_view *view)
 {
     uint32_t n = 0;
     for (uint32_t i = 0; i < view->n_barriers; i++)
-        n += (places_of(view, view->sorted_barriers[i].item) + SNAPSHOT_PLACES - 1) / SNAPSHOT_PLACES;
+        n += (count_entries(view, view->sorted_barriers[i].item) + SNAPSHOT_RECEIPT_ENTRIES - 1) /
+             SNAPSHOT_RECEIPT_ENTRIES;
     view->batches = mem_alloc(n * sizeof view->batches[0]);
     for (uint32_t i = 0; i < view->n_barriers; i++) {
-        uint32_t item = view->sorted_barriers[i].item, places = places_of(view, item);
-        for (uint32_t first = 0; first < places; first += SNAPSHOT_PLACES)
+        uint32_t item = view->sorted_barriers[i].item, n_entries = count_entries(view, item);
+        for (uint32_t first = 0; first < n_entries; first += SNAPSHOT_RECEIPT_ENTRIES)
             view->batches[view->n_batches++] = (struct batch){item, first};
     }
     CHECK(view->n_batches == n);
@@ -179,7 +180,7 @@ void points_view_put_barrier(const struct points_view *view, uint32_t i, uint8_t
                          .scope = string_at(chunks, barrier->scope),
                          .time_ms = u48_get(barrier->time_ms),
                          .grants = barrier->grants,
-                         .points = places_of(view, item),
+                         .points = count_entries(view, item),
                          .done_ms = u48_get(track->done_ms),
                          .done_revision = u48_get(track->done_revision),
                          .untracked = barrier->untracked,
@@ -198,16 +199,16 @@ void points_view_put_receipts(const struct points_view *view, uint32_t i, uint8_
     const bool is_open = u48_get(track_of(view, barrier)->done_revision) == 0;
     size_t mark = wire_begin(writer, DISK_SNAPSHOT_RECEIPTS);
     wire_put_uint(writer, DISK_BARRIER_RECEIPTS_BARRIER, u48_get(barrier->id));
-    for (uint32_t place = batch->first; place < block->n && place < batch->first + SNAPSHOT_PLACES; place++) {
-        disk_place_put(writer, DISK_BARRIER_RECEIPTS_PLACES,
-                       &(struct disk_place){
-                           .point = u48_get(block->entries[place].revision),
-                           .level = block->entries[place].level,
-                           .time_ms = u48_get(block->entries[place].time_ms),
-                           .reason = string_at(chunks, block->entries[place].reason),
-                           .not_ended = block->entries[place].not_ended,
-                           .told = block->entries[place].told && is_open,
-                       });
+    for (uint32_t place = batch->first; place < block->n && place < batch->first + SNAPSHOT_RECEIPT_ENTRIES; place++) {
+        disk_receipt_entry_put(writer, DISK_BARRIER_RECEIPTS_ENTRIES,
+                               &(struct disk_receipt_entry){
+                                   .point = u48_get(block->entries[place].revision),
+                                   .level = block->entries[place].level,
+                                   .time_ms = u48_get(block->entries[place].time_ms),
+                                   .reason = string_at(chunks, block->entries[place].reason),
+                                   .not_ended = block->entries[place].not_ended,
+                                   .emitted = block->entries[place].emitted && is_open,
+                               });
     }
     wire_end(writer, mark);
 }

@@ -17,7 +17,7 @@ struct apply {
     store_event_cb on_event;
     void *arg;
     struct store_outcome *outcome;
-    bool asks;                /* A dry run by store_would_change(): nothing may change. */
+    bool is_dry_run;          /* A dry run by store_would_change(): nothing may change. */
     bool waits;               /* The request waits for its subject's first login. */
     string_id arrived;        /* The person whose groups have just become known, or 0. */
     struct slice eligibility; /* The eligibility that the request's rule required. */
@@ -55,7 +55,7 @@ static inline struct lapse_error *apply_error(struct apply *apply)
  * after its last check and before its first change. */
 static inline bool apply_acts(const struct apply *apply, lapse_result checked)
 {
-    return lapse_is_ok(checked) && !apply->asks;
+    return lapse_is_ok(checked) && !apply->is_dry_run;
 }
 
 /* SHOWN() gives the arguments for "%.*s" in an error message. It truncates the string to SHOWN_MAX bytes, so that

@@ -44,7 +44,7 @@ void barriers_free(struct barriers *barriers)
 size_t barriers_bytes(const struct barriers *barriers)
 {
     return slabs_bytes(&barriers->items) + slabs_bytes(&barriers->tracks) + table_bytes(&barriers->table) +
-           barriers->places * sizeof(struct receipt_entry);
+           barriers->n_entries * sizeof(struct receipt_entry);
 }
 
 void barriers_freeze(struct barriers *barriers)
@@ -128,7 +128,7 @@ uint32_t track_untold(const struct track_item *track)
     uint32_t n = 0;
     for (size_t level = 1; level < ARRAY_LEN(track->counts); level++)
         n += track->counts[level];
-    return n - track->told;
+    return n - track->emitted;
 }
 
 void track_count(struct track_item *track, uint64_t barrier, uint32_t place, uint8_t *const *chunks,
@@ -136,8 +136,8 @@ void track_count(struct track_item *track, uint64_t barrier, uint32_t place, uin
 {
     const struct receipt_entry *entry = &track->block->entries[place];
     const struct store_digest digest = receipt_digest(barrier, entry, chunks);
-    if (entry->told)
-        track->told++;
+    if (entry->emitted)
+        track->emitted++;
     else if (track->untold != NULL)
         track->untold[track_untold(track)] = place;
     track->counts[entry->level]++;
@@ -207,7 +207,7 @@ struct store_digest barrier_digest(const struct barrier_item *item, const struct
         digest_put(&message, track->counts, sizeof track->counts);
         digest_put(&message, &track->not_ended, sizeof track->not_ended);
         digest_put(&message, &track->members, sizeof track->members);
-        digest_put(&message, &track->told, sizeof track->told);
+        digest_put(&message, &track->emitted, sizeof track->emitted);
     }
     return digest_of_message(DIGEST_BARRIER, &message);
 }

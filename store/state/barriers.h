@@ -25,7 +25,7 @@ struct receipt_entry {
     string_id reason;
     uint8_t level;  /* enum receipt_level, or 0 while the barrier waits for this point. */
     bool not_ended; /* Sessions that the point had admitted may still be open. */
-    bool told;      /* An event contains this receipt. Meaningful only while the barrier is open. */
+    bool emitted;   /* An event contains this receipt. Meaningful only while the barrier is open. */
 };
 _Static_assert(sizeof(struct receipt_entry) == 24, "the store keeps up to a million receipts");
 
@@ -45,7 +45,7 @@ struct track_item {
     string_id selector; /* An encoded lapse.disk.v1.Selector, or 0 if the barrier selects its grant. */
     uint32_t counts[RECEIPT_RECEIVED + 1]; /* Entries by level; index 0 counts those without a receipt. */
     uint32_t not_ended;                    /* Number of entries with `not_ended` set. */
-    uint32_t told;                         /* Number of receipts already emitted; 0 once the barrier is complete. */
+    uint32_t emitted;                      /* Number of receipts already emitted; 0 once the barrier is complete. */
     uint64_t members;                      /* Represents the set of points in scope in the digest. */
     struct receipt_block *block;           /* NULL if no point is in scope, or if the points are not known yet. */
     /* Derived data. */
@@ -78,9 +78,9 @@ struct barriers {
     struct slabs items, tracks;
     struct table table; /* By ID. */
     struct barrier_list open, kept, plain;
-    uint32_t places;      /* Number of entries in all tracks. An empty track counts as one. */
-    uint32_t places_open; /* The same count for open barriers only. */
-    uint32_t *matched;    /* Scratch array of point items. */
+    uint32_t n_entries;      /* Number of entries in all tracks. An empty track counts as one. */
+    uint32_t n_open_entries; /* The same count for open barriers only. */
+    uint32_t *matched;       /* Scratch array of point items. */
     uint32_t matched_capacity;
     uint32_t generation;
     bool frozen;

@@ -7,12 +7,12 @@
 #include "store/state/digest.h"
 
 /* The scan method of a bulk revocation. It is replicated state, and therefore part of snapshots. */
-enum bulk_revocation_way {
-    BULK_REVOCATION_WAITS = 0,
-    BULK_REVOCATION_COLLECTS = 1, /* Scans all live grants; `left` slices remain. */
-    BULK_REVOCATION_ENDS = 2,     /* Revokes the collected grants in request order. */
-    BULK_REVOCATION_CHILDREN = 3, /* Follows the children of filter.parent. */
-    BULK_REVOCATION_ALONG = 4     /* Plus an enum index_kind: follows that index list. */
+enum bulk_revocation_method {
+    BULK_REVOCATION_QUEUED = 0,
+    BULK_REVOCATION_COLLECTING = 1, /* Scans all live grants; `left` slices remain. */
+    BULK_REVOCATION_REVOKING = 2,   /* Revokes the collected grants in request order. */
+    BULK_REVOCATION_BY_PARENT = 3,  /* Follows the children of filter.parent. */
+    BULK_REVOCATION_BY_INDEX = 4    /* Plus an enum index_kind: follows that index list. */
 };
 
 #define BULK_REVOCATION_NAMES_MAX 33u
@@ -31,7 +31,7 @@ struct bulk_revocation_entry {
     uint32_t states;
     uint64_t policy_version;
     bool disallowed; /* Covers only grants that the filter's policy would no longer allow. */
-    uint32_t way, left;
+    uint32_t method, left;
     uint64_t after;          /* On a list: the sort key of the last examined grant (see bulk_revocation_walk.c). */
     uint64_t grants;         /* Number of grants revoked so far, including descendants. */
     struct store_digest sum; /* Its contribution to the store's digest. */

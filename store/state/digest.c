@@ -43,7 +43,7 @@ struct store_digest digest_grant_terms(const struct record *record, uint8_t *con
     digest_put_string(&message, chunks, record->ticket);
     digest_put_string(&message, chunks, record->policy);
     digest_put_string(&message, chunks, record->shared);
-    digest_put_string(&message, chunks, record->story);
+    digest_put_string(&message, chunks, record->justification_and_task);
     return digest_of_message(DIGEST_GRANT_TERMS, &message);
 }
 

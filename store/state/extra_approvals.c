@@ -65,10 +65,10 @@ const struct extra_approvals *extra_approvals_find(const struct store *store, ui
     return item == 0 ? NULL : item_at(store, item);
 }
 
-struct list_place *extra_approvals_place(const struct store *store, uint32_t slot, uint32_t i)
+struct list_node *extra_approvals_node(const struct store *store, uint32_t slot, uint32_t i)
 {
     CHECK(i > 0 && i < store_record(store, slot)->n_approvals);
-    return &item_at(store, find_item(store, slot))->places[i - 1];
+    return &item_at(store, find_item(store, slot))->nodes[i - 1];
 }
 
 /* A whole entry is one part of the digest. */
@@ -101,7 +101,7 @@ static struct extra_approvals *begin_edit(struct store *store, uint32_t slot)
         digest_sub(&store->sum, digest_extra_approvals(store, item_at(store, item)));
         return slabs_edit(&store->extra_approvals.items, item);
     }
-    item = slabs_take(&store->extra_approvals.items);
+    item = slabs_acquire(&store->extra_approvals.items);
     struct extra_approvals *extra = slabs_edit(&store->extra_approvals.items, item);
     extra->slot = slot;
     extra->first_revision = store_record(store, slot)->approved_revision;
@@ -127,7 +127,7 @@ void extra_approvals_drop(struct store *store, uint32_t slot)
         strings_unref(&store->strings, extra->more[i - 1].comment);
     }
     table_remove(&store->extra_approvals.table, item, hash_slot(store, slot));
-    slabs_give(&store->extra_approvals.items, item);
+    slabs_release(&store->extra_approvals.items, item);
     links_at(store, slot)->has_extra_approvals = 0;
 }
 

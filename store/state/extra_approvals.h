@@ -25,7 +25,7 @@ struct approval {
     struct u48 time_ms, revision;
 };
 
-struct list_place {
+struct list_node {
     uint32_t prev, next; /* Slots. */
 };
 
@@ -37,7 +37,7 @@ struct extra_approvals {
     uint8_t unused;
     struct approval more[LIMIT_APPROVALS - 1];
     uint8_t token[TOKEN_HASH_BYTES];
-    struct list_place places[LIMIT_APPROVALS - 1]; /* Links in the approvers' lists; derived, and written in place. */
+    struct list_node nodes[LIMIT_APPROVALS - 1]; /* Links in the approvers' lists; derived, and written in place. */
 };
 
 struct extra_approvals_table {
@@ -51,7 +51,7 @@ size_t extra_approvals_bytes(const struct store *store);
 /* Returns the grant's entry, or NULL. The pointer is valid until any entry changes. */
 const struct extra_approvals *extra_approvals_find(const struct store *store, uint32_t slot);
 /* Returns the links of approval `i` in its approver's list. The approval must exist, and `i` must be at least 1. */
-struct list_place *extra_approvals_place(const struct store *store, uint32_t slot, uint32_t i);
+struct list_node *extra_approvals_node(const struct store *store, uint32_t slot, uint32_t i);
 /* Removes the grant's entry, if any, and subtracts it from the digest. Call it when a grant is removed, before its
  * record and strings are freed. */
 void extra_approvals_drop(struct store *store, uint32_t slot);

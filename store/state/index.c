@@ -78,7 +78,7 @@ static uint32_t find_or_create_list(struct store *store, uint32_t kind, string_i
 {
     uint32_t item = find_item(store, kind, string);
     if (item == 0) {
-        item = item_pool_take(&store->list_pool);
+        item = item_pool_acquire(&store->list_pool);
         *list_at(store, item) = (struct index_list){.string = string, .kind = kind};
         table_insert(&store->lists, item, hash_list(store, kind, string));
         if (kind == INDEX_RESOURCE)
@@ -91,10 +91,10 @@ static uint32_t find_or_create_list(struct store *store, uint32_t kind, string_i
     return item;
 }
 
-/* Returns the string under which a grant is indexed by the link `place`. */
-static string_id string_of(const struct record *record, uint32_t place)
+/* Returns the string under which a grant is indexed by the link `link_number`. */
+static string_id string_of(const struct record *record, uint32_t link_number)
 {
-    switch (place) {
+    switch (link_number) {
     case INDEX_SUBJECT:
         return record->subject;
     case INDEX_RESOURCE:
@@ -108,28 +108,28 @@ static string_id string_of(const struct record *record, uint32_t place)
     }
 }
 
-static string_id string_at_place(const struct store *store, uint32_t slot, uint32_t place)
+static string_id string_at_link(const struct store *store, uint32_t slot, uint32_t link_number)
 {
     const struct record *record = store_record(store, slot);
-    if (place < INDEX_APPROVER)
-        return string_of(record, place);
-    uint32_t i = place - INDEX_APPROVER;
+    if (link_number < INDEX_APPROVER)
+        return string_of(record, link_number);
+    uint32_t i = link_number - INDEX_APPROVER;
     return i < record->n_approvals ? approval_at(store, slot, i).approver : 0;
 }
 
-static struct list_place *place_at(const struct store *store, uint32_t slot, uint32_t place)
+static struct list_node *node_at(const struct store *store, uint32_t slot, uint32_t link_number)
 {
-    return place <= INDEX_APPROVER ? &links_at(store, slot)->index[place]
-                                   : extra_approvals_place(store, slot, place - INDEX_APPROVER);
+    return link_number <= INDEX_APPROVER ? &links_at(store, slot)->index[link_number]
+                                         : extra_approvals_node(store, slot, link_number - INDEX_APPROVER);
 }
 
-static uint32_t kind_of(uint32_t place)
+static uint32_t kind_of(uint32_t link_number)
 {
-    return place < INDEX_APPROVER ? place : INDEX_APPROVER;
+    return link_number < INDEX_APPROVER ? link_number : INDEX_APPROVER;
 }
 
 /* Returns which of the grant's links connects it to the list of `string`. */
-static uint32_t place_of(const struct store *store, enum index_kind kind, string_id string, uint32_t slot)
+static uint32_t link_of(const struct store *store, enum index_kind kind, string_id string, uint32_t slot)
 {
     if (kind != INDEX_APPROVER)
         return kind;
@@ -137,17 +137,17 @@ static uint32_t place_of(const struct store *store, enum index_kind kind, string
     return INDEX_APPROVER + (i < store_record(store, slot)->n_approvals ? i : 0);
 }
 
-static void append_to_list(struct store *store, uint32_t slot, uint32_t place)
+static void append_to_list(struct store *store, uint32_t slot, uint32_t link_number)
 {
-    string_id string = string_at_place(store, slot, place);
-    if (string == 0 && place != INDEX_POLICY)
+    string_id string = string_at_link(store, slot, link_number);
+    if (string == 0 && link_number != INDEX_POLICY)
         return;
-    struct index_list *list = list_at(store, find_or_create_list(store, kind_of(place), string));
-    *place_at(store, slot, place) = (struct list_place){.prev = list->tail};
+    struct index_list *list = list_at(store, find_or_create_list(store, kind_of(link_number), string));
+    *node_at(store, slot, link_number) = (struct list_node){.prev = list->tail};
     if (list->tail == 0)
         list->head = slot;
     else
-        place_at(store, list->tail, place_of(store, kind_of(place), string, list->tail))->next = slot;
+        node_at(store, list->tail, link_of(store, kind_of(link_number), string, list->tail))->next = slot;
     list->tail = slot;
     list->count++;
 }
@@ -163,24 +163,24 @@ void index_add_approval(struct store *store, uint32_t slot, uint32_t approval)
     append_to_list(store, slot, INDEX_APPROVER + approval);
 }
 
-static void remove_from(struct store *store, uint32_t slot, uint32_t place)
+static void remove_from(struct store *store, uint32_t slot, uint32_t link_number)
 {
-    string_id string = string_at_place(store, slot, place);
-    if (string == 0 && place != INDEX_POLICY)
+    string_id string = string_at_link(store, slot, link_number);
+    if (string == 0 && link_number != INDEX_POLICY)
         return;
-    enum index_kind kind = kind_of(place);
+    enum index_kind kind = kind_of(link_number);
     uint32_t item = find_item(store, kind, string);
     CHECK(item != 0);
     struct index_list *list = list_at(store, item);
-    uint32_t prev = place_at(store, slot, place)->prev, next = place_at(store, slot, place)->next;
+    uint32_t prev = node_at(store, slot, link_number)->prev, next = node_at(store, slot, link_number)->next;
     if (prev == 0)
         list->head = next;
     else
-        place_at(store, prev, place_of(store, kind, string, prev))->next = next;
+        node_at(store, prev, link_of(store, kind, string, prev))->next = next;
     if (next == 0)
         list->tail = prev;
     else
-        place_at(store, next, place_of(store, kind, string, next))->prev = prev;
+        node_at(store, next, link_of(store, kind, string, next))->prev = prev;
     if (--list->count > 0)
         return;
     for (uint32_t i = 0; kind == INDEX_POLICY && i < store->n_policy_lists; i++)
@@ -189,19 +189,19 @@ static void remove_from(struct store *store, uint32_t slot, uint32_t place)
     if (kind == INDEX_RESOURCE)
         order_remove(&store->resources, resource_position(store, store_string(store, string)));
     table_remove(&store->lists, item, hash_list(store, kind, string));
-    item_pool_give(&store->list_pool, item);
+    item_pool_release(&store->list_pool, item);
 }
 
 void index_remove_all(struct store *store, uint32_t slot)
 {
     const struct links *links = links_at(store, slot);
-    for (uint32_t place = 0; place < INDEX_KINDS; place++) {
-        __builtin_prefetch(links_at(store, links->index[place].prev), 1);
-        __builtin_prefetch(links_at(store, links->index[place].next), 1);
+    for (uint32_t link_number = 0; link_number < INDEX_KINDS; link_number++) {
+        __builtin_prefetch(links_at(store, links->index[link_number].prev), 1);
+        __builtin_prefetch(links_at(store, links->index[link_number].next), 1);
     }
     uint32_t n = INDEX_APPROVER + store_record(store, slot)->n_approvals;
-    for (uint32_t place = 0; place < n; place++)
-        remove_from(store, slot, place);
+    for (uint32_t link_number = 0; link_number < n; link_number++)
+        remove_from(store, slot, link_number);
 }
 
 const struct index_list *index_find(const struct store *store, enum index_kind kind, struct slice text)
@@ -263,12 +263,12 @@ bool index_visit_scope(const struct store *store, struct slice scope, uint32_t m
 
 bool index_holds(const struct store *store, enum index_kind kind, string_id string, uint32_t slot)
 {
-    return string_at_place(store, slot, place_of(store, kind, string, slot)) == string;
+    return string_at_link(store, slot, link_of(store, kind, string, slot)) == string;
 }
 
 uint32_t index_next(const struct store *store, enum index_kind kind, string_id list_string, uint32_t slot)
 {
-    return place_at(store, slot, place_of(store, kind, list_string, slot))->next;
+    return node_at(store, slot, link_of(store, kind, list_string, slot))->next;
 }
 
 uint64_t index_order(const struct store *store, enum index_kind kind, string_id string, uint32_t slot)

@@ -48,7 +48,7 @@ struct links {
     uint32_t has_responsible : 1;     /* The grant's shared parameters name a responsible person. */
     uint32_t has_relatives : 1;       /* The grant has a struct parent_entry. */
     uint32_t has_extra_approvals : 1; /* See extra_approvals.h. */
-    struct list_place index[INDEX_KINDS];
+    struct list_node index[INDEX_KINDS];
 };
 _Static_assert(sizeof(struct links) == 48, "the store keeps up to a million of these");
 
@@ -140,7 +140,7 @@ struct store {
     uint32_t *policy_lists; /* Items of the INDEX_POLICY lists, in any order. */
     uint32_t n_policy_lists, policy_lists_capacity;
     struct {
-        bool at_work;  /* The next ADVANCE has work to do. */
+        bool has_work; /* The next ADVANCE has work to do. */
         uint32_t next; /* The next slot that the scan over all grants examines, or 0 if it must be looked up. */
     } movers;
     struct requesters requesters;
@@ -159,8 +159,8 @@ struct store {
 
     struct store_view *view;
     struct buf scratch;
-    struct buf told;     /* The encoding of the event that is being emitted. */
-    struct buf receipts; /* The encoded receipts of that event. */
+    struct buf event_buf; /* The encoding of the event that is being emitted. */
+    struct buf receipts;  /* The encoded receipts of that event. */
 
     /* Indexes over objects and tokens. Each belongs to the module of the same name, and is NULL until it is needed. */
     struct policy_index *policies;
@@ -197,8 +197,8 @@ struct command_paths {
 void slot_paths(const struct store *store, const struct command *command, struct command_paths *paths);
 void slot_paths_step(struct command_paths *paths);
 /* Allocates a slot. Its record is zeroed except for the ID, by which it can then be found. */
-uint32_t slot_take(struct store *store, struct grant_id id);
-void slot_give(struct store *store, uint32_t slot);
+uint32_t slot_acquire(struct store *store, struct grant_id id);
+void slot_release(struct store *store, uint32_t slot);
 /* Records whether the slot's grant is live. */
 void slot_mark_live(struct store *store, uint32_t slot, bool live);
 /* Returns the first slot from `from` on that holds a live grant, or 0. */
@@ -291,7 +291,7 @@ uint32_t timers_oldest_ended(const struct store *store);
 #define SNAPSHOT_FORMAT_VERSION 4u
 /* Number of entries in one record of receipts. Even with the longest reasons, the record stays below
  * LIMIT_SNAPSHOT_RECORD. */
-#define SNAPSHOT_PLACES 64u
+#define SNAPSHOT_RECEIPT_ENTRIES 64u
 /* Capacity for all encoded bulk revocations. Each has names, a reason and a few numbers. */
 #define SNAPSHOT_BULK_REVOCATIONS_BYTES (LIMIT_BULK_REVOCATIONS * 4096u)
 

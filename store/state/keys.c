@@ -172,9 +172,9 @@ static void evict_first(struct keys *keys, struct store_digest *sum)
         (void)keys_path(keys, &oldest_entry(keys)->key);
 }
 
-void keys_evict(struct keys *keys, uint32_t room, uint32_t extra, int64_t now_ms, struct store_digest *sum)
+void keys_evict(struct keys *keys, uint32_t n_free, uint32_t extra, int64_t now_ms, struct store_digest *sum)
 {
-    while (keys->n + room > keys->max && keys->n > 0)
+    while (keys->n + n_free > keys->max && keys->n > 0)
         evict_first(keys, sum);
     for (; extra > 0 && keys->n > 0; extra--) {
         if (!is_expired(oldest_entry(keys), now_ms))

@@ -54,9 +54,9 @@ struct table_path keys_path(const struct keys *keys, const struct request_key *k
 const struct key_entry *keys_newest(const struct keys *keys);
 /* Appends an entry and adds its digest to `sum`. The caller must have freed capacity with keys_evict(). */
 void keys_append(struct keys *keys, const struct key_entry *entry, struct store_digest *sum);
-/* Evicts the oldest entries until at most `max - room` remain, and then up to `extra` entries that are older than the
+/* Evicts the oldest entries until at most `max - n_free` remain, and then up to `extra` entries that are older than the
  * window. */
-void keys_evict(struct keys *keys, uint32_t room, uint32_t extra, int64_t now_ms, struct store_digest *sum);
+void keys_evict(struct keys *keys, uint32_t n_free, uint32_t extra, int64_t now_ms, struct store_digest *sum);
 
 /* Returns the segments that hold entries, oldest first. A view needs them in addition to `first` and `n`. The caller of
  * keys_thaw() frees the returned array. */

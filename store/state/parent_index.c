@@ -60,7 +60,7 @@ static uint32_t find_or_create_entry(struct store *store, uint32_t slot)
 {
     if (links_at(store, slot)->has_relatives)
         return parent_index_of(store, slot);
-    uint32_t family = item_pool_take(&store->parent_index);
+    uint32_t family = item_pool_acquire(&store->parent_index);
     entry_at(store, family)->slot = slot;
     table_insert(&store->parent_index_slots, family, hash_slot(store, slot));
     links_at(store, slot)->has_relatives = 1;
@@ -111,7 +111,7 @@ uint32_t parent_index_leave(struct store *store, uint32_t slot)
     }
     links_at(store, slot)->has_relatives = 0;
     table_remove(&store->parent_index_slots, child, hash_slot(store, slot));
-    item_pool_give(&store->parent_index, child);
+    item_pool_release(&store->parent_index, child);
     return orphaned;
 }
 

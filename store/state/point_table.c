@@ -105,7 +105,7 @@ uint32_t points_listed(const struct points *points, enum point_order order, uint
     return place < points->orders[order].n ? (uint32_t)order_at(&points->orders[order], place) : 0;
 }
 
-uint32_t points_behind(const struct points *points, uint8_t *const *chunks, struct slice id, uint64_t revision)
+uint32_t points_upper_bound(const struct points *points, uint8_t *const *chunks, struct slice id, uint64_t revision)
 {
     return place_of((struct key){points, chunks, POINTS_BY_ID, .text = id, .revision = revision + 1});
 }
@@ -172,7 +172,8 @@ static void add_found(const struct points *points, uint32_t first, uint32_t end,
     found->n += end - first;
 }
 
-static uint32_t pattern_place(const struct points *points, uint8_t *const *chunks, struct slice text, uint64_t revision)
+static uint32_t pattern_position(const struct points *points, uint8_t *const *chunks, struct slice text,
+                                 uint64_t revision)
 {
     return place_of((struct key){points, chunks, POINTS_BY_PATTERN, .text = text, .revision = revision});
 }
@@ -189,18 +190,18 @@ static void find_patterns(const struct points *points, uint8_t *const *chunks, s
             text[len] = '*';
             const struct slice above = slice_of(text, len + 1);
             if (slice_equal(above, resource)) {
-                uint32_t first = pattern_place(points, chunks, slice_of(text, len), 0);
+                uint32_t first = pattern_position(points, chunks, slice_of(text, len), 0);
                 text[len] = UINT8_MAX;
-                add_found(points, first, pattern_place(points, chunks, above, 0), found);
+                add_found(points, first, pattern_position(points, chunks, above, 0), found);
                 return;
             }
-            add_found(points, pattern_place(points, chunks, above, 0), pattern_place(points, chunks, above, UINT64_MAX),
-                      found);
+            add_found(points, pattern_position(points, chunks, above, 0),
+                      pattern_position(points, chunks, above, UINT64_MAX), found);
         }
         text[len] = resource.data[len];
     }
-    add_found(points, pattern_place(points, chunks, resource, 0), pattern_place(points, chunks, resource, UINT64_MAX),
-              found);
+    add_found(points, pattern_position(points, chunks, resource, 0),
+              pattern_position(points, chunks, resource, UINT64_MAX), found);
 }
 
 static int compare_items(const void *a, const void *b, void *list)
@@ -210,8 +211,8 @@ static int compare_items(const void *a, const void *b, void *list)
     return x == y ? 0 : is_before(x, &key) ? -1 : 1;
 }
 
-bool points_over(const struct points *points, uint8_t *const *chunks, struct slice resource, enum point_order order,
-                 bool (*visit)(void *arg, uint32_t item), void *arg)
+bool points_visit_overlapping(const struct points *points, uint8_t *const *chunks, struct slice resource,
+                              enum point_order order, bool (*visit)(void *arg, uint32_t item), void *arg)
 {
     struct found found = {0};
     if (points->n > 0)
@@ -245,12 +246,12 @@ bool points_over(const struct points *points, uint8_t *const *chunks, struct sli
 
 uint32_t points_insert(struct points *points, uint8_t *const *chunks, const struct point_item *point)
 {
-    uint32_t item = slabs_take(&points->items);
+    uint32_t item = slabs_acquire(&points->items);
     struct point_item *place = slabs_edit(&points->items, item);
     *place = *point;
     table_insert(&points->table, item, hash_instance(points, &place->instance));
-    if (place->state == POINT_OVER)
-        points->n_over++;
+    if (place->state == POINT_DEREGISTERED)
+        points->n_deregistered++;
     else
         set_listed(points, chunks, item, true);
     return item;
@@ -259,7 +260,7 @@ uint32_t points_insert(struct points *points, uint8_t *const *chunks, const stru
 void points_unlist(struct points *points, uint8_t *const *chunks, uint32_t item)
 {
     set_listed(points, chunks, item, false);
-    points->n_over++;
+    points->n_deregistered++;
 }
 
 void points_note_change(struct points *points, uint32_t item)
@@ -271,10 +272,10 @@ void points_note_change(struct points *points, uint32_t item)
 
 void points_erase(struct points *points, uint32_t item)
 {
-    CHECK(points->n_over > 0);
-    points->n_over--;
+    CHECK(points->n_deregistered > 0);
+    points->n_deregistered--;
     table_remove(&points->table, item, hash_item(points, item));
-    slabs_give(&points->items, item);
+    slabs_release(&points->items, item);
 }
 
 struct store_digest point_digest(const struct point_item *item, uint8_t *const *chunks)

@@ -14,7 +14,7 @@
 #include "store/points.h"
 #include "store/state/digest.h"
 
-enum point_state { POINT_LIVE = 1, POINT_FENCED = 2, POINT_OVER = 3 };
+enum point_state { POINT_LIVE = 1, POINT_FENCED = 2, POINT_DEREGISTERED = 3 };
 
 /* The state of a point's use reports (store/enforcement/use_records.c). All members are zero before its first batch. */
 struct point_use {
@@ -63,7 +63,7 @@ struct points {
     struct order orders[POINT_ORDERS];
     struct order owners, idle_owners; /* See store/enforcement/point_owners.c. */
     uint32_t n;                       /* Number of registered instances. */
-    uint32_t n_over;
+    uint32_t n_deregistered;
     struct random_id *changes; /* A ring of LIMIT_POINT_CHANGES instances; NULL before the first change. */
     uint64_t n_changes;
     uint64_t seed;
@@ -89,7 +89,7 @@ uint32_t points_find(const struct points *points, const struct random_id *instan
 uint32_t points_listed(const struct points *points, enum point_order order, uint32_t place);
 /* Returns the position in POINTS_BY_ID of the first instance after (id, revision). Revision 0 finds the first instance
  * with that ID. */
-uint32_t points_behind(const struct points *points, uint8_t *const *chunks, struct slice id, uint64_t revision);
+uint32_t points_upper_bound(const struct points *points, uint8_t *const *chunks, struct slice id, uint64_t revision);
 /* Returns the item at this position of POINTS_BY_ID if it has that ID, or 0. */
 uint32_t points_with_id(const struct points *points, uint8_t *const *chunks, struct slice id, uint32_t place);
 /* Returns the position in POINTS_BY_AGE of the first instance that registered at this revision or later. */
@@ -98,8 +98,8 @@ uint32_t points_since(const struct points *points, uint64_t revision);
 uint32_t points_of_principal(const struct points *points, string_id principal, uint32_t *first);
 /* Visits the registered items whose scope overlaps `resource`, by age or by ID. Stops and returns false if the visitor
  * returns false. The visitor must not change the lists. */
-bool points_over(const struct points *points, uint8_t *const *chunks, struct slice resource, enum point_order order,
-                 bool (*visit)(void *arg, uint32_t item), void *arg);
+bool points_visit_overlapping(const struct points *points, uint8_t *const *chunks, struct slice resource,
+                              enum point_order order, bool (*visit)(void *arg, uint32_t item), void *arg);
 
 /* Adds a new item with the state in `point`, and takes ownership of its strings. */
 uint32_t points_insert(struct points *points, uint8_t *const *chunks, const struct point_item *point);

@@ -30,7 +30,7 @@ static void read_approvals(const struct record *record, const struct extra_appro
     grant->approved_ms = grant->approved_revision == 0 ? 0 : last_ms;
 }
 
-static int64_t earlier(uint64_t recorded_ms, int64_t limit_ms)
+static int64_t earlier_time(uint64_t recorded_ms, int64_t limit_ms)
 {
     return (int64_t)recorded_ms < limit_ms ? (int64_t)recorded_ms : limit_ms;
 }
@@ -40,9 +40,10 @@ static int64_t earlier(uint64_t recorded_ms, int64_t limit_ms)
 static void read_steps(const struct record *record, struct grant *grant)
 {
     bool ended = grant_state_is_ended(grant->state), decided = grant->approved_revision > 0;
-    grant->activated_ms = earlier(u48_get(record->activated_ms), grant->deadline_ms);
+    grant->activated_ms = earlier_time(u48_get(record->activated_ms), grant->deadline_ms);
     grant->end_recorded_ms = (int64_t)u48_get(record->end_recorded_ms);
-    grant->ended_ms = earlier(u48_get(record->end_recorded_ms), decided ? grant->deadline_ms : grant->pending_until_ms);
+    grant->ended_ms =
+        earlier_time(u48_get(record->end_recorded_ms), decided ? grant->deadline_ms : grant->pending_until_ms);
     grant->requested_revision = u48_get(record->requested_revision);
     grant->activated_revision = u48_get(record->activated_revision);
     grant->revision = u48_get(record->revision);
@@ -64,7 +65,7 @@ void record_read(const struct record *record, const struct extra_approvals *extr
     grant->requester = string_at(chunks, record->requester);
     grant->ticket = string_at(chunks, record->ticket);
     grant->policy = string_at(chunks, record->policy);
-    pair_split(string_at(chunks, record->story), &grant->justification, &grant->task);
+    pair_split(string_at(chunks, record->justification_and_task), &grant->justification, &grant->task);
     pair_split(string_at(chunks, record->ending), &grant->ended_by, &grant->reason);
     grant->uses = record->uses;
     grant->times_used = record->times_used;

@@ -46,10 +46,10 @@ struct record {
     string_id requester;
     string_id ticket;
     string_id policy;
-    string_id shared;   /* Encoded by terms_write_shared(). */
-    string_id story;    /* The justification, followed by NUL and the task if there is one. */
-    string_id ending;   /* ended_by, followed by NUL and the reason if there is one. */
-    string_id approver; /* Approver of the first approval. */
+    string_id shared;                 /* Encoded by terms_write_shared(). */
+    string_id justification_and_task; /* The justification, followed by NUL and the task if there is one. */
+    string_id ending;                 /* ended_by, followed by NUL and the reason if there is one. */
+    string_id approver;               /* Approver of the first approval. */
     string_id comment;
     /* The recorded use. If there is any, it is a separate part of the digest. */
     uint32_t times_used;

@@ -59,7 +59,7 @@ static uint64_t charged_bytes(const struct store *store, uint32_t slot)
 {
     const struct record *record = store_record(store, slot);
     const string_id ids[] = {record->subject, record->resource, record->ticket,
-                             record->policy,  record->shared,   record->story};
+                             record->policy,  record->shared,   record->justification_and_task};
     uint64_t bytes = GRANT_BYTES;
     for (size_t i = 0; i < ARRAY_LEN(ids); i++)
         bytes += store_string(store, ids[i]).len;
@@ -70,7 +70,7 @@ static uint32_t find_or_add(struct store *store, string_id name)
 {
     uint32_t item = find_requester(store, name);
     if (item == 0) {
-        item = item_pool_take(&store->requesters.pool);
+        item = item_pool_acquire(&store->requesters.pool);
         requester_at(store, item)->name = name;
         table_insert(&store->requesters.table, item, hash_name(store, name));
     }
@@ -80,10 +80,10 @@ static uint32_t find_or_add(struct store *store, string_id name)
 static void remove_if_idle(struct store *store, uint32_t item)
 {
     const struct requester *requester = requester_at(store, item);
-    if (requester->live_bytes + requester->ended_bytes > 0 || requester->answers_for > 0)
+    if (requester->live_bytes + requester->ended_bytes > 0 || requester->responsible_for > 0)
         return;
     table_remove(&store->requesters.table, item, hash_name(store, requester->name));
-    item_pool_give(&store->requesters.pool, item);
+    item_pool_release(&store->requesters.pool, item);
 }
 
 void requesters_add(struct store *store, uint32_t slot)
@@ -99,7 +99,7 @@ void requesters_add(struct store *store, uint32_t slot)
     /* No record refers to this name, so each live grant holds a reference to it here. */
     if (!ended && links_at(store, slot)->has_responsible)
         requester_at(store, find_or_add(store, strings_intern(&store->strings, slot_responsible(store, slot))))
-            ->answers_for++;
+            ->responsible_for++;
 }
 
 void requesters_decide(struct store *store, uint32_t slot)
@@ -122,7 +122,7 @@ void requesters_end(struct store *store, uint32_t slot)
     if (links_at(store, slot)->has_responsible) {
         string_id person = strings_find(&store->strings, slot_responsible(store, slot));
         uint32_t item = find_requester(store, person);
-        requester_at(store, item)->answers_for--;
+        requester_at(store, item)->responsible_for--;
         remove_if_idle(store, item);
         strings_unref(&store->strings, person);
     }

@@ -17,9 +17,9 @@ struct requester {
     uint32_t next; /* Link in the hash chain. */
     string_id name;
     uint64_t live_bytes, ended_bytes;
-    uint32_t pending;     /* Number of undecided requests. */
-    uint32_t for_others;  /* Number of live grants for another subject. */
-    uint32_t answers_for; /* Number of live grants for which this person is responsible. */
+    uint32_t pending;         /* Number of undecided requests. */
+    uint32_t for_others;      /* Number of live grants for another subject. */
+    uint32_t responsible_for; /* Number of live grants for which this person is responsible. */
 };
 
 struct requesters {

@@ -41,7 +41,7 @@ uint32_t roles_bound(const struct roles *roles, struct slice member)
 }
 
 /* Returns a prefix without its asterisk. */
-static struct slice stem(const struct roles *roles, const struct role_prefix *prefix)
+static struct slice prefix_of(const struct roles *roles, const struct role_prefix *prefix)
 {
     struct slice member = role_member(&roles->entries[prefix->entry]);
     return slice_of(member.data, member.len - 1);
@@ -54,12 +54,12 @@ static uint32_t longest_prefix(const struct roles *roles, uint32_t n, struct sli
     uint32_t low = 0, high = n;
     while (low < high) {
         uint32_t middle = low + (high - low) / 2;
-        if (slice_compare(stem(roles, &roles->prefixes[middle]), text) <= 0)
+        if (slice_compare(prefix_of(roles, &roles->prefixes[middle]), text) <= 0)
             low = middle + 1;
         else
             high = middle;
     }
-    while (low != 0 && !slice_starts_with(text, stem(roles, &roles->prefixes[low - 1])))
+    while (low != 0 && !slice_starts_with(text, prefix_of(roles, &roles->prefixes[low - 1])))
         low = roles->prefixes[low - 1].up;
     return low;
 }
@@ -120,7 +120,7 @@ bool roles_guard_some(const struct roles *roles, struct slice principal, struct 
 
 static int compare_stems(const void *a, const void *b, void *arg)
 {
-    return slice_compare(stem(arg, a), stem(arg, b));
+    return slice_compare(prefix_of(arg, a), prefix_of(arg, b));
 }
 
 static void rebuild_prefixes(struct roles *roles)
@@ -135,7 +135,7 @@ static void rebuild_prefixes(struct roles *roles)
         qsort_r(roles->prefixes, roles->n_prefixes, sizeof roles->prefixes[0], compare_stems, roles);
     for (uint32_t i = 0; i < roles->n_prefixes; i++) {
         struct role_prefix *prefix = &roles->prefixes[i];
-        prefix->up = longest_prefix(roles, i, stem(roles, prefix));
+        prefix->up = longest_prefix(roles, i, prefix_of(roles, prefix));
         prefix->roles = roles->entries[prefix->entry].roles;
         if (prefix->up != 0)
             prefix->roles |= roles->prefixes[prefix->up - 1].roles;

@@ -58,7 +58,7 @@ uint32_t sessions_insert(struct sessions *sessions, struct points *points, const
                          struct store_digest digest)
 {
     struct point_item *point = points_at(points, session->point);
-    uint32_t item = slabs_take(&sessions->items);
+    uint32_t item = slabs_acquire(&sessions->items);
     struct session_item *place = slabs_edit(&sessions->items, item);
     *place = *session;
     place->next = place->previous = 0;
@@ -77,7 +77,7 @@ uint32_t sessions_insert(struct sessions *sessions, struct points *points, const
 static void free_item(struct sessions *sessions, uint32_t item)
 {
     table_remove(&sessions->table, item, hash_item(sessions, item));
-    slabs_give(&sessions->items, item);
+    slabs_release(&sessions->items, item);
 }
 
 void sessions_erase(struct sessions *sessions, struct points *points, uint32_t item, struct store_digest digest)

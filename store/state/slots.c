@@ -28,8 +28,8 @@ void slot_prefetch(const struct store *store, uint32_t slot)
     __builtin_prefetch((const uint8_t *)record + 64, 1);
     __builtin_prefetch(string_cell(store->strings.chunks, record->subject));
     __builtin_prefetch(string_cell(store->strings.chunks, record->requester));
-    if (record->story != 0)
-        __builtin_prefetch(string_cell(store->strings.chunks, record->story));
+    if (record->justification_and_task != 0)
+        __builtin_prefetch(string_cell(store->strings.chunks, record->justification_and_task));
 }
 
 void slot_paths(const struct store *store, const struct command *command, struct command_paths *paths)
@@ -55,15 +55,15 @@ void slot_paths_step(struct command_paths *paths)
         table_path_step(&paths->paths[i]);
 }
 
-uint32_t slot_take(struct store *store, struct grant_id id)
+uint32_t slot_acquire(struct store *store, struct grant_id id)
 {
     uint32_t slot = store->free_slot;
     if (slot != 0) {
         store->free_slot = links_at(store, slot)->next_id;
         memset(links_at(store, slot), 0, sizeof(struct links));
     } else {
-        slot = slabs_take(&store->records);
-        uint32_t same = item_pool_take(&store->links);
+        slot = slabs_acquire(&store->records);
+        uint32_t same = item_pool_acquire(&store->links);
         CHECK(same == slot);
     }
     struct record *record = record_edit(&store->records, slot);
@@ -103,13 +103,21 @@ uint32_t slot_next_live(const struct store *store, uint32_t from)
     return 0;
 }
 
-void slot_give(struct store *store, uint32_t slot)
+void slot_release(struct store *store, uint32_t slot)
 {
     extra_approvals_drop(store, slot);
     struct record *record = record_edit(&store->records, slot);
     table_remove(&store->ids, slot, hash_id(store, record->id));
-    const string_id ids[] = {record->subject, record->resource, record->requester, record->ticket,   record->policy,
-                             record->shared,  record->story,    record->ending,    record->approver, record->comment};
+    const string_id ids[] = {record->subject,
+                             record->resource,
+                             record->requester,
+                             record->ticket,
+                             record->policy,
+                             record->shared,
+                             record->justification_and_task,
+                             record->ending,
+                             record->approver,
+                             record->comment};
     for (size_t i = 0; i < ARRAY_LEN(ids); i++)
         strings_unref(&store->strings, ids[i]);
     memset(record, 0, sizeof *record);
@@ -142,7 +150,7 @@ void slot_set_terms(struct store *store, uint32_t slot, const struct grant *term
     terms_write_shared(&writer, terms);
     CHECK(!writer.failed);
     record->shared = strings_intern(&store->strings, buf_slice(&store->scratch));
-    record->story = intern_pair(store, terms->justification, terms->task);
+    record->justification_and_task = intern_pair(store, terms->justification, terms->task);
     links_at(store, slot)->has_responsible = terms->responsible.len > 0;
     record->deadline_ms = u48_of((uint64_t)terms->deadline_ms);
 }

@@ -32,7 +32,7 @@ static uint32_t slot_of(const struct timer *timer)
     return timer->slot[0] | (uint32_t)timer->slot[1] << 16;
 }
 
-static struct timer timer_make(int64_t due_ms, uint32_t slot)
+static struct timer new_timer(int64_t due_ms, uint32_t slot)
 {
     uint64_t due = (uint64_t)due_ms;
     return (struct timer){{(uint16_t)due, (uint16_t)(due >> 16), (uint16_t)(due >> 32)},
@@ -164,14 +164,14 @@ void timers_arm(struct store *store, uint32_t slot)
     bool armed = compute_timer(store, slot, &kind, &due_ms);
     bool stays = armed && mark != 0 && ((mark & ENDED_BIT) != 0) == (kind == HEAP_ENDED);
     if (stays) {
-        reposition_timer(store, kind, (mark & ~ENDED_BIT) - 1, timer_make(due_ms, slot));
+        reposition_timer(store, kind, (mark & ~ENDED_BIT) - 1, new_timer(due_ms, slot));
         return;
     }
     timers_disarm(store, slot);
     if (armed) {
         struct heap *heap = &store->heaps[kind];
         ARRAY_GROW(heap->timers, heap->n, heap->capacity);
-        sift_up(store, kind, heap->n++, timer_make(due_ms, slot));
+        sift_up(store, kind, heap->n++, new_timer(due_ms, slot));
     }
 }
 

@@ -102,7 +102,7 @@ void task_request_refused(struct apply *apply, const struct grant *terms, struct
     apply->records_refusal = request->relation == TASK_WITHIN &&
                              tasks_involve(apply->store, &request->task, apply->command->principal) &&
                              tasks_would_record(&request->task, &refusal);
-    if (apply->records_refusal && !apply->asks)
+    if (apply->records_refusal && !apply->is_dry_run)
         tasks_record(apply, &request->task, &refusal);
 }
 
@@ -187,7 +187,7 @@ static lapse_result check_budget(struct apply *apply, const struct grant *terms,
     if (task_grants_live(apply->store, task->id, NULL) == LIMIT_TASK_GRANTS)
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
                           "this task has reached the limit of %u live grants; drop unused grants", LIMIT_TASK_GRANTS);
-    return request->new_helper ? tasks_check_room(apply, task, terms->subject, false) : lapse_ok();
+    return request->new_helper ? tasks_check_capacity(apply, task, terms->subject, false) : lapse_ok();
 }
 
 /* Checks a request during a task's pause. An AI agent gets no access outside a task. It may request a new task with
@@ -246,7 +246,7 @@ static lapse_result start_task(struct apply *apply, struct grant *terms, struct 
                                   .deadline_ms = pending_until_ms(terms, apply->now_ms),
                                   .scope = terms->resource,
                                   .manual_approval_reason = terms->manual_approval_reason};
-    return tasks_check_room(apply, &request->task, request->task.agent, true);
+    return tasks_check_capacity(apply, &request->task, request->task.agent, true);
 }
 
 lapse_result task_request_decide(struct apply *apply, struct grant *terms, struct task_request *request)

@@ -190,7 +190,7 @@ bool store_task_concerns(const struct store *store, const struct object *object,
            (task.responsible.len > 0 && accounts_same(store, task.responsible, principal));
 }
 
-lapse_result tasks_check_room(struct apply *apply, const struct task *task, struct slice member, bool begins)
+lapse_result tasks_check_capacity(struct apply *apply, const struct task *task, struct slice member, bool begins)
 {
     const struct store *store = apply->store;
     const struct slice none = {0};
@@ -382,7 +382,7 @@ static bool revokes_root(const struct apply *apply, const struct bulk_revocation
     for (uint32_t i = 0; i < n; i++)
         for (uint32_t slot = is_decided_root(apply, slots[i]) ? slots[i] : 0; slot != 0;
              slot = parent_index_parent(store, slot))
-            if (bulk_revocation_takes(store, entry, slot))
+            if (bulk_revocation_covers(store, entry, slot))
                 return true;
     return false;
 }

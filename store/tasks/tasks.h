@@ -55,8 +55,8 @@ bool tasks_involve(const struct store *store, const struct task *task, struct sl
  * the last task. */
 bool tasks_next_carried(const struct store *store, struct slice principal, uint32_t *at, struct task *task);
 /* Returns RESOURCE_EXHAUSTED if `member` cannot join the task or, with `begins`, if the requester cannot start it. */
-lapse_result tasks_check_room(struct apply *apply, const struct task *task, struct slice member,
-                              bool begins) LAPSE_MUST_USE;
+lapse_result tasks_check_capacity(struct apply *apply, const struct task *task, struct slice member,
+                                  bool begins) LAPSE_MUST_USE;
 /* Adds a member, or changes whether the member carries the task. */
 void tasks_put_member(struct store *store, struct grant_id id, struct slice member, bool carries);
 /* Stores a new task and emits its first event. */

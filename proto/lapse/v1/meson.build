@@ -1,5 +1,5 @@
-# The structs and codecs of lapse.v1, included as "proto/lapse/v1/grants.pb.h". Generated into this directory of the
-# build tree because of that path. protoc wants absolute names below an absolute -I, and meson's @INPUT@ are relative.
+# The structs and codecs of lapse.v1, included as "proto/lapse/v1/grants.pb.h". That path requires them to be in this
+# directory of the build tree. protoc needs absolute file names below an absolute -I, but meson's @INPUT@ are relative.
 lapse_v1_pb = []
 foreach name : ['objects', 'grant', 'grants', 'cluster', 'enforcement', 'governance', 'audit', 'login']
   lapse_v1_pb += custom_target('nanopb ' + name,

@@ -4,7 +4,7 @@
 
 #include "proto/command/exposure.h"
 #include "proto/grant/catalog.h"
-#include "proto/grant/door_report.h"
+#include "proto/grant/probe_report.h"
 #include "store/store.h"
 
 #define T0 1767225600000LL /* Start time of every test. */

@@ -2,7 +2,7 @@
 
 #include "base/check.h"
 #include "proto/command/levels.h"
-#include "proto/grant/door_report.h"
+#include "proto/grant/probe_report.h"
 #include "proto/grant/lock.h"
 #include "proto/grant/standing.h"
 #include "proto/model.h"

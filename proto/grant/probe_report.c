@@ -1,4 +1,4 @@
-#include "proto/grant/door_report.h"
+#include "proto/grant/probe_report.h"
 
 #include "proto/grant/grant.h"
 #include "proto/grant/identifiers.h"

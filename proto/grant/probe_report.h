@@ -1,6 +1,6 @@
 /* Decodes and validates a probe's results for one target (lapse.v1.ProbeReport). Has no state. */
-#ifndef LAPSE_PROTO_GRANT_DOOR_REPORT_H
-#define LAPSE_PROTO_GRANT_DOOR_REPORT_H
+#ifndef LAPSE_PROTO_GRANT_PROBE_REPORT_H
+#define LAPSE_PROTO_GRANT_PROBE_REPORT_H
 
 #include "base/bytes.h"
 
