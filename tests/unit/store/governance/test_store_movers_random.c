@@ -180,7 +180,7 @@ static struct world run(uint64_t seed, bool forgets)
         world.groups[person] = DBA;
     for (uint32_t step = 0; step < STEPS && world.fault == NULL; step++) {
         change(&world);
-        world.store->movers.at_work &= !forgets;
+        world.store->movers.has_work &= !forgets;
         /* Small slices, with other changes between them. */
         while (store_next_due_ms(world.store) <= T0 && fixture_pick(&world.random, 5) > 0) {
             if (fixture_pick(&world.random, 16) == 0)
