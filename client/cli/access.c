@@ -151,7 +151,7 @@ bool access_holds(struct access *access)
         bool holds = !refused && clock_boot_us() < access->until_us;
         if (!holds)
             print_access_ended(access,
-                               refused ? error.message : "its deadline has passed, and the cluster doesn't answer",
+                               refused ? error.message : "its deadline has passed, and the cluster is not responding",
                                &(struct lapse_grant){0});
         return holds;
     }
@@ -245,7 +245,7 @@ static int poll_grant(struct access *access, struct waiting *waiting)
     if (!lapse_is_ok(result) && cli_exit_code(result.code) != CLI_UNAVAILABLE)
         return cli_fail(&error);
     if (!lapse_is_ok(result) && !waiting->cut_off)
-        fputs("lapse: the cluster doesn't answer; still trying\n", stderr);
+        fputs("lapse: the cluster is not responding; retrying\n", stderr);
     waiting->cut_off = !lapse_is_ok(result);
     if (waiting->cut_off)
         return CLI_OK;
@@ -271,7 +271,7 @@ static lapse_result request_grant(struct access *access, struct lapse_error *err
     const struct cli *cli = access->cli;
     if (!cli_given(cli, "duration") || !cli_given(cli, "reason"))
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                          "you have no access to %s yet; to ask for it: --duration DURATION --reason TEXT",
+                          "you have no access to %s yet; to request it, add --duration DURATION --reason TEXT",
                           access->resource);
     const struct lapse_request_args args = {.resource = access->resource,
                                             .actions = (const char *const *)access->actions,
@@ -395,7 +395,7 @@ int access_begin(struct cli *cli, const char *resource, bool connects, struct ac
 /* Completes or cancels the grant. Its state may change concurrently, so try both calls, and then the first again. */
 static void release_grant(const struct access *access)
 {
-    const struct lapse_end_args args = {.grant_id = access->grant_id, .reason = "the command has ended"};
+    const struct lapse_end_args args = {.grant_id = access->grant_id, .reason = "the command has exited"};
     struct lapse_mutation done;
     struct lapse_error error;
     lapse_result result = lapse_failed(LAPSE_FAILED_PRECONDITION);
@@ -406,7 +406,7 @@ static void release_grant(const struct access *access)
     if (lapse_is_ok(result))
         lapse_mutation_free(&done);
     else if (result.code != LAPSE_FAILED_PRECONDITION)
-        fprintf(stderr, "lapse: %s could not be ended now; it ends at its deadline: %s\n", access->grant_id,
+        fprintf(stderr, "lapse: cannot release grant %s, so it stays active until its deadline: %s\n", access->grant_id,
                 error.message);
 }
 
@@ -417,14 +417,16 @@ static void leave_grant(struct access *access)
     if (was_alone ? access->is_own : shared_grant_leave(access->grant_id, &access->lock))
         release_grant(access);
     else if (access->is_own)
-        fprintf(stderr, "lapse: another command of yours works by grant %s, which ends with it\n", access->grant_id);
+        fprintf(stderr,
+                "lapse: another of your commands is using grant %s, which is released when that command exits\n",
+                access->grant_id);
     shared_grant_close(&access->lock);
 }
 
 /* The kernel released the lock of the killed supervisor, so the lock is acquired again. */
 void access_end_for_keeper(struct access *access)
 {
-    fputs("lapse: the process that watches the access was killed\n", stderr);
+    fputs("lapse: the process that monitors the grant was killed\n", stderr);
     bool had_lock = access->lock != 0;
     if (had_lock)
         (void)shared_grant_join(access->grant_id, false, &access->lock);

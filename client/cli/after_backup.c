@@ -25,7 +25,7 @@ static const struct removal {
     remove_call call;
 } removals[] = {
     {"EVENT_ELIGIBILITY_ENDED", "EVENT_ELIGIBILITY_PUT", "eligibility.name",
-     "eligibility ended:", lapse_remove_eligibility},
+     "eligibility removed:", lapse_remove_eligibility},
     {"EVENT_ACCOUNT_REMOVED", "", "account.name", "account removed:", lapse_remove_account},
     {"EVENT_ISSUER_REMOVED", "EVENT_ISSUER_PUT", "issuer.name", "issuer removed:", lapse_remove_issuer},
 };
@@ -90,7 +90,7 @@ static void note_leaver(struct since *since, const char *type, const json_t *eve
     else
         json_object_set_new(since->known[LOCKS], name,
                             json_pack("{s:s, s:s, s:s}", "kind", "LOCK_SUBJECT", "target", person, "reason",
-                                      "disabled by a SCIM sender after the backup"));
+                                      "disabled by a SCIM client after the backup"));
 }
 
 static void note_roles(struct since *since, const json_t *event)
@@ -171,11 +171,12 @@ static lapse_result check_export(const struct since *since, const struct audit_v
 {
     uint64_t revision = since->status->epoch_start.revision;
     if (strcmp(verdict->cluster, since->status->cluster) != 0 || since->other_history)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the export is of another cluster, or of another history");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "the export belongs to another cluster, or to another history of this cluster");
     if (verdict->first > revision + 1 || verdict->last < revision)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "the export has records %" PRIu64 " to %" PRIu64 ", and what came after %" PRIu64
-                          " is asked for: give one that begins before that and reaches further",
+                          "the export contains records %" PRIu64 " to %" PRIu64 ", but the records after %" PRIu64
+                          " are required; use an export that starts before that record and extends beyond it",
                           verdict->first, verdict->last, revision);
     return lapse_ok();
 }
@@ -187,7 +188,7 @@ static lapse_result check_export(const struct since *since, const struct audit_v
 static lapse_result tolerate_rejection(lapse_result result, const struct lapse_error *error)
 {
     if (result.code == LAPSE_FAILED_PRECONDITION) {
-        fputs("lapse: not done again: ", stderr);
+        fputs("lapse: change not reapplied: ", stderr);
         output_text(stderr, error->message);
         fputc('\n', stderr);
     }
@@ -373,7 +374,7 @@ static lapse_result lock_out(struct cli *cli, const char *subject, int64_t until
     const struct lapse_lock until = {.kind = LAPSE_LOCK_SUBJECT,
                                      .target = subject,
                                      .reason =
-                                         "was logged out after the backup: until that key's certificate has ended",
+                                         "logged out after the backup; locked until that login's certificate expires",
                                      .until_ms = until_ms};
     (void)snprintf(name, sizeof name, "subject:%s", subject);
     lapse_result result = lapse_list_locks(cli->client, &first, cli->timeout_ms, &list, error);
@@ -407,7 +408,7 @@ static lapse_result remove_again(struct cli *cli, const struct removal *removal,
                                  struct lapse_error *error)
 {
     struct lapse_change change;
-    const struct lapse_remove_args args = {.name = name, .reason = "so it was after the backup"};
+    const struct lapse_remove_args args = {.name = name, .reason = "removed after the backup"};
     return tolerate_rejection(
         release_change(removal->call(cli->client, &args, cli->timeout_ms, &change, error), &change), error);
 }
@@ -417,7 +418,7 @@ static lapse_result revoke_again(struct cli *cli, const char *id, struct lapse_e
 {
     struct lapse_mutation mutation;
     const struct lapse_end_args args = {
-        .grant_id = id, .reason = "had ended after the backup", .wait = LAPSE_WAIT_COMMITTED};
+        .grant_id = id, .reason = "ended after the backup", .wait = LAPSE_WAIT_COMMITTED};
     lapse_result result = lapse_revoke(cli->client, &args, cli->timeout_ms, &mutation, error);
     if (result.code == LAPSE_FAILED_PRECONDITION) /* The grant may still be pending. */
         result = lapse_cancel(cli->client, &args, cli->timeout_ms, &mutation, error);
@@ -486,15 +487,15 @@ static void print_names(FILE *out, const char *title, json_t *names)
 
 static void print_report(FILE *out, const struct since *since, const struct audit_verdict *verdict)
 {
-    fprintf(out, "After the backup, up to revision %" PRIu64 ":\n  grants revoked: %zu\n", verdict->last,
+    fprintf(out, "Changes after the backup, up to revision %" PRIu64 ":\n  grants revoked: %zu\n", verdict->last,
             json_object_size(since->known[GRANTS]));
     print_names(out, "locked:", since->known[LOCKS]);
-    print_names(out, "logged out, so locked until that certificate has ended:", since->known[LOGOUTS]);
+    print_names(out, "logged out, so locked until the login's certificate expires:", since->known[LOGOUTS]);
     for (size_t i = 0; i < ARRAY_LEN(removals); i++)
         print_names(out, removals[i].title, since->known[REMOVED + i]);
     print_names(out, "lost roles:", since->known[LOST_ROLES]);
-    print_names(out, "roles end earlier:", since->known[SHORTENED]);
-    print_names(out, "changed, which you have to do again yourself:", since->known[BY_HAND]);
+    print_names(out, "roles expire earlier:", since->known[SHORTENED]);
+    print_names(out, "other changes, which you must reapply manually:", since->known[BY_HAND]);
 }
 
 int after_backup_repeat(struct cli *cli, const struct lapse_cluster_status *status, bool acts)

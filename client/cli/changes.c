@@ -196,14 +196,14 @@ static lapse_result leave_out_leavers(struct cli *cli, struct changes *changes, 
             result = lapse_find_leavers(cli->client, &args, cli->timeout_ms, &leavers, error);
         for (size_t k = 0; k < leavers.n_states && k < args.n_names; k++)
             if (strcmp(leavers.states[k], "offboarded") == 0 || strcmp(leavers.states[k], "disabled") == 0)
-                asked[k]->left_out = "its member was offboarded or disabled; take it out of the file";
+                asked[k]->left_out = "its member was offboarded or disabled; remove the entry from the file";
         lapse_leavers_free(&leavers);
     }
     return result;
 }
 
 static const char not_certified[] =
-    "it has ended because nobody certified it; give it a later `until`, or take it out of the file";
+    "it expired because it was not certified; set a later `until`, or remove the entry from the file";
 
 /* Processes one audit record. The latest record about a role expiry or the end of an eligibility takes precedence. */
 static void note_end(void *arg, const struct lapse_audit_record *record)
@@ -311,8 +311,8 @@ lapse_result changes_find(struct cli *cli, bool prune, struct changes *changes, 
         result = folder_read(folder, cli->operands[i], error);
     if (lapse_is_ok(result) && folder->kinds == 0)
         result = lapse_fail(error, LAPSE_NOT_FOUND,
-                            "%.150s has no roles, eligibility, policies, issuers or domains in files *.yaml; check the "
-                            "path, or begin with `lapse export DIR`",
+                            "%.150s has no roles, eligibility, policies, issuers or domains in *.yaml files; check the "
+                            "path, or create the files with `lapse export DIR`",
                             cli->operands[0]);
     if (lapse_is_ok(result))
         result = changes_read_cluster(cli, changes, error);
@@ -323,13 +323,13 @@ lapse_result changes_find(struct cli *cli, bool prune, struct changes *changes, 
     for (const struct folder_entry *entry = folder->entries; entry < ARRAY_END(folder->entries, folder->n); entry++)
         compare_entry(changes, folder_find(cluster, entry->item.kind, entry->item.name), entry,
                       is_expired(changes, entry)
-                          ? "its `until` has passed; give it a later one, or take it out of the file"
+                          ? "its `until` has passed; set a later one, or remove the entry from the file"
                           : NULL);
     for (uint32_t i = 0; i < cluster->n; i++) {
         const struct change_item *item = &cluster->entries[i].item;
         if ((folder->kinds & 1u << item->kind) != 0 && folder_find(folder, item->kind, item->name) == NULL)
             compare_entry(changes, &cluster->entries[i], NULL,
-                          prune ? NULL : "it is in no file, and stays without --prune");
+                          prune ? NULL : "it is not in any file, and is removed only with --prune");
     }
     result = leave_out_leavers(cli, changes, error);
     if (lapse_is_ok(result))

@@ -61,20 +61,20 @@ static void try_endpoint(struct checkup *checkup, const char *endpoint, bool may
     if (!lapse_is_ok(result)) {
         checkup_say(checkup, CHECKUP_FAILED,
                     checkup_port_is_open(checkup, endpoint)
-                        ? "The port is open. Look for the reason on that machine: journalctl -u lapsed"
-                        : "The port is closed. On that machine: systemctl status lapsed. Then look at listen.client "
-                          "and at firewalls.",
+                        ? "The port is open. Check the log on that machine: journalctl -u lapsed"
+                        : "The port is closed. On that machine, run systemctl status lapsed. Then check listen.client "
+                          "and the firewalls.",
                     "%s", error.message);
         lapse_client_free(node.client);
         return;
     }
     const struct lapse_cluster_status *status = &node.status, *first = &checkup->nodes[0].status;
     if (checkup->n_nodes > 0 && (strcmp(status->cluster, first->cluster) != 0 || status->epoch != first->epoch)) {
-        checkup_say(checkup, CHECKUP_FAILED,
-                    "Correct your endpoints, or stop the node that is left from another cluster: "
-                    "docs/operations/replace-node.md",
-                    "is of cluster %s, epoch %" PRIu64 ", but %s is of %s, epoch %" PRIu64, status->cluster,
-                    status->epoch, checkup->nodes[0].endpoint, first->cluster, first->epoch);
+        checkup_say(
+            checkup, CHECKUP_FAILED,
+            "Correct your endpoints, or stop the node that belongs to another cluster: docs/operations/replace-node.md",
+            "belongs to cluster %s, epoch %" PRIu64 ", but %s belongs to %s, epoch %" PRIu64, status->cluster,
+            status->epoch, checkup->nodes[0].endpoint, first->cluster, first->epoch);
         lapse_cluster_status_free(&node.status);
         lapse_client_free(node.client);
         return;
@@ -86,9 +86,9 @@ static void try_endpoint(struct checkup *checkup, const char *endpoint, bool may
         lapse_found_free(&me);
     } else {
         checkup_say(checkup, CHECKUP_FAILED,
-                    "Start the other nodes, or connect this one to them. If they are lost: "
+                    "Start the other nodes, or restore this node's connection to them. If they are lost: "
                     "docs/operations/incidents.md#a-majority-is-gone",
-                    "node %" PRIu64 " answers, but can't read by a quorum: %s", status->node_id, error.message);
+                    "node %" PRIu64 " responds, but cannot perform a quorum read: %s", status->node_id, error.message);
     }
     node.endpoint = mem_strdup(endpoint);
     checkup->nodes[checkup->n_nodes++] = node;
@@ -107,22 +107,22 @@ static void check_voters(struct checkup *checkup)
         checkup_about(checkup, "voters", "node %" PRIu64, member->id);
         if (node == NULL)
             checkup_say(checkup, votes ? CHECKUP_FAILED : CHECKUP_WARNING,
-                        "Start it, or add its client port to your endpoints. If it is lost: "
+                        "Start the node, or add its client port to your endpoints. If the node is lost: "
                         "docs/operations/replace-node.md",
-                        "this %s (%s) answers at none of your endpoints", member->role, member->address);
+                        "this %s (%s) responds at none of your endpoints", member->role, member->address);
     }
     checkup_about(checkup, "voters", "%s", "");
     if (serving > voters / 2 + 1)
-        checkup_say(checkup, CHECKUP_OK, NULL, "%zu of %zu serve: %zu may fail", serving, voters,
+        checkup_say(checkup, CHECKUP_OK, NULL, "%zu of %zu are available; failures tolerated: %zu", serving, voters,
                     serving - voters / 2 - 1);
     else
         checkup_say(checkup, serving > voters / 2 ? CHECKUP_WARNING : CHECKUP_FAILED,
-                    serving < voters ? "Bring the others back, or replace them: docs/operations/replace-node.md"
+                    serving < voters ? "Restart or replace the other nodes: docs/operations/replace-node.md"
                                      : "For production use three nodes: docs/operations/install.md",
-                    "%zu of %zu serve: %s", serving, voters,
-                    serving > voters / 2 ? "if one fails, all access ends" : "that is no majority");
+                    "%zu of %zu are available: %s", serving, voters,
+                    serving > voters / 2 ? "if one fails, all access is denied" : "there is no quorum");
     if (status->epoch_start.epoch != 0 && status->epoch_start.opened_ms == 0)
-        checkup_say(checkup, CHECKUP_FAILED, "When the old nodes are off: lapse cluster open",
+        checkup_say(checkup, CHECKUP_FAILED, "When the old nodes are stopped, run: lapse cluster open",
                     "the cluster was restored, and serves only operators");
 }
 
@@ -137,16 +137,16 @@ static void check_peers(struct checkup *checkup, const struct checkup_node *node
         connected += strcmp(peer->link, "connected") == 0;
         if (strcmp(peer->link, "unreachable") != 0)
             continue;
-        checkup_say(checkup, CHECKUP_FAILED,
-                    checkup_port_is_open(checkup, peer->address)
-                        ? "That port is open from here. Look for a firewall between the two, and for a refused "
-                          "certificate: journalctl -u lapsed"
-                        : "That port is closed from here, too. Start that node, or look at its listen.peer and at "
-                          "firewalls.",
-                    "doesn't reach node %" PRIu64 " at %s", peer->id, peer->address);
+        checkup_say(
+            checkup, CHECKUP_FAILED,
+            checkup_port_is_open(checkup, peer->address)
+                ? "That port is open from this machine. Check for a firewall between the two nodes, and for a rejected "
+                  "certificate: journalctl -u lapsed"
+                : "That port is closed from here, too. Start that node, or check its listen.peer and the firewalls.",
+            "cannot reach node %" PRIu64 " at %s", peer->id, peer->address);
     }
     if (connected > 0 && connected + 1 == node->status.n_nodes)
-        checkup_say(checkup, CHECKUP_OK, NULL, "reaches all others");
+        checkup_say(checkup, CHECKUP_OK, NULL, "is connected to all other nodes");
 }
 
 static void check_clock(struct checkup *checkup, const struct checkup_node *node)
@@ -155,13 +155,13 @@ static void check_clock(struct checkup *checkup, const struct checkup_node *node
     checkup_about(checkup, "clock", "node %" PRIu64, node->status.node_id);
     duration_format(llabs(node->clock_ahead_ms), by, sizeof by);
     if (node->status.cluster_time.unverified)
-        checkup_say(checkup, CHECKUP_FAILED, "Set the nodes' clocks: docs/operations/incidents.md#clocks-are-wrong",
-                    "cluster time is in doubt, so all access is denied");
+        checkup_say(checkup, CHECKUP_FAILED, "Correct the nodes' clocks: docs/operations/incidents.md#clocks-are-wrong",
+                    "cluster time is unverified, so all access is denied");
     else if (llabs(node->clock_ahead_ms) > CLI_CLOCK_DIFFERS_MS)
-        checkup_say(checkup, CHECKUP_WARNING, "On both machines: timedatectl set-ntp true",
+        checkup_say(checkup, CHECKUP_WARNING, "Enable NTP on both machines: timedatectl set-ntp true",
                     "is %s %s this machine's clock", by, node->clock_ahead_ms > 0 ? "ahead of" : "behind");
     else
-        checkup_say(checkup, CHECKUP_OK, NULL, "agrees with this machine's");
+        checkup_say(checkup, CHECKUP_OK, NULL, "agrees with this machine's clock");
 }
 
 static void report_expiry(struct checkup *checkup, const char *what, int64_t end_ms, const char *remedy)
@@ -170,29 +170,29 @@ static void report_expiry(struct checkup *checkup, const char *what, int64_t end
     int64_t now_ms = checkup->best->status.wall_ms, left_ms = end_ms - now_ms;
     value_format_time(end_ms, now_ms, when, sizeof when);
     if (left_ms >= CERTIFICATE_WARNING_MS)
-        checkup_say(checkup, CHECKUP_OK, NULL, "%s ends %s", what, when);
+        checkup_say(checkup, CHECKUP_OK, NULL, "%s expires %s", what, when);
     else
-        checkup_say(checkup, left_ms < CERTIFICATE_FAILED_MS ? CHECKUP_FAILED : CHECKUP_WARNING, remedy, "%s ends %s",
-                    what, when);
+        checkup_say(checkup, left_ms < CERTIFICATE_FAILED_MS ? CHECKUP_FAILED : CHECKUP_WARNING, remedy,
+                    "%s expires %s", what, when);
 }
 
 static void check_certificates(struct checkup *checkup)
 {
-    static const char renew[] = "Renew it: docs/operations/certificates.md";
+    static const char renew[] = "Renew the certificate: docs/operations/certificates.md";
     const struct lapse_cluster_status *status = &checkup->best->status;
     int64_t authority_ms = INT64_MAX;
     for (size_t i = 0; i < checkup->n_nodes; i++) {
         const struct checkup_node *node = &checkup->nodes[i];
         checkup_about(checkup, "certificate", "node %" PRIu64, node->status.node_id);
-        report_expiry(checkup, "the first of its certificates", node->status.first_certificate_expires_ms, renew);
+        report_expiry(checkup, "its earliest-expiring certificate", node->status.first_certificate_expires_ms, renew);
         authority_ms = min_i64(authority_ms, node->status.ca_expires_ms);
     }
     checkup_about(checkup, "certificate", "CA");
-    report_expiry(checkup, "the first of them", authority_ms,
-                  "Replace it: docs/operations/certificates.md#replace-the-ca");
+    report_expiry(checkup, "the earliest-expiring CA certificate", authority_ms,
+                  "Replace the CA certificate: docs/operations/certificates.md#replace-the-ca");
     for (size_t i = 0; i < status->n_certificates; i++) {
         checkup_about(checkup, "certificate", "%s", status->certificates[i].name);
-        report_expiry(checkup, "the offline one", status->certificates[i].expires_ms, renew);
+        report_expiry(checkup, "the offline certificate", status->certificates[i].expires_ms, renew);
     }
 }
 
@@ -212,8 +212,9 @@ static void check_versions(struct checkup *checkup)
         }
     }
     if (level > status->level)
-        checkup_say(checkup, CHECKUP_WARNING, "Turn the new features on: lapse cluster upgrade",
-                    "all nodes know feature level %" PRIu32 ", but the cluster is at %" PRIu32, level, status->level);
+        checkup_say(checkup, CHECKUP_WARNING, "Enable the new features: lapse cluster upgrade",
+                    "all nodes support feature level %" PRIu32 ", but the cluster is at %" PRIu32, level,
+                    status->level);
     else
         checkup_say(checkup, CHECKUP_OK, NULL, "%s, feature level %" PRIu32, status->version, status->level);
 }
@@ -232,11 +233,11 @@ static void check_health(struct checkup *checkup, const struct checkup_node *nod
 {
     checkup_about(checkup, "health", "node %" PRIu64, node->status.node_id);
     if (node->status.disk_is_low)
-        checkup_say(checkup, CHECKUP_FAILED, "Make room: docs/operations/incidents.md#a-disk-is-full",
+        checkup_say(checkup, CHECKUP_FAILED, "Free up disk space: docs/operations/incidents.md#a-disk-is-full",
                     "its disk is nearly full");
     for (size_t i = 0; i < node->status.n_warnings; i++)
         if (!was_reported(checkup, node, node->status.warnings[i]))
-            checkup_say(checkup, CHECKUP_WARNING, "See to it; this tells more: lapse cluster status", "%s",
+            checkup_say(checkup, CHECKUP_WARNING, "Resolve the warning. For details, run: lapse cluster status", "%s",
                         node->status.warnings[i]);
 }
 

@@ -66,7 +66,7 @@ void checkup_login_port(struct checkup *checkup, const char *address)
     json_t *answer = NULL;
     checkup_about(checkup, "login", "%s", address);
     if (!checkup_port_is_open(checkup, address)) {
-        checkup_say(checkup, CHECKUP_FAILED, "Look at listen.login on that node, and at firewalls.",
+        checkup_say(checkup, CHECKUP_FAILED, "Check listen.login on that node, and the firewalls.",
                     "the port is closed");
         return;
     }
@@ -76,7 +76,8 @@ void checkup_login_port(struct checkup *checkup, const char *address)
     json_decref(public.nodes);
     if (!is_trusted) {
         checkup_say(checkup, CHECKUP_FAILED,
-                    "Its certificate must name this host. Look at [login] in lapsed.conf, and at: journalctl -u lapsed",
+                    "The port's certificate must be valid for this host name. Check [login] in lapsed.conf, and the "
+                    "log: journalctl -u lapsed",
                     "%s", error.message);
         return;
     }
@@ -85,13 +86,13 @@ void checkup_login_port(struct checkup *checkup, const char *address)
     const char *closed = closed_endpoint(checkup, endpoints);
     if (closed != NULL)
         checkup_say(checkup, CHECKUP_FAILED, "Start that node, or correct login.endpoints in lapsed.conf.",
-                    "sends people to %s, which is closed", closed);
+                    "directs users to %s, which is closed", closed);
     else if (json_array_size(json_object_get(answer, "issuers")) == 0)
-        checkup_say(checkup, CHECKUP_WARNING, "Connect your single sign-on: docs/guides/single-sign-on.md",
-                    "answers, but nobody can log in: there is no issuer");
+        checkup_say(checkup, CHECKUP_WARNING, "Configure single sign-on: docs/guides/single-sign-on.md",
+                    "responds, but users cannot log in because there is no issuer");
     else
-        checkup_say(checkup, CHECKUP_OK, NULL, "answers, with a certificate of %s",
-                    is_own ? "the cluster's authority" : "an authority that this machine trusts");
+        checkup_say(checkup, CHECKUP_OK, NULL, "responds, with a certificate from %s",
+                    is_own ? "the cluster's CA" : "a CA that this machine trusts");
     free(endpoints);
     json_decref(answer);
 }
@@ -99,8 +100,8 @@ void checkup_login_port(struct checkup *checkup, const char *address)
 /* Tests the issuer from each node, because a node may not reach the provider or may have a different secret. */
 static void try_issuer(struct checkup *checkup, const struct lapse_issuer *issuer)
 {
-    static const char remedy[] =
-        "Each node must reach the provider, and have its secret: docs/guides/single-sign-on.md";
+    static const char remedy[] = "Each node must be able to reach the identity provider, and must have the client "
+                                 "secret: docs/guides/single-sign-on.md";
     const struct lapse_try_issuer_args args = {.issuer = *issuer};
     size_t asked = 0, faults = 0;
     checkup_about(checkup, "issuer", "%s", issuer->name);
@@ -122,7 +123,7 @@ static void try_issuer(struct checkup *checkup, const struct lapse_issuer *issue
         checkup_say(checkup, CHECKUP_FAILED, "Set listen.login in lapsed.conf: docs/guides/single-sign-on.md",
                     "no node has a login port");
     else if (faults == 0)
-        checkup_say(checkup, CHECKUP_OK, NULL, "answers each node that has a login port");
+        checkup_say(checkup, CHECKUP_OK, NULL, "responds to every node that has a login port");
 }
 
 void checkup_issuers(struct checkup *checkup)
@@ -132,8 +133,8 @@ void checkup_issuers(struct checkup *checkup)
     struct lapse_error error;
     checkup_about(checkup, "issuer", "%s", "");
     if (!lapse_is_ok(lapse_list_issuers(checkup->best->client, &all, checkup->cli->timeout_ms, &list, &error))) {
-        checkup_say(checkup, CHECKUP_FAILED, "Run this as an operator; who you are: lapse whoami",
-                    "the issuers can't be listed: %s", error.message);
+        checkup_say(checkup, CHECKUP_FAILED, "Run this command as an operator. To see your roles, run: lapse whoami",
+                    "cannot list the issuers: %s", error.message);
         return;
     }
     for (size_t i = 0; i < list.n_issuers; i++)
@@ -204,29 +205,31 @@ static void take_backup(struct checkup *checkup)
     bool taken = backup.file != NULL &&
                  lapse_is_ok(lapse_backup(checkup->best->client, checkup->cli->timeout_ms, on_chunk, &backup, &error));
     if (backup.fault != 0)
-        checkup_say(checkup, CHECKUP_FAILED, "Make room in /tmp on this machine.", "can't be written here: %s",
-                    strerror(backup.fault));
+        checkup_say(checkup, CHECKUP_FAILED, "Free up space in /tmp on this machine.",
+                    "cannot write the backup on this machine: %s", strerror(backup.fault));
     else if (!taken)
         checkup_say(checkup, CHECKUP_FAILED,
-                    error.code == LAPSE_PERMISSION_DENIED ? "Run this as an operator; who you are: lapse whoami"
-                                                          : "Look for the reason on that node: journalctl -u lapsed",
-                    "node %" PRIu64 " gives none: %s", checkup->best->status.node_id, error.message);
+                    error.code == LAPSE_PERMISSION_DENIED
+                        ? "Run this command as an operator. To see your roles, run: lapse whoami"
+                        : "Check the log on that node: journalctl -u lapsed",
+                    "node %" PRIu64 " did not return a backup: %s", checkup->best->status.node_id, error.message);
     else if (!reads_back(&backup) || (status = restore_backup(&backup)) > 0)
         checkup_say(checkup, CHECKUP_FAILED,
-                    "lapsed on this machine must be of the nodes' release. If it is, suspect the node's disk: "
+                    "lapsed on this machine must be the same release as the nodes. If it is, check the node's disk: "
                     "docs/operations/replace-node.md",
-                    "that of node %" PRIu64 " can't be read back", checkup->best->status.node_id);
+                    "the backup from node %" PRIu64 " cannot be read back", checkup->best->status.node_id);
     else
-        checkup_say(checkup, CHECKUP_OK, NULL, "took one of %" PRIu64 " bytes, and %s", backup.whole.size,
-                    status == 0 ? "restored it into memory"
-                                : "its checksum is right (not restored: this machine has no lapsed)");
+        checkup_say(checkup, CHECKUP_OK, NULL, "took a backup of %" PRIu64 " bytes, and %s", backup.whole.size,
+                    status == 0
+                        ? "restored it into memory"
+                        : "verified its checksum (not restored, because lapsed is not installed on this machine)");
     if (backup.file != NULL)
         (void)fclose(backup.file);
 }
 
 void checkup_backup(struct checkup *checkup)
 {
-    static const char remedy[] = "Back up each night: docs/operations/backup.md";
+    static const char remedy[] = "Schedule a nightly backup: docs/operations/backup.md";
     int64_t last_ms = 0, now_ms = checkup->best->status.time_ms;
     char when[96];
     checkup_about(checkup, "backup", "%s", "");
@@ -235,11 +238,11 @@ void checkup_backup(struct checkup *checkup)
         last_ms = max_i64(last_ms, checkup->nodes[i].status.last_backup_ms);
     value_format_time(last_ms, now_ms, when, sizeof when);
     if (last_ms == 0)
-        checkup_say(checkup, CHECKUP_WARNING, remedy, "the nodes know of none that is kept");
+        checkup_say(checkup, CHECKUP_WARNING, remedy, "the nodes have no record of a stored backup");
     else if (now_ms - last_ms > BACKUP_OLD_MS)
-        checkup_say(checkup, CHECKUP_WARNING, remedy, "the newest that is kept is old: %s", when);
+        checkup_say(checkup, CHECKUP_WARNING, remedy, "the newest stored backup is too old: %s", when);
     else
-        checkup_say(checkup, CHECKUP_OK, NULL, "the newest that is kept: %s", when);
+        checkup_say(checkup, CHECKUP_OK, NULL, "the newest stored backup: %s", when);
 }
 
 /* ---- Prometheus */
@@ -264,14 +267,15 @@ static void scrape_target(struct checkup *checkup, struct slice target, bool of_
     const struct http_request get = {.url = url, .timeout_ms = checkup->cli->timeout_ms, .answer = &page};
     CURLcode code = http_client_ask(&client, &get, &status);
     if (code != CURLE_OK || status == 403)
-        checkup_say(checkup, CHECKUP_WARNING,
-                    of_node ? "Look at listen.http on that node. If only Prometheus may come in, run this there."
-                            : "Look at [metrics] of that service. If only Prometheus may come in, run this there.",
-                    "can't be scraped from here: %s",
-                    code == CURLE_OK ? "HTTP status 403" : http_client_fault(&client, code));
+        checkup_say(
+            checkup, CHECKUP_WARNING,
+            of_node ? "Check listen.http on that node. If only Prometheus may connect, run this command on its host."
+                    : "Check [metrics] in that service's configuration. If only Prometheus may connect, run this "
+                      "command on its host.",
+            "cannot be scraped from here: %s", code == CURLE_OK ? "HTTP status 403" : http_client_fault(&client, code));
     else if (status != 200 || !has_metric(&page, of_node ? "\nlapse_is_leader " : "\nlapse_build_info{"))
         checkup_say(checkup, CHECKUP_FAILED, "Correct the target's address, or move it to the right job.",
-                    "answers (HTTP status %ld), but not with the metrics of %s", status, of_node ? "a node" : "Lapse");
+                    "responds (HTTP status %ld), but not with the metrics of %s", status, of_node ? "a node" : "Lapse");
     else
         checkup_say(checkup, CHECKUP_OK, NULL, "can be scraped");
     http_client_close(&client);

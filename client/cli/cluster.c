@@ -21,7 +21,9 @@ static int begin_stale(struct cli *cli)
         return cli_fail(&error);
     /* Print on standard error, so that the output keeps its format. */
     char time[VALUE_TIME_SIZE];
-    fprintf(stderr, "STALE: what node %" PRIu64 " has, as of revision %" PRIu64 " and %s; no quorum was asked\n",
+    fprintf(stderr,
+            "STALE: the local state of node %" PRIu64 ", as of revision %" PRIu64
+            " and %s; not confirmed by a quorum\n",
             status.node_id, status.revision, value_format_moment(status.applied_ms, false, time));
     lapse_cluster_status_free(&status);
     return CLI_OK;

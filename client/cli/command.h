@@ -19,17 +19,17 @@
 /* The settings of a profile. */
 #define CLUSTER_FLAGS \
     {.name = "endpoints", .value = "HOST:PORT,...", .kind = CLI_TEXT, .environment = "LAPSE_ENDPOINTS", .setting = PROFILE_ENDPOINTS, .required = true, \
-     .help = "addresses of the cluster's nodes; from the environment or a profile they are seeds, and the other members are used, too"}, \
+     .help = "addresses of the cluster's nodes; with addresses from the environment or a profile, the other members are used, too"}, \
     {.name = "cert", .value = "FILE", .kind = CLI_FILE, .environment = "LAPSE_CERTIFICATE", .setting = PROFILE_CERTIFICATE, .required = true, \
-     .help = "your certificate, PEM"}, \
+     .help = "your client certificate (PEM)"}, \
     {.name = "key", .value = "FILE", .kind = CLI_FILE, .environment = "LAPSE_KEY", .setting = PROFILE_KEY, .required = true, \
-     .help = "its private key, PEM"}, \
+     .help = "the private key of your certificate (PEM)"}, \
     {.name = "ca", .value = "FILE", .kind = CLI_FILE, .environment = "LAPSE_CA_FILE", .setting = PROFILE_AUTHORITIES, .required = true, \
-     .help = "certificates of the authorities to trust, PEM"}
+     .help = "the CA certificates to trust (PEM)"}
 /* Flags that select grants for list, watch and revoke. */
 #define FILTER_FLAGS \
     {.name = "subject", .value = "PRINCIPAL", .kind = CLI_TEXT, .help = "only grants of this subject"}, \
-    {.name = "resource", .value = "RESOURCE", .kind = CLI_TEXT, .help = "only this resource, or everything below it when it ends in /*"}, \
+    {.name = "resource", .value = "RESOURCE", .kind = CLI_TEXT, .help = "only this resource; a path that ends in /* selects everything below it"}, \
     {.name = "requester", .value = "PRINCIPAL", .kind = CLI_TEXT, .help = "only grants that this principal requested"}, \
     {.name = "approver", .value = "PRINCIPAL", .kind = CLI_TEXT, .help = "only grants that this principal approved"}, \
     {.name = "ticket", .value = "TICKET", .kind = CLI_TEXT, .help = "only grants with this ticket"}, \
@@ -37,33 +37,33 @@
     {.name = "policy-version", .value = "VERSION", .kind = CLI_NUMBER, .help = "only grants under this version of --policy"}, \
     {.name = "binding", .value = "SPIFFE-ID", .kind = CLI_TEXT, .help = "only grants bound to this identity"}, \
     {.name = "label", .value = "KEY=VALUE", .kind = CLI_TEXT, .help = "only grants with this label"}, \
-    {.name = "person", .value = "PRINCIPAL", .kind = CLI_TEXT, .help = "only grants whose subject, requester or responsible person is this person, under any of their names"}, \
-    {.name = "responsible", .value = "PRINCIPAL", .kind = CLI_TEXT, .help = "only grants for which this person is responsible"}, \
-    {.name = "parent", .value = GRANT_ID, .kind = CLI_TEXT, .help = "only children of this grant"}, \
+    {.name = "person", .value = "PRINCIPAL", .kind = CLI_TEXT, .help = "only grants whose subject, requester or responsible person is this user, under any of the user's names"}, \
+    {.name = "responsible", .value = "PRINCIPAL", .kind = CLI_TEXT, .help = "only grants for which this user is responsible"}, \
+    {.name = "parent", .value = GRANT_ID, .kind = CLI_TEXT, .help = "only grants derived from this grant"}, \
     {.name = "task-id", .value = "TASK-ID", .kind = CLI_TEXT, .help = "only grants of this task"}, \
     {.name = "state", .value = "STATE,...", .kind = CLI_CHOICES, .choices = STATES, .help = "only grants in one of these states"}
 #define REQUEST_ID_FLAG \
     {.name = "request-id", .value = "ID", .kind = CLI_TEXT, \
-     .help = "an idempotency key: repeating the command with the same key returns the first outcome; otherwise random"}
+     .help = "an idempotency key: a retry with the same key returns the first result (default: random)"}
 /* Flags of the commands that hold access while they run. */
 #define ACCESS_FLAGS \
-    {.name = "ticket", .value = "TICKET", .kind = CLI_TEXT, .help = "the ticket that this is about"}, \
-    {.name = "policy", .value = "NAME", .kind = CLI_TEXT, .help = "use only this policy; otherwise the first that allows the request"}, \
-    {.name = "break-glass", .kind = CLI_SWITCH, .help = "use a break-glass rule, for an emergency that is reviewed afterwards"}
+    {.name = "ticket", .value = "TICKET", .kind = CLI_TEXT, .help = "the ticket that the access is for"}, \
+    {.name = "policy", .value = "NAME", .kind = CLI_TEXT, .help = "use only this policy (default: the first policy that allows the request)"}, \
+    {.name = "break-glass", .kind = CLI_SWITCH, .help = "request emergency access under a break-glass rule; the grant is reviewed afterwards"}
 #define YES_FLAG \
-    {.name = "yes", .kind = CLI_SWITCH, .help = "accept a name that nobody and nothing here has yet"}
+    {.name = "yes", .kind = CLI_SWITCH, .help = "accept a name that the cluster does not know yet"}
 #define WAIT_FLAG \
-    {.name = "wait", .kind = CLI_SWITCH, .help = "if exposures match, wait up to --timeout until they are resolved"}
+    {.name = "wait", .kind = CLI_SWITCH, .help = "if access may still be open (an exposure), wait up to --timeout until that is resolved"}
 #define UNTIL_FLAG \
     {.name = "until", .value = "LEVEL", .kind = CLI_CHOICE, .choices = "committed received enforced", .fallback = "enforced", \
-     .help = "what to wait for: the commit; until every enforcement point denies; until every session has ended, too"}
-#define REASON_FLAG {.name = "reason", .value = "TEXT", .kind = CLI_TEXT, .help = "why, for the record"}
+     .help = "wait until the change is committed, until every enforcement point denies access (received), or until all sessions are also terminated (enforced)"}
+#define REASON_FLAG {.name = "reason", .value = "TEXT", .kind = CLI_TEXT, .help = "the reason, which is recorded in the audit log"}
 #define KEYS_FLAG \
-    {.name = "keys", .value = "FILE|DIR", .kind = CLI_LIST, .help = "public keys of the nodes, as `lapse audit keys` prints them; may be repeated"}
+    {.name = "keys", .value = "FILE|DIR", .kind = CLI_LIST, .help = "the nodes' public keys, as printed by `lapse audit keys`; may be repeated"}
 #define EXPORT_FLAG \
     {.name = "export", .value = "FILE|DIR", .kind = CLI_LIST, .help = "read this export or archive directory instead of a cluster; may be repeated, oldest first"}
 #define ARCHIVE_FLAG \
-    {.name = "archive", .value = "DIR", .kind = CLI_LIST, .help = "a directory of `lapse audit archive`: it is read first, then the cluster's later records"}
+    {.name = "archive", .value = "DIR", .kind = CLI_LIST, .help = "a directory written by `lapse audit archive`; it is read first, followed by the cluster's later records"}
 #define DOCUMENT_FLAG \
     {.name = "format", .value = "FORMAT", .kind = CLI_CHOICE, .choices = "text json html", .fallback = "text", \
      .help = "text for a terminal, json for programs, html for auditors (a single self-contained page)"}

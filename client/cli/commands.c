@@ -136,26 +136,26 @@ const struct cli_command *const cli_commands[] = {
 };
 
 const struct cli_section cli_sections[] = {
-    {"Every day", &command_login},
-    {"If you ask for access", &command_extend},
-    {"If access must end now", &command_lock},
-    {"If you decide who may ask for what", &command_export},
-    {"If you review or audit", &command_audit_query},
-    {"If you guard a resource", &command_agent},
-    {"If you run the cluster", &command_cluster_status},
+    {"Everyday commands", &command_login},
+    {"Requesting access", &command_extend},
+    {"Emergencies and offboarding", &command_lock},
+    {"Policies, eligibility and identity", &command_export},
+    {"Reviews and audits", &command_audit_query},
+    {"Enforcement points", &command_agent},
+    {"Cluster administration", &command_cluster_status},
     {"About this program", &command_completion},
     {NULL, NULL}};
 
 const struct cli_exit_text cli_exit_texts[] = {
-    {CLI_OK, "done; a check says yes"},
-    {CLI_ERROR, "another error"},
-    {CLI_DENIED, "a check says no; the awaited grant was denied; you may not do this"},
-    {CLI_NOT_FOUND, "no such grant or file"},
-    {CLI_UNAVAILABLE, "no answer in time: the change may or may not have happened. Look, or repeat the command with the same --request-id"},
-    {CLI_CONFLICT, "an enforcement point failed to terminate a session, or an object is not in the state that the command needs"},
-    {CLI_NOBODY, "the command affects nobody and nothing: a mistyped name, or nothing matched"},
-    {CLI_NOT_ENDED, "new access is denied, but existing sessions may be open at an enforcement point that is absent, can only request cancellation, or only answers checks"},
-    {CLI_DIFFERS, "lapse diff --exit-code: the cluster is not as the files say"},
-    {CLI_USAGE, "the command was used wrongly"},
+    {CLI_OK, "success; for a check, access is allowed"},
+    {CLI_ERROR, "any other error"},
+    {CLI_DENIED, "permission denied: a check or the awaited request was denied, or you may not run this command"},
+    {CLI_NOT_FOUND, "not found: no such grant or file"},
+    {CLI_UNAVAILABLE, "timeout: the change may or may not have been applied. Check the state, or retry with the same --request-id"},
+    {CLI_CONFLICT, "an enforcement point failed to terminate a session, or an object is not in the state that the command requires"},
+    {CLI_NOBODY, "the command had no effect: a name is unknown, or nothing matched"},
+    {CLI_NOT_ENDED, "new access is denied, but existing sessions may be open at an enforcement point that is absent, can only request cancellation, or only checks access"},
+    {CLI_DIFFERS, "lapse diff --exit-code: the cluster differs from the files"},
+    {CLI_USAGE, "invalid usage"},
     {0, NULL}};
 /* clang-format on */

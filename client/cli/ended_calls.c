@@ -156,7 +156,7 @@ static void print_table(FILE *out, const json_t *calls, const struct call_sum *s
         output_table_texts(table, audit_text(call, "description"), audit_text(call, "grant_id"),
                            audit_text(call, "point"), tool_call_outcome(call),
                            audit_duration(audit_number(call, "after_ms"), after), call_detail(call), NULL);
-    output_table_print(table, out, "No gateway has reported a call that it has cut short.");
+    output_table_print(table, out, "No MCP gateway has reported an interrupted tool call.");
     output_table_free(table);
     if (json_array_size(calls) > 0)
         fprintf(out, "%s.\n", call_sum_text(sum, text));
@@ -199,6 +199,6 @@ int cli_print_ended_calls(struct cli *cli, const struct lapse_get_barrier_args *
         return always ? cli_fail(&error) : CLI_ERROR;
     /* No record names the barrier for tool calls that were cancelled before it, or whose gateway is gone. */
     if (always && (code == CLI_CONFLICT || open > 0 || (code != CLI_OK && sum.cancel_requested == 0)))
-        fprintf(stderr, "lapse: this may not be all: see `lapse barrier` and `lapse sessions`\n");
+        fprintf(stderr, "lapse: this list may be incomplete; see `lapse barrier` and `lapse sessions`\n");
     return code;
 }

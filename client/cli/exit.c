@@ -161,7 +161,7 @@ bool cli_node_id(const struct cli *cli, int operand, uint64_t *id)
     const char *text = cli->operands[operand];
     uint64_t number = strtoull(text, &end, 10);
     if (number == 0 || *end != '\0' || text[0] < '0' || text[0] > '9') {
-        (void)cli_usage_error(cli, "\"%s\" is not a node id: use a number from 1 on", text);
+        (void)cli_usage_error(cli, "\"%s\" is not a node id; use a positive integer", text);
         return false;
     }
     *id = number;
@@ -183,6 +183,6 @@ int cli_flush(FILE *out, int code)
         signal(SIGPIPE, SIG_DFL);
         (void)raise(SIGPIPE);
     }
-    fprintf(stderr, "lapse: can't write the output\n");
+    fprintf(stderr, "lapse: cannot write the output\n");
     return code == CLI_OK ? CLI_ERROR : code;
 }

@@ -90,7 +90,8 @@ static void add_exposure(struct output_table *table, const void *item, int64_t n
     add_remedy(table, exposure, now_ms);
 }
 
-static const char *const titles[] = {"EXPOSURE", "KIND", "POINT", "RESOURCE", "SUBJECT", "SINCE", "WHY", "TO RESOLVE"};
+static const char *const titles[] = {"EXPOSURE", "KIND",  "POINT", "RESOURCE",
+                                     "SUBJECT",  "SINCE", "CAUSE", "TO RESOLVE"};
 const struct cli_table exposures_table = {ARRAY_LEN(titles), titles, add_exposure, "No open exposures."};
 
 void exposures_print(FILE *out, const struct lapse_exposure *exposures, size_t n, int64_t now_ms)

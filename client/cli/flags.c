@@ -37,7 +37,8 @@ int cli_period_take(struct cli *cli, struct cli_period *period)
 {
     int64_t from_ms = cli_number(cli, "from"), to_ms = cli_number(cli, "to"), now_ms = 0;
     if ((from_ms < 0 || to_ms < 0) && cli_given(cli, "export"))
-        return cli_usage_error(cli, "with --export, --from and --to are moments, as 2026-01-31T18:00:00Z");
+        return cli_usage_error(cli,
+                               "with --export, --from and --to must be absolute times, such as 2026-01-31T18:00:00Z");
     if (from_ms < 0 || to_ms < 0) {
         struct lapse_audit_head newest;
         struct lapse_error error;
@@ -71,8 +72,9 @@ lapse_result record_flags_take(const struct cli *cli, struct audit_source *sourc
         result = audit_keys_load(source->keys, keys[i], error);
     cli_list_free(keys, n_keys);
     if (lapse_is_ok(result) && n_keys > 0 && audit_keys_count(source->keys) == 0)
-        result = lapse_fail(error, LAPSE_NOT_FOUND, "there are no keys in %s; \"lapse audit keys\" prints them",
-                            cli_text(cli, "keys"));
+        result =
+            lapse_fail(error, LAPSE_NOT_FOUND, "no public keys found in %s; create the file with \"lapse audit keys\"",
+                       cli_text(cli, "keys"));
     return result;
 }
 

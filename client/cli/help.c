@@ -37,7 +37,8 @@ static const struct cli_command *const *print_family(FILE *out, const struct cli
 void cli_print_overview(FILE *out, bool all)
 {
     const struct cli_section *section = cli_sections;
-    fprintf(out, "lapse: just-in-time grants that end when they should\n\nUsage: lapse COMMAND [FLAGS] [ARGUMENTS]\n");
+    fprintf(out,
+            "lapse: request, approve and revoke just-in-time access\n\nUsage: lapse COMMAND [FLAGS] [ARGUMENTS]\n");
     for (const struct cli_command *const *each = cli_commands; *each != NULL; each++) {
         if (*each == section->first)
             fprintf(out, "\n%s:\n", section++->title);
@@ -50,9 +51,8 @@ void cli_print_overview(FILE *out, bool all)
         cli_flags_print(out, "Flags for all commands", cli_global_flags);
         print_exits(out);
     }
-    fprintf(out,
-            "\n\"lapse help COMMAND\" says more, with examples; \"lapse help --all\" has a line for each command.\n"
-            "The manual: man lapse.\n");
+    fprintf(out, "\nRun \"lapse help COMMAND\" for details and examples, or \"lapse help --all\" for a summary of "
+                 "every command.\nThe manual: man lapse.\n");
 }
 
 bool cli_print_group(FILE *out, const char *const *words, int n)
@@ -64,7 +64,7 @@ bool cli_print_group(FILE *out, const char *const *words, int n)
             any = true;
         }
     if (any)
-        fprintf(out, "\n\"lapse help COMMAND\" says more, with examples.\n");
+        fprintf(out, "\nRun \"lapse help COMMAND\" for details and examples.\n");
     return any;
 }
 

@@ -34,12 +34,12 @@ lapse_result id_search_finish(const struct id_search *search, struct lapse_error
         return lapse_ok();
     if (search->n_candidates == 0)
         return lapse_fail(error, LAPSE_NOT_FOUND,
-                          "no id that you may see ends with %s. Check `lapse list`, or give the full id",
+                          "no id that you may see ends with %s. Check `lapse list`, or specify the full id",
                           search->suffix);
     for (size_t i = 0; i < search->n_candidates; i++)
         ids[i] = search->candidates[i];
     output_join(ids, search->n_candidates, ", ", list, sizeof list);
-    return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the suffix %s is ambiguous: it matches %s%s. Give the full id",
+    return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the suffix %s is ambiguous: it matches %s%s. Specify the full id",
                       search->suffix, list, search->n_candidates == ID_CANDIDATES_MAX ? " and possibly others" : "");
 }
 
@@ -145,7 +145,7 @@ static lapse_result resolve_argument(struct cli *cli, const char *placeholder, c
         return lapse_ok();
     if (len < ID_SUFFIX_MIN)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "\"%s\" is too short for an id: give all %d characters, or at least the last %d", *text,
+                          "\"%s\" is too short for an id; specify all %d characters, or at least the last %d", *text,
                           ID_LEN, ID_SUFFIX_MIN);
     CHECK(ids->n < COMMAND_IDS_MAX);
     struct id_search *search = &ids->searches[ids->n++];

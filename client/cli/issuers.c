@@ -26,7 +26,7 @@ static bool try_at(struct cli *cli, const char *endpoint, const struct lapse_try
         result = lapse_try_issuer(client, args, TRY_MS, &trial, &error);
     bool good = !lapse_is_ok(result) || trial.error[0] == '\0';
     if (result.code == LAPSE_UNAVAILABLE || result.code == LAPSE_DEADLINE_EXCEEDED)
-        fprintf(stderr, "lapse: not tested from %s, which doesn't answer\n", endpoint);
+        fprintf(stderr, "lapse: the issuer was not tested from %s, which is not responding\n", endpoint);
     else if (!good)
         fprintf(stderr, "lapse: node %" PRIu64 ": %s\n", trial.node_id, trial.error);
     if (lapse_is_ok(result))
@@ -43,8 +43,9 @@ lapse_result issuer_try_everywhere(struct cli *cli, const struct lapse_issuer *i
     for (char *one = strtok_r(endpoints, ", ", &rest); one != NULL; one = strtok_r(NULL, ", ", &rest))
         good = try_at(cli, one, &args) && good;
     free(endpoints);
-    return good ? lapse_ok()
-                : lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                             "not applied, because nobody could log in through it there: fix that (is there a proxy in "
-                             "between? lapsed(8), HTTPS_PROXY), or apply it anyway with --yes");
+    return good
+               ? lapse_ok()
+               : lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                            "the issuer was not applied, because logins through it would fail on that node. Fix the "
+                            "cause (for an HTTP proxy, see HTTPS_PROXY in lapsed(8)), or add --yes to apply it anyway");
 }

@@ -119,7 +119,7 @@ static lapse_result print_item(void *arg, const void *item, int64_t now_ms, stru
         fprintf(out, "%s\n", *(const char *const *)id);
     }
     if (++printing->n == form->limit || ferror(out))
-        return lapse_fail(error, LAPSE_CANCELLED, "no more is wanted");
+        return lapse_fail(error, LAPSE_CANCELLED, "the limit was reached");
     return lapse_ok();
 }
 

@@ -29,7 +29,8 @@ static lapse_result find_profile(struct cli *cli, const char *address, char name
         (void)snprintf(name, PROFILE_NAME_MAX + 1, "%s", given);
     else
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "give the address of the cluster's login port the first time: lapse login login.example.com");
+                          "the first login requires the address of the cluster's login port, for example: lapse login "
+                          "login.example.com");
     return lapse_ok();
 }
 
@@ -42,7 +43,8 @@ static lapse_result find_address(struct cli *cli, const char *name, const char *
         *address = profile->values[PROFILE_LOGIN];
     if (lapse_is_ok(result) && *address == NULL)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                          "profile %s has a certificate of its own; to log in instead: lapse login ADDRESS", name);
+                          "profile %s uses a certificate file instead of a login; to log in, run: lapse login ADDRESS",
+                          name);
     return result;
 }
 
@@ -61,7 +63,8 @@ static lapse_result read_token(const struct cli *cli, char **token, struct lapse
         len--;
     text[len] = '\0';
     if (len == 0)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s has no token, or can't be read", path);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "cannot read a token from %s: the file is empty or unreadable",
+                          path);
     *token = text;
     return lapse_ok();
 }
@@ -105,8 +108,7 @@ static void print_login(struct cli *cli, const char *name, const struct login_do
         fprintf(cli->out, "Groups: %s\n", done->groups);
     if (done->groups_omitted > 0)
         fprintf(stderr,
-                "lapse: %" PRIu32
-                " of your groups don't count here: their names are not valid, or there are too many\n",
+                "lapse: ignored %" PRIu32 " of your groups: their names are invalid, or you have too many groups\n",
                 done->groups_omitted);
     if (cli->profiles.in_use == NULL || strcmp(cli->profiles.in_use, name) != 0)
         fprintf(stderr, "To use this cluster from now on: lapse profile use %s\n", name);
@@ -126,8 +128,9 @@ static lapse_result find_certificate(struct cli *cli, struct lapse_client_option
     }
     return options->certificate != NULL && options->key != NULL
                ? lapse_ok()
-               : lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                            "--with-certificate needs --cert and --key: the profile in use has no certificate");
+               : lapse_fail(
+                     error, LAPSE_INVALID_ARGUMENT,
+                     "--with-certificate requires --cert and --key, because the current profile has no certificate");
 }
 
 /* Binds the new account to the person who owns the client's certificate. */
@@ -168,10 +171,10 @@ static lapse_result announce_login(void *arg, const struct login_announced *anno
     int file = mkstemp(path);
     size_t len = strlen(announced->authorities);
     if (file < 0)
-        return lapse_fail(error, LAPSE_UNAVAILABLE, "%s can't be made: %s", path, strerror(errno));
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot create %s: %s", path, strerror(errno));
     lapse_result result = write(file, announced->authorities, len) == (ssize_t)len
                               ? expect_at(arg, announced, path, error)
-                              : lapse_fail(error, LAPSE_UNAVAILABLE, "%s can't be written: %s", path, strerror(errno));
+                              : lapse_fail(error, LAPSE_UNAVAILABLE, "cannot write %s: %s", path, strerror(errno));
     (void)close(file);
     (void)unlink(path);
     return result;
@@ -248,7 +251,7 @@ static int cmd_login(struct cli *cli)
 {
     struct lapse_error error;
     if (cli_number(cli, "port") > UINT16_MAX)
-        return cli_usage_error(cli, "--port is a number from 1 to 65535");
+        return cli_usage_error(cli, "--port must be a number from 1 to 65535");
     static char addresses[ADDRESSES_SIZE];
     if (cli->n_operands > 0 && !lapse_is_ok(parse_addresses(cli->operands[0], addresses, &error)))
         return cli_usage_error(cli, "%s", error.message);

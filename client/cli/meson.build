@@ -1,4 +1,4 @@
-# What `lapse policy example` prints, as C strings.
+# The output of `lapse policy example`, as C strings.
 policy_example = configuration_data()
 foreach name, file : {'policy': 'production.yaml', 'tests': 'production-tests.yaml'}
   policy_example.set(name, fs.read(meson.project_source_root() / 'dist/policies' / file).replace('\\', '\\\\').replace('"', '\\"').replace('\n', '\\n'))

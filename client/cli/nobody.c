@@ -51,13 +51,13 @@ int nobody_fail(struct cli *cli, const struct cli_list *list, const struct lapse
 
 static void print_unknown(const char *begin, enum lapse_lock_kind kind, const struct lapse_found *found)
 {
-    static const char *const whom[] = {[LAPSE_LOCK_SUBJECT] = "nobody here",
-                                       [LAPSE_LOCK_RESOURCE] = "no resource here",
-                                       [LAPSE_LOCK_POINT] = "no enforcement point here",
-                                       [LAPSE_LOCK_LOGIN] = "no login here"};
+    static const char *const whom[] = {[LAPSE_LOCK_SUBJECT] = "no known principal",
+                                       [LAPSE_LOCK_RESOURCE] = "no known resource",
+                                       [LAPSE_LOCK_POINT] = "no known enforcement point",
+                                       [LAPSE_LOCK_LOGIN] = "no known login"};
     size_t len = strlen(found->name);
     bool pattern = len > 0 && found->name[len - 1] == '*';
-    fprintf(stderr, "%s%s %s ", begin, whom[kind], pattern ? "matches" : "is called");
+    fprintf(stderr, "%s%s %s ", begin, whom[kind], pattern ? "matches" : "is named");
     output_text(stderr, found->name);
     fputs(" yet", stderr);
     for (size_t i = 0; i < found->n_suggestions; i++) {
@@ -81,7 +81,7 @@ int nobody_check(struct cli *cli, enum lapse_lock_kind kind, const char *name, c
     int code = found.known || cli_given(cli, "yes") ? CLI_OK : CLI_NOBODY;
     if (code != CLI_OK) {
         print_unknown("lapse: ", kind, &found);
-        fputs("Nothing was changed. If the name is right, repeat the command with --yes.\n", stderr);
+        fputs("Nothing was changed. If the name is correct, repeat the command with --yes.\n", stderr);
     }
     lapse_found_free(&found);
     return code;
@@ -127,9 +127,9 @@ static int check_kind(struct cli *cli, const char *member)
         return cli_fail(&error);
     const char *domains = status.domains[0] != '\0' ? status.domains : "DOMAIN";
     fprintf(stderr,
-            "lapse: no certificate is called %s, so nobody would get these roles: a workload goes by its SPIFFE ID.\n"
-            "Did you mean spiffe://%.*s/%.*s/%s?\nNothing was changed. If the name is right, repeat the command with "
-            "--yes.\n",
+            "lapse: no certificate can have the name %s, so these roles would have no effect. A workload is identified "
+            "by its SPIFFE ID.\nDid you mean spiffe://%.*s/%.*s/%s?\nNothing was changed. If the name is correct, "
+            "repeat the command with --yes.\n",
             member, (int)strcspn(domains, " "), domains, (int)(colon - member), member, colon + 1);
     lapse_cluster_status_free(&status);
     return CLI_NOBODY;

@@ -75,13 +75,13 @@ static lapse_result add_row(void *arg, const void *item, int64_t now_ms, struct 
     else if (can_ask || access_preview->availability == LAPSE_AVAILABILITY_PENDING)
         describe_approval(access_preview, approval);
     else
-        APPEND(notes, "; not now: %s", access_preview->refusal);
+        APPEND(notes, "; currently unavailable: %s", access_preview->refusal);
     if (access_preview->availability == LAPSE_AVAILABILITY_PENDING)
-        APPEND(notes, "; you have asked: lapse get %s", access_preview->grant_id);
+        APPEND(notes, "; your request is pending: lapse get %s", access_preview->grant_id);
     if (access_preview->needs_ticket)
-        APPEND(notes, "; needs --ticket");
+        APPEND(notes, "; requires --ticket");
     if (!offer->connectable)
-        APPEND(notes, "; by `lapse request` and your own client");
+        APPEND(notes, "; use `lapse request` and your own client");
     if (offer->offline)
         APPEND(notes, "; its enforcement point is down");
     output_table_texts(listing->table, offer->resource, offer->action, time, approval, *notes ? notes + 2 : "", NULL);
@@ -122,7 +122,7 @@ static lapse_result print_name(void *arg, const void *item, int64_t now_ms, stru
 
 int offers_print(struct cli *cli)
 {
-    static const char *const titles[] = {"RESOURCE", "ACTION", "FOR", "APPROVAL", "NOTE"};
+    static const char *const titles[] = {"RESOURCE", "ACTION", "DURATION", "APPROVAL", "NOTE"};
     const struct lapse_list_offers_args args = {.page_token = cli->page_token};
     struct lapse_error error;
     if (cli_output(cli) == CLI_JSON)
@@ -133,12 +133,11 @@ int offers_print(struct cli *cli)
                               ? cli_list_each(cli, &cli_offers, &args, add_row, &listing, &error)
                               : cli_list_each(cli, &cli_offers, &args, print_name, &(struct names){cli->out}, &error);
     if (lapse_is_ok(result) && is_table)
-        (void)output_table_print(
-            listing.table, cli->out,
-            "There is no database that you may ask for. `lapse whoami` shows your roles and groups. "
-            "An operator sees the proxies by `lapse points`.");
+        (void)output_table_print(listing.table, cli->out,
+                                 "There is no database that you may request. `lapse whoami` shows your roles and "
+                                 "groups. An operator can list the proxies with `lapse points`.");
     if (lapse_is_ok(result) && listing.command[0] != '\0') {
-        fputs("\nTo open one: ", cli->out);
+        fputs("\nTo connect, run: ", cli->out);
         output_text(cli->out, listing.command);
         fputc('\n', cli->out);
     }
@@ -171,7 +170,8 @@ int offers_check(struct cli *cli, const struct lapse_find_offer_args *asked)
         return CLI_OK;
     int code = find_offer(cli, asked, &found);
     if (found.missing) {
-        fputs("Nothing was requested. `lapse connect` lists what you may open. To ask all the same, add --yes.\n",
+        fputs("Nothing was requested. `lapse connect` lists the databases that you may open. To send the request "
+              "anyway, add --yes.\n",
               stderr);
         code = CLI_NOT_FOUND;
     }
@@ -186,13 +186,14 @@ int offers_find_action(struct cli *cli, const char *resource, char action[LIMIT_
     int code = find_offer(cli, &(struct lapse_find_offer_args){.resource = resource, .connectable = true}, &found);
     if (code == CLI_OK && found.n_actions == 0) {
         if (found.message[0] == '\0') /* Otherwise that message has already been printed. */
-            fprintf(stderr, "lapse: %s is not in the list of what you may open\n", resource);
-        fputs("Nothing was requested. `lapse connect` lists what you may open. For anything else, name the --action.\n",
+            fprintf(stderr, "lapse: %s is not in the list of databases that you may open\n", resource);
+        fputs("Nothing was requested. `lapse connect` lists the databases that you may open. For any other resource, "
+              "specify --action.\n",
               stderr);
         code = CLI_NOT_FOUND;
     } else if (found.n_actions > 1) {
         output_join(found.actions, found.n_actions, " or ", list, sizeof list);
-        code = cli_usage_error(cli, "say which --action: %s", list);
+        code = cli_usage_error(cli, "--action is required; choose one of: %s", list);
     } else if (code == CLI_OK) {
         (void)snprintf(action, LIMIT_ACTION + 1, "%s", found.actions[0]);
     }

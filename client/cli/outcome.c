@@ -95,7 +95,7 @@ static lapse_result refresh_view(const struct outcome *outcome, uint64_t id, str
         return result;
     if (fresh.barrier.id != id) {
         lapse_barrier_view_free(&fresh);
-        return lapse_fail(error, LAPSE_NOT_FOUND, "the grant has another revocation than %" PRIu64, id);
+        return lapse_fail(error, LAPSE_NOT_FOUND, "revocation %" PRIu64 " does not belong to this grant", id);
     }
     lapse_barrier_view_free(view);
     *view = fresh;

@@ -164,7 +164,7 @@ static void print_policy(FILE *out, const struct lapse_grant *grant)
     output_line(out, "policy", text);
     output_line(out, "held",
                 grant->needs_manual_approval && *grant->manual_approval_reason == '\0'
-                    ? "past a limit of its rule: an approver has to decide"
+                    ? "a limit of its rule is exceeded, so an approver must decide"
                     : grant->manual_approval_reason);
     output_line(out, "approved by",
                 grant->automatic && grant->state != LAPSE_STATE_PENDING ? "the rule, automatically" : "");
@@ -199,7 +199,7 @@ static void print_steps(FILE *out, const struct lapse_grant *grant)
     if (grant->state != LAPSE_STATE_PENDING)
         return;
     if (output_awaits_login(grant)) {
-        snprintf(text, sizeof text, "%s to log in for the first time; it begins then", grant->subject);
+        snprintf(text, sizeof text, "%s to log in for the first time, which activates the grant", grant->subject);
         output_line(out, "waits for", text);
         return;
     }
@@ -222,11 +222,11 @@ static void print_basis(FILE *out, const struct lapse_basis *basis)
              basis->role_group);
     output_line(out, "basis", text);
     output_line(out, "basis", basis->group);
-    snprintf(text, sizeof text, "%s, of the subject", basis->subject_group);
+    snprintf(text, sizeof text, "%s (a group of the subject)", basis->subject_group);
     output_line(out, "basis", *basis->subject_group == '\0' ? "" : text);
     snprintf(text, sizeof text, "eligibility %s", basis->eligibility);
     output_line(out, "basis", *basis->eligibility == '\0' ? "" : text);
-    output_line(out, "basis", basis->outlives ? "its rule lets it go on without these" : "");
+    output_line(out, "basis", basis->outlives ? "its rule keeps the grant active even if these are lost" : "");
 }
 
 static void print_parameters(FILE *out, const struct lapse_grant *grant)
@@ -251,7 +251,7 @@ static void print_parameters(FILE *out, const struct lapse_grant *grant)
     output_line(out, "extends", grant->extends);
     print_policy(out, grant);
     print_basis(out, &grant->basis);
-    output_line(out, "token", grant->token_sha256.len > 0 ? "has one" : "");
+    output_line(out, "token", grant->token_sha256.len > 0 ? "issued" : "");
 }
 
 static void print_usage(FILE *out, const struct lapse_grant *grant, int64_t now_ms)
@@ -290,7 +290,7 @@ void output_grant(FILE *out, const struct lapse_grant *grant, int64_t now_ms)
     output_line(out, "via", grant->requested_via);
     output_line(out, "responsible", grant->responsible);
     for (size_t i = 0; i < grant->n_claims; i++)
-        output_line(out, "login said", grant->claims[i]);
+        output_line(out, "login claim", grant->claims[i]);
     print_parameters(out, grant);
     output_line_time(out, "requested", grant->requested_ms, now_ms);
     if (grant->state == LAPSE_STATE_PENDING)
@@ -369,7 +369,7 @@ void output_advice(FILE *out, const char *code, const struct reason_case *about)
 void output_barrier(FILE *out, const struct lapse_barrier *barrier)
 {
     fprintf(out, "revocation %" PRIu64 "  %s\n", barrier->id,
-            barrier->untracked ? "not followed: too many revocations are open" : output_outcome(barrier->outcome));
+            barrier->untracked ? "not tracked: too many revocations are open" : output_outcome(barrier->outcome));
     if (output_has_exposures(barrier) && barrier->first_outcome != barrier->outcome)
         fprintf(out, "  first outcome   %s\n", output_outcome(barrier->first_outcome));
     if (barrier->exposures > 0)
@@ -395,7 +395,7 @@ int output_change(struct cli *cli, const char *name, const char *what, struct la
     } else {
         output_text(cli->out, name);
         fprintf(cli->out, " %s, at revision %" PRIu64 "%s\n", what, done->revision,
-                done->replayed ? " (by an earlier call with this request-id)" : "");
+                done->replayed ? " (result of an earlier call with this request-id)" : "");
         if (done->barrier.points > 0 || output_has_exposures(&done->barrier))
             output_barrier(cli->out, &done->barrier);
     }

@@ -90,7 +90,7 @@ static lapse_result add_operand(struct cli *cli, const char *text, struct lapse_
     if (cli->command->operands_max == 0)
         return cli_flags_reject_operand(&cli->flags, text, error);
     if (cli->n_operands >= cli->command->operands_max)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "unexpected \"%s\": lapse %s takes %s", text,
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "unexpected argument \"%s\": lapse %s takes %s", text,
                           cli->command->name, cli->command->operands);
     cli->operands[cli->n_operands++] = text;
     return lapse_ok();
@@ -204,16 +204,16 @@ static lapse_result check_required(const struct cli *cli, struct lapse_error *er
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "lapse %s requires a quorum; omit --stale",
                           cli->command->name);
     if (cli->n_operands < cli->command->operands_min)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "lapse %s needs %s", cli->command->name,
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "lapse %s requires %s", cli->command->name,
                           cli->command->operands);
     for (const struct cli_flag *flag = cli->command->flags; flag != NULL && flag->name != NULL; flag++)
         if (flag->required && !cli_given(cli, flag->name))
-            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "lapse %s needs --%s %s: %s", cli->command->name,
+            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "lapse %s requires --%s %s: %s", cli->command->name,
                               flag->name, flag->value, flag->help);
     for (const struct cli_flag *flag = cli_global_flags; cli_is_remote(cli) && flag->name != NULL; flag++)
         if (flag->required && !cli_given(cli, flag->name))
             return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                              "lapse %s needs --%s %s (or %s in the environment, or a profile: lapse %s): %s",
+                              "lapse %s requires --%s %s (or %s in the environment, or a profile: lapse %s): %s",
                               cli->command->name, flag->name, flag->value, flag->environment,
                               cli->profiles.n == 0 ? "login, or lapse profile add" : "profile use", flag->help);
     return lapse_ok();

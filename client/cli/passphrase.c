@@ -29,7 +29,8 @@ lapse_result cli_passphrase(const struct cli *cli, bool is_new, const char **pas
     } else if (!is_new || !cli_given(cli, "passphrase")) {
         return lapse_ok();
     } else if (EVP_read_pw_string(line, sizeof line - 1, "Passphrase for the new key: ", 1) != 0) {
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "no passphrase, or two different ones: try again");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "the passphrase is empty, or the two entries differ; try again");
     }
     if (is_new && strlen(line) < PASSPHRASE_MIN)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the passphrase is too short: use at least %d characters",

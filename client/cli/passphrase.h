@@ -8,11 +8,11 @@
 /* clang-format off */
 #define PASSPHRASE_FLAG \
     {.name = "passphrase-file", .value = "FILE", .kind = CLI_FILE, .environment = "LAPSE_PASSPHRASE_FILE", \
-     .help = "its first line is the key's passphrase; otherwise you are asked, if the key has one"}
+     .help = "read the key's passphrase from the first line of this file; otherwise an encrypted key prompts for it"}
 #define NEW_PASSPHRASE_FLAGS \
-    {.name = "passphrase", .kind = CLI_SWITCH, .help = "ask for a passphrase, and encrypt the key with it"}, \
+    {.name = "passphrase", .kind = CLI_SWITCH, .help = "prompt for a passphrase, and encrypt the key with it"}, \
     {.name = "passphrase-file", .value = "FILE", .kind = CLI_FILE, .environment = "LAPSE_PASSPHRASE_FILE", \
-     .help = "encrypt the key with the first line of this file"}
+     .help = "encrypt the key with the passphrase in the first line of this file"}
 /* clang-format on */
 
 /* Reads the passphrase as PASSPHRASE_FLAG specifies, or NEW_PASSPHRASE_FLAGS if `is_new` is set. `*passphrase` is NULL

@@ -21,6 +21,6 @@ bool check_has_file(const struct cli *cli, const char *example, int *code)
         return false;
     }
     if (!cli_given(cli, "config"))
-        *code = cli_usage_error(cli, "--config FILE is needed; --example prints one");
+        *code = cli_usage_error(cli, "--config FILE is required; --example prints an example configuration");
     return cli_given(cli, "config");
 }

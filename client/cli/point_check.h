@@ -4,8 +4,8 @@
 
 #include "client/cli/cli.h"
 
-#define CHECK_SETTINGS_OK "the settings are right"
-#define CHECK_SERVERS_OK "the settings are right, and the servers are ready"
+#define CHECK_SETTINGS_OK "the configuration is valid"
+#define CHECK_SERVERS_OK "the configuration is valid, and the servers are ready"
 
 /* Prints one finding of a check. `arg` is the `struct cli`. */
 void check_print_fault(void *arg, const char *where, const char *fault);

@@ -32,9 +32,8 @@ lapse_result policy_to_message(const struct policy *policy, struct lapse_policy 
     if (lapse_is_ok(result))
         result = codec_decode(&schema_policy, buf_slice(&bytes), message, error);
     else
-        result =
-            lapse_fail(error, LAPSE_INVALID_ARGUMENT, "policy %.*s is longer than the %u bytes that a policy can have",
-                       (int)policy->name.len, (const char *)policy->name.data, LIMIT_OBJECT_BYTES);
+        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "policy %.*s exceeds the limit of %u bytes",
+                            (int)policy->name.len, (const char *)policy->name.data, LIMIT_OBJECT_BYTES);
     buf_free(&bytes);
     return result;
 }
@@ -82,8 +81,8 @@ lapse_result policy_fetch_version(struct cli *cli, const char *name, uint64_t ve
     lapse_result result = lapse_audit_tail(cli->client, &args, cli->timeout_ms, &callbacks, &wanted, error);
     if (lapse_is_ok(result) && wanted.policy == NULL)
         result = lapse_fail(error, LAPSE_NOT_FOUND,
-                            "there was no version %" PRIu64 " of policy \"%.64s\"; "
-                            "lapse audit query --type POLICY_APPLIED shows all: a version is the number of its record",
+                            "version %" PRIu64 " of policy \"%.64s\" not found. A version is the revision of its audit "
+                                               "record; `lapse audit query --type POLICY_APPLIED` lists them",
                             version, name);
     if (lapse_is_ok(result))
         *policy = wanted.policy;
@@ -96,7 +95,8 @@ static lapse_result check_names(const struct policy_files *files, struct lapse_e
     for (uint32_t i = 0; i + 1 < files->n; i++)
         if (slice_equal(files->files[i].policy.name, last->policy.name))
             return yaml_fail(last->tree, yaml_member(yaml_root(last->tree), "policy"), error,
-                             "%.100s has this policy, too: give one of them", yaml_file(files->files[i].tree));
+                             "%.100s defines the same policy; specify only one of the two files",
+                             yaml_file(files->files[i].tree));
     return lapse_ok();
 }
 
@@ -199,7 +199,8 @@ static lapse_result report_if_unmatched(void *arg, struct slice *name, const cha
     ARRAY_GROW(unmatched->told, unmatched->n_told, unmatched->capacity);
     unmatched->told[unmatched->n_told++] = mem_strdup(text);
     fprintf(stderr, "%s: %s: %s ", unmatched->policy, field,
-            principal_is_group(canonical) ? "nobody has logged in yet who is in" : "nobody who has a role is called");
+            principal_is_group(canonical) ? "no user who has logged in is a member of"
+                                          : "no principal with a role is named");
     output_text(stderr, text);
     fputc('\n', stderr);
     return result;

@@ -31,8 +31,9 @@ static bool monitor_access(struct run *run)
         char end[DURATION_END_SIZE];
         duration_format_end((run->access->until_us - clock_boot_us()) / 1000, end);
         access_interrupt();
-        fprintf(stderr, "lapse: access ends within a minute, at %s; for more time: lapse extend %s --reason WHY\n", end,
-                run->access->grant_id);
+        fprintf(stderr,
+                "lapse: access expires within a minute, at %s; to request more time: lapse extend %s --reason WHY\n",
+                end, run->access->grant_id);
     }
     run->warned = soon;
     return true;
@@ -116,7 +117,7 @@ int run_program(struct access *access, char *const *argv)
     /* Processes that ignored SIGTERM are killed. */
     if (program_end_all(exit_code == 128 + SIGKILL ? 0 : GRACE_MS))
         return exit_code;
-    fprintf(stderr, "lapse: a process that runs as another user can't be ended from here, and goes on\n");
+    fprintf(stderr, "lapse: cannot terminate a process that runs as another user; it is still running\n");
     return CLI_NOT_ENDED;
 }
 

@@ -18,7 +18,7 @@
 
 static void add_account(struct output_table *table, const void *item, int64_t now_ms)
 {
-    static const char *const origins[] = {[LAPSE_ACCOUNT_FIRST_LOGIN] = "came first",
+    static const char *const origins[] = {[LAPSE_ACCOUNT_FIRST_LOGIN] = "first login",
                                           [LAPSE_ACCOUNT_ADDED] = "added",
                                           [LAPSE_ACCOUNT_BY_CERTIFICATE] = "by certificate"};
     const struct lapse_account *account = item;
@@ -39,7 +39,7 @@ static bool is_of_person(const void *person, const void *item)
 
 static int cmd_account_list(struct cli *cli)
 {
-    static const char *const titles[] = {"PERSON", "ISSUER", "ID", "CALLED THERE", "SEEN", "HOW"};
+    static const char *const titles[] = {"PERSON", "ISSUER", "ID", "EXTERNAL NAME", "LAST SEEN", "ORIGIN"};
     const struct lapse_list_objects_args args = {.page_size = LIMIT_PAGE, .page_token = cli->page_token};
     char person[CLI_TARGET_SIZE];
     int code = cli->n_operands == 0 ? CLI_OK : nobody_check(cli, LAPSE_LOCK_SUBJECT, cli->operands[0], person);
@@ -76,7 +76,7 @@ static int cmd_account_add(struct cli *cli)
     if (!lapse_is_ok(lapse_add_account(cli->client, &args, cli->timeout_ms, &done, &error)))
         return cli_fail(&error);
     (void)snprintf(name, sizeof name, "%s %s", cli->operands[1], cli->operands[2]);
-    (void)snprintf(what, sizeof what, "is %s", person);
+    (void)snprintf(what, sizeof what, "is linked to %s", person);
     return output_change(cli, name, what, &done);
 }
 
@@ -90,7 +90,7 @@ static int cmd_account_remove(struct cli *cli)
     (void)snprintf(name, sizeof name, "%s %s", issuer_of(cli->operands[0]), cli->operands[1]);
     if (!lapse_is_ok(lapse_remove_account(cli->client, &args, cli->timeout_ms, &done, &error)))
         return cli_fail(&error);
-    return output_change(cli, name, "is nobody's", &done);
+    return output_change(cli, name, "is removed", &done);
 }
 
 /* ---- move */
@@ -108,7 +108,7 @@ static lapse_result read_ids(const char *path, json_t **ids, struct lapse_error 
     char line[2 * LIMIT_PRINCIPAL + 3];
     FILE *file = fopen(path, "re");
     if (file == NULL)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s can't be read", path);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "cannot read %s", path);
     lapse_result result = lapse_ok();
     *ids = json_object();
     for (int n = 1; lapse_is_ok(result) && fgets(line, sizeof line, file) != NULL; n++) {
@@ -118,7 +118,7 @@ static lapse_result read_ids(const char *path, json_t **ids, struct lapse_error 
             *comma++ = '\0';
         if (comma == NULL || *line == '\0' || *comma == '\0' ||
             json_object_set_new(*ids, line, json_string(comma)) != 0)
-            result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s, line %d: write OLD-ID,NEW-ID", path, n);
+            result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s, line %d: expected OLD-ID,NEW-ID", path, n);
     }
     (void)fclose(file);
     return result;
@@ -184,36 +184,36 @@ static int cmd_account_move(struct cli *cli)
 /* clang-format off */
 static const struct cli_flag list_flags[] = {YES_FLAG, END};
 EXAMPLES(account_list_examples) = {
-    {"which accounts are whose", "lapse account list", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {"list the accounts and their users", "lapse account list", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_account_list = {
-    "account list", "[PRINCIPAL]", 0, 1, "list people's accounts at issuers",
-    "An account always stands for the same person here, whatever its provider calls it: CALLED THERE is the provider's latest name for it. Needs the role operator or auditor.",
+    "account list", "[PRINCIPAL]", 0, 1, "list the users' accounts at issuers (identity providers)",
+    "An account always maps to the same user, even if the identity provider renames it. EXTERNAL NAME is the provider's latest name for the account. Requires the operator or auditor role.",
     list_flags, account_list_examples, cmd_account_list, true, .reads = true};
 
 static const struct cli_flag add_flags[] = {YES_FLAG, REQUEST_ID_FLAG, END};
 EXAMPLES(account_add_examples) = {
-    {"the refused login was oncall's: they confirmed it by telephone", "lapse account add user:oncall corp 00u1abcd", OPERATOR, NULL, 3},
-    {"oncall keeps the certificate of operator2 in a safe place", "lapse account add user:oncall certificate user:operator2", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {"link the account of a rejected login, after oncall has confirmed it by telephone", "lapse account add user:oncall corp 00u1abcd", OPERATOR, NULL, 3},
+    {"record that oncall holds the emergency certificate of operator2", "lapse account add user:oncall certificate user:operator2", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_account_add = {
-    "account add", "PRINCIPAL ISSUER ID", 3, 3, "say whose account at an issuer this is",
-    "Use it before the account's first login, or after that login was refused because the name already has something here: `lapse why PRINCIPAL` then shows the waiting account and its ID. Ask the person whether the account is theirs, but not by mail: from then on whoever has the account is PRINCIPAL, with all their access. A person may have several accounts.\n\nSomebody may also hold a certificate with another name, such as the emergency operator's. Add that name with \"certificate\" as ISSUER: then both names are one person, who can't approve their own requests under the other name. Needs the role operator.",
+    "account add", "PRINCIPAL ISSUER ID", 3, 3, "link an account at an issuer to a user",
+    "Run this command before the account's first login, or after that login was rejected because roles, grants or policies already refer to the name. In the second case, `lapse why PRINCIPAL` shows the rejected account and its ID. Confirm with the user that the account is theirs, and do not use email for this. After the command, anyone who controls the account is PRINCIPAL, with all of that user's access. A user may have several accounts.\n\nA user may also hold a certificate with another name, such as the emergency operator's. Add that name with \"certificate\" as ISSUER. Both names then count as one user, who cannot approve their own requests under the other name. Requires the operator role.",
     add_flags, account_add_examples, cmd_account_add, true};
 
 static const struct cli_flag remove_flags[] = {REASON_FLAG, REQUEST_ID_FLAG, END};
 EXAMPLES(account_remove_examples) = {
-    {"the account is no longer theirs", "lapse account remove corp 00u1abcd --reason \"another person\"", OPERATOR, NULL, 3}, NO_EXAMPLES};
+    {"remove an account that no longer belongs to its user", "lapse account remove corp 00u1abcd --reason \"another person\"", OPERATOR, NULL, 3}, NO_EXAMPLES};
 const struct cli_command command_account_remove = {
-    "account remove", "ISSUER ID", 2, 2, "remove a person's account at an issuer",
-    "Its logins end at once. Grants that needed its groups end just after, unless they are held (lapse lifecycle show); the person keeps all other access, and their other accounts. Needs the role operator.",
+    "account remove", "ISSUER ID", 2, 2, "remove a user's account at an issuer",
+    "The account's logins become invalid immediately. Grants that depended on its groups are revoked shortly afterwards, unless the revocation is held for confirmation (lapse lifecycle show). The user keeps all other access and all other accounts. Requires the operator role.",
     remove_flags, account_remove_examples, cmd_account_remove, true};
 
 static const struct cli_flag move_flags[] = {
-    {.name = "ids", .value = "FILE", .kind = CLI_FILE, .help = "the accounts' ids at the new issuer: a line OLD-ID,NEW-ID for each; accounts that aren't listed stay"},
-    {.name = "keep", .kind = CLI_SWITCH, .help = "keep the old accounts, too: people can log in through either issuer"}, END};
+    {.name = "ids", .value = "FILE", .kind = CLI_FILE, .help = "a file with the accounts' ids at the new issuer, one line OLD-ID,NEW-ID for each; unlisted accounts are not moved"},
+    {.name = "keep", .kind = CLI_SWITCH, .help = "also keep the old accounts, so that users can log in through either issuer"}, END};
 EXAMPLES(account_move_examples) = {
-    {"the company changes its provider", "lapse account move corp newcorp", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {"move all accounts to a new identity provider", "lapse account move corp newcorp", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_account_move = {
-    "account move", "ISSUER NEW-ISSUER", 2, 2, "move people's accounts to another issuer",
-    "People keep their names and access when they log in through the new issuer. Logins by the old accounts end, unless you --keep those accounts; if you are logged in by one yourself, you are told to log in through the new issuer first. A command that was interrupted can be repeated. Needs the role operator.",
+    "account move", "ISSUER NEW-ISSUER", 2, 2, "move users' accounts to another issuer",
+    "Users keep their names and their access when they log in through the new issuer. Logins of the old accounts become invalid, unless you specify --keep. If you are logged in with an old account, you must log in through the new issuer first. You can safely run the command again after an interruption. Requires the operator role.",
     move_flags, account_move_examples, cmd_account_move, true};
 /* clang-format on */

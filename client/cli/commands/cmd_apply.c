@@ -54,7 +54,7 @@ static lapse_result write_file(const char *dir, const char *below, const char *n
     bool good = file != NULL && fwrite(text->data, 1, text->len, file) == text->len;
     good = file != NULL && fclose(file) == 0 && good;
     buf_clear(text);
-    return good ? lapse_ok() : lapse_fail(error, LAPSE_INTERNAL, "%.200s: can't write it: %s", path, strerror(errno));
+    return good ? lapse_ok() : lapse_fail(error, LAPSE_INTERNAL, "cannot write %.200s: %s", path, strerror(errno));
 }
 
 /* Writes the entries of one kind, which begin at `*at`. */
@@ -101,11 +101,11 @@ static int cmd_export(struct cli *cli)
     for (int i = 0; i < n; i++)
         free(names[i]);
     free(names);
-    lapse_result result = n <= 0 ? changes_read_cluster(cli, &changes, &error)
-                                 : lapse_fail(&error, LAPSE_ALREADY_EXISTS,
-                                              "%.200s has files already; name a new directory, or compare with "
-                                              "`lapse diff DIR`",
-                                              dir);
+    lapse_result result =
+        n <= 0 ? changes_read_cluster(cli, &changes, &error)
+               : lapse_fail(&error, LAPSE_ALREADY_EXISTS,
+                            "%.200s is not empty; specify a new directory, or compare the files with `lapse diff DIR`",
+                            dir);
     buf_init(&text, LIMIT_YAML_FILE);
     uint32_t at = 0;
     for (enum item_kind kind = ITEM_DOMAIN; kind <= ITEM_ROLES && lapse_is_ok(result); kind++)
@@ -113,7 +113,7 @@ static int cmd_export(struct cli *cli)
     if (lapse_is_ok(result) && cli_output(cli) == CLI_JSON)
         output_json_line(cli->out, json_pack("{s:i}", "entries", (int)at));
     else if (lapse_is_ok(result))
-        fprintf(cli->out, "%" PRIu32 " entries are written to %s.\n", at, dir);
+        fprintf(cli->out, "Entries written: %" PRIu32 ", in %s.\n", at, dir);
     buf_free(&text);
     changes_free(&changes);
     return lapse_is_ok(result) ? CLI_OK : cli_fail(&error);
@@ -233,7 +233,7 @@ static lapse_result show_change(struct cli *cli, const struct change *change, js
     } else {
         fprintf(cli->out, "%s ", item_kind_words(change->item.kind));
         output_text(cli->out, name);
-        fprintf(cli->out, ": %s%s\n", change->left_out != NULL ? "left out: " : what,
+        fprintf(cli->out, ": %s%s\n", change->left_out != NULL ? "skipped: " : what,
                 change->left_out != NULL ? change->left_out : "");
         for (struct slice rest = buf_slice(&lines); rest.len > 0;) {
             const struct slice line = next_line(&rest);
@@ -320,7 +320,7 @@ static int try_changes(struct cli *cli, const struct changes *changes)
     lapse_found_free(&me);
     lapse_result result = warn_unmatched(cli, changes, false, &error);
     if (!is_operator)
-        fputs("Note: only an operator's diff tells whether the cluster would refuse this.\n", stderr);
+        fputs("Note: only an operator's diff checks whether the cluster would reject these changes.\n", stderr);
     else if (lapse_is_ok(result))
         result = changes_send(cli, changes->all, changes_fit(changes, 0), args, &revision, &error);
     return lapse_is_ok(result) ? CLI_OK : cli_fail(&error);
@@ -355,7 +355,8 @@ static int await_barriers(struct cli *cli, uint64_t revision)
     struct lapse_error error;
     int code = CLI_OK;
     if (!lapse_is_ok(lapse_audit_tail(cli->client, &args, cli->timeout_ms, &callbacks, &barriers, &error))) {
-        fprintf(stderr, "lapse: applied, but it is not known whether access has ended: %s\n", error.message);
+        fprintf(stderr, "lapse: the changes are applied, but it is unknown whether access has ended: %s\n",
+                error.message);
         return CLI_UNAVAILABLE;
     }
     for (uint32_t i = 0; i < barriers.n; i++)
@@ -376,7 +377,7 @@ static int send_changes(struct cli *cli, const struct changes *changes, uint64_t
         if (!lapse_is_ok(changes_send(cli, changes->all + from, n, args, revision, &error))) {
             const int code = cli_fail(&error);
             fprintf(stderr,
-                    code == CLI_UNAVAILABLE ? "It may have been applied: repeat the command.\n"
+                    code == CLI_UNAVAILABLE ? "The changes may have been applied. Run the command again.\n"
                     : from == 0             ? "Nothing was changed.\n"
                                             : "The first %" PRIu32 " changes are applied, the others are not.\n",
                     from);
@@ -394,7 +395,9 @@ static int send_changes(struct cli *cli, const struct changes *changes, uint64_t
     }
     (void)warn_unmatched(cli, changes, true, &error).code; /* It prints only warnings. */
     if (may_take && cli_output(cli) == CLI_TABLE)
-        fputs("If this ends the access of many people, it waits for you: see `lapse lifecycle show`.\n", stderr);
+        fputs("If this revokes the access of many users, the revocation is held until an operator confirms it; see "
+              "`lapse lifecycle show`.\n",
+              stderr);
     return outcome;
 }
 
@@ -407,14 +410,14 @@ static int check_and_send(struct cli *cli, const struct changes *changes, uint64
     int code = CLI_OK;
     if (expected != NULL && strcmp(expected, changes->id) != 0) {
         (void)lapse_fail(&error, LAPSE_FAILED_PRECONDITION,
-                         "nothing was changed, because these are not the differences that were reviewed: somebody has "
-                         "changed the same, or the files are others; review them again with `lapse diff DIR`");
+                         "nothing was changed, because these are not the differences that were reviewed. The files or "
+                         "the same entries in the cluster have changed since; review them again with `lapse diff DIR`");
         return cli_fail(&error);
     }
     if (changes_fit(changes, 0) < changes->n_sent && !cli_given(cli, "split")) {
         (void)lapse_fail(&error, LAPSE_RESOURCE_EXHAUSTED,
                          "%" PRIu32 " changes are too many for one step, which takes the first %" PRIu32
-                         "; change less at a time, or add --split for several steps",
+                         "; apply fewer changes at a time, or add --split to use several steps",
                          changes->n_sent, changes_fit(changes, 0));
         return cli_fail(&error);
     }
@@ -447,7 +450,7 @@ static int cmd_diff_or_apply(struct cli *cli)
     else if (code == CLI_OK && changes.n_sent == 0)
         fputs("Nothing to change.\n", cli->out);
     else if (code == CLI_OK && !applies)
-        fprintf(cli->out, "%" PRIu32 " to change. To apply exactly this, give `lapse apply` the flag --expect %s\n",
+        fprintf(cli->out, "%" PRIu32 " to change. To apply exactly these changes, run `lapse apply` with --expect %s\n",
                 changes.n_sent, changes.id);
     if (code == CLI_OK && !applies && changes.n_sent > 0 && cli_given(cli, "exit-code"))
         code = CLI_DIFFERS;
@@ -460,38 +463,38 @@ static int cmd_diff_or_apply(struct cli *cli)
 
 /* clang-format off */
 EXAMPLES(export_examples) = {
-    {"the cluster as it is, to put into a repository", "lapse export access", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {"export the cluster's configuration, to store it in a repository", "lapse export access", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_export = {
     "export", "DIR", 1, 1, "write roles, eligibility, policies, issuers and domains as files",
-    "DIR must be new, or have only hidden files. `lapse diff` and `lapse apply` read what it writes. Needs the role operator or auditor.",
+    "DIR must be new or contain only hidden files. `lapse diff` and `lapse apply` read the exported files. Requires the operator or auditor role.",
     NULL, export_examples, cmd_export, true};
 
 #define FOLDER_FLAGS \
-    {.name = "prune", .kind = CLI_SWITCH, .help = "also remove what is in no file; only of the kinds that the files have"}, \
-    {.name = "split", .kind = CLI_SWITCH, .help = "take several steps if it is too much for one; each step is all or nothing"}, \
-    {.name = "yes", .kind = CLI_SWITCH, .help = "accept names that nobody here has yet, and issuers that a node can't reach"}
+    {.name = "prune", .kind = CLI_SWITCH, .help = "also remove entries that are not in any file, but only of the kinds that occur in the files"}, \
+    {.name = "split", .kind = CLI_SWITCH, .help = "apply the changes in several steps if there are too many for one; each step is atomic"}, \
+    {.name = "yes", .kind = CLI_SWITCH, .help = "accept names that the cluster does not know yet, and issuers that a node cannot reach"}
 static const struct cli_flag diff_flags[] = {
     FOLDER_FLAGS,
-    {.name = "exit-code", .kind = CLI_SWITCH, .help = "end with exit code 8 if there is something to change"},
+    {.name = "exit-code", .kind = CLI_SWITCH, .help = "exit with code 8 if there are differences"},
     END};
 EXAMPLES(diff_examples) = {
-    {"what would change, and whether the cluster would refuse it", "lapse diff access", OPERATOR, NULL, 0},
-    {"each night: has somebody changed something by hand?", "lapse diff access --prune --exit-code", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {"show the changes, and check whether the cluster would reject them", "lapse diff access", OPERATOR, NULL, 0},
+    {"detect manual changes in a nightly job", "lapse diff access --prune --exit-code", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_diff = {
     "diff", "DIR|FILE...", 1, CLI_OPERANDS_MAX, "show what `lapse apply` would change",
-    "It changes nothing. For an operator the cluster tries the changes, so the exit code is the one that `lapse apply` would have. The last line has the id of the differences, for --expect; --output id prints only that. Needs the role operator or auditor.",
+    "The command changes nothing. For an operator, the cluster also validates the changes, so the exit code is the one that `lapse apply` would return. The last line contains an id of the differences, for use with --expect; --output id prints only that id. Requires the operator or auditor role.",
     diff_flags, diff_examples, cmd_diff_or_apply, true};
 
 static const struct cli_flag apply_flags[] = {
     WAIT_FLAG,
-    {.name = "reason", .value = "TEXT", .kind = CLI_TEXT, .required = true, .help = "why, for the record"},
-    {.name = "source", .value = "TEXT", .kind = CLI_TEXT, .help = "where the files are kept, for the record: a repository and commit"},
-    {.name = "expect", .value = "ID", .kind = CLI_TEXT, .help = "refuse unless the differences are still those for which `lapse diff` printed this id"},
+    {.name = "reason", .value = "TEXT", .kind = CLI_TEXT, .required = true, .help = "the reason, which is recorded in the audit log"},
+    {.name = "source", .value = "TEXT", .kind = CLI_TEXT, .help = "the origin of the files, such as a repository and commit, which is recorded in the audit log"},
+    {.name = "expect", .value = "ID", .kind = CLI_TEXT, .help = "fail unless the differences are still the ones for which `lapse diff` printed this id"},
     FOLDER_FLAGS, END};
 EXAMPLES(apply_examples) = {
-    {"from a pipeline", "lapse apply access --reason \"merge request 42\" --source access@1f3c9a2", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {"apply the files from a pipeline", "lapse apply access --reason \"merge request 42\" --source access@1f3c9a2", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_apply = {
-    "apply", "DIR|FILE...", 1, CLI_OPERANDS_MAX, "make roles, eligibility, policies, issuers and domains as files say",
-    "All changes take effect together, or none does; each follows the rules of its own command. It is refused with exit code 5 when somebody has changed the same meanwhile. Repeating it changes nothing. What is in no file stays, unless you add --prune. `lapse export` writes the first files. If a policy revokes grants, the command waits for that, and has the exit codes of revoke. Needs the role operator.",
+    "apply", "DIR|FILE...", 1, CLI_OPERANDS_MAX, "apply roles, eligibility, policies, issuers and domains from files",
+    "The changes are applied atomically, and each is validated like its individual command. The command fails with exit code 5 if the same entries were changed concurrently. Running it again changes nothing. Entries that are not in any file are kept, unless you add --prune. Use `lapse export` to create the initial files. If a policy revokes grants, the command waits for the revocation and has the exit codes of `lapse revoke`. Requires the operator role.",
     apply_flags, apply_examples, cmd_diff_or_apply, true};
 /* clang-format on */

@@ -47,13 +47,13 @@ static lapse_result open_directory(struct archiving *archiving, struct lapse_err
 {
     const char *directory = archiving->directory;
     if (mkdir(directory, 0750) != 0 && errno != EEXIST)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "can't make %s: %s", directory, strerror(errno));
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "cannot create %s: %s", directory, strerror(errno));
     archiving->fd = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (archiving->fd < 0)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "can't open %s: %s", directory, strerror(errno));
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "cannot open %s: %s", directory, strerror(errno));
     if (flock(archiving->fd, LOCK_EX | LOCK_NB) != 0)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                          "another `lapse audit archive` is writing to %s: wait for it", directory);
+                          "another `lapse audit archive` is writing to %s; wait until it finishes", directory);
     return lapse_ok();
 }
 
@@ -95,7 +95,7 @@ static lapse_result finish_output(struct output *output, int fd, const char *dir
         output->cause = errno;
     return output->cause == 0
                ? lapse_ok()
-               : lapse_fail(error, LAPSE_UNAVAILABLE, "can't write to %s: %s", directory, strerror(output->cause));
+               : lapse_fail(error, LAPSE_UNAVAILABLE, "cannot write to %s: %s", directory, strerror(output->cause));
 }
 
 static lapse_result write_records(struct archiving *archiving, int fd, uint64_t from, uint64_t to,
@@ -122,7 +122,7 @@ static lapse_result write_records(struct archiving *archiving, int fd, uint64_t 
     if (signed_to < to)
         return lapse_fail(
             error, LAPSE_FAILED_PRECONDITION,
-            "the node has sent no signed head of record %" PRIu64 "; retry with another node in --endpoints", to);
+            "the node did not send a signed head for record %" PRIu64 "; retry with another node in --endpoints", to);
     return result;
 }
 
@@ -136,7 +136,7 @@ static lapse_result write_file(struct archiving *archiving, uint64_t from, uint6
     (void)snprintf(fresh, sizeof fresh, "%s/unfinished", archiving->directory);
     int fd = open(fresh, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0640);
     if (fd < 0)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "can't write %s: %s", fresh, strerror(errno));
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "cannot write %s: %s", fresh, strerror(errno));
     lapse_result result = write_records(archiving, fd, from, to, error);
     (void)close(fd); /* The file has been synced. */
     if (lapse_is_ok(result))
@@ -144,7 +144,7 @@ static lapse_result write_file(struct archiving *archiving, uint64_t from, uint6
     if (lapse_is_ok(result))
         result = audit_verify_end(archiving->verify, &archiving->verdict, error);
     if (lapse_is_ok(result) && (rename(fresh, path) != 0 || fsync(archiving->fd) != 0))
-        result = lapse_fail(error, LAPSE_UNAVAILABLE, "can't name %s: %s", path, strerror(errno));
+        result = lapse_fail(error, LAPSE_UNAVAILABLE, "cannot rename the new file to %s: %s", path, strerror(errno));
     if (!lapse_is_ok(result))
         (void)unlink(fresh);
     return result;
@@ -169,10 +169,11 @@ static lapse_result find_begin(const struct archiving *archiving, uint64_t *from
         return result;
     *from = archiving->verdict.records == 0 ? kept.first : archiving->verdict.last + 1;
     if (kept.first > *from)
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                          "%s ends with record %" PRIu64 ", and the nodes keep those from %" PRIu64
-                          " on: copy what lies between from another archive, or begin a new one in another directory",
-                          archiving->directory, *from - 1, kept.first);
+        return lapse_fail(
+            error, LAPSE_FAILED_PRECONDITION,
+            "%s ends with record %" PRIu64 ", but the nodes' oldest record is %" PRIu64
+            "; copy the missing records from another archive, or start a new archive in another directory",
+            archiving->directory, *from - 1, kept.first);
     return result;
 }
 
@@ -227,10 +228,11 @@ static void print_outcome(const struct archiving *archiving)
     }
     if (v->records == 0)
         fprintf(out,
-                "nothing to archive yet: a file has %" PRId64 " records, and all of them must be before --before\n",
+                "nothing to archive yet: a file requires %" PRId64
+                " records, and all of them must be older than --before\n",
                 cli_number(archiving->cli, "records"));
     else
-        fprintf(out, "%s is whole: records %" PRIu64 " to %" PRIu64 ", up to %s\n", archiving->directory, v->first,
+        fprintf(out, "%s is complete: records %" PRIu64 " to %" PRIu64 ", up to %s\n", archiving->directory, v->first,
                 v->last, audit_clock(v->last_ms, clock));
 }
 
@@ -265,14 +267,14 @@ static int cmd_audit_archive(struct cli *cli)
 
 /* clang-format off */
 static const struct cli_flag audit_archive_flags[] = {
-    {.name = "out", .value = "DIR", .kind = CLI_DIRECTORY, .required = true, .help = "the archive's own directory; made if it doesn't exist"},
-    {.name = "before", .value = "TIME", .kind = CLI_TIME_PAST, .help = "write only files whose records are all older than this; otherwise every full file"},
-    {.name = "records", .value = "N", .kind = CLI_NUMBER, .fallback = "65536", .help = "how many records each file has; use fewer for a quiet cluster"},
+    {.name = "out", .value = "DIR", .kind = CLI_DIRECTORY, .required = true, .help = "the archive's directory, which is created if it does not exist"},
+    {.name = "before", .value = "TIME", .kind = CLI_TIME_PAST, .help = "write only files whose records are all older than this time (default: every full file)"},
+    {.name = "records", .value = "N", .kind = CLI_NUMBER, .fallback = "65536", .help = "the number of records per file; use fewer for a cluster with little activity"},
     KEYS_FLAG, END};
 EXAMPLES(audit_archive_examples) = {
-    {"each night: records older than a day", "lapse audit archive --before -1d --out audit-archive", OPERATOR, "REVOKED", 0}, NO_EXAMPLES};
+    {"in a nightly job, archive the records that are older than a day", "lapse audit archive --before -1d --out audit-archive", OPERATOR, "REVOKED", 0}, NO_EXAMPLES};
 const struct cli_command command_audit_archive = {
-    "audit archive", "", 0, 0, "keep records for years, in compressed files that can each be verified alone",
-    "Writes the records that aren't in the archive yet, in files of --records each, as `lapse audit export` has them, compressed with gzip. A file gets its name only after it was written, read back and verified; an interrupted run continues where it stopped. The existing files are verified each time.\n\n`lapse audit verify` and --export read such a directory like an export; with --archive, `lapse evidence` and `lapse report` read the cluster's records behind it.",
+    "audit archive", "", 0, 0, "archive audit records in compressed files that can be verified individually",
+    "Writes the records that are not archived yet to gzip files of --records records each, in the format of `lapse audit export`. A file gets its final name only after it has been written, read back and verified. An interrupted run resumes where it stopped. Every run also verifies the existing files.\n\n`lapse audit verify` and --export accept an archive directory in place of an export. With --archive, `lapse evidence` and `lapse report` read the archive and then the cluster's later records.",
     audit_archive_flags, audit_archive_examples, cmd_audit_archive, true};
 /* clang-format on */

@@ -136,10 +136,10 @@ static int parse_filter(struct cli *cli, struct audit_terms *terms)
     for (size_t i = 0; i < n && code == CLI_OK; i++) {
         int type = audit_event_type(names[i]);
         if (type == 0)
-            code = cli_usage_error(cli, "there is no type of event \"%s\"; REVOKED is one, lapse-audit(5) lists them",
+            code = cli_usage_error(cli, "unknown event type \"%s\"; lapse-audit(5) lists the types, such as REVOKED",
                                    names[i]);
         else if (terms->filter.n_types == TYPES_MAX)
-            code = cli_usage_error(cli, "at most %d types", TYPES_MAX);
+            code = cli_usage_error(cli, "--type accepts at most %d types", TYPES_MAX);
         else
             terms->types[terms->filter.n_types++] = (enum lapse_event_type)type;
     }
@@ -178,7 +178,7 @@ static int query_all(struct cli *cli, struct lapse_audit_filter *filter, bool in
     if (cli_given(cli, "newest-first"))
         return cli_usage_error(
             cli,
-            "with --export, --archive and --keys records are read from the first one on: leave out --newest-first");
+            "--newest-first cannot be combined with --export, --archive or --keys, which read the oldest record first");
     int code = cli_period_take(cli, &period);
     if (code != CLI_OK)
         return code;
@@ -225,7 +225,7 @@ static int tail_begin(struct cli *cli, uint64_t *next)
     struct lapse_error error;
     if (cli_given(cli, "from-revision")) {
         *next = (uint64_t)cli_number(cli, "from-revision");
-        return *next == 0 ? cli_usage_error(cli, "the first record has revision 1") : CLI_OK;
+        return *next == 0 ? cli_usage_error(cli, "--from-revision must be at least 1") : CLI_OK;
     }
     if (!lapse_is_ok(lapse_audit_head(cli->client, NULL, cli->timeout_ms, &newest, &error)))
         return cli_fail(&error);
@@ -260,10 +260,11 @@ static int cmd_audit_query(struct cli *cli)
     const int64_t limit = cli_given(cli, "limit") ? cli_number(cli, "limit") : -1;
     for (size_t i = 0; follows && i < ARRAY_LEN(of_the_past); i++)
         if (cli_given(cli, of_the_past[i]))
-            return cli_usage_error(cli, "--follow prints the cluster's records in order: leave out --%s",
+            return cli_usage_error(cli,
+                                   "--follow prints the cluster's records in order, and cannot be combined with --%s",
                                    of_the_past[i]);
     if (!follows && cli_given(cli, "from-revision"))
-        return cli_usage_error(cli, "--from-revision needs --follow; a time is given with --from");
+        return cli_usage_error(cli, "--from-revision requires --follow; to start at a time, use --from");
     int code = parse_filter(cli, &terms);
     if (code != CLI_OK)
         return code;
@@ -296,8 +297,8 @@ static int parse_range(struct cli *cli, const struct lapse_audit_head *newest, s
     if (export->from >= first && export->from <= export->to && export->to <= last)
         return CLI_OK;
     return cli_usage_error(cli,
-                           "there are records %" PRIu64 " to %" PRIu64
-                           "; --from-revision and --to-revision must lie in there, in this order",
+                           "the nodes have records %" PRIu64 " to %" PRIu64
+                           "; --from-revision and --to-revision must be within that range, in ascending order",
                            first, last);
 }
 
@@ -318,7 +319,7 @@ static int cmd_audit_export(struct cli *cli)
     if (code == CLI_OK && !lapse_is_ok(audit_export_write(&export, &signed_to, &error)))
         code = cli_fail(&error);
     else if (code == CLI_OK && signed_to < export.to && !export.ocsf)
-        fprintf(stderr, "lapse: no signed head covers the records behind %" PRIu64 ": they can't be verified\n",
+        fprintf(stderr, "lapse: no signed head covers the records after %" PRIu64 ", so they cannot be verified\n",
                 signed_to);
     lapse_audit_head_free(&newest);
     return code;
@@ -393,30 +394,33 @@ static void print_verdict(FILE *out, const struct audit_verdict *v)
         fprintf(out, "signed up to record %" PRIu64 " by node %" PRIu64 " at %s\n", v->signed_to, v->signed_by,
                 audit_clock(v->signed_ms, clock));
     if (v->signed_to < v->last)
-        fprintf(out, "NOT SIGNED: records %" PRIu64 " to %" PRIu64 ": whoever made this file could have written them\n",
+        fprintf(out,
+                "NOT SIGNED: records %" PRIu64 " to %" PRIu64 ": the creator of this file could have written them\n",
                 v->signed_to < v->first ? v->first : v->signed_to + 1, v->last);
     if (v->first > 1)
-        fprintf(out, "it begins with record %" PRIu64 ": what was before is not in this file\n", v->first);
+        fprintf(out, "the first record is %" PRIu64 "; earlier records are not in this file\n", v->first);
     if (v->expected_met + v->expected_before > 0)
-        fprintf(out, "heads from elsewhere: %" PRIu32 " fit, %" PRIu32 " are older than the first record\n",
+        fprintf(out, "heads from --head: %" PRIu32 " matching, %" PRIu32 " older than the first record\n",
                 v->expected_met, v->expected_before);
     if (v->newer > 0)
         fprintf(out,
-                "%" PRIu64 " records have fields that this version doesn't know: their bytes are verified, their "
-                "readable form is not\n",
+                "%" PRIu64 " records have fields that this version does not support; their bytes are verified, but "
+                           "their readable form is not\n",
                 v->newer);
 }
 
 static void print_statements(FILE *out, const struct audit_statements_verdict *v)
 {
-    fprintf(out, "statements: %" PRIu64 " lines of %" PRIu64 " sessions are as they were written\n", v->lines,
-            v->sessions);
+    fprintf(out, "statements: %" PRIu64 " lines of %" PRIu64 " sessions are unmodified\n", v->lines, v->sessions);
     if (v->open > 0)
-        fprintf(out, "NOT COVERED: %" PRIu64 " sessions have no end in the log: they are open, or their proxy died\n",
+        fprintf(out,
+                "NOT COVERED: %" PRIu64
+                " sessions have no end record in the log; they are still open, or their proxy crashed\n",
                 v->open);
     if (v->elsewhere > 0)
         fprintf(out,
-                "%" PRIu64 " sessions have no line in these files: another database's, an older file's, or removed\n",
+                "%" PRIu64 " sessions have no line in these files; their lines belong to another database or an older "
+                           "file, or were removed\n",
                 v->elsewhere);
 }
 
@@ -526,58 +530,58 @@ static int cmd_audit_keys(struct cli *cli)
 #define RECORD_FLAGS \
     {.name = "grant", .value = GRANT_ID, .kind = CLI_TEXT, .help = "only records about this grant"}, \
     {.name = "subject", .value = "PRINCIPAL", .kind = CLI_TEXT, .help = "only records about grants of this subject"}, \
-    {.name = "resource", .value = "RESOURCE", .kind = CLI_TEXT, .help = "only about this resource, or everything below it when it ends in /*"}, \
-    {.name = "actor", .value = "PRINCIPAL", .kind = CLI_TEXT, .help = "only what this principal did"}, \
+    {.name = "resource", .value = "RESOURCE", .kind = CLI_TEXT, .help = "only records about this resource; a path that ends in /* selects everything below it"}, \
+    {.name = "actor", .value = "PRINCIPAL", .kind = CLI_TEXT, .help = "only actions of this principal"}, \
     {.name = "type", .value = "TYPE,...", .kind = CLI_LIST, .help = "only events of these types, for example REVOKED,LOCKED"}
 static const struct cli_flag audit_query_flags[] = {
     RECORD_FLAGS,
-    {.name = "from", .value = "TIME", .kind = CLI_TIME_PAST, .help = "not before this moment"},
-    {.name = "to", .value = "TIME", .kind = CLI_TIME_PAST, .help = "before this moment"},
-    {.name = "newest-first", .kind = CLI_SWITCH, .help = "newest first"},
-    {.name = "limit", .value = "N", .kind = CLI_NUMBER, .help = "stop after so many records; otherwise all"},
-    {.name = "follow", .kind = CLI_SWITCH, .help = "print records as they are written, until interrupted; with --output json signed heads, too"},
-    {.name = "from-revision", .value = "REVISION", .kind = CLI_NUMBER, .help = "with --follow: begin with this record; otherwise with the next new one"},
+    {.name = "from", .value = "TIME", .kind = CLI_TIME_PAST, .help = "only records at or after this time"},
+    {.name = "to", .value = "TIME", .kind = CLI_TIME_PAST, .help = "only records before this time"},
+    {.name = "newest-first", .kind = CLI_SWITCH, .help = "print the newest record first"},
+    {.name = "limit", .value = "N", .kind = CLI_NUMBER, .help = "stop after this many records (default: no limit)"},
+    {.name = "follow", .kind = CLI_SWITCH, .help = "print records as they are written, until interrupted; --output json also prints signed heads"},
+    {.name = "from-revision", .value = "REVISION", .kind = CLI_NUMBER, .help = "with --follow, start at this record (default: the next new record)"},
     EXPORT_FLAG, ARCHIVE_FLAG, KEYS_FLAG, END};
 EXAMPLES(audit_query_examples) = {
-    {"what was revoked or locked, the newest first", "lapse audit query --type REVOKED,LOCKED --newest-first --limit 20", OPERATOR, "REVOKED", 0},
-    {"everything about one grant, as JSON", "lapse audit query --grant $GRANT --output json", OPERATOR, "ACTIVE", 0},
-    {"follow from the first record on, and end after three", "lapse audit query --follow --from-revision 1 --limit 3", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {"show revocations and locks, newest first", "lapse audit query --type REVOKED,LOCKED --newest-first --limit 20", OPERATOR, "REVOKED", 0},
+    {"show all records about one grant, as JSON", "lapse audit query --grant $GRANT --output json", OPERATOR, "ACTIVE", 0},
+    {"follow the log from the first record, and exit after three records", "lapse audit query --follow --from-revision 1 --limit 3", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_audit_query = {
-    "audit query", "", 0, 0, "print audit records, or follow them as they are written", "All flags that are given must match. With --from and --resource, --subject or --grant, what was in force when the period began comes first, as its ACTIVATED. Auditors and operators see all records, others those of grants that they requested, are the subject of or are responsible for; with --grant also its sessions. Types of events: lapse-audit(5).", audit_query_flags, audit_query_examples, cmd_audit_query, true, "export", .reads = true};
+    "audit query", "", 0, 0, "print audit records, or follow them as they are written", "A record must match all the given flags. If you combine --from with --resource, --subject or --grant, the output starts with the ACTIVATED records of the grants that were active at that time. Auditors and operators see all records. Other users see the records of grants that they requested, are the subject of or are responsible for; with --grant, they also see the grant's sessions. lapse-audit(5) lists the event types.", audit_query_flags, audit_query_examples, cmd_audit_query, true, "export", .reads = true};
 
 EXAMPLES(audit_head_examples) = {
-    {"keep proof that no record was lost", "lapse audit head >head.json", OPERATOR, "ACTIVE", 0}, NO_EXAMPLES};
+    {"save a head, to prove later that no record was lost", "lapse audit head >head.json", OPERATOR, "ACTIVE", 0}, NO_EXAMPLES};
 const struct cli_command command_audit_head = {
-    "audit head", "", 0, 0, "print the newest signed head, to keep elsewhere", "A node signs the head for this call. With it you can prove later whether records were lost or changed: `lapse audit verify --head`.", NULL, audit_head_examples, cmd_audit_head, true, .reads = true};
+    "audit head", "", 0, 0, "print the audit log's signed head (its latest hash), to store elsewhere", "A node signs the current head of the log for this call. `lapse audit verify --head` can later use it to detect lost or modified records.", NULL, audit_head_examples, cmd_audit_head, true, .reads = true};
 
 EXAMPLES(audit_keys_examples) = {
-    {"once, when the cluster is set up", "lapse audit keys >keys.json", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {"save the keys once, when the cluster is set up", "lapse audit keys >keys.json", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_audit_keys = {
-    "audit keys", "", 0, 0, "print the nodes' public keys", "Fetch them early, while you trust the cluster, and keep them: later checks are only as good as these keys.", NULL, audit_keys_examples, cmd_audit_keys, true, .reads = true};
+    "audit keys", "", 0, 0, "print the nodes' public keys", "Fetch the keys early, while you trust the cluster, and store them safely. All later verification depends on them.", NULL, audit_keys_examples, cmd_audit_keys, true, .reads = true};
 
 static const struct cli_flag audit_export_flags[] = {
-    {.name = "from-revision", .value = "REVISION", .kind = CLI_NUMBER, .help = "begin with this record; otherwise with the oldest that the nodes keep"},
-    {.name = "to-revision", .value = "REVISION", .kind = CLI_NUMBER, .help = "end with this record; otherwise with the newest"},
+    {.name = "from-revision", .value = "REVISION", .kind = CLI_NUMBER, .help = "start at this record (default: the oldest record on the nodes)"},
+    {.name = "to-revision", .value = "REVISION", .kind = CLI_NUMBER, .help = "stop at this record (default: the newest record)"},
     {.name = "format", .value = "FORMAT", .kind = CLI_CHOICE, .choices = "lapse ocsf", .fallback = "lapse",
      .help = "lapse can be verified; ocsf is for a SIEM and can't be verified"},
     END};
 EXAMPLES(audit_export_examples) = {
-    {"everything, for an auditor", "lapse audit export >audit.jsonl", OPERATOR, "REVOKED", 0},
-    {"for a SIEM", "lapse audit export --format ocsf >ocsf.jsonl", OPERATOR, "REVOKED", 0}, NO_EXAMPLES};
+    {"export all records for an auditor", "lapse audit export >audit.jsonl", OPERATOR, "REVOKED", 0},
+    {"export all records for a SIEM", "lapse audit export --format ocsf >ocsf.jsonl", OPERATOR, "REVOKED", 0}, NO_EXAMPLES};
 const struct cli_command command_audit_export = {
-    "audit export", "", 0, 0, "print all records with their hashes and signed heads", "Prints JSON, one object per line: lapse-audit(5). The last line is a head signed for this call.", audit_export_flags, audit_export_examples, cmd_audit_export, true, .reads = true};
+    "audit export", "", 0, 0, "print all records with their hashes and signed heads", "Prints one JSON object per line, as described in lapse-audit(5). The last line is a head that a node has signed for this call.", audit_export_flags, audit_export_examples, cmd_audit_export, true, .reads = true};
 
 static const struct cli_flag audit_verify_flags[] = {
     {.name = "keys", .value = "FILE|DIR", .kind = CLI_LIST, .required = true,
-     .help = "public keys of the nodes, as `lapse audit keys` prints them; may be repeated"},
-    {.name = "head", .value = "FILE", .kind = CLI_LIST, .help = "signed heads that were kept elsewhere: the export must contain the records they cover; may be repeated"},
-    {.name = "statements", .value = "FILE", .kind = CLI_LIST, .help = "statements logged by a database proxy: each session's lines must match the hash in its end record; rotated files too, oldest first"},
+     .help = "the nodes' public keys, as printed by `lapse audit keys`; may be repeated"},
+    {.name = "head", .value = "FILE", .kind = CLI_LIST, .help = "a file of signed heads that you stored earlier; the export must contain the records that they cover; may be repeated"},
+    {.name = "statements", .value = "FILE", .kind = CLI_LIST, .help = "a database proxy's statement log; each session's lines must match the hash in its end record; repeat for rotated files, oldest first"},
     END};
 EXAMPLES(audit_verify_examples) = {
-    {"without a cluster: check that no record was changed, left out, added or cut off",
+    {"verify offline that no record was modified, removed or added, and that the log was not truncated",
      "lapse audit verify audit.jsonl --keys keys.json --head head.json", "", NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_audit_verify = {
     "audit verify", "FILE|DIR...", 1, CLI_OPERANDS_MAX, "verify exports and archives, offline",
-    "Needs only the public keys, no cluster. Names the first bad record. Exports may be compressed with gzip; - is standard input. DIR is an archive of `lapse audit archive`. Several files are verified as one chain, oldest first.\n\nThe exit code is 0 when all records form one chain whose end is covered by a node's signature, 2 when a record was changed, left out, moved, added or cut off, and 5 when nothing is wrong but the last records have no signature, or some statements are of a session whose end isn't in the records.",
+    "The command requires only the public keys, not a cluster, and reports the first invalid record. Exports may be compressed with gzip, and - reads standard input. DIR is an archive written by `lapse audit archive`. Several files are verified as one chain; list the oldest first.\n\nThe exit code is 0 if all records form one chain whose last record is covered by a node's signature. It is 2 if a record was modified, removed, moved or added, or the log was truncated. It is 5 if no error was found, but the last records are unsigned or some statements belong to a session without an end record.",
     audit_verify_flags, audit_verify_examples, cmd_audit_verify, false};
 /* clang-format on */

@@ -42,8 +42,8 @@ struct backup {
 static lapse_result fail_file(const char *verb, const char *path, struct lapse_error *error)
 {
     bool is_full = errno == ENOSPC || errno == EDQUOT || errno == EFBIG;
-    return lapse_fail(error, is_full ? LAPSE_RESOURCE_EXHAUSTED : LAPSE_INVALID_ARGUMENT, "can't %s %s: %s", verb, path,
-                      strerror(errno));
+    return lapse_fail(error, is_full ? LAPSE_RESOURCE_EXHAUSTED : LAPSE_INVALID_ARGUMENT, "cannot %s %s: %s", verb,
+                      path, strerror(errno));
 }
 
 /* --- Receiving chunks --------------------------------------------------------------------------------------------- */
@@ -68,7 +68,7 @@ static bool restart_backup(struct backup *backup)
 {
     if (backup->to_stdout && backup->written > 0) {
         (void)lapse_fail(&backup->fault, LAPSE_UNAVAILABLE,
-                         "the connection to the node was lost: make the backup again");
+                         "the connection to the node was lost; run the backup again");
         return false;
     }
     backup->written = backup->synced = 0;
@@ -95,7 +95,8 @@ static bool on_chunk(void *arg, const struct lapse_backup_chunk *chunk)
     struct backup *backup = arg;
     bool taken = chunk->offset > 0 || restart_backup(backup);
     if (taken && chunk->offset != backup->written) {
-        (void)lapse_fail(&backup->fault, LAPSE_DATA_LOSS, "the node left a part of the backup out: make it again");
+        (void)lapse_fail(&backup->fault, LAPSE_DATA_LOSS,
+                         "the node omitted a part of the backup; run the backup again");
         return false;
     }
     taken = taken && append_chunk(backup, chunk);
@@ -112,7 +113,7 @@ static lapse_result receive_backup(struct cli *cli, struct backup *backup, struc
     if (!lapse_is_ok(result))
         return result;
     if (backup->written == 0 || backup->written != backup->whole.size || backup->checksum != backup->whole.checksum)
-        return lapse_fail(error, LAPSE_DATA_LOSS, "the backup is incomplete: make it again");
+        return lapse_fail(error, LAPSE_DATA_LOSS, "the backup is incomplete; run the backup again");
     return result;
 }
 
@@ -129,14 +130,14 @@ static bool has_name(int fd, const char *path)
 static lapse_result open_partial(struct backup *backup, struct lapse_error *error)
 {
     if (!backup->replaces && access(backup->path, F_OK) == 0)
-        return lapse_fail(error, LAPSE_ALREADY_EXISTS, "%s is there already: name another file, or add --force",
+        return lapse_fail(error, LAPSE_ALREADY_EXISTS, "%s already exists; specify another file, or add --force",
                           backup->path);
     backup->fd = open(backup->partial, O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
     if (backup->fd < 0)
         return fail_file("write", backup->partial, error);
     if (flock(backup->fd, LOCK_EX | LOCK_NB) != 0 || !has_name(backup->fd, backup->partial))
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "another backup is being written to %s: wait for it",
-                          backup->partial);
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                          "another backup is being written to %s; wait until it finishes", backup->partial);
     return fchmod(backup->fd, 0600) == 0 ? lapse_ok() : fail_file("protect", backup->partial, error);
 }
 
@@ -198,7 +199,7 @@ static void remove_oldest(const char *folder, int64_t keep)
         char path[PATH_MAX];
         if (i < n - keep && snprintf(path, sizeof path, "%s/%s", folder, names[i]->d_name) < (int)sizeof path &&
             unlink(path) != 0)
-            fprintf(stderr, "lapse: can't remove %s: %s\n", path, strerror(errno));
+            fprintf(stderr, "lapse: cannot remove %s: %s\n", path, strerror(errno));
         free(names[i]);
     }
     free(names);
@@ -231,7 +232,8 @@ static void confirm_backup(struct cli *cli, const struct backup *backup)
     struct lapse_backup_confirmation confirmation;
     struct lapse_error error;
     if (!lapse_is_ok(lapse_confirm_backup(cli->client, &args, cli->timeout_ms, &confirmation, &error)))
-        fprintf(stderr, "lapse: no node could be told, and lapse_last_backup_timestamp_seconds stays: %s\n",
+        fprintf(stderr,
+                "lapse: no node could record the backup, so lapse_last_backup_timestamp_seconds is unchanged: %s\n",
                 error.message);
 }
 
@@ -253,11 +255,11 @@ static int cmd_backup(struct cli *cli)
     struct backup backup = {.fd = -1};
     struct lapse_error error;
     if (!set_paths(&backup, cli->operands[0]))
-        return cli_usage_error(cli, "the file's name is too long");
+        return cli_usage_error(cli, "the file name is too long");
     if (cli_given(cli, "keep") && (!backup.to_directory || cli_number(cli, "keep") == 0))
-        return cli_usage_error(cli, "--keep is for backups in a directory, and must be at least 1");
+        return cli_usage_error(cli, "--keep requires a directory, and must be at least 1");
     if (backup.to_stdout && isatty(STDOUT_FILENO))
-        return cli_usage_error(cli, "a backup can't be written to a terminal: name a file");
+        return cli_usage_error(cli, "cannot write a backup to a terminal; specify a file");
     backup.replaces = cli_given(cli, "force") || backup.to_directory;
     lapse_result result;
     if (backup.to_stdout) {
@@ -281,12 +283,12 @@ static int cmd_backup(struct cli *cli)
 /* clang-format off */
 static const struct cli_flag backup_flags[] = {
     {.name = "force", .kind = CLI_SWITCH, .help = "overwrite an existing file"},
-    {.name = "keep", .value = "N", .kind = CLI_NUMBER, .help = "in a directory: once this backup is written, remove all but the newest N"}, END};
+    {.name = "keep", .value = "N", .kind = CLI_NUMBER, .help = "with a directory, remove all but the newest N backups after this one is written"}, END};
 EXAMPLES(backup_examples) = {
-    {"before a risky change", "lapse cluster backup before-the-move.backup --force", OPERATOR, NULL, 0},
-    {"each night, keeping the newest 14", "lapse cluster backup /var/lib/lapse-backup --keep 14", OPERATOR, NULL, -1}, NO_EXAMPLES};
+    {"take a backup before a risky change", "lapse cluster backup before-the-move.backup --force", OPERATOR, NULL, 0},
+    {"take a nightly backup, and keep the newest 14", "lapse cluster backup /var/lib/lapse-backup --keep 14", OPERATOR, NULL, -1}, NO_EXAMPLES};
 const struct cli_command command_cluster_backup = {
-    "cluster backup", "FILE|DIR", 1, 1, "write the cluster's whole state to a file, while it runs",
-    "The file holds the state at one revision, with everything acknowledged before the call. `lapsed inspect` checks it, and `lapsed restore` makes a cluster from it. In DIR the file is named after its time. - is standard output; the nodes then don't record that there is a backup.\n\nIt holds all grants, policies and names, so protect it as you protect the nodes' disks. It has no audit records: see lapse audit archive. --timeout is the longest wait for the next data. Needs the role operator.",
+    "cluster backup", "FILE|DIR", 1, 1, "back up the state of the running cluster to a file",
+    "The file contains the state at one revision, including every change that was acknowledged before the call. `lapsed inspect` verifies the file, and `lapsed restore` creates a cluster from it. With DIR, the file name contains the time of the backup. With -, the backup is written to standard output, and the nodes do not record it.\n\nThe backup contains all grants, policies and names, so protect it like the nodes' disks. It contains no audit records; use `lapse audit archive` for those. --timeout limits the wait for each part of the data. Requires the operator role.",
     backup_flags, backup_examples, cmd_backup, true};
 /* clang-format on */

@@ -54,22 +54,22 @@ static int cmd_break_glass_close(struct cli *cli)
 
 /* clang-format off */
 static const struct cli_flag break_glass_list_flags[] = {
-    {.name = "overdue", .kind = CLI_SWITCH, .help = "only overdue reviews: they stop their requester and subject from requesting"}, END};
+    {.name = "overdue", .kind = CLI_SWITCH, .help = "only overdue reviews, which block new requests of the grant's requester and subject"}, END};
 EXAMPLES(break_glass_list_examples) = {
-    {"all open reviews", "lapse break-glass list", ONCALL, "REVIEW", 0},
-    {"overdue reviews, which stop people from requesting", "lapse break-glass list --overdue", ONCALL, NULL, 0}, NO_EXAMPLES};
+    {"list all open reviews", "lapse break-glass list", ONCALL, "REVIEW", 0},
+    {"list the overdue reviews, which block new requests", "lapse break-glass list --overdue", ONCALL, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_break_glass_list = {
-    "break-glass list", "", 0, 0, "list the reviews of break-glass grants that are open", "Each break-glass grant must be reviewed within the time that its rule gives. After that, its requester and subject can't request anything until the review is closed. Needs the role operator, auditor or approver.",
+    "break-glass list", "", 0, 0, "list the open reviews of break-glass (emergency) grants", "Each break-glass grant must be reviewed within the time that its rule specifies. After that time, its requester and subject cannot request access until the review is closed. Requires the operator, auditor or approver role.",
     break_glass_list_flags, break_glass_list_examples, cmd_break_glass_list, true, .reads = true};
 
 static const struct cli_flag break_glass_close_flags[] = {
     {.name = "verdict", .value = "VERDICT", .kind = CLI_CHOICE, .choices = "justified misused", .required = true, .help = "justified or misused"},
-    {.name = "reason", .value = "TEXT", .kind = CLI_TEXT, .required = true, .help = "what you have found, for the record"},
+    {.name = "reason", .value = "TEXT", .kind = CLI_TEXT, .required = true, .help = "your findings, which are recorded in the audit log"},
     REQUEST_ID_FLAG, END};
 EXAMPLES(break_glass_close_examples) = {
-    {"the access was justified", "lapse break-glass close $GRANT --verdict justified --reason \"restored 14 orders, INC-4711\"", ONCALL, "REVIEW", 0},
-    {"the access was misused", "lapse break-glass close $GRANT --verdict misused --reason \"there was no incident\"", ONCALL, "REVIEW", 0}, NO_EXAMPLES};
+    {"record that the access was justified", "lapse break-glass close $GRANT --verdict justified --reason \"restored 14 orders, INC-4711\"", ONCALL, "REVIEW", 0},
+    {"record that the access was misused", "lapse break-glass close $GRANT --verdict misused --reason \"there was no incident\"", ONCALL, "REVIEW", 0}, NO_EXAMPLES};
 const struct cli_command command_break_glass_close = {
-    "break-glass close", GRANT_ID, 1, 1, "close a break-glass grant's review, with a verdict", "Only an approver whom the rule names as reviewer may do this, and never one who requested, had or approved the grant.",
+    "break-glass close", GRANT_ID, 1, 1, "close a break-glass grant's review, with a verdict", "Only an approver whom the rule names as a reviewer may close the review. The grant's requester, subject and approvers may not.",
     break_glass_close_flags, break_glass_close_examples, cmd_break_glass_close, true};
 /* clang-format on */

@@ -30,10 +30,11 @@ static int cmd_campaign_show(struct cli *cli)
         return cli_fail(&error);
     struct unused *unused = unused_new();
     /* Names are sorted, so an exact match precedes the longer names with this prefix. */
-    lapse_result result = list.n_campaigns == 1 && strcmp(list.campaigns[0].name, cli->operands[0]) == 0
-                              ? use_source_all(cli->client, cli->timeout_ms, cli_number(cli, "since"), unused, &error)
-                              : lapse_fail(&error, LAPSE_NOT_FOUND,
-                                           "no campaign of this name is under way; look at the list of campaigns");
+    lapse_result result =
+        list.n_campaigns == 1 && strcmp(list.campaigns[0].name, cli->operands[0]) == 0
+            ? use_source_all(cli->client, cli->timeout_ms, cli_number(cli, "since"), unused, &error)
+            : lapse_fail(&error, LAPSE_NOT_FOUND,
+                         "no open campaign has this name; `lapse campaign list` lists the open campaigns");
     if (lapse_is_ok(result))
         output_document(cli,
                         json_pack("{s:o, s:o}", "campaign", message_json(&schema_campaign, list.campaigns), "items",
@@ -48,12 +49,12 @@ static int cmd_campaign_show(struct cli *cli)
 
 /* clang-format off */
 static const struct cli_flag campaign_show_flags[] = {
-    {.name = "since", .value = "DURATION", .kind = CLI_DURATION, .fallback = "366d", .help = "look at the grants of this period, up to now"},
+    {.name = "since", .value = "DURATION", .kind = CLI_DURATION, .fallback = "366d", .help = "analyse the grants of this period, which ends now"},
     DOCUMENT_FLAG, END};
 EXAMPLES(campaign_show_examples) = {
-    {"what is left to decide; what nobody has used comes first", "lapse campaign show 2026-q1", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {"show the eligibility that is not certified yet, unused entries first", "lapse campaign show 2026-q1", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_campaign_show = {
-    "campaign show", "NAME", 1, 1, "show what a campaign still waits for, the unused first",
-    "Lists the eligibility in its scope that nobody has certified since it began: first what was asked for and never used (NEVER_USED), then what was never asked for (NEVER_REQUESTED), what has no use on record (NO_USE_ON_RECORD), and what was used (USED). Needs the role operator or auditor.",
+    "campaign show", "NAME", 1, 1, "show the eligibility that a campaign still needs certified, unused entries first",
+    "Lists the eligibility in the campaign's scope that has not been certified since the campaign started. The order is: requested but never used (NEVER_USED), never requested (NEVER_REQUESTED), without a recorded use (NO_USE_ON_RECORD), and used (USED). Requires the operator or auditor role.",
     campaign_show_flags, campaign_show_examples, cmd_campaign_show, true, .reads = true};
 /* clang-format on */

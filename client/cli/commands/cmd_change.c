@@ -88,14 +88,14 @@ static int request_check(struct cli *cli, struct request_lists *lists)
 {
     const char *thumbprint = cli_text(cli, "bind-certificate-sha256");
     if (cli_given(cli, "duration") == cli_given(cli, "deadline"))
-        return cli_usage_error(cli, "say how long: either --duration DURATION or --deadline TIME");
+        return cli_usage_error(cli, "specify either --duration DURATION or --deadline TIME");
     lists->n_actions = cli_list(cli, "action", &lists->actions);
     lists->n_networks = cli_list(cli, "bind-network", &lists->networks);
     lists->n_label_texts = cli_list(cli, "label", &lists->label_texts);
     if (!labels_split(lists))
-        return cli_usage_error(cli, "a label is KEY=VALUE");
+        return cli_usage_error(cli, "a label must have the form KEY=VALUE");
     if (thumbprint != NULL && !value_parse_hex(thumbprint, lists->thumbprint, sizeof lists->thumbprint))
-        return cli_usage_error(cli, "--bind-certificate-sha256 is 64 hex digits");
+        return cli_usage_error(cli, "--bind-certificate-sha256 must be 64 hex digits");
     return CLI_OK;
 }
 
@@ -112,7 +112,7 @@ static int wait_until_settled(struct cli *cli, struct lapse_mutation *done)
     struct lapse_grant_view view;
     struct lapse_error error;
     if (cli_output(cli) == CLI_TABLE)
-        fprintf(stderr, "Waiting for a decision about %s.\n", done->grant.id);
+        fprintf(stderr, "Waiting for a decision on request %s.\n", done->grant.id);
     while (!is_settled(&done->grant, done->time_ms)) {
         nanosleep(&(struct timespec){0, WAIT_POLL_MS * 1000000L}, NULL);
         struct lapse_get_args args = {done->grant.id};
@@ -174,7 +174,7 @@ static int cmd_extend(struct cli *cli)
                                       .deadline_ms = cli_number(cli, "deadline")};
     read_attribute_flags(cli, &args);
     if (cli_given(cli, "duration") && cli_given(cli, "deadline"))
-        return cli_usage_error(cli, "say how long: either --duration DURATION or --deadline TIME");
+        return cli_usage_error(cli, "specify either --duration DURATION or --deadline TIME");
     return request_send(cli, &args);
 }
 
@@ -243,84 +243,84 @@ static int cmd_use(struct cli *cli)
 static const struct cli_flag request_flags[] = {
     {.name = "resource", .value = "RESOURCE", .kind = CLI_TEXT, .required = true, .help = "the resource, for example db/prod/orders, or a subtree: db/prod/*"},
     {.name = "action", .value = "ACTION,...", .kind = CLI_LIST, .required = true, .help = "the actions, for example read,write"},
-    {.name = "reason", .value = "TEXT", .kind = CLI_TEXT, .required = true, .help = "why"},
-    {.name = "subject", .value = "PRINCIPAL", .kind = CLI_TEXT, .help = "who gets the access; otherwise you"},
-    {.name = "duration", .value = "DURATION", .kind = CLI_DURATION, .help = "how long, from the grant's beginning; this or --deadline is needed"},
-    {.name = "deadline", .value = "TIME", .kind = CLI_TIME, .help = "until when"},
-    {.name = "not-before", .value = "TIME", .kind = CLI_TIME, .help = "when it begins; otherwise as soon as it is approved"},
-    {.name = "decide-by", .value = "TIME", .kind = CLI_TIME, .help = "when the undecided request expires; otherwise after 24 hours"},
-    {.name = "max-uses", .value = "N", .kind = CLI_NUMBER, .help = "how many times it can be used; otherwise without limit"},
+    {.name = "reason", .value = "TEXT", .kind = CLI_TEXT, .required = true, .help = "why you need the access"},
+    {.name = "subject", .value = "PRINCIPAL", .kind = CLI_TEXT, .help = "the principal that receives the access (default: you)"},
+    {.name = "duration", .value = "DURATION", .kind = CLI_DURATION, .help = "how long the grant lasts from its start; either this flag or --deadline is required"},
+    {.name = "deadline", .value = "TIME", .kind = CLI_TIME, .help = "the time at which the grant expires"},
+    {.name = "not-before", .value = "TIME", .kind = CLI_TIME, .help = "the time at which the grant starts (default: as soon as it is approved)"},
+    {.name = "decide-by", .value = "TIME", .kind = CLI_TIME, .help = "the time at which the request times out if it is not decided (default: after 24 hours)"},
+    {.name = "max-uses", .value = "N", .kind = CLI_NUMBER, .help = "how many times the grant can be used (default: no limit)"},
     ATTRIBUTE_FLAGS
-    {.name = "responsible", .value = "PRINCIPAL", .kind = CLI_TEXT, .help = "the person who answers for a workload's grant, where the policy lets you name one"},
+    {.name = "responsible", .value = "PRINCIPAL", .kind = CLI_TEXT, .help = "the user who is responsible for a workload's grant, if the policy lets you name one"},
     {.name = "label", .value = "KEY=VALUE", .kind = CLI_LIST, .help = "a label; may be repeated"},
     {.name = "parent", .value = GRANT_ID, .kind = CLI_TEXT, .help = "the grant that this one is derived from"},
-    {.name = "task-id", .value = "TASK-ID", .kind = CLI_TEXT, .help = "in this task of yours (lapse task list); otherwise in that of its parent, or in your oldest"},
-    {.name = "bind-spiffe-id", .value = "SPIFFE-ID", .kind = CLI_TEXT, .help = "only for a presenter with this SPIFFE ID; filled in where a policy requires the subject's own"},
-    {.name = "bind-certificate-sha256", .value = "HEX", .kind = CLI_TEXT, .help = "only for a presenter with this certificate"},
-    {.name = "bind-network", .value = "CIDR", .kind = CLI_LIST, .help = "only from this network; may be repeated"},
-    {.name = "policy", .value = "NAME", .kind = CLI_TEXT, .help = "use only this policy; otherwise the first that allows the request"},
-    {.name = "break-glass", .kind = CLI_SWITCH, .help = "use a break-glass rule, for an emergency that is reviewed afterwards"},
+    {.name = "task-id", .value = "TASK-ID", .kind = CLI_TEXT, .help = "add the grant to this task of yours (default: the parent grant's task, or your oldest task)"},
+    {.name = "bind-spiffe-id", .value = "SPIFFE-ID", .kind = CLI_TEXT, .help = "allow only a client with this SPIFFE ID to use the grant; set automatically if a policy requires the subject's own ID"},
+    {.name = "bind-certificate-sha256", .value = "HEX", .kind = CLI_TEXT, .help = "allow only a client with this certificate to use the grant"},
+    {.name = "bind-network", .value = "CIDR", .kind = CLI_LIST, .help = "allow the grant to be used only from this network; may be repeated"},
+    {.name = "policy", .value = "NAME", .kind = CLI_TEXT, .help = "use only this policy (default: the first policy that allows the request)"},
+    {.name = "break-glass", .kind = CLI_SWITCH, .help = "request emergency access under a break-glass rule; the grant is reviewed afterwards"},
     REQUEST_ID_FLAG,
     YES_FLAG,
-    {.name = "wait", .kind = CLI_SWITCH, .help = "wait until the grant is active or the request has ended"},
+    {.name = "wait", .kind = CLI_SWITCH, .help = "wait until the grant is active, or the request is denied, cancelled or timed out"},
     END};
 EXAMPLES(request_examples) = {
-    {"read one database for an hour, for a ticket",
+    {"request read access to one database for an hour, with a ticket",
      "lapse request --resource db/prod/orders --action read --duration 1h --ticket INC-1 --reason \"slow query\"", DEV, NULL, 0},
-    {"only the id, for a script",
+    {"print only the grant's id, for a script",
      "GRANT=$(lapse request --resource host/web1 --action sudo --duration 15m --reason restart --output id)", DEV, NULL, 0},
-    {"for a workload, bound to its identity, at most three uses",
+    {"request a grant for a workload, bound to its identity and limited to three uses",
      "lapse request --subject spiffe://dev.lapse/ci/deploy --bind-spiffe-id spiffe://dev.lapse/ci/deploy --resource k8s/prod/* --action deploy --max-uses 3 --deadline +2h --reason \"release 4.2\"", DEV, NULL, 0},
-    {"under one policy and no other",
+    {"request access under one specific policy",
      "lapse request --resource db/prod/orders --action read --duration 30m --policy emergency --reason \"slow query\"", DEV, "REVIEW", 0},
-    {"in an emergency, where a policy has a break-glass rule: access at once, reviewed afterwards",
+    {"request emergency access under a break-glass rule, which is immediate and is reviewed afterwards",
      "lapse request --break-glass --resource db/prod/orders --action read,write --duration 30m --reason \"orders are lost, nobody to ask\"", DEV, "REVIEW", 0}, NO_EXAMPLES};
 const struct cli_command command_request = {
-    "request", "", 0, 0, "ask for a grant", "You are its requester. An approver who is neither you nor the subject decides.\n\nWith --wait the exit code is 0 once the grant is active (or approved for later), 2 when it was denied, and 5 when it ended otherwise.",
+    "request", "", 0, 0, "request a grant", "You are the grant's requester. An approver other than you and the subject decides the request.\n\nWith --wait, the exit code is 0 when the grant is active (or approved for a later start), 2 if the request was denied, and 5 if it ended in another way.",
     request_flags, request_examples, cmd_request, true};
 
 static const struct cli_flag extend_flags[] = {
     {.name = "reason", .value = "TEXT", .kind = CLI_TEXT, .required = true, .help = "why more time is needed"},
-    {.name = "duration", .value = "DURATION", .kind = CLI_DURATION, .help = "how much longer, from the grant's deadline; otherwise the grant's own duration"},
-    {.name = "deadline", .value = "TIME", .kind = CLI_TIME, .help = "until when, instead of --duration"},
+    {.name = "duration", .value = "DURATION", .kind = CLI_DURATION, .help = "the additional time after the grant's deadline (default: the grant's own duration)"},
+    {.name = "deadline", .value = "TIME", .kind = CLI_TIME, .help = "the new deadline, instead of --duration"},
     ATTRIBUTE_FLAGS
     REQUEST_ID_FLAG,
-    {.name = "wait", .kind = CLI_SWITCH, .help = "wait until the grant is active or the request has ended"},
+    {.name = "wait", .kind = CLI_SWITCH, .help = "wait until the grant is active, or the request is denied, cancelled or timed out"},
     END};
 EXAMPLES(extend_examples) = {
-    {"half an hour more", "lapse extend $GRANT --duration 30m --reason \"the index is half built\"", DEV, "ACTIVE", 0}, NO_EXAMPLES};
+    {"request another half hour", "lapse extend $GRANT --duration 30m --reason \"the index is half built\"", DEV, "ACTIVE", 0}, NO_EXAMPLES};
 const struct cli_command command_extend = {
-    "extend", GRANT_ID, 1, 1, "ask for more time",
-    "Requests a new grant with the subject, resource, actions, binding and labels of your active one. It needs approval like any request, begins at once, and ends that much later than the old one. Texts that you leave out, such as the ticket, are copied. A policy's longest duration applies to both grants together; its limit on simultaneous grants and its cool-down ignore the grant being extended. Revoking or completing either grant ends both.\n\nYou can't extend a grant that has ended, has a limited number of uses, was derived from another grant, or is break-glass. A bearer token stays with the old grant: `lapse token` makes one for the new grant. The exit codes are those of request.",
+    "extend", GRANT_ID, 1, 1, "request more time for an active grant",
+    "Requests a new grant with the subject, resource, actions, binding and labels of your active grant. The new grant needs approval like any request, starts immediately, and expires later than the old one. Attributes that you omit, such as the ticket, are copied. A policy's maximum duration applies to both grants together. Its limit on simultaneous grants and its cool-down ignore the grant that is being extended. Revoking or completing either grant ends both.\n\nYou cannot extend a grant that has ended, has a limited number of uses, was derived from another grant, or is a break-glass grant. A bearer token remains tied to the old grant; use `lapse token` to create one for the new grant. The exit codes are those of `lapse request`.",
     extend_flags, extend_examples, cmd_extend, true};
 
 static const struct cli_flag decision_flags[] = {
-    {.name = "reason", .value = "TEXT", .kind = CLI_TEXT, .help = "for the record"},
+    {.name = "reason", .value = "TEXT", .kind = CLI_TEXT, .help = "a comment, which is recorded in the audit log"},
     REQUEST_ID_FLAG, END};
 EXAMPLES(approve_examples) = {
-    {"say yes", "lapse approve $GRANT --reason \"agreed in the incident call\"", ONCALL, "PENDING", 0}, NO_EXAMPLES};
+    {"approve a request", "lapse approve $GRANT --reason \"agreed in the incident call\"", ONCALL, "PENDING", 0}, NO_EXAMPLES};
 const struct cli_command command_approve = {
-    "approve", GRANT_ID, 1, 1, "approve a pending grant", "Needs the role approver. Nobody approves their own request.", decision_flags, approve_examples, cmd_decide, true};
+    "approve", GRANT_ID, 1, 1, "approve a pending request", "Requires the approver role. You cannot approve your own request.", decision_flags, approve_examples, cmd_decide, true};
 
 EXAMPLES(deny_examples) = {
-    {"say no", "lapse deny $GRANT --reason \"use the replica\"", ONCALL, "PENDING", 0}, NO_EXAMPLES};
+    {"deny a request", "lapse deny $GRANT --reason \"use the replica\"", ONCALL, "PENDING", 0}, NO_EXAMPLES};
 const struct cli_command command_deny = {
-    "deny", GRANT_ID, 1, 1, "deny a pending grant", "Needs the role approver.", decision_flags, deny_examples, cmd_decide, true};
+    "deny", GRANT_ID, 1, 1, "deny a pending request", "Requires the approver role.", decision_flags, deny_examples, cmd_decide, true};
 
 static const struct cli_flag drop_flags[] = {REASON_FLAG, REQUEST_ID_FLAG, END};
 EXAMPLES(drop_examples) = {
-    {"done before the deadline", "lapse drop $GRANT --reason \"index added\"", DEV, "ACTIVE", 0},
-    {"not needed after all", "lapse drop $GRANT --reason \"found another way\"", DEV, "PENDING", 0}, NO_EXAMPLES};
+    {"release a grant before its deadline", "lapse drop $GRANT --reason \"index added\"", DEV, "ACTIVE", 0},
+    {"withdraw a request that is no longer needed", "lapse drop $GRANT --reason \"found another way\"", DEV, "PENDING", 0}, NO_EXAMPLES};
 const struct cli_command command_drop = {
-    "drop", GRANT_ID, 1, 1, "give back your grant, or withdraw your request",
-    "An active grant is then COMPLETED; grants that extend it, or that it extends, end too. A request, or an approved grant that has not begun, is CANCELLED. To end somebody else's access, and wait until it has ended everywhere, use `lapse revoke`.",
+    "drop", GRANT_ID, 1, 1, "release your grant, or withdraw your request",
+    "An active grant becomes COMPLETED, and so do the grants that extend it or that it extends. A request, or an approved grant that has not started, becomes CANCELLED. To revoke another user's access and wait until the revocation is enforced everywhere, use `lapse revoke`.",
     drop_flags, drop_examples, cmd_drop, true};
 
 static const struct cli_flag use_flags[] = {
-    {.name = "count", .value = "N", .kind = CLI_NUMBER, .fallback = "1", .help = "how many uses"},
+    {.name = "count", .value = "N", .kind = CLI_NUMBER, .fallback = "1", .help = "the number of uses to report"},
     REQUEST_ID_FLAG, END};
 EXAMPLES(use_examples) = {
-    {"a proxy let somebody in", "lapse use $GRANT", PROXY, "ACTIVE", 0}, NO_EXAMPLES};
+    {"report that a proxy has allowed one access", "lapse use $GRANT", PROXY, "ACTIVE", 0}, NO_EXAMPLES};
 const struct cli_command command_use = {
-    "use", GRANT_ID, 1, 1, "report uses of a grant", "For enforcement points (role enforcer). The grant ends with the last use that it allows.", use_flags, use_examples, cmd_use, true};
+    "use", GRANT_ID, 1, 1, "report uses of a grant", "This command is for enforcement points, and requires the enforcer role. The grant ends when its last allowed use is reported.", use_flags, use_examples, cmd_use, true};
 /* clang-format on */

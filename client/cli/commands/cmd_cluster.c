@@ -39,9 +39,8 @@ static void print_clock(FILE *out, const struct lapse_cluster_status *status)
     fprintf(out, "time       %s", value_format_moment(status->time_ms, false, moment));
     duration_format(llabs(ahead_ms), by, sizeof by);
     if (status->cluster_time.unverified)
-        fprintf(
-            out,
-            ", in doubt: all access is denied until the nodes' clocks are right (NTP), or `lapse cluster set-time`");
+        fprintf(out, ", unverified: all access is denied until you correct the nodes' clocks (NTP) or run `lapse "
+                     "cluster set-time`");
     else if (differs)
         fprintf(out, ", %s %s the clock of node %" PRIu64, by, ahead_ms > 0 ? "ahead of" : "behind", status->node_id);
     duration_format(2 * (status->cluster_time.slow_until_ms - status->time_ms), by, sizeof by);
@@ -59,7 +58,7 @@ static void print_certificates(FILE *out, const struct lapse_cluster_status *sta
         value_format_time(certificate->expires_ms, status->time_ms, ends, sizeof ends);
         fprintf(out, "%s", i == 0 ? "offline    " : "           ");
         output_text(out, certificate->name);
-        fprintf(out, "'s certificate ends %s\n", ends);
+        fprintf(out, "'s certificate expires %s\n", ends);
     }
 }
 
@@ -74,8 +73,8 @@ static void print_preferred(FILE *out, const char *before, const struct lapse_pr
 
 static void print_status(FILE *out, const struct lapse_cluster_status *status)
 {
-    static const char *const titles[] = {"NODE",  "ADDRESS", "ROLE",  "LINK",
-                                         "LEADS", "VERSION", "LEVEL", "CERTIFICATE ENDS"};
+    static const char *const titles[] = {"NODE",   "ADDRESS", "ROLE",  "LINK",
+                                         "LEADER", "VERSION", "LEVEL", "CERTIFICATE EXPIRES"};
     char ends[96];
     char id[CLUSTER_ID_SIZE];
     bool is_closed = status->epoch_start.epoch != 0 && status->epoch_start.opened_ms == 0;
@@ -86,7 +85,7 @@ static void print_status(FILE *out, const struct lapse_cluster_status *status)
     fprintf(out, status->leader_id == 0 ? "none known\n" : "node %" PRIu64 ", term %" PRIu64 "\n", status->leader_id,
             status->term);
     print_preferred(out, "preferred  ", status->preference.nodes, status->preference.n_nodes, "\n");
-    fprintf(out, "answered   node %" PRIu64 " (%s), version %s\n", status->node_id, status->state, status->version);
+    fprintf(out, "responder  node %" PRIu64 " (%s), version %s\n", status->node_id, status->state, status->version);
     fprintf(out, "state      epoch %" PRIu64 ", revision %" PRIu64 ", digest %s\n", status->epoch, status->revision,
             status->digest);
     fprintf(out, "log        committed %" PRIu64 ", applied %" PRIu64 ", snapshot %" PRIu64 "\n", status->commit_index,
@@ -94,7 +93,7 @@ static void print_status(FILE *out, const struct lapse_cluster_status *status)
     fprintf(out, "level      %" PRIu32 "\n", status->level);
     print_clock(out, status);
     value_format_time(status->ca_expires_ms, status->time_ms, ends, sizeof ends);
-    fprintf(out, "authority  ends %s\n", ends);
+    fprintf(out, "CA         expires %s\n", ends);
     print_certificates(out, status);
     fprintf(out, "grants     %" PRIu64 " live, %" PRIu64 " ended; %" PRIu64 " watchers at this node\n\n",
             status->live_grants, status->ended_grants, status->watchers);
@@ -164,7 +163,7 @@ static int cmd_cluster_status(struct cli *cli)
     lapse_cluster_status_free(&status);
     if (wanted == 0 || there == wanted)
         return CLI_OK;
-    fprintf(stderr, "lapse: %" PRId64 " voters are connected, not %" PRId64 "\n", there, wanted);
+    fprintf(stderr, "lapse: the number of connected voters is %" PRId64 ", not %" PRId64 "\n", there, wanted);
     return CLI_UNAVAILABLE;
 }
 
@@ -185,10 +184,10 @@ static void print_whoami(struct cli *cli, const struct lapse_found *me, const ch
         output_text(cli->out, me->name);
         fprintf(cli->out, "\nroles    %s\ncluster  %s\n", roles, cluster);
         if (cli->profile == NULL)
-            fprintf(cli->out, "profile  none: all by flags and variables\n");
+            fprintf(cli->out, "profile  none: all settings come from flags and environment variables\n");
         else
             fprintf(cli->out, "profile  %s%s\n", cli->profile,
-                    cli->in_part ? ", but for what flags and variables say" : "");
+                    cli->in_part ? ", partly overridden by flags or environment variables" : "");
     }
 }
 
@@ -238,10 +237,10 @@ static int cmd_set_domain(struct cli *cli)
     if (cli_output(cli) == CLI_JSON)
         output_json_answer(cli->out, &schema_roles_change, &change, cli_request_id());
     else if (own)
-        fprintf(cli->out, "user:NAME@%s and spiffe://%s/user/NAME are user:NAME from now on.\n", args.domain,
-                args.domain);
+        fprintf(cli->out, "user:NAME@%s and spiffe://%s/user/NAME now refer to user:NAME.\n", args.domain, args.domain);
     else
-        fprintf(cli->out, "%s is no longer one of the cluster's own domains: its people are strangers here.\n",
+        fprintf(cli->out,
+                "%s is no longer a local domain. Its users no longer have the roles and grants of user:NAME.\n",
                 args.domain);
     return CLI_OK;
 }
@@ -256,7 +255,7 @@ static int cmd_register_certificate(struct cli *cli)
     if (cli_output(cli) == CLI_JSON)
         output_json_answer(cli->out, &schema_roles_change, &change, cli_request_id());
     else
-        fprintf(cli->out, "Registered: `lapse cluster status` shows when it expires.\n");
+        fprintf(cli->out, "The certificate is registered. `lapse cluster status` shows when it expires.\n");
     return CLI_OK;
 }
 
@@ -330,10 +329,10 @@ static int send_roles(struct cli *cli, const struct lapse_set_roles_args *args)
     struct lapse_roles_change change;
     struct lapse_error error;
     if (cli_given(cli, "expires") && cli_given(cli, "duration"))
-        return cli_usage_error(cli, "name the end with --expires or --duration, not with both");
+        return cli_usage_error(cli, "specify either --expires or --duration, not both");
     if (cli_given(cli, "duration") && cli_number(cli, "duration") == 0)
-        return cli_usage_error(cli,
-                               "--duration must be longer than 0; to end roles now, set the others or use --remove");
+        return cli_usage_error(
+            cli, "--duration must be longer than 0; to remove roles now, set only the remaining roles or use --remove");
     lapse_result result =
         certifies || has_expiry_flags(cli)
             ? send_role_expiry(cli, args, certifies ? -LIMIT_ROLE_EXPIRY_MS_DEFAULT : 0, &change, &error)
@@ -368,17 +367,16 @@ static int cmd_roles_set(struct cli *cli)
         .binding = {.member = cli->operands[0], .roles = cli->operands + 1, .n_roles = (size_t)cli->n_operands - 1}};
     char **scope;
     if (cli_given(cli, "remove") != (cli->n_operands == 1))
-        return cli_usage_error(cli, "name the roles, or remove them all with --remove");
+        return cli_usage_error(cli, "specify the roles, or use --remove to remove all roles");
     for (int i = 1; i < cli->n_operands; i++)
         if (!is_role(cli->operands[i]))
             return cli_usage_error(cli,
-                                   "\"%s\" is not a role: requester, approver, operator, auditor, enforcer, prober",
+                                   "\"%s\" is not a role; use requester, approver, operator, auditor, enforcer, prober",
                                    cli->operands[i]);
     if (cli_given(cli, "remove") && has_expiry_flags(cli))
-        return cli_usage_error(cli,
-                               "--remove ends the roles now: leave out --owner, --expires, --duration and --reason");
+        return cli_usage_error(cli, "--remove cannot be combined with --owner, --expires, --duration or --reason");
     if (cli_given(cli, "scope") && !names_enforcer(cli))
-        return cli_usage_error(cli, "--scope is for an enforcer: what it may guard");
+        return cli_usage_error(cli, "--scope applies only to the enforcer role");
     int code = cli_given(cli, "remove") ? CLI_OK : nobody_check_member(cli, cli->operands[0]);
     if (code != CLI_OK)
         return code;
@@ -429,10 +427,10 @@ static int cmd_set_time(struct cli *cli)
         (!time_parse_moment(cli->operands[0], '+', &args.time_ms) || args.time_ms <= 0))
         return cli_usage_error(cli, "\"%s\" is not a time: use now, or 2026-01-31T18:00:00Z", cli->operands[0]);
     if (llabs(args.time_ms - now_ms()) > TYPED_DIFFERS_MS)
-        return cli_usage_error(cli,
-                               "that is more than a day from this machine's clock: correct the clock, then use now");
+        return cli_usage_error(
+            cli, "the time differs from this machine's clock by more than a day; correct the clock, then use \"now\"");
     if (args.keep_grants && args.revoke_grants)
-        return cli_usage_error(cli, "give either --keep-grants or --revoke-grants");
+        return cli_usage_error(cli, "specify either --keep-grants or --revoke-grants, not both");
     if (!lapse_is_ok(lapse_set_time(cli->client, &args, cli->timeout_ms, &change, &error)))
         return cli_fail(&error);
     if (cli_output(cli) != CLI_JSON)
@@ -453,7 +451,7 @@ static int cmd_transfer(struct cli *cli)
     if (cli_output(cli) == CLI_JSON)
         output_json_answer(cli->out, &schema_transfer, &transfer, cli_request_id());
     else
-        fprintf(cli->out, "Node %" PRIu64 " leads.\n", transfer.leader_id);
+        fprintf(cli->out, "Node %" PRIu64 " is the leader.\n", transfer.leader_id);
     return CLI_OK;
 }
 
@@ -464,7 +462,7 @@ static int cmd_prefer(struct cli *cli)
     struct lapse_roles_change change;
     struct lapse_error error;
     if (cli_given(cli, "clear") == (cli->n_operands > 0))
-        return cli_usage_error(cli, "name the nodes that should lead, or give --clear alone");
+        return cli_usage_error(cli, "specify either the preferred leaders or --clear");
     for (int i = 0; i < cli->n_operands; i++)
         if (!cli_node_id(cli, i, &nodes[i].id))
             return CLI_USAGE;
@@ -473,10 +471,10 @@ static int cmd_prefer(struct cli *cli)
     if (cli_output(cli) == CLI_JSON)
         output_json_answer(cli->out, &schema_roles_change, &change, cli_request_id());
     else if (args.n_nodes == 0)
-        fprintf(cli->out, "Any node may lead.\n");
+        fprintf(cli->out, "No node is preferred as leader.\n");
     else
         print_preferred(cli->out, "Preferred as leader: ", nodes, args.n_nodes,
-                        ". `lapse cluster status` shows who leads.\n");
+                        ". `lapse cluster status` shows the current leader.\n");
     return CLI_OK;
 }
 
@@ -517,9 +515,9 @@ static void warn_unless_connected(struct cli *cli, uint64_t id, const char *addr
     }
     fprintf(stderr,
             "lapse: node %" PRIu64
-            " doesn't answer at %s yet: is it started, with this cluster's id, and a certificate for its"
-            " number? A wrong address: lapse cluster set-address %" PRIu64
-            " HOST:PORT; to take it out: lapse cluster remove-node %" PRIu64 "\n",
+            " is not responding at %s yet. Check that it is running, with this cluster's id and a certificate for its "
+            "node id. To correct the address: lapse cluster set-address %" PRIu64
+            " HOST:PORT; to remove the node: lapse cluster remove-node %" PRIu64 "\n",
             id, address, id, id);
 }
 
@@ -597,120 +595,120 @@ static int cmd_remove_node(struct cli *cli)
 
 /* clang-format off */
 EXAMPLES(whoami_examples) = {
-    {"which certificate is this?", "lapse whoami", DEV, NULL, 0},
-    {"and at another cluster?", "lapse whoami --profile dev", DEV, NULL, 0}, NO_EXAMPLES};
+    {"show the identity of your certificate", "lapse whoami", DEV, NULL, 0},
+    {"show your identity in another cluster", "lapse whoami --profile dev", DEV, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_whoami = {
-    "whoami", "", 0, 0, "show your name, your cluster, and what you may do there", "Your certificate says who you are. With --output id it prints only the name.", NULL, whoami_examples, cmd_whoami, true, .reads = true};
+    "whoami", "", 0, 0, "show your name, your cluster and your roles", "Your certificate determines your identity. With --output id, the command prints only your name.", NULL, whoami_examples, cmd_whoami, true, .reads = true};
 
 static const struct cli_flag status_flags[] = {
     {.name = "voters", .value = "N", .kind = CLI_NUMBER, .fallback = "0", .help = "wait until this many voters are connected, at most --timeout"}, END};
 EXAMPLES(status_examples) = {
-    {"which node leads, and which are connected", "lapse cluster status", OPERATOR, NULL, 0},
-    {"in a script, before the next node is restarted", "lapse cluster status --voters 3 --timeout 5m", OPERATOR, NULL, -1}, NO_EXAMPLES};
+    {"show the leader and the connected nodes", "lapse cluster status", OPERATOR, NULL, 0},
+    {"in a script, wait for three voters before restarting the next node", "lapse cluster status --voters 3 --timeout 5m", OPERATOR, NULL, -1}, NO_EXAMPLES};
 const struct cli_command command_cluster_status = {
-    "cluster status", "", 0, 0, "show the cluster as one of its nodes sees it", "With --voters the exit code is 4 when too few were connected in time.", status_flags, status_examples, cmd_cluster_status, true, .reads = true};
+    "cluster status", "", 0, 0, "show the status of the cluster, as reported by one node", "With --voters, the exit code is 4 if too few voters are connected when the timeout expires.", status_flags, status_examples, cmd_cluster_status, true, .reads = true};
 
 EXAMPLES(domains_list_examples) = {
-    {"the cluster's own domains", "lapse cluster domains list", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {"list the local domains", "lapse cluster domains list", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_cluster_domains_list = {
-    "cluster domains list", "", 0, 0, "list the cluster's own domains, whose people need no domain in their names", NULL, NULL, domains_list_examples, cmd_domains_list, true, .reads = true};
+    "cluster domains list", "", 0, 0, "list the local domains, whose users need no domain in their names", NULL, NULL, domains_list_examples, cmd_domains_list, true, .reads = true};
 
 static const struct cli_flag request_id_flags[] = {REQUEST_ID_FLAG, END};
 EXAMPLES(domains_add_examples) = {
-    {"people use their mail addresses as names, too", "lapse cluster domains add corp.example", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {"let users use their email addresses as names", "lapse cluster domains add corp.example", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_cluster_domains_add = {
-    "cluster domains add", "DOMAIN", 1, 1, "make a domain one of the cluster's own",
-    "From then on user:dev1, user:dev1@DOMAIN and spiffe://DOMAIN/user/dev1 are the same person. Add two domains only if they name the same people. The command is refused while anything uses a name in that domain: add domains before you give roles. Needs the role operator.",
+    "cluster domains add", "DOMAIN", 1, 1, "add a local domain",
+    "Afterwards, user:dev1, user:dev1@DOMAIN and spiffe://DOMAIN/user/dev1 are the same user. Add two domains only if the same name refers to the same person in both. The command fails while a name in that domain is in use, so add domains before you assign roles. Requires the operator role.",
     request_id_flags, domains_add_examples, cmd_set_domain, true};
 
 EXAMPLES(domains_remove_examples) = {
-    {"it was mistyped", "lapse cluster domains remove corp.example", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {"remove a mistyped domain", "lapse cluster domains remove corp.example", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_cluster_domains_remove = {
-    "cluster domains remove", "DOMAIN", 1, 1, "make a domain foreign again",
-    "From then on its people are different people, without the roles and grants of user:NAME. That includes operators. Needs the role operator, and a certificate of another domain.", request_id_flags, domains_remove_examples, cmd_set_domain, true};
+    "cluster domains remove", "DOMAIN", 1, 1, "remove a local domain",
+    "Afterwards, the domain's users are separate principals, without the roles and grants of user:NAME. This also applies to operators. Requires the operator role and a certificate from another domain.", request_id_flags, domains_remove_examples, cmd_set_domain, true};
 
 static const struct cli_flag roles_list_flags[] = {
-    {.name = "standing", .kind = CLI_SWITCH, .help = "only the standing approvers, operators and auditors, with owner and end"}, END};
+    {.name = "standing", .kind = CLI_SWITCH, .help = "only standing (non-temporary) approvers, operators and auditors, with the owner and expiry of their roles"}, END};
 EXAMPLES(roles_list_examples) = {
-    {"everybody's roles", "lapse cluster roles list", OPERATOR, NULL, 0},
-    {"who has standing power, and until when", "lapse cluster roles list --standing", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {"list all role bindings", "lapse cluster roles list", OPERATOR, NULL, 0},
+    {"list the standing admin roles and their expiry", "lapse cluster roles list --standing", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_cluster_roles_list = {
-    "cluster roles list", "", 0, 0, "list everybody's roles",
-    "With --standing, ENDS is the binding's own end, or that of a campaign which waits for its certification. Who has a role for a few hours: lapse list --resource 'lapse/roles/*'. Needs the role operator or auditor.",
+    "cluster roles list", "", 0, 0, "list all role bindings",
+    "With --standing, EXPIRES is the expiry of the role binding, or the due date of a campaign that requires its certification. To list temporary roles, run: lapse list --resource 'lapse/roles/*'. Requires the operator or auditor role.",
     roles_list_flags, roles_list_examples, cmd_roles_list, true, .reads = true};
 
 #define ROLES "requester approver operator auditor enforcer prober"
 #define EXPIRY_FLAGS \
-    {.name = "owner", .value = "PRINCIPAL", .kind = CLI_TEXT, .help = "who answers for the roles approver, operator and auditor; otherwise as before, or you"}, \
-    {.name = "expires", .value = "TIME", .kind = CLI_TIME, .help = "when these roles end, at most 366 days away"}, \
-    {.name = "duration", .value = "DURATION", .kind = CLI_DURATION, .help = "the same as a duration, for example 90d"}, \
+    {.name = "owner", .value = "PRINCIPAL", .kind = CLI_TEXT, .help = "the user who is responsible for the approver, operator and auditor roles (default: the current owner, or you)"}, \
+    {.name = "expires", .value = "TIME", .kind = CLI_TIME, .help = "the time at which these roles expire, at most 366 days from now"}, \
+    {.name = "duration", .value = "DURATION", .kind = CLI_DURATION, .help = "the time until these roles expire, for example 90d; an alternative to --expires"}, \
     REASON_FLAG
 static const struct cli_flag roles_set_flags[] = {
-    {.name = "remove", .kind = CLI_SWITCH, .help = "take all roles away"},
-    {.name = "scope", .value = "RESOURCE,...", .kind = CLI_LIST, .help = "the paths or subtrees that an enforcer may guard; otherwise everything"},
+    {.name = "remove", .kind = CLI_SWITCH, .help = "remove all roles"},
+    {.name = "scope", .value = "RESOURCE,...", .kind = CLI_LIST, .help = "the paths or subtrees for which an enforcer may enforce access (default: all resources)"},
     EXPIRY_FLAGS,
     YES_FLAG, REQUEST_ID_FLAG, END};
 EXAMPLES(roles_set_examples) = {
-    {"a proxy that may guard one part of the resources", "lapse cluster roles set spiffe://dev.lapse/proxy/edge1 enforcer --scope 'web/*'", OPERATOR, NULL, 0},
-    {"an auditor for the yearly audit", "lapse cluster roles set user:audit1 auditor --owner user:oncall --duration 60d --yes", OPERATOR, NULL, 0},
-    {"a team of approvers, by prefix, before any of them has logged in", "lapse cluster roles set 'user:lead-*' approver --yes", OPERATOR, NULL, 0},
-    {"the team is dissolved", "lapse cluster roles set 'user:lead-*' --remove", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {"allow a proxy to enforce access to one subtree", "lapse cluster roles set spiffe://dev.lapse/proxy/edge1 enforcer --scope 'web/*'", OPERATOR, NULL, 0},
+    {"add an auditor for the yearly audit", "lapse cluster roles set user:audit1 auditor --owner user:oncall --duration 60d --yes", OPERATOR, NULL, 0},
+    {"add a team of approvers by prefix, before any of them has logged in", "lapse cluster roles set 'user:lead-*' approver --yes", OPERATOR, NULL, 0},
+    {"remove the roles of that team", "lapse cluster roles set 'user:lead-*' --remove", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_cluster_roles_set = {
     "cluster roles set", "MEMBER [ROLE...]", 1, 7, "set all roles of a principal",
-    "MEMBER is a principal, or a prefix of principals that ends in an asterisk. The principal needn't exist yet; a prefix that matches nobody yet needs --yes. People who use single sign-on must log in once before they can get more than the role requester. Roles: " ROLES ". The roles approver, operator and auditor end after 365 days, unless you name another end; setting them again without one keeps the end that they have (lapse cluster roles list --standing). A user who loses the role requester loses their grants just after this command, unless they are held (lapse lifecycle show). Needs the role operator; a temporary one gives and takes only the role requester.", roles_set_flags, roles_set_examples, cmd_roles_set, true};
+    "MEMBER is a principal, or a prefix of principals that ends in an asterisk. The principal does not have to exist yet, but a prefix that matches no principal requires --yes. Users of single sign-on must log in once before they can get any role other than requester. The roles are: " ROLES ". The approver, operator and auditor roles expire after 365 days, unless you specify another expiry. Setting them again without an expiry keeps the current one (lapse cluster roles list --standing). If a user loses the requester role, the user's grants are revoked shortly afterwards, unless the revocation is held for confirmation (lapse lifecycle show). Requires the operator role. A temporary operator can assign and remove only the requester role.", roles_set_flags, roles_set_examples, cmd_roles_set, true};
 
 static const struct cli_flag roles_certify_flags[] = {EXPIRY_FLAGS, REQUEST_ID_FLAG, END};
 EXAMPLES(roles_certify_examples) = {
-    {"for another half a year", "lapse cluster roles certify user:oncall --duration 180d --reason \"still on call\"", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {"certify a role for another 180 days", "lapse cluster roles certify user:oncall --duration 180d --reason \"still on call\"", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_cluster_roles_certify = {
     "cluster roles certify", "MEMBER", 1, 1, "certify that an approver, operator or auditor still needs the role",
-    "Gives the binding a new end, in 365 days unless you name one, and answers the campaigns under way. You can't certify your own. Needs the standing role operator.", roles_certify_flags, roles_certify_examples, cmd_roles_certify, true};
+    "Sets a new expiry for the role binding, by default in 365 days, and counts as its certification in open campaigns. You cannot certify your own roles. Requires the standing operator role.", roles_certify_flags, roles_certify_examples, cmd_roles_certify, true};
 
 EXAMPLES(register_certificate_examples) = {
-    {"once for each of the two certificates", "lapse cluster register-certificate", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {"run once with each of the two offline certificates", "lapse cluster register-certificate", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_cluster_register_certificate = {
     "cluster register-certificate", "", 0, 0, "register the certificate that you keep offline",
-    "Two operators should keep certificates in a safe place, for a day when nobody can log in. Run this once with yours (--cert and --key): it tests the certificate, and `lapse cluster status` then shows when it expires. The cluster stores neither the certificate nor its key. Needs the role operator, bound to your name.",
+    "Two operators should keep certificates in a safe place, in case single sign-on fails. Run this command once with your offline certificate (--cert and --key). The command tests the certificate, and `lapse cluster status` then shows when it expires. The cluster stores neither the certificate nor its key. Requires the operator role, bound to your name.",
     request_id_flags, register_certificate_examples, cmd_register_certificate, true};
 
 static const struct cli_flag set_time_flags[] = {
-    {.name = "keep-grants", .kind = CLI_SWITCH, .help = "when cluster time is ahead: keep the grants in force; they last longer, by at most the difference"},
-    {.name = "revoke-grants", .kind = CLI_SWITCH, .help = "when cluster time is ahead: revoke the grants in force"},
+    {.name = "keep-grants", .kind = CLI_SWITCH, .help = "if cluster time is ahead, keep the active grants; they last longer, by at most the time difference"},
+    {.name = "revoke-grants", .kind = CLI_SWITCH, .help = "if cluster time is ahead, revoke the active grants"},
     REQUEST_ID_FLAG, END};
 EXAMPLES(set_time_examples) = {
-    {"after a start with wrong clocks, once this machine's is right", "lapse cluster set-time now", OPERATOR, NULL, -1}, NO_EXAMPLES};
+    {"correct the time after the nodes started with wrong clocks; this machine's clock must be correct", "lapse cluster set-time now", OPERATOR, NULL, -1}, NO_EXAMPLES};
 const struct cli_command command_cluster_set_time = {
     "cluster set-time", "TIME", 1, 1, "correct the cluster's time",
-    "TIME is \"now\" (this machine's clock) or a time like 2026-01-31T18:00:00Z, within a day of that clock. `lapse cluster status` shows the cluster's.\n\nCluster time never goes back. When it is ahead it runs at half speed until it is right. Grants that are requested meanwhile last as long as they say; those in force last longer than planned, by at most the difference: say whether to keep them. It is set forward only while it is in doubt: after all nodes' machines were started anew with wrong clocks. Needs the role operator.",
+    "TIME is \"now\" (this machine's clock) or a time like 2026-01-31T18:00:00Z, within a day of that clock. `lapse cluster status` shows the current cluster time.\n\nCluster time never moves backwards. If it is ahead, it runs at half speed until it is correct. Grants that are requested during that period have their normal duration. Grants that are already active last longer than planned, by at most the time difference, so you must choose whether to keep or revoke them. Cluster time can be set forward only while it is unverified, which happens when all nodes' machines have rebooted with wrong clocks. Requires the operator role.",
     set_time_flags, set_time_examples, cmd_set_time, true};
 
 EXAMPLES(transfer_examples) = {
-    {"before maintenance of the leader: to node 2", "lapse cluster transfer 2", OPERATOR, NULL, -1}, NO_EXAMPLES};
+    {"transfer leadership to node 2 before maintenance of the leader", "lapse cluster transfer 2", OPERATOR, NULL, -1}, NO_EXAMPLES};
 const struct cli_command command_cluster_transfer = {
-    "cluster transfer", "[NODE-ID]", 0, 1, "hand leadership to another node", "Without a node's id, to a preferred voter, or else to any that is up to date. After a transfer, `lapse cluster prefer` rests for ten minutes, or until the old leader is stopped. Needs the role operator.", NULL, transfer_examples, cmd_transfer, true};
+    "cluster transfer", "[NODE-ID]", 0, 1, "transfer leadership to another node", "Without NODE-ID, leadership goes to a preferred voter, or else to any voter that is up to date. After a transfer, `lapse cluster prefer` is suspended for ten minutes, or until the old leader is stopped. Requires the operator role.", NULL, transfer_examples, cmd_transfer, true};
 
 static const struct cli_flag prefer_flags[] = {
-    {.name = "clear", .kind = CLI_SWITCH, .help = "prefer no node: the leader stays where it is"},
+    {.name = "clear", .kind = CLI_SWITCH, .help = "clear the preference; the current leader remains the leader"},
     REQUEST_ID_FLAG, END};
 EXAMPLES(prefer_examples) = {
-    {"most people work near node 1", "lapse cluster prefer 1", OPERATOR, NULL, 0},
-    {"any node may lead again", "lapse cluster prefer --clear", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {"prefer node 1, because most users are close to it", "lapse cluster prefer 1", OPERATOR, NULL, 0},
+    {"clear the preference", "lapse cluster prefer --clear", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_cluster_prefer = {
-    "cluster prefer", "[NODE-ID...]", 0, LIMIT_PEERS, "say which nodes should lead",
-    "The best node comes first. A leader hands over to a node that stands before it in the list, once that node has been healthy and up to date for three seconds. While no such node is there, any other leads. The preference rests during an upgrade, and after `lapse cluster transfer`: give it again to end that rest. `lapse cluster status` shows it. Needs the role operator.", prefer_flags, prefer_examples, cmd_prefer, true};
+    "cluster prefer", "[NODE-ID...]", 0, LIMIT_PEERS, "set the preferred leaders",
+    "List the most preferred node first. A leader transfers leadership to a node that precedes it in the list, after that node has been healthy and up to date for three seconds. While no preferred node is available, any other node can be the leader. The preference is suspended during an upgrade and after `lapse cluster transfer`; set it again to resume it. `lapse cluster status` shows the preference. Requires the operator role.", prefer_flags, prefer_examples, cmd_prefer, true};
 
 EXAMPLES(add_node_examples) = {
-    {"a node made with lapsed join, by the address of its peer port", "lapse cluster add-node 4 lapse4.example.org:7401", OPERATOR, NULL, -1}, NO_EXAMPLES};
+    {"add a node that was created with `lapsed join`, using the address of its peer port", "lapse cluster add-node 4 lapse4.example.org:7401", OPERATOR, NULL, -1}, NO_EXAMPLES};
 const struct cli_command command_cluster_add_node = {
-    "cluster add-node", "NODE-ID HOST:PORT", 2, 2, "add a node to the cluster", "Make the node with `lapsed join` and start it first. It catches up, then becomes a voter by itself. Needs the standing role operator.", NULL, add_node_examples, cmd_add_node, true};
+    "cluster add-node", "NODE-ID HOST:PORT", 2, 2, "add a node to the cluster", "First create the node with `lapsed join` and start it. The node catches up and then becomes a voter automatically. Requires the standing operator role.", NULL, add_node_examples, cmd_add_node, true};
 
 EXAMPLES(set_address_examples) = {
-    {"node 2 moves to another machine or port", "lapse cluster set-address 2 lapse2b.example.org:7401", OPERATOR, NULL, -1}, NO_EXAMPLES};
+    {"move node 2 to another machine or port", "lapse cluster set-address 2 lapse2b.example.org:7401", OPERATOR, NULL, -1}, NO_EXAMPLES};
 const struct cli_command command_cluster_set_address = {
-    "cluster set-address", "NODE-ID HOST:PORT", 2, 2, "change a node's address", "The address is that of its peer port, as the other nodes reach it. Stop the node, set the address, then start the node there with its data directory and the new listen.peer; the others keep working. Needs the standing role operator.", NULL, set_address_examples, cmd_add_node, true};
+    "cluster set-address", "NODE-ID HOST:PORT", 2, 2, "change a node's address", "Specify the address at which the other nodes reach the node's peer port. Stop the node, set the address, and then start the node at the new address with its data directory and the new listen.peer. The other nodes keep running. Requires the standing operator role.", NULL, set_address_examples, cmd_add_node, true};
 
 EXAMPLES(remove_node_examples) = {
-    {"a node whose disk is lost", "lapse cluster remove-node 2", OPERATOR, NULL, -1}, NO_EXAMPLES};
+    {"remove a node whose disk is lost", "lapse cluster remove-node 2", OPERATOR, NULL, -1}, NO_EXAMPLES};
 const struct cli_command command_cluster_remove_node = {
-    "cluster remove-node", "NODE-ID", 1, 1, "remove a node from the cluster for good", "The command waits until the removal is committed, for at most --timeout. Clients then reject the node, and certificates from its login signer become invalid. Never add a node with the same ID, because that makes the old certificate and signer valid again. Needs the standing role operator.", NULL, remove_node_examples, cmd_remove_node, true};
+    "cluster remove-node", "NODE-ID", 1, 1, "permanently remove a node from the cluster", "The command waits until the removal is committed, for at most --timeout. Clients then reject the node, and certificates from its login signer become invalid. Never add a node with the same ID, because that makes the old certificate and signer valid again. Requires the standing operator role.", NULL, remove_node_examples, cmd_remove_node, true};
 /* clang-format on */

@@ -59,8 +59,8 @@ static void check_planned_logins(struct checkup *checkup, const char *directory)
         checkup_about(checkup, "login", "node %" PRIu64, login.node_id);
         if (!was_tried)
             checkup_say(checkup, CHECKUP_FAILED,
-                        "Install or start it by the plan's run.sh, and add it to your endpoints.",
-                        "not tried: the plan has this node, but it answers at none of your endpoints");
+                        "Install or start the node with the plan's run.sh, and add it to your endpoints.",
+                        "not checked: the plan contains this node, but it responds at none of your endpoints");
     }
     free(parts);
 }
@@ -87,8 +87,9 @@ static void check_planned_hosts(struct checkup *checkup, const char *directory)
     if (!is_read && error.code != LAPSE_NOT_FOUND)
         checkup_say(checkup, CHECKUP_FAILED, "Correct that file.", "%s", error.message);
     else if (is_read && !found)
-        checkup_say(checkup, CHECKUP_FAILED, "Choose the plan's cluster with --profile, or use its run.sh check.",
-                    "your endpoints are of the cluster %s, which has no node on a host of this plan", status->cluster);
+        checkup_say(
+            checkup, CHECKUP_FAILED, "Select the plan's cluster with --profile, or run the plan's \"run.sh check\".",
+            "your endpoints belong to the cluster %s, which has no node on a host of this plan", status->cluster);
     free(plan);
 }
 
@@ -100,7 +101,8 @@ static int cmd_cluster_check(struct cli *cli)
     if (directory != NULL) {
         (void)snprintf(planned, sizeof planned, "%s/prometheus.yml", directory);
         if (access(planned, F_OK) != 0)
-            return cli_usage_error(cli, "%s has no prometheus.yml: name the directory of a plan, or none", directory);
+            return cli_usage_error(cli, "%s has no prometheus.yml; specify the directory of a plan, or omit DIR",
+                                   directory);
         scrape = scrape == NULL ? planned : scrape;
     }
     size_t n_logins = cli_list(cli, "login", &logins);
@@ -122,11 +124,11 @@ static int cmd_cluster_check(struct cli *cli)
         fprintf(cli->out, "\n%zu ok, %zu warning%s, %zu failed.\n", checkup.counts[CHECKUP_OK], warnings,
                 warnings == 1 ? "" : "s", failed);
         if (checkup.best == NULL || !checkup.best->serves)
-            fprintf(cli->out, "Not tried, since no node serves: logins and backups.\n");
+            fprintf(cli->out, "Not checked, because no node is available: logins and backups.\n");
         else if (directory == NULL && n_logins == 0)
-            fprintf(cli->out, "Not tried: login ports. Name them with --login.\n");
+            fprintf(cli->out, "Not checked: login ports. Specify them with --login.\n");
         if (scrape == NULL)
-            fprintf(cli->out, "Not tried: scrape targets. Name your prometheus.yml with --scrape.\n");
+            fprintf(cli->out, "Not checked: scrape targets. Specify your prometheus.yml with --scrape.\n");
     }
     int code = checkup.best == NULL                                       ? CLI_UNAVAILABLE
                : failed > 0 || (warnings > 0 && cli_given(cli, "strict")) ? CLI_ERROR
@@ -140,14 +142,14 @@ static int cmd_cluster_check(struct cli *cli)
 
 /* clang-format off */
 static const struct cli_flag check_flags[] = {
-    {.name = "login", .value = "HOST:PORT,...", .kind = CLI_LIST, .help = "login ports to try, beside those of DIR"},
-    {.name = "scrape", .value = "FILE", .kind = CLI_FILE, .help = "a prometheus.yml: scrape the static targets of its jobs lapse-*; otherwise that of DIR"},
-    {.name = "strict", .kind = CLI_SWITCH, .help = "exit with 1 after a warning, too"}, END};
+    {.name = "login", .value = "HOST:PORT,...", .kind = CLI_LIST, .help = "login ports to check, in addition to those of the plan in DIR"},
+    {.name = "scrape", .value = "FILE", .kind = CLI_FILE, .help = "scrape the targets of the lapse-* jobs in this prometheus.yml (default: the file in DIR)"},
+    {.name = "strict", .kind = CLI_SWITCH, .help = "also exit with code 1 if there is a warning"}, END};
 EXAMPLES(check_examples) = {
-    {"is everything in order?", "lapse cluster check", OPERATOR, NULL, 0},
-    {"with the login ports and scrape targets of a plan, for a nightly job", "lapse cluster check prod/ --strict", OPERATOR, NULL, -1}, NO_EXAMPLES};
+    {"check the health of the cluster", "lapse cluster check", OPERATOR, NULL, 0},
+    {"in a nightly job, also check the login ports and scrape targets of a plan", "lapse cluster check prod/ --strict", OPERATOR, NULL, -1}, NO_EXAMPLES};
 const struct cli_command command_cluster_check = {
-    "cluster check", "[DIR]", 0, 1, "try the nodes, ports, clocks, certificates, logins, a backup and monitoring",
-    "Checks each of your endpoints, and each other member, separately: does the node read by a quorum, does it reach its peers, is its clock right, when do its certificates end, which version does it run? Each node with a login port asks each issuer. A backup is taken into a file without a name in /tmp, and restored into memory if this machine has lapsed; it doesn't count as a kept one. DIR is the directory of a plan: its login ports and scrape targets are tried, too.\n\nEach finding is ok, a warning, or failed, and the last two say what to do. With --output json each is a line with check, target, result, found and remedy. The exit code is 0 if nothing failed, 4 if no node answers, and otherwise 1. --timeout is for each call. Changes nothing. Needs the role operator.",
+    "cluster check", "[DIR]", 0, 1, "check the nodes, ports, clocks, certificates, logins, backups and monitoring",
+    "Checks each of your endpoints and each other member separately: quorum reads, connections to peers, the clock, certificate expiry and the version. Each node that has a login port contacts each issuer. The command also writes a backup to an unnamed temporary file in /tmp, and restores it into memory if lapsed is installed on this machine. The nodes do not record this test as a backup. If DIR is the directory of a plan, the plan's login ports and scrape targets are checked, too.\n\nEach result is ok, a warning or a failure. Warnings and failures include a remedy. With --output json, each result is one line with the fields check, target, result, found and remedy. The exit code is 0 if nothing failed, 4 if no node responds, and 1 otherwise. --timeout applies to each call. The command changes nothing. Requires the operator role.",
     check_flags, check_examples, cmd_cluster_check, true};
 /* clang-format on */

@@ -32,7 +32,7 @@ static lapse_result create_socket_directory(struct connect *connect, struct laps
 {
     char name[] = "/tmp/lapse-XXXXXX"; /* A socket's path is limited to 107 bytes. */
     if (mkdtemp(name) == NULL)
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "can't make a directory in /tmp: %s", strerror(errno));
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "cannot create a directory in /tmp: %s", strerror(errno));
     memcpy(connect->directory, name, sizeof name);
     return lapse_ok();
 }
@@ -74,7 +74,8 @@ static int run_psql(struct connect *connect)
     write_conninfo(connect->access.resource, conninfo);
     for (char *const *more = connect->access.cli->program; more != NULL && *more != NULL; more++) {
         if (n == ARGUMENTS_MAX)
-            return cli_usage_error(connect->access.cli, "psql has more than %d arguments", ARGUMENTS_MAX - 11);
+            return cli_usage_error(connect->access.cli, "too many arguments for psql; the limit is %d",
+                                   ARGUMENTS_MAX - 11);
         argv[n++] = *more;
     }
     return run_program(&connect->access, argv);
@@ -93,7 +94,7 @@ static int serve_other_clients(struct connect *connect, const struct relay *rela
         fprintf(out, "host      localhost\nport      %u\ndatabase  %s\nuser      %s\npassword  %s\n", relay_port(relay),
                 connect->access.resource, connect->access.actions[0], password);
     fflush(out);
-    fputs("lapse: until Ctrl-C, or until access ends\n", stderr);
+    fputs("lapse: listening until you press Ctrl-C or access ends\n", stderr);
     return run_nothing(&connect->access);
 }
 
@@ -148,9 +149,10 @@ static int connect_through_proxy(struct connect *connect)
     if (n > 0) {
         code = run_relay(connect, proxies, n);
     } else {
-        fprintf(stderr,
-                "lapse: no database proxy guards %s: start `lapse proxy` there, with an address in its settings\n",
-                connect->access.resource);
+        fprintf(
+            stderr,
+            "lapse: no database proxy serves %s; start `lapse proxy` for it, with an address in its configuration\n",
+            connect->access.resource);
         code = CLI_NOT_FOUND;
     }
     lapse_points_found_free(&found);
@@ -185,12 +187,14 @@ static int cmd_connect(struct cli *cli)
         bool opens = cli->program != NULL;
         for (const struct cli_flag *flag = cli->command->flags; flag->name != NULL; flag++)
             opens = opens || cli_given(cli, flag->name);
-        return opens ? cli_usage_error(cli, "say which RESOURCE: `lapse connect` alone lists them") : offers_print(cli);
+        return opens
+                   ? cli_usage_error(cli, "RESOURCE is required; `lapse connect` without arguments lists the resources")
+                   : offers_print(cli);
     }
     if (cli_number(cli, "listen") > UINT16_MAX)
-        return cli_usage_error(cli, "--listen is a port, from 0 (any) to 65535");
+        return cli_usage_error(cli, "--listen must be a port from 0 (any free port) to 65535");
     if (cli_given(cli, "listen") && cli->program != NULL)
-        return cli_usage_error(cli, "--listen starts no psql: leave out its arguments");
+        return cli_usage_error(cli, "--listen does not start psql, so it cannot be combined with arguments for psql");
     if (!cli_given(cli, "listen") && !program_exists("psql")) {
         fputs(
             "lapse: psql is not installed (Debian's package is postgresql-client); for other clients: --listen PORT\n",
@@ -207,20 +211,20 @@ static int cmd_connect(struct cli *cli)
 
 /* clang-format off */
 static const struct cli_flag connect_flags[] = {
-    {.name = "action", .value = "ACTION", .kind = CLI_TEXT, .help = "the action, for example read; needed if you may ask for several"},
-    {.name = "duration", .value = "DURATION", .kind = CLI_DURATION, .help = "how long; needed if you have no access yet"},
-    {.name = "reason", .value = "TEXT", .kind = CLI_TEXT, .help = "why; needed if you have no access yet"},
+    {.name = "action", .value = "ACTION", .kind = CLI_TEXT, .help = "the action, for example read; required if you may request several actions"},
+    {.name = "duration", .value = "DURATION", .kind = CLI_DURATION, .help = "how long you need the access; required if you have no grant yet"},
+    {.name = "reason", .value = "TEXT", .kind = CLI_TEXT, .help = "why you need the access; required if you have no grant yet"},
     ACCESS_FLAGS,
     YES_FLAG,
     {.name = "listen", .value = "PORT", .kind = CLI_NUMBER, .help = "for clients other than psql: listen on this local port (0: any free one) and print a password"},
     END};
 EXAMPLES(connect_examples) = {
-    {"what you may open, for how long, and who approves", "lapse connect", DEV, NULL, 0},
-    {"psql, for a quarter of an hour", "lapse connect db/prod/orders --action read --duration 15m --reason \"order 4711 hangs\"", DEV, NULL, -1},
-    {"one query", "lapse connect db/prod/orders --action read --duration 5m --reason \"order 4711 hangs\" -- -c \"SELECT * FROM orders WHERE id = 4711\"", DEV, NULL, -1},
-    {"for DBeaver, DataGrip and the like", "lapse connect db/prod/orders --action read --listen 5432", DEV, NULL, -1}, NO_EXAMPLES};
+    {"list the databases that you may open, with the maximum duration and the approvers", "lapse connect", DEV, NULL, 0},
+    {"open psql for 15 minutes", "lapse connect db/prod/orders --action read --duration 15m --reason \"order 4711 hangs\"", DEV, NULL, -1},
+    {"run one query", "lapse connect db/prod/orders --action read --duration 5m --reason \"order 4711 hangs\" -- -c \"SELECT * FROM orders WHERE id = 4711\"", DEV, NULL, -1},
+    {"listen on a local port for a client such as DBeaver or DataGrip", "lapse connect db/prod/orders --action read --listen 5432", DEV, NULL, -1}, NO_EXAMPLES};
 const struct cli_command command_connect = {
-    "connect", "[RESOURCE] [-- ARGUMENT-OF-PSQL...]", 0, 1, "open a database for as long as you have access, or list those that you may",
-    "Without RESOURCE it lists the databases and actions that you have or may ask for.\n\nIf you have an active grant that allows this, it is used and stays active. Otherwise the command requests one as `lapse run` does, waits for the approval, and completes the grant when the last of your commands on this machine that use it ends. Then psql opens the database through the proxy, with your certificate: you need no password and no address. The connection is for this resource only: another database (\\c) or user is refused, and the message says which command to use.\n\nThe exit code is psql's. When access is denied nothing opens and the exit code is 2, or 5 if the request ended in another way. If no proxy serves the resource or the action, nobody is asked and the exit code is 3.",
+    "connect", "[RESOURCE] [-- PSQL-ARGUMENT...]", 0, 1, "connect to a database with a grant, or list the databases that you may open",
+    "Without RESOURCE, the command lists the databases and actions that you have access to or may request.\n\nIf you have an active grant for the resource and action, the command uses it and leaves it active. Otherwise the command requests a grant as `lapse run` does, and waits for the approval. It completes that grant when the last of your commands on this machine that use it exits. psql connects through the proxy with your certificate, so you need no password and no address. The connection is valid for this resource only. Switching to another database (\\c) or user is rejected, and the error shows the command to use instead.\n\nThe exit code is that of psql. If access is denied, psql does not start and the exit code is 2, or 5 if the request ended in another way. If no proxy serves the resource or the action, no request is sent and the exit code is 3.",
     connect_flags, connect_examples, cmd_connect, true, .program = true};
 /* clang-format on */

@@ -35,7 +35,7 @@ static int cmd_eligibility_put(struct cli *cli)
     lapse_result result = lapse_put_eligibility(cli->client, &args, cli->timeout_ms, &change, &error);
     cli_list_free(resources, n_resources);
     cli_list_free(actions, n_actions);
-    return lapse_is_ok(result) ? output_change(cli, cli->operands[0], "is put", &change)
+    return lapse_is_ok(result) ? output_change(cli, cli->operands[0], "is saved", &change)
                                : nobody_fail(cli, &cli_eligibilities, &error);
 }
 
@@ -65,10 +65,12 @@ static int check_scope(struct cli *cli)
         list.n_campaigns == 1 && strcmp(list.campaigns[0].name, cli->operands[0]) == 0 && list.campaigns[0].items == 0;
     lapse_campaign_list_free(&list);
     if (!empty) {
-        fprintf(stderr, "lapse: begin with what was never used: lapse campaign show %s\n", cli->operands[0]);
+        fprintf(stderr, "lapse: to review unused eligibility first, run: lapse campaign show %s\n", cli->operands[0]);
         return CLI_OK;
     }
-    fputs("lapse: no eligibility is in its scope: close it, and start one with other --member or --resource\n", stderr);
+    fputs("lapse: no eligibility is in the campaign's scope; close it, and start one with a different --member or "
+          "--resource\n",
+          stderr);
     char **members;
     size_t n = cli_list(cli, "member", &members);
     for (size_t i = 0; i < n; i++)
@@ -99,7 +101,7 @@ static int cmd_campaign_start(struct cli *cli)
     cli_list_free(resources, n_resources);
     if (!lapse_is_ok(result))
         return cli_fail(&error);
-    (void)output_change(cli, cli->operands[0], "has begun", &change);
+    (void)output_change(cli, cli->operands[0], "has started", &change);
     if (takes_roles)
         fputs("Note: approvers, operators and auditors in its scope lose these roles unless they are certified: see "
               "`lapse cluster roles list --standing`.\n",
@@ -138,8 +140,8 @@ static void add_eligibility(struct output_table *table, const void *item, int64_
 
 static int cmd_eligibility_list(struct cli *cli)
 {
-    static const char *const titles[] = {"NAME", "MEMBER",    "RESOURCES", "ACTIONS",
-                                         "ENDS", "LAST USED", "CERTIFIED", "REASON"};
+    static const char *const titles[] = {"NAME",    "MEMBER",    "RESOURCES", "ACTIONS",
+                                         "EXPIRES", "LAST USED", "CERTIFIED", "REASON"};
     const struct lapse_list_objects_args args = {.page_token = cli->page_token, .prefix = cli_text(cli, "prefix")};
     return cli_list_print(cli, &cli_eligibilities, &args,
                           &(struct cli_table){8, titles, add_eligibility, "No eligibility."});
@@ -170,62 +172,62 @@ static int cmd_campaign_list(struct cli *cli)
 
 /* clang-format off */
 static const struct cli_flag eligibility_put_flags[] = {
-    {.name = "member", .value = "PRINCIPAL", .kind = CLI_TEXT, .required = true, .help = "who is eligible: a principal, or a prefix of principals that ends in an asterisk"},
-    {.name = "resource", .value = "RESOURCE,...", .kind = CLI_LIST, .required = true, .help = "the resources they may request: paths, subtrees like db/prod/*, or *; at most 8"},
-    {.name = "action", .value = "ACTION,...", .kind = CLI_LIST, .help = "the actions they may request; otherwise any"},
-    {.name = "expires", .value = "TIME", .kind = CLI_TIME, .required = true, .help = "when it ends, at most a year away"},
-    {.name = "reason", .value = "TEXT", .kind = CLI_TEXT, .required = true, .help = "why they need it"},
+    {.name = "member", .value = "PRINCIPAL", .kind = CLI_TEXT, .required = true, .help = "the eligible principal, or a prefix of principals that ends in an asterisk"},
+    {.name = "resource", .value = "RESOURCE,...", .kind = CLI_LIST, .required = true, .help = "the resources that the member may request: paths, subtrees like db/prod/*, or *; at most 8"},
+    {.name = "action", .value = "ACTION,...", .kind = CLI_LIST, .help = "the actions that the member may request (default: any)"},
+    {.name = "expires", .value = "TIME", .kind = CLI_TIME, .required = true, .help = "the time at which the eligibility expires, at most a year from now"},
+    {.name = "reason", .value = "TEXT", .kind = CLI_TEXT, .required = true, .help = "why the member needs the eligibility"},
     YES_FLAG, REQUEST_ID_FLAG, END};
 EXAMPLES(eligibility_put_examples) = {
-    {"a developer may request one database, for a quarter",
+    {"allow a developer to request one database for 90 days",
      "lapse eligibility put orders-dev1 --member user:dev1 --resource 'db/prod/orders/*' --action read,connect --expires +90d --reason \"on call for orders\"", OPERATOR, NULL, 0},
-    {"everybody whose name begins with a prefix",
+    {"allow all principals whose names start with a prefix to request access",
      "lapse eligibility put deployers --member 'spiffe://dev.lapse/ci/*' --resource 'k8s/prod/*' --expires +30d --reason \"release pipeline\"", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_eligibility_put = {
-    "eligibility put", "NAME", 1, 1, "let somebody request access, for a limited time", "Policy rules with `eligibility` allow requests only from people who are eligible. An entry with the same name is replaced. You can't make yourself eligible. Needs the role operator.",
+    "eligibility put", "NAME", 1, 1, "allow a principal to request access, for a limited time", "A policy rule with `eligibility` allows requests only from eligible principals. The command replaces an entry with the same name. You cannot make yourself eligible. Requires the operator role.",
     eligibility_put_flags, eligibility_put_examples, cmd_eligibility_put, true};
 
 #define PREFIX_FLAG {.name = "prefix", .value = "NAME", .kind = CLI_TEXT, .help = "only names that begin with this prefix"}
 static const struct cli_flag prefix_flags[] = {PREFIX_FLAG, END};
 EXAMPLES(eligibility_list_examples) = {
-    {"who may request what, until when, and when they last did", "lapse eligibility list", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {"list all eligibility, with its expiry and last use", "lapse eligibility list", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_eligibility_list = {
-    "eligibility list", "", 0, 0, "list who may request what, and until when", "Needs the role operator or auditor.", prefix_flags, eligibility_list_examples, cmd_eligibility_list, true, .reads = true};
+    "eligibility list", "", 0, 0, "list the principals that may request access, with their resources and expiry", "Requires the operator or auditor role.", prefix_flags, eligibility_list_examples, cmd_eligibility_list, true, .reads = true};
 
 static const struct cli_flag eligibility_certify_flags[] = {
-    {.name = "expires", .value = "TIME", .kind = CLI_TIME, .required = true, .help = "its new end, at most a year away"},
-    {.name = "reason", .value = "TEXT", .kind = CLI_TEXT, .help = "why it is still needed; replaces its reason"},
+    {.name = "expires", .value = "TIME", .kind = CLI_TIME, .required = true, .help = "the new expiry, at most a year from now"},
+    {.name = "reason", .value = "TEXT", .kind = CLI_TEXT, .help = "why the eligibility is still needed; replaces its previous reason"},
     REQUEST_ID_FLAG, END};
 EXAMPLES(eligibility_certify_examples) = {
-    {"it is still needed for another quarter", "lapse eligibility certify deployers --expires +90d --reason \"still releasing\"", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {"extend an eligibility for another 90 days", "lapse eligibility certify deployers --expires +90d --reason \"still releasing\"", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_eligibility_certify = {
-    "eligibility certify", "NAME", 1, 1, "certify that eligibility is still needed, and extend it", "You can't certify your own. Needs the role operator.", eligibility_certify_flags, eligibility_certify_examples, cmd_eligibility_certify, true};
+    "eligibility certify", "NAME", 1, 1, "certify that eligibility is still needed, and extend it", "You cannot certify your own eligibility. Requires the operator role.", eligibility_certify_flags, eligibility_certify_examples, cmd_eligibility_certify, true};
 
 EXAMPLES(eligibility_remove_examples) = {
-    {"not needed any more", "lapse eligibility remove orders-dev1 --reason \"moved to another team\"", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {"remove an eligibility that is no longer needed", "lapse eligibility remove orders-dev1 --reason \"moved to another team\"", OPERATOR, NULL, 0}, NO_EXAMPLES};
 static const struct cli_flag reason_flags[] = {REASON_FLAG, REQUEST_ID_FLAG, END};
 const struct cli_command command_eligibility_remove = {
-    "eligibility remove", "NAME", 1, 1, "end somebody's eligibility", "Grants that were requested with it end just after this command, unless something else allows them or they are held (lapse lifecycle show). Needs the role operator.", reason_flags, eligibility_remove_examples, cmd_end, true};
+    "eligibility remove", "NAME", 1, 1, "remove an eligibility", "Grants that were requested with this eligibility are revoked shortly afterwards, unless something else allows them or the revocation is held for confirmation (lapse lifecycle show). Requires the operator role.", reason_flags, eligibility_remove_examples, cmd_end, true};
 
 static const struct cli_flag campaign_start_flags[] = {
-    {.name = "due", .value = "TIME", .kind = CLI_TIME, .required = true, .help = "eligibility that is not certified by then ends"},
+    {.name = "due", .value = "TIME", .kind = CLI_TIME, .required = true, .help = "eligibility that is not certified by this time is removed"},
     {.name = "member", .value = "PRINCIPAL,...", .kind = CLI_LIST, .help = "only eligibility of these members or prefixes; at most 8"},
-    {.name = "resource", .value = "RESOURCE,...", .kind = CLI_LIST, .help = "only eligibility for resources in these; at most 8"},
+    {.name = "resource", .value = "RESOURCE,...", .kind = CLI_LIST, .help = "only eligibility for resources within these paths; at most 8"},
     REASON_FLAG, REQUEST_ID_FLAG, END};
 EXAMPLES(campaign_start_examples) = {
-    {"eligibility that nobody certifies within two weeks ends",
+    {"remove the eligibility that is not certified within two weeks",
      "lapse campaign start 2026-q1 --due +14d --resource 'k8s/prod/*' --reason \"quarterly recertification\"", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_campaign_start = {
-    "campaign start", "NAME", 1, 1, "start a recertification: ask which eligibility is still needed", "Eligibility in its scope that existed at its start and is not certified by --due ends. Eligibility of a prefix is in scope if one --member covers all of that prefix. The same goes for standing approvers, operators and auditors: their resources are lapse/roles/NAME. Needs the standing role operator.",
+    "campaign start", "NAME", 1, 1, "start a recertification campaign, which removes eligibility that is not certified in time", "An eligibility in the campaign's scope is removed if it existed when the campaign started and is not certified by --due. The eligibility of a prefix is in scope if one --member covers the entire prefix. The same rules apply to standing approvers, operators and auditors, whose resources are lapse/roles/NAME. Requires the standing operator role.",
     campaign_start_flags, campaign_start_examples, cmd_campaign_start, true};
 
 EXAMPLES(campaign_list_examples) = {
-    {"the open campaigns", "lapse campaign list", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {"list the open campaigns", "lapse campaign list", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_campaign_list = {
-    "campaign list", "", 0, 0, "list the campaigns under way", "Needs the role operator or auditor.", prefix_flags, campaign_list_examples, cmd_campaign_list, true, .reads = true};
+    "campaign list", "", 0, 0, "list the open campaigns", "Requires the operator or auditor role.", prefix_flags, campaign_list_examples, cmd_campaign_list, true, .reads = true};
 
 EXAMPLES(campaign_close_examples) = {
-    {"early; no eligibility ends", "lapse campaign close 2026-q1 --reason \"begun by mistake\"", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {"close a campaign that was started by mistake", "lapse campaign close 2026-q1 --reason \"begun by mistake\"", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_campaign_close = {
-    "campaign close", "NAME", 1, 1, "end a campaign early; no eligibility ends", "Needs the role operator.", reason_flags, campaign_close_examples, cmd_end, true};
+    "campaign close", "NAME", 1, 1, "close a campaign early, without removing any eligibility", "Requires the operator role.", reason_flags, campaign_close_examples, cmd_end, true};
 /* clang-format on */

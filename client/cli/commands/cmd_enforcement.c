@@ -31,9 +31,9 @@ static void print_receipts(FILE *out, const struct lapse_receipt *receipts, size
         if (receipts[i].not_ended && *note == '\0')
             snprintf(note, sizeof note, "existing sessions may be open");
         if (receipts[i].level == LAPSE_RECEIPT_LEASE_EXPIRED && *note == '\0')
-            snprintf(note, sizeof note, "it did not answer, and was waited out");
+            snprintf(note, sizeof note, "it did not respond, and its lease expired");
         if (receipts[i].level == LAPSE_RECEIPT_WAITING && receipts[i].left_ms > 0)
-            snprintf(note, sizeof note, "waited out in %" PRIu32 " ms at the latest", receipts[i].left_ms);
+            snprintf(note, sizeof note, "its lease expires in at most %" PRIu32 " ms", receipts[i].left_ms);
         output_table_texts(table, receipts[i].point, lapse_receipt_level_name(receipts[i].level), when, note, NULL);
     }
     output_table_print(table, out, "No receipts.");
@@ -66,10 +66,11 @@ static lapse_result find_leaver(struct cli *cli, const char *person, struct laps
     if (!lapse_is_ok(result))
         return result;
     if (!search.found)
-        return lapse_fail(error, LAPSE_NOT_FOUND, "%.200s is not disabled; look at `lapse scim leavers`", person);
+        return lapse_fail(error, LAPSE_NOT_FOUND, "%.200s is not disabled; see `lapse scim leavers`", person);
     if (search.barrier == 0)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%.200s has no receipts yet: %s", person,
-                          search.ending ? "their revocation waits for its turn" : "`lapse scim leavers` says why");
+                          search.ending ? "the revocation of this user's grants is queued"
+                                        : "`lapse scim leavers` shows the reason");
     *barrier = (struct lapse_get_barrier_args){.barrier = search.barrier};
     return lapse_ok();
 }
@@ -118,10 +119,10 @@ static void show_step(const struct lapse_revoke_progress *progress)
     const struct lapse_barrier *barrier = &progress->barrier;
     uint32_t confirmed = barrier->enforced + barrier->received + barrier->failed + barrier->left;
     if (progress->committed)
-        fprintf(stderr, "committed at revision %" PRIu64 ", %" PRIu32 " enforcement points to confirm\n",
+        fprintf(stderr, "committed at revision %" PRIu64 "; enforcement points to confirm: %" PRIu32 "\n",
                 progress->revision, barrier->points);
     else if (barrier->lease_expired > 0)
-        fprintf(stderr, "%" PRIu32 " of %" PRIu32 " confirmed, %" PRIu32 " waited out\n", confirmed, barrier->points,
+        fprintf(stderr, "%" PRIu32 " of %" PRIu32 " confirmed, %" PRIu32 " lease expired\n", confirmed, barrier->points,
                 barrier->lease_expired);
     else
         fprintf(stderr, "%" PRIu32 " of %" PRIu32 " confirmed\n", confirmed, barrier->points);
@@ -130,7 +131,7 @@ static void show_step(const struct lapse_revoke_progress *progress)
         output_text(stderr, progress->receipts[i].point);
         fprintf(stderr, ": %s", lapse_receipt_level_name(progress->receipts[i].level));
         if (progress->receipts[i].level == LAPSE_RECEIPT_WAITING && progress->receipts[i].left_ms > 0)
-            fprintf(stderr, ", waited out in %" PRIu32 " ms at the latest", progress->receipts[i].left_ms);
+            fprintf(stderr, ", lease expires in at most %" PRIu32 " ms", progress->receipts[i].left_ms);
         fputc('\n', stderr);
     }
 }
@@ -222,10 +223,10 @@ static int cmd_revoke(struct cli *cli)
         matches = matches || cli_given(cli, selects[i]);
     if (cli->n_operands == 0 && !matches)
         return cli_usage_error(
-            cli, "say which grants: a GRANT-ID, or --subject, --resource, --requester, --approver, "
-                 "--ticket, --policy, --binding, --label, --person, --responsible, --task-id or --parent");
+            cli, "no grants selected; specify a GRANT-ID, or --subject, --resource, --requester, --approver, --ticket, "
+                 "--policy, --binding, --label, --person, --responsible, --task-id or --parent");
     if (cli->n_operands > 0 && (matches || cli_given(cli, "state") || cli_given(cli, "policy-version")))
-        return cli_usage_error(cli, "give a GRANT-ID or flags that select grants, not both");
+        return cli_usage_error(cli, "specify either a GRANT-ID or flags that select grants, not both");
     if (matches) {
         struct cli_filter filter;
         cli_filter_take(cli, &filter);
@@ -271,7 +272,7 @@ static int cmd_revoke(struct cli *cli)
 
 static void add_point(struct output_table *table, const void *item, int64_t now_ms)
 {
-    static const char *const ends[] = {"nothing", "sessions", "always", "asks"};
+    static const char *const modes[] = {"none", "while-running", "always", "cancel-only"};
     const struct lapse_point *point = item;
     char lease[32] = "-";
     (void)now_ms;
@@ -281,7 +282,7 @@ static void add_point(struct output_table *table, const void *item, int64_t now_
     output_table_words(table, point->scope, point->n_scope, "");
     output_table_texts(table, lease, NULL);
     output_table_cell(table, "%" PRIu32, point->sessions);
-    output_table_texts(table, (size_t)point->termination < ARRAY_LEN(ends) ? ends[point->termination] : "?",
+    output_table_texts(table, (size_t)point->termination < ARRAY_LEN(modes) ? modes[point->termination] : "?",
                        point->absent_since_ms != 0 ? "absent"
                        : point->fenced             ? "fenced"
                                                    : "registered",
@@ -290,8 +291,8 @@ static void add_point(struct output_table *table, const void *item, int64_t now_
 
 static int cmd_points(struct cli *cli)
 {
-    static const char *const titles[] = {"POINT", "SCOPE", "LEASE",     "SESSIONS",
-                                         "ENDS",  "STATE", "PRINCIPAL", "ADDRESS"};
+    static const char *const titles[] = {"POINT",       "SCOPE", "LEASE",     "SESSIONS",
+                                         "TERMINATION", "STATE", "PRINCIPAL", "ADDRESS"};
     const struct lapse_list_points_args args = {.page_size = LIMIT_PAGE, .page_token = cli->page_token};
     return cli_list_print(cli, &cli_points, &args, &(struct cli_table){8, titles, add_point, "No enforcement points."});
 }
@@ -304,27 +305,27 @@ static const struct cli_flag revoke_flags[] = {
     {.name = "progress", .kind = CLI_SWITCH, .help = "show which enforcement points have confirmed, and which have not yet"},
     REQUEST_ID_FLAG, FILTER_FLAGS, END};
 EXAMPLES(revoke_examples) = {
-    {"at once and everywhere: returns when no enforcement point permits it any more", "lapse revoke $GRANT --reason \"laptop lost\"", OPERATOR, "ACTIVE", 0},
-    {"the same, showing which points confirm", "lapse revoke $GRANT --reason \"laptop lost\" --progress", OPERATOR, "ACTIVE", 0},
-    {"only wait for the commit", "lapse revoke $GRANT --until committed", OPERATOR, "ACTIVE", 0},
-    {"all grants of somebody who changes teams", "lapse revoke --person user:dev1 --reason \"moved to another team\"", OPERATOR, "ACTIVE", 0},
-    {"all grants below db/prod for one ticket", "lapse revoke --resource 'db/prod/*' --ticket INC-1 --reason \"incident closed\"", OPERATOR, "ACTIVE", 0}, NO_EXAMPLES};
+    {"revoke a grant, and wait until no enforcement point allows it", "lapse revoke $GRANT --reason \"laptop lost\"", OPERATOR, "ACTIVE", 0},
+    {"revoke a grant, and show the points as they confirm", "lapse revoke $GRANT --reason \"laptop lost\" --progress", OPERATOR, "ACTIVE", 0},
+    {"revoke a grant, and wait only for the commit", "lapse revoke $GRANT --until committed", OPERATOR, "ACTIVE", 0},
+    {"revoke all grants of a user who changes teams", "lapse revoke --person user:dev1 --reason \"moved to another team\"", OPERATOR, "ACTIVE", 0},
+    {"revoke all grants below db/prod for one ticket", "lapse revoke --resource 'db/prod/*' --ticket INC-1 --reason \"incident closed\"", OPERATOR, "ACTIVE", 0}, NO_EXAMPLES};
 const struct cli_command command_revoke = {
-    "revoke", "[" GRANT_ID "]", 0, 1, "end a grant, a task, or all grants that match, everywhere",
-    "For operators, the grant's approvers and its requester. Grants that extend it, or that it extends, end too. The first grant of a task has the task's id: then all grants of the agent and its helpers end, and nothing more is requested in the task. The command returns when every enforcement point in scope denies the grant and has ended its sessions, or its lease has provably run out.\n\nWithout GRANT-ID it ends, in one step, all live grants and requests that match every flag that is given; at least one beside --state is needed. Later grants are not affected. That needs the role operator, and the exit code is 6 when nothing matches.\n\nThe exit code is 4 when this took longer than --timeout. If the message says PENDING, the grant is revoked but the named points have not confirmed yet, and the cluster keeps trying; any other message means that no node answered, and the grant may not be revoked. For ten minutes the same command with the same --request-id asks again; after that use `lapse barrier`. The exit code is 5 when a point failed to terminate a session. It is 7 when new access is denied, but existing sessions may be open at a point that is absent, can only request cancellation, or only answers checks. In both cases the command prints the matching exposures (see `lapse exposures`); with --wait it first waits for their resolution. If the only exposures belong to points that have restarted, the command waits up to 2 seconds for their scans. `lapse sessions --terminated-by` has the verdict of each call to an MCP server.",
+    "revoke", "[" GRANT_ID "]", 0, 1, "revoke a grant, a task, or all matching grants, and terminate their sessions",
+    "Operators, the grant's approvers and its requester may revoke a grant. The grants that extend it, or that it extends, are revoked too. A task has the id of its first grant. Revoking that id revokes all grants of the AI agent and its helpers, and blocks further requests in the task. The command returns when every enforcement point in scope either denies the grant and has terminated its sessions, or has provably lost its lease.\n\nWithout GRANT-ID, the command revokes, in one step, all live grants and requests that match all the given flags. At least one flag other than --state is required. Grants that are requested later are not affected. This form requires the operator role, and the exit code is 6 if nothing matches.\n\nThe exit code is 4 if --timeout expires. If the message contains PENDING, the grant is revoked, but the named points have not confirmed yet, and the cluster keeps retrying. Any other message means that no node responded, and the grant may not be revoked. For ten minutes, you can retry the command with the same --request-id to get the current result. After that, use `lapse barrier`.\n\nThe exit code is 5 if a point failed to terminate a session. It is 7 if new access is denied, but existing sessions may be open at a point that is absent, can only request cancellation, or only checks access. In both cases the command prints the matching exposures (see `lapse exposures`); with --wait it first waits for their resolution. If the only exposures belong to points that have restarted, the command waits up to 2 seconds for their scans. `lapse sessions --terminated-by` shows the outcome of each tool call to an MCP server.",
     revoke_flags, revoke_examples, cmd_revoke, true};
 
 static const struct cli_flag barrier_flags[] = {
     {.name = "wait", .kind = CLI_SWITCH, .help = "wait up to --timeout until all points have confirmed and the matching exposures are resolved"}, END};
 EXAMPLES(barrier_examples) = {
-    {"which enforcement point stopped honouring a grant, and when", "lapse barrier $GRANT", OPERATOR, "REVOKED", 0},
-    {"whether a leaver's sessions have ended; here nobody has left", "lapse barrier user:dev1", OPERATOR, NULL, 3}, NO_EXAMPLES};
+    {"show when each enforcement point stopped allowing a grant", "lapse barrier $GRANT", OPERATOR, "REVOKED", 0},
+    {"check that a disabled user's sessions were terminated (exit code 3 if the user is not disabled)", "lapse barrier user:dev1", OPERATOR, NULL, 3}, NO_EXAMPLES};
 const struct cli_command command_barrier = {
-    "barrier", "GRANT-ID|REVISION|PRINCIPAL", 1, 1, "show how far a revocation has reached, with every enforcement point's receipt", "Give a grant for its newest revocation, the revision that revoke printed, or a person whom an identity provider has disabled (for operators and auditors). The exit code is 0 when the outcome is ENFORCED, 5 when it is PENDING or FAILED, and 7 when it is NOT ENDED. The outcome changes to ENFORCED when all matching exposures are resolved; the command then shows any attestation on which that depends.",
+    "barrier", "GRANT-ID|REVISION|PRINCIPAL", 1, 1, "show the progress of a revocation, with each enforcement point's receipt", "Specify a grant to see its latest revocation, or the revision that `lapse revoke` printed. Operators and auditors can also specify a user whom an identity provider has disabled. The exit code is 0 if the outcome is ENFORCED, 5 if it is PENDING or FAILED, and 7 if it is NOT ENDED. The outcome changes to ENFORCED when all matching exposures are resolved. The command then shows any attestation on which that outcome depends.",
     barrier_flags, barrier_examples, cmd_barrier, true, .reads = true};
 
 EXAMPLES(points_examples) = {
-    {"the enforcement points and what they guard", "lapse points", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {"list the enforcement points and their scopes", "lapse points", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_points = {
-    "points", "", 0, 0, "list the enforcement points that are registered", "An absent point is listed with the state absent for as long as it has an exposure. Requires the role operator or auditor.", NULL, points_examples, cmd_points, true, .reads = true};
+    "points", "", 0, 0, "list the registered enforcement points", "TERMINATION shows whether a point terminates sessions when their grant ends: none (it only checks access), while-running (as long as the point is running), always (no session can outlive the point), or cancel-only (it can only request cancellation). A point that has stopped or lost its lease is listed as absent for as long as it has an exposure. Requires the operator or auditor role.", NULL, points_examples, cmd_points, true, .reads = true};
 /* clang-format on */

@@ -152,7 +152,7 @@ static lapse_result read_cluster(struct timeline *timeline, struct lapse_error *
         timeline->evidence = streamed;
         streamed = NULL;
         snprintf(timeline->proof.text, sizeof timeline->proof.text,
-                 "not verified: the node doesn't sign for all of these records; an auditor can verify them");
+                 "not verified: the node's signature does not cover all of these records; an auditor can verify them");
         result = lapse_ok();
     }
     evidence_free(streamed);
@@ -248,7 +248,7 @@ static int cmd_evidence(struct cli *cli)
                      ? audit_source_read(&timeline.source, add_record, &timeline, &timeline.proof, &error)
                      : read_cluster(&timeline, &error);
     if (lapse_is_ok(result) && (timeline.evidence == NULL || !evidence_found(timeline.evidence)))
-        result = lapse_fail(&error, LAPSE_NOT_FOUND, "no record is about grant %s", timeline.grant_id);
+        result = lapse_fail(&error, LAPSE_NOT_FOUND, "no audit record found for grant %s", timeline.grant_id);
     if (lapse_is_ok(result))
         add_barrier(&timeline);
     if (lapse_is_ok(result) && timeline.source.client != NULL && !cli_given(cli, "stale"))
@@ -268,10 +268,10 @@ static int cmd_evidence(struct cli *cli)
 /* clang-format off */
 static const struct cli_flag evidence_flags[] = {DOCUMENT_FLAG, EXPORT_FLAG, ARCHIVE_FLAG, KEYS_FLAG, END};
 EXAMPLES(evidence_examples) = {
-    {"who asked, who decided, what was done, how it ended", "lapse evidence $GRANT", OPERATOR, "REVOKED", 0},
-    {"a page for an auditor", "lapse evidence $GRANT --format html >evidence.html", OPERATOR, "REVOKED", 0}, NO_EXAMPLES};
+    {"show the request, approvals, use and end of a grant", "lapse evidence $GRANT", OPERATOR, "REVOKED", 0},
+    {"create an HTML page for an auditor", "lapse evidence $GRANT --format html >evidence.html", OPERATOR, "REVOKED", 0}, NO_EXAMPLES};
 const struct cli_command command_evidence = {
-    "evidence", GRANT_ID, 1, 1, "show a grant's or a task's whole history, with proof",
-    "Shows the request, reason, policy, approvals, uses, sessions, end, enforcement points' receipts, exposures and review; whether anything is missing; and whether the records verify. For a task, which has the id of its first grant, it shows one story of all its grants: the agent, its responsible person, what its login said, each call, and what was refused or held.\n\nAuditors and operators may ask about every grant, others about grants that they requested, are the subject of or are responsible for, even long after their end. With --keys, auditors also read and verify all records in between, which proves that none was left out.\n\nThe exit code is 0 when the evidence is complete, 5 when something is missing or still in progress, 2 when records don't verify, and 7 when no record is missing but existing sessions may be open. The evidence is never complete while an exposure concerns the grant, and it shows an attested exposure as ATTESTED.",
+    "evidence", GRANT_ID, 1, 1, "show the complete history of a grant or task, with proof",
+    "Shows the grant's request, reason, policy, approvals, uses, sessions, end, receipts, exposures and review. The command also reports whether any record is missing, and whether the records pass verification. For a task, which has the id of its first grant, it shows one timeline of all the task's grants. The timeline includes the AI agent, its responsible person, its login claims, each tool call, and the requests that were rejected or sent to manual approval.\n\nAuditors and operators may query every grant. Other users may query grants that they requested, are the subject of or are responsible for, even long after the grants have ended. With --keys, auditors also read and verify all intervening records, which proves that no record was omitted.\n\nThe exit code is 0 if the evidence is complete, 5 if something is missing or still in progress, 2 if records fail verification, and 7 if no record is missing but existing sessions may be open. The evidence is never complete while the grant has an open exposure. An exposure that was resolved by an attestation is shown as ATTESTED.",
     evidence_flags, evidence_examples, cmd_evidence, true, "export", .reads = true};
 /* clang-format on */

@@ -17,9 +17,9 @@ static int parse_selector(const struct cli *cli, struct lapse_exposure_selector 
     /* The API reads an empty value as "all exposures". An unset shell variable must not attest everything. */
     for (size_t i = 0; i < ARRAY_LEN(flags); i++)
         if (cli_given(cli, flags[i]) && *cli_text(cli, flags[i]) == '\0')
-            return cli_usage_error(cli, "--%s is empty: give a value, or omit the flag", flags[i]);
+            return cli_usage_error(cli, "--%s is empty: specify a value, or omit the flag", flags[i]);
     if (cli_given(cli, "grant") + cli_given(cli, "subject") + cli_given(cli, "resource") > 1)
-        return cli_usage_error(cli, "give at most one of --grant, --subject and --resource");
+        return cli_usage_error(cli, "specify at most one of --grant, --subject and --resource");
     *selector = (struct lapse_exposure_selector){.grant_id = cli_text(cli, "grant"),
                                                  .subject = cli_text(cli, "subject"),
                                                  .resource = cli_text(cli, "resource"),
@@ -245,7 +245,8 @@ static int cmd_exposures_resolve(struct cli *cli)
     const bool has_selector =
         selector.grant_id != NULL || selector.subject != NULL || selector.resource != NULL || selector.point != NULL;
     if (has_selector == (cli->n_operands > 0))
-        return cli_usage_error(cli, "give either exposure IDs or a selector (--grant, --subject, --resource, --point)");
+        return cli_usage_error(cli,
+                               "specify either exposure IDs or a selector (--grant, --subject, --resource, --point)");
     if (has_selector)
         code = attest_matching(cli, &selector, &list);
     else if ((code = parse_ids(cli, &list)) == CLI_OK)
@@ -259,18 +260,26 @@ static int cmd_exposures_resolve(struct cli *cli)
 /* clang-format off */
 #define SELECTOR_FLAGS \
     {.name = "grant", .value = GRANT_ID, .kind = CLI_TEXT, .help = "only this grant with its extensions and descendants, or this task"}, \
-    {.name = "subject", .value = "PRINCIPAL", .kind = CLI_TEXT, .help = "only the access that offboarding this person or workload would cover"}, \
-    {.name = "resource", .value = "RESOURCE", .kind = CLI_TEXT, .help = "only this resource, or everything below it when it ends in /*"}, \
+    {.name = "subject", .value = "PRINCIPAL", .kind = CLI_TEXT, .help = "only the access that offboarding this user or workload would revoke"}, \
+    {.name = "resource", .value = "RESOURCE", .kind = CLI_TEXT, .help = "only this resource; a path that ends in /* selects everything below it"}, \
     {.name = "point", .value = "POINT-ID", .kind = CLI_TEXT, .help = "only this enforcement point; may be combined with one other selector"}
 
 static const struct cli_flag exposures_flags[] = {SELECTOR_FLAGS, END};
 EXAMPLES(exposures_examples) = {
-    {"all access that may still be open", "lapse exposures", OPERATOR, NULL, 0},
-    {"the exposures that concern one person", "lapse exposures --subject user:dev1 --output json", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {"list all access that may still be open", "lapse exposures", OPERATOR, NULL, 0},
+    {"list the exposures of one user", "lapse exposures --subject user:dev1 --output json", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_exposures = {
     "exposures", "", 0, 0, "list access that may still be open although no grant allows it",
-    "An exposure is a record that a session, a database role or a tool call may have outlived its grant. A command that ends access exits with 5 or 7 while an exposure matches it. The list shows when each exposure began, its cause, and the action that resolves it. Requires the role operator or auditor, except with --grant for a grant that you may see. The exit code is 3 if --grant names an unknown grant, and 6 if --point names an unknown enforcement point.\n\n"
-    "The kind SESSION means that the enforcement point could not verify a termination, and CANCEL_REQUESTED that it could only request one. TRUNCATED means that the point has too many such sessions to report. UNCONFIRMED means that it did not confirm a revocation within its lease. ABSENT means that the point has stopped or lost its lease, and its work may continue. RESTORE and MERGED result from a restore and from the limit on the number of exposures; only an attestation resolves these two.",
+    "An exposure is a record that a session, a database role or a tool call may have outlived its grant. A command "
+    "that revokes access exits with 5 or 7 while an exposure matches it. The list shows when each exposure began, its "
+    "cause, and the action that resolves it. Requires the operator or auditor role, except with --grant for a grant "
+    "that you may see. The exit code is 3 if --grant names an unknown grant, and 6 if --point names an unknown "
+    "enforcement point.\n\n"
+    "The kind SESSION means that the enforcement point could not verify a termination, and CANCEL_REQUESTED that it "
+    "could only request one. TRUNCATED means that the point has too many such sessions to report. UNCONFIRMED means "
+    "that it did not confirm a revocation within its lease. ABSENT means that the point has stopped or lost its lease, "
+    "and its work may continue. RESTORE and MERGED result from a restore and from the limit on the number of "
+    "exposures; only an attestation resolves these two.",
     exposures_flags, exposures_examples, cmd_exposures, true};
 
 static const struct cli_flag resolve_flags[] = {
@@ -280,9 +289,17 @@ static const struct cli_flag resolve_flags[] = {
 EXAMPLES(resolve_examples) = {
     {"attest all exposures of a decommissioned host (exit code 6 if it has none)", "lapse exposures resolve --point bastion-3 --include-active --reason \"host destroyed, CHG-12\"", OPERATOR, NULL, CLI_NOBODY}, NO_EXAMPLES};
 const struct cli_command command_exposures_resolve = {
-    "exposures resolve", "[ID...]", 0, CLI_OPERANDS_MAX, "attest that the access of exposures has ended",
-    "Verify at the resource that the access has ended before you run this command: it terminates nothing. The audit log, the evidence and the report show the result as an attestation, with your name and the reason. Requires the role operator.\n\n"
-    "Give either IDs from `lapse exposures` or a selector. An ID or --point alone attests the whole exposure. The command refuses that while the exposure lists active grants, because a later revocation of those grants would succeed without a check. Add --include-active if their access has ended too, as on a destroyed machine. The exposure of a single session does not need the flag. With --grant, --subject or --resource, only the selected part of each exposure is attested, and the rest stays open under a new ID. An exposure whose grants are unknown cannot be divided: verify its whole scope, and attest it by its ID.\n\n"
-    "The exit code is 3 if an ID is not open, 5 if an exposure lists active grants or a matching exposure remains open, and 6 if the selector matches nothing.",
+    "exposures resolve", "[ID...]", 0, CLI_OPERANDS_MAX, "confirm manually (attest) that the access in an exposure has ended",
+    "Verify at the resource that the access has ended before you run this command, which terminates nothing itself. "
+    "The audit log, the evidence and the report show the result as an attestation, with your name and the reason. "
+    "Requires the operator role.\n\n"
+    "Specify either IDs from `lapse exposures` or a selector. An ID or --point alone attests the whole exposure. The "
+    "command rejects that while the exposure lists active grants, because a later revocation of those grants would "
+    "succeed without a check. Add --include-active if their access has ended too, as on a destroyed machine. The "
+    "exposure of a single session does not need the flag. With --grant, --subject or --resource, only the selected "
+    "part of each exposure is attested, and the rest stays open under a new ID. An exposure whose grants are unknown "
+    "cannot be divided: verify its whole scope, and attest it by its ID.\n\n"
+    "The exit code is 3 if an ID is not open, 5 if an exposure lists active grants or a matching exposure remains "
+    "open, and 6 if the selector matches nothing.",
     resolve_flags, resolve_examples, cmd_exposures_resolve, true};
 /* clang-format on */

@@ -25,7 +25,8 @@ static lapse_result to_message(const struct issuer *issuer, struct lapse_issuer 
     if (lapse_is_ok(result))
         result = codec_decode(&schema_issuer, buf_slice(&bytes), message, error);
     else
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the issuer is longer than %u bytes", LIMIT_OBJECT_BYTES);
+        result =
+            lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the issuer exceeds the limit of %u bytes", LIMIT_OBJECT_BYTES);
     buf_free(&bytes);
     return result;
 }
@@ -60,7 +61,7 @@ static lapse_result remove_account(void *cli_, const void *item, int64_t now_ms,
 {
     struct cli *cli = cli_;
     const struct lapse_account *account = item;
-    const struct lapse_remove_args args = {.name = account->name, .reason = "its issuer is removed"};
+    const struct lapse_remove_args args = {.name = account->name, .reason = "its issuer was removed"};
     struct lapse_change done;
     (void)now_ms;
     lapse_result result = lapse_remove_account(cli->client, &args, cli->timeout_ms, &done, error);
@@ -87,7 +88,7 @@ static int cmd_issuer_remove(struct cli *cli)
     if (lapse_is_ok(result))
         result = frees ? lapse_free_name(cli->client, &args, cli->timeout_ms, &done, &error)
                        : lapse_remove_issuer(cli->client, &args, cli->timeout_ms, &done, &error);
-    return lapse_is_ok(result) ? output_change(cli, cli->operands[0], frees ? "is free" : "is removed", &done)
+    return lapse_is_ok(result) ? output_change(cli, cli->operands[0], frees ? "is released" : "is removed", &done)
                                : cli_fail(&error);
 }
 
@@ -107,8 +108,9 @@ static int cmd_issuer_list(struct cli *cli)
 {
     static const char *const titles[] = {"ISSUER", "ADDRESS", "FOR", "VERSION", "APPLIED", "BY"};
     const struct lapse_list_objects_args args = {.page_size = LIMIT_ISSUERS, .page_token = cli->page_token};
-    return cli_list_print(cli, &cli_issuers, &args,
-                          &(struct cli_table){6, titles, add_issuer, "No issuers: nobody can log in."});
+    return cli_list_print(
+        cli, &cli_issuers, &args,
+        &(struct cli_table){6, titles, add_issuer, "No issuers are configured, so users cannot log in."});
 }
 
 /* ---- test */
@@ -130,12 +132,11 @@ static int print_identity(struct cli *cli, const struct issuer_identity *identit
     for (uint32_t i = 0; i < identity->n_groups && cli_output(cli) == CLI_TABLE; i++)
         fprintf(cli->out, "  %s\n", identity->groups[i]);
     for (uint32_t i = 0; i < identity->n_claims && cli_output(cli) == CLI_TABLE; i++)
-        fprintf(cli->out, "  keeps %s\n", identity->claims[i]);
+        fprintf(cli->out, "  stored claim: %s\n", identity->claims[i]);
     if (identity->responsible[0] != '\0' && cli_output(cli) == CLI_TABLE)
         fprintf(cli->out, "  responsible: %s\n", identity->responsible);
     if (identity->groups_omitted > 0)
-        fprintf(stderr,
-                "lapse: %" PRIu32 " groups are left out: their names are not valid here, or there are too many\n",
+        fprintf(stderr, "lapse: ignored %" PRIu32 " of the groups: their names are invalid, or there are too many\n",
                 identity->groups_omitted);
     return CLI_OK;
 }
@@ -165,41 +166,41 @@ static int cmd_issuer_test(struct cli *cli)
 
 /* clang-format off */
 static const struct cli_flag issuer_apply_flags[] = {
-    {.name = "expect-version", .value = "N", .kind = CLI_NUMBER, .help = "refuse unless this is the version being replaced"},
-    {.name = "yes", .kind = CLI_SWITCH, .help = "don't test the provider, or apply it although a node can't use it"}, REQUEST_ID_FLAG, END};
+    {.name = "expect-version", .value = "N", .kind = CLI_NUMBER, .help = "fail unless this is the current version"},
+    {.name = "yes", .kind = CLI_SWITCH, .help = "skip the test of the identity provider, and apply the issuer even if a node cannot use it"}, REQUEST_ID_FLAG, END};
 EXAMPLES(issuer_apply_examples) = {
-    {"the company's single sign-on", "lapse issuer apply corp.yaml", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {"configure the company's single sign-on", "lapse issuer apply corp.yaml", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_issuer_apply = {
-    "issuer apply", "FILE", 1, 1, "let people or workloads log in through an OpenID provider",
-    "FILE has the provider's address and says which of its tokens to accept: see docs/guides/single-sign-on.md. An issuer with the same name is replaced; existing logins stay valid.\n\nEach node of --endpoints with a login port tries the provider first: its metadata, its keys, and whether it knows the cluster as a client. Needs the role operator.",
+    "issuer apply", "FILE", 1, 1, "add or replace an issuer: an OpenID provider through which users or workloads log in",
+    "FILE contains the provider's address and specifies which of its tokens to accept; see docs/guides/single-sign-on.md. The command replaces an issuer with the same name, and existing logins remain valid.\n\nFirst, each node of --endpoints that has a login port tests the provider. It fetches the metadata and the keys, and checks that the cluster is registered as a client. Requires the operator role.",
     issuer_apply_flags, issuer_apply_examples, cmd_issuer_apply, true};
 
 EXAMPLES(issuer_list_examples) = {
-    {"the issuers", "lapse issuer list", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {"list the issuers", "lapse issuer list", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_issuer_list = {
-    "issuer list", "", 0, 0, "list the issuers through which people and workloads log in", "Needs the role operator or auditor.", NULL, issuer_list_examples, cmd_issuer_list, true, .reads = true};
+    "issuer list", "", 0, 0, "list the issuers through which users and workloads log in", "Requires the operator or auditor role.", NULL, issuer_list_examples, cmd_issuer_list, true, .reads = true};
 
 static const struct cli_flag issuer_test_flags[] = {
     {.name = "domain", .value = "DOMAIN", .kind = CLI_TEXT, .fallback = "example.org", .help = "the cluster's trust domain, for workloads' names"}, END};
 EXAMPLES(issuer_test_examples) = {
-    {"who would a token's owner be?", "lapse issuer test corp.yaml claims.json", "", NULL, 0}, NO_EXAMPLES};
+    {"show the identity that a token's claims map to", "lapse issuer test corp.yaml claims.json", "", NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_issuer_test = {
-    "issuer test", "FILE CLAIMS-FILE", 2, 2, "show who a token's owner would be here, offline",
-    "CLAIMS-FILE has a token's claims, in JSON. The exit code is 2 when the issuer would refuse the token.", issuer_test_flags, issuer_test_examples, cmd_issuer_test, false};
+    "issuer test", "FILE CLAIMS-FILE", 2, 2, "show the identity that a token would map to, offline",
+    "CLAIMS-FILE contains a token's claims, in JSON. The exit code is 2 if the issuer would reject the token.", issuer_test_flags, issuer_test_examples, cmd_issuer_test, false};
 
 EXAMPLES(issuer_remove_examples) = {
-    {"the company has left this provider", "lapse issuer remove corp --accounts --reason \"another provider\"", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {"remove a provider that is no longer used, with its accounts", "lapse issuer remove corp --accounts --reason \"another provider\"", OPERATOR, NULL, 0}, NO_EXAMPLES};
 static const struct cli_flag reason_flags[] = {REASON_FLAG, REQUEST_ID_FLAG, END};
 static const struct cli_flag issuer_remove_flags[] = {
-    {.name = "accounts", .kind = CLI_SWITCH, .help = "remove people's accounts at it, too: they are logged out"},
+    {.name = "accounts", .kind = CLI_SWITCH, .help = "also remove the users' accounts at this issuer, which logs the users out"},
     REASON_FLAG, REQUEST_ID_FLAG, END};
 const struct cli_command command_issuer_remove = {
-    "issuer remove", "NAME", 1, 1, "remove an issuer: nobody can log in through it any more", "Refused while workloads are logged in through it, or people have accounts there: move the accounts to another issuer first (account move), or remove them, too (--accounts). Needs the role operator.", issuer_remove_flags, issuer_remove_examples, cmd_issuer_remove, true};
+    "issuer remove", "NAME", 1, 1, "remove an issuer, which disables logins through it", "The command fails while workloads are logged in through the issuer, or while users have accounts there. First move the accounts to another issuer with `lapse account move`, or remove them with --accounts. Requires the operator role.", issuer_remove_flags, issuer_remove_examples, cmd_issuer_remove, true};
 
 EXAMPLES(issuer_free_examples) = {
-    {"the mail address was given to the next dev1", "lapse issuer release-name user:dev1 --reason \"another person\"", OPERATOR, NULL, 3}, NO_EXAMPLES};
+    {"release the name dev1, because its email address was reassigned to a new employee", "lapse issuer release-name user:dev1 --reason \"another person\"", OPERATOR, NULL, 3}, NO_EXAMPLES};
 const struct cli_command command_issuer_release_name = {
-    "issuer release-name", "PRINCIPAL", 1, 1, "release a person's name for the next person who logs in with it",
-    "Removes all accounts of the person who had it. Companies reuse names and mail addresses, so a new person with an old name is refused until you run this. First take away everything that the name has here (run offboard, then unlock): while a role, a rule or a grant of the last hour names it, the new person needs `account add`. Needs the role operator.",
+    "issuer release-name", "PRINCIPAL", 1, 1, "release a user name, so that the next user who logs in with it can claim it",
+    "Removes all accounts of the name's previous owner. Companies reuse names and email addresses, so a new user with an old name cannot log in until you run this command. First remove all access of the name, with `lapse offboard` and then `lapse unlock`. While a role, a rule or a grant from the last hour refers to the name, the new user must be linked with `lapse account add`. Requires the operator role.",
     reason_flags, issuer_free_examples, cmd_issuer_remove, true};
 /* clang-format on */

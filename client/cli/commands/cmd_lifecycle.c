@@ -22,11 +22,13 @@ static int show_settings(struct cli *cli)
     if (cli_output(cli) == CLI_JSON)
         output_json_message(cli->out, &schema_lifecycle_settings, &found.settings);
     else
-        fprintf(cli->out,
-                "movers        %" PRIu32 " people an hour may lose access for one cause; more are held\n"
-                "leavers       %" PRIu32 " people an hour may be disabled by one sender; more are held\n"
-                "keep-leavers  %s: so long a disabled person keeps roles and eligibility\n",
-                found.settings.movers_max, found.settings.leavers_max, kept);
+        fprintf(
+            cli->out,
+            "movers        %" PRIu32
+            " per hour: users who may lose access for one cause; further revocations are held\nleavers       %" PRIu32
+            " per hour: users whom one SCIM client may disable; further changes are held\nkeep-leavers  %s: how long a "
+            "disabled user keeps roles and eligibility\n",
+            found.settings.movers_max, found.settings.leavers_max, kept);
     lapse_lifecycle_free(&found);
     return CLI_OK;
 }
@@ -45,7 +47,8 @@ static int show_holds(struct cli *cli)
 {
     static const char *const titles[] = {"HOLD", "KIND", "PEOPLE", "SINCE", "REASON"};
     const struct lapse_list_objects_args args = {.page_size = LIMIT_PAGE, .page_token = cli->page_token};
-    return cli_list_print(cli, &cli_holds, &args, &(struct cli_table){5, titles, add_hold, "Nothing is held."});
+    return cli_list_print(cli, &cli_holds, &args,
+                          &(struct cli_table){5, titles, add_hold, "Nothing is held for confirmation."});
 }
 
 static void add_person(struct output_table *table, const void *item, int64_t now_ms)
@@ -64,7 +67,8 @@ static int cmd_show(struct cli *cli)
     struct lapse_held_person_list first;
     struct lapse_error error;
     if (cli_given(cli, "holds"))
-        return cli->n_operands == 0 ? show_holds(cli) : cli_usage_error(cli, "give HOLD or --holds, not both");
+        return cli->n_operands == 0 ? show_holds(cli)
+                                    : cli_usage_error(cli, "specify either HOLD or --holds, not both");
     if (cli->n_operands == 0) {
         int code = show_settings(cli);
         if (code != CLI_OK || cli_output(cli) != CLI_TABLE)
@@ -80,11 +84,12 @@ static int cmd_show(struct cli *cli)
     lapse_held_person_list_free(&first);
     lapse_result result =
         exists ? lapse_ok()
-               : lapse_fail(&error, LAPSE_NOT_FOUND, "no hold %s; look at `lapse lifecycle show`", cli->operands[0]);
+               : lapse_fail(&error, LAPSE_NOT_FOUND, "hold %s not found; see `lapse lifecycle show`", cli->operands[0]);
     if (!lapse_is_ok(result))
         return cli_fail(&error);
     args.page_size = LIMIT_PAGE;
-    return cli_list_print(cli, &cli_held, &args, &(struct cli_table){6, titles, add_person, "Nobody is held."});
+    return cli_list_print(cli, &cli_held, &args,
+                          &(struct cli_table){6, titles, add_person, "The hold affects no users."});
 }
 
 static int cmd_set(struct cli *cli)
@@ -99,11 +104,11 @@ static int cmd_set(struct cli *cli)
     bool any = false;
     for (size_t i = 0; i < sizeof flags / sizeof flags[0]; i++) {
         if (cli_given(cli, flags[i]) && cli_number(cli, flags[i]) == 0)
-            return cli_usage_error(cli, "--%s must be more than 0", flags[i]);
+            return cli_usage_error(cli, "--%s must be greater than 0", flags[i]);
         any = any || cli_given(cli, flags[i]);
     }
     if (!any)
-        return cli_usage_error(cli, "give --movers, --leavers or --keep-leavers");
+        return cli_usage_error(cli, "specify --movers, --leavers or --keep-leavers");
     if (!lapse_is_ok(lapse_set_lifecycle(cli->client, &args, cli->timeout_ms, &done, &error)))
         return cli_fail(&error);
     return output_change(cli, "lifecycle", "is set", &done);
@@ -146,39 +151,39 @@ static int cmd_dismiss(struct cli *cli)
 
 /* clang-format off */
 static const struct cli_flag show_flags[] = {
-    {.name = "holds", .kind = CLI_SWITCH, .help = "only the holds; without it, JSON has only the settings"}, END};
+    {.name = "holds", .kind = CLI_SWITCH, .help = "show only the holds; without this flag, JSON output contains only the settings"}, END};
 EXAMPLES(show_examples) = {
-    {"the settings, and what waits for an operator", "lapse lifecycle show", OPERATOR, NULL, 0},
-    {"the holds, for a program", "lapse lifecycle show --holds --output json", OPERATOR, NULL, 0},
-    {"whom a hold would hit; here there is none", "lapse lifecycle show group:dba", OPERATOR, NULL, CLI_NOT_FOUND}, NO_EXAMPLES};
+    {"show the settings, and the changes that await confirmation", "lapse lifecycle show", OPERATOR, NULL, 0},
+    {"print the holds as JSON", "lapse lifecycle show --holds --output json", OPERATOR, NULL, 0},
+    {"list the users whom a hold affects (exit code 3 if the hold does not exist)", "lapse lifecycle show group:dba", OPERATOR, NULL, CLI_NOT_FOUND}, NO_EXAMPLES};
 const struct cli_command command_lifecycle_show = {
-    "lifecycle show", "[HOLD]", 0, 1, "show the settings and the changes that are held, or whom one of them would hit",
-    "A change that would hit too many people is held until an operator confirms it. A hold ends by itself when its cause is put right. Needs the role operator or auditor.", show_flags, show_examples, cmd_show, true, .reads = true};
+    "lifecycle show", "[HOLD]", 0, 1, "show the limits on automatic revocations, and the changes that are held for confirmation",
+    "A change that would revoke the access of too many users is held until an operator confirms it. With HOLD, the command lists the affected users. A hold is cleared automatically when its cause is corrected. Requires the operator or auditor role.", show_flags, show_examples, cmd_show, true, .reads = true};
 
 static const struct cli_flag set_flags[] = {
-    {.name = "movers", .value = "PEOPLE", .kind = CLI_NUMBER, .help = "how many people's access one cause may end within an hour; at first 5"},
-    {.name = "leavers", .value = "PEOPLE", .kind = CLI_NUMBER, .help = "how many people one sender may disable within an hour; at first 10"},
-    {.name = "keep-leavers", .value = "DURATION", .kind = CLI_DURATION, .help = "how long a disabled person keeps roles and eligibility; at first 30d"},
+    {.name = "movers", .value = "PEOPLE", .kind = CLI_NUMBER, .help = "the number of users per hour who may lose access for one cause, such as a removed group (initially 5)"},
+    {.name = "leavers", .value = "PEOPLE", .kind = CLI_NUMBER, .help = "the number of users per hour whom one SCIM client may disable (initially 10)"},
+    {.name = "keep-leavers", .value = "DURATION", .kind = CLI_DURATION, .help = "how long a disabled user keeps roles and eligibility (initially 30d)"},
     REQUEST_ID_FLAG, END};
 EXAMPLES(set_examples) = {
-    {"for a large company", "lapse lifecycle set --movers 20 --leavers 50 --keep-leavers 14d", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {"raise the limits for a large company", "lapse lifecycle set --movers 20 --leavers 50 --keep-leavers 14d", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_lifecycle_set = {
-    "lifecycle set", "", 0, 0, "set how much the cluster ends by itself, before it waits for an operator",
-    "What you leave out stays as it is. Holds that are open stay open. Needs the role operator.", set_flags, set_examples, cmd_set, true};
+    "lifecycle set", "", 0, 0, "set how many users can lose access automatically before an operator must confirm",
+    "Settings that you omit are unchanged. Existing holds remain open. Requires the operator role.", set_flags, set_examples, cmd_set, true};
 
 static const struct cli_flag confirm_flags[] = {
-    {.name = "expect-people", .value = "NUMBER", .kind = CLI_NUMBER, .help = "how many you have seen in it; refused if there are more by now"},
+    {.name = "expect-people", .value = "NUMBER", .kind = CLI_NUMBER, .help = "the number of affected users that you have reviewed; the command fails if there are now more"},
     REASON_FLAG, UNTIL_FLAG, WAIT_FLAG, REQUEST_ID_FLAG, END};
 EXAMPLES(confirm_examples) = {
-    {"the team was really dissolved; here there is no such hold", "lapse lifecycle confirm group:dba --expect-people 12 --reason \"team dissolved\"", OPERATOR, NULL, CLI_NOT_FOUND}, NO_EXAMPLES};
+    {"confirm the revocations for a dissolved team (exit code 3 if the hold does not exist)", "lapse lifecycle confirm group:dba --expect-people 12 --reason \"team dissolved\"", OPERATOR, NULL, CLI_NOT_FOUND}, NO_EXAMPLES};
 const struct cli_command command_lifecycle_confirm = {
-    "lifecycle confirm", "HOLD", 1, 1, "carry out a change that was held",
-    "What has been put right meanwhile is left alone. Needs the role operator. The exit codes are those of revoke.", confirm_flags, confirm_examples, cmd_confirm, true};
+    "lifecycle confirm", "HOLD", 1, 1, "confirm and apply a change that was held",
+    "The command skips users for whom the cause has been corrected in the meantime. Requires the operator role. The exit codes are those of `lapse revoke`.", confirm_flags, confirm_examples, cmd_confirm, true};
 
 static const struct cli_flag dismiss_flags[] = {REASON_FLAG, REQUEST_ID_FLAG, END};
 EXAMPLES(dismiss_examples) = {
-    {"they may finish their work; here there is no such hold", "lapse lifecycle dismiss group:dba --reason \"the group was renamed\"", OPERATOR, NULL, CLI_NOT_FOUND}, NO_EXAMPLES};
+    {"let the users keep their grants (exit code 3 if the hold does not exist)", "lapse lifecycle dismiss group:dba --reason \"the group was renamed\"", OPERATOR, NULL, CLI_NOT_FOUND}, NO_EXAMPLES};
 const struct cli_command command_lifecycle_dismiss = {
-    "lifecycle dismiss", "HOLD", 1, 1, "drop a change that was held",
-    "Those whom it lists keep what they have: grants go on until their deadlines. Needs the role operator.", dismiss_flags, dismiss_examples, cmd_dismiss, true};
+    "lifecycle dismiss", "HOLD", 1, 1, "discard a change that was held",
+    "The users in the hold keep their access, and their grants remain active until their deadlines. Requires the operator role.", dismiss_flags, dismiss_examples, cmd_dismiss, true};
 /* clang-format on */

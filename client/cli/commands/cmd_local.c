@@ -25,7 +25,7 @@ static int cmd_help(struct cli *cli)
         if (command != NULL && (used == cli->n_operands || command->operands_max > 0))
             cli_print_command(cli->out, command);
         else if (!cli_print_group(cli->out, cli->operands, cli->n_operands))
-            return cli_usage_error(cli, "no such command; \"lapse help\" lists them");
+            return cli_usage_error(cli, "no such command; \"lapse help\" lists the commands");
     }
     return CLI_OK;
 }
@@ -38,7 +38,7 @@ static int cmd_completion(struct cli *cli)
         return CLI_OK;
     }
     if (!cli_print_completion(cli->out, cli->operands[0]))
-        return cli_usage_error(cli, "no completion for \"%s\": bash, zsh or fish", cli->operands[0]);
+        return cli_usage_error(cli, "no completion for \"%s\"; use bash, zsh or fish", cli->operands[0]);
     return CLI_OK;
 }
 
@@ -55,7 +55,8 @@ static int cmd_pki_init(struct cli *cli)
     if (!lapse_is_ok(cli_passphrase(cli, true, &passphrase, &error)) ||
         !lapse_is_ok(pki_init(dir, domain, (uint32_t)cli_number(cli, "days"), passphrase, &error)))
         return cli_fail(&error);
-    fprintf(cli->out, "Made %s/ca.pem (give it to all nodes and clients) and %s/ca.key (keep it safe).\n", dir, dir);
+    fprintf(cli->out, "Created %s/ca.pem (copy it to all nodes and clients) and %s/ca.key (keep it secret).\n", dir,
+            dir);
     return CLI_OK;
 }
 
@@ -63,9 +64,9 @@ static void print_created_files(struct cli *cli, const char *name, const char *w
 {
     const char *dir = cli_text(cli, "dir");
     if (cli_given(cli, "request"))
-        fprintf(cli->out, "Made %s/%s.pem for %s.\n", dir, name, whom);
+        fprintf(cli->out, "Created %s/%s.pem for %s.\n", dir, name, whom);
     else
-        fprintf(cli->out, "Made %s/%s.pem and %s/%s.key for %s.\n", dir, name, dir, name, whom);
+        fprintf(cli->out, "Created %s/%s.pem and %s/%s.key for %s.\n", dir, name, dir, name, whom);
 }
 
 static int cmd_pki_issue(struct cli *cli)
@@ -101,8 +102,8 @@ static int cmd_pki_login_authority(struct cli *cli)
         !lapse_is_ok(pki_init_logins(dir, domain, (uint32_t)cli_number(cli, "days"), passphrase, &error)))
         return cli_fail(&error);
     fprintf(cli->out,
-            "Made %s/login-ca.pem (add it to the authorities of all nodes and enforcement points) and %s/login-ca.key "
-            "(keep it offline: who has it can log in as anybody).\n",
+            "Created %s/login-ca.pem (add it to the CA file of all nodes and enforcement points) and %s/login-ca.key "
+            "(keep it offline, because it allows logging in as any user).\n",
             dir, dir);
     return CLI_OK;
 }
@@ -132,8 +133,8 @@ static int cmd_pki_revoke(struct cli *cli)
         !lapse_is_ok(pki_revoke(dir, cli->operands[0], passphrase, &error)))
         return cli_fail(&error);
     fprintf(cli->out,
-            "Revoked, in %s/ca.pem. Put that file in the place of the old one on all nodes, enforcement points and "
-            "people's machines: each refuses the certificate from then on.\n",
+            "The certificate is revoked in %s/ca.pem. Copy that file over the old one on all nodes, enforcement points "
+            "and users' machines, which then reject the certificate.\n",
             dir);
     return CLI_OK;
 }
@@ -146,8 +147,8 @@ static int cmd_pki_recovery_key(struct cli *cli)
         !lapse_is_ok(recovery_key_make(dir, passphrase, &error)))
         return cli_fail(&error);
     fprintf(cli->out,
-            "Made %s/recovery.pub (give it to lapsed init on every node) and %s/recovery.key (keep it offline: who has "
-            "it can put an older state in the place of the cluster's).\n",
+            "Created %s/recovery.pub (pass it to lapsed init on every node) and %s/recovery.key (keep it offline, "
+            "because it allows replacing the cluster's state with an older one).\n",
             dir, dir);
     return CLI_OK;
 }
@@ -156,90 +157,90 @@ static int cmd_pki_recovery_key(struct cli *cli)
 
 /* clang-format off */
 #define REQUEST_FLAG \
-    {.name = "request", .value = "FILE", .kind = CLI_FILE, .help = "certify the key of this signing request (PEM) instead of making one; the names in the request are ignored"}
+    {.name = "request", .value = "FILE", .kind = CLI_FILE, .help = "certify the key in this signing request (PEM) instead of generating a key; the names in the request are ignored"}
 
 static const struct cli_flag pki_init_flags[] = {
-    {.name = "dir", .value = "DIR", .kind = CLI_DIRECTORY, .fallback = "pki", .help = "where ca.pem and ca.key go"},
+    {.name = "dir", .value = "DIR", .kind = CLI_DIRECTORY, .fallback = "pki", .help = "the directory for ca.pem and ca.key"},
     {.name = "domain", .value = "DOMAIN", .kind = CLI_TEXT, .required = true, .help = "the SPIFFE trust domain, for example example.org"},
-    {.name = "days", .value = "N", .kind = CLI_NUMBER, .fallback = "3650", .help = "how long the authority is valid"},
+    {.name = "days", .value = "N", .kind = CLI_NUMBER, .fallback = "3650", .help = "the validity of the CA certificate, in days"},
     NEW_PASSPHRASE_FLAGS, END};
 EXAMPLES(pki_init_examples) = {
-    {"an authority of your own, in ./pki", "lapse pki init --domain example.org", "", NULL, 0}, NO_EXAMPLES};
+    {"create a CA in ./pki", "lapse pki init --domain example.org", "", NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_pki_init = {
-    "pki init", "", 0, 0, "make a certificate authority", "For development and small deployments. Lapse accepts certificates of any authority if they carry exactly one SPIFFE ID.", pki_init_flags, pki_init_examples, cmd_pki_init, false};
+    "pki init", "", 0, 0, "create a certificate authority (CA)", "This CA is intended for development and small deployments. Lapse accepts certificates from any CA, provided that they contain exactly one SPIFFE ID.", pki_init_flags, pki_init_examples, cmd_pki_init, false};
 
 static const struct cli_flag pki_issue_flags[] = {
-    {.name = "dir", .value = "DIR", .kind = CLI_DIRECTORY, .fallback = "pki", .help = "the authority's directory, where the new files go, too"},
-    {.name = "name", .value = "NAME", .kind = CLI_TEXT, .help = "name the files NAME.pem and NAME.key; otherwise the last part of the principal"},
-    {.name = "host", .value = "HOST", .kind = CLI_LIST, .help = "a name or address of a server, for its certificate"},
-    {.name = "days", .value = "N", .kind = CLI_NUMBER, .fallback = "365", .help = "how long the certificate is valid"},
+    {.name = "dir", .value = "DIR", .kind = CLI_DIRECTORY, .fallback = "pki", .help = "the CA's directory, which also receives the new files"},
+    {.name = "name", .value = "NAME", .kind = CLI_TEXT, .help = "name the files NAME.pem and NAME.key (default: the last part of the principal)"},
+    {.name = "host", .value = "HOST", .kind = CLI_LIST, .help = "a host name or IP address to include in a server's certificate"},
+    {.name = "days", .value = "N", .kind = CLI_NUMBER, .fallback = "365", .help = "the validity of the certificate, in days"},
     REQUEST_FLAG, PASSPHRASE_FLAG, END};
 EXAMPLES(pki_issue_examples) = {
-    {"a person", "lapse pki issue user/dev2 --days 30", "", NULL, 0},
-    {"a node, with the addresses that it is reached by",
+    {"issue a certificate for a user", "lapse pki issue user/dev2 --days 30", "", NULL, 0},
+    {"issue a certificate for a node, with the addresses at which it is reached",
      "lapse pki issue lapse/node/1 --name node1 --host node1.example.org --host 127.0.0.1", "", NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_pki_issue = {
-    "pki issue", "PRINCIPAL", 1, 1, "issue a certificate", "PRINCIPAL is a full SPIFFE ID, or a path below the authority's trust domain: user/dev1.", pki_issue_flags, pki_issue_examples, cmd_pki_issue, false};
+    "pki issue", "PRINCIPAL", 1, 1, "issue a certificate", "PRINCIPAL is a full SPIFFE ID, or a path below the CA's trust domain, such as user/dev1.", pki_issue_flags, pki_issue_examples, cmd_pki_issue, false};
 
 static const struct cli_flag pki_login_authority_flags[] = {
-    {.name = "dir", .value = "DIR", .kind = CLI_DIRECTORY, .fallback = "pki", .help = "where login-ca.pem and login-ca.key go"},
+    {.name = "dir", .value = "DIR", .kind = CLI_DIRECTORY, .fallback = "pki", .help = "the directory for login-ca.pem and login-ca.key"},
     {.name = "domain", .value = "DOMAIN", .kind = CLI_TEXT, .required = true, .help = "the SPIFFE trust domain, for example example.org"},
-    {.name = "days", .value = "N", .kind = CLI_NUMBER, .fallback = "3650", .help = "how long the authority is valid"},
+    {.name = "days", .value = "N", .kind = CLI_NUMBER, .fallback = "3650", .help = "the validity of the CA certificate, in days"},
     NEW_PASSPHRASE_FLAGS, END};
 EXAMPLES(pki_login_authority_examples) = {
-    {"on a machine that is offline, into ./pki", "lapse pki login-authority --domain example.org", "", NULL, 0}, NO_EXAMPLES};
+    {"create the login CA in ./pki, on an offline machine", "lapse pki login-authority --domain example.org", "", NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_pki_login_authority = {
-    "pki login-authority", "", 0, 0, "make the authority for the certificates of logins",
-    "It is separate from the authority of lapse pki init because nodes sign the certificates of people who log in, and a node can be stolen. Certificates below this authority are accepted for people and workloads, never for nodes. Add its certificate to the same file of authorities.",
+    "pki login-authority", "", 0, 0, "create the CA for login certificates",
+    "The login CA is separate from the CA of `lapse pki init`, because nodes sign the certificates of users who log in, and a node can be compromised. Certificates under the login CA are accepted for users and workloads, but never for nodes. Add the login CA's certificate to the same CA file.",
     pki_login_authority_flags, pki_login_authority_examples, cmd_pki_login_authority, false};
 
 static const struct cli_flag pki_login_signer_flags[] = {
-    {.name = "dir", .value = "DIR", .kind = CLI_DIRECTORY, .fallback = "pki", .help = "the login authority's directory, where the new files go, too"},
-    {.name = "days", .value = "N", .kind = CLI_NUMBER, .fallback = "365", .help = "how long the signer is valid"},
+    {.name = "dir", .value = "DIR", .kind = CLI_DIRECTORY, .fallback = "pki", .help = "the login CA's directory, which also receives the new files"},
+    {.name = "days", .value = "N", .kind = CLI_NUMBER, .fallback = "365", .help = "the validity of the signer, in days"},
     REQUEST_FLAG, PASSPHRASE_FLAG, END};
 EXAMPLES(pki_login_signer_examples) = {
-    {"for node 1", "lapse pki login-signer 1", "", NULL, 0}, NO_EXAMPLES};
+    {"create the signer for node 1", "lapse pki login-signer 1", "", NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_pki_login_signer = {
-    "pki login-signer", "NODE", 1, 1, "make a node's key for signing the certificates of logins",
+    "pki login-signer", "NODE", 1, 1, "create a node's key for signing login certificates",
     "NODE is the node's id. Each node has its own signer, which becomes invalid when the node is removed from the cluster.",
     pki_login_signer_flags, pki_login_signer_examples, cmd_pki_login_signer, false};
 
 static const struct cli_flag pki_revoke_flags[] = {
-    {.name = "dir", .value = "DIR", .kind = CLI_DIRECTORY, .fallback = "pki", .help = "where the authority is"},
+    {.name = "dir", .value = "DIR", .kind = CLI_DIRECTORY, .fallback = "pki", .help = "the CA's directory"},
     PASSPHRASE_FLAG, END};
 EXAMPLES(pki_revoke_examples) = {
-    {"a laptop was stolen", "lapse pki issue user/dev3 && lapse pki revoke pki/dev3.pem", "", NULL, 0}, NO_EXAMPLES};
+    {"revoke the certificate of a stolen laptop", "lapse pki issue user/dev3 && lapse pki revoke pki/dev3.pem", "", NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_pki_revoke = {
     "pki revoke", "FILE", 1, 1, "revoke a certificate before it expires",
-    "FILE contains the certificate. If it is a login signer, the login CA revokes it, which invalidates all certificates that the signer has issued. DIR/ca.pem holds the list of revoked certificates beside the authority's own: copy that file to everything that trusts the authority. With another authority, add its list (a CRL, PEM) to the file of authorities.", pki_revoke_flags, pki_revoke_examples, cmd_pki_revoke, false};
+    "FILE contains the certificate. If it is a login signer, the login CA revokes it, which invalidates all certificates that the signer has issued. DIR/ca.pem contains both the CA certificate and the certificate revocation list (CRL). Copy that file to every machine that trusts the CA. If you use another CA, append its CRL (PEM) to the CA file.", pki_revoke_flags, pki_revoke_examples, cmd_pki_revoke, false};
 
 static const struct cli_flag pki_recovery_key_flags[] = {
-    {.name = "dir", .value = "DIR", .kind = CLI_DIRECTORY, .fallback = "recovery", .help = "where recovery.key and recovery.pub go"},
+    {.name = "dir", .value = "DIR", .kind = CLI_DIRECTORY, .fallback = "recovery", .help = "the directory for recovery.key and recovery.pub"},
     NEW_PASSPHRASE_FLAGS, END};
 EXAMPLES(pki_recovery_key_examples) = {
-    {"on a machine that is offline, into ./recovery", "lapse pki recovery-key", "", NULL, 0}, NO_EXAMPLES};
+    {"create the key pair in ./recovery, on an offline machine", "lapse pki recovery-key", "", NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_pki_recovery_key = {
-    "pki recovery-key", "", 0, 0, "make the key pair that signs a restored cluster", "Run this once for a cluster, and give the public key to lapsed init (--recovery-key). After a restore the private key signs the new epoch, and enforcement points accept no other.", pki_recovery_key_flags, pki_recovery_key_examples, cmd_pki_recovery_key, false};
+    "pki recovery-key", "", 0, 0, "create the key pair that authorises a restored cluster", "Run this command once per cluster, and pass the public key to `lapsed init` with --recovery-key. After a restore, the private key signs the new epoch. Enforcement points reject an epoch without that signature.", pki_recovery_key_flags, pki_recovery_key_examples, cmd_pki_recovery_key, false};
 
 static const struct cli_flag completion_flags[] = {
-    {.name = "resources", .value = "LINE", .kind = CLI_TEXT, .help = "for the script: print the resources that can follow in this command line"},
-    {.name = "actions", .value = "LINE", .kind = CLI_TEXT, .help = "for the script: print the actions that can follow in it"},
+    {.name = "resources", .value = "LINE", .kind = CLI_TEXT, .help = "used by the completion script: print the resources that can follow in this command line"},
+    {.name = "actions", .value = "LINE", .kind = CLI_TEXT, .help = "used by the completion script: print the actions that can follow in this command line"},
     END};
 EXAMPLES(completion_examples) = {
-    {"in bash", "source <(lapse completion bash)", "", NULL, 0},
-    {"in fish, for good", "lapse completion fish > lapse.fish", "", NULL, 0}, NO_EXAMPLES};
+    {"enable completion in the current bash session", "source <(lapse completion bash)", "", NULL, 0},
+    {"save the completion script for fish", "lapse completion fish > lapse.fish", "", NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_completion = {
     "completion", "SHELL", 1, 1, "print a completion script for bash, zsh or fish",
-    "The script completes commands and flags, and the resources and actions that `lapse connect` lists. For these it asks the cluster, and offers none if that takes more than a second and a half.",
+    "The script completes commands and flags, and the resources and actions that `lapse connect` lists. It queries the cluster for resources and actions, and offers none if the query takes more than 1.5 seconds.",
     completion_flags, completion_examples, cmd_completion, false};
 
 static const struct cli_flag help_flags[] = {
-    {.name = "all", .kind = CLI_SWITCH, .help = "a line for each command, the flags for all commands, and the exit codes"},
+    {.name = "all", .kind = CLI_SWITCH, .help = "print a summary of every command, the global flags and the exit codes"},
     {.name = "man", .kind = CLI_SWITCH, .help = "print the manual page, in mdoc format"},
-    {.name = "examples", .kind = CLI_SWITCH, .help = "print all examples, one per line: who runs it, the state of $GRANT, the exit code, the command, separated by tabs"},
+    {.name = "examples", .kind = CLI_SWITCH, .help = "print all examples, one per line, with the tab-separated fields user, state of $GRANT, exit code and command"},
     END};
 EXAMPLES(help_examples) = {
-    {"about one command", "lapse help request", "", NULL, 0}, NO_EXAMPLES};
+    {"show the help for one command", "lapse help request", "", NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_help = {
     "help", "[COMMAND]", 0, 3, "show help", NULL, help_flags, help_examples, cmd_help, false};
 

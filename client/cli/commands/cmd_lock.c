@@ -21,7 +21,7 @@ static int cmd_lock(struct cli *cli)
     if (kind == LAPSE_LOCK_POINT && strcmp(what, "point") != 0)
         return cli_usage_error(cli, "\"%s\" is not one of: subject resource point", what);
     if (kind == LAPSE_LOCK_POINT && (cli_given(cli, "until") || cli_given(cli, "wait")))
-        return cli_usage_error(cli, "a point that is locked confirms nothing: leave out --until and --wait");
+        return cli_usage_error(cli, "a locked enforcement point sends no confirmation; omit --until and --wait");
     char target[CLI_TARGET_SIZE];
     struct lapse_lock_args args = {
         .request_id = cli_text(cli, "request-id"),
@@ -87,34 +87,40 @@ static int cmd_locks(struct cli *cli)
 
 /* clang-format off */
 static const struct cli_flag lock_flags[] = {
-    {.name = "reason", .value = "TEXT", .kind = CLI_TEXT, .required = true, .help = "why; shown to whoever is refused"},
-    {.name = "duration", .value = "DURATION", .kind = CLI_DURATION, .help = "how long it lasts; otherwise until it is lifted"},
+    {.name = "reason", .value = "TEXT", .kind = CLI_TEXT, .required = true, .help = "the reason, which is shown to users who are denied access"},
+    {.name = "duration", .value = "DURATION", .kind = CLI_DURATION, .help = "how long the lock lasts (default: until it is lifted)"},
     YES_FLAG, UNTIL_FLAG, WAIT_FLAG, REQUEST_ID_FLAG, END};
 EXAMPLES(lock_examples) = {
-    {"at once and everywhere, while you investigate", "lapse lock subject user:dev2 --reason \"laptop stolen\"", OPERATOR, NULL, 0},
-    {"for an hour, without waiting for the enforcement points", "lapse lock subject spiffe://dev.lapse/ci/deploy --reason \"odd deployments\" --duration 1h --until committed", OPERATOR, NULL, 0},
-    {"deny everything below db/staging for now", "lapse lock resource 'db/staging/*' --reason \"restoring a backup\" --duration 30m", OPERATOR, NULL, 0},
-    {"an enforcement point whose key was stolen, even while it is offline", "lapse lock point edge-eu-9 --reason \"key lost\" --yes", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {"deny a user all access immediately, while you investigate", "lapse lock subject user:dev2 --reason \"laptop stolen\"", OPERATOR, NULL, 0},
+    {"lock a workload for an hour, without waiting for the enforcement points", "lapse lock subject spiffe://dev.lapse/ci/deploy --reason \"odd deployments\" --duration 1h --until committed", OPERATOR, NULL, 0},
+    {"deny all access below db/staging for 30 minutes", "lapse lock resource 'db/staging/*' --reason \"restoring a backup\" --duration 30m", OPERATOR, NULL, 0},
+    {"lock an enforcement point whose key was stolen, even while it is offline", "lapse lock point edge-eu-9 --reason \"key lost\" --yes", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_lock = {
-    "lock", "subject|resource|point NAME", 2, 2, "shut out a subject, a resource or a point, until you lift the lock",
-    "Locking again replaces the lock. Needs the role operator. The exit codes are those of revoke.\n\n"
-    "subject: denies a person or workload everything. The lock holds for all its names: \"user:dev1\" and \"spiffe://DOMAIN/user/dev1\" are the same person. Grants stay, and work again when the lock is lifted or expires; to end them use offboard or revoke --person. But the grants of workloads for which the person is responsible are revoked. You can't lock yourself.\n\n"
-    "resource: denies everybody a path, or a subtree that ends in /*.\n\n"
-    "point: the instances of this enforcement point get no new lease, and each denies everything once its current lease has run out. No new instance with this id can register. After the lock is lifted, restart the program of each instance that was shut out.",
+    "lock", "subject|resource|point NAME", 2, 2, "block a subject, a resource or an enforcement point until you lift the lock",
+    "Locking the same name again replaces the lock. Requires the operator role. The exit codes are those of `lapse "
+    "revoke`.\n\n"
+    "A subject lock denies a user or workload all access. It applies to all names of the subject; for example, "
+    "\"user:dev1\" and \"spiffe://DOMAIN/user/dev1\" are the same user. The subject's grants are kept, and work again "
+    "when the lock is lifted or expires. To revoke them, use `lapse offboard` or `lapse revoke --person`. However, the "
+    "lock does revoke the grants of workloads for which the user is responsible. You cannot lock yourself.\n\n"
+    "A resource lock denies all subjects access to a path, or to a subtree that ends in /*.\n\n"
+    "A point lock stops the lease renewals of an enforcement point. Each instance of the point denies all access when "
+    "its current lease expires, and no new instance with this id can register. After you lift the lock, restart each "
+    "instance that was locked out.",
     lock_flags, lock_examples, cmd_lock, true};
 
 EXAMPLES(unlock_examples) = {
-    {"the lost laptop was found", "lapse lock subject user:dev2 --reason \"laptop stolen\"; lapse unlock subject:user:dev2 --reason \"found again\"", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {"lift a lock after the lost laptop was found", "lapse lock subject user:dev2 --reason \"laptop stolen\"; lapse unlock subject:user:dev2 --reason \"found again\"", OPERATOR, NULL, 0}, NO_EXAMPLES};
 static const struct cli_flag reason_flags[] = {REASON_FLAG, REQUEST_ID_FLAG, END};
 const struct cli_command command_unlock = {
-    "unlock", "NAME", 1, 1, "lift a lock", "NAME is as `lapse locks` shows it: subject:PRINCIPAL, resource:RESOURCE or point:POINT-ID. Needs the role operator.", reason_flags, unlock_examples, cmd_unlock, true};
+    "unlock", "NAME", 1, 1, "lift a lock", "NAME has the form that `lapse locks` shows: subject:PRINCIPAL, resource:RESOURCE or point:POINT-ID. Requires the operator role.", reason_flags, unlock_examples, cmd_unlock, true};
 
 static const struct cli_flag locks_flags[] = {
-    {.name = "prefix", .value = "TEXT", .kind = CLI_TEXT, .help = "only names that begin with this, for example subject:"},
+    {.name = "prefix", .value = "TEXT", .kind = CLI_TEXT, .help = "only locks whose names begin with this prefix, for example subject:"},
     END};
 EXAMPLES(locks_examples) = {
-    {"all locks", "lapse locks", OPERATOR, NULL, 0},
-    {"only locks of resources", "lapse locks --prefix resource: --output json", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {"list all locks", "lapse locks", OPERATOR, NULL, 0},
+    {"list only resource locks", "lapse locks --prefix resource: --output json", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_locks = {
-    "locks", "", 0, 0, "list all locks", "Needs the role operator or auditor.", locks_flags, locks_examples, cmd_locks, true, .reads = true};
+    "locks", "", 0, 0, "list all locks", "Requires the operator or auditor role.", locks_flags, locks_examples, cmd_locks, true, .reads = true};
 /* clang-format on */

@@ -48,7 +48,7 @@ static int log_out_issuer(struct cli *cli)
     struct ending ending = {.cli = cli};
     struct lapse_error error;
     if (cli->n_operands > 0)
-        return cli_usage_error(cli, "give a principal or --issuer, not both");
+        return cli_usage_error(cli, "specify either a principal or --issuer, not both");
     if (!lapse_is_ok(cli_list_each(cli, &cli_logins, &args, end_login, &ending, &error))) {
         free(ending.barriers);
         return cli_fail(&error);
@@ -101,7 +101,8 @@ static int cmd_logout(struct cli *cli)
     if (!lapse_is_ok(result))
         return cli_fail(&error);
     if (cli_output(cli) == CLI_TABLE)
-        fputs("Note: sudo and ssh don't look at logins; `lapse lock subject` denies there, too.\n", stderr);
+        fputs("Note: sudo and ssh do not depend on logins. To deny access there too, use `lapse lock subject`.\n",
+              stderr);
     return outcome_report_change(&outcome, target, "is logged out", &done);
 }
 
@@ -119,47 +120,48 @@ static void add_login(struct output_table *table, const void *item, int64_t now_
 
 static int cmd_logins(struct cli *cli)
 {
-    static const char *const titles[] = {"WHO", "SINCE", "UNTIL", "ISSUER", "GROUPS"};
+    static const char *const titles[] = {"PRINCIPAL", "SINCE", "UNTIL", "ISSUER", "GROUPS"};
     const struct lapse_list_objects_args args = {.page_size = LIMIT_PAGE, .page_token = cli->page_token};
-    return cli_list_print(cli, &cli_logins, &args, &(struct cli_table){5, titles, add_login, "Nobody is logged in."});
+    return cli_list_print(cli, &cli_logins, &args,
+                          &(struct cli_table){5, titles, add_login, "No users are logged in."});
 }
 
 /* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
 /* clang-format off */
 static const struct cli_flag login_flags[] = {
-    {.name = "issuer", .value = "NAME", .kind = CLI_TEXT, .help = "the issuer, if the cluster has several; otherwise the one that you used last"},
+    {.name = "issuer", .value = "NAME", .kind = CLI_TEXT, .help = "the issuer, if the cluster has several (default: the one that you used last)"},
     {.name = "token-file", .value = "FILE", .kind = CLI_TEXT, .help = "for workloads: the identity token from a CI system or Kubernetes; - reads it from standard input"},
-    {.name = "device", .kind = CLI_SWITCH, .help = "without a browser here: enter a code on another machine"},
-    {.name = "port", .value = "PORT", .kind = CLI_NUMBER, .help = "the local port to which the browser returns; otherwise 7404, or any free one if that is taken"},
-    {.name = "reauthenticate", .kind = CLI_SWITCH, .help = "prove who you are again, even if the browser is still logged in"},
-    {.name = "auth-method", .value = "METHOD", .kind = CLI_TEXT, .help = "the authentication method to use, as the provider names it; a refusal says which one a rule requires"},
-    {.name = "trust", .value = "FILE", .kind = CLI_FILE, .help = "authorities to trust for ADDRESS, PEM; otherwise the system's"},
-    {.name = "with-certificate", .kind = CLI_SWITCH, .help = "link your account to the name in your present certificate (--cert and --key, or the profile's)"},
+    {.name = "device", .kind = CLI_SWITCH, .help = "log in without a local browser, by entering a code on another device"},
+    {.name = "port", .value = "PORT", .kind = CLI_NUMBER, .help = "the local port to which the browser is redirected (default: 7404, or a free port if 7404 is in use)"},
+    {.name = "reauthenticate", .kind = CLI_SWITCH, .help = "authenticate again, even if the browser is still logged in"},
+    {.name = "auth-method", .value = "METHOD", .kind = CLI_TEXT, .help = "the authentication method, as the provider names it; if a rule requires a method, the error of the rejected request names it"},
+    {.name = "trust", .value = "FILE", .kind = CLI_FILE, .help = "the CA certificates to trust for ADDRESS, PEM (default: the system's CA certificates)"},
+    {.name = "with-certificate", .kind = CLI_SWITCH, .help = "link your account to the name in your existing certificate (from --cert and --key, or from the profile)"},
     END};
 EXAMPLES(login_examples) = {
-    {"the first time, which also fetches the cluster's settings", "lapse login login.example.invalid", "", NULL, 4},
-    {"keep the name of your present certificate", "lapse login login.example.invalid --with-certificate --cert dev1.pem --key dev1.key", "", NULL, 4},
-    {"a job, with the token from its CI system", "lapse login login.example.invalid --token-file /run/ci/id-token", "", NULL, 1}, NO_EXAMPLES};
+    {"log in for the first time, which also fetches the cluster's settings", "lapse login login.example.invalid", "", NULL, 4},
+    {"log in and keep the name in your existing certificate", "lapse login login.example.invalid --with-certificate --cert dev1.pem --key dev1.key", "", NULL, 4},
+    {"log in as a CI job, with the token from its CI system", "lapse login login.example.invalid --token-file /run/ci/id-token", "", NULL, 1}, NO_EXAMPLES};
 const struct cli_command command_login = {
     "login", "[ADDRESS]", 0, 1, "log in through your company's single sign-on",
-    "A browser opens, and you get a certificate for a working day, which the commands renew by themselves. ADDRESS is the cluster's login port (7403 unless you give another), and is only needed the first time: it is then kept in a profile named after the host. A URL such as https://login.example.com:7403 is accepted too; its default port is 443. The command also remembers the login ports of the other nodes, and uses them when that address fails. For a first login that survives the failure of a node, give several addresses separated by commas.\n\nYou keep the name of your first login, whatever the provider calls you later. If your first login is refused because your name already has something here, an operator confirms that it is you (account add), or you prove it with your present certificate (--with-certificate).\n\nWorkloads log in with the identity token that their platform gives them (--token-file).",
+    "The command opens a browser and obtains a short-lived certificate, which other commands renew automatically for a working day. ADDRESS is the cluster's login port (7403 unless you specify another port). It is required only for the first login, and is then stored in a profile named after the host. A URL such as https://login.example.com:7403 is accepted too; its default port is 443. The command also remembers the login ports of the other nodes, and uses them when that address fails. For a first login that survives the failure of a node, specify several addresses separated by commas.\n\nYou keep the name of your first login, even if the provider renames you later. Your first login is rejected if roles, grants or policies already refer to your name. In that case, an operator must confirm your identity with `lapse account add`, or you can prove it with your existing certificate (--with-certificate).\n\nWorkloads log in with the identity token that their platform issues (--token-file).",
     login_flags, login_examples, OWN_EXECUTABLE, false};
 
 static const struct cli_flag logout_flags[] = {
     REASON_FLAG,
-    {.name = "issuer", .value = "NAME", .kind = CLI_TEXT, .help = "all logins through this issuer, one after the other"},
-    UNTIL_FLAG, WAIT_FLAG, REQUEST_ID_FLAG, {.name = "yes", .kind = CLI_SWITCH, .help = "even if nobody with that name is known"}, END};
+    {.name = "issuer", .value = "NAME", .kind = CLI_TEXT, .help = "invalidate all logins through this issuer, one at a time"},
+    UNTIL_FLAG, WAIT_FLAG, REQUEST_ID_FLAG, {.name = "yes", .kind = CLI_SWITCH, .help = "continue even if the cluster does not know the name"}, END};
 EXAMPLES(logout_examples) = {
-    {"a laptop was stolen", "lapse logout user:dev1 --reason \"laptop stolen\"", OPERATOR, NULL, 3},
-    {"an issuer has reached its limit of logins", "lapse logout --issuer kubernetes --reason \"made-up service accounts\"", OPERATOR, NULL, 3}, NO_EXAMPLES};
+    {"log a user out after their laptop was stolen", "lapse logout user:dev1 --reason \"laptop stolen\"", OPERATOR, NULL, 3},
+    {"invalidate all logins of an issuer that has reached its login limit", "lapse logout --issuer kubernetes --reason \"made-up service accounts\"", OPERATOR, NULL, 3}, NO_EXAMPLES};
 const struct cli_command command_logout = {
-    "logout", "[PRINCIPAL]", 0, 1, "end logins at once, everywhere",
-    "Ends your logins or, for operators, somebody else's. The keys of those logins are denied from then on, and their connections end. Grants and their tokens stay, and the person can log in again: to keep somebody out use lock subject or offboard. Where no certificate is used (sudo, ssh) a logout ends nothing.",
+    "logout", "[PRINCIPAL]", 0, 1, "invalidate logins immediately, on all machines",
+    "Invalidates your own logins. Operators can also log out other users. The keys of those logins are rejected from then on, and their connections are closed. Grants and their tokens remain valid, and the user can log in again. To block a user, use `lapse lock subject` or `lapse offboard`. A logout has no effect on access that uses no certificate, such as sudo and ssh.",
     logout_flags, logout_examples, cmd_logout, true};
 
 EXAMPLES(logins_examples) = {
-    {"who is logged in", "lapse logins", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {"list the active logins", "lapse logins", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_logins = {
-    "logins", "", 0, 0, "list who is logged in", "You see your own logins; operators and auditors see all.", NULL, logins_examples, cmd_logins, true, .reads = true};
+    "logins", "", 0, 0, "list the active logins", "You see your own logins. Operators and auditors see all logins.", NULL, logins_examples, cmd_logins, true, .reads = true};
 /* clang-format on */

@@ -82,7 +82,8 @@ static void on_resync(void *arg, const char *reason)
 {
     (void)reason;
     done(arg, LAPSE_UNAVAILABLE,
-         "it is offboarded, but its events are not in the nodes' memory any more: read them with `lapse audit query`");
+         "the principal is offboarded, but the events are no longer in the nodes' memory; read them with `lapse audit "
+         "query`");
 }
 
 static void on_end(void *arg, const struct lapse_error *why)
@@ -110,7 +111,8 @@ static int collect_evidence(struct evidence *evidence, uint64_t epoch, uint64_t 
         waited = pthread_cond_timedwait(&evidence->ended, &evidence->lock, &until);
     pthread_mutex_unlock(&evidence->lock);
     done(evidence, LAPSE_DEADLINE_EXCEEDED,
-         "it is offboarded; its grants are still being ended, and count as ended: `lapse watch` tells each");
+         "the principal is offboarded, and its grants are no longer valid, but their revocation is still being "
+         "recorded; follow it with `lapse watch`");
     lapse_watch_stop(watch);
     return evidence->why.code == LAPSE_OK ? CLI_OK : cli_fail(&evidence->why);
 }
@@ -131,8 +133,9 @@ static lapse_result find_lock(struct cli *cli, struct evidence *evidence, uint64
         *since = list.locks[0].revision;
         snprintf(evidence->by, sizeof evidence->by, "%s", list.locks[0].locked_by);
     } else {
-        result = lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                            "it was offboarded, and somebody has lifted the lock since: see `lapse audit query`");
+        result =
+            lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                       "the principal was offboarded, but the lock has been lifted since; see `lapse audit query`");
     }
     lapse_lock_list_free(&list);
     return result;
@@ -191,12 +194,12 @@ static int cmd_offboard(struct cli *cli)
 
 /* clang-format off */
 static const struct cli_flag offboard_flags[] = {
-    {.name = "reason", .value = "TEXT", .kind = CLI_TEXT, .required = true, .help = "why, for the record"},
+    {.name = "reason", .value = "TEXT", .kind = CLI_TEXT, .required = true, .help = "the reason, which is recorded in the audit log"},
     UNTIL_FLAG, WAIT_FLAG, YES_FLAG, REQUEST_ID_FLAG, END};
 EXAMPLES(offboard_examples) = {
-    {"somebody has left the company", "lapse offboard user:dev2 --reason \"left the company\"", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {"offboard a user who has left the company", "lapse offboard user:dev2 --reason \"left the company\"", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_offboard = {
-    "offboard", "PRINCIPAL", 1, 1, "end all access of a person in one step, with the evidence",
-    "Locks the person without an end, revokes their grants and those that they requested for others, cancels requests, and removes their eligibility and the roles given to exactly their names. Prints each change as committed. You can't offboard yourself. Needs the role operator. The exit codes are those of revoke.",
+    "offboard", "PRINCIPAL", 1, 1, "remove all access of a user in one step, and print the evidence",
+    "Locks the user indefinitely, revokes the user's grants and those that the user requested for others, and cancels pending requests. It also removes the user's eligibility and the roles that are bound to exactly the user's names. The command prints each committed change. You cannot offboard yourself. Requires the operator role. The exit codes are those of `lapse revoke`.",
     offboard_flags, offboard_examples, cmd_offboard, true};
 /* clang-format on */

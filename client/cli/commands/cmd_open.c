@@ -20,7 +20,7 @@ static lapse_result sign_epoch(const struct lapse_cluster_status *status, const 
     const struct lapse_epoch_start *start = &status->epoch_start;
     struct epoch_statement statement = {slice_str(start->cluster), start->epoch, start->revision, {0}};
     if (start->hash.len != sizeof statement.hash)
-        return lapse_fail(error, LAPSE_INTERNAL, "the node's answer has no hash: ask another one");
+        return lapse_fail(error, LAPSE_INTERNAL, "the node's response contains no hash; retry with another node");
     memcpy(statement.hash, start->hash.data, sizeof statement.hash);
     lapse_result result = epoch_sign(&statement, key_path, passphrase, signature, error);
     if (lapse_is_ok(result) && !epoch_signature_verifies(&statement, slice_of(signature, EPOCH_SIGNATURE_BYTES),
@@ -35,13 +35,12 @@ static lapse_result check(const struct cli *cli, const struct lapse_cluster_stat
     if (status->epoch_start.epoch == 0 || (status->epoch_start.opened_ms != 0 && !signs))
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "the cluster is already open");
     if (signs && !has_key)
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                          "the cluster has no recovery key: leave --recovery-key out");
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "the cluster has no recovery key; omit --recovery-key");
     if (has_key && !signs && !cli_given(cli, "unsigned"))
         return lapse_fail(
             error, LAPSE_FAILED_PRECONDITION,
-            "enforcement points follow only what the recovery key has signed: give --recovery-key FILE, or "
-            "--unsigned and restart each of them without its state");
+            "enforcement points accept a restored cluster only if the recovery key has signed it; specify "
+            "--recovery-key FILE, or use --unsigned and restart each point without its saved state");
     if (!cli_given(cli, "old-nodes-stopped"))
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
                           "nothing was changed: check `lapse list`, `lapse locks` and `lapse cluster roles list`, make "
@@ -74,10 +73,9 @@ static int open_and_tell(struct cli *cli, const struct lapse_cluster_status *sta
     if (cli_output(cli) == CLI_JSON)
         output_json_answer(cli->out, &schema_roles_change, &change, cli_request_id());
     else
-        fprintf(cli->out,
-                "The cluster is open. Revocations can be confirmed after about 90 seconds, when the old leases have "
-                "expired.\nLocks and offboardings exit 7 until the restore's exposures are resolved: see `lapse "
-                "exposures`.\n");
+        fprintf(cli->out, "The cluster is open. Revocations can be confirmed after about 90 seconds, when the old "
+                          "leases have expired.\nLocks and offboardings exit with code 7 until the restore's exposures "
+                          "are resolved: see `lapse exposures`.\n");
     return CLI_OK;
 }
 
@@ -91,8 +89,8 @@ static int cmd_open(struct cli *cli)
         char began[96];
         value_format_time(status.epoch_start.time_ms, status.time_ms, began, sizeof began);
         fprintf(cli->out,
-                "%s goes on from revision %" PRIu64 " since %s.\n"
-                "Grants in force or asked for: %" PRIu64 ". What happened after that revision is not known here.\n",
+                "%s was restored from revision %" PRIu64 " at %s.\nLive grants and requests: %" PRIu64
+                ". Changes after that revision are not in the restored cluster.\n",
                 status.cluster, status.epoch_start.revision, began, status.live_grants);
     }
     bool opens = lapse_is_ok(check(cli, &status, &error));
@@ -111,17 +109,17 @@ static int cmd_open(struct cli *cli)
 
 /* clang-format off */
 static const struct cli_flag open_flags[] = {
-    {.name = "old-nodes-stopped", .kind = CLI_SWITCH, .help = "go ahead: no node of the old cluster runs or can start again"},
-    {.name = "recovery-key", .value = "FILE", .kind = CLI_FILE, .help = "the private recovery key, so that enforcement points accept the restored cluster by themselves"},
-    {.name = "export", .value = "FILE,...", .kind = CLI_LIST, .help = "audit exports that are newer than the backup: revocations, removals and locks since then are repeated"},
+    {.name = "old-nodes-stopped", .kind = CLI_SWITCH, .help = "confirm that no node of the old cluster is running or can start again"},
+    {.name = "recovery-key", .value = "FILE", .kind = CLI_FILE, .help = "the private recovery key, so that enforcement points accept the restored cluster automatically"},
+    {.name = "export", .value = "FILE,...", .kind = CLI_LIST, .help = "audit exports that are newer than the backup; the revocations, removals and locks in them are reapplied"},
     KEYS_FLAG, PASSPHRASE_FLAG,
-    {.name = "unsigned", .kind = CLI_SWITCH, .help = "the recovery key is lost: enforcement points that knew the old cluster deny everything until each is restarted without its state"},
+    {.name = "unsigned", .kind = CLI_SWITCH, .help = "open without the recovery key, if it is lost; enforcement points of the old cluster deny all access until they are restarted without their saved state"},
     REQUEST_ID_FLAG, END};
 EXAMPLES(open_examples) = {
-    {"show what would be in force, without changing anything", "lapse cluster open", OPERATOR, NULL, -1},
-    {"serve everybody again", "lapse cluster open --recovery-key recovery/recovery.key --old-nodes-stopped", OPERATOR, NULL, -1}, NO_EXAMPLES};
+    {"show the restored state, without changing anything", "lapse cluster open", OPERATOR, NULL, -1},
+    {"open the cluster to all users", "lapse cluster open --recovery-key recovery/recovery.key --old-nodes-stopped", OPERATOR, NULL, -1}, NO_EXAMPLES};
 const struct cli_command command_cluster_open = {
-    "cluster open", "", 0, 0, "serve everybody again, after a restore",
-    "A cluster made by `lapsed restore` or `lapsed recover` serves only operators at first, so that they can check it. Enforcement points accept it once the recovery key has signed its new epoch. Needs the role operator.",
+    "cluster open", "", 0, 0, "open a restored cluster to all users",
+    "A cluster created by `lapsed restore` or `lapsed recover` serves only operators at first, so that they can check it. Enforcement points accept it once the recovery key has signed its new epoch. Requires the operator role.",
     open_flags, open_examples, cmd_open, true};
 /* clang-format on */

@@ -36,7 +36,7 @@ static lapse_result init_plan(const struct cli *cli, struct plan *plan, struct l
     const char *dir = cli_text(cli, "out"), *name = cli_text(cli, "name"), *domain = cli_text(cli, "domain");
     if (cli_given(cli, "add") || cli_given(cli, "replace") || cli->n_operands == 0)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "%s has no plan yet: name the nodes' hosts, without --add or --replace", dir);
+                          "%s has no plan yet; specify the nodes' hosts, without --add or --replace", dir);
     if (has_files(dir))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s has files, but no plan.conf: choose an empty directory",
                           dir);
@@ -45,8 +45,8 @@ static lapse_result init_plan(const struct cli *cli, struct plan *plan, struct l
         if (!lapse_is_ok(result))
             return result;
         if (plan->nodes.n <= (uint32_t)i)
-            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s is named twice: each node needs a machine of its own",
-                              cli->operands[i]);
+            return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                              "%s is specified twice; each node requires its own machine", cli->operands[i]);
     }
     plan->first = plan->nodes;
     random_bytes(token, sizeof token);
@@ -56,14 +56,15 @@ static lapse_result init_plan(const struct cli *cli, struct plan *plan, struct l
 
     const char *host = plan->nodes.at[0].host, *dot = strchr(host, '.');
     if (domain == NULL && (dot == NULL || host[strspn(host, "0123456789.")] == '\0'))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "%s has no domain: give one for the certificates, as in --domain example.org", host);
+        return lapse_fail(
+            error, LAPSE_INVALID_ARGUMENT,
+            "the host name %s has no domain; specify one for the certificates, as in --domain example.org", host);
     (void)snprintf(last, sizeof last, "%s", dir);
     for (size_t len = strlen(last); len > 1 && last[len - 1] == '/';)
         last[--len] = '\0';
     if (name == NULL && !lapse_is_ok(plan_set(plan, "name", basename(last), error)))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "the cluster can't be named after the directory %s: give --name", dir);
+                          "the name of the directory %s is not a valid cluster name; specify --name", dir);
     lapse_result result = name == NULL ? lapse_ok() : plan_set(plan, "name", name, error);
     return lapse_is_ok(result) ? plan_set(plan, "domain", domain == NULL ? dot + 1 : domain, error) : result;
 }
@@ -77,15 +78,16 @@ static lapse_result update_plan(const struct cli *cli, struct plan *plan, struct
         (cli_given(cli, "external-ca") && strcmp(plan->authority, "company") != 0))
         return lapse_fail(
             error, LAPSE_INVALID_ARGUMENT,
-            "the name, domain and authority of a plan can't change: leave them out, or choose another directory");
+            "the name, domain and CA of a plan cannot be changed; omit these flags, or choose another directory");
     if (cli_given(cli, "replace")) {
         if (cli->n_operands != 1 || cli_given(cli, "add"))
             return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                              "name one new machine, without --add: --replace OLD-HOST NEW-HOST");
+                              "--replace requires exactly one new host, and cannot be combined with --add: --replace "
+                              "OLD-HOST NEW-HOST");
         return plan_replace_node(plan, dir, cli_text(cli, "replace"), cli->operands[0], error);
     }
     if (cli_given(cli, "add") && cli->n_operands == 0)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "name the new nodes' machines: --add HOST...");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--add requires the hosts of the new nodes: --add HOST...");
     uint32_t before = plan->nodes.n;
     for (int i = 0; i < cli->n_operands && lapse_is_ok(result); i++)
         result = plan_add_node(plan, cli->operands[i], error);
@@ -126,7 +128,7 @@ static lapse_result read_ca_certificate(const char *file, struct buf *pem, struc
         (pem->len == 0 || memmem(pem->data, pem->len, certificate, strlen(certificate)) == NULL ||
          memmem(pem->data, pem->len, key, strlen(key)) != NULL))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "--external-ca: %s must have the authority's certificate (PEM), and no private key", file);
+                          "--external-ca: %s must contain the CA certificate (PEM), and no private key", file);
     return result;
 }
 
@@ -148,25 +150,27 @@ static lapse_result write_all(const struct cli *cli, const struct plan *plan, st
 static void print_plan(FILE *out, const char *dir, const struct plan *plan)
 {
     const char *slash = dir[strlen(dir) - 1] == '/' ? "" : "/";
-    fprintf(out, "The plan of the cluster %s is in %s%s. No machine was touched.\n\n", plan->name, dir, slash);
+    fprintf(out, "The plan for the cluster %s is in %s%s. No machine was changed.\n\n", plan->name, dir, slash);
     for (const struct plan_machine *node = plan->nodes.at; node < ARRAY_END(plan->nodes.at, plan->nodes.n); node++)
         fprintf(out, "  node%u/  a node on %s\n", node->id, node->host);
     for (const struct plan_machine *one = plan->databases.at; one < ARRAY_END(plan->databases.at, plan->databases.n);
          one++)
-        fprintf(out, "  %s-db/  a proxy on %s, for db/%s/%s; roles.sql says what people may do there\n", one->database,
+        fprintf(out, "  %s-db/  a proxy on %s, for db/%s/%s; roles.sql defines the users' privileges\n", one->database,
                 one->host, plan->name, one->database);
     if (*plan->backup != '\0')
-        fprintf(out, "  backup/  a backup each night on %s\n", plan->backup);
+        fprintf(out, "  backup/  a nightly backup on %s\n", plan->backup);
     fprintf(out, "  prometheus.yml, lapse-alerts.yml  for your Prometheus\n\n");
     if (plan->nodes.n == 1)
-        fprintf(out, "One node survives no failure. For production use three.\n");
+        fprintf(out, "A single node tolerates no failure. Use three nodes in production.\n");
     else if (plan->nodes.n % 2 == 0)
-        fprintf(out, "%u nodes survive no more failures than %u. Use an odd number.\n", plan->nodes.n,
+        fprintf(out, "%u nodes tolerate no more failures than %u. Use an odd number.\n", plan->nodes.n,
                 plan->nodes.n - 1);
     if (*plan->backup == '\0')
-        fprintf(out, "Nothing makes backups yet. Add a machine for them: lapse cluster plan --out %s --backup HOST\n",
-                dir);
-    fprintf(out, "Read the files, then run: %s%srun.sh\n", dir, slash);
+        fprintf(
+            out,
+            "The plan has no backups yet. To add a backup machine, run: lapse cluster plan --out %s --backup HOST\n",
+            dir);
+    fprintf(out, "Review the files, then run: %s%srun.sh\n", dir, slash);
 }
 
 static int cmd_plan(struct cli *cli)
@@ -174,7 +178,7 @@ static int cmd_plan(struct cli *cli)
     struct lapse_error error;
     const char *dir = cli_text(cli, "out");
     if (*dir == '\0' || strlen(dir) > PATH_MAX / 2)
-        return cli_usage_error(cli, "--out is empty or too long: name a directory, such as prod");
+        return cli_usage_error(cli, "--out is empty or too long; specify a directory, such as prod");
     struct plan *plan = mem_calloc(1, sizeof *plan);
     lapse_result result = plan_read(dir, plan, &error);
     if (lapse_is_ok(result))
@@ -197,25 +201,30 @@ static int cmd_plan(struct cli *cli)
 
 /* clang-format off */
 static const struct cli_flag plan_flags[] = {
-    {.name = "out", .value = "DIR", .kind = CLI_DIRECTORY, .required = true, .help = "the plan's directory; keep it for as long as the cluster"},
+    {.name = "out", .value = "DIR", .kind = CLI_DIRECTORY, .required = true, .help = "the plan's directory; keep it for the lifetime of the cluster"},
     {.name = "database", .value = "HOST/NAME", .kind = CLI_LIST, .help = "put a proxy in front of this PostgreSQL database, on its machine; may be repeated"},
-    {.name = "backup", .value = "HOST", .kind = CLI_TEXT, .help = "the machine that makes a backup each night; it gets an operator's key"},
-    {.name = "packages", .value = "DIR", .kind = CLI_DIRECTORY, .help = "send the machines the packages from here; otherwise they use their own apt sources"},
+    {.name = "backup", .value = "HOST", .kind = CLI_TEXT, .help = "the machine that takes a nightly backup; its certificate gets the operator role"},
+    {.name = "packages", .value = "DIR", .kind = CLI_DIRECTORY, .help = "copy the packages in this directory to the machines (default: the machines' own apt sources)"},
     {.name = "add", .kind = CLI_SWITCH, .help = "add the hosts to the plan, as new nodes"},
     {.name = "replace", .value = "OLD-HOST", .kind = CLI_TEXT, .help = "remove the node on this host, revoke its certificates, and add a node on HOST, which may be the same"},
-    {.name = "external-ca", .value = "FILE", .kind = CLI_FILE, .help = "the certificate of the company's authority, PEM: run.sh then stops until it has signed the requests"},
-    {.name = "name", .value = "NAME", .kind = CLI_TEXT, .help = "the cluster's name; otherwise the directory's"},
-    {.name = "domain", .value = "DOMAIN", .kind = CLI_TEXT, .help = "the SPIFFE trust domain; otherwise the first host's domain"},
-    {.name = "metrics-from", .value = "NETWORK,...", .kind = CLI_TEXT, .help = "who may read a new proxy's metrics; otherwise the private networks"},
+    {.name = "external-ca", .value = "FILE", .kind = CLI_FILE, .help = "the certificate of your company's CA (PEM); run.sh then stops until that CA has signed the certificate requests"},
+    {.name = "name", .value = "NAME", .kind = CLI_TEXT, .help = "the cluster's name (default: the directory's name)"},
+    {.name = "domain", .value = "DOMAIN", .kind = CLI_TEXT, .help = "the SPIFFE trust domain (default: the first host's domain)"},
+    {.name = "metrics-from", .value = "NETWORK,...", .kind = CLI_TEXT, .help = "the networks that may read a new proxy's metrics (default: the private networks)"},
     END};
 EXAMPLES(plan_examples) = {
-    {"three nodes, a database and backups", "lapse cluster plan --out prod lapse1.example.org lapse2.example.org lapse3.example.org --database db1.example.org/orders --backup backup.example.org", "", NULL, 0},
-    {"a machine is lost", "lapse cluster plan --out test a.example.org b.example.org c.example.org && lapse cluster plan --out test --replace b.example.org d.example.org", "", NULL, 0},
+    {"plan three nodes, a database proxy and backups", "lapse cluster plan --out prod lapse1.example.org lapse2.example.org lapse3.example.org --database db1.example.org/orders --backup backup.example.org", "", NULL, 0},
+    {"replace a lost machine", "lapse cluster plan --out test a.example.org b.example.org c.example.org && lapse cluster plan --out test --replace b.example.org d.example.org", "", NULL, 0},
     NO_EXAMPLES};
 const struct cli_command command_cluster_plan = {
     "cluster plan", "[HOST...]", 0, LIMIT_PEERS, "write the files that install a cluster",
-    "It touches no machine. Each HOST becomes a node; use the names by which your ssh, the other nodes and clients reach them. DIR gets a directory for each machine, with its configuration and a short install.sh, and run.sh, which sends them by your own ssh. Ansible and cloud-init can use the same files.\n\n"
-    "Each machine makes its own keys, and only signing requests travel. The authority stays in DIR/pki, under a passphrase.\n\n"
-    "Run the command again to change the plan, then run.sh. Your changes to the configurations in DIR stay; the scripts are written anew.",
+    "The command changes no machine. Each HOST becomes a node; use the names by which your ssh, the other nodes and "
+    "the clients reach the hosts. DIR receives one directory per machine, with its configuration and a short "
+    "install.sh. The script run.sh in DIR copies them to the machines with your ssh. Ansible and cloud-init can use "
+    "the same files.\n\n"
+    "Each machine generates its own keys, and only signing requests leave the machine. The CA stays in DIR/pki, "
+    "encrypted with a passphrase.\n\n"
+    "To change the plan, run the command again and then run run.sh. Your changes to the configuration files in DIR are "
+    "preserved, but the scripts are overwritten.",
     plan_flags, plan_examples, cmd_plan, false};
 /* clang-format on */

@@ -70,7 +70,7 @@ static void print_result(struct cli *cli, const char *name, const char *what, ui
 /* Applies one policy, and updates `*code` with the outcome of its revocation. */
 static lapse_result apply_one(struct cli *cli, const struct policy *policy, int *code, struct lapse_error *error)
 {
-    static const char *const would[] = {"would be new", "would be changed", "unchanged"};
+    static const char *const would[] = {"would be created", "would be changed", "unchanged"};
     static const char *const did[] = {"new", "changed", "unchanged"};
     char name[LIMIT_POLICY + 1];
     struct lapse_change change = {0};
@@ -94,7 +94,9 @@ static lapse_result apply_one(struct cli *cli, const struct policy *policy, int 
     if (lapse_is_ok(result))
         print_result(cli, name, did[what], change.revision - (change.barrier.id != 0));
     if (lapse_is_ok(result) && what == APPLY_CHANGED && policy->revoke_disallowed && cli_output(cli) == CLI_TABLE)
-        fputs("If this ends the access of many people, it waits for you: see `lapse lifecycle show`.\n", stderr);
+        fputs("If this revokes the access of many users, the revocation is held until an operator confirms it; see "
+              "`lapse lifecycle show`.\n",
+              stderr);
     if (lapse_is_ok(result) && change.barrier.id != 0)
         *code = outcome_worst(*code, outcome_of_barrier(cli, change.barrier.id));
     lapse_change_free(&change);
@@ -107,7 +109,7 @@ static int cmd_policy_apply(struct cli *cli)
     struct lapse_error error;
     bool alone = cli_given(cli, "expect-version") || cli_given(cli, "request-id");
     if (alone && cli->n_operands > 1)
-        return cli_usage_error(cli, "--expect-version and --request-id go with one FILE");
+        return cli_usage_error(cli, "--expect-version and --request-id require exactly one FILE");
     if (!lapse_is_ok(policy_files_read(cli, 0, &files, &error)))
         return cli_fail(&error);
     int code = CLI_OK;
@@ -126,7 +128,7 @@ static int cmd_policy_apply(struct cli *cli)
 static void add_row(struct output_table *table, const void *item, int64_t now_ms)
 {
     const struct lapse_policy *policy = item;
-    char applied[96] = "with the cluster";
+    char applied[96] = "at cluster creation";
     if (policy->applied_ms > 1) /* A cluster's first entry is written before it has a cluster time. */
         value_format_time(policy->applied_ms, now_ms, applied, sizeof applied);
     output_table_texts(table, policy->name, NULL);
@@ -154,10 +156,7 @@ static void format_approval(const struct lapse_policy_rule *rule, char *out, siz
     char who[300];
     size_t len = 0;
     if (rule->deny || rule->automatic || rule->n_steps == 0)
-        (void)snprintf(out, size, "%s",
-                       rule->deny        ? "you may not"
-                       : rule->automatic ? "nobody has to"
-                                         : "1 of any approver");
+        (void)snprintf(out, size, "%s", rule->deny ? "denied" : rule->automatic ? "automatic" : "1 of any approver");
     for (size_t i = 0; !rule->deny && i < rule->n_steps && len < size; i++)
         len += (size_t)snprintf(
             out + len, size - len, "%s%" PRIu32 " of %s", i > 0 ? ", then " : "",
@@ -185,7 +184,7 @@ static void add_rule(struct output_table *table, const struct lapse_policy *poli
 
 static int list_mine(struct cli *cli)
 {
-    static const char *const titles[] = {"RESOURCES", "ACTIONS", "AT MOST", "APPROVED BY", "POLICY/RULE"};
+    static const char *const titles[] = {"RESOURCES", "ACTIONS", "MAX DURATION", "APPROVED BY", "POLICY/RULE"};
     const struct lapse_list_objects_args args = {.page_size = LIMIT_POLICIES, .mine = true};
     struct lapse_policy_list list;
     struct lapse_error error;
@@ -200,8 +199,8 @@ static int list_mine(struct cli *cli)
     }
     if (cli_output(cli) != CLI_JSON)
         output_table_print(table, cli->out,
-                           "No rule lets you request anything. Without any policy you may ask for anything, and one "
-                           "approver decides.");
+                           "No rule lets you request anything. If the cluster has no policy at all, you may request "
+                           "any access, and one approver decides.");
     output_table_free(table);
     lapse_policy_list_free(&list);
     return CLI_OK;
@@ -272,8 +271,8 @@ static lapse_result check_last(struct cli *cli, struct lapse_error *error)
     if (list.n_policies == 1 && strcmp(list.policies[0].name, cli->operands[0]) == 0)
         result = lapse_fail(
             error, LAPSE_FAILED_PRECONDITION,
-            "%.64s is the last policy: without it the built-in rule applies, and every requester may ask for anything "
-            "for up to 30 days, with any one approver deciding; apply another policy first, or add --last",
+            "%.64s is the last policy: without it the built-in rule applies, and every requester may request anything "
+            "for up to 30 days, subject to one approval; apply another policy first, or add --last",
             cli->operands[0]);
     lapse_policy_list_free(&list);
     return result;
@@ -298,7 +297,8 @@ static int cmd_policy_example(struct cli *cli)
 {
     struct lapse_error error;
     if (cli_given(cli, "starter") && cli_given(cli, "tests"))
-        return cli_usage_error(cli, "--tests are those of the other example; leave out --starter");
+        return cli_usage_error(cli,
+                               "--tests cannot be combined with --starter, because the starter policy has no tests");
     if (cli_given(cli, "starter"))
         return lapse_is_ok(show(cli, &policy_starter, &error)) ? CLI_OK : cli_fail(&error);
     fputs(cli_given(cli, "tests") ? policy_example_tests : policy_example, cli->out);
@@ -309,50 +309,50 @@ static int cmd_policy_example(struct cli *cli)
 
 /* clang-format off */
 static const struct cli_flag policy_example_flags[] = {
-    {.name = "tests", .kind = CLI_SWITCH, .help = "its tests"},
-    {.name = "starter", .kind = CLI_SWITCH, .help = "instead, the narrow policy that new clusters begin with"},
+    {.name = "tests", .kind = CLI_SWITCH, .help = "print the tests of the example policy"},
+    {.name = "starter", .kind = CLI_SWITCH, .help = "print the restrictive policy that new clusters start with"},
     END};
 EXAMPLES(policy_example_examples) = {
-    {"a policy to begin with", "lapse policy example >production.yaml", "", NULL, 0},
-    {"its tests", "lapse policy example --tests >production-tests.yaml", "", NULL, 0},
-    {"for a cluster that has no policy yet", "lapse policy example --starter >starter.yaml", "", NULL, 0}, NO_EXAMPLES};
+    {"write an example policy to a file", "lapse policy example >production.yaml", "", NULL, 0},
+    {"write the tests of that policy to a file", "lapse policy example --tests >production-tests.yaml", "", NULL, 0},
+    {"write the starter policy, for a cluster that has no policy yet", "lapse policy example --starter >starter.yaml", "", NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_policy_example = {
-    "policy example", "", 0, 0, "print an example of a policy, or of its tests", NULL, policy_example_flags, policy_example_examples, cmd_policy_example, false};
+    "policy example", "", 0, 0, "print an example policy, or its tests", NULL, policy_example_flags, policy_example_examples, cmd_policy_example, false};
 
 static const struct cli_flag policy_apply_flags[] = {
-    {.name = "expect-version", .value = "N", .kind = CLI_NUMBER, .help = "refuse unless this is the version being replaced"},
-    {.name = "source", .value = "TEXT", .kind = CLI_TEXT, .help = "where the file is kept, for the record: a repository and commit"},
+    {.name = "expect-version", .value = "N", .kind = CLI_NUMBER, .help = "fail unless this is the current version"},
+    {.name = "source", .value = "TEXT", .kind = CLI_TEXT, .help = "the origin of the files, such as a repository and commit, which is recorded in the audit log"},
     {.name = "dry-run", .kind = CLI_SWITCH, .help = "only show what would change"},
     WAIT_FLAG, REQUEST_ID_FLAG, END};
 EXAMPLES(policy_apply_examples) = {
-    {"what would change", "lapse policy apply production.yaml --dry-run", OPERATOR, NULL, 0},
-    {"from a pipeline: policies already in force are not applied again", "lapse policy apply production.yaml --source policies@1f3c9a2", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {"show what would change", "lapse policy apply production.yaml --dry-run", OPERATOR, NULL, 0},
+    {"apply a policy from a pipeline; an unchanged policy is skipped", "lapse policy apply production.yaml --source policies@1f3c9a2", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_policy_apply = {
-    "policy apply", "FILE...", 1, CLI_OPERANDS_MAX, "apply policies", "Each policy replaces the one with its name, as the next version. All files are checked before the first is applied; a policy that is already in force (apart from its source) is not applied again. If a policy revokes grants, the command waits for that, and has the exit codes of revoke. Needs the role operator. The file: lapse-policy(5).",
+    "policy apply", "FILE...", 1, CLI_OPERANDS_MAX, "apply policies", "Each policy replaces the policy with the same name, as its next version. All files are validated before the first is applied. A policy that differs from the current version only in its source is skipped. If a policy revokes grants, the command waits for the revocation and has the exit codes of `lapse revoke`. Requires the operator role. lapse-policy(5) describes the file format.",
     policy_apply_flags, policy_apply_examples, cmd_policy_apply, true};
 
 static const struct cli_flag policy_list_flags[] = {
-    {.name = "mine", .kind = CLI_SWITCH, .help = "what you may ask for, how long, and who approves it"}, END};
+    {.name = "mine", .kind = CLI_SWITCH, .help = "list the access that you may request, with the maximum duration and the approvers"}, END};
 EXAMPLES(policy_list_examples) = {
-    {"the policies in force", "lapse policy list", OPERATOR, NULL, 0},
-    {"what may I ask for?", "lapse policy list --mine", DEV, NULL, 0}, NO_EXAMPLES};
+    {"list the current policies", "lapse policy list", OPERATOR, NULL, 0},
+    {"list the access that you may request", "lapse policy list --mine", DEV, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_policy_list = {
-    "policy list", "", 0, 0, "list the policies in force, or what you may ask for", "Operators, auditors and approvers see all policies. Everybody else, and anybody with --mine, sees the rules that let them request something.", policy_list_flags, policy_list_examples, cmd_policy_list, true, .reads = true};
+    "policy list", "", 0, 0, "list the current policies, or the access that you may request", "Operators, auditors and approvers see all policies. Other users, and any user with --mine, see the rules that allow their own requests.", policy_list_flags, policy_list_examples, cmd_policy_list, true, .reads = true};
 
 static const struct cli_flag policy_show_flags[] = {
-    {.name = "version", .value = "N", .kind = CLI_NUMBER, .help = "this version, from the audit records; otherwise the one in force"},
+    {.name = "version", .value = "N", .kind = CLI_NUMBER, .help = "print this version, from the audit log (default: the current version)"},
     END};
 EXAMPLES(policy_show_examples) = {
-    {"print it as a file", "lapse policy show production", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {"print a policy as a YAML file", "lapse policy show production", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_policy_show = {
-    "policy show", "NAME", 1, 1, "print a policy as a file", "Needs the role operator, auditor or approver; with --version operator or auditor.", policy_show_flags, policy_show_examples, cmd_policy_show, true, .reads = true};
+    "policy show", "NAME", 1, 1, "print a policy as a file", "Requires the operator, auditor or approver role. --version requires the operator or auditor role.", policy_show_flags, policy_show_examples, cmd_policy_show, true, .reads = true};
 
 static const struct cli_flag policy_remove_flags[] = {
-    {.name = "last", .kind = CLI_SWITCH, .help = "remove it even if it is the last: then the built-in rule applies, and requesters may ask for anything"},
+    {.name = "last", .kind = CLI_SWITCH, .help = "remove the policy even if it is the last one; the built-in rule then lets requesters request any access"},
     REASON_FLAG,
     REQUEST_ID_FLAG, END};
 EXAMPLES(policy_remove_examples) = {
-    {"the last one: the built-in rule applies again", "lapse policy remove production --last --reason \"moved to another cluster\"", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {"remove the last policy, so that the built-in rule applies again", "lapse policy remove production --last --reason \"moved to another cluster\"", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_policy_remove = {
-    "policy remove", "NAME", 1, 1, "remove a policy", "Grants under it stay active. Without any policy the built-in rule applies: every requester may ask for anything, and one approver decides. So the last policy is removed only with --last. Needs the role operator.", policy_remove_flags, policy_remove_examples, cmd_policy_remove, true};
+    "policy remove", "NAME", 1, 1, "remove a policy", "Grants under the policy remain active. Without any policy, the built-in rule applies: every requester may request any access, and one approver decides. Removing the last policy therefore requires --last. Requires the operator role.", policy_remove_flags, policy_remove_examples, cmd_policy_remove, true};
 /* clang-format on */

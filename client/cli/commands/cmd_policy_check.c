@@ -77,7 +77,7 @@ static void tests_run(struct cli *cli, struct testing *testing)
         for (uint32_t j = 0; j < testing->policies[i]->n_rules; j++) {
             const struct policy_rule *rule = &testing->policies[i]->rules[j];
             if (!rule->deny && !reached[i][j])
-                fprintf(cli->out, "note: no test is allowed by %.*s/%.*s\n", (int)testing->policies[i]->name.len,
+                fprintf(cli->out, "note: no test covers the rule %.*s/%.*s\n", (int)testing->policies[i]->name.len,
                         (const char *)testing->policies[i]->name.data, (int)rule->name.len,
                         (const char *)rule->name.data);
         }
@@ -178,7 +178,8 @@ static void comparison_print(struct comparison *comparison, const char *name, bo
     if (comparison->lines.len > 0)
         fwrite(comparison->lines.data, 1, comparison->lines.len, out);
     if (first)
-        fprintf(out, "No policy is in force yet: once there is one, every request needs a rule that allows it.\n");
+        fprintf(out, "The cluster has no policy yet. After the first policy is applied, every request needs a rule "
+                     "that allows it.\n");
     if (comparison->version != 0)
         fprintf(out, "%" PRIu64 " live grants and requests under it, %" PRIu64 " that it would not allow%s\n",
                 comparison->grants, comparison->affected, comparison->affected == 0 ? "" : ":");
@@ -245,17 +246,17 @@ static int cmd_policy_diff(struct cli *cli)
 
 /* clang-format off */
 static const struct cli_flag policy_test_flags[] = {
-    {.name = "verbose", .kind = CLI_SWITCH, .help = "show the tests that passed, too"},
+    {.name = "verbose", .kind = CLI_SWITCH, .help = "also show the tests that passed"},
     END};
 EXAMPLES(policy_test_examples) = {
-    {"in the pipeline of the repository that holds your policies", "lapse policy test production-tests.yaml production.yaml", "", NULL, 0}, NO_EXAMPLES};
+    {"test the policies in the CI pipeline of their repository", "lapse policy test production-tests.yaml production.yaml", "", NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_policy_test = {
     "policy test", "TESTS-FILE POLICY-FILE...", 2, CLI_OPERANDS_MAX, "check policies against expected decisions, offline",
-    "Prints the tests that failed; the exit code is then 1. The decisions come from the same code as in the cluster. Both kinds of files: lapse-policy(5).", policy_test_flags, policy_test_examples, cmd_policy_test, false};
+    "Prints the tests that failed, and exits with code 1 if there are any. The command evaluates requests with the same code as the cluster. lapse-policy(5) describes both file formats.", policy_test_flags, policy_test_examples, cmd_policy_test, false};
 
 EXAMPLES(policy_diff_examples) = {
-    {"before it is applied", "lapse policy diff production.yaml", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {"review a policy before applying it", "lapse policy diff production.yaml", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_policy_diff = {
     "policy diff", "FILE...", 1, CLI_OPERANDS_MAX, "show what applying policies would change, and which live grants it affects",
-    "Compares the files with the policies in force, and checks each live grant and undecided request under them, without limits and eligibility.", NULL, policy_diff_examples, cmd_policy_diff, true};
+    "Compares the files with the current policies, and checks each live grant and pending request against the files. The check ignores limits and eligibility.", NULL, policy_diff_examples, cmd_policy_diff, true};
 /* clang-format on */

@@ -28,7 +28,8 @@ static lapse_result add(struct cli *cli, struct lapse_error *error)
     char authorities[FILE_SIZE], certificate[FILE_SIZE], key[FILE_SIZE];
     if (!make_absolute(cli_text(cli, "ca"), authorities) || !make_absolute(cli_text(cli, "cert"), certificate) ||
         !make_absolute(cli_text(cli, "key"), key))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a file's path is too long, or this directory is gone");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "a file's path is too long, or the current directory no longer exists");
     const struct profile profile = {.name = cli->operands[0],
                                     .values = {[PROFILE_ENDPOINTS] = cli_text(cli, "endpoints"),
                                                [PROFILE_AUTHORITIES] = authorities,
@@ -47,7 +48,7 @@ static int test_profile(struct cli *cli)
         cli_disconnect(cli);
     }
     if (code != CLI_OK)
-        fprintf(stderr, "lapse: profile %s is not saved; to save it anyway: --yes\n", cli->operands[0]);
+        fprintf(stderr, "lapse: profile %s is not saved; to save it anyway, add --yes\n", cli->operands[0]);
     return code;
 }
 
@@ -157,29 +158,29 @@ static int cmd_profile(struct cli *cli)
 /* clang-format off */
 static const struct cli_flag profile_add_flags[] = {
     CLUSTER_FLAGS,
-    {.name = "yes", .kind = CLI_SWITCH, .help = "save it without asking the cluster"},
+    {.name = "yes", .kind = CLI_SWITCH, .help = "save the profile without contacting the cluster"},
     END};
 EXAMPLES(profile_add_examples) = {
-    {"the settings in the environment", "lapse profile add dev", DEV, NULL, 0},
-    {"a cluster that can't be reached yet",
+    {"save the settings from the environment as a profile", "lapse profile add dev", DEV, NULL, 0},
+    {"save a profile for a cluster that is not reachable yet",
      "lapse profile add prod --endpoints lapse1.example.org:7400,lapse2.example.org:7400 --ca ca.pem --cert dev1.pem --key dev1.key --yes", DEV, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_profile_add = {
     "profile add", "NAME", 1, 1, "save a cluster's settings under a name",
-    "Commands use the settings of the profile in use, unless a flag or an environment variable says otherwise. With --profile the named profile's settings also win over the variables. The first profile is used at once.\n\nThe command asks the cluster who you are, and saves nothing if there is no answer. Profiles are in ~/.config/lapse/config, or in lapse/config below $XDG_CONFIG_HOME, readable by you alone.",
+    "Commands use the settings of the current profile, unless a flag or an environment variable overrides them. A profile that is selected with --profile also overrides the environment variables. The first profile that you add becomes the current profile.\n\nThe command checks your identity with the cluster, and saves nothing if the cluster does not respond. Profiles are stored in ~/.config/lapse/config, or in $XDG_CONFIG_HOME/lapse/config, which only you can read.",
     profile_add_flags, profile_add_examples, cmd_profile, false};
 
 EXAMPLES(profile_use_examples) = {
-    {"from now on", "lapse profile use dev", DEV, NULL, 0}, NO_EXAMPLES};
+    {"make dev the current profile", "lapse profile use dev", DEV, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_profile_use = {
-    "profile use", "NAME", 1, 1, "use a profile from now on", NULL, NULL, profile_use_examples, cmd_profile, false};
+    "profile use", "NAME", 1, 1, "select the current profile", NULL, NULL, profile_use_examples, cmd_profile, false};
 
 EXAMPLES(profile_list_examples) = {
-    {"which profiles there are, and which one is in use", "lapse profile list", DEV, NULL, 0}, NO_EXAMPLES};
+    {"list the profiles, and show which one is in use", "lapse profile list", DEV, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_profile_list = {
     "profile list", "", 0, 0, "list the profiles", NULL, NULL, profile_list_examples, cmd_profile, false};
 
 EXAMPLES(profile_remove_examples) = {
-    {"a cluster that no longer exists", "lapse profile remove prod", DEV, NULL, 0}, NO_EXAMPLES};
+    {"remove the profile of a cluster that no longer exists", "lapse profile remove prod", DEV, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_profile_remove = {
-    "profile remove", "NAME", 1, 1, "forget a profile", "Its certificate and key files stay.", NULL, profile_remove_examples, cmd_profile, false};
+    "profile remove", "NAME", 1, 1, "remove a profile", "The profile's certificate and key files are not deleted.", NULL, profile_remove_examples, cmd_profile, false};
 /* clang-format on */

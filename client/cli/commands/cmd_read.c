@@ -43,7 +43,7 @@ static void add_row(struct output_table *table, const void *item, int64_t now_ms
                       deadline, sizeof deadline);
     output_table_texts(table, grant->id, lapse_grant_state_name(grant->state), grant->subject, grant->resource, NULL);
     output_table_words(table, grant->actions, grant->n_actions, "");
-    output_table_texts(table, output_awaits_login(grant) ? "begins with their first login" : deadline, NULL);
+    output_table_texts(table, output_awaits_login(grant) ? "starts at the subject's first login" : deadline, NULL);
 }
 
 static void add_pending_row(struct output_table *table, const void *item, int64_t now_ms)
@@ -59,7 +59,7 @@ static void add_pending_row(struct output_table *table, const void *item, int64_
     }
     duration_format(now_ms > grant->requested_ms ? (now_ms - grant->requested_ms) / 1000 * 1000 : 0, age, sizeof age);
     (void)snprintf(approvals, sizeof approvals, "%zu of %zu%s", grant->n_approvals, output_approvals_needed(grant),
-                   output_awaits_login(grant) ? ", begins with their first login" : "");
+                   output_awaits_login(grant) ? ", starts at the subject's first login" : "");
     output_table_texts(table, grant->id, grant->requester, grant->subject, grant->resource, NULL);
     output_table_words(table, grant->actions, grant->n_actions, "");
     output_table_texts(table, duration, age, approvals, grant->justification, NULL);
@@ -113,7 +113,7 @@ static void print_ended(FILE *out, const struct lapse_decision *decision)
     bool past = strcmp(decision->verdict, "PAST_DEADLINE") == 0;
     value_format_time(past || grant->ended_ms == 0 ? grant->deadline_ms : grant->ended_ms, decision->time_ms, when,
                       sizeof when);
-    fprintf(out, "no: grant %s is for this, but %s since %s", grant->id,
+    fprintf(out, "no: grant %s covers this access, but is %s since %s", grant->id,
             past ? "EXPIRED" : lapse_grant_state_name(grant->state), when);
     if (*grant->reason != '\0') {
         fputs(": ", out);
@@ -159,7 +159,7 @@ static lapse_result read_token(const char *path, uint8_t sha256[32], struct laps
     bool standard = strcmp(path, "-") == 0;
     FILE *file = standard ? stdin : fopen(path, "re");
     if (file == NULL)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "can't read %s: %s", path, strerror(errno));
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "cannot read %s: %s", path, strerror(errno));
     setvbuf(file, NULL, _IONBF, 0); /* Leave no copy in a stdio buffer. */
     if (fgets(line, sizeof line, file) == NULL)
         line[0] = '\0';
@@ -187,7 +187,7 @@ static int cmd_check(struct cli *cli)
         return cli_usage_error(cli,
                                "lapse check needs SUBJECT RESOURCE ACTION; only --token-file goes without SUBJECT");
     if (hex != NULL && !value_parse_hex(hex, thumbprint, sizeof thumbprint))
-        return cli_usage_error(cli, "--certificate-sha256 is 64 hex digits");
+        return cli_usage_error(cli, "--certificate-sha256 must be 64 hex digits");
     if (hex != NULL)
         args.certificate_sha256 = (struct lapse_bytes){thumbprint, sizeof thumbprint};
     if (path != NULL && !lapse_is_ok(read_token(path, token, &error)))
@@ -211,32 +211,32 @@ static int cmd_check(struct cli *cli)
 
 /* clang-format off */
 EXAMPLES(get_examples) = {
-    {"everything about one grant", "lapse get $GRANT", DEV, "ACTIVE", 0},
-    {"its state, for a script", "lapse get $GRANT --output json", DEV, "ACTIVE", 0}, NO_EXAMPLES};
+    {"show all details of a grant", "lapse get $GRANT", DEV, "ACTIVE", 0},
+    {"print a grant as JSON, for a script", "lapse get $GRANT --output json", DEV, "ACTIVE", 0}, NO_EXAMPLES};
 const struct cli_command command_get = {
     "get", GRANT_ID, 1, 1, "show one grant", "Every command accepts a unique suffix of at least 8 characters in place of a grant or task id, and prints the full id on standard error. Resolving a suffix reads all grants that you may see. Where a revision is accepted too, an argument of only digits is a revision.", NULL, get_examples, cmd_get, true, .reads = true};
 
 static const struct cli_flag list_flags[] = {
     FILTER_FLAGS,
-    {.name = "limit", .value = "N", .kind = CLI_NUMBER, .help = "stop after so many grants; otherwise all"},
+    {.name = "limit", .value = "N", .kind = CLI_NUMBER, .help = "stop after this many grants (default: no limit)"},
     END};
 EXAMPLES(list_examples) = {
-    {"active grants below db/prod", "lapse list --state ACTIVE --resource 'db/prod/*'", OPERATOR, NULL, 0},
-    {"the ids of undecided requests", "lapse list --state PENDING --output id", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {"list the active grants below db/prod", "lapse list --state ACTIVE --resource 'db/prod/*'", OPERATOR, NULL, 0},
+    {"print the ids of pending requests", "lapse list --state PENDING --output id", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_list = {
     "list", "", 0, 0, "list grants", "Lists the grants that match all the given flags. With --state pending, the table shows the requester, duration, age, approvals and reason of each request.", list_flags, list_examples, cmd_list, true, .reads = true};
 
 #define PRESENTED_FLAGS \
-    {.name = "spiffe-id", .value = "SPIFFE-ID", .kind = CLI_TEXT, .help = "the presenter's SPIFFE ID"}, \
-    {.name = "certificate-sha256", .value = "HEX", .kind = CLI_TEXT, .help = "the SHA-256 of the presenter's certificate"}, \
-    {.name = "address", .value = "IP", .kind = CLI_TEXT, .help = "the presenter's address"}
+    {.name = "spiffe-id", .value = "SPIFFE-ID", .kind = CLI_TEXT, .help = "the SPIFFE ID of the client that is being checked"}, \
+    {.name = "certificate-sha256", .value = "HEX", .kind = CLI_TEXT, .help = "the SHA-256 fingerprint of that client's certificate"}, \
+    {.name = "address", .value = "IP", .kind = CLI_TEXT, .help = "the IP address of that client"}
 static const struct cli_flag check_flags[] = {
     PRESENTED_FLAGS,
-    {.name = "token-file", .value = "FILE", .kind = CLI_FILE, .help = "a file with the presenter's bearer token; - for standard input. Only the token's grant is checked"},
+    {.name = "token-file", .value = "FILE", .kind = CLI_FILE, .help = "a file with that client's bearer token, or - for standard input; only the token's grant is checked"},
     END};
 EXAMPLES(check_examples) = {
-    {"may they, right now?", "lapse check user:dev2 db/prod/orders read", PROXY, NULL, CLI_DENIED},
-    {"may whoever shows this token?", "lapse check --token-file grant.token db/prod/orders read", PROXY, NULL, 0}, NO_EXAMPLES};
+    {"check whether dev2 may read a database now", "lapse check user:dev2 db/prod/orders read", PROXY, NULL, CLI_DENIED},
+    {"check whether the holder of a token may read a database", "lapse check --token-file grant.token db/prod/orders read", PROXY, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_check = {
-    "check", "[SUBJECT] RESOURCE ACTION", 2, 3, "check whether a grant allows this right now", "The exit code is 0 for yes and 2 for no. With --token-file you can leave out SUBJECT: the token's grant names it.", check_flags, check_examples, cmd_check, true};
+    "check", "[SUBJECT] RESOURCE ACTION", 2, 3, "check whether a grant currently allows an action on a resource", "The exit code is 0 if access is allowed, and 2 if it is denied. With --token-file you can omit SUBJECT, which is then taken from the token's grant.", check_flags, check_examples, cmd_check, true};
 /* clang-format on */

@@ -66,7 +66,7 @@ static lapse_result read_all(struct reporting *reporting, struct lapse_error *er
         result = audit_source_read(&source, add_verified, reporting, &reporting->proof, error);
     record_flags_free(&source);
     if (lapse_is_ok(result) && reporting->records.last == 0)
-        return lapse_fail(error, LAPSE_NOT_FOUND, "there are no records");
+        return lapse_fail(error, LAPSE_NOT_FOUND, "there are no audit records");
     reporting->records.cluster = reporting->proof.verdict.cluster;
     reporting->records.proof = reporting->proof.text;
     return result;
@@ -163,14 +163,14 @@ static int cmd_report(struct cli *cli)
 
 /* clang-format off */
 static const struct cli_flag report_flags[] = {
-    {.name = "from", .value = "TIME", .kind = CLI_TIME_PAST, .help = "the period's beginning; otherwise the first record"},
-    {.name = "to", .value = "TIME", .kind = CLI_TIME_PAST, .help = "its end; otherwise the last record"},
+    {.name = "from", .value = "TIME", .kind = CLI_TIME_PAST, .help = "the start of the period (default: the first record)"},
+    {.name = "to", .value = "TIME", .kind = CLI_TIME_PAST, .help = "the end of the period (default: the last record)"},
     DOCUMENT_FLAG, EXPORT_FLAG, ARCHIVE_FLAG, KEYS_FLAG, END};
 EXAMPLES(report_examples) = {
-    {"is it working?", "lapse report", OPERATOR, "REVOKED", 0},
-    {"a page, from an export", "lapse report --export audit.jsonl --keys keys.json --format html >report.html", "", NULL, 0}, NO_EXAMPLES};
+    {"print a report on the entire audit log", "lapse report", OPERATOR, "REVOKED", 0},
+    {"create an HTML report from an export", "lapse report --export audit.jsonl --keys keys.json --format html >report.html", "", NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_report = {
-    "report", "", 0, 0, "report on access in a period, in figures",
-    "Begins with what probes found at doors (lapse-probe(5)), faults first. Covers everything in force during the period, even if it began earlier or ended later: grants by rule and resource, how long they last, how many have complete evidence, how fast revocations reach the enforcement points, open exposures and attestations, sessions without a reason or owner, standing access, break-glass, locks. With --keys it reads and verifies all records, otherwise it reads only those it needs. The exit code is 7 when an exposure is open, when sessions at a check-only point may have outlived a revocation, or when a probe found a fault. An exposure that was resolved by evidence or by an attestation does not affect the exit code.",
+    "report", "", 0, 0, "print statistics on access during a period",
+    "The report starts with the results of probes (lapse-probe(5)), failures first. It covers all access that was active during the period, even if it started earlier or ended later. It shows grants by rule and resource, their durations, the share with complete evidence, and how quickly revocations reach the enforcement points. It also lists open exposures, attestations, sessions without a reason or owner, standing access, break-glass grants and locks. With --keys, the command reads and verifies all records; otherwise it reads only the records that it needs.\n\nThe exit code is 7 if an exposure is open, if sessions at a check-only point may have outlived a revocation, or if a probe found a violation. An exposure that was resolved by evidence or by an attestation does not affect the exit code.",
     report_flags, report_examples, cmd_report, true, "export", .reads = true};
 /* clang-format on */

@@ -226,16 +226,16 @@ static void print(struct cli *cli, const struct review *review, struct output_ta
 
 static int cmd_review(struct cli *cli)
 {
-    static const char *const titles[] = {"FINDING", "WHO", "WHAT", "WHY", "ELIGIBILITY"};
+    static const char *const titles[] = {"FINDING", "PRINCIPAL", "ACCESS", "DETAILS", "ELIGIBILITY"};
     struct gathered all = {.cli = cli};
     struct lapse_error error;
     struct review review;
     if (cli_output(cli) == CLI_ID)
-        return cli_usage_error(cli, "findings have no ids; --output table or json");
+        return cli_usage_error(cli, "findings have no ids; use --output table or json");
     if (cli_number(cli, "standing-percent") > 100)
-        return cli_usage_error(cli, "--standing-percent is a percentage: at most 100");
+        return cli_usage_error(cli, "--standing-percent must be at most 100");
     if (cli_number(cli, "min-renewals") < 2)
-        return cli_usage_error(cli, "--min-renewals: at least 2");
+        return cli_usage_error(cli, "--min-renewals must be at least 2");
     lapse_result result = gather(&all, &error);
     struct output_table *table = output_table_new(5, titles);
     if (lapse_is_ok(result))
@@ -260,19 +260,19 @@ static int cmd_review(struct cli *cli)
 
 /* clang-format off */
 static const struct cli_flag review_flags[] = {
-    {.name = "since", .value = "DURATION", .kind = CLI_DURATION, .fallback = "30d", .help = "the period to look at, up to now"},
+    {.name = "since", .value = "DURATION", .kind = CLI_DURATION, .fallback = "30d", .help = "the period to analyse, which ends now"},
     {.name = "dormant", .value = "DURATION", .kind = CLI_DURATION, .fallback = "30d", .help = "eligibility that was unused for this long is dormant"},
-    {.name = "expires-within", .value = "DURATION", .kind = CLI_DURATION, .fallback = "14d", .help = "list eligibility that ends within this time"},
+    {.name = "expires-within", .value = "DURATION", .kind = CLI_DURATION, .fallback = "14d", .help = "list eligibility that expires within this time"},
     {.name = "longer-than", .value = "DURATION", .kind = CLI_DURATION, .fallback = "12h", .help = "list grants longer than this"},
     {.name = "renewal-gap", .value = "DURATION", .kind = CLI_DURATION, .fallback = "10m", .help = "a grant renews another one for the same access if it begins within this time of the other's end"},
     {.name = "min-renewals", .value = "N", .kind = CLI_NUMBER, .fallback = "3", .help = "list series of at least this many renewals"},
-    {.name = "standing-percent", .value = "PERCENT", .kind = CLI_NUMBER, .fallback = "50", .help = "access held for more than this share of the period counts as standing access in disguise"},
+    {.name = "standing-percent", .value = "PERCENT", .kind = CLI_NUMBER, .fallback = "50", .help = "report access that was held for more than this share of the period as effectively permanent"},
     END};
 EXAMPLES(review_examples) = {
-    {"before a recertification", "lapse review --since 90d", OPERATOR, NULL, 0},
-    {"for a program: one finding per line", "lapse review --output json", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {"review the last 90 days before a recertification", "lapse review --since 90d", OPERATOR, NULL, 0},
+    {"print one finding per line, as JSON", "lapse review --output json", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_review = {
-    "review", "", 0, 0, "show what a recertification should look at",
-    "First what was never used: grants that let nobody in at any door, and eligibility that was never asked for or whose grants were never used. Then eligibility that is dormant or ends soon; broad and long grants, grants without a ticket, grants renewed back to back, standing access in disguise; roles bound by wide prefixes. The findings come from the cluster's present state and the audit log. Needs the role operator or auditor.",
+    "review", "", 0, 0, "list unused or excessive access, to prepare a recertification",
+    "The list starts with unused access: grants that were never used at any enforcement point, and eligibility that was never requested or whose grants were never used. Next is eligibility that is dormant or expires soon. The remaining findings are broad or long grants, grants without a ticket, grants that were renewed back to back, access that is effectively permanent, and roles that are bound to wide prefixes. The findings are based on the cluster's current state and the audit log. Requires the operator or auditor role.",
     review_flags, review_examples, cmd_review, true};
 /* clang-format on */

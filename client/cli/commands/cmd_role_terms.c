@@ -48,9 +48,9 @@ static lapse_result add_term(void *arg, const void *item, int64_t now_ms, struct
     output_table_words(listing->table, expiry->roles, expiry->n_roles, "");
     output_table_texts(listing->table, expiry->owner, time, expiry->set_by, NULL);
     if (expiry->kept_until_ms != 0)
-        output_table_texts(listing->table, "OVER: kept as the last way in", NULL);
+        output_table_texts(listing->table, "EXPIRED: kept to prevent a lockout", NULL);
     else if (first != NULL)
-        output_table_cell(listing->table, "campaign %s waits for its certification", first->name);
+        output_table_cell(listing->table, "campaign %s requires its certification", first->name);
     else
         output_table_texts(listing->table, expiry->reason, NULL);
     return lapse_ok();
@@ -58,7 +58,7 @@ static lapse_result add_term(void *arg, const void *item, int64_t now_ms, struct
 
 int cmd_role_expiries(struct cli *cli)
 {
-    static const char *const titles[] = {"MEMBER", "ROLES", "OWNER", "ENDS", "CERTIFIED", "NOTE"};
+    static const char *const titles[] = {"MEMBER", "ROLES", "OWNER", "EXPIRES", "CERTIFIED", "NOTE"};
     const struct lapse_list_objects_args args = {.page_token = cli->page_token}, all = {.page_size = LIMIT_PAGE};
     struct listing listing;
     struct lapse_error error;

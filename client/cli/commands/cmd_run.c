@@ -27,7 +27,7 @@ static void on_supervisor_killed(void *arg)
 static int cmd_run(struct cli *cli)
 {
     if (cli->program == NULL || cli->program[0] == NULL)
-        return cli_usage_error(cli, "lapse run needs a program behind its flags: -- PROGRAM [ARGUMENT...]");
+        return cli_usage_error(cli, "lapse run requires a program after its flags: -- PROGRAM [ARGUMENT...]");
     /* Don't request access for a program that can't start. */
     if (!program_exists(cli->program[0])) {
         fputs("lapse: there is no program ", stderr);
@@ -47,15 +47,15 @@ static int cmd_run(struct cli *cli)
 static const struct cli_flag run_flags[] = {
     {.name = "resource", .value = "RESOURCE", .kind = CLI_TEXT, .required = true, .help = "the resource that the program needs, for example db/prod/orders"},
     {.name = "action", .value = "ACTION,...", .kind = CLI_LIST, .required = true, .help = "the actions that it needs, for example write"},
-    {.name = "duration", .value = "DURATION", .kind = CLI_DURATION, .required = true, .help = "how long it may take"},
-    {.name = "reason", .value = "TEXT", .kind = CLI_TEXT, .required = true, .help = "why"},
+    {.name = "duration", .value = "DURATION", .kind = CLI_DURATION, .required = true, .help = "the maximum time that the program may run"},
+    {.name = "reason", .value = "TEXT", .kind = CLI_TEXT, .required = true, .help = "why you need the access"},
     ACCESS_FLAGS, YES_FLAG, END};
 EXAMPLES(run_examples) = {
-    {"a migration, from a pipeline", "lapse run --resource db/prod/orders --action write --duration 10m --reason \"release 4.2\" -- ./migrate --all", DEV, NULL, -1},
-    {"in an emergency; the program knows its grant",
+    {"run a migration from a pipeline", "lapse run --resource db/prod/orders --action write --duration 10m --reason \"release 4.2\" -- ./migrate --all", DEV, NULL, -1},
+    {"run a program with emergency access; LAPSE_GRANT contains the grant's id",
      "lapse run --resource db/prod/orders --action read --duration 10m --break-glass --reason \"orders are lost\" -- sh -c 'echo \"by $LAPSE_GRANT\"'", DEV, "REVIEW", 0}, NO_EXAMPLES};
 const struct cli_command command_run = {
-    "run", "-- PROGRAM [ARGUMENT...]", 0, 0, "run a program with access that ends when the program does",
-    "Requests a grant bound to your certificate's identity, waits for the approval, and runs the program with the grant's id in LAPSE_GRANT. When the program ends, or lapse itself is killed, the grant is completed and processes that the program left running are ended. If access ends first, the program gets SIGTERM, and SIGKILL ten seconds later; a message on standard error warns a minute before the deadline.\n\nThe exit code is the program's; 128 plus the signal's number if a signal ended it; 7 if a process goes on as another user (sudo). When access is denied nothing runs and the exit code is 2, or 5 if the request ended in another way.",
+    "run", "-- PROGRAM [ARGUMENT...]", 0, 0, "run a program with a grant that ends when the program exits",
+    "Requests a grant that is bound to your certificate's identity, waits for the approval, and runs the program with the grant's id in LAPSE_GRANT. When the program exits, or lapse itself is killed, the grant is completed and any processes that the program left running are terminated. If access ends first, the program receives SIGTERM, and SIGKILL ten seconds later. A warning is printed on standard error a minute before the deadline.\n\nThe exit code is that of the program, or 128 plus the signal number if a signal terminated it. It is 7 if a process continues to run as another user (sudo). If access is denied, the program does not run and the exit code is 2, or 5 if the request ended in another way.",
     run_flags, run_examples, cmd_run, true, .program = true};
 /* clang-format on */

@@ -45,7 +45,7 @@ static int put_scim_client(struct cli *cli, bool rotate)
     else
         fprintf(cli->out, "%s\n", token);
     if (cli_output(cli) == CLI_TABLE)
-        fprintf(stderr, "Give this token to the provider now: it is not shown again.\n");
+        fprintf(stderr, "Enter this token at the identity provider now. It is not shown again.\n");
     lapse_change_free(&done);
     return CLI_OK;
 }
@@ -86,20 +86,21 @@ static void add_scim_client(struct output_table *table, const void *item, int64_
 
 static int cmd_scim_list(struct cli *cli)
 {
-    static const char *const titles[] = {"SENDER", "ISSUER", "TOKEN SINCE", "BY", "OLD TOKEN UNTIL"};
+    static const char *const titles[] = {"CLIENT", "ISSUER", "TOKEN SINCE", "BY", "OLD TOKEN UNTIL"};
     const struct lapse_list_objects_args args = {.page_size = LIMIT_PAGE, .page_token = cli->page_token};
-    return cli_list_print(cli, &cli_scim_clients, &args,
-                          &(struct cli_table){5, titles, add_scim_client, "No senders: `lapse scim add` makes one."});
+    return cli_list_print(
+        cli, &cli_scim_clients, &args,
+        &(struct cli_table){5, titles, add_scim_client, "No SCIM clients. To create one, use `lapse scim add`."});
 }
 
 static const char *state_of(const struct lapse_leaver *leaver)
 {
     static const char *const states[] = {[0] = "",
-                                         [LAPSE_LEAVER_HELD] = "HELD: still gets in",
-                                         [LAPSE_LEAVER_LAST_OPERATOR] = "LAST OPERATOR: still gets in",
+                                         [LAPSE_LEAVER_HELD] = "HELD: still has access",
+                                         [LAPSE_LEAVER_LAST_OPERATOR] = "LAST OPERATOR: still has access",
                                          [LAPSE_LEAVER_DISABLED] = "disabled",
                                          [LAPSE_LEAVER_RETIRED] = "retired",
-                                         [LAPSE_LEAVER_RETURNING] = "enabled with the next login"};
+                                         [LAPSE_LEAVER_RETURNING] = "enabled at the next login"};
     return (size_t)leaver->state < ARRAY_LEN(states) ? states[leaver->state] : "";
 }
 
@@ -115,9 +116,10 @@ static void add_leaver(struct output_table *table, const void *item, int64_t now
 
 static int cmd_scim_leavers(struct cli *cli)
 {
-    static const char *const titles[] = {"PERSON", "STATE", "ISSUER", "ID", "CALLED THERE", "SINCE", "ROLES GO"};
+    static const char *const titles[] = {"PERSON", "STATE", "ISSUER", "ID", "EXTERNAL NAME", "SINCE", "ROLES EXPIRE"};
     const struct lapse_list_objects_args args = {.page_size = LIMIT_PAGE, .page_token = cli->page_token};
-    return cli_list_print(cli, &cli_leavers, &args, &(struct cli_table){7, titles, add_leaver, "Nobody is disabled."});
+    return cli_list_print(cli, &cli_leavers, &args,
+                          &(struct cli_table){7, titles, add_leaver, "No accounts are disabled."});
 }
 
 /* ---- enable */
@@ -212,12 +214,15 @@ static lapse_result check_account(void *arg, const void *item, int64_t now_ms, s
     check->other_ids += active == NULL && state == 0 && other != NULL;
     json_t *finding = NULL;
     if (active == NULL && state == 0)
-        finding = other == NULL ? json_string("can't be disabled: the sender has no user with this externalId")
-                                : json_sprintf("can't be disabled: the user of that name has externalId \"%s\"", other);
+        finding = other == NULL
+                      ? json_string("cannot be disabled: the SCIM client has no user with this externalId")
+                      : json_sprintf("cannot be disabled: the SCIM user with that name has externalId \"%s\"", other);
     else if (json_is_false(active) && (state == 0 || state == LAPSE_LEAVER_RETURNING))
-        finding = json_string("inactive at the sender, and gets in: enabled by an operator, or the hold was dismissed");
+        finding = json_string(
+            "inactive at the SCIM client, but still has access: an operator enabled the account or dismissed the hold");
     else if (json_is_true(active) && (state == LAPSE_LEAVER_DISABLED || state == LAPSE_LEAVER_RETIRED))
-        finding = json_string("active at the sender, and disabled here: if that is wrong, `lapse scim enable`");
+        finding =
+            json_string("active at the SCIM client, but disabled in Lapse; if that is wrong, use `lapse scim enable`");
     if (finding != NULL)
         add_finding(check, account->person, account->id, finding);
     return lapse_ok();
@@ -247,13 +252,13 @@ static void print_check(FILE *out, const struct check *check)
     fprintf(out, "%" PRIu32 " of %" PRIu32 " accounts at %s match a user of %s.\n\n", check->matched, check->accounts,
             check->issuer, check->sender);
     output_table_print(table, out,
-                       check->accounts > 0 ? "Nothing to mend." : "Nothing to compare yet: let somebody log in first.");
+                       check->accounts > 0 ? "No differences found."
+                                           : "Nothing to compare yet: no user has logged in through this issuer.");
     output_table_free(table);
     if (check->other_ids > 0)
-        fprintf(out,
-                "\nThe sender's externalId is not the claim that identifies people here. With Entra, map externalId "
-                "from objectId\n(its default is mailNickname), and write `id: oid` under `person` in the issuer's "
-                "document.\n");
+        fprintf(out, "\nThe SCIM client's externalId is not the claim that identifies users in Lapse. With Entra, map "
+                     "externalId from objectId\n(its default is mailNickname), and write `id: oid` under `person` in "
+                     "the issuer's document.\n");
 }
 
 static int cmd_scim_check(struct cli *cli)
@@ -262,7 +267,8 @@ static int cmd_scim_check(struct cli *cli)
     struct lapse_error error;
     lapse_result result = each_of(cli, &cli_scim_clients, "", "", take_sender, &check, &error);
     if (lapse_is_ok(result) && check.issuer[0] == '\0')
-        result = lapse_fail(&error, LAPSE_NOT_FOUND, "no sender %.100s; look at `lapse scim list`", check.sender);
+        result =
+            lapse_fail(&error, LAPSE_NOT_FOUND, "SCIM client %.100s not found; see `lapse scim list`", check.sender);
     if (lapse_is_ok(result))
         result = each_of(cli, &cli_leavers, check.issuer, " ", take_leaver, &check, &error);
     if (lapse_is_ok(result))
@@ -289,54 +295,54 @@ static int cmd_scim_check(struct cli *cli)
 
 /* clang-format off */
 static const struct cli_flag add_flags[] = {
-    {.name = "issuer", .value = "NAME", .kind = CLI_TEXT, .required = true, .help = "the issuer whose people it speaks about"}, END};
+    {.name = "issuer", .value = "NAME", .kind = CLI_TEXT, .required = true, .help = "the issuer whose users this SCIM client manages"}, END};
 EXAMPLES(scim_add_examples) = {
-    {"let the company's directory say who has left", "lapse scim add directory --issuer company", OPERATOR, NULL, 3}, NO_EXAMPLES};
+    {"let the company's directory report users who have left", "lapse scim add directory --issuer company", OPERATOR, NULL, 3}, NO_EXAMPLES};
 const struct cli_command command_scim_add = {
-    "scim add", "SENDER", 1, 1, "let an identity provider disable people, and print its token",
-    "Enter the token at the provider, with the address https://HOST:PORT/scim/v2 of the nodes' listen.scim. It is printed once: the cluster keeps only its hash. A sender can only take access away, and only from people who have an account at its issuer. Needs the role operator.",
+    "scim add", "CLIENT", 1, 1, "add a SCIM client, through which an identity provider disables users, and print its token",
+    "Enter the token at the identity provider, together with the URL https://HOST:PORT/scim/v2, where HOST:PORT is the nodes' listen.scim. The token is printed only once, because the cluster stores only its hash. A SCIM client can only remove access, and only from users who have an account at its issuer. Requires the operator role.",
     add_flags, scim_add_examples, cmd_scim_add, true};
 
 static const struct cli_flag rotate_flags[] = {
-    {.name = "overlap", .value = "DURATION", .kind = CLI_DURATION, .fallback = "24h", .max = LIMIT_SCIM_OVERLAP_MS_MAX, .help = "how long the old token stays good; at most 30d"},
-    {.name = "now", .kind = CLI_SWITCH, .help = "no overlap: the old token was stolen"}, END};
+    {.name = "overlap", .value = "DURATION", .kind = CLI_DURATION, .fallback = "24h", .max = LIMIT_SCIM_OVERLAP_MS_MAX, .help = "how long the old token remains valid; at most 30d"},
+    {.name = "now", .kind = CLI_SWITCH, .help = "invalidate the old token immediately, for example because it was stolen"}, END};
 EXAMPLES(scim_rotate_examples) = {
-    {"a new token, and an hour to enter it", "lapse scim rotate directory --overlap 1h", OPERATOR, NULL, 3}, NO_EXAMPLES};
+    {"create a new token, and keep the old one valid for an hour", "lapse scim rotate directory --overlap 1h", OPERATOR, NULL, 3}, NO_EXAMPLES};
 const struct cli_command command_scim_rotate = {
-    "scim rotate", "SENDER", 1, 1, "give a sender a new token, and print it",
-    "A sender has two tokens at most: one from an earlier rotation ends now. Needs the role operator.",
+    "scim rotate", "CLIENT", 1, 1, "create a new token for a SCIM client, and print it",
+    "A SCIM client has at most two tokens, so a token that remains from an earlier rotation becomes invalid immediately. Requires the operator role.",
     rotate_flags, scim_rotate_examples, cmd_scim_rotate, true};
 
 static const struct cli_flag remove_flags[] = {REASON_FLAG, REQUEST_ID_FLAG, END};
 EXAMPLES(scim_remove_examples) = {
-    {"the provider is no longer used", "lapse scim remove directory --reason \"another provider\"", OPERATOR, NULL, 3}, NO_EXAMPLES};
+    {"remove the SCIM client of a provider that is no longer used", "lapse scim remove directory --reason \"another provider\"", OPERATOR, NULL, 3}, NO_EXAMPLES};
 const struct cli_command command_scim_remove = {
-    "scim remove", "SENDER", 1, 1, "remove a sender, with its users and groups",
-    "Its tokens end at once. Whom it has disabled stays disabled; nobody else loses anything. Needs the role operator.",
+    "scim remove", "CLIENT", 1, 1, "remove a SCIM client, with its users and groups",
+    "The client's tokens become invalid immediately. The users that it has disabled remain disabled, and no other user loses access. Requires the operator role.",
     remove_flags, scim_remove_examples, cmd_scim_remove, true};
 
-EXAMPLES(scim_list_examples) = {{"who may disable people", "lapse scim list", OPERATOR, NULL, 0}, NO_EXAMPLES};
+EXAMPLES(scim_list_examples) = {{"list the SCIM clients", "lapse scim list", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_scim_list = {
-    "scim list", "", 0, 0, "list the senders", "Needs the role operator or auditor.",
+    "scim list", "", 0, 0, "list the SCIM clients", "Requires the operator or auditor role.",
     NULL, scim_list_examples, cmd_scim_list, true, .reads = true};
 
 EXAMPLES(scim_check_examples) = {
-    {"whether the directory's word would reach everybody", "lapse scim check directory", OPERATOR, NULL, 3}, NO_EXAMPLES};
+    {"check that the directory is able to disable every account", "lapse scim check directory", OPERATOR, NULL, 3}, NO_EXAMPLES};
 const struct cli_command command_scim_check = {
-    "scim check", "SENDER", 1, 1, "compare a sender's users with the accounts here",
-    "A sender disables the account whose id equals its user's externalId. If the two differ, the provider reports success and nobody is disabled. This lists each account that no user matches, and each where the sender and the cluster disagree. The exit code is 5 when something is listed, and 6 when there is no account to compare. Needs the role operator or auditor.",
+    "scim check", "CLIENT", 1, 1, "compare a SCIM client's users with the cluster's accounts",
+    "A SCIM client disables the account whose id equals the SCIM user's externalId. If the two differ, the identity provider reports success, but no account is disabled. The command lists each account that matches no SCIM user, and each account whose state differs between the client and the cluster. The exit code is 5 if an account is listed, and 6 if there is no account to compare. Requires the operator or auditor role.",
     NULL, scim_check_examples, cmd_scim_check, true, .reads = true};
 
-EXAMPLES(scim_leavers_examples) = {{"who is disabled", "lapse scim leavers", OPERATOR, NULL, 0}, NO_EXAMPLES};
+EXAMPLES(scim_leavers_examples) = {{"list the disabled accounts", "lapse scim leavers", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_scim_leavers = {
-    "scim leavers", "", 0, 0, "list the accounts that senders have disabled",
-    "At ROLES GO a person loses roles and eligibility, and is retired. An account without a PERSON has never logged in, and can't. Needs the role operator or auditor.",
+    "scim leavers", "", 0, 0, "list the accounts that SCIM clients have disabled",
+    "At the time in ROLES EXPIRE, the user loses all roles and eligibility, and the state changes to retired. An account without a PERSON has never logged in, and cannot log in. Requires the operator or auditor role.",
     NULL, scim_leavers_examples, cmd_scim_leavers, true, .reads = true};
 
 EXAMPLES(scim_enable_examples) = {
-    {"the directory has deleted somebody by mistake", "lapse scim enable corp 00u1abcd --reason \"still works here\"", OPERATOR, NULL, 3}, NO_EXAMPLES};
+    {"enable a user whom the directory deleted by mistake", "lapse scim enable corp 00u1abcd --reason \"still works here\"", OPERATOR, NULL, 3}, NO_EXAMPLES};
 const struct cli_command command_scim_enable = {
-    "scim enable", "ISSUER ID", 2, 2, "enable an account, whatever its sender has said",
-    "Usually the sender enables people. It can't after it has deleted them: creating a user again enables nobody. Grants don't come back; roles and eligibility do, unless the person was retired. Needs the role operator.",
+    "scim enable", "ISSUER ID", 2, 2, "enable an account that a SCIM client has disabled",
+    "Normally the SCIM client enables users again. It cannot do so after it has deleted a user, because creating the user again does not enable the account. Revoked grants are not restored. Roles and eligibility apply again, unless the user was retired. Requires the operator role.",
     remove_flags, scim_enable_examples, cmd_scim_enable, true};
 /* clang-format on */

@@ -22,7 +22,7 @@ static void add_session(struct output_table *table, const void *item, int64_t no
 
 static int cmd_sessions(struct cli *cli)
 {
-    static const char *const titles[] = {"SESSION", "SUBJECT", "RESOURCE", "POINT", "SINCE", "GRANT", "WHAT"};
+    static const char *const titles[] = {"SESSION", "SUBJECT", "RESOURCE", "POINT", "SINCE", "GRANT", "DETAILS"};
     static const char none[] =
         "No registered enforcement point reports a session. For absent points, see `lapse exposures`.";
     const struct lapse_list_sessions_args args = {
@@ -33,8 +33,9 @@ static int cmd_sessions(struct cli *cli)
     if (cli_given(cli, "terminated-by")) {
         const struct lapse_get_barrier_args barrier = cli_barrier_named(cli_text(cli, "terminated-by"));
         if (args.filter.subject != NULL || args.filter.resource != NULL || args.point != NULL)
-            return cli_usage_error(cli,
-                                   "--terminated-by lists all calls of one revocation: give no other filter with it");
+            return cli_usage_error(
+                cli,
+                "--terminated-by lists all tool calls of one revocation, and cannot be combined with another filter");
         return cli_print_ended_calls(cli, &barrier, true);
     }
     return cli_list_print(cli, &cli_sessions, &args, &(struct cli_table){7, titles, add_session, none, &args.filter});
@@ -46,7 +47,7 @@ static int cmd_sessions_end(struct cli *cli)
     struct lapse_session_end done;
     struct lapse_error error;
     if (!value_parse_hex(cli->operands[0], id, sizeof id))
-        return cli_usage_error(cli, "SESSION has 32 hex digits, as `lapse sessions` shows it");
+        return cli_usage_error(cli, "SESSION must be 32 hex digits, as shown by `lapse sessions`");
     const struct lapse_end_session_args args = {.request_id = cli_text(cli, "request-id"),
                                                 .session = {id, sizeof id},
                                                 .reason = cli_text(cli, "reason"),
@@ -59,7 +60,7 @@ static int cmd_sessions_end(struct cli *cli)
     else if (cli_output(cli) == CLI_JSON)
         output_json_answer(cli->out, &schema_session_end, &done, cli_request_id());
     else
-        fprintf(cli->out, "%s%s\n", cli->operands[0], cli_output(cli) == CLI_TABLE ? " is over" : "");
+        fprintf(cli->out, "%s%s\n", cli->operands[0], cli_output(cli) == CLI_TABLE ? " is terminated" : "");
     lapse_session_end_free(&done);
     return code;
 }
@@ -68,24 +69,24 @@ static int cmd_sessions_end(struct cli *cli)
 
 /* clang-format off */
 static const struct cli_flag sessions_flags[] = {
-    {.name = "subject", .value = "PRINCIPAL", .kind = CLI_TEXT, .help = "only those of this subject"},
-    {.name = "resource", .value = "RESOURCE", .kind = CLI_TEXT, .help = "only at this resource, or everything below it when it ends in /*"},
-    {.name = "point", .value = "POINT-ID", .kind = CLI_TEXT, .help = "only at this enforcement point"},
-    {.name = "terminated-by", .value = "GRANT-ID|REVISION", .kind = CLI_TEXT, .help = "instead: the calls to MCP servers that this revocation or lock has cut short"},
+    {.name = "subject", .value = "PRINCIPAL", .kind = CLI_TEXT, .help = "only sessions of this subject"},
+    {.name = "resource", .value = "RESOURCE", .kind = CLI_TEXT, .help = "only sessions on this resource; a path that ends in /* selects everything below it"},
+    {.name = "point", .value = "POINT-ID", .kind = CLI_TEXT, .help = "only sessions at this enforcement point"},
+    {.name = "terminated-by", .value = "GRANT-ID|REVISION", .kind = CLI_TEXT, .help = "instead of sessions, list the MCP tool calls that this revocation or lock interrupted"},
     END};
 EXAMPLES(sessions_examples) = {
-    {"who is connected now, and where", "lapse sessions", OPERATOR, NULL, 0},
-    {"what became of the calls that were under way when a grant was revoked", "lapse sessions --terminated-by $GRANT", OPERATOR, "REVOKED", 0}, NO_EXAMPLES};
+    {"list the open sessions", "lapse sessions", OPERATOR, NULL, 0},
+    {"show the outcome of the tool calls that were running when a grant was revoked", "lapse sessions --terminated-by $GRANT", OPERATOR, "REVOKED", 0}, NO_EXAMPLES};
 const struct cli_command command_sessions = {
-    "sessions", "", 0, 0, "list who is connected now, where, and under which grant",
-    "Lists the open sessions that enforcement points have reported. The sessions of an absent point are not listed although they may still be open: see `lapse exposures`. You see your own; operators, auditors and approvers see all.\n\nWith --terminated-by it says of each call whether it has ended or was only asked to stop, and how long after the revocation. Name the revocation as for `lapse barrier`. The exit code is that of `lapse barrier`.",
+    "sessions", "", 0, 0, "list the open sessions, with their subjects, resources and grants",
+    "Lists the open sessions that enforcement points have reported. The sessions of an absent point are not listed, although they may still be open; see `lapse exposures`. You see your own sessions. Operators, auditors and approvers see all sessions.\n\nWith --terminated-by, the command shows whether each tool call was terminated or only received a cancellation request, and how long after the revocation. Specify the revocation as for `lapse barrier`. The exit code is that of `lapse barrier`.",
     sessions_flags, sessions_examples, cmd_sessions, true, .reads = true};
 
 EXAMPLES(sessions_end_examples) = {
-    {"end all sessions at a database, one after the other", "lapse sessions --resource db/prod/orders --output id | xargs -r -n 1 lapse sessions terminate --reason \"a restart at noon\"", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {"terminate all sessions on a database, one at a time", "lapse sessions --resource db/prod/orders --output id | xargs -r -n 1 lapse sessions terminate --reason \"a restart at noon\"", OPERATOR, NULL, 0}, NO_EXAMPLES};
 static const struct cli_flag reason_flags[] = {REASON_FLAG, REQUEST_ID_FLAG, END};
 const struct cli_command command_sessions_terminate = {
-    "sessions terminate", "SESSION", 1, 1, "end one session, but not its grant",
-    "SESSION is as `lapse sessions` shows it. The command returns when the enforcement point has ended the session. The person is told the reason, and may connect again while the grant lasts: to end access, revoke the grant. Needs the role operator, except for your own sessions.\n\nThe exit code is 4 when the point has not ended the session within --timeout: it may be cut off or unable to end it. It is 7 when the point is absent and the session may still be open, or when the cancellation of a tool call was only requested.",
+    "sessions terminate", "SESSION", 1, 1, "terminate one session without revoking its grant",
+    "SESSION is an id from `lapse sessions`. The command returns when the enforcement point has terminated the session. The user sees the reason, and may reconnect while the grant is active. To prevent that, revoke the grant. Requires the operator role, except for your own sessions.\n\nThe exit code is 4 if the point has not terminated the session within --timeout; the point may be disconnected or unable to terminate it. The exit code is 7 if the point is absent and the session may still be open, or if the cancellation of a tool call was only requested.",
     reason_flags, sessions_end_examples, cmd_sessions_end, true};
 /* clang-format on */

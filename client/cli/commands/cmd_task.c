@@ -80,7 +80,7 @@ static void print_task(FILE *out, const struct lapse_task *task, int64_t now_ms)
     output_line(out, "time", text);
     output_line_time(out, "began", task->started_ms, now_ms);
     output_line_time(out, "deadline", task->approved_ms == 0 ? 0 : task->deadline_ms, now_ms);
-    output_line(out, "all is held", task->manual_approval_reason);
+    output_line(out, "manual approval", task->manual_approval_reason);
     output_line_time(out, "ended", task->ended_ms, now_ms);
     output_line(out, "ended by", task->ended_by);
     output_line(out, "reason", task->reason);
@@ -99,7 +99,7 @@ static void print_task(FILE *out, const struct lapse_task *task, int64_t now_ms)
     output_table_print(table, out, "");
     output_table_free(table);
     if (task->refused > task->n_refusals)
-        fprintf(out, "and %zu before these\n", task->refused - task->n_refusals);
+        fprintf(out, "and %zu earlier\n", task->refused - task->n_refusals);
 }
 
 static void add_grant(struct output_table *table, const void *item, int64_t now_ms)
@@ -121,7 +121,7 @@ static int cmd_show(struct cli *cli)
     struct lapse_task_list found;
     struct lapse_error error;
     if (!lapse_is_ok(grant_id_parse(slice_str(cli->operands[0]), &parsed)))
-        return cli_usage_error(cli, "a task's id has 26 characters; look at `lapse task list`");
+        return cli_usage_error(cli, "a task id has 26 characters; see `lapse task list`");
     grant_id_format(parsed, id);
     if (!lapse_is_ok(lapse_list_tasks(cli->client, &(struct lapse_list_objects_args){.prefix = id}, cli->timeout_ms,
                                       &found, &error)))
@@ -136,8 +136,8 @@ static int cmd_show(struct cli *cli)
     lapse_task_list_free(&found);
     if (!exists) {
         (void)lapse_fail(&error, LAPSE_NOT_FOUND,
-                         "no task %s that you may see; look at `lapse task list --all`, or at `lapse evidence` if it "
-                         "ended a while ago",
+                         "task %s was not found among the tasks that you may see; try `lapse task list --all`, or "
+                         "`lapse evidence` if it ended some time ago",
                          id);
         return cli_fail(&error);
     }
@@ -153,21 +153,21 @@ static int cmd_show(struct cli *cli)
 
 /* clang-format off */
 static const struct cli_flag list_flags[] = {
-    {.name = "all", .kind = CLI_SWITCH, .help = "also those that have ended lately"},
-    {.name = "mine", .kind = CLI_SWITCH, .help = "only those of which you are the agent, a helper, the requester or the responsible person"},
+    {.name = "all", .kind = CLI_SWITCH, .help = "also list tasks that ended recently"},
+    {.name = "mine", .kind = CLI_SWITCH, .help = "only tasks in which you are the AI agent, a helper, the requester or the responsible person"},
     END};
 EXAMPLES(list_examples) = {
-    {"what agents are working on", "lapse task list", OPERATOR, NULL, 0},
-    {"your own, also those that have ended", "lapse task list --mine --all", DEV, NULL, 0}, NO_EXAMPLES};
+    {"list the active tasks of AI agents", "lapse task list", OPERATOR, NULL, 0},
+    {"list your own tasks, including those that have ended", "lapse task list --mine --all", DEV, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_task_list = {
-    "task list", "", 0, 0, "list the tasks of agents, and what they have spent",
-    "A task is the grants of an agent and its helpers. They have one budget, which a policy's rule gives, and `lapse revoke` with the task's id ends them all. Operators, auditors and approvers see all tasks; everybody else sees their own.",
+    "task list", "", 0, 0, "list the tasks of AI agents, with their budget usage",
+    "A task is a group of grants that belong to an AI agent and its helpers. The grants share one budget, which a policy rule defines. `lapse revoke` with the task's id revokes all of them. Operators, auditors and approvers see all tasks. Other users see their own tasks.",
     list_flags, list_examples, cmd_list, true, .reads = true};
 
 EXAMPLES(show_examples) = {
-    {"one task; here the grant has begun none", "lapse task show $GRANT", OPERATOR, "ACTIVE", CLI_NOT_FOUND}, NO_EXAMPLES};
+    {"show one task (exit code 3 if the grant did not start a task)", "lapse task show $GRANT", OPERATOR, "ACTIVE", CLI_NOT_FOUND}, NO_EXAMPLES};
 const struct cli_command command_task_show = {
-    "task show", "TASK-ID", 1, 1, "show a task: its budget, what was refused, its grants, and what is held",
-    "A task has the id of its first grant. With --output json it prints the task alone; `lapse list --task-id` has its grants.",
+    "task show", "TASK-ID", 1, 1, "show a task's budget, rejected requests, grants and pending approvals",
+    "A task has the id of its first grant. With --output json, the command prints only the task; use `lapse list --task-id` to list its grants.",
     NULL, show_examples, cmd_show, true, .reads = true};
 /* clang-format on */

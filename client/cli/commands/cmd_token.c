@@ -33,13 +33,13 @@ static int write_file(const char *path, const char *token)
     int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     FILE *file = fd < 0 ? NULL : fdopen(fd, "w");
     if (file == NULL) {
-        fprintf(stderr, "lapse: can't make %s: %s; name a file that isn't there yet\n", path, strerror(errno));
+        fprintf(stderr, "lapse: cannot create %s: %s; specify a file that does not exist yet\n", path, strerror(errno));
         return CLI_ERROR;
     }
     bool written = fprintf(file, "%s\n", token) > 0;
     written = fclose(file) == 0 && written;
     if (!written)
-        fprintf(stderr, "lapse: can't write %s\n", path);
+        fprintf(stderr, "lapse: cannot write %s\n", path);
     return written ? CLI_OK : CLI_ERROR;
 }
 
@@ -81,13 +81,13 @@ static int cmd_token(struct cli *cli)
 
 /* clang-format off */
 static const struct cli_flag token_flags[] = {
-    {.name = "out", .value = "FILE", .kind = CLI_FILE, .help = "write it to this new file, which only you can read, and print nothing"},
+    {.name = "out", .value = "FILE", .kind = CLI_FILE, .help = "write the token to this new file, which only you can read, instead of printing it"},
     END};
 EXAMPLES(token_examples) = {
-    {"for a program that can only show a secret", "lapse token $GRANT --out grant.token", DEV, "ACTIVE", 0},
-    {"for the environment of one program", "TOKEN=$(lapse token $GRANT)", DEV, "ACTIVE", 0}, NO_EXAMPLES};
+    {"write a token to a file, for a program that cannot use a certificate", "lapse token $GRANT --out grant.token", DEV, "ACTIVE", 0},
+    {"store a token in a shell variable", "TOKEN=$(lapse token $GRANT)", DEV, "ACTIVE", 0}, NO_EXAMPLES};
 const struct cli_command command_token = {
-    "token", GRANT_ID, 1, 1, "make the bearer token of your active grant",
-    "Whoever shows the token acts as the grant's subject, within the grant's binding, uses and deadline. The token is made on this machine and printed once; the cluster stores only its SHA-256. A grant has one token at most, which is worthless once the grant ends.",
+    "token", GRANT_ID, 1, 1, "create the bearer token of your active grant",
+    "Anyone who presents the token acts as the grant's subject, within the grant's binding, use limit and deadline. The token is generated on this machine and printed once. The cluster stores only its SHA-256 hash. A grant has at most one token, which becomes invalid when the grant ends.",
     token_flags, token_examples, cmd_token, true};
 /* clang-format on */

@@ -60,8 +60,8 @@ static lapse_result read_changes(struct cli *cli, struct undo *undo, struct laps
         return result;
     if (source.range.first > 1)
         fprintf(stderr,
-                "lapse: the nodes keep no record before %" PRIu64
-                ": what was there before may be missing here; `lapse audit query --archive DIR` tells it\n",
+                "lapse: the nodes have no records before %" PRIu64
+                ", so earlier state may be missing from this output; find it with `lapse audit query --archive DIR`\n",
                 source.range.first);
     const struct lapse_audit_tail_args wanted = {
         {.types = changes, .n_types = ARRAY_LEN(changes)}, source.range.first, source.range.last};
@@ -99,8 +99,8 @@ static int print(struct cli *cli, const struct undo *undo)
     json_t *steps = undo_steps(undo), *step;
     size_t i, n = json_array_size(steps);
     if (n > 0 && cli_output(cli) != CLI_JSON)
-        fputs("# Nothing was changed yet. Read each line, and run those that are right. The newest change is the "
-              "first.\n",
+        fputs("# Nothing was changed yet. Review each command, and run the ones that are correct. The newest change is "
+              "listed first.\n",
               cli->out);
     json_array_foreach (steps, i, step) {
         print_step(cli, step);
@@ -108,7 +108,7 @@ static int print(struct cli *cli, const struct undo *undo)
     json_decref(steps);
     if (n > 0)
         return CLI_OK;
-    fputs("lapse: they have changed nothing in this time that is still so\n", stderr);
+    fputs("lapse: nothing to undo: no change that these principals made in this period is still in effect\n", stderr);
     for (int j = 0; j < cli->n_operands; j++)
         nobody_tell(cli, LAPSE_LOCK_SUBJECT, cli->operands[j]);
     return CLI_NOBODY;
@@ -140,13 +140,13 @@ static int cmd_audit_undo(struct cli *cli)
 
 /* clang-format off */
 static const struct cli_flag audit_undo_flags[] = {
-    {.name = "from", .value = "TIME", .kind = CLI_TIME_PAST, .help = "only what they did since this moment, for example -2d; otherwise all"},
-    {.name = "to", .value = "TIME", .kind = CLI_TIME_PAST, .help = "only what they did before this moment"},
+    {.name = "from", .value = "TIME", .kind = CLI_TIME_PAST, .help = "only changes made since this time, for example -2d (default: all changes)"},
+    {.name = "to", .value = "TIME", .kind = CLI_TIME_PAST, .help = "only changes made before this time"},
     END};
 EXAMPLES(audit_undo_examples) = {
-    {"undo what was done with a stolen certificate, after reading the list", "lapse audit undo user:oncall --from -2d >undo.sh", OPERATOR, "ACTIVE", 0}, NO_EXAMPLES};
+    {"write a script that undoes the changes made with a stolen certificate; review it before you run it", "lapse audit undo user:oncall --from -2d >undo.sh", OPERATOR, "ACTIVE", 0}, NO_EXAMPLES};
 const struct cli_command command_audit_undo = {
-    "audit undo", "PRINCIPAL...", 1, CLI_OPERANDS_MAX, "print the commands that undo what somebody has changed",
-    "For use after an account was taken over. It finds roles, locks, policies, eligibility, issuers, freed names, own domains and active grants that are still as this person left them, and prints the commands that restore the earlier state. It changes nothing itself.\n\nName every principal that the intruder may have used, and everybody who got roles from them. Grants that were ended can't be restored: `lapse audit query --actor PRINCIPAL --type REVOKED` lists them. Needs the role operator or auditor. The exit code is 6 when there is nothing to undo.",
+    "audit undo", "PRINCIPAL...", 1, CLI_OPERANDS_MAX, "print the commands that undo a principal's changes",
+    "Use this command after an account was compromised. It finds the roles, locks, policies, eligibility, issuers, released names, local domains and active grants that are still as the principal left them. It then prints the commands that restore the earlier state, but changes nothing itself.\n\nSpecify every principal that the intruder may have used, and every principal that received roles from them. Revoked grants cannot be restored; `lapse audit query --actor PRINCIPAL --type REVOKED` lists them. Requires the operator or auditor role. The exit code is 6 if there is nothing to undo.",
     audit_undo_flags, audit_undo_examples, cmd_audit_undo, true};
 /* clang-format on */

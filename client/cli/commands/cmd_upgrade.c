@@ -6,14 +6,16 @@
 
 static void print_old(FILE *out, const struct lapse_upgrade *upgrade)
 {
-    static const char *const titles[] = {"WHO", "WHERE", "VERSION", "LEVEL"};
+    static const char *const titles[] = {"COMPONENT", "ADDRESS", "VERSION", "LEVEL"};
     struct output_table *table = output_table_new(4, titles);
-    fprintf(out, "The cluster stays at feature level %" PRIu32 ": these don't know level %" PRIu32 ".\n\n",
+    fprintf(out,
+            "The cluster stays at feature level %" PRIu32 ", because the following do not support level %" PRIu32
+            ".\n\n",
             upgrade->level, upgrade->requested_level);
     for (size_t i = 0; i < upgrade->n_nodes; i++) {
         const struct lapse_node_status *node = &upgrade->nodes[i];
         output_table_cell(table, "node %" PRIu64, node->id);
-        output_table_texts(table, node->address, *node->version == '\0' ? "not heard of yet" : node->version, NULL);
+        output_table_texts(table, node->address, *node->version == '\0' ? "not seen yet" : node->version, NULL);
         output_table_cell(table, node->level == 0 ? " " : "%" PRIu32, node->level);
     }
     for (size_t i = 0; i < upgrade->n_points; i++) {
@@ -25,8 +27,8 @@ static void print_old(FILE *out, const struct lapse_upgrade *upgrade)
     }
     output_table_print(table, out, "");
     output_table_free(table);
-    fprintf(out, "\nUpgrade and start them. A node that is gone: lapse cluster remove-node.%s\n",
-            upgrade->n_points == 0 ? "" : " A point that is gone: --skip-point ID.");
+    fprintf(out, "\nUpgrade and start them. To remove a lost node, use `lapse cluster remove-node`.%s\n",
+            upgrade->n_points == 0 ? "" : " To skip a lost enforcement point, add --skip-point ID.");
 }
 
 static void print_level(FILE *out, const struct lapse_upgrade *upgrade)
@@ -34,15 +36,16 @@ static void print_level(FILE *out, const struct lapse_upgrade *upgrade)
     if (upgrade->level == upgrade->requested_level)
         fprintf(out,
                 "The cluster is at feature level %" PRIu32
-                ", the highest that this release knows: nothing is left to do.\n",
+                ", the highest that this release supports. There is nothing to do.\n",
                 upgrade->level);
     else if (upgrade->level > upgrade->requested_level)
-        fprintf(out, "The cluster is at feature level %" PRIu32 " already, and there is no way back.\n",
+        fprintf(out, "The cluster is already at feature level %" PRIu32 ", and the level cannot be lowered.\n",
                 upgrade->level);
     else
         fprintf(out,
-                "All nodes and enforcement points know feature level %" PRIu32 "; the cluster is at %" PRIu32
-                ". Without --dry-run it is raised, and releases that don't know it can't come back.\n",
+                "All nodes and enforcement points support feature level %" PRIu32 "; the cluster is at %" PRIu32
+                ". Without --dry-run, the level is raised, and you can no longer downgrade to a release that does not "
+                "support it.\n",
                 upgrade->requested_level, upgrade->level);
 }
 
@@ -75,14 +78,14 @@ static int cmd_upgrade(struct cli *cli)
 
 /* clang-format off */
 static const struct cli_flag upgrade_flags[] = {
-    {.name = "dry-run", .kind = CLI_SWITCH, .help = "only list who doesn't support the new level"},
-    {.name = "skip-point", .value = "POINT", .kind = CLI_LIST, .help = "go ahead although this enforcement point may be too old: it denies everything until it is upgraded; may be repeated"},
+    {.name = "dry-run", .kind = CLI_SWITCH, .help = "only list the nodes and enforcement points that do not support the new level"},
+    {.name = "skip-point", .value = "POINT", .kind = CLI_LIST, .help = "continue although this enforcement point may be too old; it denies all access until it is upgraded; may be repeated"},
     REQUEST_ID_FLAG, END};
 EXAMPLES(upgrade_examples) = {
-    {"does everything support the new level?", "lapse cluster upgrade --dry-run", OPERATOR, NULL, 0},
-    {"go ahead without a proxy that is gone for good", "lapse cluster upgrade --skip-point edge-1", OPERATOR, NULL, -1}, NO_EXAMPLES};
+    {"check whether all nodes and enforcement points support the new level", "lapse cluster upgrade --dry-run", OPERATOR, NULL, 0},
+    {"upgrade without a proxy that has been decommissioned", "lapse cluster upgrade --skip-point edge-1", OPERATOR, NULL, -1}, NO_EXAMPLES};
 const struct cli_command command_cluster_upgrade = {
-    "cluster upgrade", "", 0, 0, "turn on a new release's features, once all nodes and enforcement points run it",
-    "Raises the cluster's feature level. Until then everything works as in the previous release, and any node can go back to it; afterwards none can. If a node or enforcement point doesn't support the new level yet, it is listed, the level stays, and the exit code is 5. Needs the role operator.",
+    "cluster upgrade", "", 0, 0, "enable a new release's features, after all nodes and enforcement points have been upgraded",
+    "Raises the cluster's feature level. Until then, the cluster behaves like the previous release, and any node can be downgraded. Afterwards, no node can be downgraded. If a node or enforcement point does not support the new level yet, the command lists it, leaves the level unchanged, and exits with code 5. Requires the operator role.",
     upgrade_flags, upgrade_examples, cmd_upgrade, true};
 /* clang-format on */

@@ -119,7 +119,8 @@ static void print_object(FILE *out, const struct lapse_event *event)
                          : task->ended_ms != 0 ? task->reason
                                                : task->description);
     } else if (event->changes.n_items > 0) {
-        fprintf(out, "%zu changes from %" PRIu64 " on  ", event->changes.n_items, event->changes.first_revision);
+        fprintf(out, "%zu changes starting at revision %" PRIu64 "  ", event->changes.n_items,
+                event->changes.first_revision);
         output_text(out, event->changes.reason);
     } else if (*event->leaver.name != '\0') {
         output_text(out, *event->leaver.person != '\0' ? event->leaver.person : event->leaver.name);
@@ -289,11 +290,11 @@ static void on_status(void *arg, const struct lapse_watch_status *status)
     if (is_done(w) || (!status->connected && w->told_us != 0 && now_us - w->told_us < REMIND_US))
         return;
     if (!status->connected) {
-        fputs("lapse: not connected, trying again: ", stderr);
+        fputs("lapse: not connected, retrying: ", stderr);
         output_text(stderr, status->message);
         fputc('\n', stderr);
     } else if (w->told_us != 0) {
-        fputs("lapse: connected again, nothing was missed\n", stderr);
+        fputs("lapse: reconnected; no event was missed\n", stderr);
     }
     w->told_us = status->connected ? 0 : now_us;
 }
@@ -348,11 +349,11 @@ static int cmd_watch(struct cli *cli)
     struct lapse_watch_options options = {.snapshot = cli_given(cli, "snapshot")};
     struct cli_filter filter;
     if (cli_given(cli, "from") && !parse_point(cli_text(cli, "from"), &options.epoch, &options.revision))
-        return cli_usage_error(cli, "--from is EPOCH/REVISION, for example 1/42");
+        return cli_usage_error(cli, "--from must be EPOCH/REVISION, for example 1/42");
     if (cli_given(cli, "from") && options.snapshot)
-        return cli_usage_error(cli, "--from and --snapshot exclude each other");
+        return cli_usage_error(cli, "--from and --snapshot cannot be combined");
     if (w.counted && w.left == 0 && !options.snapshot)
-        return cli_usage_error(cli, "--limit 0 makes sense only with --snapshot");
+        return cli_usage_error(cli, "--limit 0 requires --snapshot");
     cli_filter_take(cli, &filter);
     options.scope = filter.filter;
     return watch_run(&w, &options);
@@ -363,17 +364,17 @@ static int cmd_watch(struct cli *cli)
 /* clang-format off */
 static const struct cli_flag watch_flags[] = {
     FILTER_FLAGS,
-    {.name = "snapshot", .kind = CLI_SWITCH, .help = "begin with the current grants and locks in scope"},
-    {.name = "from", .value = "EPOCH/REVISION", .kind = CLI_TEXT, .help = "resume after this point, the last one seen"},
+    {.name = "snapshot", .kind = CLI_SWITCH, .help = "first print the current grants and locks that match the filter"},
+    {.name = "from", .value = "EPOCH/REVISION", .kind = CLI_TEXT, .help = "resume after this position, which is the last one that you received"},
     {.name = "limit", .value = "N", .kind = CLI_NUMBER, .help = "exit after this many events"},
     {.name = "until-ended", .value = GRANT_ID, .kind = CLI_TEXT, .help = "exit after the event that ends this grant"},
-    {.name = "progress", .kind = CLI_SWITCH, .help = "show heartbeats, too"},
+    {.name = "progress", .kind = CLI_SWITCH, .help = "also show heartbeats"},
     END};
 EXAMPLES(watch_examples) = {
-    {"the present grants only",
+    {"print only the current grants",
      "lapse watch --snapshot --resource 'db/prod/*' --limit 0", PROXY, NULL, 0},
-    {"resume where a program stopped, with output in JSON", "lapse watch --from 1/1 --limit 1 --output json", PROXY, "ACTIVE", 0}, NO_EXAMPLES};
+    {"resume at the position where a program stopped, with JSON output", "lapse watch --from 1/1 --limit 1 --output json", PROXY, "ACTIVE", 0}, NO_EXAMPLES};
 const struct cli_command command_watch = {
-    "watch", "", 0, 0, "print events as they happen", "Reconnects by itself and misses no event. If the cluster can't resume where the watch stopped, the command prints \"resync\" and then all grants and locks in scope again.\n\nThe command reports on standard error and resumes at another node when its node has no quorum or lags by more than 2 s, does not respond to a ping within 4 s, or sends no message for 15 s.\n\n--resource selects every grant and lock that overlaps the resource. Locks on subjects and logins are in every scope. Only enforcers, approvers, operators and auditors receive locks.\n\nWith --snapshot, --limit 0 ends after the snapshot.",
+    "watch", "", 0, 0, "print events as they happen", "The command reconnects automatically and misses no event. If the cluster cannot resume where the watch stopped, the command prints \"resync\" and then all grants and locks in scope again.\n\nThe command switches to another node, and reports this on standard error, when its node has no quorum or lags by more than 2 s, does not respond to a ping within 4 s, or sends no message for 15 s.\n\n--resource selects every grant and lock that overlaps the resource. Locks on subjects and logins are in every scope. Only enforcers, approvers, operators and auditors receive locks.\n\nWith --snapshot, --limit 0 exits after the snapshot.",
     watch_flags, watch_examples, cmd_watch, true};
 /* clang-format on */

@@ -274,14 +274,14 @@ static int cmd_audit_who(struct cli *cli)
 
 /* clang-format off */
 static const struct cli_flag audit_who_flags[] = {
-    {.name = "from", .value = "TIME", .kind = CLI_TIME_PAST, .help = "the period's beginning; otherwise the first record"},
-    {.name = "to", .value = "TIME", .kind = CLI_TIME_PAST, .help = "its end; otherwise the last record"},
+    {.name = "from", .value = "TIME", .kind = CLI_TIME_PAST, .help = "the start of the period (default: the first record)"},
+    {.name = "to", .value = "TIME", .kind = CLI_TIME_PAST, .help = "the end of the period (default: the last record)"},
     DOCUMENT_FLAG, EXPORT_FLAG, ARCHIVE_FLAG, KEYS_FLAG, END};
 EXAMPLES(audit_who_examples) = {
-    {"the auditor's first question", "lapse audit who db/prod/orders --from 2026-01-01T00:00:00Z", OPERATOR, "ACTIVE", 0},
-    {"from an export", "lapse audit who 'db/prod/*' --export audit.jsonl --keys keys.json", "", NULL, 0}, NO_EXAMPLES};
+    {"list the users who have had access to a database since the start of the year", "lapse audit who db/prod/orders --from 2026-01-01T00:00:00Z", OPERATOR, "ACTIVE", 0},
+    {"run the query on an export", "lapse audit who 'db/prod/*' --export audit.jsonl --keys keys.json", "", NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_audit_who = {
-    "audit who", "RESOURCE", 1, 1, "list everybody who had access to a resource in a period",
-    "Includes grants for a subtree that contains the resource, and grants that began before the period or ended after it. Shows the reason, approvers, sessions, what was done in them, and when each enforcement point stopped access. RESOURCE may be a subtree itself, such as db/prod/*: the answer then has everybody with access to anything in it.\n\nNeeds the role operator or auditor; with --export it needs only the file. Without --keys the answer relies on one node's records; with --keys all records are read and verified.\n\nThe exit code is 0 when somebody had access, 6 when nobody had, and 5 when records are missing that could show more access; the answer says which.",
+    "audit who", "RESOURCE", 1, 1, "list the principals that had access to a resource during a period",
+    "The result includes grants for a subtree that contains the resource, and grants that started before the period or ended after it. It shows the reason, the approvers, the sessions and their activity, and when each enforcement point stopped the access. RESOURCE may itself be a subtree, such as db/prod/*. The result then includes every principal with access to any resource in it.\n\nRequires the operator or auditor role, except with --export, which reads only the file. Without --keys, the result relies on one node's records. With --keys, all records are read and verified.\n\nThe exit code is 0 if any principal had access, and 6 if none had. It is 5 if records that could show more access are missing; the output identifies them.",
     audit_who_flags, audit_who_examples, cmd_audit_who, true, "export", .reads = true};
 /* clang-format on */

@@ -245,7 +245,7 @@ static void print_last_ended_grant(struct cli *cli, const char *subject, int64_t
                 fputs(": ", cli->out);
                 output_text(cli->out, audit_text(event, "grant.reason"));
             }
-            fprintf(cli->out, "; `lapse evidence %s` tells all of it\n", audit_text(event, "grant.id"));
+            fprintf(cli->out, "; `lapse evidence %s` shows its full history\n", audit_text(event, "grant.id"));
         }
         json_decref(event);
     }
@@ -261,11 +261,11 @@ static void print_now(struct cli *cli, const struct lapse_explanation *answer)
         duration_format(answer->valid_for_ms, duration, sizeof duration);
         fprintf(cli->out, "Now: allowed by grant %s, for %s more.\n", answer->grant.id, duration);
     } else if (output_awaits_login(&answer->grant) && strcmp(answer->verdict, "LOCKED") != 0) {
-        fprintf(cli->out, "Now: no. Grant %s is approved, and begins when ", answer->grant.id);
+        fprintf(cli->out, "Now: denied. Grant %s is approved, and starts when ", answer->grant.id);
         output_text(cli->out, answer->subject);
         fputs(" logs in for the first time (lapse login).\n", cli->out);
     } else {
-        fprintf(cli->out, "Now: no, %s.\n", reason_text(output_reason(answer->verdict, &answer->grant)));
+        fprintf(cli->out, "Now: denied, %s.\n", reason_text(output_reason(answer->verdict, &answer->grant)));
         output_advice(cli->out, output_reason(answer->verdict, &answer->grant),
                       &(struct reason_case){cli->operands[cli->n_operands - 2], cli->operands[cli->n_operands - 1],
                                             answer->grant.id, cli->n_operands == 3 ? answer->subject : NULL});
@@ -281,7 +281,7 @@ static void print_all(struct cli *cli, const struct inquiry *inquiry, const stru
     if (n > shown)
         fprintf(cli->out, "%zu more: --limit %zu shows them\n", n - shown, n);
     if (n == 0)
-        fputs("No refusal is known.\n", cli->out);
+        fputs("No refusal is recorded.\n", cli->out);
     if (*any->verdict == '\0')
         return;
     int64_t refused_ms = n > 0 && told[0].refusal->last_ms < at_ms ? told[0].refusal->last_ms : at_ms;
@@ -309,9 +309,10 @@ static int answer(struct cli *cli, const struct inquiry *inquiry)
     for (size_t i = 0; i < inquiry->status.n_nodes; i++) {
         const struct lapse_node_status *node = &inquiry->status.nodes[i];
         if (answer_of(inquiry, node->id) == NULL)
-            fprintf(stderr, "Node %" PRIu64 " was not asked, and what it refused is missing here: %s.\n", node->id,
-                    strcmp(node->link, "unreachable") == 0 ? "it can't be reached"
-                                                           : "--endpoints doesn't name it, or it has not answered");
+            fprintf(stderr, "Node %" PRIu64 " was not queried, so its refusals are missing from this output: %s.\n",
+                    node->id,
+                    strcmp(node->link, "unreachable") == 0 ? "it is unreachable"
+                                                           : "it is not in --endpoints, or it did not respond");
     }
     return n > 0 ? CLI_OK : CLI_NOBODY;
 }
@@ -341,15 +342,15 @@ static int cmd_why(struct cli *cli)
 
 /* clang-format off */
 static const struct cli_flag why_flags[] = {
-    {.name = "at", .value = "TIME", .kind = CLI_TIME_PAST, .help = "list refusals nearest to this time first; otherwise the newest first"},
-    {.name = "limit", .value = "N", .kind = CLI_NUMBER, .help = "show this many refusals; otherwise 5"},
+    {.name = "at", .value = "TIME", .kind = CLI_TIME_PAST, .help = "list the refusals closest to this time first (default: the newest first)"},
+    {.name = "limit", .value = "N", .kind = CLI_NUMBER, .help = "show this many refusals (default: 5)"},
     END};
 EXAMPLES(why_examples) = {
-    {"why was I refused?", "lapse why db/prod/orders read", DEV, NULL, CLI_NOBODY},
-    {"why was dev2 refused yesterday?", "lapse why user:dev2 db/prod/orders read --at 1d", OPERATOR, NULL, -1},
-    {"everything that was refused to dev2", "lapse why user:dev2", OPERATOR, NULL, -1}, NO_EXAMPLES};
+    {"explain why your access was denied", "lapse why db/prod/orders read", DEV, NULL, CLI_NOBODY},
+    {"explain why dev2 was denied access yesterday", "lapse why user:dev2 db/prod/orders read --at 1d", OPERATOR, NULL, -1},
+    {"list all refusals of dev2", "lapse why user:dev2", OPERATOR, NULL, -1}, NO_EXAMPLES};
 const struct cli_command command_why = {
-    "why", "[SUBJECT] [RESOURCE ACTION]", 0, 3, "explain why somebody was refused, and what to do about it",
-    "Shows what the nodes and enforcement points refused: when, how often, which of them, and why; which grant had ended before; and the result of a check now. Without SUBJECT it is about you; operators and auditors may ask about others. Without RESOURCE and ACTION it shows everything that the subject was refused.\n\nEach node keeps its own refusals, for 30 days unless its settings say otherwise, so --endpoints should name all nodes; a message on standard error names nodes that were not asked. The exit code is 6 when no refusal is known.",
+    "why", "[SUBJECT] [RESOURCE ACTION]", 0, 3, "explain why access was denied, and what to do about it",
+    "Lists the refusals that the nodes and enforcement points have recorded, with their time, count, source and reason. The command also shows any grant that had ended before, and the result of a current access check. Without SUBJECT, it reports on you; operators and auditors may query other subjects. Without RESOURCE and ACTION, it shows all refusals of the subject.\n\nEach node stores its own refusals, by default for 30 days, so --endpoints should list all nodes. A message on standard error names the nodes that were not queried. The exit code is 6 if no refusal is recorded.",
     why_flags, why_examples, cmd_why, true};
 /* clang-format on */

@@ -144,7 +144,7 @@ static void on_proxy_close(struct stream *proxy, const struct lapse_error *why)
         dial_proxy(connection);
     } else {
         char message[LAPSE_ERROR_MESSAGE_SIZE + 64];
-        (void)snprintf(message, sizeof message, "the proxy can't be reached: %s", why->message);
+        (void)snprintf(message, sizeof message, "cannot reach the proxy: %s", why->message);
         reject_client(connection, "08001", message);
     }
 }
@@ -210,10 +210,10 @@ static lapse_result begin_session(struct relay_connection *connection, struct sl
     /* A client that names no user sends the local account's name, as libpq does. A wrong name is rejected only after
      * the password has been checked, because other users share this machine. */
     if (*user != '\0' && strcasecmp(user, options->action) != 0 && strcmp(user, connection->shared->account) != 0)
-        (void)snprintf(
-            connection->refusal, sizeof connection->refusal,
-            "the user is \"%s\" here, not \"%.60s\"; for another action type: lapse connect %s --action %.60s",
-            options->action, user, options->resource, user);
+        (void)snprintf(connection->refusal, sizeof connection->refusal,
+                       "the user of this connection must be \"%s\", not \"%.60s\"; for another action, run: lapse "
+                       "connect %s --action %.60s",
+                       options->action, user, options->resource, user);
     const bool named = *database != '\0' && strcmp(database, user) != 0 && strcmp(database, options->resource) != 0;
     parameters[n++] = (struct pg_parameter){"user", options->action};
     parameters[n++] = (struct pg_parameter){"database", named ? database : options->resource};
@@ -260,7 +260,7 @@ static lapse_result handle_opening(struct relay_connection *connection, const st
 static void read_openings(struct relay_connection *connection)
 {
     struct pg_opening opening;
-    struct lapse_error error = {.message = "the connection's beginning is too long"};
+    struct lapse_error error = {.message = "the startup message is too long"};
     lapse_result result = lapse_ok();
     size_t used = 1;
     while (lapse_is_ok(result) && connection->state == RELAY_OPENING && connection->said.len > 0 && used > 0) {
@@ -290,7 +290,7 @@ static void on_client_data(struct stream *client, struct slice bytes)
         return;
     }
     if (!lapse_is_ok(buf_append(&connection->said, bytes.data, bytes.len))) {
-        reject_client(connection, "08P01", "the connection's beginning is too long");
+        reject_client(connection, "08P01", "the startup message is too long");
     } else if (connection->state == RELAY_OPENING) {
         read_openings(connection);
     } else if (connection->state == RELAY_PASSWORD) {
@@ -304,7 +304,7 @@ static void on_client_data(struct stream *client, struct slice bytes)
             if (right)
                 dial_first(connection);
             else
-                reject_client(connection, "28P01", "this is not the password that lapse connect has printed");
+                reject_client(connection, "28P01", "this is not the password that `lapse connect` printed");
         }
     }
 }

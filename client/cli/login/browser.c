@@ -37,12 +37,13 @@ struct page {
 
 /* The browser returns before the cluster is contacted, so only the terminal shows the result of the login. */
 static const struct page page_done = {
-    "Go back to the terminal", "Your provider has said who you are. <code>lapse login</code> now finishes the login."};
-static const struct page page_refused = {"That did not work",
-                                         "The terminal says why. To try again, run <code>lapse login</code>."};
-static const struct page page_foreign = {
-    "Open the address that the terminal shows",
-    "This browser runs as another user than <code>lapse login</code>, so it isn't sent on to your provider."};
+    "Go back to the terminal",
+    "Your identity provider has authenticated you. <code>lapse login</code> now completes the login."};
+static const struct page page_refused = {"Login failed",
+                                         "The terminal shows the reason. To try again, run <code>lapse login</code>."};
+static const struct page page_foreign = {"Open the address that the terminal shows",
+                                         "This browser runs as a different system user than <code>lapse login</code>, "
+                                         "so it is not redirected to your identity provider."};
 
 /* Sends a response with `page` as its body and `to` as its redirect location. Either may be NULL. */
 static enum MHD_Result send_page(struct MHD_Connection *connection, unsigned status, const struct page *page,
@@ -102,7 +103,9 @@ static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, 
     if (code != NULL)
         browser->code = mem_strdup(code);
     else
-        browser->refusal = mem_strdup(detail != NULL ? detail : fault != NULL ? fault : "it gave no code");
+        browser->refusal = mem_strdup(detail != NULL  ? detail
+                                      : fault != NULL ? fault
+                                                      : "it returned no authorization code");
     enum MHD_Result done = send_page(connection, MHD_HTTP_OK, code != NULL ? &page_done : &page_refused, NULL);
     CHECK(sem_post(&browser->answered) == 0);
     return done;
@@ -125,8 +128,8 @@ lapse_result browser_listen(uint16_t port, struct browser **out, const char **re
         fd = listen_at(0);
     if (fd < 0)
         return lapse_fail(error, LAPSE_UNAVAILABLE,
-                          "port %u on this machine is taken, perhaps by another `lapse login`: try again later, or "
-                          "with another port that the provider knows: --port PORT",
+                          "port %u on this machine is in use, perhaps by another `lapse login`; retry later, or use "
+                          "--port PORT with another port that is registered at the provider",
                           port);
     struct browser *browser = mem_calloc(1, sizeof *browser);
     browser->fd = fd;
@@ -165,15 +168,15 @@ lapse_result browser_ask(struct browser *browser, const char *state, const char 
                                        MHD_OPTION_LISTEN_SOCKET, browser->fd, MHD_OPTION_CONNECTION_LIMIT, 16u,
                                        MHD_OPTION_CONNECTION_TIMEOUT, 10u, MHD_OPTION_END);
     if (browser->daemon == NULL)
-        return lapse_fail(error, LAPSE_UNAVAILABLE, "nothing can be waited for on this machine: try again");
+        return lapse_fail(error, LAPSE_UNAVAILABLE,
+                          "cannot start the local HTTP server that receives the browser's redirect; try again");
     browser->fd = -1;
     (void)snprintf(entrance, sizeof entrance, "%s" ENTRANCE, browser->redirect_uri);
     if (browser->is_other)
-        fprintf(
-            stderr,
-            "Somebody else is logging in on this machine (port %d), so your browser comes back to %s. If the provider "
-            "refuses that address, log in again when they are done.\n",
-            REGISTERED_PORT, browser->redirect_uri);
+        fprintf(stderr,
+                "Another login is in progress on this machine (port %d), so your browser will be redirected to %s. If "
+                "the provider rejects that address, log in again when the other login has finished.\n",
+                REGISTERED_PORT, browser->redirect_uri);
     fprintf(stderr, "Log in with your browser. If none opens, open this address:\n\n    %s\n\n", browser->url);
     browser_open(entrance);
     CHECK(clock_gettime(CLOCK_REALTIME, &until) == 0);
@@ -181,9 +184,10 @@ lapse_result browser_ask(struct browser *browser, const char *state, const char 
     while ((waited = sem_timedwait(&browser->answered, &until)) != 0 && errno == EINTR)
         ;
     if (waited != 0)
-        return lapse_fail(error, LAPSE_DEADLINE_EXCEEDED, "nobody logged in with the browser: try again");
+        return lapse_fail(error, LAPSE_DEADLINE_EXCEEDED, "timed out waiting for the login in the browser; try again");
     if (browser->refusal != NULL)
-        return lapse_fail(error, LAPSE_PERMISSION_DENIED, "the issuer refuses: %.200s", browser->refusal);
+        return lapse_fail(error, LAPSE_PERMISSION_DENIED, "the identity provider rejected the login: %.200s",
+                          browser->refusal);
     *code = mem_strdup(browser->code);
     return lapse_ok();
 }

@@ -119,7 +119,7 @@ static lapse_result generate_key(struct login_attempt *attempt, struct lapse_err
     attempt->has_old_key = attempt->is_key_kept = false;
     attempt->key = EVP_EC_gen("P-256");
     if (attempt->key == NULL)
-        return pki_failed(error, "no key can be made");
+        return pki_failed(error, "cannot generate a key");
     (void)unlink(login_file(attempt->options.directory, "key.new.pem", path));
     return pki_key_write(path, attempt->key, NULL, error);
 }
@@ -219,10 +219,11 @@ static lapse_result choose_issuer(struct login_attempt *attempt, struct lapse_er
     if (n == 1 || usual != NULL)
         return lapse_ok();
     if (n > 1)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "say by whom to log in: --issuer NAME, one of %s", names);
-    return lapse_fail(error, LAPSE_NOT_FOUND,
-                      "nobody can log in that way here: an operator adds an issuer with `lapse issuer "
-                      "apply`");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "the cluster has several issuers; specify --issuer NAME, one of %s", names);
+    return lapse_fail(
+        error, LAPSE_NOT_FOUND,
+        "the cluster has no issuer for this kind of login; an operator can add one with `lapse issuer apply`");
 }
 
 /* Loads the key with which a workload's token may already have been used, because a token is valid for one key only. A
@@ -254,7 +255,7 @@ static lapse_result prepare_login(struct login_attempt *attempt, struct lapse_er
     const struct login_options *options = &attempt->options;
     uint8_t key[SHA256_BYTES];
     if (mkdir(options->directory, 0700) != 0 && errno != EEXIST)
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s: can't be made: %s", options->directory,
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "cannot create %s: %s", options->directory,
                           strerror(errno));
     if (options->token != NULL)
         find_old_key(attempt);
@@ -391,7 +392,7 @@ static lapse_result log_in_with_device_code(struct login_attempt *attempt, struc
     lapse_result result = login_call(&attempt->port, &begin, &device, error);
     if (!lapse_is_ok(result))
         return result;
-    fprintf(stderr, "Open %s and type in the code %s\n", text_of(device, "verification_uri"),
+    fprintf(stderr, "Open %s and enter the code %s\n", text_of(device, "verification_uri"),
             text_of(device, "user_code"));
     int64_t until_ms = clock_boot_ms() + number_of(device, "expires_ms");
     int64_t pause_ms = number_of(device, "interval_ms") > 0 ? number_of(device, "interval_ms") : SLOWER_MS;
@@ -458,7 +459,7 @@ static lapse_result store_login(const struct login_attempt *attempt, struct logi
         result = store_state(attempt, token != NULL ? shown : NULL, error);
     if (lapse_is_ok(result) && !attempt->is_key_kept &&
         rename(login_file(directory, "key.new.pem", fresh), login_file(directory, "key.pem", path)) != 0)
-        result = lapse_fail(error, LAPSE_UNAVAILABLE, "%s: can't be written: %s", path, strerror(errno));
+        result = lapse_fail(error, LAPSE_UNAVAILABLE, "cannot write %s: %s", path, strerror(errno));
     if (lapse_is_ok(result))
         result = write_login_file(directory, "certificate.pem", text_of(attempt->answer, "certificate"), error);
     if (!lapse_is_ok(result))
@@ -676,7 +677,7 @@ lapse_result login_keep(const char *directory, struct lapse_error *error)
         return result;
     int lock = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (lock < 0 || flock(lock, LOCK_EX) != 0) {
-        result = lapse_fail(error, LAPSE_UNAUTHENTICATED, "you are not logged in (%s: %s): lapse login", directory,
+        result = lapse_fail(error, LAPSE_UNAUTHENTICATED, "you are not logged in (%s: %s); run: lapse login", directory,
                             strerror(errno));
         if (lock >= 0)
             (void)close(lock);
@@ -684,7 +685,7 @@ lapse_result login_keep(const char *directory, struct lapse_error *error)
     }
     if (!is_fresh(directory)) { /* No other command has renewed it in the meantime. */
         json_t *state = json_load_file(login_file(directory, "login.json", path), 0, NULL);
-        result = state == NULL ? lapse_fail(error, LAPSE_UNAUTHENTICATED, "you are not logged in: lapse login")
+        result = state == NULL ? lapse_fail(error, LAPSE_UNAUTHENTICATED, "you are not logged in; run: lapse login")
                                : renew_certificate(directory, state, error);
         json_decref(state);
     }

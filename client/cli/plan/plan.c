@@ -16,14 +16,14 @@
 struct form {
     const char *first, *others, *accepted;
 };
-static const struct form host_form = {LETTERS DIGITS, ".-", "a host's name in lower case, or an IPv4 address"};
+static const struct form host_form = {LETTERS DIGITS, ".-", "a host name in lower case, or an IPv4 address"};
 static const struct form domain_form = {LETTERS DIGITS, ".-", "a domain in lower case, such as example.org"};
 static const struct form name_form = {LETTERS DIGITS, "-", "a name of a-z, 0-9 and '-'"};
-static const struct form database_form = {LETTERS, DIGITS "_", "a database's name of a-z, 0-9 and '_'"};
+static const struct form database_form = {LETTERS, DIGITS "_", "a database name of a-z, 0-9 and '_'"};
 static const struct form networks_form = {DIGITS "abcdef:", "./,",
                                           "addresses or networks, such as 192.0.2.10,10.0.0.0/8"};
 static const struct form path_form = {"/", LETTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZ" DIGITS " ._+-@~",
-                                      "a full path of letters, digits, spaces and ._+-@~"};
+                                      "an absolute path of letters, digits, spaces and ._+-@~"};
 
 static lapse_result parse_value(const struct form *form, struct slice value, char *out, size_t size,
                                 struct lapse_error *error)
@@ -32,7 +32,7 @@ static lapse_result parse_value(const struct form *form, struct slice value, cha
     for (size_t i = 0; i < value.len; i++)
         fits &= strchr(form->first, value.data[i]) != NULL || (i > 0 && strchr(form->others, value.data[i]) != NULL);
     if (!fits || !slice_to_cstr(value, out, size))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "\"%.*s\" is not accepted: use %s, at most %zu characters",
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "\"%.*s\" is invalid; use %s, at most %zu characters",
                           (int)value.len, (const char *)value.data, form->accepted, size - 1);
     return lapse_ok();
 }
@@ -49,7 +49,7 @@ static lapse_result append_machine(struct plan_machines *list, const struct plan
                                    struct lapse_error *error)
 {
     if (list->n >= max)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "no room for %s: a plan has at most %u of its kind",
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "cannot add %s: a plan has at most %u machines of this kind",
                           machine->host, max);
     list->at[list->n++] = *machine;
     return lapse_ok();
@@ -62,7 +62,7 @@ static lapse_result add_numbered(struct plan_machines *list, const char *item, s
     char *end;
     unsigned long id = strtoul(item, &end, 10);
     if (*end != '=' || id == 0 || id > NODE_ID_MAX)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "\"%s\" is not accepted: use NUMBER=HOST", item);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "\"%s\" is invalid; use NUMBER=HOST", item);
     node.id = (uint32_t)id;
     lapse_result result = parse_value(&host_form, slice_str(end + 1), node.host, sizeof node.host, error);
     return lapse_is_ok(result) ? append_machine(list, &node, PLAN_MACHINES_MAX, error) : result;
@@ -74,7 +74,7 @@ static lapse_result add_database(struct plan_machines *list, const char *item, s
     struct plan_machine new = {0};
     const char *slash = strchr(item, '/');
     if (slash == NULL)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "\"%s\" is not accepted: use HOST/DATABASE", item);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "\"%s\" is invalid; use HOST/DATABASE", item);
     lapse_result result =
         parse_value(&host_form, slice_of(item, (size_t)(slash - item)), new.host, sizeof new.host, error);
     if (lapse_is_ok(result))
@@ -85,10 +85,10 @@ static lapse_result add_database(struct plan_machines *list, const char *item, s
         if (same_host && same_name)
             return lapse_ok();
         if (same_host || same_name)
-            return lapse_fail(
-                error, LAPSE_INVALID_ARGUMENT,
-                "the plan has %s/%s, and one proxy for each host and each name: add %s to %s-db/proxy.conf by hand",
-                there->host, there->database, item, there->database);
+            return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                              "the plan already contains %s/%s, and supports only one proxy per host and per database "
+                              "name; add %s to %s-db/proxy.conf manually",
+                              there->host, there->database, item, there->database);
     }
     return lapse_is_ok(result) ? append_machine(list, &new, PLAN_MACHINES_MAX, error) : result;
 }
@@ -118,7 +118,7 @@ lapse_result plan_set(struct plan *plan, const char *key, const char *value, str
     while (i < n && strcmp(keys[i].key, key) != 0)
         i++;
     if (i == n)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a plan has no setting \"%s\": take it out", key);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "unknown setting \"%s\"; remove it", key);
     void *member = (char *)plan + keys[i].offset;
     if (keys[i].form != NULL)
         return parse_value(keys[i].form, slice_str(value), member, keys[i].size, error);
@@ -165,11 +165,11 @@ lapse_result plan_replace_node(struct plan *plan, const char *dir, const char *o
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the plan has no node on %s: see `nodes` in %s/plan.conf", old,
                           dir);
     if (there != NULL && there != leaves)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s has node %u already: name another machine", host,
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s already runs node %u; specify another machine", host,
                           there->id);
     if (nodes->n < 3)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "without this node the others are no majority: see the runbook \"Bring a cluster back\"");
+                          "the remaining nodes have no quorum without this node; see docs/operations/restore.md");
     lapse_result result = append_machine(&plan->removed, leaves, PLAN_MACHINES_MAX, error);
     if (!lapse_is_ok(result))
         return result;
@@ -187,7 +187,7 @@ static lapse_result read_line(struct plan *plan, char *line, struct lapse_error 
     char *value = line;
     const char *key = strsep(&value, "=");
     if (value == NULL)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "write KEY=VALUE, or # before a comment");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "expected KEY=VALUE, or a comment that starts with #");
     size_t len = strlen(value);
     if (len >= 2 && value[0] == '\'' && value[len - 1] == '\'') {
         value[len - 1] = '\0';
@@ -217,7 +217,8 @@ lapse_result plan_read(const char *dir, struct plan *plan, struct lapse_error *e
     (void)fclose(file);
     if (lapse_is_ok(result) && (*plan->name == '\0' || *plan->domain == '\0' || *plan->token == '\0' ||
                                 plan->first.n == 0 || plan->nodes.n == 0))
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                          "%s lacks name, domain, token, first or nodes: take it from a copy of the plan", path);
+        return lapse_fail(
+            error, LAPSE_FAILED_PRECONDITION,
+            "%s lacks one of name, domain, token, first and nodes; restore the file from a copy of the plan", path);
     return result;
 }

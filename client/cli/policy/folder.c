@@ -194,7 +194,7 @@ static lapse_result parse_until(const struct yaml_tree *tree, const struct yaml_
                    at->text.len == strlen("2027-06-30") ? MIDNIGHT : "");
     if (time_parse_moment(text, '+', until_ms) && *until_ms > 0)
         return lapse_ok();
-    return yaml_fail(tree, at, error, "until is a day like 2027-06-30, or a moment like 2027-06-30T18:00:00Z");
+    return yaml_fail(tree, at, error, "until must be a date like 2027-06-30, or a time like 2027-06-30T18:00:00Z");
 }
 
 static lapse_result parse_roles(struct folder *folder, struct yaml_tree *tree, const struct yaml_at *at,
@@ -209,13 +209,15 @@ static lapse_result parse_roles(struct folder *folder, struct yaml_tree *tree, c
     for (uint32_t i = 0; i < ITEM_ROLES_MAX; i++)
         bits |= (uint32_t)form.roles[i] << i;
     if (bits == 0)
-        return yaml_fail(tree, at, error, "name a role; to remove all, leave the member out and add --prune");
+        return yaml_fail(tree, at, error,
+                         "at least one role is required; to remove all roles, omit the member and add --prune");
     if (form.scope.n > 0 && ((bits & ROLE_ENFORCER) == 0 || form.scope.n > LIMIT_SCOPE_PATTERNS))
-        return yaml_fail(tree, at, error, "scope is for an enforcer, and has at most %d patterns",
+        return yaml_fail(tree, at, error, "scope applies only to the enforcer role, and has at most %d patterns",
                          LIMIT_SCOPE_PATTERNS);
     if ((bits & POWER_ROLES) == 0 && form.owner.len + form.until.len > 0)
-        return yaml_fail(tree, at, error,
-                         "only approver, operator and auditor have an owner and an end; leave them out");
+        return yaml_fail(
+            tree, at, error,
+            "only the approver, operator and auditor roles have an owner and an expiry; remove owner and until");
     struct change_item item = {ITEM_ROLES, form.member,
                                .roles = folder_roles(folder, bits, form.scope.items, form.scope.n)};
     item.roles.owner = form.owner;
@@ -241,7 +243,7 @@ static lapse_result parse_eligibility(struct folder *folder, struct yaml_tree *t
     if (!lapse_is_ok(result))
         return result;
     if (form.resources.n > ARRAY_LEN(one.resources) || form.actions.n > ARRAY_LEN(one.actions))
-        return yaml_fail(tree, at, error, "at most %zu resources and %zu actions; make two of it",
+        return yaml_fail(tree, at, error, "an eligibility has at most %zu resources and %zu actions; split it into two",
                          ARRAY_LEN(one.resources), ARRAY_LEN(one.actions));
     for (; one.n_resources < form.resources.n; one.n_resources++)
         one.resources[one.n_resources] = form.resources.items[one.n_resources];
@@ -279,7 +281,7 @@ static lapse_result parse_lists(struct folder *folder, struct yaml_tree *tree, s
         if (list == NULL)
             continue;
         if (list->kind != YAML_IS_LIST)
-            return yaml_fail(tree, list, error, "\"%s\" is a list; write [] for none", lists[i].key);
+            return yaml_fail(tree, list, error, "\"%s\" must be a list; write [] for an empty list", lists[i].key);
         folder->kinds |= 1u << lists[i].kind;
         for (const struct yaml_at *at = list->first; at != NULL && lapse_is_ok(result); at = at->next)
             result = lists[i].take(folder, tree, at, error);
@@ -299,7 +301,7 @@ static lapse_result parse_document(struct folder *folder, struct yaml_tree *tree
                                               : issuer_yaml_read(yaml_file(tree), &issuer, error);
     if (lapse_is_ok(result) && !lapse_is_ok(kind == ITEM_POLICY ? policy_encode(&policy.policy, &bytes)
                                                                 : issuer_encode(&issuer.issuer, &bytes)))
-        result = yaml_fail(tree, NULL, error, "longer than the %u bytes that it can have; make two of it",
+        result = yaml_fail(tree, NULL, error, "the document exceeds the limit of %u bytes; split it into two",
                            LIMIT_OBJECT_BYTES);
     struct change_item item = {kind, kind == ITEM_POLICY ? policy.policy.name : issuer.issuer.name};
     *value_of(&item) = buf_slice(&bytes);
@@ -315,7 +317,7 @@ static lapse_result read_file(struct folder *folder, const char *path, struct la
 {
     struct yaml_tree *tree;
     if (++folder->n_files > LIMIT_FOLDER_FILES)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "more than %u YAML files; is this the right folder?",
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the directory has more than %u YAML files; check the path",
                           LIMIT_FOLDER_FILES);
     lapse_result result = yaml_read_file(path, &tree, error);
     if (!lapse_is_ok(result))
@@ -350,8 +352,8 @@ static lapse_result read_path(struct folder *folder, const char *path, uint32_t 
     struct dirent **names = NULL;
     int n = 0;
     if (stat(path, &status) != 0 || (S_ISDIR(status.st_mode) && (n = scandir(path, &names, NULL, alphasort)) < 0))
-        return lapse_fail(error, errno == ENOENT ? LAPSE_NOT_FOUND : LAPSE_INVALID_ARGUMENT,
-                          "%.200s: can't read it: %s", path, strerror(errno));
+        return lapse_fail(error, errno == ENOENT ? LAPSE_NOT_FOUND : LAPSE_INVALID_ARGUMENT, "cannot read %.200s: %s",
+                          path, strerror(errno));
     if (!S_ISDIR(status.st_mode))
         return depth == 0 || is_yaml(path) ? read_file(folder, path, error) : lapse_ok();
     lapse_result result = lapse_ok();
@@ -361,7 +363,8 @@ static lapse_result read_path(struct folder *folder, const char *path, uint32_t 
         const char *slash = path[strlen(path) - 1] == '/' ? "" : "/";
         if (!skip && (depth == LIMIT_FOLDER_DEPTH ||
                       snprintf(below, sizeof below, "%s%s%s", path, slash, names[i]->d_name) >= (int)sizeof below))
-            result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%.200s: more than %u directories deep; move it up",
+            result = lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                                "%.200s: directories are nested more than %u deep; move the files to a higher level",
                                 path, LIMIT_FOLDER_DEPTH);
         else if (!skip)
             result = read_path(folder, below, depth + 1, error);
@@ -410,8 +413,9 @@ lapse_result folder_name(struct folder *folder, struct slice own, struct lapse_e
     for (uint32_t i = 1; i < folder->n && lapse_is_ok(result); i++) {
         const struct folder_entry *entry = &folder->entries[i];
         if (compare_entries(entry - 1, entry) == 0)
-            result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%.100s: %s %.*s: also at %.100s; keep one of the two",
-                                entry->place, item_kind_words(entry->item.kind), (int)entry->item.name.len,
+            result = lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                                "%.100s: %s %.*s: also defined at %.100s; remove one of the two", entry->place,
+                                item_kind_words(entry->item.kind), (int)entry->item.name.len,
                                 (const char *)entry->item.name.data, entry[-1].place);
     }
     return result;

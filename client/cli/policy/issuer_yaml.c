@@ -115,7 +115,7 @@ static lapse_result convert_pattern(struct issuer_file *file, const struct yaml_
         bool open = text.data[i] == '*';
         if (open && i + 1 < text.len)
             return yaml_fail(file->tree, at, error,
-                             "a pattern has one asterisk at most, at its end: it stands for whatever follows");
+                             "a pattern may have only one asterisk, at its end, which matches any suffix");
         if (open || is_one_of(ESCAPED, text.data[i]))
             regex[n++] = open ? '.' : '\\';
         regex[n++] = text.data[i];

@@ -76,7 +76,7 @@ static lapse_result rule_diff(const struct policy_rule *before, const struct pol
                                             : ' ',
                             (int)named->name.len, (const char *)named->name.data,
                             before == NULL  ? " is new"
-                            : after == NULL ? " is gone"
+                            : after == NULL ? " is removed"
                                             : "");
     if (lapse_is_ok(result))
         result = buf_append(out, differs.data, differs.len);
@@ -108,7 +108,8 @@ lapse_result policy_diff_put(const struct policy *before, const struct policy *a
     for (uint32_t i = 0; i < after->n_rules && lapse_is_ok(result); i++)
         result = rule_diff(rule_find(before, after->rules[i].name), &after->rules[i], out);
     if (lapse_is_ok(result) && before != NULL && order_differs(before, after))
-        result = buf_printf(out, "  rules come in another order: the first that allows a request decides\n");
+        result =
+            buf_printf(out, "  the order of the rules has changed; the first rule that allows a request decides\n");
     return result;
 }
 
@@ -177,9 +178,10 @@ const char *policy_fate_words(enum policy_fate fate, const struct lapse_grant *g
     case POLICY_STAYS:
         return "still allowed";
     case POLICY_OUTLIVES:
-        return pending ? "not allowed any more; can still be approved" : "not allowed any more; goes on until its end";
+        return pending ? "no longer allowed; can still be approved"
+                       : "no longer allowed; stays active until its deadline";
     case POLICY_ENDS:
-        return pending ? "not allowed any more; is cancelled" : "not allowed any more; is revoked";
+        return pending ? "no longer allowed; will be cancelled" : "no longer allowed; will be revoked";
     }
     return "";
 }

@@ -77,13 +77,13 @@ static lapse_result person_check(struct slice name, const struct policy_patterns
 {
     if (principal_is_group(name))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "%s is a person or a workload; in which groups they are stands in \"%s\"", field,
+                          "%s must be a user or a workload, not a group; list its groups in \"%s\"", field,
                           strcmp(field, "subject") == 0 ? "subject_groups" : "groups");
     if (groups->n > LIMIT_LOGIN_GROUPS)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "more than %d groups", LIMIT_LOGIN_GROUPS);
     for (uint32_t i = 0; i < groups->n; i++)
         if (!principal_is_group(groups->items[i]))
-            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a group is written as in policies: group:NAME");
+            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a group must be written as in policies: group:NAME");
     return principal_validate(name, field, error);
 }
 
@@ -92,7 +92,7 @@ static lapse_result workload_check(const struct policy_case *asked, struct lapse
     const struct slice responsible = asked->responsible.len > 0 ? asked->responsible : asked->login_responsible;
     if (asked->responsible.len > 0 && asked->login_responsible.len > 0)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "the login names who is responsible, so the request can't; leave one out");
+                          "the login and the request cannot both name a responsible person; omit one of them");
     if (asked->claims.n > LIMIT_KEPT_CLAIMS)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "more than %d claims", LIMIT_KEPT_CLAIMS);
     lapse_result result = kept_claims_validate(asked->claims.items, asked->claims.n, error);
@@ -111,7 +111,7 @@ static lapse_result case_check(const struct policy_case *asked, struct lapse_err
     if (lapse_is_ok(result))
         result = resource_validate(asked->resource, true, error);
     if (lapse_is_ok(result) && (asked->actions.n == 0 || asked->actions.n > LIMIT_ACTIONS))
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a request has 1 to %u actions", LIMIT_ACTIONS);
+        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a request must have 1 to %u actions", LIMIT_ACTIONS);
     for (uint32_t i = 0; i < asked->actions.n && lapse_is_ok(result); i++)
         result = action_validate(asked->actions.items[i], error);
     if (lapse_is_ok(result) && asked->networks.n > LIMIT_NETWORKS)
@@ -120,7 +120,7 @@ static lapse_result case_check(const struct policy_case *asked, struct lapse_err
         result = network_validate(asked->networks.items[i], error);
     if (lapse_is_ok(result) && asked->certificate.len > 0 &&
         !value_parse_hex((const char *)asked->certificate.data, thumbprint, sizeof thumbprint))
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "certificate_sha256 is 64 hex digits");
+        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "certificate_sha256 must be 64 hex digits");
     if (lapse_is_ok(result))
         result = workload_check(asked, error);
     if (lapse_is_ok(result) && asked->duration_ms == 0)
@@ -134,10 +134,10 @@ static lapse_result expectation_check(const struct policy_tests *tests, const st
 {
     if (test->rule.len > 0 && test->expect == POLICY_DENY)
         return yaml_fail(tests->tree, yaml_member(test->at, "rule"), error,
-                         "\"rule\" names what allows it; for a refusal say \"because\"");
+                         "\"rule\" names the rule that allows a request; with \"expect: deny\", use \"because\"");
     if (test->because.len > 0 && test->expect != POLICY_DENY)
         return yaml_fail(tests->tree, yaml_member(test->at, "because"), error,
-                         "\"because\" is a part of a refusal: it goes with \"expect: deny\"");
+                         "\"because\" matches a part of a refusal, and requires \"expect: deny\"");
     return lapse_ok();
 }
 
@@ -168,7 +168,7 @@ static lapse_result parse_tests(struct policy_tests *tests, struct lapse_error *
         return result;
     const struct yaml_at *list = yaml_member(root, "tests");
     if (list->kind != YAML_IS_LIST || list->n == 0)
-        return yaml_fail(tests->tree, list, error, "\"tests\" is a list of at least one test");
+        return yaml_fail(tests->tree, list, error, "\"tests\" must be a list of at least one test");
     tests->tests = yaml_memory(tests->tree, list->n * sizeof *tests->tests);
     for (const struct yaml_at *at = list->first; at != NULL && lapse_is_ok(result); at = at->next)
         result = parse_test(tests, at, &tests->tests[tests->n++], error);
@@ -318,7 +318,8 @@ static lapse_result decide_case(struct policy_case *asked, const struct policy *
 
 /* --- Comparing with the expectation ------------------------------------------------------------------------------- */
 
-static const char *const expect_words[] = {"refused", "allowed", "allowed at once", "allowed after approval", "held"};
+static const char *const expect_words[] = {"refused", "allowed", "allowed automatically", "allowed after approval",
+                                           "held"};
 
 /* Returns whether `wanted`, which is "RULE" or "POLICY/RULE", names the deciding rule. An empty string matches any
  * rule. */
@@ -385,7 +386,7 @@ lapse_result policies_sort(const struct policy **policies, uint32_t n, struct la
     for (uint32_t i = 0; i < n; i++)
         for (uint32_t j = i + 1; j < n; j++)
             if (slice_equal(policies[i]->name, policies[j]->name))
-                return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "two of the files hold a policy \"%.*s\"",
+                return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "two of the files define the policy \"%.*s\"",
                                   (int)policies[i]->name.len, (const char *)policies[i]->name.data);
     qsort(policies, n, sizeof *policies, by_priority);
     return lapse_ok();

@@ -118,7 +118,7 @@ static lapse_result parse_rules(struct policy_file *file, struct lapse_error *er
     struct policy *policy = &file->policy;
     lapse_result result = lapse_ok();
     if (list->kind != YAML_IS_LIST || list->n == 0)
-        return yaml_fail(file->tree, list, error, "\"rules\" is a list of at least one rule");
+        return yaml_fail(file->tree, list, error, "\"rules\" must be a list of at least one rule");
     if (list->n > LIMIT_RULES_PER_POLICY)
         return yaml_fail(file->tree, list, error, "more than %u rules in one policy", LIMIT_RULES_PER_POLICY);
     policy->rules = yaml_memory(file->tree, list->n * sizeof *policy->rules);

@@ -19,7 +19,7 @@ static const char *shown(struct slice text, char out[SHOWN_MAX + 1])
 
 static lapse_result no_value(const struct yaml_tree *tree, const struct yaml_at *at, struct lapse_error *error)
 {
-    return yaml_fail(tree, at, error, "there is no value: give one, or leave the key out");
+    return yaml_fail(tree, at, error, "the key has no value; add a value, or remove the key");
 }
 
 static lapse_result kind_check(const struct yaml_tree *tree, const struct yaml_at *at, enum yaml_kind kind,
@@ -30,7 +30,7 @@ static lapse_result kind_check(const struct yaml_tree *tree, const struct yaml_a
         return lapse_ok();
     if (at->kind == YAML_IS_TEXT && at->plain && at->text.len == 0)
         return no_value(tree, at, error);
-    return yaml_fail(tree, at, error, "%s%s%s is %s, not %s", at->key == NULL ? "" : "\"",
+    return yaml_fail(tree, at, error, "%s%s%s must be %s, not %s", at->key == NULL ? "" : "\"",
                      at->key == NULL ? "this" : shown(at->key->text, key), at->key == NULL ? "" : "\"",
                      yaml_kind_name(kind), yaml_kind_name(at->kind));
 }
@@ -49,7 +49,7 @@ static lapse_result text_check(const struct yaml_tree *tree, const struct yaml_a
     if (at->text.len == 0 || (at->plain && (is_word(at, "~") || is_word(at, "null"))))
         return no_value(tree, at, error);
     if (memchr(at->text.data, '\0', at->text.len) != NULL)
-        return yaml_fail(tree, at, error, "a NUL in a text");
+        return yaml_fail(tree, at, error, "a string must not contain a NUL character");
     return lapse_ok();
 }
 
@@ -133,7 +133,7 @@ static lapse_result parse_flags(const struct yaml_tree *tree, const struct yaml_
     for (const struct yaml_at *at = list->first; at != NULL && lapse_is_ok(result); at = at->next) {
         result = parse_choice(tree, at, choices, &place, error);
         if (lapse_is_ok(result) && flags[place])
-            result = yaml_fail(tree, at, error, "\"%s\" is here twice", cstr(at));
+            result = yaml_fail(tree, at, error, "\"%s\" is listed twice", cstr(at));
         if (lapse_is_ok(result))
             flags[place] = true;
     }
@@ -148,7 +148,7 @@ static lapse_result parse_strings(struct yaml_tree *tree, const struct yaml_at *
     struct policy_patterns taken = {0};
     lapse_result result = kind_check(tree, list, YAML_IS_LIST, error);
     if (lapse_is_ok(result) && list->n == 0)
-        result = yaml_fail(tree, list, error, "an empty list: leave the key out");
+        result = yaml_fail(tree, list, error, "the list is empty; remove the key");
     if (!lapse_is_ok(result))
         return result;
     taken.items = yaml_memory(tree, list->n * sizeof *taken.items);
@@ -170,7 +170,8 @@ static lapse_result parse_steps(struct yaml_tree *tree, const struct yaml_at *li
     lapse_result result = kind_check(tree, list, YAML_IS_LIST, error);
     if (lapse_is_ok(result) && (list->n == 0 || list->n > key->max))
         result =
-            yaml_fail(tree, list, error, list->n == 0 ? "an empty list: leave the key out" : "more than %u", key->max);
+            yaml_fail(tree, list, error,
+                      list->n == 0 ? "the list is empty; remove the key" : "the list has more than %u items", key->max);
     *n = 0;
     for (const struct yaml_at *at = list->first; at != NULL && lapse_is_ok(result); at = at->next, step += key->size) {
         result = yaml_take(tree, at, key->keys, step, error);
@@ -233,7 +234,7 @@ static lapse_result unknown_key(const struct yaml_tree *tree, const struct yaml_
     const char *best = suggest_name(&suggestion);
     if (best != NULL)
         return yaml_fail(tree, key, error, "unknown key \"%s\"; did you mean \"%s\"?", shown(key->text, text), best);
-    return yaml_fail(tree, key, error, "unknown key \"%s\"; known here: %s", shown(key->text, text), known);
+    return yaml_fail(tree, key, error, "unknown key \"%s\"; valid keys: %s", shown(key->text, text), known);
 }
 
 lapse_result yaml_take(struct yaml_tree *tree, const struct yaml_at *map, const struct yaml_key *keys, void *object,
@@ -241,7 +242,7 @@ lapse_result yaml_take(struct yaml_tree *tree, const struct yaml_at *map, const 
 {
     lapse_result result = kind_check(tree, map, YAML_IS_MAP, error);
     if (lapse_is_ok(result) && map->n == 0)
-        result = yaml_fail(tree, map, error, "an empty map: leave the key out");
+        result = yaml_fail(tree, map, error, "the map is empty; remove the key");
     for (const struct yaml_at *at = map->first; at != NULL && lapse_is_ok(result); at = at->next) {
         const struct yaml_key *key = keys;
         while (key->name != NULL && !slice_equal(at->key->text, slice_str(key->name)))

@@ -68,7 +68,7 @@ const char *yaml_file(const struct yaml_tree *tree)
 
 const char *yaml_kind_name(enum yaml_kind kind)
 {
-    return kind == YAML_IS_TEXT ? "a text" : kind == YAML_IS_LIST ? "a list" : "a map";
+    return kind == YAML_IS_TEXT ? "a string" : kind == YAML_IS_LIST ? "a list" : "a map";
 }
 
 const struct yaml_at *yaml_member(const struct yaml_at *map, const char *key)
@@ -128,15 +128,17 @@ static yaml_mark_t mark_at(const struct reader *reader, size_t offset)
 static lapse_result syntax_error(struct reader *reader)
 {
     const yaml_parser_t *parser = &reader->parser;
-    const char *problem = parser->problem == NULL ? "not YAML" : parser->problem;
+    const char *problem = parser->problem == NULL ? "invalid YAML" : parser->problem;
     yaml_mark_t mark = parser->problem_mark;
     CHECK(parser->error != YAML_MEMORY_ERROR);
     if (parser->error == YAML_READER_ERROR)
         mark = mark_at(reader, parser->problem_offset);
     if (strstr(problem, "alias") != NULL || (parser->context != NULL && strstr(parser->context, "alias") != NULL))
-        return fail_mark(reader, mark, "put quotes around a text that begins with an asterisk: \"*\"");
+        return fail_mark(reader, mark, "put quotes around a string that begins with an asterisk: \"*\"");
     if (strstr(problem, "cannot start any token") != NULL)
-        return fail_mark(reader, mark, "%s; indent with blanks, and put quotes around texts that begin so", problem);
+        return fail_mark(reader, mark,
+                         "%s; indent with spaces, and put quotes around a string that begins with this character",
+                         problem);
     return fail_mark(reader, mark, "%s%s%s", problem, parser->context == NULL ? "" : " ",
                      parser->context == NULL ? "" : parser->context);
 }
@@ -154,10 +156,11 @@ static lapse_result next_event(struct reader *reader)
 static lapse_result refuse_names(struct reader *reader, const yaml_char_t *anchor, const yaml_char_t *tag)
 {
     if (anchor != NULL)
-        return fail_mark(reader, reader->event.start_mark, "anchors (&name) are not used here: write it out");
+        return fail_mark(reader, reader->event.start_mark,
+                         "anchors (&name) are not supported; write the value in full");
     if (tag != NULL)
         return fail_mark(reader, reader->event.start_mark,
-                         "tags (!name) are not used here: quote a text that begins with \"!\"");
+                         "tags (!name) are not supported; quote a string that begins with \"!\"");
     return lapse_ok();
 }
 
@@ -173,7 +176,7 @@ static lapse_result event_check(struct reader *reader)
         return refuse_names(reader, event->data.mapping_start.anchor, event->data.mapping_start.tag);
     default:
         return fail_mark(reader, event->start_mark,
-                         "aliases (*name) are not used here: quote a text that begins with \"*\"");
+                         "aliases (*name) are not supported; quote a string that begins with \"*\"");
     }
 }
 
@@ -184,7 +187,7 @@ static lapse_result node_new(struct reader *reader, uint32_t depth, struct yaml_
     if (!lapse_is_ok(result))
         return result;
     if (depth > LIMIT_YAML_DEPTH)
-        return fail_mark(reader, mark, "nested more than %u deep", LIMIT_YAML_DEPTH);
+        return fail_mark(reader, mark, "values are nested more than %u levels deep", LIMIT_YAML_DEPTH);
     if (++reader->nodes > LIMIT_YAML_NODES)
         return fail_mark(reader, mark, "more than %u values in one file", LIMIT_YAML_NODES);
     *node = yaml_memory(reader->tree, sizeof **node);
@@ -227,7 +230,7 @@ static lapse_result key_read(struct reader *reader, uint32_t depth, const struct
     if (!lapse_is_ok(result))
         return result;
     if (reader->event.type != YAML_SCALAR_EVENT)
-        return yaml_fail(reader->tree, *key, reader->error, "a key is a word, not a list or a map");
+        return yaml_fail(reader->tree, *key, reader->error, "a key must be a string, not a list or a map");
     copy_scalar(reader, *key);
     if (map->n == LIMIT_YAML_KEYS)
         return yaml_fail(reader->tree, *key, reader->error, "more than %u keys in one map", LIMIT_YAML_KEYS);
@@ -236,7 +239,7 @@ static lapse_result key_read(struct reader *reader, uint32_t depth, const struct
     const struct yaml_at *before = yaml_member(map, (const char *)(*key)->text.data);
     if (before == NULL)
         return lapse_ok();
-    return yaml_fail(reader->tree, *key, reader->error, "\"%.60s\" is here twice: first in line %u",
+    return yaml_fail(reader->tree, *key, reader->error, "duplicate key \"%.60s\", first defined in line %u",
                      (const char *)(*key)->text.data, before->key->line);
 }
 
@@ -301,7 +304,7 @@ static lapse_result document_read(struct reader *reader)
     if (lapse_is_ok(result))
         result = next_event(reader);
     if (lapse_is_ok(result) && reader->event.type != YAML_STREAM_END_EVENT)
-        result = fail_mark(reader, reader->event.start_mark, "a second document: a file holds one");
+        result = fail_mark(reader, reader->event.start_mark, "found a second document; a file must contain only one");
     return result;
 }
 
@@ -314,7 +317,7 @@ lapse_result yaml_parse(struct slice bytes, const char *file, struct yaml_tree *
     yaml_parser_set_encoding(&reader.parser, YAML_UTF8_ENCODING);
     yaml_parser_set_input_string(&reader.parser, bytes.data == NULL ? (const uint8_t *)"" : bytes.data, bytes.len);
     if (bytes.len > LIMIT_YAML_FILE)
-        result = yaml_fail(reader.tree, NULL, error, "longer than %u bytes", LIMIT_YAML_FILE);
+        result = yaml_fail(reader.tree, NULL, error, "the file is longer than %u bytes", LIMIT_YAML_FILE);
     else
         result = document_read(&reader);
     if (reader.has_event)

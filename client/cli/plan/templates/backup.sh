@@ -1,10 +1,11 @@
 #!/bin/bash
-# Lets @HOST@ back up the cluster @NAME@ each night. Run it there as root, with the other files of this directory; run.sh does that.
+# Sets up a nightly backup of the cluster @NAME@ on @HOST@.
+# Run it on that machine as root, with the other files of this directory. run.sh does this for you.
 #
-#   install.sh prepare   the packages; a key, and its signing request in /etc/lapse/plan/@TOKEN@/backup/backup.csr
-#   install.sh start     the timer, and a first backup. Needs backup.pem, ca.pem, and the role operator for its identity
+#   install.sh prepare   installs the packages, and creates a key and its signing request in /etc/lapse/plan/@TOKEN@/backup/backup.csr
+#   install.sh start     starts the timer and takes a first backup. Requires backup.pem, ca.pem and the operator role
 #
-# `lapse cluster plan` writes this file anew.
+# `lapse cluster plan` overwrites this file.
 set -euo pipefail
 cd "$(dirname "$0")"
 part=backup token=@TOKEN@ identity=spiffe://@DOMAIN@/workload/backup
@@ -23,7 +24,7 @@ step_start() {
   install_file backup.env /etc/lapse/backup.env
   if is_new backup.env; then
     systemctl enable --quiet --now lapse-backup.timer
-    systemctl restart lapse-backup || die "the backup has failed:"$'\n'"$(journalctl -u lapse-backup -n 5 -o cat)"
+    systemctl restart lapse-backup || die "the backup failed:"$'\n'"$(journalctl -u lapse-backup -n 5 -o cat)"
     remember backup.env
   fi
 }

@@ -1,8 +1,8 @@
-# What the install.sh of all machines share. Each function looks first, so each can be repeated after an interruption.
-# `lapse cluster plan` writes this file anew.
+# Functions shared by the install.sh of all machines. Each function is idempotent, so it can be repeated after an interruption.
+# `lapse cluster plan` overwrites this file.
 # shellcheck shell=bash
 
-# What this machine remembers of its part of the plan: its next keys, their requests, and the files as they were last installed.
+# This machine's installation state: its next keys, their signing requests, and copies of the files that were last installed.
 state=/etc/lapse/plan/${token:?}/${part:?}
 
 die() {
@@ -10,10 +10,10 @@ die() {
   exit 1
 }
 
-# run_step STEP: one at a time, also when the connection of the last one was lost.
+# run_step STEP: runs a step under a lock, because an earlier step may still be running after its ssh connection was lost.
 run_step() {
   declare -F "step_${1:-}" >/dev/null || die "no such step; use: install.sh $(compgen -A function step_ | cut -c6- | paste -sd '|')"
-  [ "$(id -u)" = 0 ] || die "only root can do this; use sudo"
+  [ "$(id -u)" = 0 ] || die "permission denied: this script must run as root; use sudo"
   umask 022
   mkdir -p "$state"
   exec 9>/run/lapse-install.lock
@@ -21,7 +21,7 @@ run_step() {
   "step_$1" 9>&-
 }
 
-# install_package NAME: from the files in packages/, if there are any; otherwise from this machine's apt sources. Never upgrades.
+# install_package NAME: installs a package from packages/ if that exists, and otherwise from this machine's apt sources. It never upgrades.
 install_package() {
   local from=("$1")
   [ "$(dpkg-query -W -f '${db:Status-Abbrev}' lapse "$1" openssl ca-certificates 2>/dev/null)" != "ii ii ii ii " ] || return 0
@@ -32,14 +32,14 @@ install_package() {
   fi
   export DEBIAN_FRONTEND=noninteractive
   {
-    dpkg --configure --pending || true # what an interruption has left
+    dpkg --configure --pending || true # Completes an interrupted installation.
     apt-get update || true
     apt-get install --yes --fix-broken -o DPkg::Lock::Timeout=300 openssl ca-certificates "${from[@]}"
   } >"$state/apt.log" 2>&1 </dev/null || die "$1 could not be installed:"$'\n'"$(tail -n 15 "$state/apt.log")"
 }
 
-# request NAME [SPIFFE-ID]: the next key, which never leaves this machine, and a signing request for it. Not while the plan has
-# NAME.pem: a key that waits here for a year is in each copy of the disk.
+# request NAME [SPIFFE-ID]: creates the next key, which never leaves this machine, and a signing request for it. It does nothing
+# while the plan has NAME.pem, because a key that is created long before its use would be in every copy of the disk.
 request() {
   local host names=${2:+URI:$2}
   [ ! -e "$1.pem" ] || return 0
@@ -65,42 +65,42 @@ is_key_of() {
   [ -e "$1" ] && [ "$(openssl pkey -in "$1" -pubout)" = "$(openssl x509 -in "$2" -noout -pubkey)" ]
 }
 
-# install_certificate NAME OWNER [SPIFFE-ID]: NAME.pem, and the key that it was made for. Services read both again by themselves.
+# install_certificate NAME OWNER [SPIFFE-ID]: installs NAME.pem and its key. The services reload both automatically.
 install_certificate() {
   local key=/etc/lapse/$1.key
   [ -e "$1.pem" ] || die "$1.pem is missing; have $state/$1.csr signed first"
-  openssl verify -partial_chain -CAfile ca.pem -untrusted "$1.pem" "$1.pem" >/dev/null || die "$1.pem is not valid under ca.pem; get another one"
-  [ -z "${3:-}" ] || has_name "$1.pem" "$3" || die "$1.pem lacks the name $3; get one that has all names of the request"
+  openssl verify -partial_chain -CAfile ca.pem -untrusted "$1.pem" "$1.pem" >/dev/null || die "$1.pem is not valid under ca.pem; request a new certificate"
+  [ -z "${3:-}" ] || has_name "$1.pem" "$3" || die "$1.pem lacks the name $3; request a certificate with all the names in the signing request"
   if ! is_key_of "$key" "$1.pem"; then
-    is_key_of "$state/$1.key" "$1.pem" || die "$1.pem is for a key that this machine doesn't have; get a new one: run.sh renew $part"
+    is_key_of "$state/$1.key" "$1.pem" || die "$1.pem is for a key that this machine does not have; to get a new certificate, run: run.sh renew $part"
     chown "$2" "$state/$1.key"
     mv "$state/$1.key" "$key"
   fi
   cmp -s "$1.pem" "/etc/lapse/$1.pem" || put "$1.pem" "/etc/lapse/$1.pem"
 }
 
-# put FILE TARGET: all of it, or nothing.
+# put FILE TARGET: copies a file atomically.
 put() {
   install -m 644 "$1" "$2.new"
   sync "$2.new"
   mv "$2.new" "$2"
 }
 
-# is_new FILE: whether the plan's file has changed since `remember FILE`.
+# is_new FILE: succeeds if the plan's file has changed since `remember FILE`.
 is_new() { ! cmp -s "$1" "$state/$1"; }
 remember() { put "$1" "$state/$1"; }
 
-# is_ours FILE: a configuration that somebody else has written is not replaced.
+# is_ours FILE: fails if the machine has a configuration file that did not come from this plan.
 is_ours() {
   [ ! -e "/etc/lapse/$1" ] || [ -e "$state/$1.next" ] || cmp -s "$1" "/etc/lapse/$1" ||
     die "/etc/lapse/$1 is not from this plan, so nothing was changed; move it away first"
 }
 
-# install_file FILE TARGET: as with dpkg, what somebody has changed on this machine is never overwritten.
+# install_file FILE TARGET: installs a file. Like dpkg, it never overwrites changes that were made on this machine.
 install_file() {
   is_new "$1" || return 0
   [ ! -e "$state/$1" ] || [ ! -e "$2" ] || cmp -s "$1" "$2" || cmp -s "$state/$1" "$2" || cmp -s "$state/$1.next" "$2" ||
-    die "$2 was changed here, and $part/$1 in the plan; make the two equal, and try again"
+    die "$2 was changed on this machine, and $part/$1 was changed in the plan; make the two files identical, and try again"
   put "$1" "$state/$1.next"
   put "$1" "$2"
 }

@@ -1,14 +1,16 @@
 #!/bin/bash
-# Makes @HOST@ node @ID@ of the cluster @NAME@. Run it there as root, with the other files of this directory; run.sh does that.
+# Installs node @ID@ of the cluster @NAME@ on @HOST@.
+# Run it on that machine as root, with the other files of this directory. run.sh does this for you.
 #
-#   install.sh prepare   the packages; keys, and their signing requests in /etc/lapse/plan/@TOKEN@/node@ID@/*.csr
-#   install.sh init      the data directory, once in a node's life. Needs node.pem, login-signer.pem, ca.pem, recovery.pub
-#   install.sh start     certificates, configuration, the service. First make the file `initialised` in the plan's node@ID@/
-#   install.sh restart   only if lapsed.conf has changed; one node after the other
-#   install.sh files     certificates and configuration alone: for a new machine that gets its data by a restore
-#   install.sh adopt     takes over a node that was installed by hand, and prints its lapsed.conf
+#   install.sh prepare   installs the packages, and creates keys and their signing requests in /etc/lapse/plan/@TOKEN@/node@ID@/*.csr
+#   install.sh init      creates the data directory, once per node. Requires node.pem, login-signer.pem, ca.pem and recovery.pub
+#   install.sh start     installs the certificates and configuration, and starts the service.
+#                        First create the file `initialised` in the plan's node@ID@/
+#   install.sh restart   restarts the node if lapsed.conf has changed. Restart one node at a time
+#   install.sh files     installs only the certificates and configuration, on a new machine that gets its data from a restore
+#   install.sh adopt     takes over a node that was installed manually, and prints its lapsed.conf
 #
-# `lapse cluster plan` writes this file anew. Your own settings belong in lapsed.conf.
+# `lapse cluster plan` overwrites this file. Your own settings belong in lapsed.conf.
 set -euo pipefail
 cd "$(dirname "$0")"
 part=node@ID@ id=@ID@ token=@TOKEN@
@@ -32,8 +34,8 @@ was_initialised() { [ -e initialised ] || [ -e "$state/started" ]; }
 
 refuse_lost_data() {
   has_data "$data" || has_data "$data_now" || ! was_initialised ||
-    die "$data is empty, but this node had data: it has forgotten its votes, and must not come back under its number." \
-      "Mount its disk, or let a new node take its place: lapse cluster plan --out DIR --replace @HOST@ @HOST@"
+    die "$data is empty, but this node had data. It has lost its Raft votes, and must not rejoin with the same node id." \
+      "Mount its disk, or replace it with a new node: lapse cluster plan --out DIR --replace @HOST@ @HOST@"
 }
 
 step_files() {
@@ -44,7 +46,7 @@ step_files() {
   remember ca.pem
   lapsed --config lapsed.conf --check-config >/dev/null
   install_file lapsed.conf /etc/lapse/lapsed.conf
-  put /dev/null "$state/begun" # from now on the data here is this node's
+  put /dev/null "$state/begun" # Marks the data on this machine as belonging to this node.
 }
 
 step_prepare() {
@@ -55,21 +57,21 @@ step_prepare() {
 }
 
 step_init() {
-  local said status=0 how=(init --cluster @NAME@ --members "$members" --token "$token"
+  local output status=0 how=(init --cluster @NAME@ --members "$members" --token "$token"
     --operator spiffe://@DOMAIN@/user/operator --recovery-key /etc/lapse/recovery.pub)
   refuse_foreign_data
   refuse_lost_data
   if was_initialised; then return; fi
   if [[ ,$members != *,$id=* ]]; then
-    [ -s cluster-id ] || die "this node joins a cluster that runs: write its id (lapse cluster status) into the file cluster-id"
+    [ -s cluster-id ] || die "this node joins a running cluster; write the cluster's id (lapse cluster status) into the file cluster-id"
     how=(join --cluster "$(<cluster-id)")
   fi
-  systemctl stop lapsed # an earlier node of this machine
+  systemctl stop lapsed # Stops any earlier node on this machine.
   step_files
   [ "${how[0]}" = join ] || put recovery.pub /etc/lapse/recovery.pub
   install -d -m 700 -o lapse -g lapse "$data"
-  said=$(runuser -u lapse -- lapsed "${how[@]}" --node-id "$id" --data-dir "$data" 2>&1) || status=$?
-  [ $status = 0 ] || [ $status = 73 ] || die "$said" # 73: an earlier attempt had finished
+  output=$(runuser -u lapse -- lapsed "${how[@]}" --node-id "$id" --data-dir "$data" 2>&1) || status=$?
+  [ $status = 0 ] || [ $status = 73 ] || die "$output" # 73 means that an earlier attempt had completed.
 }
 
 step_start() {
@@ -79,7 +81,7 @@ step_start() {
   step_files
   put /dev/null "$state/started"
   systemctl is-active --quiet lapsed || remember lapsed.conf
-  systemctl enable --quiet --now lapsed || die "lapsed doesn't start:"$'\n'"$(journalctl -u lapsed -n 5 -o cat)"
+  systemctl enable --quiet --now lapsed || die "lapsed failed to start:"$'\n'"$(journalctl -u lapsed -n 5 -o cat)"
 }
 
 step_restart() {
@@ -94,7 +96,7 @@ step_adopt() {
   has_data "$data_now" || die "$data_now is empty; if this node is lost, replace it: lapse cluster plan --out DIR --replace @HOST@ NEW-HOST"
   install_package lapse-server
   if ! has_name /etc/lapse/node.pem $identity; then
-    die "this machine isn't $identity; correct the lines first and nodes in plan.conf, and run: lapse cluster plan --out DIR"
+    die "this machine is not $identity; correct the lines first and nodes in plan.conf, and run: lapse cluster plan --out DIR"
   fi
   put /dev/null "$state/begun"
   put /dev/null "$state/started"

@@ -1,4 +1,5 @@
-# What Prometheus scrapes of the cluster @NAME@: merge it into your prometheus.yml. `lapse cluster plan` writes this file anew.
+# The scrape configuration for the cluster @NAME@. Merge it into your prometheus.yml.
+# `lapse cluster plan` overwrites this file.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s

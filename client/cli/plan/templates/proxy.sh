@@ -1,17 +1,19 @@
 #!/bin/bash
-# Puts a proxy in front of the database @DATABASE@ on @HOST@. Run it there as root, with the other files of this directory;
-# run.sh does that. PostgreSQL runs there already, and is not restarted. Your applications' ways in stay as they are.
+# Puts a proxy in front of the database @DATABASE@ on @HOST@.
+# Run it on that machine as root, with the other files of this directory. run.sh does this for you.
+# PostgreSQL must already be running, and is not restarted. Your applications' existing access is unchanged.
 #
-#   install.sh prepare   the packages; a key, and its signing request in /etc/lapse/plan/@TOKEN@/@DATABASE@-db/proxy.csr
-#   install.sh start     roles.sql, the lines below, the service. Needs proxy.pem, ca.pem, and the role enforcer for its identity
+#   install.sh prepare   installs the packages, and creates a key and its signing request in /etc/lapse/plan/@TOKEN@/@DATABASE@-db/proxy.csr
+#   install.sh start     runs roles.sql, adds the lines below to PostgreSQL's configuration, and starts the service.
+#                        Requires proxy.pem, ca.pem and the enforcer role
 #
-# `lapse cluster plan` writes this file anew. Your own settings belong in proxy.conf and roles.sql.
+# `lapse cluster plan` overwrites this file. Your own settings belong in proxy.conf and roles.sql.
 set -euo pipefail
 cd "$(dirname "$0")"
 part=@DATABASE@-db token=@TOKEN@ identity=spiffe://@DOMAIN@/proxy/@DATABASE@-db
 . ./common.sh
 
-# Only the proxy's system user may be these roles. The first line that fits counts, so these go to the top.
+# Only the proxy's system user may log in with these roles. PostgreSQL uses the first matching line, so these lines go first.
 ident='lapse  lapse-proxy  lapse_proxy
 lapse  lapse-proxy  @DATABASE@_read
 lapse  lapse-proxy  @DATABASE@_write'
@@ -19,11 +21,11 @@ hba='local  "@DATABASE@"  lapse_proxy,@DATABASE@_read,@DATABASE@_write  peer map
 local  all  lapse_proxy,@DATABASE@_read,@DATABASE@_write  reject
 host   all  lapse_proxy,@DATABASE@_read,@DATABASE@_write  all  reject'
 
-# As the superuser. So functions are named with their schema: the owner of the database can make others of the same name.
+# Runs psql as the superuser. Qualify functions with their schema, because the database's owner can create others with the same name.
 sql() { (cd / && runuser -u postgres -- psql -XqAt -v ON_ERROR_STOP=1 -d @DATABASE@ "$@"); }
 
-# prepend SETTING LINES: to the file that this setting of PostgreSQL names, unless it has lines for the proxy.
-# It writes as the owner of the directory, who could lead root to any other file by a link.
+# prepend SETTING LINES: prepends lines to the file that this PostgreSQL setting names, unless it already has lines for the proxy.
+# It writes as the owner of the directory, who could otherwise redirect root to any file with a symbolic link.
 prepend() {
   local file owner
   file=$(sql -c "SHOW $1")
@@ -48,7 +50,7 @@ step_start() {
   remember ca.pem
   install_file proxy.conf /etc/lapse/proxy.conf
   if systemctl is-active --quiet lapse-proxy; then
-    ! is_new proxy.conf || echo "$part has a new proxy.conf. A restart ends its sessions, so choose the hour: systemctl restart lapse-proxy"
+    ! is_new proxy.conf || echo "$part has a new proxy.conf. A restart terminates its sessions, so run this at a suitable time: systemctl restart lapse-proxy"
   else
     [ "$(sql -c "SELECT pg_catalog.to_regrole('lapse_proxy') IS NULL")" = f ] || sql --single-transaction -f - <roles.sql
     prepend ident_file "$ident"

@@ -1,21 +1,22 @@
 #!/bin/bash
-# Usage: run.sh                  all steps. Each looks first: after an interruption or a change, run it again
-#        run.sh STEP...          only these. keys and sign need no network
-#        run.sh renew [PART...]  new keys and certificates for these parts (node1, backup), or for all; then all steps
-#        run.sh reinstall NODE...  before a restore: all but data and service, on new machines with the lost ones' names
+# Usage: run.sh                  runs all steps. They are idempotent, so run it again after an interruption or a change
+#        run.sh STEP...          runs only these steps. The steps keys and sign need no network
+#        run.sh renew [PART...]  renews the keys and certificates of these parts (node1, backup) or of all, then runs all steps
+#        run.sh reinstall NODE...  prepares new machines with the lost machines' names for a restore; starts no service
 #
-#   keys      the authorities and the recovery key under a passphrase, and your own key
-#   prepare   on each machine: packages and keys. Only signing requests come back
-#   sign      the certificates. With the company's authority it stops until they are there
-#   nodes     data directories and services; lost nodes go, new ones join
-#   others    backups and proxies, with their roles
+#   keys      creates the CAs and the recovery key, encrypted with a passphrase, and your own key
+#   prepare   installs the packages and generates keys on each machine, and fetches only the signing requests
+#   sign      signs the certificates. With an external CA, it stops until you have supplied them
+#   nodes     creates the data directories, starts the services, removes replaced nodes and adds new ones
+#   others    starts the backups and proxies, and assigns their roles
 #   revoke    revokes the certificates and login signers of replaced nodes, and sends the CRLs to all machines
-#   check     lapse cluster check
-#   adopt     only when you name it: takes over nodes that were installed by hand, with their lapsed.conf
+#   check     runs lapse cluster check
+#   adopt     takes over manually installed nodes, with their lapsed.conf. This step runs only if you specify it
 #
-# It reaches the machines by your ssh, as root or with sudo. SSH="ssh -a -l admin" gives it options. The passphrase is asked once,
-# or read from the file $LAPSE_PASSPHRASE_FILE. Exit codes: 0 done, 3 it waits for certificates or CRLs, others: failed.
-# `lapse cluster plan` writes this file anew.
+# The script connects to the machines with your ssh, as root or with sudo. To pass options, set SSH, as in SSH="ssh -a -l admin".
+# It prompts for the passphrase once, or reads it from the file $LAPSE_PASSPHRASE_FILE.
+# The exit code is 0 on success, and 3 if you must supply certificates or CRLs. Any other code is a failure.
+# `lapse cluster plan` overwrites this file.
 set -euo pipefail
 passphrase_file=${LAPSE_PASSPHRASE_FILE:+$(realpath -s "$LAPSE_PASSPHRASE_FILE")}
 unset passphrase LAPSE_PASSPHRASE_FILE LAPSE_PROFILE LAPSE_OUTPUT
@@ -24,7 +25,7 @@ declare name domain token authority packages first nodes removed databases backu
 # shellcheck source=/dev/null
 . ./plan.conf
 
-# A part is a directory here, and what it makes of a machine. Each certificate is PART/FILE.pem there, and pki/NAME.pem here.
+# A part is a subdirectory that installs one node, proxy or backup job. Each certificate is stored as pki/NAME.pem and as PART/FILE.pem.
 declare -A host package role file_of part_of principal=([operator]=user/operator)
 parts=() node_ids=() certificates=()
 add_certificate() { certificates+=("$1") && part_of[$1]=$2 file_of[$1]=$3 principal[$1]=${4:-}; }
@@ -45,23 +46,24 @@ if [ -n "$backup" ]; then
 fi
 export LAPSE_ENDPOINTS=${endpoints#,} LAPSE_CA_FILE=$PWD/pki/ca.pem LAPSE_CERTIFICATE=$PWD/pki/operator.pem LAPSE_KEY=$PWD/pki/operator.key
 
-say() { echo "== $*"; }
+announce() { echo "== $*"; }
 die() { echo "run.sh: $*" >&2 && exit 1; }
 
-# with_passphrase COMMAND...: it goes through a pipe, never into an argument, a variable of the environment, or a file.
+# with_passphrase COMMAND...: passes the passphrase through a pipe, never in an argument, an environment variable or a file.
 with_passphrase() {
   local again
   if [ -z "${passphrase:-}" ] && [ -n "$passphrase_file" ]; then
     passphrase=$(head -n 1 "$passphrase_file")
   elif [ -z "${passphrase:-}" ]; then
-    [ -t 0 ] || die "no terminal to ask for the passphrase; name a file that has it: LAPSE_PASSPHRASE_FILE"
-    IFS= read -rsp "Passphrase of the authority (at least 12 characters): " passphrase && echo >&2
-    [ -e pki/login-ca.pem ] || { IFS= read -rsp "The same again: " again && echo >&2 && [ "$again" = "$passphrase" ]; } || die "the two differ; try again"
+    [ -t 0 ] || die "cannot prompt for the passphrase without a terminal; set LAPSE_PASSPHRASE_FILE to a file that contains it"
+    IFS= read -rsp "Passphrase of the CA (at least 12 characters): " passphrase && echo >&2
+    [ -e pki/login-ca.pem ] || { IFS= read -rsp "Repeat the passphrase: " again && echo >&2 && [ "$again" = "$passphrase" ]; } || die "the passphrases differ; try again"
   fi
   "$@" --passphrase-file <(printf '%s\n' "$passphrase")
 }
 
-# at PART COMMAND...: a machine may have been taken over. It gets no agent of ssh, and what it says is short, plain text.
+# at PART COMMAND...: runs a command on a part's machine. The machine may be compromised, so the ssh agent is not forwarded, and the
+# output is truncated and stripped of control characters.
 plain() { stdbuf -o0 head -c 65536 | LC_ALL=C stdbuf -o0 tr -d '\000-\010\013-\037\177'; }
 at() { { ${SSH:-ssh -a} "${host[$1]}" "${@:2}" 2>&1 >&3 3>&- | plain >&2; } 3>&1 | plain; }
 
@@ -72,15 +74,15 @@ on() {
   # shellcheck disable=SC2016 # for the other machine's shell
   tar -ch --transform 's,^[^/]*\.deb$,packages/&,' "${sent[@]}" | at "$1" 'dir=$(mktemp -d) && trap "rm -rf $dir" EXIT &&
     tar -xm --no-same-owner --no-same-permissions -C "$dir" && $([ "$(id -u)" = 0 ] || echo sudo -n) bash "$dir/install.sh"' "$2" ||
-    die "$2 has failed on ${host[$1]}. Mend the reason above, and run this again"
+    die "$2 failed on ${host[$1]}. Fix the error above, and run this script again"
 }
 
 step_keys() {
   command -v openssl >/dev/null || die "openssl is missing; install it: apt-get install openssl"
   if [ ! -d pki ]; then
-    ! compgen -G 'node*/ca.pem' >/dev/null || die "pki/ is missing, but the machines trust its authority. Bring it back: only the files *.key may stay offline"
-    say "the authorities and the recovery key"
-    rm -rf pki.new # all of it, or nothing
+    ! compgen -G 'node*/ca.pem' >/dev/null || die "pki/ is missing, but the machines trust its CA. Restore the directory; only the *.key files may stay offline"
+    announce "creating the CAs and the recovery key"
+    rm -rf pki.new # pki/ is created atomically.
     with_passphrase lapse pki login-authority --domain "$domain" --dir pki.new >/dev/null
     with_passphrase lapse pki recovery-key --dir pki.new/recovery >/dev/null
     if [ "$authority" = own ]; then
@@ -94,7 +96,7 @@ step_keys() {
   fi
   [ ! -d pki/recovery ] || mv pki/recovery recovery
   if [ ! -e pki/operator.key ]; then
-    [ ! -e pki/operator.pem ] || die "pki/operator.key is missing. Bring it back, or remove pki/operator.pem to get a new pair"
+    [ ! -e pki/operator.pem ] || die "pki/operator.key is missing. Restore it, or remove pki/operator.pem to get a new pair"
     (umask 077 && openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -out pki/new.key)
     mv pki/new.key pki/operator.key
   fi
@@ -107,11 +109,11 @@ newest() { find "$packages/" -name "$1" | awk -F/ '{ print $NF "\t" $0 }' | sort
 
 step_prepare() {
   local part certificate files
-  for certificate in "${certificates[@]}"; do # a machine makes a key for each certificate that it isn't sent
+  for certificate in "${certificates[@]}"; do # A machine generates a key for each certificate that it does not receive.
     [ -s "pki/$certificate.pem" ] || rm -f "${part_of[$certificate]}/${file_of[$certificate]}.pem"
   done
   for part in "${parts[@]}"; do
-    say "$part: preparing ${host[$part]}"
+    announce "$part: preparing ${host[$part]}"
     files=()
     if [ -d "$packages" ]; then
       mapfile -t files < <(newest 'lapse_*.deb' && newest "${package[$part]}_*.deb")
@@ -123,12 +125,12 @@ step_prepare() {
     [ ! -s "pki/$certificate.pem" ] || continue
     part=${part_of[$certificate]}
     at "$part" cat "/etc/lapse/plan/$token/$part/${file_of[$certificate]}.csr" </dev/null >pki/new.csr ||
-      die "${host[$part]} gives no signing request for $certificate. Mend the reason above, and run this again"
+      die "${host[$part]} returned no signing request for $certificate. Fix the error above, and run this script again"
     mv pki/new.csr "pki/$certificate.csr"
   done
 }
 
-# The names in a certificate come from the plan. Of a request only the key is used.
+# The names in a certificate come from the plan. Only the key of a signing request is used.
 step_sign() {
   local certificate part how key names waiting=()
   for certificate in operator "${certificates[@]}"; do
@@ -147,9 +149,9 @@ step_sign() {
     fi
   done
   if [ ${#waiting[@]} -gt 0 ]; then
-    printf '%s\n' "These requests wait for a key that is not here:" "${waiting[@]/#/  }" \
-      "Put each certificate beside its request, as NAME.pem, and run this again. Where the key is offline, run.sh sign makes them there." \
-      "The company's authority must give each the names shown here, below spiffe://$domain/, for clients and servers." >&2
+    printf '%s\n' "These signing requests require a CA key that is not available here:" "${waiting[@]/#/  }" \
+      "Save each certificate next to its request, as NAME.pem, and run this script again. If the key is on an offline machine, run 'run.sh sign' there." \
+      "An external CA must issue each certificate with the names shown here, below spiffe://$domain/, for both client and server authentication." >&2
     exit 3
   fi
   for certificate in "${certificates[@]}"; do
@@ -160,10 +162,10 @@ step_sign() {
   done
 }
 
-# The mark is made before a node first starts, and from then on install.sh refuses an empty directory.
+# The marker file is created before a node first starts. From then on, install.sh rejects an empty data directory.
 initialise() {
   [ ! -e "$1/initialised" ] || return 0
-  say "$1: making its data directory"
+  announce "$1: creating its data directory"
   on "$1" init
   date >"$1/initialised"
   sync "$1/initialised"
@@ -171,7 +173,7 @@ initialise() {
 
 wait_for_voters() {
   lapse cluster status --voters ${#node_ids[@]} --timeout "${LAPSE_TIMEOUT:-5m}" >/dev/null ||
-    die "the cluster doesn't have the ${#node_ids[@]} voters of the plan. Do all nodes reach each other on port 7401?"
+    die "the cluster does not have the ${#node_ids[@]} voters of the plan. Check that all nodes can reach each other on port 7401"
 }
 
 step_nodes() {
@@ -180,16 +182,16 @@ step_nodes() {
     [[ ,$first != *,$id=* ]] || initialise "node$id"
   done
   for id in "${node_ids[@]}"; do
-    [ ! -e "node$id/initialised" ] || { say "node$id: starting" && on "node$id" start; }
+    [ ! -e "node$id/initialised" ] || { announce "node$id: starting" && on "node$id" start; }
   done
   status=$(lapse cluster status --timeout "${LAPSE_TIMEOUT:-1m}") ||
-    die "no node serves you; the reason is above. Is port 7400 open from here, and 7401 between the nodes?"
+    die "no node is available; see the error above. Check that port 7400 is open from this machine, and port 7401 between the nodes"
   for node in ${removed//,/ }; do
     ! grep -q "^${node%%=*} " <<<"$status" || lapse cluster remove-node "${node%%=*}"
   done
   for id in "${node_ids[@]}"; do
     ! grep -q "^$id " <<<"$status" || continue
-    [ ! -e "node$id/member" ] || die "node $id was removed from the cluster; say who takes its place: lapse cluster plan --out $PWD --replace ${host[node$id]} NEW-HOST"
+    [ ! -e "node$id/member" ] || die "node $id was removed from the cluster; to replace it, run: lapse cluster plan --out $PWD --replace ${host[node$id]} NEW-HOST"
     awk '$1 == "cluster" { print $2 }' <<<"$status" >"node$id/cluster-id"
     initialise "node$id"
     on "node$id" start
@@ -205,11 +207,11 @@ step_nodes() {
   grep -qx "$name" <<<"$(lapse profile list --output id)" || { lapse profile add "$name" >/dev/null && lapse profile use "$name"; }
 }
 
-# A role is given once: one that somebody has taken away stays away.
+# Each role is assigned only once, so that a role that an operator has removed is not restored.
 step_others() {
   local part
   for part in "${parts[@]:${#node_ids[@]}}"; do
-    say "$part: starting"
+    announce "$part: starting"
     # shellcheck disable=SC2086 # a role, and its flags
     [ -e "$part/has-role" ] || lapse cluster roles set "spiffe://$domain/${principal[$part]}" ${role[$part]} --yes
     touch "$part/has-role"
@@ -240,12 +242,12 @@ step_revoke() {
       needs_revocation "$file" || continue
       key=pki/ca.key
       [[ $file != */login-signer-* ]] || key=pki/login-ca.key
-      [ ! -e $key ] || { say "revoking $file" && with_passphrase lapse pki revoke "$file" >/dev/null; } || true # Checked on the next line.
+      [ ! -e $key ] || { announce "revoking $file" && with_passphrase lapse pki revoke "$file" >/dev/null; } || true # Checked on the next line.
       ! needs_revocation "$file" || pending+=("$file")
     done
   done
   for part in "${parts[@]}"; do
-    say "$part: installing the CRLs"
+    announce "$part: installing the CRLs"
     cp pki/ca.pem "$part"
     on "$part" start
   done
@@ -261,7 +263,7 @@ step_adopt() {
   [ -e pki/ca.pem ] || die "move the cluster's pki/ and recovery/ into $PWD first"
   for id in "${node_ids[@]}"; do
     [ ! -e "node$id/initialised" ] || continue
-    say "node$id: adopting ${host[node$id]}"
+    announce "node$id: adopting ${host[node$id]}"
     on "node$id" adopt >"node$id/lapsed.conf.new"
     mv "node$id/lapsed.conf.new" "node$id/lapsed.conf"
     date >"node$id/initialised"
@@ -271,17 +273,17 @@ step_adopt() {
 }
 
 step_check() {
-  say "checking"
+  announce "checking"
   lapse cluster check .
 }
 
 if [ "${1:-}" = --help ]; then sed -n '2,/^set /s/^# \?//p' run.sh && exit; fi
 exec 9<.
-flock -n 9 || die "another run.sh works in this directory; wait for it"
+flock -n 9 || die "another run.sh is running in this directory; wait until it finishes"
 if [ "${1:-}" = renew ] || [ "${1:-}" = reinstall ]; then
   mode=$1 && shift
-  [[ $mode = renew || " $* " =~ ^(\ node[0-9]+)+\ $ ]] || die "name the nodes: run.sh reinstall node1 node2"
-  for part in "$@"; do [ -n "${host[$part]:-}" ] || die "$part is no part of this plan; it has: ${parts[*]}"; done
+  [[ $mode = renew || " $* " =~ ^(\ node[0-9]+)+\ $ ]] || die "specify the nodes, as in: run.sh reinstall node1 node2"
+  for part in "$@"; do [ -n "${host[$part]:-}" ] || die "$part is not a part of this plan; the parts are: ${parts[*]}"; done
   mkdir -p pki/before
   for certificate in "${certificates[@]}"; do
     [[ $# = 0 || " $* " = *" ${part_of[$certificate]} "* ]] || continue
@@ -299,5 +301,5 @@ if [ "${1:-}" = renew ] || [ "${1:-}" = reinstall ]; then
   set --
 fi
 [ $# -gt 0 ] || set -- keys prepare sign nodes others revoke check
-for step in "$@"; do declare -F "step_$step" >/dev/null || die "no step is called $step; see: run.sh --help"; done
+for step in "$@"; do declare -F "step_$step" >/dev/null || die "unknown step $step; see: run.sh --help"; done
 for step in "$@"; do "step_$step" 9>&-; done
