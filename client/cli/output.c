@@ -320,7 +320,8 @@ void output_grant_view(FILE *out, const struct lapse_grant_view *view)
 
 void output_task_ended(FILE *out, const char *id, const struct lapse_barrier *barrier)
 {
-    fprintf(out, "task %s has ended, with %" PRIu64 " grants and requests\n", id, barrier->grants);
+    fprintf(out, "task %s has ended, with %" PRIu64 " %s\n", id, barrier->grants,
+            barrier->grants == 1 ? "grant or request" : "grants and requests");
 }
 
 void output_mutation(struct cli *cli, const struct lapse_mutation *done, const char *request_id)

@@ -230,7 +230,7 @@ static lapse_result unknown_command(int argc, char *const *argv, struct lapse_er
     for (const struct cli_command *const *each = cli_commands, *command; (command = *each) != NULL; each++) {
         size_t first = strcspn(command->name, " ");
         if (strlen(typed) == first && strncmp(typed, command->name, first) == 0)
-            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "lapse %s needs a subcommand, for example: lapse %s",
+            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "lapse %s requires a subcommand, for example: lapse %s",
                               typed, command->name);
         suggest_offer(&suggestion, command->name);
     }

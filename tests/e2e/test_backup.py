@@ -129,7 +129,7 @@ class Backup(unittest.TestCase):
         node = self.cluster.nodes[2]
         known = node.metric(METRIC)
         said = self.backup(self.cluster.dir / "full.backup", node=node, code=1, preexec_fn=small_files)
-        self.assertIn("can't write", said)
+        self.assertIn("cannot write", said)
         self.assertEqual(list(self.cluster.dir.glob("full.backup*")), [])
         self.assertEqual(node.metric(METRIC), known)
         self.backup(self.cluster.dir / "full.backup", node=node)

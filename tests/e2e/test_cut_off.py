@@ -87,10 +87,10 @@ class CutOff(unittest.TestCase):
             also_gone.kill()
             read = lambda *command: cluster.lapse("operator", *command, "--stale")
             for command, word in ((["list"], grant), (["get", grant], "c/kept"), (["locks"], "subject:user:dev2"), (["cluster", "roles", "list"], "approver"),
-                                  (["cluster", "status"], "answered   node 2"), (["audit", "query", "--grant", grant], "APPROVED"), (["audit", "export"], grant)):
+                                  (["cluster", "status"], "responder  node 2"), (["audit", "query", "--grant", grant], "APPROVED"), (["audit", "export"], grant)):
                 done = read(*command)
                 self.assertIn(word, done.stdout)
-                self.assertRegex(done.stderr, rf"^STALE: what node 2 has, as of revision {revision} and 20\d\d-")
+                self.assertRegex(done.stderr, rf"^STALE: the local state of node 2, as of revision {revision} and 20\d\d-")
             self.assertIn("--stale", cluster.said("operator", "revoke", grant, "--stale", code=64))
             self.assertIn("ACTIVE", read("get", grant).stdout)
             # Nothing that lets anybody in: a check asks a quorum, whatever the caller would do with.

@@ -316,7 +316,7 @@ class DocumentsTest(unittest.TestCase):
             reader.does(command, "auditor")
         reader.does("lapse audit verify", "auditor")
         archive = reader.take("lapse audit archive").replace("--before -1d", "--records 5")  # nothing here is a day old
-        self.assertIn("audit-archive is whole", reader.shell("auditor", archive))
+        self.assertIn("audit-archive is complete", reader.shell("auditor", archive))
         self.assertIn("form one chain", reader.does("lapse audit verify", "auditor"))
         self.assertIn("found it", reader.does("lapse evidence", "auditor"))
         reader.does("lapse report", "auditor")
@@ -472,7 +472,7 @@ class DocumentsTest(unittest.TestCase):
         self.assertRegex(reader.does("lapse cluster roles list --standing"), r"user:lead1 +approver +user:oncall .*in (89|90)d")
         reader.does("lapse cluster roles certify")
         reader.does("lapse campaign start")
-        self.assertRegex(reader.shell("auditor", "lapse cluster roles list --standing"), "user:lead1 .* campaign roles-2027 waits")
+        self.assertRegex(reader.shell("auditor", "lapse cluster roles list --standing"), "user:lead1 .* campaign roles-2027 requires its certification")
         reader.is_through()
 
     def test_every_document_with_commands_has_a_story(self):

@@ -50,7 +50,7 @@ class Exposures(unittest.TestCase):
         for whole in ([exposure], ["--point", "listed"]):
             self.assertRegex(self.lapse("exposures", "resolve", *whole, "--reason", "checked", code=5).stderr,
                              rf"(?s)active grant {grant.id} of user:dev1\n.*nothing was attested.*--subject.*--include-active")
-        self.assertRegex(self.lapse("points").stdout, r"\nlisted +listed/\* +- +0 +\w+ +absent ")
+        self.assertRegex(self.lapse("points").stdout, r"\nlisted +listed/\* +- +0 +[a-z-]+ +absent ")
         self.assertIn(f"exposure {exposure} is attested",
                       self.lapse("exposures", "resolve", exposure, "--include-active", "--reason", "checked").stdout)
         self.assertEqual(self.exposures("--point", "listed"), [])
@@ -62,7 +62,7 @@ class Exposures(unittest.TestCase):
             for known in (["--grant", grant.id], ["--point", "spelled"]):
                 self.assertIn("No open exposures", self.lapse("exposures", *known).stdout)
             unknown = self.lapse("exposures", "--point", "speled", code=6)
-            self.assertRegex(unknown.stderr, r"no enforcement point .* speled.*did you mean spelled\?")
+            self.assertRegex(unknown.stderr, r"no known enforcement point .* speled.*did you mean spelled\?")
             self.assertEqual(unknown.stdout, "")
         unknown = self.lapse("exposures", "--grant", grant.id[:-12] + "0" * 12, code=3)
         self.assertIn("does not exist", unknown.stderr)

@@ -230,7 +230,7 @@ merged_commands_select_by_state_and_flags() {
     says INITIALIZED
     expect 64 "following has no end in time" as operator lapse audit query --follow --to -1h
     expect 0 "holds alone" as operator lapse lifecycle show --holds
-    [[ $out == "Nothing is held." ]] || says "only: Nothing is held."
+    [[ $out == "Nothing is held for confirmation." ]] || says "only: Nothing is held for confirmation."
     expect 64 "no such kind of lock" as operator lapse lock person user:dev1 --reason test
 }
 

@@ -44,24 +44,24 @@ class Plan(unittest.TestCase):
     def test_nothing_gets_into_a_script_that_a_shell_would_run(self):
         for args in (["a.org;id"], ["$(id).org"], ["a.org\nid"], ["--domain", "a`id`", "a"], ["--name", "a b", "a.org"],
                      ["a.org", "--backup=-oProxyCommand=id"], ["a.org", "--database", "db.org/x'--"], ["a.org", "--metrics-from", "1&id"]):
-            self.plan(*args, refused="is not accepted")
+            self.plan(*args, refused="is invalid")
         (self.work / "it's").mkdir()
         (self.work / "it's/lapse_1.deb").touch()
-        self.plan("a.org", "--packages", self.work / "it's", refused="is not accepted")
+        self.plan("a.org", "--packages", self.work / "it's", refused="is invalid")
         self.assertFalse(self.dir.exists())
 
     def test_wrong_uses_say_what_to_do(self):
         self.plan("--add", "a.org", refused="has no plan yet")
-        self.plan("a.org", "a.org", refused="named twice")
+        self.plan("a.org", "a.org", refused="specified twice")
         self.plan("192.0.2.1", refused="--domain")
         (self.work / "both.pem").write_text("-----BEGIN CERTIFICATE-----\n-----BEGIN PRIVATE KEY-----\n")
         self.plan("a.org", "--external-ca", self.work / "both.pem", refused="no private key")
-        self.assertIn("Nothing makes backups yet", self.plan(*HOSTS))
+        self.assertIn("has no backups yet", self.plan(*HOSTS))
         before = self.files()
         self.plan("other.example.org", refused="use --add or --replace")
-        self.plan("--domain", "example.net", refused="can't change")
+        self.plan("--domain", "example.net", refused="cannot be changed")
         self.plan("--replace", "a.org", "b.org", refused="no node on a.org")
-        self.plan("--replace", *HOSTS[:2], refused="has node 2 already")
+        self.plan("--replace", *HOSTS[:2], refused="already runs node 2")
         self.plan("--database", "db.org/a,db.org/b", refused="a-db/proxy.conf")
         self.assertEqual(self.files(), before)
         (self.dir / "plan.conf").unlink()

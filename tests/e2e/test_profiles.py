@@ -67,7 +67,7 @@ class Profiles(unittest.TestCase):
         certificate, key, _ = map(str, self.cluster.pki.files("oncall"))
         other = {"LAPSE_CERTIFICATE": certificate, "LAPSE_KEY": key}
         self.assertEqual(self.name(**other), "user:oncall")
-        self.assertIn("but for what flags and variables say", self.lapse("whoami", **other))
+        self.assertIn("partly overridden by flags or environment variables", self.lapse("whoami", **other))
         self.assertEqual(self.name("--profile", "mine", **other), "user:dev1")
 
     def test_what_does_not_work_is_not_kept(self):

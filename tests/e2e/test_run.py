@@ -95,7 +95,7 @@ class Run(unittest.TestCase):
         run, grant = self.start("exit 0")
         self.cluster.nodes[0].pause()
         try:
-            self.hears(run, "doesn't answer")
+            self.hears(run, "is not responding")
         finally:
             self.cluster.nodes[0].resume()
         self.cluster.grants("oncall", "Approve", grant_id=grant)

@@ -157,7 +157,7 @@ class Upgrade(unittest.TestCase):
         for node in others:
             eventually("it is ready", node.is_ready)
         said = self.cluster.lapse("operator", "cluster", "upgrade", "--skip-point", "old-1", code=5).stdout
-        self.assertRegex(said, f"node {down.id} .*not heard of yet")
+        self.assertRegex(said, f"node {down.id} .*not seen yet")
         self.start(down, "dev2")
         self.cluster.wait_ready()
 

@@ -35,12 +35,12 @@ class Why(unittest.TestCase):
         self.request("dev1", "db/closed", second, code=5)
         self.request("dev1", "db/closed", second, code=5)
         said = self.why("dev1", "db/closed", "read").stdout
-        for words in ("refused 2 times by node 2, call Request", "db/closed, read, for user:dev1", "being moved", "Now: no"):
+        for words in ("refused 2 times by node 2, call Request", "db/closed, read, for user:dev1", "being moved", "Now: denied"):
             self.assertIn(words, said)
         self.assertIn("only operators and auditors", self.why("dev2", "user:dev1", "db/closed", "read", code=2).stderr)
 
         second.kill(signal.SIGTERM)
-        eventually("it is named as not asked", lambda: "Node 2 was not asked" in self.why("auditor", "user:dev1", "db/closed", "read", code=6).stderr)
+        eventually("it is named as not asked", lambda: "Node 2 was not queried" in self.why("auditor", "user:dev1", "db/closed", "read", code=6).stderr)
         second.start()
         self.cluster.wait_ready()
         self.assertIn("refused 2 times by node 2", self.why("auditor", "user:dev1", "db/closed", "read").stdout)

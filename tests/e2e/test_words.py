@@ -50,7 +50,7 @@ class Words(unittest.TestCase):
         lost = self.active("db/lost")
         self.lapse("operator", "revoke", lost, "--reason", "laptop lost")
         said = self.lapse("dev1", "check", ME, "db/lost", "read", code=2)
-        self.assertRegex(said, f"no: grant {lost} is for this, but REVOKED since .*laptop lost")
+        self.assertRegex(said, f"no: grant {lost} covers this access, but is REVOKED since .*laptop lost")
 
     def test_a_mistyped_resource_is_told_the_near_one(self):
         self.active("db/prod/customers")
@@ -190,10 +190,10 @@ class Leaderless(unittest.TestCase):
             with subprocess.Popen([LAPSE, "watch", "--snapshot"], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, env=cluster.environment("oncall")) as watch:
                 self.assertIn("-- as of", watch.stdout.readline())
                 cluster.nodes[0].kill()
-                self.assertIn("not connected, trying again", watch.stderr.readline())
+                self.assertIn("not connected, retrying", watch.stderr.readline())
                 time.sleep(3)  # it has tried several times
                 cluster.nodes[0].start()
-                self.assertIn("connected again", watch.stderr.readline())
+                self.assertIn("reconnected", watch.stderr.readline())
                 watch.terminate()
 
     def status(self, cluster):

@@ -57,7 +57,7 @@ class WrongClocks(unittest.TestCase):
             revoked, kept = cluster.request_active(), cluster.request_active()
             cluster.reboot("-1d")
             self.assertTrue(cluster.status(cluster.nodes[0]).cluster_time.unverified)
-            self.assertRegex(cluster.lapse("operator", "cluster", "check", code=1).stdout, "FAILED +clock .* in doubt")
+            self.assertRegex(cluster.lapse("operator", "cluster", "check", code=1).stdout, "FAILED +clock .* is unverified")
             self.assertEqual((cluster.check().allowed, cluster.check().verdict), (False, "LOCKED"))
             with self.assertRaises(grpc.RpcError) as suspended:
                 next(cluster.watch("proxy1", snapshot=True))

@@ -123,7 +123,7 @@ round_straight() {
   # Typed when it is asked for, as apt would swallow it before.
   : >"$work/terminal"
   # shellcheck disable=SC2094
-  { for n in 'Passphrase of' 'The same again'; do
+  { for n in 'Passphrase of' 'Repeat the passphrase'; do
       until grep -q "$n" "$work/terminal"; do sleep 0.2; [ ! -e "$work/over" ] || exit; done
       echo "$typed"
     done
@@ -131,7 +131,7 @@ round_straight() {
   } | { nsenter -t "$(pgrep -P "${machine_pid[admin]}" | head -n 1)" --mount --uts --ipc --net --pid -- \
     env -i HOME=/root PATH=/usr/sbin:/usr/bin:/sbin:/bin SHELL=/bin/bash script -qec 'cd /root; . <(echo set -e; cat commands)' /dev/null \
     >"$work/terminal" && n=0 || n=$?; echo "$n" >"$work/over"; }
-  sed -n '/^The plan of/,$p' "$work/terminal"
+  sed -n '/^The plan for/,$p' "$work/terminal"
   [ "$(cat "$work/over")" = 0 ] || die "the commands have failed: $(tail -n 5 "$work/terminal")"
   ! grep -q "$typed" "$work/terminal" || die "the terminal shows the passphrase"
   first_select
@@ -151,7 +151,7 @@ round_straight() {
   say "a setting changes in the plan, and one on a machine"
   in_plan <<<"printf '[log]\nlevel = warn\n' >>node1/lapsed.conf; ./run.sh nodes" | grep 'node1 was restarted'
   on_machine lapse1 <<<"grep 'level = warn' /etc/lapse/lapsed.conf; echo '# by hand' >>/etc/lapse/lapsed.conf"
-  refused 'was changed here' <<<"echo '# in the plan' >>node1/lapsed.conf; ./run.sh nodes"
+  refused 'was changed on this machine' <<<"echo '# in the plan' >>node1/lapsed.conf; ./run.sh nodes"
   in_plan <<<'scp lapse1:/etc/lapse/lapsed.conf node1; grep "by hand" node1/lapsed.conf'
 
   say "another plan leaves a node's data alone"
@@ -159,9 +159,9 @@ round_straight() {
 
   say "a node that has lost its data doesn't come back under its number"
   on_machine lapse2 <<<'systemctl stop lapsed; rm -r /var/lib/lapse/*'
-  refused 'must not come back' <<<'rm node2/initialised; ./run.sh nodes' # only the machine knows
+  refused 'must not rejoin' <<<'rm node2/initialised; ./run.sh nodes' # only the machine knows
   fresh lapse2
-  refused 'must not come back' <<<'touch node2/initialised; ./run.sh' # only the plan knows
+  refused 'must not rejoin' <<<'touch node2/initialised; ./run.sh' # only the plan knows
   on_machine lapse2 <<<'[ -z "$(ls /var/lib/lapse)" ]'
   in_plan <<<'lapse cluster plan --out . --replace lapse2.example.org lapse2.example.org; ./run.sh; lapse cluster status' | tail -n 4 | tee "$work/printed"
   grep -qE '^4 +lapse2.* voter' "$work/printed" && ! grep -q '^2 ' "$work/printed" || die "node 4 has not taken the place of node 2"
@@ -173,7 +173,7 @@ round_interrupted() {
   # Bash runs this before each command of the scripts. Each place kills once. It says so in a file: its output may go to a log.
   cat >"$work/interrupt" <<'END'
 interrupt() {
-  local changes='^(mv|cp|...owner|chown|touch|date|apt-get install|systemctl (enable|restart)|said=|sql (--single|-c .SELECT pg_catalog)|with_passphrase|lapse (cluster roles|profile add))'
+  local changes='^(mv|cp|...owner|chown|touch|date|apt-get install|systemctl (enable|restart)|output=|sql (--single|-c .SELECT pg_catalog)|with_passphrase|lapse (cluster roles|profile add))'
   [[ $BASH_COMMAND != '"step_$step"'* ]] || echo "$step" >/root/step
   [[ $BASH_COMMAND =~ $changes ]] || return 0
   local place="${0##*/} ${BASH_LINENO[*]:0:3} $BASH_COMMAND"

@@ -129,7 +129,7 @@ static struct slice next_line(struct slice *text)
     return line;
 }
 
-/* Appends a diff that omits the lines common to the start and the end of both texts. */
+/* Appends a diff that omits the lines common to the start and the end of both documents. */
 static void put_line_diff(struct slice before, struct slice after, struct buf *out)
 {
     size_t begin = 0, end = 0;
@@ -185,7 +185,7 @@ static lapse_result put_policy_diff(struct cli *cli, const struct change *change
     else
         result = lapse_fail(error, LAPSE_INTERNAL, "the differences of policy %s are too long", name);
     if (lapse_is_ok(result) && affected.n > GRANTS_SHOWN)
-        result = buf_printf(out, "! and %" PRIu32 " more grants\n", affected.n - GRANTS_SHOWN);
+        result = buf_printf(out, "! and %" PRIu32 " more\n", affected.n - GRANTS_SHOWN);
     policy_free(before);
     policy_free(after);
     return result;

@@ -404,23 +404,24 @@ static void print_verdict(FILE *out, const struct audit_verdict *v)
                 v->expected_met, v->expected_before);
     if (v->newer > 0)
         fprintf(out,
-                "%" PRIu64 " records have fields that this version does not support; their bytes are verified, but "
-                           "their readable form is not\n",
+                "records with fields that this version does not support: %" PRIu64
+                ". Their bytes are verified, but their readable form is not\n",
                 v->newer);
 }
 
 static void print_statements(FILE *out, const struct audit_statements_verdict *v)
 {
-    fprintf(out, "statements: %" PRIu64 " lines of %" PRIu64 " sessions are unmodified\n", v->lines, v->sessions);
+    fprintf(out, "statements: %" PRIu64 " line%s of %" PRIu64 " session%s verified as unmodified\n", v->lines,
+            v->lines == 1 ? "" : "s", v->sessions, v->sessions == 1 ? "" : "s");
     if (v->open > 0)
         fprintf(out,
-                "NOT COVERED: %" PRIu64
-                " sessions have no end record in the log; they are still open, or their proxy crashed\n",
+                "NOT COVERED: sessions without an end record in the log: %" PRIu64
+                ". Such a session is still open, or its proxy crashed\n",
                 v->open);
     if (v->elsewhere > 0)
         fprintf(out,
-                "%" PRIu64 " sessions have no line in these files; their lines belong to another database or an older "
-                           "file, or were removed\n",
+                "sessions without a line in these files: %" PRIu64
+                ". Their lines belong to another database or an older file, or were removed\n",
                 v->elsewhere);
 }
 

@@ -95,8 +95,8 @@ static void print_status(FILE *out, const struct lapse_cluster_status *status)
     value_format_time(status->ca_expires_ms, status->time_ms, ends, sizeof ends);
     fprintf(out, "CA         expires %s\n", ends);
     print_certificates(out, status);
-    fprintf(out, "grants     %" PRIu64 " live, %" PRIu64 " ended; %" PRIu64 " watchers at this node\n\n",
-            status->live_grants, status->ended_grants, status->watchers);
+    fprintf(out, "grants     %" PRIu64 " live, %" PRIu64 " ended; %" PRIu64 " watcher%s at this node\n\n",
+            status->live_grants, status->ended_grants, status->watchers, status->watchers == 1 ? "" : "s");
     struct output_table *table = output_table_new(8, titles);
     for (size_t i = 0; i < status->n_nodes; i++) {
         const struct lapse_node_status *node = &status->nodes[i];

@@ -105,8 +105,8 @@ static void print_object(FILE *out, const struct lapse_event *event)
         fprintf(out, "  %s%s%s", words, *event->point.ended == '\0' ? "" : "  ", event->point.ended);
     } else if (*event->hold.name != '\0') {
         output_text(out, event->hold.name);
-        fprintf(out, "  %" PRIu32 " people  %s%s", event->hold.people, event->hold.ended,
-                *event->hold.ended == '\0' ? "" : "  ");
+        fprintf(out, "  %" PRIu32 " user%s  %s%s", event->hold.people, event->hold.people == 1 ? "" : "s",
+                event->hold.ended, *event->hold.ended == '\0' ? "" : "  ");
         output_text(out, event->hold.reason);
     } else if (*event->task.id != '\0') {
         const struct lapse_task *task = &event->task;
@@ -119,8 +119,8 @@ static void print_object(FILE *out, const struct lapse_event *event)
                          : task->ended_ms != 0 ? task->reason
                                                : task->description);
     } else if (event->changes.n_items > 0) {
-        fprintf(out, "%zu changes starting at revision %" PRIu64 "  ", event->changes.n_items,
-                event->changes.first_revision);
+        fprintf(out, "%zu change%s starting at revision %" PRIu64 "  ", event->changes.n_items,
+                event->changes.n_items == 1 ? "" : "s", event->changes.first_revision);
         output_text(out, event->changes.reason);
     } else if (*event->leaver.name != '\0') {
         output_text(out, *event->leaver.person != '\0' ? event->leaver.person : event->leaver.name);
@@ -129,8 +129,8 @@ static void print_object(FILE *out, const struct lapse_event *event)
     } else if (event->exposure.id != 0) {
         print_exposure(out, event);
     } else if (event->bulk_revocation.id != 0) {
-        fprintf(out, "revocation %" PRIu64 ", %" PRIu64 " grants ended  ", event->bulk_revocation.id,
-                event->bulk_revocation.grants);
+        fprintf(out, "revocation %" PRIu64 ", %" PRIu64 " grant%s ended  ", event->bulk_revocation.id,
+                event->bulk_revocation.grants, event->bulk_revocation.grants == 1 ? "" : "s");
         output_text(out, event->bulk_revocation.reason);
     } else {
         print_named(out, event);

@@ -172,7 +172,7 @@ class Connect(unittest.TestCase):
                 if killed:
                     first.kill()
                     eventually("its psql has ended", lambda: first.stdout.read() == "")
-                self.assertIn(f"another command of yours works by grant {grant}", first.communicate()[1])
+                self.assertIn(f"another of your commands is using grant {grant}", first.communicate()[1])
                 asks(second, "still here")
                 self.assertNotEqual(self.state(grant), 6)
                 errors = second.communicate()[1]
@@ -294,7 +294,7 @@ class Connect(unittest.TestCase):
         with Point(self.cluster, "other", scope=["db/other"], address=other.address):
             grant = self.cluster.request_active(resource="db/other", actions=["read"]).id
             process = self.start("--", "-XAtc", "SELECT 1", asks=False, resource="db/other")
-            self.assertIn("the proxy can't be reached", process.communicate()[1])
+            self.assertIn("cannot reach the proxy", process.communicate()[1])
             self.assertEqual(process.returncode, 2)
             self.cluster.grants("dev1", "Complete", grant_id=grant)
 
@@ -308,7 +308,7 @@ class Connect(unittest.TestCase):
             entries = [{"resource": name, "actions": ["read"]} for name in ("--endpoints=evil:7400", "=ls", "web/shop", "~root")]
             self.cluster.call("proxy1", "Enforcement", "SetCatalog", catalog={"point": "stolen", "entries": entries, "connectable": True})
         self.assertEqual(self.cluster.said("dev1", "connect", "--output", "id").split(), ["web/shop"])  # as for completion
-        self.assertIn("To open one: lapse connect web/shop ", self.cluster.said("dev1", "connect"))
+        self.assertIn("To connect, run: lapse connect web/shop ", self.cluster.said("dev1", "connect"))
 
     def test_who_has_no_access_hears_how_to_ask_and_where_no_proxy_is_that_there_is_none(self):
         self.assertIn("--reason", self.start(asks=False).communicate()[1])

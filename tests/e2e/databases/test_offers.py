@@ -76,10 +76,10 @@ class Offers(unittest.TestCase):
             person.log_in()
             table = person.lapse(*listing)
             self.assertEqual([line.split() for line in table.splitlines()[:3]], [line.split() for line in shown.splitlines()[2:5]])
-            self.assertIn(f"To open one: lapse {shlex.join(connect[:-1])} ", table)
+            self.assertIn(f"To connect, run: lapse {shlex.join(connect[:-1])} ", table)
             with Terminal(LAPSE, *connect, env=person.environment() | {"PAGER": "cat"}) as terminal:
                 terminal.shows("lapse approve")
-                self.assertRegex(person.lapse(*listing), r"read +- +any approver +you have asked")
+                self.assertRegex(person.lapse(*listing), r"read +- +any approver +your request is pending")
                 self.cluster.grants("oncall", "Approve", grant_id=self.pending()[0].id)
                 terminal.shows(f"{ORDERS}=>")
                 terminal.types(re.search("=> (.*\n)", shown)[1])
@@ -90,7 +90,7 @@ class Offers(unittest.TestCase):
 
     def test_each_is_shown_their_own_with_who_approves(self):
         self.assertNotIn("secret", self.cluster.said("dev1", "connect"))
-        self.assertRegex(self.cluster.said("dev2", "connect"), r"db/secret/merger +read +up to 5m +2 of .*user:oncall.*, then any approver +needs --ticket")
+        self.assertRegex(self.cluster.said("dev2", "connect"), r"db/secret/merger +read +up to 5m +2 of .*user:oncall.*, then any approver +requires --ticket")
         self.assertEqual(self.cluster.said("dev2", "connect", "--output", "id").split(), [ORDERS, "db/secret/merger"])
         self.assertEqual(json.loads(self.cluster.said("dev1", "connect", "--output", "json").splitlines()[0])["resource"], ORDERS)
 
@@ -100,8 +100,8 @@ class Offers(unittest.TestCase):
                 (f"connect db/prod/order --action read --duration 5m {why}", NOT_FOUND, f"did you mean {ORDERS}?"),
                 (f"connect orders --duration 5m {why}", NOT_FOUND, f"did you mean {ORDERS}?"),
                 (f"connect {ORDERS} --action connect --duration 5m {why}", NOT_FOUND, "has no action connect; you may request: read, write"),
-                (f"connect {ORDERS} --duration 5m {why}", USAGE, "say which --action: read or write"),
-                ("connect --action read", USAGE, "say which RESOURCE"),
+                (f"connect {ORDERS} --duration 5m {why}", USAGE, "--action is required; choose one of: read or write"),
+                ("connect --action read", USAGE, "RESOURCE is required"),
                 (f"request --resource {ORDERS} --action connect --duration 5m {why}", NOT_FOUND, "has no action connect"),
                 (f"run --resource db/prod/order --action read --duration 5m {why} -- true", NOT_FOUND, f"did you mean {ORDERS}?")):
             with self.subTest(command):

@@ -561,7 +561,7 @@ role.write = orders_write
     def test_check_says_what_is_missing_at_the_server(self):
         others = ("orders: grants are ignored for these accounts, which have other privileges and may belong to applications: app. For a personal account, add "
                   "account.NAME = user:NAME to [database orders], or see people-role in lapse-provisioner(5)\n")
-        self.assertEqual(self.provisioner.check(), (others + "the settings are right, and the servers are ready\n", 0))
+        self.assertEqual(self.provisioner.check(), (others + "the configuration is valid, and the servers are ready\n", 0))
         self.server.sql("REVOKE pg_signal_backend, pg_read_all_stats FROM lapse_provisioner; REVOKE ADMIN OPTION FOR orders_read FROM lapse_provisioner; GRANT orders_write TO app")
         said, code = self.provisioner.check()
         for line in said.replace(others, "").splitlines():

@@ -470,7 +470,7 @@ class ProxyTest(ProxyCase):
         keys.write_text(self.cluster.lapse("auditor", "audit", "keys").stdout)
         export.write_text(self.cluster.lapse("auditor", "audit", "export").stdout)
         verify = lambda file, code: self.cluster.lapse("auditor", "audit", "verify", export, "--keys", keys, "--statements", file, code=code)  # noqa: E731
-        self.assertIn("sessions are as they were written", verify(self.proxy.statements, None).stdout)
+        self.assertIn("verified as unmodified", verify(self.proxy.statements, None).stdout)
         text = self.proxy.statements.read_text()
         for other in (text.replace("find me", "find ME"), "".join(line for line in text.splitlines(True) if "find me" not in line)):
             changed.write_text(other)

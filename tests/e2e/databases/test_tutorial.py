@@ -156,7 +156,7 @@ class TutorialTest(unittest.TestCase):
         self.assertRegex(reader.does("lapse evidence", "auditor"), r"statements=\d+ sha256=")
         reader.does("lapse audit keys", "auditor")
         reader.does("lapse audit export", "auditor")
-        self.assertIn("sessions are as they were written", reader.does("lapse audit verify", "auditor"))
+        self.assertIn("verified as unmodified", reader.does("lapse audit verify", "auditor"))
 
 
 if __name__ == "__main__":

@@ -100,7 +100,7 @@ class Apply(unittest.TestCase):
         self.assertIn('"a.b+*"', (self.dir / "out/issuers/odd.yaml").read_text())
         self.assertEqual(self.lapse("diff", "out", "--prune", "--exit-code", user="auditor"), "Nothing to change.\n")
         self.lapse("diff", "f", "--exit-code")
-        self.assertIn("has files already", self.lapse("export", "out", code=5))
+        self.assertIn("is not empty", self.lapse("export", "out", code=5))
         self.lapse("export", "secret", user="dev1", code=2)
 
     def test_one_refused_change_refuses_all_and_the_diff_says_so_before(self):
@@ -172,12 +172,12 @@ class Apply(unittest.TestCase):
         files = lambda until: dict(a=f"roles:\n  - {{member: user:gone, roles: [requester]}}\n  - {{member: user:idle, roles: [auditor]}}\neligibility:\n"
                                    + eligibility("idle", "user:idle", until) + eligibility("past", "user:dev1", day(-2)))
         self.write(**files(day(30)))
-        self.assertIn("eligibility past: left out: its `until` has passed", self.apply())
+        self.assertIn("eligibility past: skipped: its `until` has passed", self.apply())
         self.call("Locks", "Offboard", request_id="gone", subject="user:gone", reason="has left")
         self.call("Eligibilities", "StartCampaign", request_id="q1", campaign={"name": "q1", "members": ["user:idle"], "due_ms": -1})
         eventually("the campaign has ended both", lambda: "idle" not in self.eligible() and "user:idle" not in self.roles())
         said = self.apply()
-        for line in ("roles of user:gone: left out: its member was offboarded", "roles of user:idle: left out: it has ended", "eligibility idle: left out: it has ended", "Nothing to change."):
+        for line in ("roles of user:gone: skipped: its member was offboarded", "roles of user:idle: skipped: it expired", "eligibility idle: skipped: it expired", "Nothing to change."):
             self.assertIn(line, said)
         self.write(**files(day(60)))
         self.apply()
@@ -192,7 +192,7 @@ class Apply(unittest.TestCase):
         with Point(self.cluster, "door", scope=["k8s/*"]) as point:
             self.write(p=POLICY % ("ends", "k8s/b/*"))
             said = self.apply("--timeout", "3m")
-            self.assertIn(f"! {first.id} of user:dev1 on k8s/a/x: not allowed any more; is revoked", said)
+            self.assertIn(f"! {first.id} of user:dev1 on k8s/a/x: no longer allowed; will be revoked", said)
             self.assertIn("1: 1 enforced", said)
             self.assertEqual([self.cluster.grants("operator", "Get", grant_id=grant.id).grant.state for grant in (first, second)], [REVOKED, ACTIVE])
         with Point(self.cluster, "weak", scope=["k8s/*"], ends="NOTHING"):
@@ -211,9 +211,9 @@ class Apply(unittest.TestCase):
         for text, words in {
             "role: []": 'f/a.yaml:1:1: unknown key "role"; did you mean "roles"?',
             "roles:\n  - {member: x, roles: [admin]}": 'f/a.yaml:2:25: "admin" is not one of',
-            "roles:\n  - {member: x, roles: [auditor], until: 30d}": "f/a.yaml:2:42: until is a day like",
-            "roles:\n  - {member: x, roles: [requester], until: 2030-01-01}": "only approver, operator and auditor have",
-            "roles:\n  - {member: x, roles: [auditor]}\n  - {member: X@example.org, roles: [approver]}": "roles of user:x: also at f/a.yaml:",
+            "roles:\n  - {member: x, roles: [auditor], until: 30d}": "f/a.yaml:2:42: until must be a date like",
+            "roles:\n  - {member: x, roles: [requester], until: 2030-01-01}": "only the approver, operator and auditor roles have",
+            "roles:\n  - {member: x, roles: [auditor]}\n  - {member: X@example.org, roles: [approver]}": "roles of user:x: also defined at f/a.yaml:",
             "roles:\n  - {member: 'user:a*b', roles: [auditor]}": "f/a.yaml:2: member",
             "tests: []\nroles: []": 'f/a.yaml:1:1: unknown key "tests"',
             "domains: [Not a domain]": "f/a.yaml:1:11: ",

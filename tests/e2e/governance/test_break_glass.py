@@ -123,7 +123,7 @@ class BreakGlass(unittest.TestCase):
     def test_wrong_use_is_told(self):
         grant = self.glass()
         self.assertIn("verdict", self.lapse("lead1", "break-glass", "close", grant, "--verdict", "perhaps", "--reason", "x", code=64))
-        self.assertIn("needs --reason", self.lapse("lead1", "break-glass", "close", grant, "--verdict", "justified", code=64))
+        self.assertIn("requires --reason", self.lapse("lead1", "break-glass", "close", grant, "--verdict", "justified", code=64))
         self.assertIn("id", self.close("lead1", "nonsense", code=1))
         self.close("lead1", grant)
 

@@ -120,7 +120,7 @@ class Eligibility(unittest.TestCase):
         self.assertIn("days away", self.put("x", expires="+400d", code=1))
         self.assertIn("name may contain only", self.put("a b", code=1))
         self.assertIn("resource must be", self.put("x", resource="db//x", code=1))
-        self.assertIn("needs --member", self.lapse("operator", "eligibility", "put", "x", code=64))
+        self.assertIn("requires --member", self.lapse("operator", "eligibility", "put", "x", code=64))
         self.assertIn("due_ms is in the past", self.lapse("operator", "campaign", "start", "x", "--due", "2020-01-01T00:00:00Z", code=1))
         self.assertIn("needs a subcommand", self.lapse("operator", "campaign", code=64))
         self.lapse("dev1", "eligibility", "list", code=2)
@@ -130,8 +130,8 @@ class Eligibility(unittest.TestCase):
         args = ("eligibility", "certify", "orders", "--expires", end, "--request-id", "certify-1")
         self.put("orders", expires="+10d")
         first = self.lapse("operator", *args)
-        self.assertIn("by an earlier call", self.lapse("operator", *args))
-        self.assertNotIn("by an earlier call", first)
+        self.assertIn("result of an earlier call", self.lapse("operator", *args))
+        self.assertNotIn("result of an earlier call", first)
 
     def test_it_survives_the_death_of_the_leader(self):
         self.put("orders")

@@ -121,7 +121,7 @@ class Insider(unittest.TestCase):
             held = self.ask(node=node, resource="paced/c", subject=subject)
             self.assertEqual((held.state, held.needs_manual_approval, held.automatic), (PENDING, True, False))
             self.cluster.grants("dev1", "Cancel", grant_id=held.id)
-        self.assertRegex(self.lapse("dev1", "get", held.id), r"\n  held +past a limit of its rule")
+        self.assertRegex(self.lapse("dev1", "get", held.id), r"\n  held +a limit of its rule is exceeded")
 
     # --- what is shown
 

@@ -110,7 +110,7 @@ class Nobody(unittest.TestCase):
         self.assertIn("did you mean db/prod/orders", said)
         for command in ("eligibility", "certify", "ordres", "--expires", "+60d"), ("eligibility", "remove", "ordres"):
             self.assertIn("Did you mean orders?", self.lapse(*command, code=NOT_FOUND).stderr)
-        self.assertIn("no eligibility is in its scope", self.lapse("campaign", "start", "quarter", "--due", "+1d", "--member", "user:dve1", code=NOBODY).stderr)
+        self.assertIn("no eligibility is in the campaign's scope", self.lapse("campaign", "start", "quarter", "--due", "+1d", "--member", "user:dve1", code=NOBODY).stderr)
         self.assertIn("Did you mean quarter?", self.lapse("campaign", "close", "quartre", code=NOT_FOUND).stderr)
         self.lapse("campaign", "close", "quarter")
         self.lapse("eligibility", "remove", "orders")
@@ -147,8 +147,8 @@ class Nobody(unittest.TestCase):
         file.write_text("policy: databases\nrules:\n  - name: all\n    requesters: ['user:dev*', 'user:dve1']\n    subjects: ['*']\n"
                         "    resources: ['db/*']\n    approval: {steps: [{approvers: ['oncall@%s', 'user:lead-*']}]}\n" % DOMAIN)
         said = self.lapse("policy", "apply", file).stderr
-        self.assertEqual(said, "databases: requesters: nobody who has a role is called user:dve1\n"
-                               "databases: approvers: nobody who has a role is called user:lead-*\n")
+        self.assertEqual(said, "databases: requesters: no principal with a role is named user:dve1\n"
+                               "databases: approvers: no principal with a role is named user:lead-*\n")
         self.assertIn("Did you mean databases?", self.lapse("policy", "show", "database", code=NOT_FOUND).stderr)
         self.assertIn("Did you mean databases?", self.lapse("policy", "remove", "database", code=NOT_FOUND).stderr)
         self.assertIn("Did you mean databases?", self.lapse("revoke", "--policy", "database", *WHY, code=NOBODY).stderr)

@@ -69,7 +69,7 @@ class Offboard(unittest.TestCase):
         grant = self.cluster.request_active()
         text = self.cluster.lapse("operator", "offboard", "user:dev1", "--reason", "left the company").stdout
         for words in ("LOCKED", "subject:user:dev1", "left the company", "OFFBOARDED", "ROLES_CHANGED", "REVOKED", grant.id,
-                      "user:dev1 is offboarded: 1 grants revoked, 0 requests cancelled"):
+                      "user:dev1 is offboarded: 1 grant revoked, 0 requests cancelled"):
             self.assertIn(words, text)
         self.assertIn("offboarded", self.cluster.lapse("auditor", "locks").stdout)
 

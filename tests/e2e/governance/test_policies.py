@@ -99,7 +99,7 @@ class Policies(unittest.TestCase):
 
     def test_a_dry_run_and_an_unexpected_version_change_nothing(self):
         file = self.write("p.yaml", DATABASES)
-        self.assertIn("databases: would be new", self.lapse("policy", "apply", file, "--dry-run").stdout)
+        self.assertIn("databases: would be created", self.lapse("policy", "apply", file, "--dry-run").stdout)
         self.assertEqual(self.json("policy", "list"), [])
         version = self.apply(DATABASES)
         changed = self.write("p.yaml", DATABASES.replace("1h", "2h"))
@@ -117,8 +117,8 @@ class Policies(unittest.TestCase):
             "actions: [connect, read]": ("actions: [connect, Read it]", "6:24", "action"),
             "max_duration: 1h": ("max_duration: 1 hour", "7:19", "not a duration"),
             "approval: {automatic: true}": ("approval: {automatic: true, self: true}", "8:39", "contradicts"),
-            "policy: databases": ("policy: databases\npolicy: twice", "2:1", "here twice"),
-            "    max_duration": ("\tmax_duration", "7:1", "indent with blanks"),
+            "policy: databases": ("policy: databases\npolicy: twice", "2:1", "duplicate key"),
+            "    max_duration": ("\tmax_duration", "7:1", "indent with spaces"),
         }
         for right, (wrong, place, words) in faults.items():
             bad = self.write("bad.yaml", DATABASES.replace(right, wrong))
@@ -128,8 +128,8 @@ class Policies(unittest.TestCase):
                 self.assertIn(words, said)
         self.assertEqual(self.json("policy", "list"), [])
         self.assertIn("No such file", self.lapse("policy", "apply", "missing.yaml", code=3).stderr)
-        self.assertIn("has this policy, too", self.lapse("policy", "apply", good, good, code=1).stderr)
-        self.assertIn("go with one FILE", self.lapse("policy", "apply", good, good, "--expect-version", 1, code=64).stderr)
+        self.assertIn("defines the same policy", self.lapse("policy", "apply", good, good, code=1).stderr)
+        self.assertIn("require exactly one FILE", self.lapse("policy", "apply", good, good, "--expect-version", 1, code=64).stderr)
 
     def test_only_operators_change_policies(self):
         file = self.write("p.yaml", DATABASES)
@@ -206,7 +206,7 @@ class Policies(unittest.TestCase):
         for line in ("databases: compared with version", "  rule read\n-     resources: [db/prod/*]\n+     resources: [db/prod/orders]\n",
                      "3 live grants and requests under it, 2 that it would not allow:"):
             self.assertIn(line, said)
-        self.assertRegex(said, rf"{affected.id} +ACTIVE .*goes on until its end")
+        self.assertRegex(said, rf"{affected.id} +ACTIVE .*stays active until its deadline")
         self.assertRegex(said, rf"{pending.id} +PENDING .*can still be approved")
         self.assertNotIn(kept.id, said)
         ending = self.json("policy", "diff", self.write("ending.yaml", "on_change: end\n" + self.CHANGED))[0]
@@ -259,7 +259,7 @@ class Starter(unittest.TestCase):
     def test_a_new_cluster_is_narrow_and_one_without_a_policy_is_told(self):
         cluster = self.enterContext(Cluster(starter=True))
         first, told = cluster.nodes[0], "no policy is in force"
-        self.assertRegex(cluster.said("auditor", "policy", "list"), r"starter +2 .*with the cluster +user:operator +lapsed init")
+        self.assertRegex(cluster.said("auditor", "policy", "list"), r"starter +2 .*at cluster creation +user:operator +lapsed init")
         self.assertIn("starter", cluster.said("auditor", "audit", "query", "--type", "POLICY_APPLIED"))
         eventually("all nodes have the same", lambda: len({(status.revision, status.digest) for status in map(cluster.status, cluster.nodes)}) == 1)
         self.assertEqual([*cluster.status(first).warnings], [])

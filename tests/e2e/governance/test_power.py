@@ -116,7 +116,7 @@ class Power(unittest.TestCase):
         self.assertEqual({"user:operator", "user:oncall", "user:auditor"} - set(self.terms()), set())
         started = cluster.lapse("operator", "campaign", "start", "q1", "--due", "+14d", "--resource", "lapse/roles/approver")
         self.assertIn("cluster roles list --standing", started.stderr)
-        self.assertRegex(cluster.said("auditor", "cluster", "roles", "list", "--standing"), r"user:oncall .* campaign q1 waits")
+        self.assertRegex(cluster.said("auditor", "cluster", "roles", "list", "--standing"), r"user:oncall .* campaign q1 requires its certification")
         eventually("the metric warns", lambda: self.node.metric("lapse_admin_roles_expiring") == 1)
         cluster.said("operator", "cluster", "roles", "certify", "user:oncall", "--duration", "90d", "--owner", "user:dev1")
         self.assertNotIn("campaign q1", cluster.said("auditor", "cluster", "roles", "list", "--standing"))

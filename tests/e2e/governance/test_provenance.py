@@ -85,7 +85,7 @@ class Provenance(unittest.TestCase):
 
     def test_wrong_uses_have_clear_answers(self):
         for args, code, words in (
-            (("revoke", "--policy-version", "7"), 64, "say which grants"),
+            (("revoke", "--policy-version", "7"), 64, "no grants selected"),
             (("revoke", "--subject", DEV1, "--policy-version", "7"), 1, "without a policy"),
             (("revoke", "--label", "team"), 1, "key=value"),
             (("revoke", "--person", "user:*"), 1, "person"),

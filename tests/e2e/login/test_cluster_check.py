@@ -61,15 +61,15 @@ class Check(unittest.TestCase):
 
     def test_a_cluster_in_order(self):
         checked = self.check(self.plan)
-        self.finds(checked, 0, "ok voters : 3 of 3 serve: 1 may fail", "ok issuer corp", "ok backup : took one .* restored it into memory",
-                   "ok backup : the newest that is kept", "ok certificate CA", "ok version")
+        self.finds(checked, 0, "ok voters : 3 of 3 are available; failures tolerated: 1", "ok issuer corp", "ok backup : took a backup .* restored it into memory",
+                   "ok backup : the newest stored backup", "ok certificate CA", "ok version")
         for check in "node", "peers", "clock", "login", "metrics", "certificate node":
             self.assertEqual(checked[1].count(f"ok {check} "), 3, checked[1])
         table = self.cluster.said("operator", "cluster", "check")
-        self.assertRegex(table, r"ok +voters +3 of 3 serve(?s:.*) 0 failed.\nNot tried: login ports.*\nNot tried: scrape targets")
+        self.assertRegex(table, r"ok +voters +3 of 3 are available(?s:.*) 0 failed.\nNot checked: login ports.*\nNot checked: scrape targets")
 
     def test_a_new_cluster_lacks_an_issuer_and_a_backup_and_the_trial_does_not_count(self):
-        self.finds(self.new, 1, "warning login .*no issuer", "ok backup : took one", "warning backup : the nodes know of none")
+        self.finds(self.new, 1, "warning login .*no issuer", "ok backup : took a backup", "warning backup : the nodes have no record")
         self.assertNotRegex(self.new[1], "(?m)^failed")
 
     def test_wrong_ports_and_a_provider_that_is_broken(self):
@@ -78,8 +78,8 @@ class Check(unittest.TestCase):
         self.issuer.status = 500
         self.addCleanup(setattr, self.issuer, "status", None)
         self.finds(self.check("--login", f"{closed},{one.endpoint}", "--scrape", self.scrape(self.cluster.dir / "wrong.yml", [closed, other])), 1,
-                   f"failed login {closed}: the port is closed", f"failed login {one.endpoint}: .* -- Its certificate", "failed issuer corp: at node 3",
-                   f"warning metrics {closed}: can't be scraped", f"failed metrics {other}: .* not with the metrics of a node",
+                   f"failed login {closed}: the port is closed", f"failed login {one.endpoint}: .* -- The port's certificate", "failed issuer corp: at node 3",
+                   f"warning metrics {closed}: cannot be scraped", f"failed metrics {other}: .* not with the metrics of a node",
                    "warning metrics .*2 static targets for 3 nodes")
 
     def test_a_backup_that_cannot_be_restored_and_a_voter_that_is_left_out(self):
@@ -88,18 +88,18 @@ class Check(unittest.TestCase):
         fake.write_text(f'#!/bin/sh\nhead -c -1 "$2" >{fake}.short\nexec {LAPSED} inspect {fake}.short\n')
         fake.chmod(0o755)
         self.finds(self.check("--endpoints", ",".join(node.endpoint for node in self.cluster.nodes[:2]), lapsed=fake.parent), 1,
-                   "failed backup .*can't be read back", "failed voters node 3: .*none of your endpoints", "warning voters : 2 of 3")
+                   "failed backup .*cannot be read back", "failed voters node 3: .*none of your endpoints", "warning voters : 2 of 3")
 
     def test_the_plan_of_another_cluster(self):
         other = self.cluster.dir / "other[1]"
         run(LAPSE, "cluster", "plan", "--out", other, "--name", "test", "--domain", "example.org", *(f"127.0.0.{n}" for n in range(2, 6)))
         self.finds(self.check(other, "--scrape", self.plan / "prometheus.yml"), 1, "failed plan .*has no node on a host of this plan",
-                   "failed login node 4: not tried")
+                   "failed login node 4: not checked")
         run(LAPSE, "cluster", "plan", "--out", other, "--add", "127.0.0.1")
         self.assertNotIn("failed plan", self.check(other, "--scrape", self.plan / "prometheus.yml")[1])
 
     def test_wrong_uses(self):
-        self.finds(self.check("--scrape", self.plan / "none.yml", user="dev1"), 1, "failed backup .* -- Run this as an operator", "failed metrics .*none.yml")
+        self.finds(self.check("--scrape", self.plan / "none.yml", user="dev1"), 1, "failed backup .* -- Run this command as an operator", "failed metrics .*none.yml")
         self.assertIn("has no prometheus.yml", self.cluster.said("operator", "cluster", "check", self.cluster.dir, code=64))
         self.finds(self.check("--endpoints", f"127.0.0.1:{free_ports(1)[0]}", "--timeout", "100ms"), 4, "failed node .* -- The port is closed")
 
@@ -127,11 +127,11 @@ class Check(unittest.TestCase):
         self.addCleanup(self.is_well_again)
         three.kill()
         self.addCleanup(three.start)
-        self.finds_soon(1, [f"failed node {three.endpoint}: .* -- The port is closed", "failed peers node 1: doesn't reach node 3 .*closed from here",
-                            "warning voters : 2 of 3 serve: if one fails", f"failed login .*sends people to {three.endpoint}"], self.plan)
+        self.finds_soon(1, [f"failed node {three.endpoint}: .* -- The port is closed", "failed peers node 1: cannot reach node 3 .*closed from here",
+                            "warning voters : 2 of 3 are available: if one fails", f"failed login .*directs users to {three.endpoint}"], self.plan)
         two.pause()
         self.addCleanup(two.resume)
-        self.finds_soon(1, [f"failed node {one.endpoint}: .*can't read by a quorum", f"failed node {two.endpoint}: .* -- The port is open",
+        self.finds_soon(1, [f"failed node {one.endpoint}: .*cannot perform a quorum read", f"failed node {two.endpoint}: .* -- The port is open",
                             "failed voters : 0 of 3"], "--endpoints", f"{one.endpoint},{two.endpoint}")
 
     @long_run_only  # It starts a second cluster.
@@ -147,8 +147,8 @@ class Check(unittest.TestCase):
             other.settings["raft-disk-reserve-bytes"] = "64GiB"
             node.start()
             other.wait_ready()
-            self.finds(self.check("--endpoints", f"{node.endpoint},{self.cluster.nodes[0].endpoint}"), 1, "failed node .*is of cluster test",
-                       "warning voters : 1 of 1", "warning backup .* is old", "warning version .* -- .*lapse cluster upgrade",
+            self.finds(self.check("--endpoints", f"{node.endpoint},{self.cluster.nodes[0].endpoint}"), 1, "failed node .*belongs to cluster test",
+                       "warning voters : 1 of 1", "warning backup .* is too old", "warning version .* -- .*lapse cluster upgrade",
                        *["failed health node 1: its disk is nearly full"] * (shutil.disk_usage(node.dir).free < 64 << 30))
 
 

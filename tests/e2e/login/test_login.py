@@ -110,7 +110,7 @@ rules:
             grant = said("operator", *REQUEST, "--subject", f"user:{name}").strip()
             said("oncall", "approve", grant)
             self.assertRegex(said("operator", "get", grant), rf"PENDING\n(.*\n)*  waits for +user:{name} to log in for the first time")
-            self.assertIn("begins with their first login", said("operator", "list", "--subject", f"user:{name}"))
+            self.assertIn("starts at the subject's first login", said("operator", "list", "--subject", f"user:{name}"))
             why = self.cluster.lapse("operator", "why", f"user:{name}", "db/prod/orders", "read", code=None).stdout
             self.assertIn(f"begins when user:{name} logs in for the first time", why)
             newcomer = self.person(name, groups)
@@ -161,7 +161,7 @@ rules:
         log_in = lambda *flags, **more: dev.lapse("login", f"127.0.0.1:{self.cluster.login_ports[0]}", "--issuer", "corp", "--trust", self.cluster.pki.dir / "ca.pem", *flags, **more)  # noqa: E731
         with alone(), socket.create_server(("127.0.0.1", 7404)):
             self.assertIn("You are user:dev21", log_in())
-            self.assertIn("port 7404 on this machine is taken", log_in("--port", 7404, code=4))
+            self.assertIn("port 7404 on this machine is in use", log_in("--port", 7404, code=4))
             self.addCleanup(setattr, self.issuer, "redirects", None)
             self.issuer.redirects = {f"http://127.0.0.1:{port}/"}
             self.assertIn("You are user:dev21", log_in("--port", port))
@@ -379,7 +379,7 @@ rules:
     def test_who_has_a_certificate_shows_it_and_is_the_same_person(self):
         certificate, key, _ = self.cluster.pki.files("oncall")
         oncall = self.person("jane")
-        self.assertIn("--with-certificate needs --cert", oncall.log_in("--issuer", "corp", "--with-certificate", code=None))
+        self.assertIn("--with-certificate requires --cert", oncall.log_in("--issuer", "corp", "--with-certificate", code=None))
         self.assertIn("You are user:oncall", oncall.log_in("--issuer", "corp", "--with-certificate", "--cert", certificate, "--key", key))
         self.assertIn("You are user:oncall", oncall.log_in("--issuer", "corp"))
         self.cluster.said("operator", "account", "remove", "corp", "sub-jane")
@@ -437,7 +437,7 @@ rules:
             self.assertIn("--yes", said)
             self.assertNotIn("wrong", self.cluster.said("operator", "issuer", "list"))
         refuses("http://127.0.0.1:1", "cannot query issuer")
-        self.assertIn("nobody could log in", self.cluster.said("operator", "apply", file, "--reason", "as a folder", code=5))
+        self.assertIn("logins through it would fail", self.cluster.said("operator", "apply", file, "--reason", "as a folder", code=5))
         refuses(f"{issuer.url}/", "identifies itself as")
         issuer.refuses = "invalid_client"
         refuses(issuer.url, "rejected this cluster")

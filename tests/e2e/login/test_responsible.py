@@ -75,7 +75,7 @@ class Responsible(unittest.TestCase):
 
         self.assertCountEqual(self.cluster.said("dev1", "list", "--responsible", "user:dev1", "--state", "ACTIVE,PENDING", "--resource", "mcp/db/*", "--output", "id").split(),
                               [task, echo, held])
-        self.assertRegex(self.cluster.said("dev1", "get", task), r"responsible +user:dev1\n +login said +ref=main\n +login said +image=agent@sha256:1\n +[^l ]")
+        self.assertRegex(self.cluster.said("dev1", "get", task), r"responsible +user:dev1\n +login claim +ref=main\n +login claim +image=agent@sha256:1\n +[^l ]")
         for command in ("get", task), ("evidence", task), ("revoke", task, "--reason", "mine?"):
             self.assertNotEqual(self.cluster.lapse("dev2", *command, code=None).returncode, 0)
         self.assertFalse(self.story(task, code=5)["complete"])
@@ -148,8 +148,8 @@ class Responsible(unittest.TestCase):
             self.addCleanup(self.cluster.said, "dev1", "revoke", task, "--reason", "done")
         files[0].write_text(json.dumps(POLICY | {"rules": [POLICY["rules"][1] | {"login": {"claims": ["image=new"]}}]}))
         diff = self.cluster.lapse("operator", "policy", "diff", files[0], code=None).stdout
-        self.assertRegex(diff, rf"{old}.*not allowed any more")
-        self.assertNotRegex(diff, rf"{new}.*not allowed any more")
+        self.assertRegex(diff, rf"{old}.*no longer allowed")
+        self.assertNotRegex(diff, rf"{new}.*no longer allowed")
 
 
 if __name__ == "__main__":

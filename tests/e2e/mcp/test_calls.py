@@ -285,7 +285,7 @@ class Command(unittest.TestCase):
         for _ in range(2):
             _, answer = self.start([LAPSE, "mcp", "--config", self.file, "--", "sh", "-c", "exit 3"])
             self.assertIn("exited with code 3", answer["error"]["message"])
-        self.assertEqual(re.findall(r"^(many-\d) .* sessions +registered", cluster.lapse("operator", "points").stdout, re.M), ["many-1", "many-2"])
+        self.assertEqual(re.findall(r"^(many-\d) .* while-running +registered", cluster.lapse("operator", "points").stdout, re.M), ["many-1", "many-2"])
 
     def test_wrong_uses(self):
         self.prepare("wrong")

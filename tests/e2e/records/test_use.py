@@ -200,7 +200,7 @@ class Use(unittest.TestCase):
             self.assertIn("<h2>Usage</h2>", console.ask(f"/console/evidence/{used}").body)
         self.cluster.lapse("operator", "eligibility", "certify", "a-used", "--expires", "+90d")
         self.assertNotIn("a-used", self.documented("lapse campaign show 2026-q1"))
-        self.assertIn("no campaign", self.cluster.lapse("auditor", "campaign", "show", "2026", code=None).stderr)
+        self.assertIn("no open campaign", self.cluster.lapse("auditor", "campaign", "show", "2026", code=None).stderr)
 
         # When the point has left in order, the chain alone proves it.
         self.cluster.grants("dev1", "Complete", grant_id=planted)

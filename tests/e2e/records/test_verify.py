@@ -69,7 +69,7 @@ class Verify(unittest.TestCase):
         head = self.save("head.json", self.lapse("audit", "head"))
         out = self.verify(self.export, "--head", head)
         self.assertIn("form one chain without a gap", out)
-        self.assertIn("heads from elsewhere: 1 fit", out)
+        self.assertIn("heads from --head: 1 matching", out)
 
     def test_protobufs_own_library_reads_an_export(self):
         lines = [json_format.Parse(line, messages("export").ExportLine()) for line in self.export.read_text().splitlines()]

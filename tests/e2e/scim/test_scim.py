@@ -225,7 +225,7 @@ class Scim(unittest.TestCase):
         self.assertEqual(entra.send("DELETE", f"/Users/{users[0]}").status, 204)
         self.assertEqual(entra.send("GET", f"/Users/{users[0]}").status, 404)
         entra.create("clerk1")
-        self.assertIn("disabled here", self.cluster.lapse("operator", *check, code=5).stdout)
+        self.assertIn("disabled in Lapse", self.cluster.lapse("operator", *check, code=5).stdout)
         self.operator(*enable)
         self.operator(*check)
 

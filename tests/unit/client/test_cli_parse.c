@@ -112,8 +112,8 @@ Test(cli, says_what_is_wrong_and_what_to_do)
         {"lapse requst", "did you mean \"request\""},
         {"lapse cluster", "subcommand"},
         {"lapse cluster rols", "subcommand"},
-        {"lapse get" REMOTE, "needs GRANT-ID"},
-        {"lapse get A B" REMOTE, "unexpected \"B\""},
+        {"lapse get" REMOTE, "requires GRANT-ID"},
+        {"lapse get A B" REMOTE, "unexpected argument \"B\""},
         {"lapse list X" REMOTE, "takes only flags"},
         {"lapse get X", "LAPSE_ENDPOINTS"},
         {"lapse get X", "lapse profile add"},
@@ -128,7 +128,7 @@ Test(cli, says_what_is_wrong_and_what_to_do)
         {"lapse request --wait=yes", "takes no value"},
         {"lapse request --duration 1x --resource r", "a duration like"},
         {"lapse request --deadline tomorrow", "a time like"},
-        {"lapse request --resource r --action a" REMOTE, "needs --reason"},
+        {"lapse request --resource r --action a" REMOTE, "requires --reason"},
         {"lapse get -x", "two dashes"},
     };
     struct cli cli;

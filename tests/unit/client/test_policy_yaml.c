@@ -137,36 +137,37 @@ Test(policy_yaml, a_fault_of_form_is_told_with_line_and_column)
     } faults[] = {
         {"", "p.yaml:1:1: ", "empty"},
         {"# only a comment\n", "p.yaml:2:1: ", "empty"},
-        {"policy: p\nrequestors: [a]\n", "p.yaml:2:1: ", "unknown key \"requestors\"; known here: policy, description"},
+        {"policy: p\nrequestors: [a]\n", "p.yaml:2:1: ", "unknown key \"requestors\"; valid keys: policy, description"},
         {"policy: p\nprioritie: 1\n", "p.yaml:2:1: ", "did you mean \"priority\"?"},
         {RULE "    ticket: {patern: x}\n", "p.yaml:6:14: ", "did you mean \"pattern\"?"},
         {RULE "    <<: {deny: true}\n", "p.yaml:6:5: ", "unknown key \"<<\""},
-        {"policy: p\nrules: []\npolicy: q\n", "p.yaml:3:1: ", "\"policy\" is here twice: first in line 1"},
+        {"policy: p\nrules: []\npolicy: q\n", "p.yaml:3:1: ", "duplicate key \"policy\", first defined in line 1"},
         {"policy: &a p\n", "p.yaml:1:9: ", "anchors"},
         {"policy: !!str p\n", "p.yaml:1:9: ", "tags"},
         {"policy: p\nrules: *a\n", "p.yaml:2:8: ", "aliases"},
         {"policy: p\nrules:\n  - name: r\n    resources: [*]\n", "p.yaml:4:18: ", "\"*\""},
         {"policy: p\n---\npolicy: q\n", "p.yaml:2:1: ", "second document"},
-        {"policy: [[[[[[[[[x]]]]]]]]]\n", "p.yaml:1:16: ", "nested more than 8 deep"},
-        {"[policy]: p\n", "p.yaml:1:1: ", "a key is a word"},
-        {"policy: p\nrules:\n\t- name: r\n", "p.yaml:3:1: ", "indent with blanks"},
+        {"policy: [[[[[[[[[x]]]]]]]]]\n", "p.yaml:1:16: ", "nested more than 8 levels deep"},
+        {"[policy]: p\n", "p.yaml:1:1: ", "a key must be a string"},
+        {"policy: p\nrules:\n\t- name: r\n", "p.yaml:3:1: ", "indent with spaces"},
         {"policy: p: q\n", "p.yaml:1:10: ", "mapping values"},
         {"policy: p\nx: \"a\x01\"\n", "p.yaml:2:6: ", "control characters"},
         {"policy: p\nx: \xC3\n", "p.yaml:2:5: ", "UTF-8"},
         {"policy: \"p\\0\"\nrules: [x]\n", "p.yaml:1:9: ", "NUL"},
-        {"- policy: p\n", "p.yaml:1:1: ", "is a map, not a list"},
+        {"- policy: p\n", "p.yaml:1:1: ", "must be a map, not a list"},
         {"policy: p\n", "p.yaml:1:1: ", "\"rules\" is missing"},
         {"rules: [x]\n", "p.yaml:1:1: ", "\"policy\" is missing"},
         {"policy: p\nrules: x\n", "p.yaml:2:8: ", "a list of at least one rule"},
         {"policy: p\nrules: []\n", "p.yaml:2:8: ", "a list of at least one rule"},
-        {"policy: p\nrules: [x]\n", "p.yaml:2:9: ", "is a map, not a text"},
+        {"policy: p\nrules: [x]\n", "p.yaml:2:9: ", "must be a map, not a string"},
         {"policy: p\nrules:\n  - requesters: [a]\n", "p.yaml:3:5: ", "\"name\" is missing"},
-        {"policy:\n", "p.yaml:1:8: ", "there is no value"},
-        {"policy: ~\nrules: [x]\n", "p.yaml:1:9: ", "there is no value"},
-        {"policy: p\nrules:\n  - name: r\n    resources:\n", "p.yaml:4:15: ", "there is no value"},
-        {"policy: p\nrules:\n  - name: r\n    resources: db\n", "p.yaml:4:16: ", "\"resources\" is a list, not a text"},
-        {RULE "    subjects: []\n", "p.yaml:6:15: ", "an empty list"},
-        {RULE "    ticket: {}\n", "p.yaml:6:13: ", "an empty map"},
+        {"policy:\n", "p.yaml:1:8: ", "the key has no value"},
+        {"policy: ~\nrules: [x]\n", "p.yaml:1:9: ", "the key has no value"},
+        {"policy: p\nrules:\n  - name: r\n    resources:\n", "p.yaml:4:15: ", "the key has no value"},
+        {"policy: p\nrules:\n  - name: r\n    resources: db\n",
+         "p.yaml:4:16: ", "\"resources\" must be a list, not a string"},
+        {RULE "    subjects: []\n", "p.yaml:6:15: ", "the list is empty"},
+        {RULE "    ticket: {}\n", "p.yaml:6:13: ", "the map is empty"},
         {RULE "    deny: yes\n", "p.yaml:6:11: ", "\"yes\" is neither true nor false"},
         {RULE "    deny: \"true\"\n", "p.yaml:6:11: ", "neither true nor false"},
         {RULE "    max_uses: 010\n", "p.yaml:6:15: ", "\"010\" is not a whole number"},
@@ -177,7 +178,7 @@ Test(policy_yaml, a_fault_of_form_is_told_with_line_and_column)
         {RULE "    max_duration: 0s\n", "p.yaml:6:19: ", "not a duration"},
         {RULE "    token: maybe\n", "p.yaml:6:12: ", "not one of: allowed forbidden bound"},
         {RULE "    binding: [ip]\n", "p.yaml:6:15: ", "not one of: spiffe_id certificate network"},
-        {RULE "    binding: [network, network]\n", "p.yaml:6:24: ", "here twice"},
+        {RULE "    binding: [network, network]\n", "p.yaml:6:24: ", "listed twice"},
         {RULE "    approval: {steps: [{count: 1}, {count: 1}, {count: 1}, {count: 1}, {count: 1}]}\n",
          "p.yaml:6:23: ", "more than 4"},
     };
@@ -420,13 +421,13 @@ Test(policy_test, the_outcome_is_compared_with_what_is_expected)
     } cases[] = {
         {RULE, "expect: approval", true, "allowed after approval by p/r"},
         {RULE, "expect: allow", true, "allowed after approval"},
-        {RULE, "expect: automatic", false, "should be allowed at once, but is allowed after approval by p/r"},
+        {RULE, "expect: automatic", false, "should be allowed automatically, but is allowed after approval by p/r"},
         {RULE, "expect: deny", false, "should be refused, but is allowed after approval by p/r"},
         {RULE, "expect: allow, rule: r", true, "allowed"},
         {RULE, "expect: allow, rule: p/r", true, "allowed"},
         {RULE, "expect: allow, rule: p/s", false, "should be allowed by p/s, but is"},
         {RULE, "expect: allow, rule: q/r", false, "should be allowed by q/r, but is"},
-        {automatic, "expect: automatic", true, "allowed at once by p/r"},
+        {automatic, "expect: automatic", true, "allowed automatically by p/r"},
         {automatic, "expect: allow, request: {history: {requests: 9}}", false, "should be allowed, but is held by p/r"},
         {automatic, "expect: hold, request: {history: {requests: 9}}", true, "held by p/r"},
         {RULE "    deny: true\n", "expect: deny", true, "refused: "},
@@ -565,7 +566,7 @@ Test(policy_diff, says_which_lines_differ_and_nothing_else)
     assert_diff(P R("a", ", max_duration: 2h"), P R("a", ", max_duration: 1h"),
                 "  rule a\n-     max_duration: 2h\n+     max_duration: 1h\n");
     assert_diff(P R("a", "") R("b", ""), P R("a", ""),
-                "- rule b is gone\n-     name: b\n-     requesters: [user:b]\n-     resources: [x]\n");
+                "- rule b is removed\n-     name: b\n-     requesters: [user:b]\n-     resources: [x]\n");
     assert_diff(
         P R("a", ""), P R("a", "") R("b", ", token: bound"),
         "+ rule b is new\n+     name: b\n+     requesters: [user:b]\n+     resources: [x]\n+     token: bound\n");
@@ -575,11 +576,11 @@ Test(policy_diff, says_which_lines_differ_and_nothing_else)
 
 Test(policy_diff, the_order_of_rules_is_a_difference)
 {
-    static const char order[] = "  rules come in another order: the first that allows a request decides\n";
+    static const char order[] = "  the order of the rules has changed; the first rule that allows a request decides\n";
     char with_new[256];
     assert_diff(P R("a", "") R("b", ""), P R("b", "") R("a", ""), order);
     snprintf(with_new, sizeof with_new,
-             "- rule c is gone\n-     name: c\n-     requesters: [user:c]\n-     resources: [x]\n%s", order);
+             "- rule c is removed\n-     name: c\n-     requesters: [user:c]\n-     resources: [x]\n%s", order);
     assert_diff(P R("c", "") R("a", "") R("b", ""), P R("b", "") R("a", ""), with_new);
 }
 
@@ -613,9 +614,9 @@ Test(policy_diff, a_live_grant_fares_as_the_policy_says)
     expect_eq(policy_fate_of(&shorter.policy, &active), POLICY_OUTLIVES);
     expect_eq(policy_fate_of(&shorter.policy, &pending), POLICY_OUTLIVES);
     expect_eq(policy_fate_of(&end.policy, &pending), POLICY_ENDS);
-    expect_str_eq(policy_fate_words(POLICY_ENDS, &active), "not allowed any more; is revoked");
-    expect_str_eq(policy_fate_words(POLICY_ENDS, &pending), "not allowed any more; is cancelled");
-    expect_str_eq(policy_fate_words(POLICY_OUTLIVES, &pending), "not allowed any more; can still be approved");
+    expect_str_eq(policy_fate_words(POLICY_ENDS, &active), "no longer allowed; will be revoked");
+    expect_str_eq(policy_fate_words(POLICY_ENDS, &pending), "no longer allowed; will be cancelled");
+    expect_str_eq(policy_fate_words(POLICY_OUTLIVES, &pending), "no longer allowed; can still be approved");
     policy_file_free(&same);
     policy_file_free(&other);
     policy_file_free(&end);

@@ -95,7 +95,7 @@ Test(profile, a_change_that_fails_leaves_the_file_as_it_was)
     static const struct {
         const char *name, *endpoints, *says;
     } cases[] = {{"prod", "x:1", "already"},
-                 {"a b", "x:1", "can't be a profile's name"},
+                 {"a b", "x:1", "invalid profile name"},
                  {"new", "x:1\n[other]", "control character"},
                  {"new", "x:1 # mine", "comment"}};
     struct profiles profiles;

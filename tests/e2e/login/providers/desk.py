@@ -56,7 +56,7 @@ class Desk(Person):
         login = subprocess.Popen([LAPSE, "login", f"127.0.0.1:{self.cluster.login_ports[0]}", "--trust", self.cluster.pki.dir / "ca.pem", "--device", *args],
                                  env=self.environment(), stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
         try:
-            address, code = re.fullmatch(r"Open (\S+) and type in the code (\S+)\n", login.stdout.readline()).groups()
+            address, code = re.fullmatch(r"Open (\S+) and enter the code (\S+)\n", login.stdout.readline()).groups()
             self.browser.get(address)
             self.browser.find_element("css selector", "input[name=user_code]").send_keys(code)
             eventually("they are through the provider's pages", lambda: login.poll() is not None or self.goes_on(provider), pause_s=0.2)
