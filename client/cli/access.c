@@ -208,7 +208,7 @@ static void print_waiting(const struct access *access, const struct lapse_grant 
 
 /* The progress that has been reported to the user while waiting. */
 struct waiting {
-    int64_t since_us, told_us;
+    int64_t since_us, reported_us;
     size_t approvals;
     bool cut_off;
 };
@@ -216,7 +216,7 @@ struct waiting {
 /* Reports each approval, and once a minute that the request is still pending. */
 static int report_progress(struct access *access, const struct lapse_grant *grant, struct waiting *waiting)
 {
-    bool due = waiting->told_us == 0 || clock_boot_us() - waiting->told_us >= REMIND_US ||
+    bool due = waiting->reported_us == 0 || clock_boot_us() - waiting->reported_us >= REMIND_US ||
                grant->n_approvals != waiting->approvals;
     access->active = grant->state == LAPSE_STATE_ACTIVE;
     if (lapse_grant_state_is_terminal(grant->state)) {
@@ -229,7 +229,7 @@ static int report_progress(struct access *access, const struct lapse_grant *gran
     }
     if (!access->active && due) {
         print_waiting(access, grant, waiting->since_us);
-        waiting->told_us = clock_boot_us();
+        waiting->reported_us = clock_boot_us();
         waiting->approvals = grant->n_approvals;
     }
     return CLI_OK;
@@ -424,7 +424,7 @@ static void leave_grant(struct access *access)
 }
 
 /* The kernel released the lock of the killed supervisor, so the lock is acquired again. */
-void access_end_for_keeper(struct access *access)
+void access_end_for_supervisor(struct access *access)
 {
     fputs("lapse: the process that monitors the grant was killed\n", stderr);
     bool had_lock = access->lock != 0;

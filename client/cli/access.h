@@ -45,6 +45,6 @@ void access_interrupt(void);
  * uses it. */
 void access_end(struct access *access);
 /* Like access_end, but runs in the foreground process, with its own client, after the supervisor was killed. */
-void access_end_for_keeper(struct access *access);
+void access_end_for_supervisor(struct access *access);
 
 #endif

@@ -204,11 +204,11 @@ static lapse_result release_change(lapse_result result, struct lapse_change *cha
 
 /* --- Roles -------------------------------------------------------------------------------------------------------- */
 
-static bool has_string(json_t *texts, const char *text)
+static bool has_string(json_t *strings, const char *text)
 {
     size_t i;
     json_t *one;
-    json_array_foreach (texts, i, one) {
+    json_array_foreach (strings, i, one) {
         if (strcmp(json_string_value(one), text) == 0)
             return true;
     }
@@ -283,7 +283,7 @@ static lapse_result compare_roles(struct cli *cli, struct since *since, bool act
     return result;
 }
 
-struct term_walk {
+struct role_expiry_walk {
     struct cli *cli;
     struct since *since;
     bool acts;
@@ -294,7 +294,7 @@ struct term_walk {
  * operator. */
 static lapse_result compare_expiry(void *arg, const void *item, int64_t now_ms, struct lapse_error *error)
 {
-    const struct term_walk *walk = arg;
+    const struct role_expiry_walk *walk = arg;
     const struct lapse_role_expiry *now = item;
     struct since *since = walk->since;
     const json_t *then = json_object_get(since->known[EXPIRIES], now->member);
@@ -326,7 +326,8 @@ static lapse_result compare_expiries(struct cli *cli, struct since *since, bool 
     const struct lapse_list_objects_args all = {.page_token = cli->page_token};
     if (json_object_size(since->known[EXPIRIES]) == 0)
         return lapse_ok();
-    return cli_list_each(cli, &cli_role_expiries, &all, compare_expiry, &(struct term_walk){cli, since, acts}, error);
+    return cli_list_each(cli, &cli_role_expiries, &all, compare_expiry, &(struct role_expiry_walk){cli, since, acts},
+                         error);
 }
 
 /* --- Logouts ------------------------------------------------------------------------------------------------------ */
@@ -506,7 +507,7 @@ int after_backup_repeat(struct cli *cli, const struct lapse_cluster_status *stat
     struct since since = {.status = status};
     for (size_t i = 0; i < KNOWN; i++)
         since.known[i] = json_object();
-    lapse_result result = record_flags_take(cli, &source, &error);
+    lapse_result result = record_flags_parse(cli, &source, &error);
     if (lapse_is_ok(result))
         result = audit_source_read(&source, on_record, &since, &proof, &error);
     if (lapse_is_ok(result))

@@ -122,7 +122,7 @@ static uint32_t roles_of(const struct folder_entry *entry)
     return entry == NULL ? 0 : member_roles_bits(&entry->item.roles);
 }
 
-static bool differs(const struct change_item *item, const struct change_item *was)
+static bool item_differs(const struct change_item *item, const struct change_item *was)
 {
     struct policy *before, *after;
     if (item->kind == ITEM_ROLES)
@@ -153,7 +153,7 @@ static void compare_entry(struct changes *changes, const struct folder_entry *wa
         if (slice_equal(item.roles.owner, item.expected_roles.owner))
             item.roles.owner = (struct slice){0};
     }
-    if (was != NULL && wanted != NULL && !differs(&item, &was->item))
+    if (was != NULL && wanted != NULL && !item_differs(&item, &was->item))
         return;
     ARRAY_GROW(changes->all, changes->n, changes->capacity);
     changes->all[changes->n++] = (struct change){was, wanted, item, left_out};
@@ -179,24 +179,24 @@ static lapse_result leave_out_leavers(struct cli *cli, struct changes *changes, 
 {
     lapse_result result = lapse_ok();
     for (uint32_t i = 0; i < changes->n && lapse_is_ok(result);) {
-        struct change *asked[LEAVER_BATCH_SIZE];
-        char texts[LEAVER_BATCH_SIZE][LIMIT_PRINCIPAL + 1];
+        struct change *queried[LEAVER_BATCH_SIZE];
+        char buffers[LEAVER_BATCH_SIZE][LIMIT_PRINCIPAL + 1];
         const char *names[LEAVER_BATCH_SIZE];
         struct lapse_find_leavers_args args = {names, 0};
         struct lapse_leavers leavers = {0};
         for (; i < changes->n && args.n_names < LEAVER_BATCH_SIZE; i++) {
             if (!adds_access(&changes->all[i], ROLE_ALL))
                 continue;
-            asked[args.n_names] = &changes->all[i];
-            CHECK(slice_to_cstr(changes->all[i].wanted->member, texts[args.n_names], sizeof texts[0]));
-            names[args.n_names] = texts[args.n_names];
+            queried[args.n_names] = &changes->all[i];
+            CHECK(slice_to_cstr(changes->all[i].wanted->member, buffers[args.n_names], sizeof buffers[0]));
+            names[args.n_names] = buffers[args.n_names];
             args.n_names++;
         }
         if (args.n_names > 0)
             result = lapse_find_leavers(cli->client, &args, cli->timeout_ms, &leavers, error);
         for (size_t k = 0; k < leavers.n_states && k < args.n_names; k++)
             if (strcmp(leavers.states[k], "offboarded") == 0 || strcmp(leavers.states[k], "disabled") == 0)
-                asked[k]->left_out = "its member was offboarded or disabled; remove the entry from the file";
+                queried[k]->left_out = "its member was offboarded or disabled; remove the entry from the file";
         lapse_leavers_free(&leavers);
     }
     return result;

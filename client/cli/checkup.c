@@ -7,7 +7,7 @@
 #include "base/check.h"
 #include "client/cli/output.h"
 
-void checkup_about(struct checkup *checkup, const char *check, const char *target, ...)
+void checkup_set_target(struct checkup *checkup, const char *check, const char *target, ...)
 {
     va_list args;
     va_start(args, target);
@@ -16,7 +16,7 @@ void checkup_about(struct checkup *checkup, const char *check, const char *targe
     checkup->check = check;
 }
 
-void checkup_say(struct checkup *checkup, enum checkup_result result, const char *remedy, const char *found, ...)
+void checkup_report(struct checkup *checkup, enum checkup_result result, const char *remedy, const char *found, ...)
 {
     static const char *const names[] = {"ok", "warning", "failed"}, *const shown[] = {"ok", "WARNING", "FAILED"};
     FILE *out = checkup->cli->out;

@@ -39,9 +39,9 @@ struct checkup {
 };
 
 /* Sets the check and the target of the next findings, such as "clock" and "node 2". */
-void checkup_about(struct checkup *checkup, const char *check, const char *target, ...) LAPSE_PRINTF(3, 4);
+void checkup_set_target(struct checkup *checkup, const char *check, const char *target, ...) LAPSE_PRINTF(3, 4);
 /* Prints a finding immediately. `remedy` is NULL if and only if `result` is CHECKUP_OK. */
-void checkup_say(struct checkup *checkup, enum checkup_result result, const char *remedy, const char *found, ...)
+void checkup_report(struct checkup *checkup, enum checkup_result result, const char *remedy, const char *found, ...)
     LAPSE_PRINTF(4, 5);
 
 /* Checks the nodes and fills `nodes`. Call it first, because the other checks need `best`. */

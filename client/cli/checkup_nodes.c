@@ -48,29 +48,30 @@ static void try_endpoint(struct checkup *checkup, const char *endpoint, bool may
     struct checkup_node node = {0};
     struct lapse_found me;
     struct lapse_error error;
-    checkup_about(checkup, "node", "%s", endpoint);
+    checkup_set_target(checkup, "node", "%s", endpoint);
     lapse_result result = lapse_client_new(&options, &node.client, &error);
     if (lapse_is_ok(result))
         result = query_status(&node, cli->timeout_ms, &error);
     if (!lapse_is_ok(result) && !may_be_member) {
-        checkup_say(checkup, CHECKUP_WARNING, "If this node was removed, remove it from your endpoints.",
-                    "does not respond, and no member advertises this address");
+        checkup_report(checkup, CHECKUP_WARNING, "If this node was removed, remove it from your endpoints.",
+                       "does not respond, and no member advertises this address");
         lapse_client_free(node.client);
         return;
     }
     if (!lapse_is_ok(result)) {
-        checkup_say(checkup, CHECKUP_FAILED,
-                    checkup_port_is_open(checkup, endpoint)
-                        ? "The port is open. Check the log on that machine: journalctl -u lapsed"
-                        : "The port is closed. On that machine, run systemctl status lapsed. Then check listen.client "
-                          "and the firewalls.",
-                    "%s", error.message);
+        checkup_report(
+            checkup, CHECKUP_FAILED,
+            checkup_port_is_open(checkup, endpoint)
+                ? "The port is open. Check the log on that machine: journalctl -u lapsed"
+                : "The port is closed. On that machine, run systemctl status lapsed. Then check listen.client "
+                  "and the firewalls.",
+            "%s", error.message);
         lapse_client_free(node.client);
         return;
     }
     const struct lapse_cluster_status *status = &node.status, *first = &checkup->nodes[0].status;
     if (checkup->n_nodes > 0 && (strcmp(status->cluster, first->cluster) != 0 || status->epoch != first->epoch)) {
-        checkup_say(
+        checkup_report(
             checkup, CHECKUP_FAILED,
             "Correct your endpoints, or stop the node that belongs to another cluster: docs/operations/replace-node.md",
             "belongs to cluster %s, epoch %" PRIu64 ", but %s belongs to %s, epoch %" PRIu64, status->cluster,
@@ -81,14 +82,15 @@ static void try_endpoint(struct checkup *checkup, const char *endpoint, bool may
     }
     node.serves = lapse_is_ok(lapse_find(node.client, NULL, cli->timeout_ms, &me, &error));
     if (node.serves) {
-        checkup_say(checkup, CHECKUP_OK, NULL, "node %" PRIu64 " is caught up, at revision %" PRIu64, status->node_id,
-                    me.revision);
+        checkup_report(checkup, CHECKUP_OK, NULL, "node %" PRIu64 " is caught up, at revision %" PRIu64,
+                       status->node_id, me.revision);
         lapse_found_free(&me);
     } else {
-        checkup_say(checkup, CHECKUP_FAILED,
-                    "Start the other nodes, or restore this node's connection to them. If they are lost: "
-                    "docs/operations/incidents.md#a-majority-is-gone",
-                    "node %" PRIu64 " responds, but cannot perform a quorum read: %s", status->node_id, error.message);
+        checkup_report(checkup, CHECKUP_FAILED,
+                       "Start the other nodes, or restore this node's connection to them. If they are lost: "
+                       "docs/operations/incidents.md#a-majority-is-gone",
+                       "node %" PRIu64 " responds, but cannot perform a quorum read: %s", status->node_id,
+                       error.message);
     }
     node.endpoint = mem_strdup(endpoint);
     checkup->nodes[checkup->n_nodes++] = node;
@@ -104,26 +106,26 @@ static void check_voters(struct checkup *checkup)
         bool votes = strcmp(member->role, "voter") == 0;
         voters += votes;
         serving += votes && node != NULL && node->serves;
-        checkup_about(checkup, "voters", "node %" PRIu64, member->id);
+        checkup_set_target(checkup, "voters", "node %" PRIu64, member->id);
         if (node == NULL)
-            checkup_say(checkup, votes ? CHECKUP_FAILED : CHECKUP_WARNING,
-                        "Start the node, or add its client port to your endpoints. If the node is lost: "
-                        "docs/operations/replace-node.md",
-                        "this %s (%s) responds at none of your endpoints", member->role, member->address);
+            checkup_report(checkup, votes ? CHECKUP_FAILED : CHECKUP_WARNING,
+                           "Start the node, or add its client port to your endpoints. If the node is lost: "
+                           "docs/operations/replace-node.md",
+                           "this %s (%s) responds at none of your endpoints", member->role, member->address);
     }
-    checkup_about(checkup, "voters", "%s", "");
+    checkup_set_target(checkup, "voters", "%s", "");
     if (serving > voters / 2 + 1)
-        checkup_say(checkup, CHECKUP_OK, NULL, "%zu of %zu are available; failures tolerated: %zu", serving, voters,
-                    serving - voters / 2 - 1);
+        checkup_report(checkup, CHECKUP_OK, NULL, "%zu of %zu are available; failures tolerated: %zu", serving, voters,
+                       serving - voters / 2 - 1);
     else
-        checkup_say(checkup, serving > voters / 2 ? CHECKUP_WARNING : CHECKUP_FAILED,
-                    serving < voters ? "Restart or replace the other nodes: docs/operations/replace-node.md"
-                                     : "For production use three nodes: docs/operations/install.md",
-                    "%zu of %zu are available: %s", serving, voters,
-                    serving > voters / 2 ? "if one fails, all access is denied" : "there is no quorum");
+        checkup_report(checkup, serving > voters / 2 ? CHECKUP_WARNING : CHECKUP_FAILED,
+                       serving < voters ? "Restart or replace the other nodes: docs/operations/replace-node.md"
+                                        : "For production use three nodes: docs/operations/install.md",
+                       "%zu of %zu are available: %s", serving, voters,
+                       serving > voters / 2 ? "if one fails, all access is denied" : "there is no quorum");
     if (status->epoch_start.epoch != 0 && status->epoch_start.opened_ms == 0)
-        checkup_say(checkup, CHECKUP_FAILED, "When the old nodes are stopped, run: lapse cluster open",
-                    "the cluster was restored, and serves only operators");
+        checkup_report(checkup, CHECKUP_FAILED, "When the old nodes are stopped, run: lapse cluster open",
+                       "the cluster was restored, and serves only operators");
 }
 
 /* Checks the peer links that a node reports, because peer ports admit only nodes. A connection attempt from this
@@ -131,13 +133,13 @@ static void check_voters(struct checkup *checkup)
 static void check_peers(struct checkup *checkup, const struct checkup_node *node)
 {
     size_t connected = 0;
-    checkup_about(checkup, "peers", "node %" PRIu64, node->status.node_id);
+    checkup_set_target(checkup, "peers", "node %" PRIu64, node->status.node_id);
     for (size_t i = 0; i < node->status.n_nodes; i++) {
         const struct lapse_node_status *peer = &node->status.nodes[i];
         connected += strcmp(peer->link, "connected") == 0;
         if (strcmp(peer->link, "unreachable") != 0)
             continue;
-        checkup_say(
+        checkup_report(
             checkup, CHECKUP_FAILED,
             checkup_port_is_open(checkup, peer->address)
                 ? "That port is open from this machine. Check for a firewall between the two nodes, and for a rejected "
@@ -146,22 +148,23 @@ static void check_peers(struct checkup *checkup, const struct checkup_node *node
             "cannot reach node %" PRIu64 " at %s", peer->id, peer->address);
     }
     if (connected > 0 && connected + 1 == node->status.n_nodes)
-        checkup_say(checkup, CHECKUP_OK, NULL, "is connected to all other nodes");
+        checkup_report(checkup, CHECKUP_OK, NULL, "is connected to all other nodes");
 }
 
 static void check_clock(struct checkup *checkup, const struct checkup_node *node)
 {
     char by[VALUE_TIME_SIZE];
-    checkup_about(checkup, "clock", "node %" PRIu64, node->status.node_id);
+    checkup_set_target(checkup, "clock", "node %" PRIu64, node->status.node_id);
     duration_format(llabs(node->clock_ahead_ms), by, sizeof by);
     if (node->status.cluster_time.unverified)
-        checkup_say(checkup, CHECKUP_FAILED, "Correct the nodes' clocks: docs/operations/incidents.md#clocks-are-wrong",
-                    "cluster time is unverified, so all access is denied");
+        checkup_report(checkup, CHECKUP_FAILED,
+                       "Correct the nodes' clocks: docs/operations/incidents.md#clocks-are-wrong",
+                       "cluster time is unverified, so all access is denied");
     else if (llabs(node->clock_ahead_ms) > CLI_CLOCK_DIFFERS_MS)
-        checkup_say(checkup, CHECKUP_WARNING, "Enable NTP on both machines: timedatectl set-ntp true",
-                    "is %s %s this machine's clock", by, node->clock_ahead_ms > 0 ? "ahead of" : "behind");
+        checkup_report(checkup, CHECKUP_WARNING, "Enable NTP on both machines: timedatectl set-ntp true",
+                       "is %s %s this machine's clock", by, node->clock_ahead_ms > 0 ? "ahead of" : "behind");
     else
-        checkup_say(checkup, CHECKUP_OK, NULL, "agrees with this machine's clock");
+        checkup_report(checkup, CHECKUP_OK, NULL, "agrees with this machine's clock");
 }
 
 static void report_expiry(struct checkup *checkup, const char *what, int64_t end_ms, const char *remedy)
@@ -170,28 +173,28 @@ static void report_expiry(struct checkup *checkup, const char *what, int64_t end
     int64_t now_ms = checkup->best->status.wall_ms, left_ms = end_ms - now_ms;
     value_format_time(end_ms, now_ms, when, sizeof when);
     if (left_ms >= CERTIFICATE_WARNING_MS)
-        checkup_say(checkup, CHECKUP_OK, NULL, "%s expires %s", what, when);
+        checkup_report(checkup, CHECKUP_OK, NULL, "%s expires %s", what, when);
     else
-        checkup_say(checkup, left_ms < CERTIFICATE_FAILED_MS ? CHECKUP_FAILED : CHECKUP_WARNING, remedy,
-                    "%s expires %s", what, when);
+        checkup_report(checkup, left_ms < CERTIFICATE_FAILED_MS ? CHECKUP_FAILED : CHECKUP_WARNING, remedy,
+                       "%s expires %s", what, when);
 }
 
 static void check_certificates(struct checkup *checkup)
 {
     static const char renew[] = "Renew the certificate: docs/operations/certificates.md";
     const struct lapse_cluster_status *status = &checkup->best->status;
-    int64_t authority_ms = INT64_MAX;
+    int64_t ca_expires_ms = INT64_MAX;
     for (size_t i = 0; i < checkup->n_nodes; i++) {
         const struct checkup_node *node = &checkup->nodes[i];
-        checkup_about(checkup, "certificate", "node %" PRIu64, node->status.node_id);
+        checkup_set_target(checkup, "certificate", "node %" PRIu64, node->status.node_id);
         report_expiry(checkup, "its earliest-expiring certificate", node->status.first_certificate_expires_ms, renew);
-        authority_ms = min_i64(authority_ms, node->status.ca_expires_ms);
+        ca_expires_ms = min_i64(ca_expires_ms, node->status.ca_expires_ms);
     }
-    checkup_about(checkup, "certificate", "CA");
-    report_expiry(checkup, "the earliest-expiring CA certificate", authority_ms,
+    checkup_set_target(checkup, "certificate", "CA");
+    report_expiry(checkup, "the earliest-expiring CA certificate", ca_expires_ms,
                   "Replace the CA certificate: docs/operations/certificates.md#replace-the-ca");
     for (size_t i = 0; i < status->n_certificates; i++) {
-        checkup_about(checkup, "certificate", "%s", status->certificates[i].name);
+        checkup_set_target(checkup, "certificate", "%s", status->certificates[i].name);
         report_expiry(checkup, "the offline certificate", status->certificates[i].expires_ms, renew);
     }
 }
@@ -201,22 +204,22 @@ static void check_versions(struct checkup *checkup)
     static const char upgrade[] = "Finish the upgrade: docs/operations/upgrade.md";
     const struct lapse_cluster_status *status = &checkup->best->status;
     uint32_t level = UINT32_MAX;
-    checkup_about(checkup, "version", "%s", "");
+    checkup_set_target(checkup, "version", "%s", "");
     for (size_t i = 0; i < status->n_nodes; i++) {
         const struct lapse_node_status *member = &status->nodes[i];
         level = member->level < level ? member->level : level;
         if (member->version[0] != '\0' && strcmp(member->version, status->version) != 0) {
-            checkup_say(checkup, CHECKUP_WARNING, upgrade, "node %" PRIu64 " runs %s, node %" PRIu64 " runs %s",
-                        status->node_id, status->version, member->id, member->version);
+            checkup_report(checkup, CHECKUP_WARNING, upgrade, "node %" PRIu64 " runs %s, node %" PRIu64 " runs %s",
+                           status->node_id, status->version, member->id, member->version);
             return;
         }
     }
     if (level > status->level)
-        checkup_say(checkup, CHECKUP_WARNING, "Enable the new features: lapse cluster upgrade",
-                    "all nodes support feature level %" PRIu32 ", but the cluster is at %" PRIu32, level,
-                    status->level);
+        checkup_report(checkup, CHECKUP_WARNING, "Enable the new features: lapse cluster upgrade",
+                       "all nodes support feature level %" PRIu32 ", but the cluster is at %" PRIu32, level,
+                       status->level);
     else
-        checkup_say(checkup, CHECKUP_OK, NULL, "%s, feature level %" PRIu32, status->version, status->level);
+        checkup_report(checkup, CHECKUP_OK, NULL, "%s, feature level %" PRIu32, status->version, status->level);
 }
 
 static bool was_reported(const struct checkup *checkup, const struct checkup_node *node, const char *warning)
@@ -231,14 +234,14 @@ static bool was_reported(const struct checkup *checkup, const struct checkup_nod
 /* Reports the node's own health warnings. */
 static void check_health(struct checkup *checkup, const struct checkup_node *node)
 {
-    checkup_about(checkup, "health", "node %" PRIu64, node->status.node_id);
+    checkup_set_target(checkup, "health", "node %" PRIu64, node->status.node_id);
     if (node->status.disk_is_low)
-        checkup_say(checkup, CHECKUP_FAILED, "Free up disk space: docs/operations/incidents.md#a-disk-is-full",
-                    "its disk is nearly full");
+        checkup_report(checkup, CHECKUP_FAILED, "Free up disk space: docs/operations/incidents.md#a-disk-is-full",
+                       "its disk is nearly full");
     for (size_t i = 0; i < node->status.n_warnings; i++)
         if (!was_reported(checkup, node, node->status.warnings[i]))
-            checkup_say(checkup, CHECKUP_WARNING, "Resolve the warning. For details, run: lapse cluster status", "%s",
-                        node->status.warnings[i]);
+            checkup_report(checkup, CHECKUP_WARNING, "Resolve the warning. For details, run: lapse cluster status",
+                           "%s", node->status.warnings[i]);
 }
 
 /* Returns false only if the addresses of all members are known, and this is none of them. */

@@ -64,10 +64,10 @@ void checkup_login_port(struct checkup *checkup, const char *address)
                       public = {.address = address};
     struct lapse_error error;
     json_t *answer = NULL;
-    checkup_about(checkup, "login", "%s", address);
+    checkup_set_target(checkup, "login", "%s", address);
     if (!checkup_port_is_open(checkup, address)) {
-        checkup_say(checkup, CHECKUP_FAILED, "Check listen.login on that node, and the firewalls.",
-                    "the port is closed");
+        checkup_report(checkup, CHECKUP_FAILED, "Check listen.login on that node, and the firewalls.",
+                       "the port is closed");
         return;
     }
     bool is_own = lapse_is_ok(login_describe(&own, &answer, &error));
@@ -75,24 +75,24 @@ void checkup_login_port(struct checkup *checkup, const char *address)
     json_decref(own.nodes);
     json_decref(public.nodes);
     if (!is_trusted) {
-        checkup_say(checkup, CHECKUP_FAILED,
-                    "The port's certificate must be valid for this host name. Check [login] in lapsed.conf, and the "
-                    "log: journalctl -u lapsed",
-                    "%s", error.message);
+        checkup_report(checkup, CHECKUP_FAILED,
+                       "The port's certificate must be valid for this host name. Check [login] in lapsed.conf, and the "
+                       "log: journalctl -u lapsed",
+                       "%s", error.message);
         return;
     }
     const char *named = json_string_value(json_object_get(answer, "endpoints"));
     char *endpoints = mem_strdup(named == NULL ? "" : named);
     const char *closed = closed_endpoint(checkup, endpoints);
     if (closed != NULL)
-        checkup_say(checkup, CHECKUP_FAILED, "Start that node, or correct login.endpoints in lapsed.conf.",
-                    "directs users to %s, which is closed", closed);
+        checkup_report(checkup, CHECKUP_FAILED, "Start that node, or correct login.endpoints in lapsed.conf.",
+                       "directs users to %s, which is closed", closed);
     else if (json_array_size(json_object_get(answer, "issuers")) == 0)
-        checkup_say(checkup, CHECKUP_WARNING, "Configure single sign-on: docs/guides/single-sign-on.md",
-                    "responds, but users cannot log in because there is no issuer");
+        checkup_report(checkup, CHECKUP_WARNING, "Configure single sign-on: docs/guides/single-sign-on.md",
+                       "responds, but users cannot log in because there is no issuer");
     else
-        checkup_say(checkup, CHECKUP_OK, NULL, "responds, with a certificate from %s",
-                    is_own ? "the cluster's CA" : "a CA that this machine trusts");
+        checkup_report(checkup, CHECKUP_OK, NULL, "responds, with a certificate from %s",
+                       is_own ? "the cluster's CA" : "a CA that this machine trusts");
     free(endpoints);
     json_decref(answer);
 }
@@ -103,27 +103,28 @@ static void try_issuer(struct checkup *checkup, const struct lapse_issuer *issue
     static const char remedy[] = "Each node must be able to reach the identity provider, and must have the client "
                                  "secret: docs/guides/single-sign-on.md";
     const struct lapse_try_issuer_args args = {.issuer = *issuer};
-    size_t asked = 0, faults = 0;
-    checkup_about(checkup, "issuer", "%s", issuer->name);
+    size_t n_tested = 0, faults = 0;
+    checkup_set_target(checkup, "issuer", "%s", issuer->name);
     for (const struct checkup_node *node = checkup->nodes; node < ARRAY_END(checkup->nodes, checkup->n_nodes); node++) {
         struct lapse_issuer_trial trial = {0};
         struct lapse_error error;
         if (!node->serves)
             continue;
-        bool answered = lapse_is_ok(lapse_try_issuer(node->client, &args, checkup->cli->timeout_ms, &trial, &error));
-        asked += trial.login;
-        if (!answered || trial.error[0] != '\0') {
+        bool has_response =
+            lapse_is_ok(lapse_try_issuer(node->client, &args, checkup->cli->timeout_ms, &trial, &error));
+        n_tested += trial.login;
+        if (!has_response || trial.error[0] != '\0') {
             faults++;
-            checkup_say(checkup, CHECKUP_FAILED, remedy, "at node %" PRIu64 ": %s", node->status.node_id,
-                        answered ? trial.error : error.message);
+            checkup_report(checkup, CHECKUP_FAILED, remedy, "at node %" PRIu64 ": %s", node->status.node_id,
+                           has_response ? trial.error : error.message);
         }
         lapse_issuer_trial_free(&trial);
     }
-    if (faults == 0 && asked == 0)
-        checkup_say(checkup, CHECKUP_FAILED, "Set listen.login in lapsed.conf: docs/guides/single-sign-on.md",
-                    "no node has a login port");
+    if (faults == 0 && n_tested == 0)
+        checkup_report(checkup, CHECKUP_FAILED, "Set listen.login in lapsed.conf: docs/guides/single-sign-on.md",
+                       "no node has a login port");
     else if (faults == 0)
-        checkup_say(checkup, CHECKUP_OK, NULL, "responds to every node that has a login port");
+        checkup_report(checkup, CHECKUP_OK, NULL, "responds to every node that has a login port");
 }
 
 void checkup_issuers(struct checkup *checkup)
@@ -131,10 +132,10 @@ void checkup_issuers(struct checkup *checkup)
     const struct lapse_list_objects_args all = {.page_size = LIMIT_ISSUERS};
     struct lapse_issuer_list list;
     struct lapse_error error;
-    checkup_about(checkup, "issuer", "%s", "");
+    checkup_set_target(checkup, "issuer", "%s", "");
     if (!lapse_is_ok(lapse_list_issuers(checkup->best->client, &all, checkup->cli->timeout_ms, &list, &error))) {
-        checkup_say(checkup, CHECKUP_FAILED, "Run this command as an operator. To see your roles, run: lapse whoami",
-                    "cannot list the issuers: %s", error.message);
+        checkup_report(checkup, CHECKUP_FAILED, "Run this command as an operator. To see your roles, run: lapse whoami",
+                       "cannot list the issuers: %s", error.message);
         return;
     }
     for (size_t i = 0; i < list.n_issuers; i++)
@@ -196,33 +197,34 @@ static int restore_backup(const struct trial_backup *backup)
 }
 
 /* Takes a test backup. It is not confirmed to the nodes, because it is not kept. */
-static void take_backup(struct checkup *checkup)
+static void download_backup(struct checkup *checkup)
 {
     struct trial_backup backup = {.file = tmpfile()};
     struct lapse_error error;
     int status = -1;
     backup.fault = backup.file == NULL ? errno : 0;
-    bool taken = backup.file != NULL &&
-                 lapse_is_ok(lapse_backup(checkup->best->client, checkup->cli->timeout_ms, on_chunk, &backup, &error));
+    bool is_downloaded =
+        backup.file != NULL &&
+        lapse_is_ok(lapse_backup(checkup->best->client, checkup->cli->timeout_ms, on_chunk, &backup, &error));
     if (backup.fault != 0)
-        checkup_say(checkup, CHECKUP_FAILED, "Free up space in /tmp on this machine.",
-                    "cannot write the backup on this machine: %s", strerror(backup.fault));
-    else if (!taken)
-        checkup_say(checkup, CHECKUP_FAILED,
-                    error.code == LAPSE_PERMISSION_DENIED
-                        ? "Run this command as an operator. To see your roles, run: lapse whoami"
-                        : "Check the log on that node: journalctl -u lapsed",
-                    "node %" PRIu64 " did not return a backup: %s", checkup->best->status.node_id, error.message);
+        checkup_report(checkup, CHECKUP_FAILED, "Free up space in /tmp on this machine.",
+                       "cannot write the backup on this machine: %s", strerror(backup.fault));
+    else if (!is_downloaded)
+        checkup_report(checkup, CHECKUP_FAILED,
+                       error.code == LAPSE_PERMISSION_DENIED
+                           ? "Run this command as an operator. To see your roles, run: lapse whoami"
+                           : "Check the log on that node: journalctl -u lapsed",
+                       "node %" PRIu64 " did not return a backup: %s", checkup->best->status.node_id, error.message);
     else if (!reads_back(&backup) || (status = restore_backup(&backup)) > 0)
-        checkup_say(checkup, CHECKUP_FAILED,
-                    "lapsed on this machine must be the same release as the nodes. If it is, check the node's disk: "
-                    "docs/operations/replace-node.md",
-                    "the backup from node %" PRIu64 " cannot be read back", checkup->best->status.node_id);
+        checkup_report(checkup, CHECKUP_FAILED,
+                       "lapsed on this machine must be the same release as the nodes. If it is, check the node's disk: "
+                       "docs/operations/replace-node.md",
+                       "the backup from node %" PRIu64 " cannot be read back", checkup->best->status.node_id);
     else
-        checkup_say(checkup, CHECKUP_OK, NULL, "took a backup of %" PRIu64 " bytes, and %s", backup.whole.size,
-                    status == 0
-                        ? "restored it into memory"
-                        : "verified its checksum (not restored, because lapsed is not installed on this machine)");
+        checkup_report(checkup, CHECKUP_OK, NULL, "took a backup of %" PRIu64 " bytes, and %s", backup.whole.size,
+                       status == 0
+                           ? "restored it into memory"
+                           : "verified its checksum (not restored, because lapsed is not installed on this machine)");
     if (backup.file != NULL)
         (void)fclose(backup.file);
 }
@@ -232,17 +234,17 @@ void checkup_backup(struct checkup *checkup)
     static const char remedy[] = "Schedule a nightly backup: docs/operations/backup.md";
     int64_t last_ms = 0, now_ms = checkup->best->status.time_ms;
     char when[96];
-    checkup_about(checkup, "backup", "%s", "");
-    take_backup(checkup);
+    checkup_set_target(checkup, "backup", "%s", "");
+    download_backup(checkup);
     for (size_t i = 0; i < checkup->n_nodes; i++) /* Each backup is confirmed to only one node. */
         last_ms = max_i64(last_ms, checkup->nodes[i].status.last_backup_ms);
     value_format_time(last_ms, now_ms, when, sizeof when);
     if (last_ms == 0)
-        checkup_say(checkup, CHECKUP_WARNING, remedy, "the nodes have no record of a stored backup");
+        checkup_report(checkup, CHECKUP_WARNING, remedy, "the nodes have no record of a stored backup");
     else if (now_ms - last_ms > BACKUP_OLD_MS)
-        checkup_say(checkup, CHECKUP_WARNING, remedy, "the newest stored backup is too old: %s", when);
+        checkup_report(checkup, CHECKUP_WARNING, remedy, "the newest stored backup is too old: %s", when);
     else
-        checkup_say(checkup, CHECKUP_OK, NULL, "the newest stored backup: %s", when);
+        checkup_report(checkup, CHECKUP_OK, NULL, "the newest stored backup: %s", when);
 }
 
 /* ---- Prometheus */
@@ -260,24 +262,25 @@ static void scrape_target(struct checkup *checkup, struct slice target, bool of_
     struct http_client client = {0};
     struct buf page;
     long status = 0;
-    checkup_about(checkup, "metrics", "%.*s", (int)target.len, (const char *)target.data);
+    checkup_set_target(checkup, "metrics", "%.*s", (int)target.len, (const char *)target.data);
     (void)snprintf(url, sizeof url, "http://%s/metrics", checkup->target);
     buf_init(&page, METRICS_BYTES_MAX);
     http_client_open(&client, "", METRICS_BYTES_MAX, false);
     const struct http_request get = {.url = url, .timeout_ms = checkup->cli->timeout_ms, .answer = &page};
     CURLcode code = http_client_ask(&client, &get, &status);
     if (code != CURLE_OK || status == 403)
-        checkup_say(
+        checkup_report(
             checkup, CHECKUP_WARNING,
             of_node ? "Check listen.http on that node. If only Prometheus may connect, run this command on its host."
                     : "Check [metrics] in that service's configuration. If only Prometheus may connect, run this "
                       "command on its host.",
             "cannot be scraped from here: %s", code == CURLE_OK ? "HTTP status 403" : http_client_fault(&client, code));
     else if (status != 200 || !has_metric(&page, of_node ? "\nlapse_is_leader " : "\nlapse_build_info{"))
-        checkup_say(checkup, CHECKUP_FAILED, "Correct the target's address, or move it to the right job.",
-                    "responds (HTTP status %ld), but not with the metrics of %s", status, of_node ? "a node" : "Lapse");
+        checkup_report(checkup, CHECKUP_FAILED, "Correct the target's address, or move it to the right job.",
+                       "responds (HTTP status %ld), but not with the metrics of %s", status,
+                       of_node ? "a node" : "Lapse");
     else
-        checkup_say(checkup, CHECKUP_OK, NULL, "can be scraped");
+        checkup_report(checkup, CHECKUP_OK, NULL, "can be scraped");
     http_client_close(&client);
     buf_free(&page);
 }
@@ -296,8 +299,8 @@ void checkup_scrape_targets(struct checkup *checkup, const char *file)
     struct lapse_error error;
     size_t nodes = 0;
     if (!lapse_is_ok(yaml_read_file(file, &tree, &error))) {
-        checkup_about(checkup, "metrics", "%s", "");
-        checkup_say(checkup, CHECKUP_FAILED, remedy, "%s", error.message);
+        checkup_set_target(checkup, "metrics", "%s", "");
+        checkup_report(checkup, CHECKUP_FAILED, remedy, "%s", error.message);
         return;
     }
     for (const struct yaml_at *job = first_of(yaml_root(tree), "scrape_configs"); job != NULL; job = job->next) {
@@ -307,15 +310,15 @@ void checkup_scrape_targets(struct checkup *checkup, const char *file)
         bool of_nodes = slice_equal(name->text, slice_str("lapse-nodes"));
         for (const struct yaml_at *group = first_of(job, "static_configs"); group != NULL; group = group->next)
             for (const struct yaml_at *target = first_of(group, "targets"); target != NULL; target = target->next) {
-                if (target->kind != YAML_IS_TEXT || target->text.len == 0)
+                if (target->kind != YAML_IS_STRING || target->text.len == 0)
                     continue;
                 scrape_target(checkup, target->text, of_nodes);
                 nodes += of_nodes;
             }
     }
-    checkup_about(checkup, "metrics", "%s", file);
+    checkup_set_target(checkup, "metrics", "%s", file);
     if (nodes < checkup->best->status.n_nodes)
-        checkup_say(checkup, CHECKUP_WARNING, remedy, "the job lapse-nodes has %zu static targets for %zu nodes", nodes,
-                    checkup->best->status.n_nodes);
+        checkup_report(checkup, CHECKUP_WARNING, remedy, "the job lapse-nodes has %zu static targets for %zu nodes",
+                       nodes, checkup->best->status.n_nodes);
     yaml_tree_free(tree);
 }

@@ -26,7 +26,7 @@ enum cli_exit {
     CLI_NOT_FOUND = 3,
     CLI_UNAVAILABLE = 4, /* No node responded in time; the caller should retry. */
     CLI_CONFLICT = 5,    /* The object is not in the required state. */
-    CLI_NOBODY = 6,      /* The command matches no subject or object; see nobody.h. */
+    CLI_NO_MATCH = 6,    /* The command matches no subject or object; see known_name.h. */
     CLI_NOT_ENDED = 7,   /* New access is denied, but sessions may still be open at some enforcement points. */
     CLI_DIFFERS = 8,     /* `lapse diff --exit-code` found differences. */
     CLI_USAGE = 64
@@ -66,10 +66,10 @@ extern const struct cli_section {
     const struct cli_command *first;
 } cli_sections[]; /* Terminated by a NULL title. */
 extern const struct cli_flag cli_global_flags[];
-extern const struct cli_exit_text {
+extern const struct cli_exit_description {
     int code;
     const char *text;
-} cli_exit_texts[]; /* Terminated by a NULL text. */
+} cli_exit_descriptions[]; /* Terminated by a NULL text. */
 
 enum cli_output { CLI_TABLE, CLI_JSON, CLI_ID };
 
@@ -91,7 +91,7 @@ struct cli {
     char membership_file[CLI_CACHE_PATH_SIZE + 32]; /* Empty if the membership is not stored. */
     bool in_part;                                   /* Flags or environment variables override part of the profile. */
     struct lapse_client *client;                    /* Set for remote commands. */
-    struct login_keeper *keeper;                    /* Renews the login; NULL if not logged in or not connected. */
+    struct login_renewer *keeper;                   /* Renews the login; NULL if not logged in or not connected. */
     uint32_t timeout_ms;
     char page_token[1024]; /* Token of the next page of the list being read; see lists.h. */
 };
@@ -156,7 +156,7 @@ bool cli_print_completion(FILE *out, const char *shell);
 /* ---- exit.c */
 
 int cli_exit_code(enum lapse_code code);
-/* Records the last call for cli_fail and output_json_answer. It is a callback for lapse_client_set_call_observer, whose
+/* Records the last call for cli_fail and output_json_response. It is a callback for lapse_client_set_call_observer, whose
  * `arg` is the `struct cli`. */
 void cli_note_call(void *arg, const struct lapse_call_info *end);
 /* Returns the request ID of the last call, or "" if there was none. */

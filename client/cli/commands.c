@@ -146,14 +146,14 @@ const struct cli_section cli_sections[] = {
     {"About this program", &command_completion},
     {NULL, NULL}};
 
-const struct cli_exit_text cli_exit_texts[] = {
+const struct cli_exit_description cli_exit_descriptions[] = {
     {CLI_OK, "success; for a check, access is allowed"},
     {CLI_ERROR, "any other error"},
     {CLI_DENIED, "permission denied: a check or the awaited request was denied, or you may not run this command"},
     {CLI_NOT_FOUND, "not found: no such grant or file"},
     {CLI_UNAVAILABLE, "timeout: the change may or may not have been applied. Check the state, or retry with the same --request-id"},
     {CLI_CONFLICT, "an enforcement point failed to terminate a session, or an object is not in the state that the command requires"},
-    {CLI_NOBODY, "the command had no effect: a name is unknown, or nothing matched"},
+    {CLI_NO_MATCH, "the command had no effect: a name is unknown, or nothing matched"},
     {CLI_NOT_ENDED, "new access is denied, but existing sessions may be open at an enforcement point that is absent, can only request cancellation, or only checks access"},
     {CLI_DIFFERS, "lapse diff --exit-code: the cluster differs from the files"},
     {CLI_USAGE, "invalid usage"},

@@ -23,7 +23,7 @@ void cli_executable_path(const char *name, char path[PATH_MAX])
     (void)snprintf(path, PATH_MAX, "%.*s/%s", slash == NULL ? 0 : (int)(slash - self), self, name);
 }
 
-static int execute(const char *name, char *const *argv)
+static int execute_program(const char *name, char *const *argv)
 {
     char path[PATH_MAX];
     cli_executable_path(name, path);
@@ -42,7 +42,7 @@ static const char *format_executable_name(const struct cli_command *command, cha
 int cli_execute_command(const struct cli_command *command, char *const *argv)
 {
     char name[NAME_SIZE];
-    return execute(format_executable_name(command, name), argv);
+    return execute_program(format_executable_name(command, name), argv);
 }
 
 /* Returns the arguments of `lapse-NAME ...` as those of `lapse NAME ...`. The caller frees the array. */
@@ -63,7 +63,7 @@ static int parse_and_run(int argc, char **argv, int (*run)(struct cli *cli))
     if (!lapse_is_ok(cli_parse(&cli, argc, argv, &error)))
         return cli_usage_error(&cli, "%s", error.message);
     if (cli.help)
-        return execute("lapse", argv);
+        return execute_program("lapse", argv);
     cli.out = stdout;
     return cli_flush(stdout, run(&cli));
 }

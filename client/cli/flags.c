@@ -33,7 +33,7 @@ void cli_filter_take(const struct cli *cli, struct cli_filter *out)
     cli_list_free(names, n);
 }
 
-int cli_period_take(struct cli *cli, struct cli_period *period)
+int cli_period_parse(struct cli *cli, struct cli_period *period)
 {
     int64_t from_ms = cli_number(cli, "from"), to_ms = cli_number(cli, "to"), now_ms = 0;
     if ((from_ms < 0 || to_ms < 0) && cli_given(cli, "export"))
@@ -55,7 +55,7 @@ int cli_period_take(struct cli *cli, struct cli_period *period)
     return CLI_OK;
 }
 
-lapse_result record_flags_take(const struct cli *cli, struct audit_source *source, struct lapse_error *error)
+lapse_result record_flags_parse(const struct cli *cli, struct audit_source *source, struct lapse_error *error)
 {
     char **exports, **keys;
     size_t n_exports = cli_list(cli, "export", &exports), n_keys = cli_list(cli, "keys", &keys);

@@ -26,13 +26,13 @@ struct cli_period {
 
 /* Parses --from and --to. Relative times ("-7d") are based on cluster time. An export has no clock, so it requires
  * absolute times. Prints any error and returns an exit code. */
-int cli_period_take(struct cli *cli, struct cli_period *period);
+int cli_period_parse(struct cli *cli, struct cli_period *period);
 
 /* --- EXPORT_FLAG, ARCHIVE_FLAG and KEYS_FLAG: the source of records, and their signing keys ----------------------- */
 
 /* Fills `source` from the flags. Free it with record_flags_free, even after a failure. */
-lapse_result record_flags_take(const struct cli *cli, struct audit_source *source,
-                               struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result record_flags_parse(const struct cli *cli, struct audit_source *source,
+                                struct lapse_error *error) LAPSE_MUST_USE;
 void record_flags_free(struct audit_source *source);
 /* Returns whether any of the three flags is given. The command then reads all records instead of querying a node. */
 bool record_flags_given(const struct cli *cli);

@@ -8,7 +8,7 @@
 static void print_exits(FILE *out)
 {
     fprintf(out, "\nExit codes:\n");
-    for (const struct cli_exit_text *exit = cli_exit_texts; exit->text != NULL; exit++)
+    for (const struct cli_exit_description *exit = cli_exit_descriptions; exit->text != NULL; exit++)
         fprintf(out, "  %-4d%s\n", exit->code, exit->text);
 }
 

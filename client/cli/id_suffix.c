@@ -99,7 +99,7 @@ static lapse_result search_audit_files(struct cli *cli, struct id_search *search
 {
     const struct lapse_audit_filter filter = {.types = &requested, .n_types = 1};
     struct audit_source source;
-    lapse_result result = record_flags_take(cli, &source, error);
+    lapse_result result = record_flags_parse(cli, &source, error);
     if (lapse_is_ok(result))
         result = record_search(&source, &filter, false, SIZE_MAX, add_record, search, error);
     record_flags_free(&source);

@@ -5,7 +5,7 @@
 
 #include "base/bytes.h"
 #include "base/check.h"
-#include "client/cli/nobody.h"
+#include "client/cli/known_name.h"
 #include "client/rpc.h"
 
 /* Defines a list by wrapping a liblapse call with `void *` for its arguments and pages. */
@@ -131,7 +131,7 @@ int cli_list_print(struct cli *cli, const struct cli_list *list, const void *arg
     bool good = lapse_is_ok(result) || result.code == LAPSE_CANCELLED;
     if (good && cli_output(cli) == CLI_TABLE && !output_table_print(printing.table, cli->out, form->none) &&
         form->filter != NULL)
-        nobody_tell_filter(cli, form->filter);
+        known_name_warn_filter(cli, form->filter);
     output_table_free(printing.table);
     return good ? CLI_OK : cli_fail(&error);
 }

@@ -133,7 +133,7 @@ void cli_print_man(FILE *out)
             fprintf(out, ".It\n.Pa lapse-%s\n", (*each)->name);
     fputs(".El\n", out);
     fputs(".Sh EXIT STATUS\n.Bl -tag -width Ds\n", out);
-    for (const struct cli_exit_text *exit = cli_exit_texts; exit->text != NULL; exit++) {
+    for (const struct cli_exit_description *exit = cli_exit_descriptions; exit->text != NULL; exit++) {
         fprintf(out, ".It %d\n", exit->code);
         char text[256];
         snprintf(text, sizeof text, "%c%s.", toupper((unsigned char)exit->text[0]), exit->text + 1);

@@ -20,12 +20,12 @@ subdir('plan')
 cli_sources = [
   files(
   'access.c', 'after_backup.c', 'cluster.c', 'commands.c', 'completion.c', 'ended_calls.c', 'exposures.c', 'flags.c', 'help.c', 'id_suffix.c', 'lists.c', 'man.c', 'offers.c',
-  'nobody.c', 'outcome.c', 'output.c', 'policies.c',
+  'known_name.c', 'outcome.c', 'output.c', 'policies.c',
   'run.c'),
   files(
   'commands/cmd_scim.c',
   'commands/cmd_account.c', 'commands/cmd_archive.c', 'commands/cmd_audit.c', 'commands/cmd_backup.c', 'commands/cmd_break_glass.c',
-  'commands/cmd_campaign_show.c', 'commands/cmd_change.c', 'commands/cmd_cluster.c', 'commands/cmd_role_terms.c', 'commands/cmd_connect.c', 'commands/cmd_console.c',
+  'commands/cmd_campaign_show.c', 'commands/cmd_change.c', 'commands/cmd_cluster.c', 'commands/cmd_role_expiries.c', 'commands/cmd_connect.c', 'commands/cmd_console.c',
   'commands/cmd_eligibility.c', 'commands/cmd_apply.c', 'changes.c', 'issuers.c',
   'commands/cmd_enforcement.c', 'commands/cmd_evidence.c', 'commands/cmd_exposures.c', 'commands/cmd_issuer.c', 'commands/cmd_lifecycle.c', 'commands/cmd_task.c', 'commands/cmd_local.c', 'commands/cmd_login.c',
   'commands/cmd_lock.c', 'commands/cmd_offboard.c', 'commands/cmd_open.c', 'commands/cmd_policy.c',
@@ -38,7 +38,7 @@ cli_sources = [
   files('../audit/records/audit_export.c', '../audit/records/audit_source.c', '../audit/records/record_search.c', '../audit/records/record_source.c', '../audit/records/review_analysis.c', '../audit/records/signed_records.c',
     '../audit/records/use_source.c'),
   files(
-  'policy/issuer_yaml.c', 'policy/policy_diff.c', 'policy/policy_test.c', 'policy/policy_yaml.c', 'policy/yaml_put.c', 'policy/yaml_take.c',
+  'policy/issuer_yaml.c', 'policy/policy_diff.c', 'policy/policy_test.c', 'policy/policy_yaml.c', 'policy/yaml_put.c', 'policy/yaml_decode.c',
   'policy/yaml_tree.c', 'policy/folder.c')]
 cli_deps = [arguments_dep, audit_dep, client_dep, jansson_dep, login_dep, postgres_dep, program_dep, yaml_dep]
 cli_lib = static_library('lapse-cli', cli_sources, implicit_include_directories: false, dependencies: cli_deps)

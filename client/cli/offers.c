@@ -59,20 +59,20 @@ static lapse_result add_row(void *arg, const void *item, int64_t now_ms, struct 
     const struct lapse_offer *offer = item;
     const struct lapse_access_preview *access_preview = &offer->access_preview;
     const bool has = access_preview->availability == LAPSE_AVAILABILITY_GRANTED;
-    const bool can_ask = access_preview->availability == LAPSE_AVAILABILITY_AUTOMATIC ||
-                         access_preview->availability == LAPSE_AVAILABILITY_NEEDS_APPROVAL;
+    const bool can_request = access_preview->availability == LAPSE_AVAILABILITY_AUTOMATIC ||
+                             access_preview->availability == LAPSE_AVAILABILITY_NEEDS_APPROVAL;
     const int64_t longest_ms =
         access_preview->max_duration_ms > 0 ? access_preview->max_duration_ms : LIMIT_DURATION_MS_MAX;
     char duration[32], time[CELL_SIZE] = "", approval[CELL_SIZE] = "", notes[CELL_SIZE] = "";
     (void)error;
     duration_format(has ? (offer->deadline_ms - now_ms) / 1000 * 1000 : longest_ms, duration, sizeof duration);
-    if (has || can_ask)
+    if (has || can_request)
         APPEND(time, has ? "%s left" : "up to %s", duration);
     if (has)
         APPEND(approval, "you have access");
     else if (access_preview->availability == LAPSE_AVAILABILITY_AUTOMATIC)
         APPEND(approval, "none needed");
-    else if (can_ask || access_preview->availability == LAPSE_AVAILABILITY_PENDING)
+    else if (can_request || access_preview->availability == LAPSE_AVAILABILITY_PENDING)
         describe_approval(access_preview, approval);
     else
         APPEND(notes, "; currently unavailable: %s", access_preview->refusal);
@@ -85,11 +85,11 @@ static lapse_result add_row(void *arg, const void *item, int64_t now_ms, struct 
     if (offer->offline)
         APPEND(notes, "; its enforcement point is down");
     output_table_texts(listing->table, offer->resource, offer->action, time, approval, *notes ? notes + 2 : "", NULL);
-    if (listing->command[0] != '\0' || !offer->connectable || !(has || can_ask) || !is_plain(offer->resource))
+    if (listing->command[0] != '\0' || !offer->connectable || !(has || can_request) || !is_plain(offer->resource))
         return lapse_ok();
     const int64_t minutes = longest_ms / 60000;
     APPEND(listing->command, "lapse connect %s --action %s", offer->resource, offer->action);
-    if (can_ask)
+    if (can_request)
         APPEND(listing->command, " --duration %d%s --reason \"WHY\"%s",
                (int)(minutes == 0   ? longest_ms / 1000
                      : minutes < 15 ? minutes

@@ -58,7 +58,7 @@ void output_json_message(FILE *out, const struct codec_message *message, const v
     print_message(out, message, object, false);
 }
 
-void output_json_answer(FILE *out, const struct codec_message *message, const void *object, const char *request_id)
+void output_json_response(FILE *out, const struct codec_message *message, const void *object, const char *request_id)
 {
     struct buf text;
     buf_init(&text, LIMIT_JSON_OUT);
@@ -330,7 +330,7 @@ void output_mutation(struct cli *cli, const struct lapse_mutation *done, const c
     const bool ends_task = done->barrier.id != 0 && *done->barrier.grant_id == '\0' && cli->n_operands > 0 &&
                            (done->grant.task_root || *done->grant.id == '\0');
     if (cli_output(cli) == CLI_JSON)
-        output_json_answer(cli->out, &schema_mutation, done, request_id);
+        output_json_response(cli->out, &schema_mutation, done, request_id);
     else if (cli_output(cli) == CLI_ID)
         fprintf(cli->out, "%s\n", ends_task ? cli->operands[0] : done->grant.id);
     else if (ends_task)
@@ -355,8 +355,8 @@ bool output_has_exposures(const struct lapse_barrier *barrier)
 
 const char *output_reason(const char *verdict, const struct lapse_grant *nearest)
 {
-    const bool is_there = *nearest->id != '\0' && !lapse_grant_state_is_terminal(nearest->state);
-    return is_there || strcmp(verdict, "LOCKED") == 0 ? verdict : "NO_GRANT";
+    const bool has_grant = *nearest->id != '\0' && !lapse_grant_state_is_terminal(nearest->state);
+    return has_grant || strcmp(verdict, "LOCKED") == 0 ? verdict : "NO_GRANT";
 }
 
 void output_advice(FILE *out, const char *code, const struct reason_case *about)
@@ -390,7 +390,7 @@ void output_barrier(FILE *out, const struct lapse_barrier *barrier)
 int output_change(struct cli *cli, const char *name, const char *what, struct lapse_change *done)
 {
     if (cli_output(cli) == CLI_JSON) {
-        output_json_answer(cli->out, &schema_change, done, cli_request_id());
+        output_json_response(cli->out, &schema_change, done, cli_request_id());
     } else if (cli_output(cli) == CLI_ID) {
         fprintf(cli->out, "%s\n", name);
     } else {

@@ -16,7 +16,7 @@ void output_json_line(FILE *out, json_t *json);
 /* Prints a message as one line of JSON, in the format of client/lib/text/message_json.h. */
 void output_json_message(FILE *out, const struct codec_message *message, const void *object);
 /* Like output_json_message, and adds the call's ID as "requestId". */
-void output_json_answer(FILE *out, const struct codec_message *message, const void *object, const char *request_id);
+void output_json_response(FILE *out, const struct codec_message *message, const void *object, const char *request_id);
 /* Like output_json_message, but prints 64-bit integers as numbers instead of strings. */
 void output_json_message_plain(FILE *out, const struct codec_message *message, const void *object);
 /* Prints a document in the format given by --format (DOCUMENT_FLAG) and --output. Releases `document`. */

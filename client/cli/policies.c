@@ -59,7 +59,7 @@ struct wanted_version {
     struct policy *policy; /* NULL if not found. */
 };
 
-static void take_version(void *arg, const struct lapse_audit_record *record)
+static void collect_version(void *arg, const struct lapse_audit_record *record)
 {
     struct wanted_version *wanted = arg;
     struct lapse_event event;
@@ -75,14 +75,14 @@ static void take_version(void *arg, const struct lapse_audit_record *record)
 lapse_result policy_fetch_version(struct cli *cli, const char *name, uint64_t version, struct policy **policy,
                                   struct lapse_error *error)
 {
-    static const struct lapse_audit_callbacks callbacks = {take_version, NULL};
+    static const struct lapse_audit_callbacks callbacks = {collect_version, NULL};
     const struct lapse_audit_tail_args args = {.from_revision = version, .to_revision = version};
     struct wanted_version wanted = {name, NULL};
     lapse_result result = lapse_audit_tail(cli->client, &args, cli->timeout_ms, &callbacks, &wanted, error);
     if (lapse_is_ok(result) && wanted.policy == NULL)
         result = lapse_fail(error, LAPSE_NOT_FOUND,
                             "version %" PRIu64 " of policy \"%.64s\" not found. A version is the revision of its audit "
-                                               "record; `lapse audit query --type POLICY_APPLIED` lists them",
+                            "record; `lapse audit query --type POLICY_APPLIED` lists them",
                             version, name);
     if (lapse_is_ok(result))
         *policy = wanted.policy;
@@ -124,7 +124,7 @@ lapse_result policy_files_name(struct policy_files *files, struct slice own, str
     return result;
 }
 
-lapse_result policy_files_name_as_there(struct cli *cli, struct policy_files *files, struct lapse_error *error)
+lapse_result policy_files_canonicalize(struct cli *cli, struct policy_files *files, struct lapse_error *error)
 {
     struct lapse_cluster_status status;
     lapse_result result = lapse_cluster_status(cli->client, NULL, cli->timeout_ms, &status, error);
@@ -150,7 +150,7 @@ struct unmatched {
     const char *domains; /* The cluster's local domains. */
     const char *policy;
     char **told; /* Names already reported, so that each is reported once. */
-    size_t n_told, capacity;
+    size_t n_reported, capacity;
 };
 
 /* Returns whether `name` matches a member with a role. Either may be a pattern. */
@@ -179,8 +179,8 @@ static bool is_known_group(struct cli *cli, const char *name)
 
 static bool was_reported(const struct unmatched *unmatched, const char *name)
 {
-    for (size_t i = 0; i < unmatched->n_told; i++)
-        if (strcmp(unmatched->told[i], name) == 0)
+    for (size_t i = 0; i < unmatched->n_reported; i++)
+        if (strcmp(unmatched->reported[i], name) == 0)
             return true;
     return false;
 }
@@ -196,8 +196,8 @@ static lapse_result report_if_unmatched(void *arg, struct slice *name, const cha
     CHECK(slice_to_cstr(canonical, text, sizeof text));
     if (was_reported(unmatched, text) || is_known_group(unmatched->cli, text))
         return result;
-    ARRAY_GROW(unmatched->told, unmatched->n_told, unmatched->capacity);
-    unmatched->told[unmatched->n_told++] = mem_strdup(text);
+    ARRAY_GROW(unmatched->told, unmatched->n_reported, unmatched->capacity);
+    unmatched->reported[unmatched->n_reported++] = mem_strdup(text);
     fprintf(stderr, "%s: %s: %s ", unmatched->policy, field,
             principal_is_group(canonical) ? "no user who has logged in is a member of"
                                           : "no principal with a role is named");
@@ -220,12 +220,12 @@ static lapse_result report_unmatched_names(struct cli *cli, const struct policy 
     if (lapse_is_ok(policy_encode(policy, &bytes)))
         result = object_each_name(OBJECT_POLICY, buf_slice(&bytes), false, report_if_unmatched, unmatched, NULL, error);
     buf_free(&bytes);
-    cli_list_free(unmatched->told, unmatched->n_told);
+    cli_list_free(unmatched->told, unmatched->n_reported);
     lapse_cluster_status_free(&status);
     return result;
 }
 
-lapse_result policy_tell_unmatched(struct cli *cli, const struct policy *policy, struct lapse_error *error)
+lapse_result policy_warn_unmatched(struct cli *cli, const struct policy *policy, struct lapse_error *error)
 {
     char name[LIMIT_POLICY + 1];
     struct lapse_role_list roles;

@@ -29,13 +29,13 @@ lapse_result policy_files_read(const struct cli *cli, int from, struct policy_fi
 /* Canonicalizes the names in the policies, using the local domains `own`. */
 lapse_result policy_files_name(struct policy_files *files, struct slice own, struct lapse_error *error) LAPSE_MUST_USE;
 /* Like policy_files_name, using the cluster's local domains. */
-lapse_result policy_files_name_as_there(struct cli *cli, struct policy_files *files,
-                                        struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result policy_files_canonicalize(struct cli *cli, struct policy_files *files,
+                                       struct lapse_error *error) LAPSE_MUST_USE;
 void policy_files_free(struct policy_files *files);
 
 /* Warns on standard error about names and patterns that match no principal with a role, because they may be
  * mistyped. */
-lapse_result policy_tell_unmatched(struct cli *cli, const struct policy *policy,
+lapse_result policy_warn_unmatched(struct cli *cli, const struct policy *policy,
                                    struct lapse_error *error) LAPSE_MUST_USE;
 
 /* Copies the policy's name to `out` as a C string, and returns it. */

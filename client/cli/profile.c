@@ -239,7 +239,7 @@ lapse_result profiles_save(struct profiles *profiles, struct lapse_error *error)
 lapse_result profiles_find(struct profiles *profiles, const char *name, struct profile **profile,
                            struct lapse_error *error)
 {
-    char near[SUGGEST_TEXT_SIZE];
+    char hint[SUGGEST_TEXT_SIZE];
     struct suggestion suggestion = {.typed = name};
     struct profile *found = profile_named(profiles, name);
     if (found != NULL) {
@@ -249,7 +249,7 @@ lapse_result profiles_find(struct profiles *profiles, const char *name, struct p
     for (size_t i = 0; i < profiles->n; i++)
         suggest_offer(&suggestion, profiles->items[i].name);
     return lapse_fail(error, LAPSE_NOT_FOUND, "there is no profile \"%s\"%s; `lapse profile list` lists the profiles",
-                      name, suggest_text(&suggestion, near));
+                      name, suggest_text(&suggestion, hint));
 }
 
 lapse_result profiles_add(struct profiles *profiles, const struct profile *profile, struct lapse_error *error)

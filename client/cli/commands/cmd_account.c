@@ -7,7 +7,7 @@
 #include "base/limits.h"
 #include "client/cli/command.h"
 #include "client/cli/lists.h"
-#include "client/cli/nobody.h"
+#include "client/cli/known_name.h"
 #include "client/cli/output.h"
 #include "client/lib/text/value.h"
 #include "client/rpc.h"
@@ -42,7 +42,7 @@ static int cmd_account_list(struct cli *cli)
     static const char *const titles[] = {"PERSON", "ISSUER", "ID", "EXTERNAL NAME", "LAST SEEN", "ORIGIN"};
     const struct lapse_list_objects_args args = {.page_size = LIMIT_PAGE, .page_token = cli->page_token};
     char person[CLI_TARGET_SIZE];
-    int code = cli->n_operands == 0 ? CLI_OK : nobody_check(cli, LAPSE_LOCK_SUBJECT, cli->operands[0], person);
+    int code = cli->n_operands == 0 ? CLI_OK : known_name_check(cli, LAPSE_LOCK_SUBJECT, cli->operands[0], person);
     if (code != CLI_OK)
         return code;
     const struct cli_table table = {ARRAY_LEN(titles),
@@ -70,7 +70,7 @@ static int cmd_account_add(struct cli *cli)
         .account = {.person = person, .issuer = issuer_of(cli->operands[1]), .id = cli->operands[2]}};
     struct lapse_change done;
     struct lapse_error error;
-    int code = nobody_check(cli, LAPSE_LOCK_SUBJECT, cli->operands[0], person);
+    int code = known_name_check(cli, LAPSE_LOCK_SUBJECT, cli->operands[0], person);
     if (code != CLI_OK)
         return code;
     if (!lapse_is_ok(lapse_add_account(cli->client, &args, cli->timeout_ms, &done, &error)))

@@ -13,7 +13,7 @@
 #include "client/cli/changes.h"
 #include "client/cli/command.h"
 #include "client/cli/issuers.h"
-#include "client/cli/nobody.h"
+#include "client/cli/known_name.h"
 #include "client/cli/outcome.h"
 #include "client/cli/output.h"
 #include "client/cli/policies.h"
@@ -161,7 +161,7 @@ struct affected {
 static void note_grant(void *arg, const struct lapse_grant *grant)
 {
     struct affected *affected = arg;
-    const enum policy_fate fate = policy_fate_of(affected->after, grant);
+    const enum policy_effect fate = policy_fate_of(affected->after, grant);
     if (fate != POLICY_STAYS && affected->n++ < GRANTS_SHOWN)
         CHECK(lapse_is_ok(buf_printf(affected->out, "! %s of %s on %s: %s\n", grant->id, grant->subject,
                                      grant->resource, policy_fate_words(fate, grant))));
@@ -279,8 +279,9 @@ static int check_change(struct cli *cli, const struct changes *changes, const st
     if (has_role_in(&changes->folder, entry) && entry->item.kind != ITEM_ROLES)
         return CLI_OK;
     if (entry->item.kind != ITEM_ROLES)
-        return nobody_check(cli, LAPSE_LOCK_SUBJECT, name, canonical);
-    return strchr(name, '*') != NULL && has_role_in(&changes->folder, entry) ? CLI_OK : nobody_check_member(cli, name);
+        return known_name_check(cli, LAPSE_LOCK_SUBJECT, name, canonical);
+    return strchr(name, '*') != NULL && has_role_in(&changes->folder, entry) ? CLI_OK
+                                                                             : known_name_check_member(cli, name);
 }
 
 /* Warns about names in policies that match none of the cluster's roles. This is meaningful only once those roles match
@@ -297,7 +298,7 @@ static lapse_result warn_unmatched(struct cli *cli, const struct changes *change
         if (changes->all[i].item.policy.len == 0)
             continue;
         CHECK(lapse_is_ok(policy_decode(changes->all[i].item.policy, &policy, NULL)));
-        result = policy_tell_unmatched(cli, policy, error);
+        result = policy_warn_unmatched(cli, policy, error);
         policy_free(policy);
     }
     return result;
@@ -369,7 +370,7 @@ static int send_changes(struct cli *cli, const struct changes *changes, uint64_t
     const struct lapse_apply_changes_args args = {
         .changes = {.reason = cli_text(cli, "reason"), .source = cli_text(cli, "source")}};
     struct lapse_error error;
-    bool may_take = false;
+    bool may_revoke = false;
     int outcome = CLI_OK;
     for (uint32_t from = 0, n; from < changes->n_sent; from += n) {
         bool has_policy = false;
@@ -388,13 +389,13 @@ static int send_changes(struct cli *cli, const struct changes *changes, uint64_t
                     n == 1 ? "change is" : "changes are", *revision);
         for (const struct change *change = changes->all + from; change < changes->all + from + n; change++) {
             has_policy = has_policy || change->item.policy.len > 0;
-            may_take = may_take || (change->was != NULL && change->item.kind >= ITEM_POLICY);
+            may_revoke = may_revoke || (change->was != NULL && change->item.kind >= ITEM_POLICY);
         }
         if (has_policy)
             outcome = outcome_worst(outcome, await_barriers(cli, *revision));
     }
     (void)warn_unmatched(cli, changes, true, &error).code; /* It prints only warnings. */
-    if (may_take && cli_output(cli) == CLI_TABLE)
+    if (may_revoke && cli_output(cli) == CLI_TABLE)
         fputs("If this revokes the access of many users, the revocation is held until an operator confirms it; see "
               "`lapse lifecycle show`.\n",
               stderr);

@@ -246,7 +246,7 @@ static int cmd_audit_archive(struct cli *cli)
     if (lapse_is_ok(result))
         result = open_directory(&archiving, &error);
     if (lapse_is_ok(result))
-        result = record_flags_take(cli, &archiving.source, &error);
+        result = record_flags_parse(cli, &archiving.source, &error);
     if (lapse_is_ok(result) && archiving.source.keys == NULL)
         archiving.source.keys = audit_keys_of_nodes(&archiving.newest);
     if (lapse_is_ok(result))

@@ -179,14 +179,14 @@ static int query_all(struct cli *cli, struct lapse_audit_filter *filter, bool in
         return cli_usage_error(
             cli,
             "--newest-first cannot be combined with --export, --archive or --keys, which read the oldest record first");
-    int code = cli_period_take(cli, &period);
+    int code = cli_period_parse(cli, &period);
     if (code != CLI_OK)
         return code;
     filter->from_ms = period.from_ms;
     filter->to_ms = period.to_ms == INT64_MAX ? 0 : period.to_ms;
     struct audit_source source;
     struct lapse_error error;
-    lapse_result result = record_flags_take(cli, &source, &error);
+    lapse_result result = record_flags_parse(cli, &source, &error);
     if (lapse_is_ok(result))
         result = record_search(&source, filter, in_force, limit, print_record, cli, &error);
     record_flags_free(&source);
@@ -482,7 +482,7 @@ static int cmd_audit_verify(struct cli *cli)
     struct found found = {.has_statements = false};
     const struct audit_verdict *verdict = &found.records;
     struct lapse_error error;
-    lapse_result result = record_flags_take(cli, &source, &error);
+    lapse_result result = record_flags_parse(cli, &source, &error);
     if (lapse_is_ok(result))
         result = verify_all(cli, source.keys, &found, &error);
     record_flags_free(&source);
@@ -564,7 +564,7 @@ static const struct cli_flag audit_export_flags[] = {
     {.name = "from-revision", .value = "REVISION", .kind = CLI_NUMBER, .help = "start at this record (default: the oldest record on the nodes)"},
     {.name = "to-revision", .value = "REVISION", .kind = CLI_NUMBER, .help = "stop at this record (default: the newest record)"},
     {.name = "format", .value = "FORMAT", .kind = CLI_CHOICE, .choices = "lapse ocsf", .fallback = "lapse",
-     .help = "lapse can be verified; ocsf is for a SIEM and can't be verified"},
+     .help = "the output format; ocsf is for a SIEM, and only the default format can be verified"},
     END};
 EXAMPLES(audit_export_examples) = {
     {"export all records for an auditor", "lapse audit export >audit.jsonl", OPERATOR, "REVOKED", 0},

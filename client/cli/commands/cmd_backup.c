@@ -93,16 +93,16 @@ static bool append_chunk(struct backup *backup, const struct lapse_backup_chunk 
 static bool on_chunk(void *arg, const struct lapse_backup_chunk *chunk)
 {
     struct backup *backup = arg;
-    bool taken = chunk->offset > 0 || restart_backup(backup);
-    if (taken && chunk->offset != backup->written) {
+    bool is_accepted = chunk->offset > 0 || restart_backup(backup);
+    if (is_accepted && chunk->offset != backup->written) {
         (void)lapse_fail(&backup->fault, LAPSE_DATA_LOSS,
                          "the node omitted a part of the backup; run the backup again");
         return false;
     }
-    taken = taken && append_chunk(backup, chunk);
-    if (!taken && backup->fault.code == LAPSE_OK)
+    is_accepted = is_accepted && append_chunk(backup, chunk);
+    if (!is_accepted && backup->fault.code == LAPSE_OK)
         (void)fail_file("write", backup->to_stdout ? "to standard output" : backup->partial, &backup->fault);
-    return taken;
+    return is_accepted;
 }
 
 static lapse_result receive_backup(struct cli *cli, struct backup *backup, struct lapse_error *error)

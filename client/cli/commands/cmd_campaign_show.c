@@ -5,7 +5,7 @@
 
 #include "client/audit/auditor/audit_event.h"
 #include "client/cli/command.h"
-#include "client/cli/nobody.h"
+#include "client/cli/known_name.h"
 #include "client/cli/output.h"
 #include "client/audit/records/use_source.h"
 #include "client/rpc.h"
@@ -42,7 +42,7 @@ static int cmd_campaign_show(struct cli *cli)
                         campaign_layout);
     unused_free(unused);
     lapse_campaign_list_free(&list);
-    return lapse_is_ok(result) ? CLI_OK : nobody_fail(cli, &cli_campaigns, &error);
+    return lapse_is_ok(result) ? CLI_OK : known_name_fail(cli, &cli_campaigns, &error);
 }
 
 /* --- Flags and help ----------------------------------------------------------------------------------------------- */

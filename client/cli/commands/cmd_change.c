@@ -28,8 +28,8 @@ static int report_mutation(struct cli *cli, lapse_result result, struct lapse_mu
 /* ---- request */
 
 struct request_lists {
-    char **actions, **networks, **label_texts;
-    size_t n_actions, n_networks, n_label_texts;
+    char **actions, **networks, **label_strings;
+    size_t n_actions, n_networks, n_label_strings;
     struct lapse_label *labels;
     uint8_t thumbprint[32];
 };
@@ -37,13 +37,13 @@ struct request_lists {
 /* Splits each "KEY=VALUE" in place. Returns false if a label has another form. */
 static bool labels_split(struct request_lists *lists)
 {
-    lists->labels = mem_calloc(lists->n_label_texts + 1, sizeof *lists->labels);
-    for (size_t i = 0; i < lists->n_label_texts; i++) {
-        char *equals = strchr(lists->label_texts[i], '=');
-        if (equals == NULL || equals == lists->label_texts[i])
+    lists->labels = mem_calloc(lists->n_label_strings + 1, sizeof *lists->labels);
+    for (size_t i = 0; i < lists->n_label_strings; i++) {
+        char *equals = strchr(lists->label_strings[i], '=');
+        if (equals == NULL || equals == lists->label_strings[i])
             return false;
         *equals = '\0';
-        lists->labels[i] = (struct lapse_label){lists->label_texts[i], equals + 1};
+        lists->labels[i] = (struct lapse_label){lists->label_strings[i], equals + 1};
     }
     return true;
 }
@@ -70,7 +70,7 @@ static void request_fill(struct cli *cli, const struct request_lists *lists, str
                                         .pending_until_ms = cli_number(cli, "decide-by"),
                                         .max_uses = (uint32_t)cli_number(cli, "max-uses"),
                                         .labels = lists->labels,
-                                        .n_labels = lists->n_label_texts,
+                                        .n_labels = lists->n_label_strings,
                                         .parent = cli_text(cli, "parent"),
                                         .task_id = cli_text(cli, "task-id"),
                                         .policy = cli_text(cli, "policy"),
@@ -91,7 +91,7 @@ static int request_check(struct cli *cli, struct request_lists *lists)
         return cli_usage_error(cli, "specify either --duration DURATION or --deadline TIME");
     lists->n_actions = cli_list(cli, "action", &lists->actions);
     lists->n_networks = cli_list(cli, "bind-network", &lists->networks);
-    lists->n_label_texts = cli_list(cli, "label", &lists->label_texts);
+    lists->n_label_strings = cli_list(cli, "label", &lists->label_strings);
     if (!labels_split(lists))
         return cli_usage_error(cli, "a label must have the form KEY=VALUE");
     if (thumbprint != NULL && !value_parse_hex(thumbprint, lists->thumbprint, sizeof lists->thumbprint))
@@ -160,7 +160,7 @@ static int cmd_request(struct cli *cli)
     }
     cli_list_free(lists.actions, lists.n_actions);
     cli_list_free(lists.networks, lists.n_networks);
-    cli_list_free(lists.label_texts, lists.n_label_texts);
+    cli_list_free(lists.label_strings, lists.n_label_strings);
     free(lists.labels);
     return code;
 }

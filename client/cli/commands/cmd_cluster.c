@@ -11,7 +11,7 @@
 #include "base/duration.h"
 #include "base/time_parse.h"
 #include "client/cli/command.h"
-#include "client/cli/nobody.h"
+#include "client/cli/known_name.h"
 #include "client/cli/output.h"
 #include "client/lib/call.h"
 #include "client/lib/membership.h"
@@ -52,13 +52,13 @@ static void print_clock(FILE *out, const struct lapse_cluster_status *status)
 /* Prints the certificates that operators keep offline in case logins are unavailable. */
 static void print_certificates(FILE *out, const struct lapse_cluster_status *status)
 {
-    char ends[96];
+    char expires[96];
     for (size_t i = 0; i < status->n_certificates; i++) {
         const struct lapse_offline_certificate *certificate = &status->certificates[i];
-        value_format_time(certificate->expires_ms, status->time_ms, ends, sizeof ends);
+        value_format_time(certificate->expires_ms, status->time_ms, expires, sizeof expires);
         fprintf(out, "%s", i == 0 ? "offline    " : "           ");
         output_text(out, certificate->name);
-        fprintf(out, "'s certificate expires %s\n", ends);
+        fprintf(out, "'s certificate expires %s\n", expires);
     }
 }
 
@@ -75,7 +75,7 @@ static void print_status(FILE *out, const struct lapse_cluster_status *status)
 {
     static const char *const titles[] = {"NODE",   "ADDRESS", "ROLE",  "LINK",
                                          "LEADER", "VERSION", "LEVEL", "CERTIFICATE EXPIRES"};
-    char ends[96];
+    char expires[96];
     char id[CLUSTER_ID_SIZE];
     bool is_closed = status->epoch_start.epoch != 0 && status->epoch_start.opened_ms == 0;
     fprintf(out, "cluster    %s%s\n", cluster_id(status, id),
@@ -92,8 +92,8 @@ static void print_status(FILE *out, const struct lapse_cluster_status *status)
             status->applied_index, status->snapshot_index);
     fprintf(out, "level      %" PRIu32 "\n", status->level);
     print_clock(out, status);
-    value_format_time(status->ca_expires_ms, status->time_ms, ends, sizeof ends);
-    fprintf(out, "CA         expires %s\n", ends);
+    value_format_time(status->ca_expires_ms, status->time_ms, expires, sizeof expires);
+    fprintf(out, "CA         expires %s\n", expires);
     print_certificates(out, status);
     fprintf(out, "grants     %" PRIu64 " live, %" PRIu64 " ended; %" PRIu64 " watcher%s at this node\n\n",
             status->live_grants, status->ended_grants, status->watchers, status->watchers == 1 ? "" : "s");
@@ -104,8 +104,8 @@ static void print_status(FILE *out, const struct lapse_cluster_status *status)
         output_table_texts(table, node->address, node->role, node->link, node->id == status->leader_id ? "yes" : " ",
                            *node->version == '\0' ? " " : node->version, NULL);
         output_table_cell(table, node->level == 0 ? " " : "%" PRIu32, node->level);
-        value_format_time(node->certificate_expires_ms, status->time_ms, ends, sizeof ends);
-        output_table_texts(table, ends, NULL);
+        value_format_time(node->certificate_expires_ms, status->time_ms, expires, sizeof expires);
+        output_table_texts(table, expires, NULL);
     }
     output_table_print(table, out, "No nodes.");
     output_table_free(table);
@@ -235,7 +235,7 @@ static int cmd_set_domain(struct cli *cli)
     if (!lapse_is_ok(lapse_set_domain(cli->client, &args, cli->timeout_ms, &change, &error)))
         return cli_fail(&error);
     if (cli_output(cli) == CLI_JSON)
-        output_json_answer(cli->out, &schema_roles_change, &change, cli_request_id());
+        output_json_response(cli->out, &schema_roles_change, &change, cli_request_id());
     else if (own)
         fprintf(cli->out, "user:NAME@%s and spiffe://%s/user/NAME now refer to user:NAME.\n", args.domain, args.domain);
     else
@@ -253,7 +253,7 @@ static int cmd_register_certificate(struct cli *cli)
     if (!lapse_is_ok(lapse_register_certificate(cli->client, &args, cli->timeout_ms, &change, &error)))
         return cli_fail(&error);
     if (cli_output(cli) == CLI_JSON)
-        output_json_answer(cli->out, &schema_roles_change, &change, cli_request_id());
+        output_json_response(cli->out, &schema_roles_change, &change, cli_request_id());
     else
         fprintf(cli->out, "The certificate is registered. `lapse cluster status` shows when it expires.\n");
     return CLI_OK;
@@ -314,7 +314,7 @@ static lapse_result send_role_expiry(struct cli *cli, const struct lapse_set_rol
                                                     .reason = cli_text(cli, "reason")};
     struct lapse_change change;
     if (args.owner != NULL)
-        nobody_tell(cli, LAPSE_LOCK_SUBJECT, args.owner);
+        known_name_warn(cli, LAPSE_LOCK_SUBJECT, args.owner);
     lapse_result result = lapse_set_role_expiry(cli->client, &args, cli->timeout_ms, &change, error);
     if (!lapse_is_ok(result))
         return result;
@@ -342,11 +342,11 @@ static int send_roles(struct cli *cli, const struct lapse_set_roles_args *args)
         int code = cli_fail(&error);
         if (error.code != LAPSE_NOT_FOUND)
             return code;
-        nobody_tell(cli, LAPSE_LOCK_SUBJECT, cli->operands[0]);
-        return CLI_NOBODY;
+        known_name_warn(cli, LAPSE_LOCK_SUBJECT, cli->operands[0]);
+        return CLI_NO_MATCH;
     }
     if (cli_output(cli) == CLI_JSON)
-        output_json_answer(cli->out, &schema_roles_change, &change, cli_request_id());
+        output_json_response(cli->out, &schema_roles_change, &change, cli_request_id());
     else
         fprintf(cli->out, "Done, at revision %" PRIu64 ".\n", change.revision);
     return CLI_OK;
@@ -377,7 +377,7 @@ static int cmd_roles_set(struct cli *cli)
         return cli_usage_error(cli, "--remove cannot be combined with --owner, --expires, --duration or --reason");
     if (cli_given(cli, "scope") && !names_enforcer(cli))
         return cli_usage_error(cli, "--scope applies only to the enforcer role");
-    int code = cli_given(cli, "remove") ? CLI_OK : nobody_check_member(cli, cli->operands[0]);
+    int code = cli_given(cli, "remove") ? CLI_OK : known_name_check_member(cli, cli->operands[0]);
     if (code != CLI_OK)
         return code;
     args.binding.n_scope = cli_list(cli, "scope", &scope);
@@ -435,7 +435,7 @@ static int cmd_set_time(struct cli *cli)
         return cli_fail(&error);
     if (cli_output(cli) != CLI_JSON)
         return print_time(cli);
-    output_json_answer(cli->out, &schema_roles_change, &change, cli_request_id());
+    output_json_response(cli->out, &schema_roles_change, &change, cli_request_id());
     return CLI_OK;
 }
 
@@ -449,7 +449,7 @@ static int cmd_transfer(struct cli *cli)
     if (!lapse_is_ok(lapse_transfer_leadership(cli->client, &args, cli->timeout_ms, &transfer, &error)))
         return cli_fail(&error);
     if (cli_output(cli) == CLI_JSON)
-        output_json_answer(cli->out, &schema_transfer, &transfer, cli_request_id());
+        output_json_response(cli->out, &schema_transfer, &transfer, cli_request_id());
     else
         fprintf(cli->out, "Node %" PRIu64 " is the leader.\n", transfer.leader_id);
     return CLI_OK;
@@ -469,7 +469,7 @@ static int cmd_prefer(struct cli *cli)
     if (!lapse_is_ok(lapse_prefer(cli->client, &args, cli->timeout_ms, &change, &error)))
         return cli_fail(&error);
     if (cli_output(cli) == CLI_JSON)
-        output_json_answer(cli->out, &schema_roles_change, &change, cli_request_id());
+        output_json_response(cli->out, &schema_roles_change, &change, cli_request_id());
     else if (args.n_nodes == 0)
         fprintf(cli->out, "No node is preferred as leader.\n");
     else
@@ -481,7 +481,7 @@ static int cmd_prefer(struct cli *cli)
 static int print_change(struct cli *cli, const struct lapse_node_change *change, const char *what)
 {
     if (cli_output(cli) == CLI_JSON)
-        output_json_answer(cli->out, &schema_node_change, change, cli_request_id());
+        output_json_response(cli->out, &schema_node_change, change, cli_request_id());
     else
         fprintf(cli->out, "%s; `lapse cluster status` shows when it is done.\n", what);
     return CLI_OK;
@@ -585,7 +585,7 @@ static int cmd_remove_node(struct cli *cli)
         !lapse_is_ok(wait_for_removal(cli, args.node_id, until_ms, &error)))
         return cli_fail(&error);
     if (cli_output(cli) == CLI_JSON)
-        output_json_answer(cli->out, &schema_node_change, &change, cli_request_id());
+        output_json_response(cli->out, &schema_node_change, &change, cli_request_id());
     else
         fprintf(cli->out, "Node %" PRIu64 " was removed.\n", args.node_id);
     return CLI_OK;

@@ -43,9 +43,9 @@ static void check_planned_logins(struct checkup *checkup, const char *directory)
         free(parts[i]);
         if (!is_part || access(path, F_OK) != 0)
             continue;
-        checkup_about(checkup, "login", "%s", "");
+        checkup_set_target(checkup, "login", "%s", "");
         if (!lapse_is_ok(ini_read(path, read_login_setting, &login, &error)))
-            checkup_say(checkup, CHECKUP_FAILED, "Correct that file: lapsed.conf(5)", "%s", error.message);
+            checkup_report(checkup, CHECKUP_FAILED, "Correct that file: lapsed.conf(5)", "%s", error.message);
         if (login.port[0] == '\0')
             continue;
         for (size_t j = 0; j < checkup->n_nodes; j++) {
@@ -56,11 +56,11 @@ static void check_planned_logins(struct checkup *checkup, const char *directory)
             checkup_login_port(checkup, address);
             was_tried = true;
         }
-        checkup_about(checkup, "login", "node %" PRIu64, login.node_id);
+        checkup_set_target(checkup, "login", "node %" PRIu64, login.node_id);
         if (!was_tried)
-            checkup_say(checkup, CHECKUP_FAILED,
-                        "Install or start the node with the plan's run.sh, and add it to your endpoints.",
-                        "not checked: the plan contains this node, but it responds at none of your endpoints");
+            checkup_report(checkup, CHECKUP_FAILED,
+                           "Install or start the node with the plan's run.sh, and add it to your endpoints.",
+                           "not checked: the plan contains this node, but it responds at none of your endpoints");
     }
     free(parts);
 }
@@ -83,11 +83,11 @@ static void check_planned_hosts(struct checkup *checkup, const char *directory)
         for (size_t i = 0; i < status->n_nodes; i++)
             found |= is_on(status->nodes[i].address, node->host);
     }
-    checkup_about(checkup, "plan", "%s", directory);
+    checkup_set_target(checkup, "plan", "%s", directory);
     if (!is_read && error.code != LAPSE_NOT_FOUND)
-        checkup_say(checkup, CHECKUP_FAILED, "Correct that file.", "%s", error.message);
+        checkup_report(checkup, CHECKUP_FAILED, "Correct that file.", "%s", error.message);
     else if (is_read && !found)
-        checkup_say(
+        checkup_report(
             checkup, CHECKUP_FAILED, "Select the plan's cluster with --profile, or run the plan's \"run.sh check\".",
             "your endpoints belong to the cluster %s, which has no node on a host of this plan", status->cluster);
     free(plan);

@@ -178,7 +178,7 @@ static void on_supervisor_killed(void *arg)
 {
     struct connect *connect = arg;
     remove_directory(connect);
-    access_end_for_keeper(&connect->access);
+    access_end_for_supervisor(&connect->access);
 }
 
 static int cmd_connect(struct cli *cli)

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "client/cli/command.h"
-#include "client/cli/nobody.h"
+#include "client/cli/known_name.h"
 #include "client/cli/output.h"
 #include "client/lib/text/value.h"
 #include "client/rpc.h"
@@ -15,7 +15,7 @@
 static int cmd_eligibility_put(struct cli *cli)
 {
     char member[CLI_TARGET_SIZE], **resources, **actions;
-    int code = nobody_check(cli, LAPSE_LOCK_SUBJECT, cli_text(cli, "member"), member);
+    int code = known_name_check(cli, LAPSE_LOCK_SUBJECT, cli_text(cli, "member"), member);
     if (code != CLI_OK)
         return code;
     size_t n_resources = cli_list(cli, "resource", &resources), n_actions = cli_list(cli, "action", &actions);
@@ -31,12 +31,12 @@ static int cmd_eligibility_put(struct cli *cli)
     struct lapse_change change;
     struct lapse_error error;
     for (size_t i = 0; i < n_resources && !cli_given(cli, "yes"); i++)
-        nobody_tell(cli, LAPSE_LOCK_RESOURCE, resources[i]); /* The resource may be added later. */
+        known_name_warn(cli, LAPSE_LOCK_RESOURCE, resources[i]); /* The resource may be added later. */
     lapse_result result = lapse_put_eligibility(cli->client, &args, cli->timeout_ms, &change, &error);
     cli_list_free(resources, n_resources);
     cli_list_free(actions, n_actions);
     return lapse_is_ok(result) ? output_change(cli, cli->operands[0], "is saved", &change)
-                               : nobody_fail(cli, &cli_eligibilities, &error);
+                               : known_name_fail(cli, &cli_eligibilities, &error);
 }
 
 static int cmd_eligibility_certify(struct cli *cli)
@@ -49,7 +49,7 @@ static int cmd_eligibility_certify(struct cli *cli)
     struct lapse_error error;
     lapse_result result = lapse_certify(cli->client, &args, cli->timeout_ms, &change, &error);
     return lapse_is_ok(result) ? output_change(cli, cli->operands[0], "is certified", &change)
-                               : nobody_fail(cli, &cli_eligibilities, &error);
+                               : known_name_fail(cli, &cli_eligibilities, &error);
 }
 
 /* Reports a campaign that has no eligibility in its scope, and therefore no effect. */
@@ -74,9 +74,9 @@ static int check_scope(struct cli *cli)
     char **members;
     size_t n = cli_list(cli, "member", &members);
     for (size_t i = 0; i < n; i++)
-        nobody_tell(cli, LAPSE_LOCK_SUBJECT, members[i]);
+        known_name_warn(cli, LAPSE_LOCK_SUBJECT, members[i]);
     cli_list_free(members, n);
-    return CLI_NOBODY;
+    return CLI_NO_MATCH;
 }
 
 static int cmd_campaign_start(struct cli *cli)
@@ -93,16 +93,16 @@ static int cmd_campaign_start(struct cli *cli)
                                                           .reason = cli_text(cli, "reason")}};
     struct lapse_change change;
     struct lapse_error error;
-    bool takes_roles = n_resources == 0;
+    bool covers_roles = n_resources == 0;
     for (size_t i = 0; i < n_resources; i++)
-        takes_roles = takes_roles || power_overlaps(slice_str(resources[i]));
+        covers_roles = covers_roles || power_overlaps(slice_str(resources[i]));
     lapse_result result = lapse_start_campaign(cli->client, &args, cli->timeout_ms, &change, &error);
     cli_list_free(members, n_members);
     cli_list_free(resources, n_resources);
     if (!lapse_is_ok(result))
         return cli_fail(&error);
     (void)output_change(cli, cli->operands[0], "has started", &change);
-    if (takes_roles)
+    if (covers_roles)
         fputs("Note: approvers, operators and auditors in its scope lose these roles unless they are certified: see "
               "`lapse cluster roles list --standing`.\n",
               stderr);
@@ -120,7 +120,7 @@ static int cmd_end(struct cli *cli)
     lapse_result result = campaign ? lapse_close_campaign(cli->client, &args, cli->timeout_ms, &change, &error)
                                    : lapse_remove_eligibility(cli->client, &args, cli->timeout_ms, &change, &error);
     return lapse_is_ok(result) ? output_change(cli, cli->operands[0], campaign ? "is closed" : "is removed", &change)
-                               : nobody_fail(cli, campaign ? &cli_campaigns : &cli_eligibilities, &error);
+                               : known_name_fail(cli, campaign ? &cli_campaigns : &cli_eligibilities, &error);
 }
 
 /* ---- lists */

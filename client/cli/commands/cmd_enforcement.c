@@ -8,7 +8,7 @@
 #include "client/cli/command.h"
 #include "client/cli/ended_calls.h"
 #include "client/cli/flags.h"
-#include "client/cli/nobody.h"
+#include "client/cli/known_name.h"
 #include "client/cli/lists.h"
 #include "client/cli/outcome.h"
 #include "client/lib/api.h"
@@ -141,7 +141,7 @@ static void print_progress(struct following *following, const struct lapse_revok
     const struct lapse_barrier *barrier = &progress->barrier;
     following->nothing = following->matches && barrier->outcome == LAPSE_OUTCOME_ENFORCED && barrier->grants == 0;
     if (cli_output(following->cli) == CLI_JSON && (progress->last || following->shows))
-        output_json_answer(following->cli->out, &schema_revoke_progress, progress, following->request_id);
+        output_json_response(following->cli->out, &schema_revoke_progress, progress, following->request_id);
     else if (following->shows && !progress->last)
         show_step(progress);
     if (cli_output(following->cli) == CLI_TABLE && progress->last && !following->nothing) {
@@ -206,8 +206,8 @@ static int revoke_and_follow(struct cli *cli, struct lapse_follow_args *args)
     if (following.nothing) {
         /* The filter may have a mistyped name. */
         fputs("lapse: no live grant or request matches: nothing was revoked\n", stderr);
-        nobody_tell_filter(cli, &args->bulk_revoke.filter);
-        return CLI_NOBODY;
+        known_name_warn_filter(cli, &args->bulk_revoke.filter);
+        return CLI_NO_MATCH;
     }
     if (cli_output(cli) == CLI_ID && args->revoke.grant_id != NULL)
         fprintf(cli->out, "%s\n", args->revoke.grant_id);

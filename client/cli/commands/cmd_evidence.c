@@ -239,7 +239,7 @@ static int cmd_evidence(struct cli *cli)
 {
     struct timeline timeline = {.grant_id = cli->operands[0], .points = unused_new()};
     struct lapse_error error;
-    lapse_result result = record_flags_take(cli, &timeline.source, &error);
+    lapse_result result = record_flags_parse(cli, &timeline.source, &error);
     const bool is_listed = lapse_is_ok(result) && timeline.source.client != NULL && !cli_given(cli, "export") &&
                            lapse_is_ok(use_source_points(timeline.source.client, timeline.source.timeout_ms,
                                                          unused_gaps(timeline.points), &error));

@@ -7,7 +7,7 @@
 #include "base/limits.h"
 #include "client/cli/command.h"
 #include "client/cli/exposures.h"
-#include "client/cli/nobody.h"
+#include "client/cli/known_name.h"
 #include "client/rpc.h"
 
 /* Parses the selector flags. Prints any error and returns an exit code. */
@@ -85,7 +85,7 @@ static int require_known_names(struct cli *cli, const struct lapse_exposure_sele
     if (code == CLI_OK && list.n == 0 && selector->grant_id != NULL)
         code = require_grant(cli, selector->grant_id);
     if (code == CLI_OK && list.n == 0 && selector->point != NULL)
-        code = nobody_require(cli, LAPSE_LOCK_POINT, selector->point);
+        code = known_name_require(cli, LAPSE_LOCK_POINT, selector->point);
     return code;
 }
 
@@ -220,8 +220,9 @@ static int attest_matching(struct cli *cli, const struct lapse_exposure_selector
         return code;
     if (list->n == 0) {
         fputs("lapse: no open exposure matches the selector, so nothing was attested\n", stderr);
-        nobody_tell_filter(cli, &(struct lapse_filter){.subject = selector->subject, .resource = selector->resource});
-        return CLI_NOBODY;
+        known_name_warn_filter(cli,
+                               &(struct lapse_filter){.subject = selector->subject, .resource = selector->resource});
+        return CLI_NO_MATCH;
     }
     code = attest_each(cli, list, selector);
     if (code != CLI_OK && code != CLI_CONFLICT)
@@ -287,7 +288,7 @@ static const struct cli_flag resolve_flags[] = {
     {.name = "include-active", .kind = CLI_SWITCH, .help = "with an ID or --point alone, also attest the grants that are still active"},
     SELECTOR_FLAGS, END};
 EXAMPLES(resolve_examples) = {
-    {"attest all exposures of a decommissioned host (exit code 6 if it has none)", "lapse exposures resolve --point bastion-3 --include-active --reason \"host destroyed, CHG-12\"", OPERATOR, NULL, CLI_NOBODY}, NO_EXAMPLES};
+    {"attest all exposures of a decommissioned host (exit code 6 if it has none)", "lapse exposures resolve --point bastion-3 --include-active --reason \"host destroyed, CHG-12\"", OPERATOR, NULL, CLI_NO_MATCH}, NO_EXAMPLES};
 const struct cli_command command_exposures_resolve = {
     "exposures resolve", "[ID...]", 0, CLI_OPERANDS_MAX, "confirm manually (attest) that the access in an exposure has ended",
     "Verify at the resource that the access has ended before you run this command, which terminates nothing itself. "

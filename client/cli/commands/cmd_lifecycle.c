@@ -5,7 +5,7 @@
 #include "base/duration.h"
 #include "client/cli/command.h"
 #include "client/cli/flags.h"
-#include "client/cli/nobody.h"
+#include "client/cli/known_name.h"
 #include "client/cli/outcome.h"
 #include "client/cli/output.h"
 #include "client/lib/text/value.h"

@@ -60,13 +60,13 @@ static int cmd_pki_init(struct cli *cli)
     return CLI_OK;
 }
 
-static void print_created_files(struct cli *cli, const char *name, const char *whom)
+static void print_created_files(struct cli *cli, const char *name, const char *holder)
 {
     const char *dir = cli_text(cli, "dir");
     if (cli_given(cli, "request"))
-        fprintf(cli->out, "Created %s/%s.pem for %s.\n", dir, name, whom);
+        fprintf(cli->out, "Created %s/%s.pem for %s.\n", dir, name, holder);
     else
-        fprintf(cli->out, "Created %s/%s.pem and %s/%s.key for %s.\n", dir, name, dir, name, whom);
+        fprintf(cli->out, "Created %s/%s.pem and %s/%s.key for %s.\n", dir, name, dir, name, holder);
 }
 
 static int cmd_pki_issue(struct cli *cli)
@@ -112,7 +112,7 @@ static int cmd_pki_login_signer(struct cli *cli)
 {
     struct lapse_error error;
     uint64_t node;
-    char name[48], whom[32];
+    char name[48], holder[32];
     struct pki_request request = {.days = (uint32_t)cli_number(cli, "days"), .key_from = cli_text(cli, "request")};
     if (!cli_node_id(cli, 0, &node))
         return CLI_USAGE;
@@ -120,8 +120,8 @@ static int cmd_pki_login_signer(struct cli *cli)
         !lapse_is_ok(pki_issue_login_signer(cli_text(cli, "dir"), node, &request, &error)))
         return cli_fail(&error);
     (void)snprintf(name, sizeof name, "login-signer-%" PRIu64, node);
-    (void)snprintf(whom, sizeof whom, "node %" PRIu64, node);
-    print_created_files(cli, name, whom);
+    (void)snprintf(holder, sizeof holder, "node %" PRIu64, node);
+    print_created_files(cli, name, holder);
     return CLI_OK;
 }
 

@@ -5,7 +5,7 @@
 #include "base/limits.h"
 #include "client/cli/command.h"
 #include "client/cli/flags.h"
-#include "client/cli/nobody.h"
+#include "client/cli/known_name.h"
 #include "client/cli/outcome.h"
 #include "client/cli/output.h"
 #include "client/lib/text/value.h"
@@ -36,7 +36,7 @@ static int cmd_lock(struct cli *cli)
     struct outcome outcome;
     int code = outcome_begin(&outcome, cli, &args.request_id);
     if (code == CLI_OK)
-        code = nobody_check(cli, kind, cli->operands[1], target);
+        code = known_name_check(cli, kind, cli->operands[1], target);
     if (code != CLI_OK)
         return code;
     lapse_result result;
@@ -55,7 +55,7 @@ static int cmd_unlock(struct cli *cli)
     struct lapse_change done;
     struct lapse_error error;
     if (!lapse_is_ok(lapse_unlock(cli->client, &args, cli->timeout_ms, &done, &error)))
-        return nobody_fail(cli, &cli_locks, &error);
+        return known_name_fail(cli, &cli_locks, &error);
     return output_change(cli, cli->operands[0], "is unlocked", &done);
 }
 

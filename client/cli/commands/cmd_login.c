@@ -7,7 +7,7 @@
 #include "client/cli/command.h"
 #include "client/cli/flags.h"
 #include "client/cli/lists.h"
-#include "client/cli/nobody.h"
+#include "client/cli/known_name.h"
 #include "client/cli/outcome.h"
 #include "client/cli/output.h"
 #include "client/lib/text/value.h"
@@ -90,7 +90,7 @@ static int cmd_logout(struct cli *cli)
         if (!lapse_is_ok(cli_own_name(cli, target, &error)))
             return cli_fail(&error);
     } else {
-        code = nobody_check(cli, LAPSE_LOCK_SUBJECT, cli->operands[0], target);
+        code = known_name_check(cli, LAPSE_LOCK_SUBJECT, cli->operands[0], target);
         if (code != CLI_OK)
             return code;
     }

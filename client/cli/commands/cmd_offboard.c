@@ -10,7 +10,7 @@
 #include "base/limits.h"
 #include "client/cli/command.h"
 #include "client/cli/flags.h"
-#include "client/cli/nobody.h"
+#include "client/cli/known_name.h"
 #include "client/cli/outcome.h"
 #include "client/cli/output.h"
 #include "client/lib/api.h"
@@ -28,7 +28,7 @@ struct evidence {
     struct lapse_error why; /* LAPSE_OK if all events were printed. */
 };
 
-static void done(struct evidence *evidence, enum lapse_code code, const char *message)
+static void finish_evidence(struct evidence *evidence, enum lapse_code code, const char *message)
 {
     pthread_mutex_lock(&evidence->lock);
     if (!evidence->done) {
@@ -75,20 +75,21 @@ static void on_event(void *arg, uint64_t epoch, const struct lapse_watch_event *
     evidence->cancelled += event->type == LAPSE_EVENT_CANCELLED;
     if (event->type == LAPSE_EVENT_BULK_REVOCATION_COMPLETED &&
         event->bulk_revocation.id == evidence->bulk_revocation_id)
-        done(evidence, LAPSE_OK, "");
+        finish_evidence(evidence, LAPSE_OK, "");
 }
 
 static void on_resync(void *arg, const char *reason)
 {
     (void)reason;
-    done(arg, LAPSE_UNAVAILABLE,
-         "the principal is offboarded, but the events are no longer in the nodes' memory; read them with `lapse audit "
-         "query`");
+    finish_evidence(
+        arg, LAPSE_UNAVAILABLE,
+        "the principal is offboarded, but the events are no longer in the nodes' memory; read them with `lapse audit "
+        "query`");
 }
 
 static void on_end(void *arg, const struct lapse_error *why)
 {
-    done(arg, why->code, why->message);
+    finish_evidence(arg, why->code, why->message);
 }
 
 static const struct lapse_watch_callbacks callbacks = {.on_event = on_event, .on_resync = on_resync, .on_end = on_end};
@@ -110,9 +111,10 @@ static int collect_evidence(struct evidence *evidence, uint64_t epoch, uint64_t 
     while (!evidence->done && waited == 0)
         waited = pthread_cond_timedwait(&evidence->ended, &evidence->lock, &until);
     pthread_mutex_unlock(&evidence->lock);
-    done(evidence, LAPSE_DEADLINE_EXCEEDED,
-         "the principal is offboarded, and its grants are no longer valid, but their revocation is still being "
-         "recorded; follow it with `lapse watch`");
+    finish_evidence(
+        evidence, LAPSE_DEADLINE_EXCEEDED,
+        "the principal is offboarded, and its grants are no longer valid, but their revocation is still being "
+        "recorded; follow it with `lapse watch`");
     lapse_watch_stop(watch);
     return evidence->why.code == LAPSE_OK ? CLI_OK : cli_fail(&evidence->why);
 }
@@ -154,7 +156,7 @@ static int cmd_offboard(struct cli *cli)
     struct outcome outcome;
     int code = outcome_begin(&outcome, cli, &args.request_id);
     if (code == CLI_OK)
-        code = nobody_check(cli, LAPSE_LOCK_SUBJECT, cli->operands[0], evidence.subject);
+        code = known_name_check(cli, LAPSE_LOCK_SUBJECT, cli->operands[0], evidence.subject);
     if (code != CLI_OK)
         return code;
     lapse_result result;
@@ -172,12 +174,13 @@ static int cmd_offboard(struct cli *cli)
     if (code == CLI_OK) {
         FILE *out = evidence.cli->out;
         if (cli_output(evidence.cli) == CLI_JSON) {
-            output_json_answer(out, &schema_change, &change, outcome.request_id);
+            output_json_response(out, &schema_change, &change, outcome.request_id);
         } else if (cli_output(evidence.cli) == CLI_TABLE) {
             fputc('\n', out);
             output_text(out, evidence.subject);
-            fprintf(out, " is offboarded: %" PRIu64 " grants revoked, %" PRIu64 " requests cancelled\n",
-                    evidence.revoked, evidence.cancelled);
+            fprintf(out, " is offboarded: %" PRIu64 " grant%s revoked, %" PRIu64 " request%s cancelled\n",
+                    evidence.revoked, evidence.revoked == 1 ? "" : "s", evidence.cancelled,
+                    evidence.cancelled == 1 ? "" : "s");
             if (change.barrier.points > 0 || output_has_exposures(&change.barrier))
                 output_barrier(out, &change.barrier);
         }

@@ -29,7 +29,8 @@ static lapse_result sign_epoch(const struct lapse_cluster_status *status, const 
     return result;
 }
 
-static lapse_result check(const struct cli *cli, const struct lapse_cluster_status *status, struct lapse_error *error)
+static lapse_result check_preconditions(const struct cli *cli, const struct lapse_cluster_status *status,
+                                        struct lapse_error *error)
 {
     bool has_key = status->recovery_key.len > 0, signs = cli_given(cli, "recovery-key");
     if (status->epoch_start.epoch == 0 || (status->epoch_start.opened_ms != 0 && !signs))
@@ -64,14 +65,14 @@ static lapse_result open_cluster(struct cli *cli, const struct lapse_cluster_sta
     return lapse_is_ok(result) ? lapse_open(cli->client, &args, cli->timeout_ms, change, error) : result;
 }
 
-static int open_and_tell(struct cli *cli, const struct lapse_cluster_status *status)
+static int open_and_report(struct cli *cli, const struct lapse_cluster_status *status)
 {
     struct lapse_roles_change change;
     struct lapse_error error;
     if (!lapse_is_ok(open_cluster(cli, status, &change, &error)))
         return cli_fail(&error);
     if (cli_output(cli) == CLI_JSON)
-        output_json_answer(cli->out, &schema_roles_change, &change, cli_request_id());
+        output_json_response(cli->out, &schema_roles_change, &change, cli_request_id());
     else
         fprintf(cli->out, "The cluster is open. Revocations can be confirmed after about 90 seconds, when the old "
                           "leases have expired.\nLocks and offboardings exit with code 7 until the restore's exposures "
@@ -86,21 +87,21 @@ static int cmd_open(struct cli *cli)
     if (!lapse_is_ok(lapse_cluster_status(cli->client, NULL, cli->timeout_ms, &status, &error)))
         return cli_fail(&error);
     if (status.epoch_start.epoch != 0 && cli_output(cli) != CLI_JSON) {
-        char began[96];
-        value_format_time(status.epoch_start.time_ms, status.time_ms, began, sizeof began);
+        char restored_at[96];
+        value_format_time(status.epoch_start.time_ms, status.time_ms, restored_at, sizeof restored_at);
         fprintf(cli->out,
                 "%s was restored from revision %" PRIu64 " at %s.\nLive grants and requests: %" PRIu64
                 ". Changes after that revision are not in the restored cluster.\n",
-                status.cluster, status.epoch_start.revision, began, status.live_grants);
+                status.cluster, status.epoch_start.revision, restored_at, status.live_grants);
     }
-    bool opens = lapse_is_ok(check(cli, &status, &error));
+    bool opens = lapse_is_ok(check_preconditions(cli, &status, &error));
     int code = CLI_OK;
     if (status.epoch_start.epoch != 0 && cli_given(cli, "export"))
         code = after_backup_repeat(cli, &status, opens);
     if (code == CLI_OK && !opens)
         code = cli_fail(&error);
     if (code == CLI_OK)
-        code = open_and_tell(cli, &status);
+        code = open_and_report(cli, &status);
     lapse_cluster_status_free(&status);
     return code;
 }

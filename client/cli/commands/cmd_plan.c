@@ -98,7 +98,7 @@ static lapse_result update_plan(const struct cli *cli, struct plan *plan, struct
     return result;
 }
 
-static lapse_result take_flags(const struct cli *cli, struct plan *plan, struct lapse_error *error)
+static lapse_result apply_flags_to_plan(const struct cli *cli, struct plan *plan, struct lapse_error *error)
 {
     char path[PATH_MAX], **databases;
     const char *packages = cli_text(cli, "packages");
@@ -186,7 +186,7 @@ static int cmd_plan(struct cli *cli)
     else if (error.code == LAPSE_NOT_FOUND)
         result = init_plan(cli, plan, &error);
     if (lapse_is_ok(result))
-        result = take_flags(cli, plan, &error);
+        result = apply_flags_to_plan(cli, plan, &error);
     if (lapse_is_ok(result))
         result = write_all(cli, plan, &error);
     if (lapse_is_ok(result))

@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "client/cli/lists.h"
-#include "client/cli/nobody.h"
+#include "client/cli/known_name.h"
 #include "client/cli/outcome.h"
 #include "client/cli/policies.h"
 #include "client/cli/policy_example.h"
@@ -38,8 +38,8 @@ static lapse_result compare_with_applied(struct cli *cli, const struct policy *w
     return result;
 }
 
-static lapse_result send(struct cli *cli, const struct policy *policy, struct lapse_change *change,
-                         struct lapse_error *error)
+static lapse_result send_policy(struct cli *cli, const struct policy *policy, struct lapse_change *change,
+                                struct lapse_error *error)
 {
     struct lapse_apply_policy_args args = {.request_id = cli_text(cli, "request-id"),
                                            .expected_version = (uint64_t)cli_number(cli, "expect-version")};
@@ -81,7 +81,7 @@ static lapse_result apply_one(struct cli *cli, const struct policy *policy, int 
         return result;
     policy_name(policy, name);
     if (what != APPLY_SAME)
-        result = policy_tell_unmatched(cli, policy, error);
+        result = policy_warn_unmatched(cli, policy, error);
     if (!lapse_is_ok(result))
         return result;
     /* If another version is expected, send the policy anyway, so that the cluster rejects it. */
@@ -89,7 +89,7 @@ static lapse_result apply_one(struct cli *cli, const struct policy *policy, int 
         print_result(cli, name, cli_given(cli, "dry-run") ? would[what] : did[what], version);
         return lapse_ok();
     }
-    result = send(cli, policy, &change, error);
+    result = send_policy(cli, policy, &change, error);
     /* If the version revokes grants, the response has the revision of that revocation, which is the next one. */
     if (lapse_is_ok(result))
         print_result(cli, name, did[what], change.revision - (change.barrier.id != 0));
@@ -113,7 +113,7 @@ static int cmd_policy_apply(struct cli *cli)
     if (!lapse_is_ok(policy_files_read(cli, 0, &files, &error)))
         return cli_fail(&error);
     int code = CLI_OK;
-    lapse_result result = policy_files_name_as_there(cli, &files, &error);
+    lapse_result result = policy_files_canonicalize(cli, &files, &error);
     for (uint32_t i = 0; i < files.n && lapse_is_ok(result); i++) {
         if (cli_given(cli, "source"))
             files.files[i].policy.source = slice_str(cli_text(cli, "source"));
@@ -141,8 +141,8 @@ static void add_row(struct output_table *table, const void *item, int64_t now_ms
 
 /* --- The rules under which the caller may request access ---------------------------------------------------------- */
 
-static const char *joined(const char *const *items, size_t n, const char *between, const char *none, char *out,
-                          size_t size)
+static const char *join_strings(const char *const *items, size_t n, const char *between, const char *none, char *out,
+                                size_t size)
 {
     if (n == 0)
         return none;
@@ -153,15 +153,15 @@ static const char *joined(const char *const *items, size_t n, const char *betwee
 /* Writes "1 of group:dba, then 1 of any approver". */
 static void format_approval(const struct lapse_policy_rule *rule, char *out, size_t size)
 {
-    char who[300];
+    char approvers[300];
     size_t len = 0;
     if (rule->deny || rule->automatic || rule->n_steps == 0)
         (void)snprintf(out, size, "%s", rule->deny ? "denied" : rule->automatic ? "automatic" : "1 of any approver");
     for (size_t i = 0; !rule->deny && i < rule->n_steps && len < size; i++)
-        len += (size_t)snprintf(
-            out + len, size - len, "%s%" PRIu32 " of %s", i > 0 ? ", then " : "",
-            rule->steps[i].count == 0 ? 1 : rule->steps[i].count,
-            joined(rule->steps[i].approvers, rule->steps[i].n_approvers, " or ", "any approver", who, sizeof who));
+        len += (size_t)snprintf(out + len, size - len, "%s%" PRIu32 " of %s", i > 0 ? ", then " : "",
+                                rule->steps[i].count == 0 ? 1 : rule->steps[i].count,
+                                join_strings(rule->steps[i].approvers, rule->steps[i].n_approvers, " or ",
+                                             "any approver", approvers, sizeof approvers));
 }
 
 static void add_rule(struct output_table *table, const struct lapse_policy *policy,
@@ -218,7 +218,7 @@ static int cmd_policy_list(struct cli *cli)
         &(struct cli_table){8, titles, add_row, "No policies: the built-in rule applies, and one approver decides."});
 }
 
-static lapse_result show(struct cli *cli, const struct policy *policy, struct lapse_error *error)
+static lapse_result show_policy(struct cli *cli, const struct policy *policy, struct lapse_error *error)
 {
     struct lapse_policy message;
     struct buf file;
@@ -252,9 +252,9 @@ static int cmd_policy_show(struct cli *cli)
     if (lapse_is_ok(result) && policy == NULL)
         result = lapse_fail(&error, LAPSE_NOT_FOUND, "there is no policy \"%.64s\"; lapse policy list shows all", name);
     if (lapse_is_ok(result))
-        result = show(cli, policy, &error);
+        result = show_policy(cli, policy, &error);
     policy_free(policy);
-    return lapse_is_ok(result) ? CLI_OK : nobody_fail(cli, &cli_policies, &error);
+    return lapse_is_ok(result) ? CLI_OK : known_name_fail(cli, &cli_policies, &error);
 }
 
 /* ---- remove and example */
@@ -287,7 +287,7 @@ static int cmd_policy_remove(struct cli *cli)
     if (lapse_is_ok(result))
         result = lapse_remove_policy(cli->client, &args, cli->timeout_ms, &change, &error);
     if (!lapse_is_ok(result))
-        return nobody_fail(cli, &cli_policies, &error);
+        return known_name_fail(cli, &cli_policies, &error);
     print_result(cli, cli->operands[0], "removed", 0);
     lapse_change_free(&change);
     return CLI_OK;
@@ -300,7 +300,7 @@ static int cmd_policy_example(struct cli *cli)
         return cli_usage_error(cli,
                                "--tests cannot be combined with --starter, because the starter policy has no tests");
     if (cli_given(cli, "starter"))
-        return lapse_is_ok(show(cli, &policy_starter, &error)) ? CLI_OK : cli_fail(&error);
+        return lapse_is_ok(show_policy(cli, &policy_starter, &error)) ? CLI_OK : cli_fail(&error);
     fputs(cli_given(cli, "tests") ? policy_example_tests : policy_example, cli->out);
     return CLI_OK;
 }

@@ -135,7 +135,7 @@ struct comparison {
     json_t *list;
 };
 
-static void affected_add(struct comparison *comparison, const struct lapse_grant *grant, enum policy_fate fate)
+static void affected_add(struct comparison *comparison, const struct lapse_grant *grant, enum policy_effect fate)
 {
     static const char *const names[] = {"STAYS", "OUTLIVES", "ENDS"};
     struct output_table *table = comparison->table;
@@ -152,7 +152,7 @@ static void affected_add(struct comparison *comparison, const struct lapse_grant
 static void compare_grant(void *arg, const struct lapse_grant *grant)
 {
     struct comparison *comparison = arg;
-    enum policy_fate fate = policy_fate_of(comparison->after, grant);
+    enum policy_effect fate = policy_fate_of(comparison->after, grant);
     comparison->grants++;
     if (fate != POLICY_STAYS)
         affected_add(comparison, grant, fate);
@@ -187,7 +187,7 @@ static void comparison_print(struct comparison *comparison, const char *name, bo
         output_table_print(comparison->table, out, "");
 }
 
-static lapse_result comparison_make(struct comparison *comparison, const char *name, struct lapse_error *error)
+static lapse_result comparison_create(struct comparison *comparison, const char *name, struct lapse_error *error)
 {
     struct policy *before = NULL;
     lapse_result result = policy_fetch(comparison->cli, name, &before, error);
@@ -211,7 +211,7 @@ static lapse_result diff_one(struct cli *cli, const struct policy *after, bool f
         .cli = cli, .after = after, .table = output_table_new(5, titles), .list = json_array()};
     char name[LIMIT_POLICY + 1];
     buf_init(&comparison.lines, DIFF_MAX);
-    lapse_result result = comparison_make(&comparison, policy_name(after, name), error);
+    lapse_result result = comparison_create(&comparison, policy_name(after, name), error);
     if (lapse_is_ok(result) && cli_output(cli) == CLI_JSON)
         comparison_json(&comparison, name);
     else if (lapse_is_ok(result))
@@ -230,7 +230,7 @@ static int cmd_policy_diff(struct cli *cli)
     struct lapse_policy_list list = {0};
     if (!lapse_is_ok(policy_files_read(cli, 0, &files, &error)))
         return cli_fail(&error);
-    lapse_result result = policy_files_name_as_there(cli, &files, &error);
+    lapse_result result = policy_files_canonicalize(cli, &files, &error);
     if (lapse_is_ok(result))
         result = lapse_list_policies(cli->client, &one, cli->timeout_ms, &list, &error);
     bool any = list.n_policies > 0;

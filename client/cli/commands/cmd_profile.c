@@ -23,16 +23,16 @@ static bool make_absolute(const char *path, char out[FILE_SIZE])
     return n > 0 && n < FILE_SIZE;
 }
 
-static lapse_result add(struct cli *cli, struct lapse_error *error)
+static lapse_result add_profile(struct cli *cli, struct lapse_error *error)
 {
-    char authorities[FILE_SIZE], certificate[FILE_SIZE], key[FILE_SIZE];
-    if (!make_absolute(cli_text(cli, "ca"), authorities) || !make_absolute(cli_text(cli, "cert"), certificate) ||
+    char ca_file[FILE_SIZE], certificate[FILE_SIZE], key[FILE_SIZE];
+    if (!make_absolute(cli_text(cli, "ca"), ca_file) || !make_absolute(cli_text(cli, "cert"), certificate) ||
         !make_absolute(cli_text(cli, "key"), key))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "a file's path is too long, or the current directory no longer exists");
     const struct profile profile = {.name = cli->operands[0],
                                     .values = {[PROFILE_ENDPOINTS] = cli_text(cli, "endpoints"),
-                                               [PROFILE_AUTHORITIES] = authorities,
+                                               [PROFILE_AUTHORITIES] = ca_file,
                                                [PROFILE_CERTIFICATE] = certificate,
                                                [PROFILE_KEY] = key}};
     return profiles_add(&cli->profiles, &profile, error);
@@ -63,7 +63,7 @@ static void print_profile_in_use(const struct profiles *profiles, const char *na
 static int add_and_save(struct cli *cli)
 {
     struct lapse_error error;
-    if (!lapse_is_ok(add(cli, &error)))
+    if (!lapse_is_ok(add_profile(cli, &error)))
         return cli_fail(&error);
     int code = cli_given(cli, "yes") ? CLI_OK : test_profile(cli);
     if (code != CLI_OK)
@@ -109,12 +109,12 @@ static int remove_one(struct cli *cli)
 
 /* ---- list */
 
-static const char *shown(const struct profile *profile, enum profile_setting setting)
+static const char *display_value(const struct profile *profile, enum profile_setting setting)
 {
     return profile->values[setting] == NULL ? "" : profile->values[setting];
 }
 
-static int list(struct cli *cli)
+static int list_profiles(struct cli *cli)
 {
     static const char *const titles[] = {"NAME", "IN USE", "ENDPOINTS", "CERTIFICATE"};
     struct output_table *table = output_table_new(4, titles);
@@ -129,8 +129,8 @@ static int list(struct cli *cli)
                                        profile->values[PROFILE_CERTIFICATE], "key", profile->values[PROFILE_KEY]));
         } else if (cli_output(cli) == CLI_ID)
             fprintf(cli->out, "%s\n", profile->name);
-        output_table_texts(table, profile->name, in_use ? "yes" : " ", shown(profile, PROFILE_ENDPOINTS),
-                           shown(profile, PROFILE_CERTIFICATE), NULL);
+        output_table_texts(table, profile->name, in_use ? "yes" : " ", display_value(profile, PROFILE_ENDPOINTS),
+                           display_value(profile, PROFILE_CERTIFICATE), NULL);
     }
     if (cli_output(cli) == CLI_TABLE)
         output_table_print(table, cli->out, "No profiles. To save one: lapse profile add NAME");
@@ -145,7 +145,7 @@ static int cmd_profile(struct cli *cli)
     struct lapse_error error;
     lapse_result result = profiles_open(&cli->profiles, !lists, &error);
     int code = !lapse_is_ok(result)                   ? cli_fail(&error)
-               : lists                                ? list(cli)
+               : lists                                ? list_profiles(cli)
                : cli->command == &command_profile_add ? add_and_save(cli)
                : cli->command == &command_profile_use ? use_profile(cli)
                                                       : remove_one(cli);

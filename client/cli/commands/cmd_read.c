@@ -10,7 +10,7 @@
 #include "base/suggest.h"
 #include "client/cli/command.h"
 #include "client/cli/flags.h"
-#include "client/cli/nobody.h"
+#include "client/cli/known_name.h"
 #include "client/cli/output.h"
 #include "client/lib/api.h"
 #include "client/lib/text/value.h"
@@ -91,7 +91,7 @@ static int cmd_list(struct cli *cli)
 /* ---- check */
 
 /* Suggests a resource of the subject's grants that resembles the requested one. */
-static void print_near(struct cli *cli, const struct lapse_check_args *asked)
+static void print_nearest_grant(struct cli *cli, const struct lapse_check_args *asked)
 {
     struct suggestion near = {.typed = asked->resource};
     const struct lapse_list_args args = {.filter = {.subject = asked->subject}, .page_size = LIMIT_PAGE};
@@ -128,7 +128,7 @@ static void print_refusal(struct cli *cli, const struct lapse_check_args *asked,
         fprintf(cli->out, "no: %s", reason_text(decision->verdict));
     } else if (*grant->id == '\0' || strcmp(decision->verdict, "OTHER_RESOURCE") == 0) {
         fputs("no: no grant for this resource", cli->out);
-        print_near(cli, asked);
+        print_nearest_grant(cli, asked);
     } else if (strcmp(decision->verdict, "PAST_DEADLINE") == 0 || lapse_grant_state_is_terminal(grant->state)) {
         print_ended(cli->out, decision);
     } else {
@@ -184,8 +184,8 @@ static int cmd_check(struct cli *cli)
     struct lapse_error error;
     const char *hex = cli_text(cli, "certificate-sha256"), *path = cli_text(cli, "token-file");
     if (path == NULL && at == 0)
-        return cli_usage_error(cli,
-                               "lapse check needs SUBJECT RESOURCE ACTION; only --token-file goes without SUBJECT");
+        return cli_usage_error(
+            cli, "lapse check requires SUBJECT RESOURCE ACTION; SUBJECT is optional only with --token-file");
     if (hex != NULL && !value_parse_hex(hex, thumbprint, sizeof thumbprint))
         return cli_usage_error(cli, "--certificate-sha256 must be 64 hex digits");
     if (hex != NULL)
@@ -197,7 +197,7 @@ static int cmd_check(struct cli *cli)
     if (!lapse_is_ok(lapse_check(cli->client, &args, cli->timeout_ms, &decision, &error)))
         return cli_fail(&error);
     if (cli_output(cli) == CLI_JSON)
-        output_json_answer(cli->out, &schema_decision, &decision, cli_request_id());
+        output_json_response(cli->out, &schema_decision, &decision, cli_request_id());
     else if (cli_output(cli) == CLI_ID)
         fprintf(cli->out, "%s\n", decision.grant.id);
     else

@@ -39,7 +39,7 @@ static bool has_probe_violation(const json_t *document)
     return strcmp(verdict, faults[0]) == 0 || strcmp(verdict, faults[1]) == 0 || strcmp(verdict, faults[2]) == 0;
 }
 
-static int print(const struct reporting *reporting)
+static int print_report(const struct reporting *reporting)
 {
     struct cli *cli = reporting->cli;
     json_t *document = report_document(reporting->report, &reporting->records, (int64_t)time(NULL) * 1000);
@@ -61,7 +61,7 @@ static void add_verified(void *arg, const struct lapse_audit_record *record, con
 static lapse_result read_all(struct reporting *reporting, struct lapse_error *error)
 {
     struct audit_source source;
-    lapse_result result = record_flags_take(reporting->cli, &source, error);
+    lapse_result result = record_flags_parse(reporting->cli, &source, error);
     if (lapse_is_ok(result))
         result = audit_source_read(&source, add_verified, reporting, &reporting->proof, error);
     record_flags_free(&source);
@@ -148,12 +148,12 @@ static int cmd_report(struct cli *cli)
 {
     struct reporting reporting = {.cli = cli};
     struct lapse_error error;
-    int code = cli_period_take(cli, &reporting.period);
+    int code = cli_period_parse(cli, &reporting.period);
     if (code != CLI_OK)
         return code;
     reporting.report = report_new(reporting.period.from_ms, reporting.period.to_ms);
     lapse_result result = record_flags_given(cli) ? read_all(&reporting, &error) : read_needed(&reporting, &error);
-    code = lapse_is_ok(result) ? print(&reporting) : cli_fail_records(&error);
+    code = lapse_is_ok(result) ? print_report(&reporting) : cli_fail_records(&error);
     record_source_close(&reporting.told);
     report_free(reporting.report);
     return code;

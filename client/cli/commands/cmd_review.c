@@ -134,7 +134,7 @@ static lapse_result gather_eligibilities(struct gathered *all, struct lapse_erro
     return lapse_ok();
 }
 
-static lapse_result gather(struct gathered *all, struct lapse_error *error)
+static lapse_result gather_findings(struct gathered *all, struct lapse_error *error)
 {
     static const enum lapse_grant_state states[] = {LAPSE_STATE_ACTIVE};
     static const struct lapse_filter active = {.states = states, .n_states = 1};
@@ -199,7 +199,7 @@ static lapse_result print_unused(struct cli *cli, int64_t from_ms, struct output
     return result;
 }
 
-static void print(struct cli *cli, const struct review *review, struct output_table *table)
+static void print_findings(struct cli *cli, const struct review *review, struct output_table *table)
 {
     for (size_t i = 0; i < review->n; i++) {
         const struct review_finding *finding = &review->findings[i];
@@ -236,13 +236,13 @@ static int cmd_review(struct cli *cli)
         return cli_usage_error(cli, "--standing-percent must be at most 100");
     if (cli_number(cli, "min-renewals") < 2)
         return cli_usage_error(cli, "--min-renewals must be at least 2");
-    lapse_result result = gather(&all, &error);
+    lapse_result result = gather_findings(&all, &error);
     struct output_table *table = output_table_new(5, titles);
     if (lapse_is_ok(result))
         result = print_unused(cli, all.from_ms, table, &error);
     if (lapse_is_ok(result)) {
         analyze_gathered(&all, &review);
-        print(cli, &review, table);
+        print_findings(cli, &review, table);
         review_free(&review);
     }
     output_table_free(table);

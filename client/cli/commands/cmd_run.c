@@ -21,7 +21,7 @@ static int supervise_access(void *arg)
 
 static void on_supervisor_killed(void *arg)
 {
-    access_end_for_keeper(arg);
+    access_end_for_supervisor(arg);
 }
 
 static int cmd_run(struct cli *cli)

@@ -154,16 +154,16 @@ static void add_finding(struct check *check, const char *who, const char *id, js
     json_array_append_new(check->findings, json_pack("{s:s, s:s, s:o}", "who", who, "id", id, "finding", what));
 }
 
-static const char *fold(const char *name, char room[LIMIT_SCIM_NAME + 1])
+static const char *fold_case(const char *name, char buffer[LIMIT_SCIM_NAME + 1])
 {
     size_t i = 0;
     for (; name[i] != '\0' && i < LIMIT_SCIM_NAME; i++)
-        room[i] = (char)tolower((unsigned char)name[i]);
-    room[i] = '\0';
-    return room;
+        buffer[i] = (char)tolower((unsigned char)name[i]);
+    buffer[i] = '\0';
+    return buffer;
 }
 
-static lapse_result take_sender(void *arg, const void *item, int64_t now_ms, struct lapse_error *error)
+static lapse_result collect_scim_client(void *arg, const void *item, int64_t now_ms, struct lapse_error *error)
 {
     struct check *check = arg;
     const struct lapse_scim_client *sender = item;
@@ -173,7 +173,7 @@ static lapse_result take_sender(void *arg, const void *item, int64_t now_ms, str
     return lapse_ok();
 }
 
-static lapse_result take_leaver(void *arg, const void *item, int64_t now_ms, struct lapse_error *error)
+static lapse_result collect_leaver(void *arg, const void *item, int64_t now_ms, struct lapse_error *error)
 {
     struct check *check = arg;
     const struct lapse_leaver *leaver = item;
@@ -184,7 +184,7 @@ static lapse_result take_leaver(void *arg, const void *item, int64_t now_ms, str
     return lapse_ok();
 }
 
-static lapse_result take_user(void *arg, const void *item, int64_t now_ms, struct lapse_error *error)
+static lapse_result collect_scim_user(void *arg, const void *item, int64_t now_ms, struct lapse_error *error)
 {
     struct check *check = arg;
     const struct lapse_scim_resource *user = item;
@@ -192,7 +192,7 @@ static lapse_result take_user(void *arg, const void *item, int64_t now_ms, struc
     (void)now_ms, (void)error;
     if (!json_is_false(json_object_get(check->users, user->external_id)))
         json_object_set_new(check->users, user->external_id, json_boolean(!user->inactive));
-    json_object_set_new(check->names, fold(user->external_name, name), json_string(user->external_id));
+    json_object_set_new(check->names, fold_case(user->external_name, name), json_string(user->external_id));
     name[strcspn(name, "@")] = '\0';
     json_object_set_new(check->names, name, json_string(user->external_id));
     return lapse_ok();
@@ -207,7 +207,8 @@ static lapse_result check_account(void *arg, const void *item, int64_t now_ms, s
     json_int_t state = json_integer_value(json_object_get(check->leavers, account->id));
     const char *called = strchr(account->external_name[0] != '\0' ? account->external_name : account->person, ':');
     char name[LIMIT_SCIM_NAME + 1];
-    const char *other = json_string_value(json_object_get(check->names, fold(called == NULL ? "" : called + 1, name)));
+    const char *other =
+        json_string_value(json_object_get(check->names, fold_case(called == NULL ? "" : called + 1, name)));
     (void)now_ms, (void)error;
     check->accounts++;
     check->matched += active != NULL || state != 0;
@@ -265,14 +266,14 @@ static int cmd_scim_check(struct cli *cli)
 {
     struct check check = {cli->operands[0], "", json_object(), json_object(), json_object(), json_array()};
     struct lapse_error error;
-    lapse_result result = each_of(cli, &cli_scim_clients, "", "", take_sender, &check, &error);
+    lapse_result result = each_of(cli, &cli_scim_clients, "", "", collect_scim_client, &check, &error);
     if (lapse_is_ok(result) && check.issuer[0] == '\0')
         result =
             lapse_fail(&error, LAPSE_NOT_FOUND, "SCIM client %.100s not found; see `lapse scim list`", check.sender);
     if (lapse_is_ok(result))
-        result = each_of(cli, &cli_leavers, check.issuer, " ", take_leaver, &check, &error);
+        result = each_of(cli, &cli_leavers, check.issuer, " ", collect_leaver, &check, &error);
     if (lapse_is_ok(result))
-        result = each_of(cli, &cli_scim_resources, check.sender, " Users ", take_user, &check, &error);
+        result = each_of(cli, &cli_scim_resources, check.sender, " Users ", collect_scim_user, &check, &error);
     if (lapse_is_ok(result))
         result = each_of(cli, &cli_accounts, check.issuer, " ", check_account, &check, &error);
     if (lapse_is_ok(result) && cli_output(cli) == CLI_JSON)
@@ -282,7 +283,7 @@ static int cmd_scim_check(struct cli *cli)
         print_check(cli->out, &check);
     int code = !lapse_is_ok(result)                  ? cli_fail(&error)
                : json_array_size(check.findings) > 0 ? CLI_CONFLICT
-               : check.accounts == 0                 ? CLI_NOBODY
+               : check.accounts == 0                 ? CLI_NO_MATCH
                                                      : CLI_OK;
     json_decref(check.findings);
     json_decref(check.names);

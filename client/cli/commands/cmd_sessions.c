@@ -58,7 +58,7 @@ static int cmd_sessions_end(struct cli *cli)
     if (done.outcome != LAPSE_OUTCOME_ENFORCED)
         code = outcome_fail(cli, done.outcome, done.detail);
     else if (cli_output(cli) == CLI_JSON)
-        output_json_answer(cli->out, &schema_session_end, &done, cli_request_id());
+        output_json_response(cli->out, &schema_session_end, &done, cli_request_id());
     else
         fprintf(cli->out, "%s%s\n", cli->operands[0], cli_output(cli) == CLI_TABLE ? " is terminated" : "");
     lapse_session_end_free(&done);

@@ -20,7 +20,7 @@ struct amount {
 };
 
 /* Formats an amount as "3 of 50", or as "3" if there is no limit. */
-static struct amount amount(uint32_t spent, uint32_t budget, bool is_limited)
+static struct amount format_amount(uint32_t spent, uint32_t budget, bool is_limited)
 {
     struct amount out;
     snprintf(out.text, sizeof out.text, is_limited ? "%" PRIu32 " of %" PRIu32 : "%" PRIu32, spent, budget);
@@ -37,8 +37,9 @@ static void add_task(struct output_table *table, const void *item, int64_t now_m
         value_format_time(task->ended_ms != 0 ? task->ended_ms : task->deadline_ms, now_ms, end, sizeof end);
     snprintf(refused, sizeof refused, "%" PRIu32, task->refused);
     output_table_texts(table, task->id, state_of(task), task->agent,
-                       task->budget.uses > 0 ? amount(task->uses, task->budget.uses, true).text : "",
-                       amount(task->helpers, task->budget.helpers, true).text, refused, end, task->description, NULL);
+                       task->budget.uses > 0 ? format_amount(task->uses, task->budget.uses, true).text : "",
+                       format_amount(task->helpers, task->budget.helpers, true).text, refused, end, task->description,
+                       NULL);
 }
 
 static bool is_active(const void *arg, const void *item)
@@ -72,9 +73,9 @@ static void print_task(FILE *out, const struct lapse_task *task, int64_t now_ms)
     output_line(out, "responsible", task->responsible);
     snprintf(text, sizeof text, "%s, rule %s", task->policy, task->rule);
     output_line(out, "policy", text);
-    output_line(out, "uses", budget->uses > 0 ? amount(task->uses, budget->uses, true).text : "not counted");
-    output_line(out, "helpers", amount(task->helpers, budget->helpers, true).text);
-    output_line(out, "requests", amount(task->requests, budget->requests, budget->requests > 0).text);
+    output_line(out, "uses", budget->uses > 0 ? format_amount(task->uses, budget->uses, true).text : "not counted");
+    output_line(out, "helpers", format_amount(task->helpers, budget->helpers, true).text);
+    output_line(out, "requests", format_amount(task->requests, budget->requests, budget->requests > 0).text);
     duration_format(budget->time_ms, time, sizeof time);
     snprintf(text, sizeof text, "%s%s", time, task->approved_ms == 0 ? ", once its first grant is decided" : "");
     output_line(out, "time", text);
@@ -109,7 +110,7 @@ static void add_grant(struct output_table *table, const void *item, int64_t now_
     (void)now_ms;
     output_table_texts(
         table, grant->id, is_held ? "HELD" : lapse_grant_state_name(grant->state), grant->subject, grant->resource,
-        amount(grant->uses, 0, false).text,
+        format_amount(grant->uses, 0, false).text,
         *grant->manual_approval_reason != '\0' && is_held ? grant->manual_approval_reason : grant->reason, NULL);
 }
 

@@ -5,7 +5,7 @@
 #include "base/check.h"
 #include "client/audit/auditor/audit_event.h"
 #include "client/cli/command.h"
-#include "client/cli/nobody.h"
+#include "client/cli/known_name.h"
 #include "client/cli/output.h"
 #include "client/cli/flags.h"
 #include "client/audit/records/record_source.h"
@@ -70,7 +70,7 @@ static lapse_result read_changes(struct cli *cli, struct undo *undo, struct laps
     return result;
 }
 
-static void take_grant(void *undo, const struct lapse_grant *live)
+static void collect_grant(void *undo, const struct lapse_grant *live)
 {
     json_t *grant = message_json(&schema_grant, live);
     undo_add_live(undo, grant);
@@ -94,7 +94,7 @@ static void print_step(struct cli *cli, json_t *step)
     fputc('\n', cli->out);
 }
 
-static int print(struct cli *cli, const struct undo *undo)
+static int print_steps(struct cli *cli, const struct undo *undo)
 {
     json_t *steps = undo_steps(undo), *step;
     size_t i, n = json_array_size(steps);
@@ -110,8 +110,8 @@ static int print(struct cli *cli, const struct undo *undo)
         return CLI_OK;
     fputs("lapse: nothing to undo: no change that these principals made in this period is still in effect\n", stderr);
     for (int j = 0; j < cli->n_operands; j++)
-        nobody_tell(cli, LAPSE_LOCK_SUBJECT, cli->operands[j]);
-    return CLI_NOBODY;
+        known_name_warn(cli, LAPSE_LOCK_SUBJECT, cli->operands[j]);
+    return CLI_NO_MATCH;
 }
 
 static int cmd_audit_undo(struct cli *cli)
@@ -120,7 +120,7 @@ static int cmd_audit_undo(struct cli *cli)
     static const struct lapse_filter live = {.states = states, .n_states = ARRAY_LEN(states)};
     struct cli_period period;
     struct lapse_error error;
-    int code = cli_period_take(cli, &period);
+    int code = cli_period_parse(cli, &period);
     if (code != CLI_OK)
         return code;
     json_t *actors = json_object();
@@ -129,8 +129,8 @@ static int cmd_audit_undo(struct cli *cli)
     if (lapse_is_ok(result))
         result = read_changes(cli, undo, &error);
     if (lapse_is_ok(result))
-        result = record_source_grants(cli->client, cli->timeout_ms, &live, take_grant, undo, NULL, &error);
-    code = lapse_is_ok(result) ? print(cli, undo) : cli_fail(&error);
+        result = record_source_grants(cli->client, cli->timeout_ms, &live, collect_grant, undo, NULL, &error);
+    code = lapse_is_ok(result) ? print_steps(cli, undo) : cli_fail(&error);
     undo_free(undo);
     json_decref(actors);
     return code;

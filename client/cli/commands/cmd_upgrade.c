@@ -64,7 +64,7 @@ static int cmd_upgrade(struct cli *cli)
     /* The exit code is 5 when a node or a point is too old, also with --dry-run. */
     bool stays = upgrade.n_nodes + upgrade.n_points > 0;
     if (cli_output(cli) == CLI_JSON)
-        output_json_answer(cli->out, &schema_upgrade, &upgrade, cli_request_id());
+        output_json_response(cli->out, &schema_upgrade, &upgrade, cli_request_id());
     else if (stays)
         print_old(cli->out, &upgrade);
     else

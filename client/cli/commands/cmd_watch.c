@@ -1,6 +1,6 @@
 /* lapse watch: prints events until --limit is reached, the grant ends, a signal arrives, or an error occurs.
  *
- * Callbacks print on the client's thread. The main thread waits for a signal: either WAKE from done(), or an external
+ * Callbacks print on the client's thread. The main thread waits for a signal: either WAKE from finish_watch(), or an external
  * signal, which is the normal end of a watch (exit code 0). */
 #include <inttypes.h>
 #include <pthread.h>
@@ -28,10 +28,10 @@ struct watching {
     pthread_mutex_t lock;
     bool done;
     struct lapse_error why; /* LAPSE_OK if the watch completed normally. */
-    int64_t told_us;        /* When the lost connection was last reported; 0 while connected. */
+    int64_t reported_us;    /* When the lost connection was last reported; 0 while connected. */
 };
 
-static void done(struct watching *w, const struct lapse_error *why)
+static void finish_watch(struct watching *w, const struct lapse_error *why)
 {
     pthread_mutex_lock(&w->lock);
     if (!w->done) {
@@ -60,7 +60,7 @@ static void json_line(struct watching *w, const struct watch_message *message)
 static void flush_output(struct watching *w)
 {
     if (fflush(w->cli->out) != 0 || ferror(w->cli->out))
-        done(w, NULL);
+        finish_watch(w, NULL);
 }
 
 /* Prints the name of a policy, lock, eligibility, campaign or review, and its reason. */
@@ -199,7 +199,7 @@ static void on_event(void *arg, uint64_t epoch, const struct lapse_watch_event *
     bool ended = w->until_id != NULL && strcmp(w->until_id, event->grant.id) == 0 &&
                  lapse_grant_state_is_terminal(event->grant.state);
     if (ended || (w->counted && --w->left <= 0))
-        done(w, NULL);
+        finish_watch(w, NULL);
 }
 
 static void on_resync(void *arg, const char *reason)
@@ -267,7 +267,7 @@ static void on_snapshot_end(void *arg, uint64_t epoch, uint64_t revision, int64_
         fprintf(w->cli->out, "-- as of %" PRIu64 "/%" PRIu64 " --\n", epoch, revision);
     flush_output(w);
     if (w->counted && w->left <= 0)
-        done(w, NULL);
+        finish_watch(w, NULL);
 }
 
 static void on_progress(void *arg, uint64_t epoch, uint64_t revision, int64_t time_ms)
@@ -287,21 +287,21 @@ static void on_status(void *arg, const struct lapse_watch_status *status)
 {
     struct watching *w = arg;
     int64_t now_us = clock_boot_us();
-    if (is_done(w) || (!status->connected && w->told_us != 0 && now_us - w->told_us < REMIND_US))
+    if (is_done(w) || (!status->connected && w->reported_us != 0 && now_us - w->reported_us < REMIND_US))
         return;
     if (!status->connected) {
         fputs("lapse: not connected, retrying: ", stderr);
         output_text(stderr, status->message);
         fputc('\n', stderr);
-    } else if (w->told_us != 0) {
+    } else if (w->reported_us != 0) {
         fputs("lapse: reconnected; no event was missed\n", stderr);
     }
-    w->told_us = status->connected ? 0 : now_us;
+    w->reported_us = status->connected ? 0 : now_us;
 }
 
 static void on_end(void *arg, const struct lapse_error *why)
 {
-    done(arg, why);
+    finish_watch(arg, why);
 }
 
 static const struct lapse_watch_callbacks callbacks = {
@@ -331,7 +331,7 @@ static int watch_run(struct watching *w, const struct lapse_watch_options *optio
     int signal = WAKE;
     while (!is_done(w))
         if (sigwait(&set, &signal) == 0 && signal != WAKE)
-            done(w, NULL);
+            finish_watch(w, NULL);
     lapse_watch_stop(watch);
     /* Callbacks use `w` until the client is freed. */
     lapse_client_free(w->cli->client);

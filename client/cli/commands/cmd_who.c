@@ -11,7 +11,7 @@
 #include "base/limits.h"
 #include "client/audit/auditor/audit_event.h"
 #include "client/cli/command.h"
-#include "client/cli/nobody.h"
+#include "client/cli/known_name.h"
 #include "client/cli/output.h"
 #include "client/cli/flags.h"
 #include "client/audit/records/record_source.h"
@@ -46,13 +46,13 @@ static void print_grants(FILE *out, const json_t *document)
     }
 }
 
-static int print(const struct access_query *access_query)
+static int print_result(const struct access_query *access_query)
 {
     struct cli *cli = access_query->cli;
     const bool only_ids = cli_output(cli) == CLI_ID;
     json_t *document = who_document(access_query->who, &access_query->records, (int64_t)time(NULL) * 1000);
     int code = json_array_size(audit_member(document, "missing")) > 0   ? CLI_CONFLICT
-               : json_array_size(audit_member(document, "access")) == 0 ? CLI_NOBODY
+               : json_array_size(audit_member(document, "access")) == 0 ? CLI_NO_MATCH
                                                                         : CLI_OK;
     if (only_ids && strcmp(cli_text(cli, "format"), "json") != 0) {
         print_grants(cli->out, document);
@@ -60,8 +60,8 @@ static int print(const struct access_query *access_query)
     } else {
         output_document(cli, document, who_layout);
     }
-    if (code == CLI_NOBODY && !cli_given(cli, "export"))
-        nobody_tell(cli, LAPSE_LOCK_RESOURCE, cli->operands[0]);
+    if (code == CLI_NO_MATCH && !cli_given(cli, "export"))
+        known_name_warn(cli, LAPSE_LOCK_RESOURCE, cli->operands[0]);
     return code;
 }
 
@@ -206,7 +206,7 @@ static lapse_result read_timelines(struct access_query *access_query, struct lap
     return result;
 }
 
-static lapse_result ask_cluster(struct access_query *access_query, struct lapse_error *error)
+static lapse_result query_cluster(struct access_query *access_query, struct lapse_error *error)
 {
     lapse_result result =
         record_source_open(access_query->cli->client, access_query->cli->timeout_ms, &access_query->told, error);
@@ -232,7 +232,7 @@ static void add_verified(void *arg, const struct lapse_audit_record *record, con
     who_add(access_query->who, record, event);
 }
 
-static lapse_result ask_all(struct access_query *access_query, struct lapse_error *error)
+static lapse_result query_all(struct access_query *access_query, struct lapse_error *error)
 {
     const struct audit_verdict *verdict = &access_query->proof.verdict;
     const int64_t to_ms = access_query->period.to_ms;
@@ -241,7 +241,7 @@ static lapse_result ask_all(struct access_query *access_query, struct lapse_erro
                                     to_ms == INT64_MAX ? INT64_MAX : to_ms + LIMIT_DURATION_MS_MAX};
     struct audit_source source;
     access_query->who = who_new(access_query->cli->operands[0], access_query->period.from_ms, to_ms);
-    lapse_result result = record_flags_take(access_query->cli, &source, error);
+    lapse_result result = record_flags_parse(access_query->cli, &source, error);
     source.span = &span;
     if (lapse_is_ok(result))
         result = audit_source_read(&source, add_verified, access_query, &access_query->proof, error);
@@ -260,11 +260,12 @@ static int cmd_audit_who(struct cli *cli)
     struct lapse_error error;
     if (!lapse_is_ok(resource_validate(slice_str(cli->operands[0]), true, &error)))
         return cli_usage_error(cli, "%s", error.message);
-    int code = cli_period_take(cli, &access_query.period);
+    int code = cli_period_parse(cli, &access_query.period);
     if (code != CLI_OK)
         return code;
-    lapse_result result = record_flags_given(cli) ? ask_all(&access_query, &error) : ask_cluster(&access_query, &error);
-    code = lapse_is_ok(result) ? print(&access_query) : cli_fail_records(&error);
+    lapse_result result =
+        record_flags_given(cli) ? query_all(&access_query, &error) : query_cluster(&access_query, &error);
+    code = lapse_is_ok(result) ? print_result(&access_query) : cli_fail_records(&error);
     record_source_close(&access_query.told);
     who_free(access_query.who);
     return code;

@@ -40,7 +40,7 @@ struct inquiry {
     struct lapse_cluster_status status;
 };
 
-static void on_answer(void *arg, const struct lapse_explanation *answer, const struct lapse_error *error)
+static void on_response(void *arg, const struct lapse_explanation *answer, const struct lapse_error *error)
 {
     struct asked *asked = arg;
     struct inquiry *inquiry = asked->inquiry;
@@ -65,11 +65,11 @@ static lapse_result query_node(struct cli *cli, struct inquiry *inquiry, const c
                                                  .fixed_endpoints = true};
     lapse_result result = lapse_client_new(&options, &asked->client, error);
     return lapse_is_ok(result)
-               ? lapse_explain_async(asked->client, args, cli->timeout_ms, on_answer, asked, NULL, error)
+               ? lapse_explain_async(asked->client, args, cli->timeout_ms, on_response, asked, NULL, error)
                : result;
 }
 
-static size_t reachable(const struct lapse_cluster_status *status)
+static size_t count_reachable(const struct lapse_cluster_status *status)
 {
     size_t n = 0;
     for (size_t i = 0; i < status->n_nodes; i++)
@@ -77,7 +77,7 @@ static size_t reachable(const struct lapse_cluster_status *status)
     return n;
 }
 
-static const struct lapse_explanation *answer_of(const struct inquiry *inquiry, uint64_t node_id)
+static const struct lapse_explanation *response_of(const struct inquiry *inquiry, uint64_t node_id)
 {
     for (size_t i = 0; i < inquiry->n; i++)
         if (inquiry->asked[i].answer.node_id != 0 && (node_id == 0 || inquiry->asked[i].answer.node_id == node_id))
@@ -90,7 +90,7 @@ static size_t count_nodes_done(const struct inquiry *inquiry)
 {
     size_t n = inquiry->n_done;
     for (const struct asked *asked = inquiry->asked; asked < inquiry->asked + inquiry->n; asked++)
-        n -= asked->answer.node_id != 0 && answer_of(inquiry, asked->answer.node_id) != &asked->answer;
+        n -= asked->answer.node_id != 0 && response_of(inquiry, asked->answer.node_id) != &asked->answer;
     return n;
 }
 
@@ -113,7 +113,7 @@ static lapse_result query_all_nodes(struct cli *cli, struct inquiry *inquiry, co
         /* Do not wait for nodes that the other nodes cannot reach, because a client would retry them until its
          * timeout. */
         pthread_mutex_lock(&inquiry->lock);
-        while (inquiry->n_done < inquiry->n && count_nodes_done(inquiry) < reachable(&inquiry->status))
+        while (inquiry->n_done < inquiry->n && count_nodes_done(inquiry) < count_reachable(&inquiry->status))
             CHECK(pthread_cond_wait(&inquiry->changed, &inquiry->lock) == 0);
         pthread_mutex_unlock(&inquiry->lock);
     }
@@ -156,7 +156,7 @@ static struct told *collect_refusals(const struct inquiry *inquiry, int64_t at_m
     for (size_t i = 0; i < inquiry->n; i++) {
         const struct lapse_explanation *answer = &inquiry->asked[i].answer;
         /* Two endpoints may belong to one node. */
-        for (size_t j = 0; j < answer->n_refusals && answer_of(inquiry, answer->node_id) == answer; j++)
+        for (size_t j = 0; j < answer->n_refusals && response_of(inquiry, answer->node_id) == answer; j++)
             told[(*n)++] =
                 (struct told){&answer->refusals[j], answer->node_id, distance_ms(&answer->refusals[j], at_ms)};
     }
@@ -274,7 +274,7 @@ static void print_now(struct cli *cli, const struct lapse_explanation *answer)
 
 static void print_all(struct cli *cli, const struct inquiry *inquiry, const struct told *told, size_t n, int64_t at_ms)
 {
-    const struct lapse_explanation *any = answer_of(inquiry, 0);
+    const struct lapse_explanation *any = response_of(inquiry, 0);
     size_t shown = cli_given(cli, "limit") ? (size_t)cli_number(cli, "limit") : 5;
     for (size_t i = 0; i < n && i < shown; i++)
         print_refusal(cli->out, &told[i], any->time_ms);
@@ -291,9 +291,9 @@ static void print_all(struct cli *cli, const struct inquiry *inquiry, const stru
 
 /* ---- The command */
 
-static int answer(struct cli *cli, const struct inquiry *inquiry)
+static int print_explanation(struct cli *cli, const struct inquiry *inquiry)
 {
-    const struct lapse_explanation *any = answer_of(inquiry, 0);
+    const struct lapse_explanation *any = response_of(inquiry, 0);
     int64_t at_ms = cli_number(cli, "at");
     size_t n = 0;
     if (any == NULL)
@@ -308,13 +308,13 @@ static int answer(struct cli *cli, const struct inquiry *inquiry)
     free(told);
     for (size_t i = 0; i < inquiry->status.n_nodes; i++) {
         const struct lapse_node_status *node = &inquiry->status.nodes[i];
-        if (answer_of(inquiry, node->id) == NULL)
+        if (response_of(inquiry, node->id) == NULL)
             fprintf(stderr, "Node %" PRIu64 " was not queried, so its refusals are missing from this output: %s.\n",
                     node->id,
                     strcmp(node->link, "unreachable") == 0 ? "it is unreachable"
                                                            : "it is not in --endpoints, or it did not respond");
     }
-    return n > 0 ? CLI_OK : CLI_NOBODY;
+    return n > 0 ? CLI_OK : CLI_NO_MATCH;
 }
 
 static int cmd_why(struct cli *cli)
@@ -330,7 +330,7 @@ static int cmd_why(struct cli *cli)
     lapse_result result = lapse_cluster_status(cli->client, NULL, cli->timeout_ms, &inquiry->status, &error);
     if (lapse_is_ok(result))
         result = query_all_nodes(cli, inquiry, &args, &error);
-    int code = lapse_is_ok(result) ? answer(cli, inquiry) : cli_fail(&error);
+    int code = lapse_is_ok(result) ? print_explanation(cli, inquiry) : cli_fail(&error);
     for (size_t i = 0; i < inquiry->n; i++)
         lapse_explanation_free(&inquiry->asked[i].answer);
     lapse_cluster_status_free(&inquiry->status);
@@ -346,7 +346,7 @@ static const struct cli_flag why_flags[] = {
     {.name = "limit", .value = "N", .kind = CLI_NUMBER, .help = "show this many refusals (default: 5)"},
     END};
 EXAMPLES(why_examples) = {
-    {"explain why your access was denied", "lapse why db/prod/orders read", DEV, NULL, CLI_NOBODY},
+    {"explain why your access was denied", "lapse why db/prod/orders read", DEV, NULL, CLI_NO_MATCH},
     {"explain why dev2 was denied access yesterday", "lapse why user:dev2 db/prod/orders read --at 1d", OPERATOR, NULL, -1},
     {"list all refusals of dev2", "lapse why user:dev2", OPERATOR, NULL, -1}, NO_EXAMPLES};
 const struct cli_command command_why = {

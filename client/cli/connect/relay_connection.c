@@ -22,7 +22,7 @@
 
 static void dial_proxy(struct relay_connection *connection);
 
-static struct relay_connection *owner(const struct stream *stream)
+static struct relay_connection *connection_of(const struct stream *stream)
 {
     return stream->owner;
 }
@@ -67,28 +67,28 @@ static void forward_bytes(struct stream *from, struct stream *to, struct slice b
     if (to == NULL)
         return;
     if (!lapse_is_ok(stream_write(to, bytes)))
-        relay_connection_close(owner(from));
+        relay_connection_close(connection_of(from));
     else if (stream_pending(to) >= LIMIT_STREAM_LOW_WATER)
         stream_pause_reading(from, true);
 }
 
 static void on_client_drain(struct stream *client)
 {
-    if (owner(client)->proxy != NULL)
-        stream_pause_reading(owner(client)->proxy, false);
+    if (connection_of(client)->proxy != NULL)
+        stream_pause_reading(connection_of(client)->proxy, false);
 }
 
 static void on_proxy_drain(struct stream *proxy)
 {
-    if (owner(proxy)->client != NULL)
-        stream_pause_reading(owner(proxy)->client, false);
+    if (connection_of(proxy)->client != NULL)
+        stream_pause_reading(connection_of(proxy)->client, false);
 }
 
 /* ---- The proxy */
 
 static void on_proxy_open(struct stream *proxy, const struct stream_peer *peer)
 {
-    struct relay_connection *connection = owner(proxy);
+    struct relay_connection *connection = connection_of(proxy);
     (void)peer;
     connection->state = RELAY_OPEN;
     /* `said` holds the bytes that followed the startup packet. */
@@ -111,7 +111,7 @@ static void on_retry(uv_timer_t *timer)
 
 static void on_proxy_data(struct stream *proxy, struct slice bytes)
 {
-    struct relay_connection *connection = owner(proxy);
+    struct relay_connection *connection = connection_of(proxy);
     /* A proxy that has not received the new grant yet rejects the connection. Its first message is then an error of the
      * class "invalid authorization". */
     static const char code[] = "C28000";
@@ -130,7 +130,7 @@ static void on_proxy_data(struct stream *proxy, struct slice bytes)
 /* A proxy that closes without sending data may have rejected the connection or may be down, so try the next proxy. */
 static void on_proxy_close(struct stream *proxy, const struct lapse_error *why)
 {
-    struct relay_connection *connection = owner(proxy);
+    struct relay_connection *connection = connection_of(proxy);
     connection->proxy = NULL;
     if (connection->client == NULL) {
         free_if_closed(connection);
@@ -284,7 +284,7 @@ static bool is_password(const struct relay_connection *connection, struct slice 
 
 static void on_client_data(struct stream *client, struct slice bytes)
 {
-    struct relay_connection *connection = owner(client);
+    struct relay_connection *connection = connection_of(client);
     if (connection->state == RELAY_OPEN) {
         forward_bytes(client, connection->proxy, bytes);
         return;
@@ -311,7 +311,7 @@ static void on_client_data(struct stream *client, struct slice bytes)
 
 static void on_client_close(struct stream *client, const struct lapse_error *why)
 {
-    struct relay_connection *connection = owner(client);
+    struct relay_connection *connection = connection_of(client);
     (void)why;
     connection->client = NULL;
     if (connection->proxy != NULL)

@@ -64,10 +64,10 @@ static enum MHD_Result send_page(struct MHD_Connection *connection, unsigned sta
         html_end(out, "You can close this page.");
     }
     CHECK(fclose(out) == 0);
-    enum MHD_Result said =
+    enum MHD_Result queued =
         http1_answer(connection, status, "text/html; charset=utf-8", headers, ARRAY_LEN(headers), slice_str(text));
     free(text);
-    return said;
+    return queued;
 }
 
 /* Redirects only a browser of the same user. Otherwise another user could read the issuer's URL here, and log in
@@ -156,8 +156,8 @@ void browser_open(const char *url)
     _exit(127);
 }
 
-lapse_result browser_ask(struct browser *browser, const char *state, const char *url, uint32_t timeout_ms, char **code,
-                         struct lapse_error *error)
+lapse_result browser_authorize(struct browser *browser, const char *state, const char *url, uint32_t timeout_ms,
+                               char **code, struct lapse_error *error)
 {
     char entrance[64];
     struct timespec until;

@@ -1,6 +1,6 @@
 /* Receives the issuer's authorization response, which arrives as a browser redirect to a loopback address.
  *
- *   browser_ask --> http://127.0.0.1:7404/login --> the issuer --> ... --> http://127.0.0.1:7404/?code=...&state=...
+ *   browser_authorize --> http://127.0.0.1:7404/login --> the issuer --> ... --> http://127.0.0.1:7404/?code=...&state=...
  *
  * Port 7404 is registered with the issuers, because some issuers compare the whole address. If it is in use, any free
  * port is used. Issuers must allow every loopback port (RFC 8252, section 7.3), and most do.
@@ -27,8 +27,8 @@ lapse_result browser_listen(uint16_t port, struct browser **browser, const char 
 void browser_open(const char *url);
 /* Prints the issuer's `url`, sends the browser there, and waits for a redirect with `state`. The caller frees `code`.
  * Returns PERMISSION_DENIED with the issuer's message, or DEADLINE_EXCEEDED. Call it only once for each browser. */
-lapse_result browser_ask(struct browser *browser, const char *state, const char *url, uint32_t timeout_ms, char **code,
-                         struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result browser_authorize(struct browser *browser, const char *state, const char *url, uint32_t timeout_ms,
+                               char **code, struct lapse_error *error) LAPSE_MUST_USE;
 void browser_close(struct browser *browser); /* Accepts NULL. */
 
 #endif

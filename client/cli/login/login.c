@@ -697,7 +697,7 @@ lapse_result login_keep(const char *directory, struct lapse_error *error)
     return result.code != LAPSE_UNAUTHENTICATED && still_good ? lapse_ok() : result;
 }
 
-struct login_keeper {
+struct login_renewer {
     pthread_t thread;
     pthread_mutex_t lock; /* Protects `stop`. */
     pthread_cond_t stopped;
@@ -706,9 +706,9 @@ struct login_keeper {
 };
 
 /* Runs the renewal thread. It does not report failures; the next call that needs a new certificate does. */
-static void *run_keeper(void *arg)
+static void *run_renewer(void *arg)
 {
-    struct login_keeper *keeper = arg;
+    struct login_renewer *keeper = arg;
     uint32_t pause_ms = CHECK_INTERVAL_MS;
     thread_set_name("lapse-login");
     for (;;) {
@@ -725,7 +725,7 @@ static void *run_keeper(void *arg)
     }
 }
 
-static void free_keeper(struct login_keeper *keeper)
+static void free_renewer(struct login_renewer *keeper)
 {
     pthread_cond_destroy(&keeper->stopped);
     pthread_mutex_destroy(&keeper->lock);
@@ -733,19 +733,19 @@ static void free_keeper(struct login_keeper *keeper)
     free(keeper);
 }
 
-struct login_keeper *login_keeper_start(const char *directory)
+struct login_renewer *login_renewer_start(const char *directory)
 {
-    struct login_keeper *keeper = mem_calloc(1, sizeof *keeper);
+    struct login_renewer *keeper = mem_calloc(1, sizeof *keeper);
     keeper->directory = mem_strdup(directory);
     CHECK(pthread_mutex_init(&keeper->lock, NULL) == 0);
     clock_condition_init(&keeper->stopped);
-    if (thread_start(&keeper->thread, run_keeper, keeper) == 0)
+    if (thread_start(&keeper->thread, run_renewer, keeper) == 0)
         return keeper;
-    free_keeper(keeper);
+    free_renewer(keeper);
     return NULL;
 }
 
-void login_keeper_stop(struct login_keeper *keeper)
+void login_renewer_stop(struct login_renewer *keeper)
 {
     if (keeper == NULL)
         return;
@@ -754,5 +754,5 @@ void login_keeper_stop(struct login_keeper *keeper)
     pthread_cond_signal(&keeper->stopped);
     pthread_mutex_unlock(&keeper->lock);
     CHECK(pthread_join(keeper->thread, NULL) == 0);
-    free_keeper(keeper);
+    free_renewer(keeper);
 }

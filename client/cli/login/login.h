@@ -92,12 +92,12 @@ bool login_is_signer_removed(const char *directory);
 lapse_result login_keep(const char *directory, struct lapse_error *error) LAPSE_MUST_USE;
 
 /* A thread that calls login_keep while a command runs, so that new calls and connections have a valid certificate. */
-struct login_keeper;
+struct login_renewer;
 /* Starts the thread, and copies `directory`. Returns NULL if no thread can be created; the login then expires with its
  * certificate. */
-struct login_keeper *login_keeper_start(const char *directory);
+struct login_renewer *login_renewer_start(const char *directory);
 /* Stops the thread. Waits for a renewal in progress, because an issuer accepts each refresh token only once. Accepts
  * NULL. */
-void login_keeper_stop(struct login_keeper *keeper);
+void login_renewer_stop(struct login_renewer *keeper);
 
 #endif

@@ -17,7 +17,7 @@ lapse_result login_with_browser(const struct login_options *options, struct logi
     if (lapse_is_ok(result))
         result = login_open(options, redirect_uri, &attempt, error);
     if (lapse_is_ok(result))
-        result = browser_ask(browser, login_state(attempt), login_url(attempt), BROWSER_TIMEOUT_MS, &code, error);
+        result = browser_authorize(browser, login_state(attempt), login_url(attempt), BROWSER_TIMEOUT_MS, &code, error);
     if (lapse_is_ok(result))
         result = login_finish(attempt, code, done, error);
     browser_close(browser);

@@ -363,9 +363,9 @@ lapse_result login_describe(struct login_port *port, json_t **response, struct l
 
 /* --- sending a request -------------------------------------------------------------------------------------------- */
 
-/* Sends the request to the winner. Sets `*is_answered` if an HTTP response arrived. */
+/* Sends the request to the winner. Sets `*has_response` if an HTTP response arrived. */
 static lapse_result send_request(struct selection *selection, const struct login_request *request, json_t **response,
-                                 bool *is_answered, struct lapse_error *error)
+                                 bool *has_response, struct lapse_error *error)
 {
     struct probe *probe = selection->winner;
     CURLcode code;
@@ -377,10 +377,10 @@ static lapse_result send_request(struct selection *selection, const struct login
     explicit_bzero(body, strlen(body));
     free(body);
     lapse_result result = finish_request(probe, code, response);
-    *is_answered = code == CURLE_OK;
+    *has_response = code == CURLE_OK;
     if (lapse_is_ok(result))
         return result;
-    if (*is_answered)
+    if (*has_response)
         return lapse_fail(error, result.code, "%s", probe->error.message);
     selection->port->is_unanswered = selection->port->is_unanswered || probe->is_sent;
     return lapse_fail(error, LAPSE_UNAVAILABLE, "the login port at %s did not respond (%s); run the command again",
@@ -401,7 +401,7 @@ static lapse_result attempt_call(struct call *call, lapse_result previous, json_
 {
     const struct login_request *request = call->request;
     struct selection *selection = selection_new(call->port);
-    bool is_answered = false;
+    bool has_response = false;
     call->may_retry = false;
     lapse_result result = select_node(selection, error);
     if (lapse_is_ok(result) && strcmp(selection->winner->target->endpoint, call->rejected_by) == 0)
@@ -409,10 +409,10 @@ static lapse_result attempt_call(struct call *call, lapse_result previous, json_
     if (lapse_is_ok(result) && request->before_send != NULL)
         result = request->before_send(request->arg, request->body, error);
     if (lapse_is_ok(result)) {
-        result = send_request(selection, request, response, &is_answered, error);
+        result = send_request(selection, request, response, &has_response, error);
         call->may_retry = !request->is_single_use && (result.code == LAPSE_UNAVAILABLE || result.code == LAPSE_UNKNOWN);
     }
-    if (is_answered)
+    if (has_response)
         memcpy(call->rejected_by, selection->winner->target->endpoint, sizeof call->rejected_by);
     selection_free(selection);
     return result;

@@ -30,19 +30,19 @@ struct form {
 /* clang-format off */
 #define AT(member_) offsetof(struct form, member_)
 static const struct yaml_key roles_keys[] = {
-    {"member", NULL, YAML_TEXT, AT(member), .required = true},
+    {"member", NULL, YAML_STRING, AT(member), .required = true},
     {"roles", NULL, YAML_FLAGS, AT(roles), "requester approver operator auditor enforcer prober", .required = true},
-    {"scope", NULL, YAML_TEXTS, AT(scope)},
-    {"owner", NULL, YAML_TEXT, AT(owner)},
-    {"until", NULL, YAML_TEXT, AT(until)},
+    {"scope", NULL, YAML_STRINGS, AT(scope)},
+    {"owner", NULL, YAML_STRING, AT(owner)},
+    {"until", NULL, YAML_STRING, AT(until)},
     {.name = NULL}};
 static const struct yaml_key eligibility_keys[] = {
-    {"name", NULL, YAML_TEXT, AT(name), .required = true},
-    {"member", NULL, YAML_TEXT, AT(member), .required = true},
-    {"resources", NULL, YAML_TEXTS, AT(resources), .required = true},
-    {"actions", NULL, YAML_TEXTS, AT(actions)},
-    {"reason", NULL, YAML_TEXT, AT(reason), .required = true},
-    {"until", NULL, YAML_TEXT, AT(until), .required = true},
+    {"name", NULL, YAML_STRING, AT(name), .required = true},
+    {"member", NULL, YAML_STRING, AT(member), .required = true},
+    {"resources", NULL, YAML_STRINGS, AT(resources), .required = true},
+    {"actions", NULL, YAML_STRINGS, AT(actions)},
+    {"reason", NULL, YAML_STRING, AT(reason), .required = true},
+    {"until", NULL, YAML_STRING, AT(until), .required = true},
     {.name = NULL}};
 /* Keys of a file with lists. The last two never occur in such a file; they are listed as suggestions for a mistyped
  * key. */
@@ -203,7 +203,7 @@ static lapse_result parse_roles(struct folder *folder, struct yaml_tree *tree, c
     struct form form = {0};
     struct lapse_error why;
     uint32_t bits = 0;
-    lapse_result result = yaml_take(tree, at, roles_keys, &form, error);
+    lapse_result result = yaml_decode(tree, at, roles_keys, &form, error);
     if (!lapse_is_ok(result))
         return result;
     for (uint32_t i = 0; i < ITEM_ROLES_MAX; i++)
@@ -234,7 +234,7 @@ static lapse_result parse_eligibility(struct folder *folder, struct yaml_tree *t
 {
     struct form form = {0};
     struct buf bytes;
-    lapse_result result = yaml_take(tree, at, eligibility_keys, &form, error);
+    lapse_result result = yaml_decode(tree, at, eligibility_keys, &form, error);
     struct eligibility one = {.name = form.name, .member = form.member, .reason = form.reason};
     if (lapse_is_ok(result))
         result = parse_until(tree, at, &one.expires_ms, error);
@@ -275,7 +275,7 @@ static lapse_result parse_lists(struct folder *folder, struct yaml_tree *tree, s
     } lists[] = {{"domains", ITEM_DOMAIN, parse_domain},
                  {"eligibility", ITEM_ELIGIBILITY, parse_eligibility},
                  {"roles", ITEM_ROLES, parse_roles}};
-    lapse_result result = yaml_take(tree, yaml_root(tree), file_keys, folder, error);
+    lapse_result result = yaml_decode(tree, yaml_root(tree), file_keys, folder, error);
     for (size_t i = 0; i < ARRAY_LEN(lists) && lapse_is_ok(result); i++) {
         const struct yaml_at *list = yaml_member(yaml_root(tree), lists[i].key);
         if (list == NULL)

@@ -13,14 +13,14 @@ bool policy_same(const struct policy *a, const struct policy *b);
  * policies. `before` is NULL for a new policy. */
 lapse_result policy_diff_put(const struct policy *before, const struct policy *after, struct buf *out) LAPSE_MUST_USE;
 
-enum policy_fate {
+enum policy_effect {
     POLICY_STAYS,    /* The policy would still allow the grant. */
     POLICY_OUTLIVES, /* The grant is no longer allowed, but lasts until it expires. */
     POLICY_ENDS      /* The grant is no longer allowed, and on_change is "end". */
 };
 /* Returns the effect of `after` on a grant or request that was made under an earlier version. */
-enum policy_fate policy_fate_of(const struct policy *after, const struct lapse_grant *grant);
+enum policy_effect policy_fate_of(const struct policy *after, const struct lapse_grant *grant);
 /* Returns a description of the effect, such as "still allowed". */
-const char *policy_fate_words(enum policy_fate fate, const struct lapse_grant *grant);
+const char *policy_fate_words(enum policy_effect fate, const struct lapse_grant *grant);
 
 #endif

@@ -18,9 +18,9 @@
 
 /* clang-format off */
 static const struct yaml_key binding_keys[] = {
-    {"spiffe_id", NULL, YAML_TEXT, CASE(spiffe_id)},
-    {"certificate_sha256", NULL, YAML_TEXT, CASE(certificate)},
-    {"networks", NULL, YAML_TEXTS, CASE(networks)},
+    {"spiffe_id", NULL, YAML_STRING, CASE(spiffe_id)},
+    {"certificate_sha256", NULL, YAML_STRING, CASE(certificate)},
+    {"networks", NULL, YAML_STRINGS, CASE(networks)},
     END};
 static const struct yaml_key history_keys[] = {
     {"concurrent", NULL, YAML_NUMBER, CASE(concurrent)},
@@ -30,41 +30,41 @@ static const struct yaml_key history_keys[] = {
     END};
 static const struct yaml_key login_keys[] = {
     {"age", NULL, YAML_DURATION, CASE(login_age_ms)},
-    {"by", NULL, YAML_TEXT, CASE(login_by)},
-    {"claims", NULL, YAML_TEXTS, CASE(claims)},
-    {"responsible", NULL, YAML_TEXT, CASE(login_responsible)},
+    {"by", NULL, YAML_STRING, CASE(login_by)},
+    {"claims", NULL, YAML_STRINGS, CASE(claims)},
+    {"responsible", NULL, YAML_STRING, CASE(login_responsible)},
     END};
 const struct yaml_key policy_case_keys[] = {
-    {"requester", NULL, YAML_TEXT, CASE(requester)},
-    {"groups", NULL, YAML_TEXTS, CASE(groups)},
+    {"requester", NULL, YAML_STRING, CASE(requester)},
+    {"groups", NULL, YAML_STRINGS, CASE(groups)},
     {"login", NULL, YAML_KEYS, .keys = login_keys},
-    {"subject", NULL, YAML_TEXT, CASE(subject)},
-    {"subject_groups", NULL, YAML_TEXTS, CASE(subject_groups)},
-    {"responsible", NULL, YAML_TEXT, CASE(responsible)},
-    {"responsible_groups", NULL, YAML_TEXTS, CASE(responsible_groups)},
-    {"resource", NULL, YAML_TEXT, CASE(resource)},
-    {"actions", NULL, YAML_TEXTS, CASE(actions)},
+    {"subject", NULL, YAML_STRING, CASE(subject)},
+    {"subject_groups", NULL, YAML_STRINGS, CASE(subject_groups)},
+    {"responsible", NULL, YAML_STRING, CASE(responsible)},
+    {"responsible_groups", NULL, YAML_STRINGS, CASE(responsible_groups)},
+    {"resource", NULL, YAML_STRING, CASE(resource)},
+    {"actions", NULL, YAML_STRINGS, CASE(actions)},
     {"duration", NULL, YAML_DURATION, CASE(duration_ms)},
-    {"justification", NULL, YAML_TEXT, CASE(justification)},
-    {"ticket", NULL, YAML_TEXT, CASE(ticket)},
+    {"justification", NULL, YAML_STRING, CASE(justification)},
+    {"ticket", NULL, YAML_STRING, CASE(ticket)},
     {"binding", NULL, YAML_KEYS, .keys = binding_keys},
     {"max_uses", NULL, YAML_NUMBER, CASE(max_uses)},
     {"break_glass", NULL, YAML_FLAG, CASE(break_glass)},
-    {"policy", NULL, YAML_TEXT, CASE(policy)},
+    {"policy", NULL, YAML_STRING, CASE(policy)},
     {"passes_on", NULL, YAML_FLAG, CASE(passes_on)},
     {"extends", NULL, YAML_DURATION, CASE(extends_ms)},
     {"eligible", NULL, YAML_FLAG, CASE(eligible)},
     {"history", NULL, YAML_KEYS, .keys = history_keys},
     END};
 const struct yaml_key policy_test_keys[] = {
-    {"name", NULL, YAML_TEXT, TEST(name), .required = true},
+    {"name", NULL, YAML_STRING, TEST(name), .required = true},
     {"request", NULL, YAML_OWN, 0},
     {"expect", NULL, YAML_CHOICE, TEST(expect), "deny allow automatic approval hold", .required = true},
-    {"rule", NULL, YAML_TEXT, TEST(rule)},
-    {"because", NULL, YAML_TEXT, TEST(because)},
+    {"rule", NULL, YAML_STRING, TEST(rule)},
+    {"because", NULL, YAML_STRING, TEST(because)},
     END};
 static const struct yaml_key file_keys[] = {
-    {"domains", NULL, YAML_TEXTS, offsetof(struct policy_tests, domains)},
+    {"domains", NULL, YAML_STRINGS, offsetof(struct policy_tests, domains)},
     {"request", NULL, YAML_OWN, 0},
     {"tests", NULL, YAML_OWN, 0, .required = true},
     END};
@@ -147,12 +147,12 @@ static lapse_result parse_test(struct policy_tests *tests, const struct yaml_at 
     const struct yaml_at *defaults = yaml_member(yaml_root(tests->tree), "request");
     struct lapse_error fault;
     *test = (struct policy_test){.at = at, .request = {.since_end_ms = -1, .login_age_ms = -1}};
-    lapse_result result = yaml_take(tests->tree, at, policy_test_keys, test, error);
+    lapse_result result = yaml_decode(tests->tree, at, policy_test_keys, test, error);
     const struct yaml_at *request = lapse_is_ok(result) ? yaml_member(at, "request") : NULL;
     if (lapse_is_ok(result) && defaults != NULL)
-        result = yaml_take(tests->tree, defaults, policy_case_keys, &test->request, error);
+        result = yaml_decode(tests->tree, defaults, policy_case_keys, &test->request, error);
     if (lapse_is_ok(result) && request != NULL)
-        result = yaml_take(tests->tree, request, policy_case_keys, &test->request, error);
+        result = yaml_decode(tests->tree, request, policy_case_keys, &test->request, error);
     if (lapse_is_ok(result))
         result = expectation_check(tests, test, error);
     if (lapse_is_ok(result) && !lapse_is_ok(case_check(&test->request, &fault)))
@@ -163,7 +163,7 @@ static lapse_result parse_test(struct policy_tests *tests, const struct yaml_at 
 static lapse_result parse_tests(struct policy_tests *tests, struct lapse_error *error)
 {
     const struct yaml_at *root = yaml_root(tests->tree);
-    lapse_result result = yaml_take(tests->tree, root, file_keys, tests, error);
+    lapse_result result = yaml_decode(tests->tree, root, file_keys, tests, error);
     if (!lapse_is_ok(result))
         return result;
     const struct yaml_at *list = yaml_member(root, "tests");
@@ -346,7 +346,7 @@ static void verdict_put(const struct policy_test *test, struct policy_outcome *o
 {
     char got[LAPSE_ERROR_MESSAGE_SIZE + 40];
     struct slice about = test->rule.len > 0 ? test->rule : test->because;
-    const char *joint = about.len == 0 ? "" : test->rule.len > 0 ? " by " : " because of ";
+    const char *connector = about.len == 0 ? "" : test->rule.len > 0 ? " by " : " because of ";
     if (outcome->got == POLICY_DENY)
         snprintf(got, sizeof got, "refused: %s", outcome->refusal.message);
     else
@@ -357,7 +357,7 @@ static void verdict_put(const struct policy_test *test, struct policy_outcome *o
         snprintf(outcome->verdict, sizeof outcome->verdict, "%s", got);
     else
         snprintf(outcome->verdict, sizeof outcome->verdict, "should be %s%s%.*s, but is %s", expect_words[test->expect],
-                 joint, about.len > 80 ? 80 : (int)about.len, (const char *)about.data, got);
+                 connector, about.len > 80 ? 80 : (int)about.len, (const char *)about.data, got);
 }
 
 void policy_test_run(const struct policy_test *test, const struct policy *const *policies, uint32_t n,

@@ -23,7 +23,7 @@ _Static_assert(sizeof(enum token_rule) == sizeof(int), "token");
 /* clang-format off */
 static const struct yaml_key step_keys[] = {
     {"count", NULL, YAML_NUMBER, offsetof(struct policy_step, count)},
-    {"approvers", NULL, YAML_TEXTS, offsetof(struct policy_step, approvers)},
+    {"approvers", NULL, YAML_STRINGS, offsetof(struct policy_step, approvers)},
     END};
 static const struct yaml_key approval_keys[] = {
     {"automatic", NULL, YAML_FLAG, RULE(automatic)},
@@ -35,7 +35,7 @@ static const struct yaml_key approval_keys[] = {
     static const struct yaml_key name_##_keys[] = { \
         {"required", NULL, YAML_FLAG, RULE(name_.required)}, \
         {"min_length", NULL, YAML_NUMBER, RULE(name_.min_length)}, \
-        {"pattern", NULL, YAML_TEXT, RULE(name_.pattern)}, \
+        {"pattern", NULL, YAML_STRING, RULE(name_.pattern)}, \
         END}
 TEXT_KEYS(justification);
 TEXT_KEYS(ticket);
@@ -56,29 +56,29 @@ static const struct yaml_key budget_keys[] = {
     END};
 static const struct yaml_key delegation_keys[] = {
     {"depth", "delegation_depth", YAML_NUMBER, RULE(delegation_depth)},
-    {"to", "delegates", YAML_TEXTS, RULE(delegates)},
+    {"to", "delegates", YAML_STRINGS, RULE(delegates)},
     END};
 static const struct yaml_key review_keys[] = {
     {"within", "review_within_ms", YAML_DURATION, RULE(review_within_ms)},
-    {"reviewers", NULL, YAML_TEXTS, RULE(reviewers)},
+    {"reviewers", NULL, YAML_STRINGS, RULE(reviewers)},
     END};
 
 static const struct yaml_key login_keys[] = {
     {"within", "login_within_ms", YAML_DURATION, RULE(login_within_ms)},
-    {"by", "login_by", YAML_TEXTS, RULE(login_by)},
-    {"claims", NULL, YAML_TEXTS, RULE(claims)},
+    {"by", "login_by", YAML_STRINGS, RULE(login_by)},
+    {"claims", NULL, YAML_STRINGS, RULE(claims)},
     END};
 
 const struct yaml_key policy_rule_keys[] = {
-    {"name", NULL, YAML_TEXT, RULE(name), .required = true},
-    {"description", NULL, YAML_TEXT, RULE(description)},
+    {"name", NULL, YAML_STRING, RULE(name), .required = true},
+    {"description", NULL, YAML_STRING, RULE(description)},
     {"deny", NULL, YAML_FLAG, RULE(deny)},
     {"break_glass", NULL, YAML_FLAG, RULE(break_glass)},
     {"fallback", NULL, YAML_FLAG, RULE(fallback)},
-    {"requesters", NULL, YAML_TEXTS, RULE(requesters)},
-    {"subjects", NULL, YAML_TEXTS, RULE(subjects)},
-    {"resources", NULL, YAML_TEXTS, RULE(resources)},
-    {"actions", NULL, YAML_TEXTS, RULE(actions)},
+    {"requesters", NULL, YAML_STRINGS, RULE(requesters)},
+    {"subjects", NULL, YAML_STRINGS, RULE(subjects)},
+    {"resources", NULL, YAML_STRINGS, RULE(resources)},
+    {"actions", NULL, YAML_STRINGS, RULE(actions)},
     {"wildcards", "no_wildcards", YAML_CHOICE_FLAG, RULE(no_wildcards), "allowed forbidden"},
     {"max_duration", "max_duration_ms", YAML_DURATION, RULE(max_duration_ms)},
     {"max_uses", NULL, YAML_NUMBER, RULE(max_uses)},
@@ -87,7 +87,7 @@ const struct yaml_key policy_rule_keys[] = {
     {"ticket", NULL, YAML_KEYS, .keys = ticket_keys},
     {"binding", "bind_spiffe_id", YAML_FLAGS, RULE(bind_spiffe_id), "spiffe_id certificate network"},
     {"login", NULL, YAML_KEYS, .keys = login_keys},
-    {"responsible", NULL, YAML_TEXTS, RULE(responsible)},
+    {"responsible", NULL, YAML_STRINGS, RULE(responsible)},
     {"approval", NULL, YAML_KEYS, .keys = approval_keys},
     {"decide_within", "decide_within_ms", YAML_DURATION, RULE(decide_within_ms)},
     {"limits", NULL, YAML_KEYS, .keys = limit_keys},
@@ -97,15 +97,15 @@ const struct yaml_key policy_rule_keys[] = {
     {"outlives_basis", NULL, YAML_FLAG, RULE(outlives_basis)},
     {"budget", NULL, YAML_KEYS, .keys = budget_keys},
     {"in_task", NULL, YAML_FLAG, RULE(in_task)},
-    {"purpose", NULL, YAML_TEXT, RULE(purpose)},
+    {"purpose", NULL, YAML_STRING, RULE(purpose)},
     END};
 
 const struct yaml_key policy_keys[] = {
-    {"policy", "name", YAML_TEXT, offsetof(struct policy, name), .required = true},
-    {"description", NULL, YAML_TEXT, offsetof(struct policy, description)},
+    {"policy", "name", YAML_STRING, offsetof(struct policy, name), .required = true},
+    {"description", NULL, YAML_STRING, offsetof(struct policy, description)},
     {"priority", NULL, YAML_NUMBER, offsetof(struct policy, priority)},
     {"on_change", "revoke_disallowed", YAML_CHOICE_FLAG, offsetof(struct policy, revoke_disallowed), "keep end"},
-    {"source", NULL, YAML_TEXT, offsetof(struct policy, source)},
+    {"source", NULL, YAML_STRING, offsetof(struct policy, source)},
     {"rules", NULL, YAML_OWN, 0, .required = true},
     END};
 /* clang-format on */
@@ -123,12 +123,12 @@ static lapse_result parse_rules(struct policy_file *file, struct lapse_error *er
         return yaml_fail(file->tree, list, error, "more than %u rules in one policy", LIMIT_RULES_PER_POLICY);
     policy->rules = yaml_memory(file->tree, list->n * sizeof *policy->rules);
     for (const struct yaml_at *at = list->first; at != NULL && lapse_is_ok(result); at = at->next)
-        result = yaml_take(file->tree, at, policy_rule_keys, &policy->rules[policy->n_rules++], error);
+        result = yaml_decode(file->tree, at, policy_rule_keys, &policy->rules[policy->n_rules++], error);
     return result;
 }
 
 /* Returns the most specific node in the file for an error of policy_validate. */
-static const struct yaml_at *place_find(const struct yaml_at *root, const struct policy_place *place)
+static const struct yaml_at *find_location(const struct yaml_at *root, const struct policy_place *place)
 {
     const struct yaml_at *map = root, *found = NULL;
     if (place->rule >= 0) {
@@ -137,7 +137,7 @@ static const struct yaml_at *place_find(const struct yaml_at *root, const struct
             map = map->next;
     }
     if (place->member != NULL)
-        found = yaml_place(map, place->rule >= 0 ? policy_rule_keys : policy_keys, place->member, place->item);
+        found = yaml_field_location(map, place->rule >= 0 ? policy_rule_keys : policy_keys, place->member, place->item);
     return found != NULL ? found : map;
 }
 
@@ -145,7 +145,7 @@ static const struct yaml_at *place_find(const struct yaml_at *root, const struct
 static lapse_result fail_with_key(const struct policy_file *file, const struct policy_place *place, const char *message,
                                   struct lapse_error *error)
 {
-    const struct yaml_at *at = place_find(yaml_root(file->tree), place);
+    const struct yaml_at *at = find_location(yaml_root(file->tree), place);
     char path[64], wanted[64];
     snprintf(wanted, sizeof wanted, ": %s: ", place->member == NULL ? "" : place->member);
     const char *found = strstr(message, wanted);
@@ -185,7 +185,7 @@ static lapse_result validate_file(struct policy_file *file, struct lapse_error *
 static lapse_result tree_to_policy(struct yaml_tree *tree, struct policy_file *file, struct lapse_error *error)
 {
     struct policy_file taken = {.tree = tree};
-    lapse_result result = yaml_take(tree, yaml_root(tree), policy_keys, &taken.policy, error);
+    lapse_result result = yaml_decode(tree, yaml_root(tree), policy_keys, &taken.policy, error);
     if (lapse_is_ok(result))
         result = parse_rules(&taken, error);
     if (lapse_is_ok(result))

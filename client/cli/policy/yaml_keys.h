@@ -7,11 +7,11 @@
 #include "proto/policy/policy.h"
 
 enum yaml_type {
-    YAML_TEXT,        /* struct slice */
+    YAML_STRING,      /* struct slice */
     YAML_FLAG,        /* bool: true, false */
     YAML_NUMBER,      /* uint32_t */
     YAML_DURATION,    /* int64_t, milliseconds: 1h30m */
-    YAML_TEXTS,       /* struct policy_patterns: a list of strings */
+    YAML_STRINGS,     /* struct policy_patterns: a list of strings */
     YAML_CHOICE,      /* int (an enum): index of the choice */
     YAML_CHOICE_FLAG, /* bool: false for the first choice, true for the second */
     YAML_FLAGS,       /* consecutive bools, one for each choice: a list of choices */
@@ -34,16 +34,17 @@ struct yaml_key {
 };
 
 /* Sets the members of `object` whose keys are present. The tree owns the strings. */
-lapse_result yaml_take(struct yaml_tree *tree, const struct yaml_at *map, const struct yaml_key *keys, void *object,
-                       struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result yaml_decode(struct yaml_tree *tree, const struct yaml_at *map, const struct yaml_key *keys, void *object,
+                         struct lapse_error *error) LAPSE_MUST_USE;
 /* Returns the node of a member, given its name in the schema, or the node of its list item `item` unless that is -1.
  * Returns NULL if the member is not in the map. */
-const struct yaml_at *yaml_place(const struct yaml_at *map, const struct yaml_key *keys, const char *member, int item);
+const struct yaml_at *yaml_field_location(const struct yaml_at *map, const struct yaml_key *keys, const char *member,
+                                          int item);
 
 /* Writes the key path of a member, such as "approval.self". Returns false if the member has no key. */
 bool yaml_path(const struct yaml_key *keys, const char *member, char *out, size_t size);
 
-/* Appends "key: value" lines, indented by `indent`, and omits empty values. yaml_take parses them into an equal
+/* Appends "key: value" lines, indented by `indent`, and omits empty values. yaml_decode parses them into an equal
  * object. */
 lapse_result yaml_put(const struct yaml_key *keys, const void *object, unsigned indent, struct buf *out) LAPSE_MUST_USE;
 /* Like yaml_put, for one key. */

@@ -57,7 +57,7 @@ static lapse_result put_quoted(struct slice text, struct buf *out)
     return lapse_is_ok(result) ? buf_append(out, "\"", 1) : result;
 }
 
-static lapse_result put_text(struct slice text, struct buf *out)
+static lapse_result put_string(struct slice text, struct buf *out)
 {
     return is_plain(text) ? buf_append(out, text.data, text.len) : put_quoted(text, out);
 }
@@ -100,31 +100,31 @@ static lapse_result put_flags(const char *choices, const bool *flags, struct buf
     return lapse_is_ok(result) ? buf_append(out, "]", 1) : result;
 }
 
-static lapse_result put_flow(const struct policy_patterns *texts, struct buf *out)
+static lapse_result put_flow(const struct policy_patterns *strings, struct buf *out)
 {
     lapse_result result = buf_append(out, " [", 2);
-    for (uint32_t i = 0; i < texts->n && lapse_is_ok(result); i++) {
+    for (uint32_t i = 0; i < strings->n && lapse_is_ok(result); i++) {
         if (i > 0)
             result = buf_append(out, ", ", 2);
         if (lapse_is_ok(result))
-            result = put_text(texts->items[i], out);
+            result = put_string(strings->items[i], out);
     }
     return lapse_is_ok(result) ? buf_append(out, "]\n", 2) : result;
 }
 
-static lapse_result put_texts(const struct policy_patterns *texts, unsigned indent, struct buf *out)
+static lapse_result put_strings(const struct policy_patterns *strings, unsigned indent, struct buf *out)
 {
     size_t len = 0;
     lapse_result result = lapse_ok();
-    for (uint32_t i = 0; i < texts->n; i++)
-        len += texts->items[i].len + 2;
+    for (uint32_t i = 0; i < strings->n; i++)
+        len += strings->items[i].len + 2;
     if (len <= FLOW_MAX)
-        return put_flow(texts, out);
+        return put_flow(strings, out);
     result = buf_append(out, "\n", 1);
-    for (uint32_t i = 0; i < texts->n && lapse_is_ok(result); i++) {
+    for (uint32_t i = 0; i < strings->n && lapse_is_ok(result); i++) {
         result = buf_printf(out, "%*s- ", (int)indent + 2, "");
         if (lapse_is_ok(result))
-            result = put_text(texts->items[i], out);
+            result = put_string(strings->items[i], out);
         if (lapse_is_ok(result))
             result = buf_append(out, "\n", 1);
     }
@@ -158,7 +158,7 @@ static bool is_empty(const struct yaml_key *key, const void *object)
 {
     const void *value = (const char *)object + key->offset;
     switch (key->type) {
-    case YAML_TEXT:
+    case YAML_STRING:
         return ((const struct slice *)value)->len == 0;
     case YAML_FLAG:
     case YAML_CHOICE_FLAG:
@@ -167,7 +167,7 @@ static bool is_empty(const struct yaml_key *key, const void *object)
         return *(const uint32_t *)value == 0;
     case YAML_DURATION:
         return *(const int64_t *)value == 0;
-    case YAML_TEXTS:
+    case YAML_STRINGS:
         return ((const struct policy_patterns *)value)->n == 0;
     case YAML_CHOICE:
         return *(const int *)value == 0;
@@ -203,8 +203,8 @@ static lapse_result put_steps(const struct yaml_key *key, const void *object, un
 static lapse_result put_scalar(const struct yaml_key *key, const void *value, struct buf *out)
 {
     switch (key->type) {
-    case YAML_TEXT:
-        return put_text(*(const struct slice *)value, out);
+    case YAML_STRING:
+        return put_string(*(const struct slice *)value, out);
     case YAML_FLAG:
         return buf_append(out, "true", 4);
     case YAML_NUMBER:
@@ -228,8 +228,8 @@ lapse_result yaml_put_key(const struct yaml_key *key, const void *object, unsign
     lapse_result result = buf_printf(out, "%*s%s:", (int)indent, "", key->name);
     if (!lapse_is_ok(result))
         return result;
-    if (key->type == YAML_TEXTS)
-        return put_texts(value, indent, out);
+    if (key->type == YAML_STRINGS)
+        return put_strings(value, indent, out);
     if (key->type == YAML_STEPS)
         return put_steps(key, object, indent, out);
     result = buf_append(out, key->type == YAML_KEYS ? "\n" : " ", 1);

@@ -68,7 +68,7 @@ const char *yaml_file(const struct yaml_tree *tree)
 
 const char *yaml_kind_name(enum yaml_kind kind)
 {
-    return kind == YAML_IS_TEXT ? "a string" : kind == YAML_IS_LIST ? "a list" : "a map";
+    return kind == YAML_IS_STRING ? "a string" : kind == YAML_IS_LIST ? "a list" : "a map";
 }
 
 const struct yaml_at *yaml_member(const struct yaml_at *map, const char *key)
@@ -266,22 +266,22 @@ static lapse_result map_read(struct reader *reader, uint32_t depth, struct yaml_
 
 static lapse_result value_read(struct reader *reader, uint32_t depth, struct yaml_at **node)
 {
-    struct yaml_at *made;
-    lapse_result result = node_new(reader, depth, &made);
+    struct yaml_at *created;
+    lapse_result result = node_new(reader, depth, &created);
     if (!lapse_is_ok(result))
         return result;
     if (reader->event.type == YAML_SCALAR_EVENT) {
-        made->kind = YAML_IS_TEXT;
-        copy_scalar(reader, made);
+        created->kind = YAML_IS_STRING;
+        copy_scalar(reader, created);
     } else if (reader->event.type == YAML_SEQUENCE_START_EVENT) {
-        made->kind = YAML_IS_LIST;
-        result = list_read(reader, depth, made);
+        created->kind = YAML_IS_LIST;
+        result = list_read(reader, depth, created);
     } else {
-        made->kind = YAML_IS_MAP;
-        result = map_read(reader, depth, made);
+        created->kind = YAML_IS_MAP;
+        result = map_read(reader, depth, created);
     }
     if (lapse_is_ok(result))
-        *node = made;
+        *node = created;
     return result;
 }
 

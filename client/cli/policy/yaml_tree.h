@@ -10,7 +10,7 @@
 
 #include "base/bytes.h"
 
-enum yaml_kind { YAML_IS_TEXT, YAML_IS_LIST, YAML_IS_MAP };
+enum yaml_kind { YAML_IS_STRING, YAML_IS_LIST, YAML_IS_MAP };
 
 struct yaml_at {
     enum yaml_kind kind;

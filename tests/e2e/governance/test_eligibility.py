@@ -122,7 +122,7 @@ class Eligibility(unittest.TestCase):
         self.assertIn("resource must be", self.put("x", resource="db//x", code=1))
         self.assertIn("requires --member", self.lapse("operator", "eligibility", "put", "x", code=64))
         self.assertIn("due_ms is in the past", self.lapse("operator", "campaign", "start", "x", "--due", "2020-01-01T00:00:00Z", code=1))
-        self.assertIn("needs a subcommand", self.lapse("operator", "campaign", code=64))
+        self.assertIn("requires a subcommand", self.lapse("operator", "campaign", code=64))
         self.lapse("dev1", "eligibility", "list", code=2)
 
     def test_a_call_that_is_repeated_changes_nothing_again(self):

@@ -144,7 +144,7 @@ class Tokens(unittest.TestCase):
         self.assertIn("invalid token", self.check("secret", code=1))
         self.assertIn("invalid token", self.check("", code=1))
         self.assertIn("cannot read", self.lapse("proxy1", "check", "--token-file", "/nowhere", "db/x", "read", code=1))
-        self.assertIn("needs SUBJECT", self.lapse("proxy1", "check", "db/x", "read", code=64))
+        self.assertIn("requires SUBJECT", self.lapse("proxy1", "check", "db/x", "read", code=64))
         self.assertIn("unknown flag --token", self.lapse("proxy1", "check", "--token", "lps_x", "db/x", "read", code=64))
         shown = json.loads(self.lapse("dev1", "token", self.active(), "--output", "json"))
         self.assertTrue(re.match("lps_", shown["token"]) and shown["deadline_ms"] > 0)

@@ -28,7 +28,7 @@ static lapse_result kind_check(const struct yaml_tree *tree, const struct yaml_a
     char key[SHOWN_MAX + 1];
     if (at->kind == kind)
         return lapse_ok();
-    if (at->kind == YAML_IS_TEXT && at->plain && at->text.len == 0)
+    if (at->kind == YAML_IS_STRING && at->plain && at->text.len == 0)
         return no_value(tree, at, error);
     return yaml_fail(tree, at, error, "%s%s%s must be %s, not %s", at->key == NULL ? "" : "\"",
                      at->key == NULL ? "this" : shown(at->key->text, key), at->key == NULL ? "" : "\"",
@@ -43,7 +43,7 @@ static bool is_word(const struct yaml_at *at, const char *word)
 /* Validates a string. An empty or null value is always a mistake in these files. */
 static lapse_result text_check(const struct yaml_tree *tree, const struct yaml_at *at, struct lapse_error *error)
 {
-    lapse_result result = kind_check(tree, at, YAML_IS_TEXT, error);
+    lapse_result result = kind_check(tree, at, YAML_IS_STRING, error);
     if (!lapse_is_ok(result))
         return result;
     if (at->text.len == 0 || (at->plain && (is_word(at, "~") || is_word(at, "null"))))
@@ -54,7 +54,7 @@ static lapse_result text_check(const struct yaml_tree *tree, const struct yaml_a
 }
 
 /* Returns the node's string, which the tree stores with a terminating NUL. */
-static const char *cstr(const struct yaml_at *at)
+static const char *scalar_cstr(const struct yaml_at *at)
 {
     return (const char *)at->text.data;
 }
@@ -98,7 +98,7 @@ static lapse_result parse_duration(const struct yaml_tree *tree, const struct ya
     lapse_result result = text_check(tree, at, error);
     if (!lapse_is_ok(result))
         return result;
-    if (!time_parse_duration(cstr(at), value))
+    if (!time_parse_duration(scalar_cstr(at), value))
         return yaml_fail(tree, at, error, "\"%s\" is not a duration like 30s, 15m, 8h or 1h30m", shown(at->text, text));
     return lapse_ok();
 }
@@ -133,7 +133,7 @@ static lapse_result parse_flags(const struct yaml_tree *tree, const struct yaml_
     for (const struct yaml_at *at = list->first; at != NULL && lapse_is_ok(result); at = at->next) {
         result = parse_choice(tree, at, choices, &place, error);
         if (lapse_is_ok(result) && flags[place])
-            result = yaml_fail(tree, at, error, "\"%s\" is listed twice", cstr(at));
+            result = yaml_fail(tree, at, error, "\"%s\" is listed twice", scalar_cstr(at));
         if (lapse_is_ok(result))
             flags[place] = true;
     }
@@ -174,7 +174,7 @@ static lapse_result parse_steps(struct yaml_tree *tree, const struct yaml_at *li
                       list->n == 0 ? "the list is empty; remove the key" : "the list has more than %u items", key->max);
     *n = 0;
     for (const struct yaml_at *at = list->first; at != NULL && lapse_is_ok(result); at = at->next, step += key->size) {
-        result = yaml_take(tree, at, key->keys, step, error);
+        result = yaml_decode(tree, at, key->keys, step, error);
         ++*n;
     }
     return result;
@@ -187,7 +187,7 @@ static lapse_result parse_value(struct yaml_tree *tree, const struct yaml_at *at
     int place = 0;
     lapse_result result = lapse_ok();
     switch (key->type) {
-    case YAML_TEXT:
+    case YAML_STRING:
         result = text_check(tree, at, error);
         if (lapse_is_ok(result))
             *(struct slice *)value = at->text;
@@ -198,7 +198,7 @@ static lapse_result parse_value(struct yaml_tree *tree, const struct yaml_at *at
         return parse_number(tree, at, value, error);
     case YAML_DURATION:
         return parse_duration(tree, at, value, error);
-    case YAML_TEXTS:
+    case YAML_STRINGS:
         return parse_strings(tree, at, value, error);
     case YAML_CHOICE:
         return parse_choice(tree, at, key->choices, value, error);
@@ -209,7 +209,7 @@ static lapse_result parse_value(struct yaml_tree *tree, const struct yaml_at *at
     case YAML_FLAGS:
         return parse_flags(tree, at, key->choices, value, error);
     case YAML_KEYS:
-        return yaml_take(tree, at, key->keys, object, error);
+        return yaml_decode(tree, at, key->keys, object, error);
     case YAML_STEPS:
         return parse_steps(tree, at, key, object, error);
     case YAML_OWN:
@@ -224,7 +224,7 @@ static lapse_result unknown_key(const struct yaml_tree *tree, const struct yaml_
                                 struct lapse_error *error)
 {
     char text[SHOWN_MAX + 1], known[200] = "";
-    struct suggestion suggestion = {.typed = cstr(key)};
+    struct suggestion suggestion = {.typed = scalar_cstr(key)};
     size_t len = 0;
     for (; keys->name != NULL; keys++) {
         suggest_offer(&suggestion, keys->name);
@@ -237,8 +237,8 @@ static lapse_result unknown_key(const struct yaml_tree *tree, const struct yaml_
     return yaml_fail(tree, key, error, "unknown key \"%s\"; valid keys: %s", shown(key->text, text), known);
 }
 
-lapse_result yaml_take(struct yaml_tree *tree, const struct yaml_at *map, const struct yaml_key *keys, void *object,
-                       struct lapse_error *error)
+lapse_result yaml_decode(struct yaml_tree *tree, const struct yaml_at *map, const struct yaml_key *keys, void *object,
+                         struct lapse_error *error)
 {
     lapse_result result = kind_check(tree, map, YAML_IS_MAP, error);
     if (lapse_is_ok(result) && map->n == 0)
@@ -275,14 +275,15 @@ static bool is_member(const struct yaml_key *key, const char *member)
     return strcmp(own, member) == 0;
 }
 
-const struct yaml_at *yaml_place(const struct yaml_at *map, const struct yaml_key *keys, const char *member, int item)
+const struct yaml_at *yaml_field_location(const struct yaml_at *map, const struct yaml_key *keys, const char *member,
+                                          int item)
 {
     for (const struct yaml_key *key = keys; key->name != NULL && map->kind == YAML_IS_MAP; key++) {
         const struct yaml_at *at = yaml_member(map, key->name), *below = NULL;
         if (at != NULL && (is_member(key, member) || strcmp(key->name, member) == 0))
             return item_of(at, item);
         if (at != NULL && key->type == YAML_KEYS)
-            below = yaml_place(at, key->keys, member, item);
+            below = yaml_field_location(at, key->keys, member, item);
         if (below != NULL)
             return below;
     }

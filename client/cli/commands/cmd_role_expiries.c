@@ -32,7 +32,7 @@ struct listing {
     struct lapse_campaign_list campaigns;
 };
 
-static lapse_result add_term(void *arg, const void *item, int64_t now_ms, struct lapse_error *error)
+static lapse_result add_role_expiry(void *arg, const void *item, int64_t now_ms, struct lapse_error *error)
 {
     const struct listing *listing = arg;
     const struct lapse_role_expiry *expiry = item;
@@ -67,7 +67,7 @@ int cmd_role_expiries(struct cli *cli)
     if (!lapse_is_ok(lapse_list_campaigns(cli->client, &all, cli->timeout_ms, &listing.campaigns, &error)))
         return cli_fail(&error);
     listing.table = output_table_new(ARRAY_LEN(titles), titles);
-    lapse_result result = cli_list_each(cli, &cli_role_expiries, &args, add_term, &listing, &error);
+    lapse_result result = cli_list_each(cli, &cli_role_expiries, &args, add_role_expiry, &listing, &error);
     if (lapse_is_ok(result))
         output_table_print(listing.table, cli->out, "No role binding has an expiry time yet.");
     output_table_free(listing.table);

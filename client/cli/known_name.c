@@ -1,4 +1,4 @@
-#include "client/cli/nobody.h"
+#include "client/cli/known_name.h"
 
 #include <string.h>
 
@@ -39,7 +39,7 @@ static void print_suggestion(struct cli *cli, const struct cli_list *list, const
     fputs("?\n", stderr);
 }
 
-int nobody_fail(struct cli *cli, const struct cli_list *list, const struct lapse_error *error)
+int known_name_fail(struct cli *cli, const struct cli_list *list, const struct lapse_error *error)
 {
     int code = cli_fail(error);
     if (error->code == LAPSE_NOT_FOUND)
@@ -51,13 +51,13 @@ int nobody_fail(struct cli *cli, const struct cli_list *list, const struct lapse
 
 static void print_unknown(const char *begin, enum lapse_lock_kind kind, const struct lapse_found *found)
 {
-    static const char *const whom[] = {[LAPSE_LOCK_SUBJECT] = "no known principal",
-                                       [LAPSE_LOCK_RESOURCE] = "no known resource",
-                                       [LAPSE_LOCK_POINT] = "no known enforcement point",
-                                       [LAPSE_LOCK_LOGIN] = "no known login"};
+    static const char *const kind_names[] = {[LAPSE_LOCK_SUBJECT] = "no known principal",
+                                             [LAPSE_LOCK_RESOURCE] = "no known resource",
+                                             [LAPSE_LOCK_POINT] = "no known enforcement point",
+                                             [LAPSE_LOCK_LOGIN] = "no known login"};
     size_t len = strlen(found->name);
     bool pattern = len > 0 && found->name[len - 1] == '*';
-    fprintf(stderr, "%s%s %s ", begin, whom[kind], pattern ? "matches" : "is named");
+    fprintf(stderr, "%s%s %s ", begin, kind_names[kind], pattern ? "matches" : "is named");
     output_text(stderr, found->name);
     fputs(" yet", stderr);
     for (size_t i = 0; i < found->n_suggestions; i++) {
@@ -67,18 +67,18 @@ static void print_unknown(const char *begin, enum lapse_lock_kind kind, const st
     fputs(found->n_suggestions > 0 ? "?\n" : "\n", stderr);
 }
 
-int nobody_check(struct cli *cli, enum lapse_lock_kind kind, const char *name, char one_form[CLI_TARGET_SIZE])
+int known_name_check(struct cli *cli, enum lapse_lock_kind kind, const char *name, char canonical[CLI_TARGET_SIZE])
 {
     const struct lapse_find_args args = {.kind = kind, .name = name};
     struct lapse_found found;
     struct lapse_error error;
-    snprintf(one_form, CLI_TARGET_SIZE, "%s", name);
+    snprintf(canonical, CLI_TARGET_SIZE, "%s", name);
     if (!lapse_is_ok(lapse_find(cli->client, &args, cli->timeout_ms, &found, &error))) {
         /* If the caller may not search, the command fails too, and reports that error itself. */
         return error.code == LAPSE_PERMISSION_DENIED ? CLI_OK : cli_fail(&error);
     }
-    snprintf(one_form, CLI_TARGET_SIZE, "%s", found.name);
-    int code = found.known || cli_given(cli, "yes") ? CLI_OK : CLI_NOBODY;
+    snprintf(canonical, CLI_TARGET_SIZE, "%s", found.name);
+    int code = found.known || cli_given(cli, "yes") ? CLI_OK : CLI_NO_MATCH;
     if (code != CLI_OK) {
         print_unknown("lapse: ", kind, &found);
         fputs("Nothing was changed. If the name is correct, repeat the command with --yes.\n", stderr);
@@ -102,14 +102,14 @@ static bool report_unknown(struct cli *cli, const char *begin, enum lapse_lock_k
     return is_unknown;
 }
 
-void nobody_tell(struct cli *cli, enum lapse_lock_kind kind, const char *name)
+void known_name_warn(struct cli *cli, enum lapse_lock_kind kind, const char *name)
 {
     (void)report_unknown(cli, "Note: ", kind, name);
 }
 
-int nobody_require(struct cli *cli, enum lapse_lock_kind kind, const char *name)
+int known_name_require(struct cli *cli, enum lapse_lock_kind kind, const char *name)
 {
-    return report_unknown(cli, "lapse: ", kind, name) ? CLI_NOBODY : CLI_OK;
+    return report_unknown(cli, "lapse: ", kind, name) ? CLI_NO_MATCH : CLI_OK;
 }
 
 /* Rejects a member that no caller can match. Callers are people or have a SPIFFE ID, so no caller is named
@@ -132,31 +132,31 @@ static int check_kind(struct cli *cli, const char *member)
             "repeat the command with --yes.\n",
             member, (int)strcspn(domains, " "), domains, (int)(colon - member), member, colon + 1);
     lapse_cluster_status_free(&status);
-    return CLI_NOBODY;
+    return CLI_NO_MATCH;
 }
 
-int nobody_check_member(struct cli *cli, const char *member)
+int known_name_check_member(struct cli *cli, const char *member)
 {
-    char one_form[CLI_TARGET_SIZE];
+    char canonical[CLI_TARGET_SIZE];
     int code = cli_given(cli, "yes") ? CLI_OK : check_kind(cli, member);
     if (code != CLI_OK)
         return code;
     if (strchr(member, '*') != NULL)
-        return nobody_check(cli, LAPSE_LOCK_SUBJECT, member, one_form);
+        return known_name_check(cli, LAPSE_LOCK_SUBJECT, member, canonical);
     if (!cli_given(cli, "yes") || principal_is_group(slice_str(member)))
-        nobody_tell(cli, LAPSE_LOCK_SUBJECT, member);
+        known_name_warn(cli, LAPSE_LOCK_SUBJECT, member);
     return CLI_OK;
 }
 
-void nobody_tell_filter(struct cli *cli, const struct lapse_filter *filter)
+void known_name_warn_filter(struct cli *cli, const struct lapse_filter *filter)
 {
     const char *const people[] = {filter->subject,  filter->person,  filter->requester,
                                   filter->approver, filter->binding, filter->responsible};
     for (size_t i = 0; i < ARRAY_LEN(people); i++)
         if (people[i] != NULL)
-            nobody_tell(cli, LAPSE_LOCK_SUBJECT, people[i]);
+            known_name_warn(cli, LAPSE_LOCK_SUBJECT, people[i]);
     if (filter->resource != NULL)
-        nobody_tell(cli, LAPSE_LOCK_RESOURCE, filter->resource);
+        known_name_warn(cli, LAPSE_LOCK_RESOURCE, filter->resource);
     if (filter->policy != NULL)
         print_suggestion(cli, &cli_policies, filter->policy);
 }
