@@ -91,7 +91,7 @@ struct cli {
     char membership_file[CLI_CACHE_PATH_SIZE + 32]; /* Empty if the membership is not stored. */
     bool in_part;                                   /* Flags or environment variables override part of the profile. */
     struct lapse_client *client;                    /* Set for remote commands. */
-    struct login_renewer *keeper;                   /* Renews the login; NULL if not logged in or not connected. */
+    struct login_renewer *renewer;                  /* Renews the login; NULL if not logged in or not connected. */
     uint32_t timeout_ms;
     char page_token[1024]; /* Token of the next page of the list being read; see lists.h. */
 };

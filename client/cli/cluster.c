@@ -42,7 +42,7 @@ static lapse_result keep_login(struct cli *cli, struct lapse_error *error)
     char directory[LOGIN_PATH_SIZE];
     lapse_result result = login_keep(login_directory(cli, directory), error);
     if (lapse_is_ok(result))
-        cli->keeper = login_renewer_start(directory);
+        cli->renewer = login_renewer_start(directory);
     return result;
 }
 
@@ -124,9 +124,9 @@ int cli_connect(struct cli *cli)
 void cli_disconnect(struct cli *cli)
 {
     lapse_client_free(cli->client);
-    login_renewer_stop(cli->keeper);
+    login_renewer_stop(cli->renewer);
     cli->client = NULL;
-    cli->keeper = NULL;
+    cli->renewer = NULL;
 }
 
 /* A failure to save the cache is not reported, because a read-only home directory is no reason for a warning. */

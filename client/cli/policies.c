@@ -149,7 +149,7 @@ struct unmatched {
     const struct lapse_role_list *roles;
     const char *domains; /* The cluster's local domains. */
     const char *policy;
-    char **told; /* Names already reported, so that each is reported once. */
+    char **reported; /* Names already reported, so that each is reported once. */
     size_t n_reported, capacity;
 };
 
@@ -196,7 +196,7 @@ static lapse_result report_if_unmatched(void *arg, struct slice *name, const cha
     CHECK(slice_to_cstr(canonical, text, sizeof text));
     if (was_reported(unmatched, text) || is_known_group(unmatched->cli, text))
         return result;
-    ARRAY_GROW(unmatched->told, unmatched->n_reported, unmatched->capacity);
+    ARRAY_GROW(unmatched->reported, unmatched->n_reported, unmatched->capacity);
     unmatched->reported[unmatched->n_reported++] = mem_strdup(text);
     fprintf(stderr, "%s: %s: %s ", unmatched->policy, field,
             principal_is_group(canonical) ? "no user who has logged in is a member of"
@@ -220,7 +220,7 @@ static lapse_result report_unmatched_names(struct cli *cli, const struct policy 
     if (lapse_is_ok(policy_encode(policy, &bytes)))
         result = object_each_name(OBJECT_POLICY, buf_slice(&bytes), false, report_if_unmatched, unmatched, NULL, error);
     buf_free(&bytes);
-    cli_list_free(unmatched->told, unmatched->n_reported);
+    cli_list_free(unmatched->reported, unmatched->n_reported);
     lapse_cluster_status_free(&status);
     return result;
 }

@@ -161,10 +161,10 @@ struct affected {
 static void note_grant(void *arg, const struct lapse_grant *grant)
 {
     struct affected *affected = arg;
-    const enum policy_effect fate = policy_fate_of(affected->after, grant);
-    if (fate != POLICY_STAYS && affected->n++ < GRANTS_SHOWN)
+    const enum policy_effect effect = policy_fate_of(affected->after, grant);
+    if (effect != POLICY_STAYS && affected->n++ < GRANTS_SHOWN)
         CHECK(lapse_is_ok(buf_printf(affected->out, "! %s of %s on %s: %s\n", grant->id, grant->subject,
-                                     grant->resource, policy_fate_words(fate, grant))));
+                                     grant->resource, policy_fate_words(effect, grant))));
 }
 
 /* Appends the differences of each rule, and the live grants that the new policy would not allow. */

@@ -274,7 +274,7 @@ EXAMPLES(request_examples) = {
     {"request access under one specific policy",
      "lapse request --resource db/prod/orders --action read --duration 30m --policy emergency --reason \"slow query\"", DEV, "REVIEW", 0},
     {"request emergency access under a break-glass rule, which is immediate and is reviewed afterwards",
-     "lapse request --break-glass --resource db/prod/orders --action read,write --duration 30m --reason \"orders are lost, nobody to ask\"", DEV, "REVIEW", 0}, NO_EXAMPLES};
+     "lapse request --break-glass --resource db/prod/orders --action read,write --duration 30m --reason \"orders are lost, no approver available\"", DEV, "REVIEW", 0}, NO_EXAMPLES};
 const struct cli_command command_request = {
     "request", "", 0, 0, "request a grant", "You are the grant's requester. An approver other than you and the subject decides the request.\n\nWith --wait, the exit code is 0 when the grant is active (or approved for a later start), 2 if the request was denied, and 5 if it ended in another way.",
     request_flags, request_examples, cmd_request, true};

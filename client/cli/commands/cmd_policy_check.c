@@ -135,27 +135,27 @@ struct comparison {
     json_t *list;
 };
 
-static void affected_add(struct comparison *comparison, const struct lapse_grant *grant, enum policy_effect fate)
+static void affected_add(struct comparison *comparison, const struct lapse_grant *grant, enum policy_effect effect)
 {
     static const char *const names[] = {"STAYS", "OUTLIVES", "ENDS"};
     struct output_table *table = comparison->table;
     comparison->affected++;
     if (cli_output(comparison->cli) == CLI_JSON) {
-        json_array_append_new(comparison->list, json_pack("{s:s, s:o}", "fate", names[fate], "grant",
+        json_array_append_new(comparison->list, json_pack("{s:s, s:o}", "fate", names[effect], "grant",
                                                           message_json(&schema_grant, grant)));
         return;
     }
     output_table_texts(table, grant->id, lapse_grant_state_name(grant->state), grant->subject, grant->resource,
-                       policy_fate_words(fate, grant), NULL);
+                       policy_fate_words(effect, grant), NULL);
 }
 
 static void compare_grant(void *arg, const struct lapse_grant *grant)
 {
     struct comparison *comparison = arg;
-    enum policy_effect fate = policy_fate_of(comparison->after, grant);
+    enum policy_effect effect = policy_fate_of(comparison->after, grant);
     comparison->grants++;
-    if (fate != POLICY_STAYS)
-        affected_add(comparison, grant, fate);
+    if (effect != POLICY_STAYS)
+        affected_add(comparison, grant, effect);
 }
 
 static void comparison_json(struct comparison *comparison, const char *name)

@@ -708,51 +708,51 @@ struct login_renewer {
 /* Runs the renewal thread. It does not report failures; the next call that needs a new certificate does. */
 static void *run_renewer(void *arg)
 {
-    struct login_renewer *keeper = arg;
+    struct login_renewer *renewer = arg;
     uint32_t pause_ms = CHECK_INTERVAL_MS;
     thread_set_name("lapse-login");
     for (;;) {
         const struct timespec until = clock_moment_after(pause_ms);
-        pthread_mutex_lock(&keeper->lock);
-        while (!keeper->stop && pthread_cond_timedwait(&keeper->stopped, &keeper->lock, &until) == 0)
+        pthread_mutex_lock(&renewer->lock);
+        while (!renewer->stop && pthread_cond_timedwait(&renewer->stopped, &renewer->lock, &until) == 0)
             ;
-        bool stops = keeper->stop;
-        pthread_mutex_unlock(&keeper->lock);
+        bool stops = renewer->stop;
+        pthread_mutex_unlock(&renewer->lock);
         if (stops)
             return NULL;
-        bool kept = lapse_is_ok(login_keep(keeper->directory, NULL));
+        bool kept = lapse_is_ok(login_keep(renewer->directory, NULL));
         pause_ms = kept ? CHECK_INTERVAL_MS : pause_ms < PAUSE_MS_MAX / 2 ? pause_ms * 2 : PAUSE_MS_MAX;
     }
 }
 
-static void free_renewer(struct login_renewer *keeper)
+static void free_renewer(struct login_renewer *renewer)
 {
-    pthread_cond_destroy(&keeper->stopped);
-    pthread_mutex_destroy(&keeper->lock);
-    free(keeper->directory);
-    free(keeper);
+    pthread_cond_destroy(&renewer->stopped);
+    pthread_mutex_destroy(&renewer->lock);
+    free(renewer->directory);
+    free(renewer);
 }
 
 struct login_renewer *login_renewer_start(const char *directory)
 {
-    struct login_renewer *keeper = mem_calloc(1, sizeof *keeper);
-    keeper->directory = mem_strdup(directory);
-    CHECK(pthread_mutex_init(&keeper->lock, NULL) == 0);
-    clock_condition_init(&keeper->stopped);
-    if (thread_start(&keeper->thread, run_renewer, keeper) == 0)
-        return keeper;
-    free_renewer(keeper);
+    struct login_renewer *renewer = mem_calloc(1, sizeof *renewer);
+    renewer->directory = mem_strdup(directory);
+    CHECK(pthread_mutex_init(&renewer->lock, NULL) == 0);
+    clock_condition_init(&renewer->stopped);
+    if (thread_start(&renewer->thread, run_renewer, renewer) == 0)
+        return renewer;
+    free_renewer(renewer);
     return NULL;
 }
 
-void login_renewer_stop(struct login_renewer *keeper)
+void login_renewer_stop(struct login_renewer *renewer)
 {
-    if (keeper == NULL)
+    if (renewer == NULL)
         return;
-    pthread_mutex_lock(&keeper->lock);
-    keeper->stop = true;
-    pthread_cond_signal(&keeper->stopped);
-    pthread_mutex_unlock(&keeper->lock);
-    CHECK(pthread_join(keeper->thread, NULL) == 0);
-    free_renewer(keeper);
+    pthread_mutex_lock(&renewer->lock);
+    renewer->stop = true;
+    pthread_cond_signal(&renewer->stopped);
+    pthread_mutex_unlock(&renewer->lock);
+    CHECK(pthread_join(renewer->thread, NULL) == 0);
+    free_renewer(renewer);
 }

@@ -98,6 +98,6 @@ struct login_renewer;
 struct login_renewer *login_renewer_start(const char *directory);
 /* Stops the thread. Waits for a renewal in progress, because an issuer accepts each refresh token only once. Accepts
  * NULL. */
-void login_renewer_stop(struct login_renewer *keeper);
+void login_renewer_stop(struct login_renewer *renewer);
 
 #endif

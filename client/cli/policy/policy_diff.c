@@ -171,10 +171,10 @@ enum policy_effect policy_fate_of(const struct policy *after, const struct lapse
     return after->revoke_disallowed ? POLICY_ENDS : POLICY_OUTLIVES;
 }
 
-const char *policy_fate_words(enum policy_effect fate, const struct lapse_grant *grant)
+const char *policy_fate_words(enum policy_effect effect, const struct lapse_grant *grant)
 {
     bool pending = grant->state == LAPSE_STATE_PENDING;
-    switch (fate) {
+    switch (effect) {
     case POLICY_STAYS:
         return "still allowed";
     case POLICY_OUTLIVES:

@@ -21,6 +21,6 @@ enum policy_effect {
 /* Returns the effect of `after` on a grant or request that was made under an earlier version. */
 enum policy_effect policy_fate_of(const struct policy *after, const struct lapse_grant *grant);
 /* Returns a description of the effect, such as "still allowed". */
-const char *policy_fate_words(enum policy_effect fate, const struct lapse_grant *grant);
+const char *policy_fate_words(enum policy_effect effect, const struct lapse_grant *grant);
 
 #endif
