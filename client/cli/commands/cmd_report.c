@@ -100,7 +100,7 @@ static lapse_result read_types(struct reporting *reporting, uint64_t last, struc
         LAPSE_EVENT_POLICY_APPLIED, LAPSE_EVENT_POLICY_REMOVED, LAPSE_EVENT_TOKEN_SET, LAPSE_EVENT_RECEIPTS,
         LAPSE_EVENT_PROBE_RESULT};
     enum { STANDING = 16 };
-    _Static_assert(ARRAY_LEN(types) == STANDING + 21, "those of what stands come first");
+    _Static_assert(ARRAY_LEN(types) == STANDING + 21, "the events that change lasting state must come first");
     const struct record_range *range = &reporting->told.range;
     const int64_t cut_ms = reporting->period.from_ms - LIMIT_DURATION_MS_MAX;
     const bool has_older = cut_ms > range->first_ms;

@@ -139,7 +139,7 @@ class Apply(unittest.TestCase):
         self.apply()
         roles = self.roles()
         self.write(a="eligibility:\n" + eligibility("stays", "user:dev1"))
-        self.assertIn("eligibility goes: left out", self.apply())
+        self.assertIn("eligibility goes: skipped", self.apply())
         self.assertIn("eligibility goes: removed", self.apply("--prune"))
         self.assertEqual((list(self.eligible()), self.roles()), (["stays"], roles))
         self.write(a="eligibility: []\n")

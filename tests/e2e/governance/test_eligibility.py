@@ -51,7 +51,7 @@ class Eligibility(unittest.TestCase):
                           "--output", "id", code=code)
 
     def test_what_is_put_is_listed_on_every_node_and_can_be_removed(self):
-        self.assertIn("orders is put", self.put("orders"))
+        self.assertIn("orders is saved", self.put("orders"))
         for node in self.cluster.nodes:
             row = self.lapse("auditor", "eligibility", "list", node=node)
             self.assertIn(principal("dev1"), row)

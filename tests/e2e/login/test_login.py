@@ -526,7 +526,7 @@ rules:
     def test_an_operators_offline_certificate_is_registered_and_its_end_is_told(self):
         self.assertNotIn("offline", self.cluster.said("operator", "cluster", "status"))
         self.cluster.said("operator", "cluster", "register-certificate")
-        self.assertRegex(self.cluster.said("operator", "cluster", "status"), r"offline +user:operator's certificate ends 20\d\d-\d\d-\d\dT.* \(in ")
+        self.assertRegex(self.cluster.said("operator", "cluster", "status"), r"offline +user:operator's certificate expires 20\d\d-\d\d-\d\dT.* \(in ")
         dev = self.person("dev9")
         dev.log_in("--issuer", "corp")
         self.assertNotIn("offline", dev.lapse("cluster", "status"))
