@@ -7,7 +7,7 @@ project('lapse', 'c',
 cc = meson.get_compiler('c')
 add_project_arguments(
   '-D_GNU_SOURCE',
-  # Quotes only: with -I our raft/ would shadow libraft's <raft/uv.h>.
+  # Use -iquote, because with -I the directory raft/ would shadow libraft's <raft/uv.h>.
   '-iquote', meson.project_source_root(),
   # The build directory. With an absolute path, ninja would not recognise a generated header, and would use it one build too late.
   '-iquote', '.',
@@ -18,15 +18,15 @@ if get_option('buildtype') != 'debug' and get_option('b_sanitize') == 'none'
   add_project_arguments('-D_FORTIFY_SOURCE=2', language: 'c')
 endif
 if get_option('fuzzer')
-  # Coverage, by which libFuzzer finds its way; and its name for "leave out checks that no mutation passes".
+  # Add the coverage instrumentation that guides libFuzzer. The macro disables checks that no mutated input could pass.
   add_project_arguments('-fsanitize=fuzzer-no-link', '-DFUZZING_BUILD_MODE_UNSAFE_FOR_PRODUCTION', language: 'c')
 endif
 add_project_link_arguments('-Wl,-z,relro,-z,now', language: 'c')
 
-# With sanitizers (scripts/test) only what works much in tests is worth being optimized: the rest is compiled in half of the time.
+# With sanitizers (scripts/test), optimize only the code that tests use heavily. The rest then compiles in half the time.
 busy_options = get_option('b_sanitize') == 'none' ? [] : ['optimization=1']
 
-# This release and no other: raft/consensus/ relies on what no release promises. Also in debian/control and scripts/lib.sh.
+# Require exactly this release, because raft/consensus/ relies on undocumented behaviour. debian/control and scripts/lib.sh name it, too.
 raft_dep = dependency('raft')
 if raft_dep.version() != '0.22.1'
   error('libraft ' + raft_dep.version() + ' is installed, and Lapse was tested with 0.22.1 only: run scripts/setup, or see docs/internals/libraft.md')
@@ -40,7 +40,7 @@ utf8proc_dep = dependency('libutf8proc')
 urcu_dep = dependency('liburcu-bp')
 mhd_dep = dependency('libmicrohttpd')
 http_parser_dep = cc.find_library('http_parser', has_headers: 'http_parser.h')
-gnutls_dep = dependency('gnutls') # libmicrohttpd's TLS
+gnutls_dep = dependency('gnutls') # libmicrohttpd uses GnuTLS for TLS.
 sqlite_dep = dependency('sqlite3')
 jansson_dep = dependency('jansson')
 yaml_dep = dependency('yaml-0.1')

@@ -1,11 +1,11 @@
 #!/usr/bin/env python3
 """Usage: bench/compare.py DIR
 
-Makes one report of a session of scripts/bench-peers: DIR/report.md, DIR/report.json and plots in DIR/plots.
+Combines the results of a scripts/bench-peers session into DIR/report.md, DIR/report.json and plots in DIR/plots.
 
-A session is DIR/session.json and one JSON report of lapse-bench a run ("lapse-bench/1", docs/reference/benchmark-reports.md). What is
-compared was measured in the same round: each ratio is taken within a round, and the report has their median over the
-rounds, because identical work drifts from hour to hour on most machines.
+A session consists of DIR/session.json and one JSON report of lapse-bench per run ("lapse-bench/1", docs/reference/benchmark-reports.md).
+Each ratio compares figures from the same round, because the performance of most machines drifts from hour to hour. The
+report shows the median of these ratios over all rounds.
 """
 
 import json
@@ -21,13 +21,13 @@ SCHEMA = "lapse-bench/1"
 
 
 class Results:
-    """What the runs measured: figures by row, column (system and tuning) and round."""
+    """The figures that the runs measured, indexed by row, column (system and tuning) and round."""
 
     def __init__(self, directory, session):
         self.directory, self.session = pathlib.Path(directory), session
         self.reports = {}  # (run, column, round): report
-        self.problems = {}  # (run, column): what was skipped, failed or is partial
-        self.pending = 0  # not begun: the session was interrupted
+        self.problems = {}  # (run, column): the reasons why runs were skipped, failed or are partial
+        self.pending = 0  # The number of runs that never started because the session was interrupted.
         for run in session["runs"]:
             self._take(run)
 
@@ -56,12 +56,12 @@ class Results:
         return report
 
     def columns(self):
-        """Lapse first, then peers in the order in which the session names them."""
+        """Returns the columns: Lapse first, then the peers in the order of the session."""
         seen = {column_of(run): None for run in self.session["runs"] if run["system"]}
         return sorted(seen, key=lambda column: column[0] != "lapse")
 
     def figures(self, row, column):
-        """Its figure in each round that has one: {round: number}."""
+        """Returns {round: figure} for each round that has a figure for this row and column."""
         found = {}
         for (run, of, number), report in self.reports.items():
             value = row.read(report) if run == row.run and of == column else None
@@ -88,7 +88,7 @@ def name_of(column):
 
 
 def ratios(ours, theirs):
-    """Of the rounds that have both, ours to theirs. (A lateness can be below 0: nothing is a multiple of that.)"""
+    """Returns ours / theirs for each round that has both. Omits rounds in which theirs is not positive, as a lateness can be."""
     return [ours[number] / theirs[number] for number in sorted(ours) if theirs.get(number, 0) > 0]
 
 
@@ -97,14 +97,14 @@ def median(values):
 
 
 def best_of(row, peers):
-    """The best peer's figure in each round."""
+    """Returns the best peer's figure for each round."""
     choose = max if row.more_is_better else min
     rounds = {number for figures in peers.values() for number in figures}
     return {number: choose(figures[number] for figures in peers.values() if number in figures) for number in rounds}
 
 
 def best_name(row, peers):
-    """The one whose median is best."""
+    """Returns the column of the peer with the best median, or None if there are no peers."""
     if not peers:
         return None
     choose = max if row.more_is_better else min
@@ -112,7 +112,7 @@ def best_name(row, peers):
 
 
 def judge_aims(row, ours, by_name, floor):
-    """Each aim of the row with what was found; those whose other side is missing have none."""
+    """Evaluates each target of the row. The result is None if a figure that the target needs is missing."""
     judged = []
     for aim in row.aims:
         if aim.against is None:
@@ -124,7 +124,7 @@ def judge_aims(row, ours, by_name, floor):
 
 
 def full_titles(rows):
-    """"… p99" is of the row before it that has a name."""
+    """Returns the full title of each row. A title such as "… p99" continues the last complete title before it."""
     titles, stem = [], ""
     for row in rows:
         if row.title.startswith("… "):
@@ -136,12 +136,12 @@ def full_titles(rows):
 
 
 def compare_row(results, row, full_title):
-    """One row of the report: every column's figures, and how Lapse's relate to the best peer's and the floor's."""
+    """Returns one row of the report: each column's figures, and Lapse's ratios to the best peer and to the floor."""
     figures = {column: found for column in results.columns() if (found := results.figures(row, column))}
     ours = figures.get(("lapse", "default"), {})
     peers = {column: found for column, found in figures.items() if column[0] != "lapse" and column not in NOT_COMPARED}
     best, floor = best_name(row, peers), results.floor(row)
-    # An aim names a system: the better of its tunings counts.
+    # If a target refers to a system, compare with the best of that system's tunings.
     systems = {column[0] for column in peers}
     by_name = {name: best_of(row, {c: f for c, f in peers.items() if c[0] == name}) for name in systems}
     by_name["best"] = best_of(row, peers)
@@ -156,7 +156,7 @@ def compare_row(results, row, full_title):
         "peer_wins": ratio is not None and (ratio < 1 if row.more_is_better else ratio > 1),
         "floor": median(list(floor.values())),
         "ratio_to_floor": median(ratios(ours, floor)),
-        # The short form is of other sizes.
+        # The targets do not apply to --brief, which uses smaller workloads.
         "aims": [] if results.session["brief"] else judge_aims(row, ours, by_name, floor),
     }
 
@@ -170,7 +170,7 @@ def problems(results):
 
 
 def notes(results):
-    """What the runs themselves say must be known; once each."""
+    """Returns the notes of all runs, without duplicates."""
     found = {}
     for (run, column, _), report in sorted(results.reports.items(), key=str):
         for note in report.get("notes", []):
@@ -179,7 +179,7 @@ def notes(results):
 
 
 def systems(results):
-    """Version and flags of each column, as its first report says."""
+    """Returns the version and flags of each column, taken from its first report."""
     found = {}
     for (_, column, _), report in results.reports.items():
         if report.get("system") and name_of(column) not in found:
@@ -202,11 +202,11 @@ def compare(results):
     }
 
 
-# --- for people ---------------------------------------------------------------------------------------------------
+# --- Markdown output ---------------------------------------------------------------------------------------------------
 
 
 def number(value):
-    """Three digits that count."""
+    """Formats a value with at least three significant digits, or with three decimals if it is below 1."""
     if value is None:
         return ""
     if abs(value) >= 1000:
@@ -233,7 +233,7 @@ def table(group):
     if not shown:
         return ["Nothing was measured.", ""]
     names = list(dict.fromkeys(name for row in shown for name in row["figures"]))
-    lines = ["| | " + " | ".join(names) + " | Lapse to the best peer | floor | Lapse to the floor | aims |",
+    lines = ["| | " + " | ".join(names) + " | Lapse / best peer | floor | Lapse / floor | targets |",
              "|---" * (len(names) + 5) + "|"]
     for row in shown:
         ratio = number(row["ratio_to_best_peer"]) + (f" ({row['best_peer']})" if row["best_peer"] else "")
@@ -246,24 +246,25 @@ def table(group):
 
 
 def bullets(items):
-    return [f"- {item}" for item in items] or ["- nothing"]
+    return [f"- {item}" for item in items] or ["- none"]
 
 
 def wins(report):
-    return [f"{row['full_title']}: {row['best_peer']}, Lapse: {number(row['ratio_to_best_peer'])} times its figure"
+    return [f"{row['full_title']}: Lapse's figure is {number(row['ratio_to_best_peer'])} times that of {row['best_peer']}"
             for group in report["groups"] for row in group["rows"] if row["peer_wins"]]
 
 
 def head(report):
     machine = report["machine"]
-    lines = ["# Lapse beside its peers", "",
+    lines = ["# Lapse compared with other systems", "",
              f"Measured from {report['started']}, {report['rounds']} round{'s' if report['rounds'] != 1 else ''}; on "
              f"{machine.get('cores', '?')} cores of {machine.get('processor', '?')}, {machine.get('kernel', '?')}, data on "
-             f"{machine.get('file_system', '?')}. A figure is the median over the rounds [least..greatest]; `*` marks "
-             "partial runs. Ratios were taken within each round; below 1 Lapse is ahead where less is better, above 1 "
-             "where more is (throughput, checks). docs/reference/benchmark-peers.md says what is measured and what can't be compared.", ""]
+             f"{machine.get('file_system', '?')}. Each figure is the median over the rounds, followed by [minimum..maximum]. `*` marks "
+             "partial runs. Ratios are computed within each round. For times and memory, a ratio below 1 favours Lapse; for "
+             "throughput, a ratio above 1 does. The floor is the best result that this machine allows. docs/reference/benchmark-peers.md "
+             "describes what is measured and which figures are not comparable.", ""]
     if report["brief"]:
-        lines += ["**A short form, for function: its figures mean nothing.**", ""]
+        lines += ["**This is a short functional check (--brief), so its figures are meaningless.**", ""]
     return lines
 
 
@@ -272,12 +273,12 @@ def markdown(report, plots):
     for group in report["groups"]:
         lines += [f"## {group['title']}", "", *table(group)]
     lines += ["## Where a peer wins", "", *bullets(wins(report)), ""]
-    lines += ["## Skipped, failed, partial", "",
-              *bullets([f"{m['system']} is not here: install {m['install']}" for m in report["missing"]] +
+    lines += ["## Skipped, failed and partial runs", "",
+              *bullets([f"{m['system']} is not installed: install {m['install']}" for m in report["missing"]] +
                        [f"{p['run']}{', ' + p['system'] if p['system'] else ''}: {p['why']}"
                         for p in report["problems"]] +
-                       ([f"{report['not_begun']} runs were not begun"] if report["not_begun"] else [])), ""]
-    lines += ["## What was run", "", *bullets(f"{name} {s['version']}: `{s['flags']}`"
+                       ([f"runs that were not started: {report['not_begun']}"] if report["not_begun"] else [])), ""]
+    lines += ["## Versions and flags", "", *bullets(f"{name} {s['version']}: `{s['flags']}`"
                                               for name, s in report["systems"].items()), ""]
     lines += ["## Notes", "", *bullets(f"{n['run']}, {n['system']}: {n['note']}" for n in report["notes"]), ""]
     lines += ["## Plots", "", *bullets(plots), ""]

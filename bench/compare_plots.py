@@ -1,16 +1,16 @@
-"""The plots of a comparison, by gnuplot: every system's distribution in one, and latency around a failure."""
+"""Draws the plots of a comparison with gnuplot: the latency distributions of all systems, and latency around a failure."""
 
 import shutil
 import subprocess
 
 # Run, set of samples, title.
 DISTRIBUTIONS = (
-    ("revocation-3", "last", "revoked to the last of 3 watchers"),
-    ("revocation-300", "last", "revoked to the last of 300 watchers"),
-    ("revocation-3000", "last", "revoked to the last of 3,000 watchers"),
-    ("fanout", "other_ack", "another write acknowledged while 3,000 are told"),
-    ("expiry", "single_lateness", "one deadline at a time: late by"),
-    ("expiry", "burst_lateness", "10,000 deadlines in one second: late by"),
+    ("revocation-3", "last", "time from a revocation to the last of 3 watchers"),
+    ("revocation-300", "last", "time from a revocation to the last of 300 watchers"),
+    ("revocation-3000", "last", "time from a revocation to the last of 3,000 watchers"),
+    ("fanout", "other_ack", "latency of other writes during delivery to 3,000 watchers"),
+    ("expiry", "single_lateness", "delay of the expiry event, one deadline at a time"),
+    ("expiry", "burst_lateness", "delay of the expiry event, 10,000 deadlines in one second"),
     ("failover-kill", "committed_after", "revocations committed after kill -9 of the leader"),
 )
 # Run, series, title.
@@ -34,7 +34,7 @@ def _script(path, title, curves, axes, style):
 
 
 def _of_one_round(results, run, read):
-    """Each column's points, of the first round that has some."""
+    """Returns each column's points, taken from the first round that has any."""
     found = {}
     for (of, column, _), report in sorted(results.reports.items(), key=str):
         points = read(report) if of == run else None
@@ -62,9 +62,9 @@ def _plot(path, title, curves, axes, style):
 
 
 def draw(results, directory, name_of):
-    """The files that were drawn, or why there are none, as lines for people."""
+    """Draws the plots. Returns Markdown lines that link to each plot, or that explain why it is missing."""
     if shutil.which("gnuplot") is None:
-        return ["none: gnuplot is not here (install gnuplot-nox)"]
+        return ["none: gnuplot is not installed (install gnuplot-nox)"]
     wanted = [(run, name, title, _distribution(name), ["set logscale x", "set xlabel 'ms'", "set yrange [0:100]",
                                                        "set ylabel '% of samples'"], "lines lw 2")
               for run, name, title in DISTRIBUTIONS]

@@ -1,17 +1,17 @@
 #!/usr/bin/python3
 """Usage: bench/hostile.py [--rounds N] [--attack writes|list|none] [--rate N]
 
-How much longer do others' revocations take while a requester does their worst?
+Measures how much a hostile requester slows down the revocations of other users.
 
-Two clusters run on this machine, side by side. An operator revokes grants in the first one, --rate a second (default
-200). A requester keeps calls in flight on all nodes, and sends the next one as soon as a call returns:
+Two clusters run on this machine. An operator revokes grants in the first one, at --rate per second (default: 200). The
+attacker keeps calls in flight on all nodes, and sends a new call as soon as one returns. The attacks are:
 
   writes   1,500 requests, which a program approves, and their revocations (default)
   list     16 List calls on each node, for pages of 1,000 grants
   none     no attack: shows how much two equal measurements differ on this machine
 
-In half of the measurements the attack is on the first cluster, in the other half on the second. Both take the same from
-the machine, so that what differs is what the cluster lets one principal do to another.
+Half of the measurements attack the first cluster, and the other half attack the second. The load on the machine is the
+same in both cases, so the difference shows how much one principal can affect another within a cluster.
 
 Prints the median and the 99th percentile of each measurement, and how much the attack adds to the 99th percentile
 (the median over the rounds). The exit code is 1 if it adds 50 % or more.
@@ -33,7 +33,7 @@ sys.path.insert(0, str(ROOT / "tests" / "e2e"))
 from harness import BUILD, Cluster, generated, messages, principal  # noqa: E402
 
 BENCH = BUILD / "bench" / "lapse-bench"
-ATTACKERS, IN_FLIGHT = 3, 500  # 512 is what the four connections of one take
+ATTACKERS, IN_FLIGHT = 3, 500  # The four connections of one attacker allow 512 concurrent calls.
 LISTS_IN_FLIGHT, PAGE = 16, 1000
 SECONDS = 5
 
@@ -45,7 +45,7 @@ def bench(cluster, credentials, *args, **kwargs):
 
 
 def hostile_credentials(cluster):
-    """Whatever lapse-bench does as requester and operator, it does as dev2."""
+    """Creates a credentials directory with which lapse-bench acts as dev2, both as requester and as operator."""
     directory = cluster.dir / "hostile"
     shutil.copytree(cluster.pki.dir, directory)
     for name in ("dev1", "operator"):
@@ -72,10 +72,10 @@ def flood_writes(cluster):
         yield
     finally:
         for process in attackers:
-            ended = process.poll() is not None
+            has_exited = process.poll() is not None
             process.kill()
-            said = process.communicate()[1]
-            assert not ended, f"the attack has ended early: {said[-500:]}"
+            errors = process.communicate()[1]
+            assert not has_exited, f"the attacker exited early: {errors[-500:]}"
 
 
 def list_until(stop, channel):
@@ -117,7 +117,7 @@ def main():
             for i in range(PAGE if args.attack == "list" else 0):
                 cluster.grants("dev2", "Request", request_id=f"page-{i}", subject=principal("dev2"), resource=f"db/page/{i}",
                                actions=["read"], duration_ms=3_600_000, justification="fills a page")
-        revocations(first, args.rate)  # caches, connections
+        revocations(first, args.rate)  # Warm up caches and connections.
         for i in range(args.rounds):
             acks = {}
             for cluster in (first, second) if i % 2 == 0 else (second, first):

@@ -1,13 +1,13 @@
 #!/usr/bin/python3
 """Usage: bench/logins.py [--rounds N] [--rate N] [--waiting N]
 
-How long does a login take while strangers knock at the login port?
+Measures login latency while unauthenticated clients flood the login port.
 
-One node, a provider that takes 100 ms for an answer, and 3,000 requests that wait for an approver. One person after the
-other logs in: `lapse login`, and a browser that confirms at once. Others are logged in, and renew their certificates.
-Meanwhile 500 connections a second come to the login port, from one address or from a thousand, and do their worst.
+The setup has one node, an identity provider that responds after 100 ms, and 3,000 pending requests. Users log in one
+at a time with `lapse login` and a browser that confirms immediately. Other users, who are already logged in, renew their
+certificates. Meanwhile, attackers open 500 connections per second to the login port, from one address or from a thousand.
 
-Prints a table, in milliseconds. Exit code 1: somebody couldn't log in, was logged out, or took a second or more.
+Prints a table in milliseconds. The exit code is 1 if a login or a renewal failed, or took a second or more.
 """
 
 import argparse
@@ -31,20 +31,20 @@ from harness import LAPSE, message, run  # noqa: E402
 from login_cluster import Issuer, LoginCluster, Person, alone  # noqa: E402
 
 PROVIDER_S = 0.1
-CERTIFICATE_S = 4  # renewed after half of it
-HELD = 1000  # connections that a knocker keeps, as long as the other side does
-THREADS = 32  # of a knocker: whoever waits for an answer holds up no other
-REQUESTERS = ("dev1", "dev2", "operator")  # each may have a thousand
+CERTIFICATE_S = 4  # A certificate is renewed after half of its lifetime.
+HELD = 1000  # The number of connections that each attacker keeps open, unless the node closes them.
+THREADS = 32  # Threads per attacker, so that a blocked connection does not delay the others.
+REQUESTERS = ("dev1", "dev2", "operator")  # Each requester may have 1,000 pending requests.
 
-SAY_NOTHING, SHAKE_HANDS, MAKE_UP_CODES = "say nothing", "shake hands, then say nothing", "log in with made-up codes"
-ATTACKS = [None] + [(what, addresses) for what in (SAY_NOTHING, SHAKE_HANDS, MAKE_UP_CODES) for addresses in (1, 1000)]
-
-
-# --- knocking, in a process of its own
+SEND_NOTHING, HANDSHAKE_ONLY, INVALID_CODES = "send nothing", "complete the TLS handshake, then send nothing", "log in with invalid codes"
+ATTACKS = [None] + [(what, addresses) for what in (SEND_NOTHING, HANDSHAKE_ONLY, INVALID_CODES) for addresses in (1, 1000)]
 
 
-def made_up(n):
-    """A login whose code nobody ever got."""
+# --- The attacker, which runs in its own process
+
+
+def build_invalid_login(n):
+    """Returns a login request with an authorization code that was never issued."""
     from cryptography import x509
     from cryptography.hazmat.primitives import hashes, serialization
     from cryptography.hazmat.primitives.asymmetric import ec
@@ -54,9 +54,9 @@ def made_up(n):
     return (f"POST /lapse.v1.Authentication/LogIn HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nContent-Length: {len(body)}\r\n\r\n{body}").encode()
 
 
-def knock(port, rate, what, addresses):
-    """Until it is killed. Prints how many connections it has made."""
-    context, words = ssl._create_unverified_context(), made_up(0)
+def flood_port(port, rate, what, addresses):
+    """Opens connections until the process is killed, and periodically prints their number."""
+    context, words = ssl._create_unverified_context(), build_invalid_login(0)
     held, numbers, began = collections.deque(), itertools.count(1), time.monotonic()
 
     def work():
@@ -67,9 +67,9 @@ def knock(port, rate, what, addresses):
             with contextlib.suppress(OSError):
                 connection.bind((f"127.1.{n % addresses // 250}.{n % addresses % 250 + 1}", 0))
                 connection.connect(("127.0.0.1", port))
-                if what != SAY_NOTHING:
+                if what != SEND_NOTHING:
                     connection = context.wrap_socket(connection)
-                if what == MAKE_UP_CODES:
+                if what == INVALID_CODES:
                     connection.sendall(words)
             held.append(connection)
             if len(held) > HELD:
@@ -80,10 +80,10 @@ def knock(port, rate, what, addresses):
         threading.Thread(target=work).start()
 
 
-class Knocking:
+class Flood:
     def __init__(self, port, rate, attack, processes=2):
         attack = attack or (None, 0)
-        self.processes = [subprocess.Popen([sys.executable, __file__, "--knock", json.dumps([port, rate / processes, *attack])], stdout=subprocess.PIPE)
+        self.processes = [subprocess.Popen([sys.executable, __file__, "--flood", json.dumps([port, rate / processes, *attack])], stdout=subprocess.PIPE)
                           for _ in range(processes if attack[0] else 0)]
 
     def __enter__(self):
@@ -103,8 +103,8 @@ class Knocking:
 # --- measuring
 
 
-def fill(cluster, waiting):
-    """Requests that nobody has decided."""
+def create_pending_requests(cluster, waiting):
+    """Creates `waiting` pending requests."""
     request, calls = message("Grants", "Request"), collections.deque()
     for n in range(waiting):
         name = REQUESTERS[n % len(REQUESTERS)]
@@ -124,56 +124,56 @@ def timed_ms(person, *args):
     return took_ms if done.returncode == 0 else float("inf")
 
 
-def newcomer(cluster, issuer, name):
+def create_user(cluster, issuer, name):
     issuer.people[name], issuer.person = {"preferred_username": name, "groups": []}, name
     return Person(cluster, name)
 
 
 def measure(cluster, issuer, attack, args, row):
-    """Times of logins and of renewals, in milliseconds; infinite: it failed."""
+    """Returns the durations of logins and of renewals in milliseconds (infinite for a failure), and the attack's connection rate."""
     login = [LAPSE, "login", f"127.0.0.1:{cluster.login_ports[0]}", "--trust", cluster.pki.dir / "ca.pem", "--issuer", "corp"]
-    old = [newcomer(cluster, issuer, f"old{row}-{n}") for n in range(3)]
+    old = [create_user(cluster, issuer, f"old{row}-{n}") for n in range(3)]
     for person in old:
         assert timed_ms(person, *login) < 60_000
     logins, renewals = [], []
-    with Knocking(cluster.login_ports[0], args.rate, attack) as knocking:
+    with Flood(cluster.login_ports[0], args.rate, attack) as attackers:
         for n in range(args.rounds):
-            logins.append(timed_ms(newcomer(cluster, issuer, f"new{row}-{n}"), *login))
+            logins.append(timed_ms(create_user(cluster, issuer, f"new{row}-{n}"), *login))
             if n % 4 == 3:
                 time.sleep(CERTIFICATE_S / 2)
                 renewals += [timed_ms(person, LAPSE, "whoami") for person in old]
-    return logins, renewals, knocking.rate
+    return logins, renewals, attackers.rate
 
 
-def shown(times):
+def format_times(times):
     return f"{statistics.median(times):.0f}; {max(times):.0f}" if times else "-"
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--rounds", type=int, default=20, help="logins of each row (20)")
-    parser.add_argument("--rate", type=int, default=500, help="connections a second (500)")
-    parser.add_argument("--waiting", type=int, default=3000, help="requests that wait for an approver (3000)")
-    parser.add_argument("--only", type=int, nargs="*", help="these rows, by their numbers")
-    parser.add_argument("--knock", help=argparse.SUPPRESS)
+    parser.add_argument("--rounds", type=int, default=20, help="logins per row (default: 20)")
+    parser.add_argument("--rate", type=int, default=500, help="attack connections per second (default: 500)")
+    parser.add_argument("--waiting", type=int, default=3000, help="number of pending requests (default: 3000)")
+    parser.add_argument("--only", type=int, nargs="*", help="measure only the rows with these numbers, starting at 0")
+    parser.add_argument("--flood", help=argparse.SUPPRESS)
     args = parser.parse_args()
-    if args.knock:
-        return knock(*json.loads(args.knock))
+    if args.flood:
+        return flood_port(*json.loads(args.flood))
     worst = 0
     with Issuer() as issuer, LoginCluster() as cluster:
         cluster.apply_issuer(issuer, certificate=f"{CERTIFICATE_S}s")
         cluster.said("operator", "cluster", "roles", "set", "user:*", "requester", "--yes")
-        fill(cluster, args.waiting)
+        create_pending_requests(cluster, args.waiting)
         issuer.slow_s = PROVIDER_S
         cluster.browser.write_text('#!/bin/sh\nexec curl --silent --location --output /dev/null "$1"\n')
-        print("| strangers | connections a second | a login: median; longest, ms | a renewal: median; longest, ms |\n|---|---|---|---|")
+        print("| attack | connections per second | login: median; maximum, ms | renewal: median; maximum, ms |\n|---|---|---|---|")
         for row, attack in enumerate(ATTACKS):
             if args.only and row not in args.only:
                 continue
             logins, renewals, rate = measure(cluster, issuer, attack, args, row)
             worst = max(worst, *logins, *renewals)
             what = f"{attack[0]}, from {attack[1]:,} address{'es' if attack[1] > 1 else ''}" if attack else "none"
-            print(f"| {what} | {rate:.0f} | {shown(logins)} | {shown(renewals)} |", flush=True)
+            print(f"| {what} | {rate:.0f} | {format_times(logins)} | {format_times(renewals)} |", flush=True)
     return worst >= 1000
 
 

@@ -1,11 +1,11 @@
 #!/usr/bin/python3
-"""What does a call of a tool cost more through `lapse mcp` than without it?
+"""Measures the latency that `lapse mcp` adds to a tool call.
 
-Three nodes, and the official MCP client and server. The client calls "echo" directly, through the gateway under a plain grant, and under a
-grant that counts its uses. These take turns, call by call.
+The setup has three nodes and the official MCP client and server. The client calls the tool "echo" in three ways, alternating after each
+call: directly, through the gateway with a plain grant, and through the gateway with a grant that counts its uses.
 
-Prints a table, in milliseconds: the median over the rounds. "more" is the difference from the direct calls of the same round, with the least
-and the greatest. The build is that of LAPSE_BUILD, otherwise build/.
+Prints a table of medians over the rounds, in milliseconds. "added" is the difference from the direct calls of the same round, followed by
+its minimum and maximum. The programs are taken from LAPSE_BUILD (default: build/).
 """
 
 import argparse
@@ -23,12 +23,12 @@ WAYS = "direct", "gateway", "gateway, counts uses"
 
 
 def percentile(samples, percent):
-    """By nearest rank."""
+    """Returns the percentile by nearest rank."""
     return sorted(samples)[math.ceil(len(samples) * percent / 100) - 1]
 
 
 def measure(cluster, server, agents, version, options):
-    """For each round and each of WAYS, the milliseconds of its calls."""
+    """Returns the call durations in milliseconds, for each round and each of WAYS."""
     calls = options.calls * (1 + options.rounds)
     with Gateway(cluster, version, server.url(version)) as gateway:
         _, plain = gateway.token("echo")
@@ -44,13 +44,13 @@ def measure(cluster, server, agents, version, options):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--rounds", type=int, default=5, help="after one that warms up; default %(default)s")
-    parser.add_argument("--calls", type=int, default=200, help="of each way in each round; default %(default)s")
+    parser.add_argument("--rounds", type=int, default=5, help="number of rounds after the warm-up round; default %(default)s")
+    parser.add_argument("--calls", type=int, default=200, help="calls per route and round; default %(default)s")
     options = parser.parse_args()
     if min(options.rounds, options.calls) < 1:
         parser.error("--rounds and --calls must be at least 1")
 
-    print("| version | way | p50 | p99 | p50 more | p99 more |\n|---|---|---|---|---|---|")
+    print("| version | route | p50 | p99 | p50 added | p99 added |\n|---|---|---|---|---|---|")
     with Cluster(settings=LONG_LEASES) as cluster, Server(cluster.dir) as server, Agents() as agents:
         for version in "old", "new":
             rounds = measure(cluster, server, agents, version, options)

@@ -1,9 +1,9 @@
-# What the store costs: memory a grant, commands a second, pauses.
+# Measures the store: memory per grant, commands per second, and pauses.
 store_bench = executable('store-bench', 'micro/store_bench.c', dependencies: [node_dep, threads_dep])
 executable('store-points-bench', 'micro/store_points_bench.c', dependencies: [store_dep])
-# Stores and leases of three nodes with as many simulated points as a cluster takes.
+# Measures the stores and leases of three nodes with the maximum number of simulated enforcement points.
 many_points_bench = executable('many-points-bench', 'micro/many_points_bench.c', dependencies: node_dep)
-# What a decision at an enforcement point costs (guard-bench --grants 100000).
+# Measures an access check at an enforcement point (guard-bench --grants 100000).
 executable('guard-bench', 'micro/guard_bench.c', 'micro/guard_checks.c', dependencies: client_dep)
 
 # The end-to-end benchmark: real nodes, real clients, Lapse and its peers (lapse-bench --help).
@@ -22,7 +22,7 @@ scenario_sources = files('scenarios/agent.c', 'scenarios/check.c', 'scenarios/da
   'scenarios/setup.c', 'scenarios/spread.c', 'scenarios/steady.c', 'scenarios/throughput.c', 'micro/guard_checks.c')
 database_sources = files('databases/connections.c', 'databases/databases.c', 'databases/pgbench.c', 'databases/postgres.c')
 
-# A peer whose C library is not here is known by name all the same.
+# If a peer's C library is not installed, lapse-bench still lists that peer, as not installed.
 peer_sources = files('peers/etcd/etcd.c', 'peers/etcd/etcd_clients.c', 'peers/etcd/etcd_messages.c', 'peers/nats.c', 'peers/nats_link.c',
   'peers/peer.c', 'peers/peer_ask.c', 'peers/peer_fleet.c', 'peers/peer_link.c', 'peers/peer_link_watchers.c',
   'peers/peer_link_writer.c', 'peers/peer_pending.c', 'peers/redis/redis_push.c', 'peers/vault/vault.c',

@@ -1,14 +1,14 @@
 #!/usr/bin/python3
 """Usage: bench/regions.py [--ways MS,MS,...] [--rounds N]
 
-How long does the end of access take between regions?
+Measures revocation latency in a cluster that spans several regions.
 
-Three nodes, each in a region of its own with an enforcement point beside it; what one region sends another arrives MS
-milliseconds later. Somebody revokes one grant after the other, beside the leader and beside a follower. Then one region
-is cut off. In other clusters the leader's process is killed.
+Each of three regions has one node and one enforcement point. Traffic between regions is delayed by MS milliseconds in
+each direction. An operator revokes grants one at a time, first at the leader and then at a follower. One region is then
+partitioned. Separate clusters measure the recovery after the leader's process is killed.
 
-Prints a table of medians, in milliseconds, and how many ways that is. Exit code 1: a point denied everybody though its
-region was connected.
+Prints a table of medians in milliseconds, and as multiples of the one-way delay. The exit code is 1 if an enforcement
+point lost its lease although its region was connected.
 """
 
 import argparse
@@ -25,8 +25,8 @@ from test_regions import Regions  # noqa: E402
 GRANTS = ("last permit", "RECEIVED", "ENFORCED")
 
 
-class Beside(Point):
-    """Notes when it has heard of each end."""
+class RecordingPoint(Point):
+    """An enforcement point that records when it received each revocation."""
 
     def __init__(self, *args, **kwargs):
         self.denied_since = {}
@@ -39,22 +39,22 @@ class Beside(Point):
 
 
 def revoke(cluster, node, points, wait):
-    """Milliseconds until the last point denied, and until the caller had the answer."""
+    """Returns the milliseconds until the last point denied the grant, and until the call returned."""
     grant = cluster.request_active().id
     eventually("all points have the grant", lambda: all(grant in point.grants for point in points))
     began = time.monotonic()
     cluster.grants("operator", "Revoke", node=node, grant_id=grant, reason="over", wait=wait)
     answered = time.monotonic()
-    eventually("all points have heard of its end", lambda: all(grant in point.denied_since for point in points))
+    eventually("all points have received the revocation", lambda: all(grant in point.denied_since for point in points))
     return [(moment - began) * 1000 for moment in (max(point.denied_since[grant] for point in points), answered)]
 
 
 def measure(way_ms, rounds):
-    """A row of the table, and whether all points could always decide."""
+    """Returns a row of the table, and whether all points kept their leases."""
     with Regions(way_ms) as cluster:
-        points = [Beside(cluster, f"region-{node.id}", node=node, lease_ms=3000) for node in cluster.nodes]
+        points = [RecordingPoint(cluster, f"region-{node.id}", node=node, lease_ms=3000) for node in cluster.nodes]
         for point in points:
-            eventually(f"{point.name} may decide", point.promised)
+            eventually(f"{point.name} has a lease", point.promised)
         row, permitted = [], True
         for node in (cluster.leader(), cluster.followers()[0]):
             denied, received, enforced = [], [], []
@@ -68,7 +68,7 @@ def measure(way_ms, rounds):
         far = next(point for point in points if point.node is not cluster.leader())
         began = time.monotonic()
         cluster.cut_off = far.node
-        eventually(f"{far.name} denies everybody", lambda: not far.promised(), pause_s=0.001)
+        eventually(f"{far.name} denies all access", lambda: not far.promised(), pause_s=0.001)
         row.append((time.monotonic() - began) * 1000)
         cluster.cut_off = None
         for point in points:
@@ -76,8 +76,8 @@ def measure(way_ms, rounds):
     return row, permitted
 
 
-def after_a_death(way_ms):
-    """Milliseconds until a follower's next write is done when the leader's process has been killed."""
+def measure_failover(way_ms):
+    """Kills the leader's process, and returns the milliseconds until the next write at a follower completes."""
     with Regions(way_ms) as cluster:
         node, old = cluster.followers()[0], cluster.leader()
         cluster.request_active(node=node)
@@ -90,17 +90,17 @@ def after_a_death(way_ms):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--ways", default="0,10,30,60,110,150", help="milliseconds from one region to another; 0: what this program itself takes")
-    parser.add_argument("--rounds", type=int, default=9, help="revocations of each kind")
+    parser.add_argument("--ways", default="0,10,30,60,110,150", help="one-way delays between regions in milliseconds; 0 measures this program's own overhead")
+    parser.add_argument("--rounds", type=int, default=9, help="number of revocations of each kind")
     options = parser.parse_args()
     columns = [f"{what}, {where}" for where in ("at the leader", "at a follower") for what in GRANTS]
-    print("| one way | " + " | ".join([*columns, "a region that is cut off permits for", "writes go on after the leader's death"]) + " |")
+    print("| one way | " + " | ".join([*columns, "until a partitioned region denies access", "until writes resume after the leader is killed"]) + " |")
     print("|" + "---|" * (len(columns) + 3), flush=True)
     all_permitted = True
     for way_ms in map(int, options.ways.split(",")):
         row, permitted = measure(way_ms, options.rounds)
         all_permitted &= permitted
-        row.append(statistics.median(after_a_death(way_ms) for _ in range(3)))
+        row.append(statistics.median(measure_failover(way_ms) for _ in range(3)))
         print(f"| {way_ms} | " + " | ".join(f"{ms:.0f} ({ms / way_ms:.1f})" if way_ms else f"{ms:.1f}" for ms in row) + " |", flush=True)
     return 0 if all_permitted else 1
 

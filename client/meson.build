@@ -15,7 +15,7 @@ subdir('audit')
 subdir('cli')
 subdir('console')
 
-# What is installed. The shared one exports lapse.map's names only; the static one carries the rooms below.
+# The installed libraries. The shared one exports only the symbols in lapse.map. The static one includes the internal libraries that it uses.
 client_map = meson.current_source_dir() / 'lib/lapse.map'
 liblapse = shared_library('lapse', soversion: '4', version: meson.project_version().split('~')[0],
   link_whole: client_lib,
@@ -25,7 +25,7 @@ liblapse = shared_library('lapse', soversion: '4', version: meson.project_versio
   dependencies: client_deps,
   install: true)
 static_library('lapse', link_whole: [client_lib, base_lib, net_lib, model_lib, proto_lib], install: true)
-# They name one another without a folder, so that both <lapse.h> (pkg-config) and <lapse/lapse.h> find them.
+# The headers include each other without a directory, so that both <lapse.h> (pkg-config) and <lapse/lapse.h> work.
 install_headers('lib/include/lapse.h', 'lib/include/lapse_guard.h', subdir: 'lapse')
 install_headers('../base/result.h', subdir: 'lapse/base')
 import('pkgconfig').generate(
@@ -34,14 +34,14 @@ import('pkgconfig').generate(
   libraries: liblapse,
   subdirs: 'lapse')
 
-# The PAM module. It is loaded by programs that have no sanitizer's runtime; its parts are tested with them.
+# The PAM module is built without sanitizers, because the programs that load it lack their runtime. Unit tests check its parts with sanitizers.
 pam_sources = files('enforce/pam/arguments.c', 'enforce/pam/ask.c', 'enforce/pam/orphans.c')
 pam_deps = [pam_dep, jansson_dep]
 if features['pam']
   pam_lapse = shared_module('pam_lapse', pam_sources, grant_attributes, 'enforce/pam/pam_lapse.c',
     files('../base/bytes.c', '../base/check.c', '../base/result.c', '../base/settings.c', '../base/suggest.c', '../base/text.c', '../proto/grant/grant.c', '../proto/grant/identifiers.c',
       '../proto/grant/network.c', '../proto/grant/reasons.c'),
-    name_prefix: '', link_args: '-Wl,-z,defs', # what is missing would only be noticed by whoever can't log in
+    name_prefix: '', link_args: '-Wl,-z,defs', # Otherwise an undefined symbol would be noticed only when a login fails.
     gnu_symbol_visibility: 'hidden', implicit_include_directories: false, override_options: 'b_sanitize=none',
     dependencies: pam_deps, install: true, install_dir: get_option('libdir') / 'security')
   install_man('../docs/man/pam_lapse.8')

@@ -1,9 +1,9 @@
-# What the scripts share. Sourced, not run.
+# Functions and variables that the scripts share. Source this file; do not execute it.
 # shellcheck shell=bash
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 
-# This release and no other: docs/internals/libraft.md.
+# Lapse requires exactly this libraft release. See docs/internals/libraft.md.
 libraft_version=0.22.1
 
 # The optional features of meson_options.txt. scripts/quickstart disables them in build/, so other scripts enable them explicitly.
@@ -19,12 +19,12 @@ minimal_packages=(
 # The packages that a complete build needs.
 packages=("${minimal_packages[@]}" libmariadb-dev libpam0g-dev libsystemd-dev clang libclang-rt-dev git
   libcriterion-dev python3-grpcio python3-grpc-tools)
-# What the tests put Lapse beside. Servers: see install_quietly.
+# The packages that the tests need. install_quietly keeps the servers among them from starting.
 test_packages=(nginx haproxy pamtester sudo openssh-client openssh-server etcd-server redis-server libhiredis-dev gnuplot-nox clang-format faketime
   postgresql postgresql-client pgbouncer python3-psycopg2 mariadb-server nodejs prometheus python3-h2 python3-httpx python3-jsonschema python3-jwcrypto python3-requests shellcheck spin zsh fish)
-# What scripts/site makes pages with.
+# The packages that scripts/site needs.
 site_packages=(furo mandoc python3-myst-parser python3-sphinx python3-sphinx-copybutton)
-# What scripts/bench-peers measures Lapse beside, and draws with; without hiredis Lapse is built without the Redis kind.
+# The packages that scripts/bench-peers needs: the peer systems and gnuplot. Without hiredis, lapse-bench is built without Redis support.
 bench_packages=(nginx postgresql pgbouncer etcd-server redis-server libhiredis-dev nats-server gnuplot-nox)
 
 die() {
@@ -36,7 +36,7 @@ say() {
   printf '%s\n' "== $*"
 }
 
-# Prints the comment at the top of the script: its help.
+# Prints the comment at the top of the script as its help.
 usage() {
   sed -n '2,/^[^#]/{/^#/s/^# \{0,1\}//p}' "$0"
 }
@@ -80,7 +80,7 @@ as_root() {
   elif command -v sudo >/dev/null; then
     sudo "$@"
   else
-    die "this needs root and there is no sudo; run as root: $*"
+    die "this step requires root, and sudo is not installed; run this command as root: $*"
   fi
 }
 
@@ -96,7 +96,7 @@ missing_packages() {
   done
 }
 
-# Installs packages without starting the services that some of them bring: the tests start their own.
+# Installs packages without starting their services, because the tests start their own instances.
 install_quietly() {
   local policy=/usr/sbin/policy-rc.d mine=false status=0
   if [ ! -e "$policy" ]; then
@@ -113,7 +113,7 @@ libraft_is_there() {
   [[ $(installed_version libraft-dev) == "$libraft_version"-* ]]
 }
 
-# The compiler, through ccache where there is one.
+# Prints the compiler command, prefixed with ccache if that is installed.
 compiler() {
   if command -v ccache >/dev/null; then
     printf 'ccache %s' "$1"
@@ -122,7 +122,7 @@ compiler() {
   fi
 }
 
-# Sets a build directory up, or again when its options have changed. configure DIR CC OPTION...
+# Configures a build directory, or reconfigures an existing one. configure DIR CC OPTION...
 configure() {
   local dir=$1 cc=$2 reconfigure=()
   shift 2
@@ -134,18 +134,18 @@ configure() {
   rm -f "$dir.log"
 }
 
-# The same, and builds.
+# Configures a build directory and builds it. Takes the same arguments as configure.
 configure_and_build() {
   configure "$@" && ninja -C "$1"
 }
 
-# npm_fetch BUILD NAME PACKAGE@VERSION...: for a test of the Lapse in BUILD, installs packages into BUILD/NAME, once. Ends the script
-# with 77 (skipped) without a network.
+# Installs npm packages for a test into BUILD/NAME, unless they are already there. Exits with 77 (skipped) if the download fails.
+# npm_fetch BUILD NAME PACKAGE@VERSION...
 npm_fetch() {
   local build=$1 modules=$1/$2
   shift 2
-  [ -x "$build/client/lapse" ] && [ -x "$build/node/lapsed" ] || die "$build has no Lapse; build it: scripts/build"
-  command -v npm >/dev/null || die "npm is missing; install what tests need: scripts/setup --tests"
+  [ -x "$build/client/lapse" ] && [ -x "$build/node/lapsed" ] || die "$build does not contain lapse and lapsed; run scripts/build"
+  command -v npm >/dev/null || die "npm is not installed; run scripts/setup --tests"
   [ ! -d "$modules/node_modules/${1%@*}" ] || return 0
   mkdir -p "$modules"
   npm install --silent --no-audit --no-fund --prefix "$modules" "$@" && return 0

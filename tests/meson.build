@@ -1,4 +1,4 @@
-# `checked`: what runs with the sanitizers (scripts/test).
+# `checked` lists the targets that scripts/test builds with sanitizers.
 checked = []
 subdir('house')
 subdir('pauses')

@@ -1,22 +1,22 @@
 #!/usr/bin/python3
 """Usage: tests/run.py BUILD_DIR LOGBASE [MESON-TEST-ARGUMENT...]
 
-Runs `meson test`, and knows a fault from a machine that stood still. Meanwhile machine-pauses (tests/pauses/) notes the moments at which
-the machine itself didn't run. If one test with real clusters fails while that happened, and nothing else fails, it is run again, alone. What
-can't be the machine's doing is never run again:
+Runs `meson test`, and distinguishes real failures from those caused by a pause of the machine. During the run, machine-pauses
+(tests/pauses/) records when the machine was not running. If exactly one test fails, it uses real clusters, and the machine paused
+during it, then that test is retried alone. These failures are never retried:
 
-  - a unit, simulator or fuzz test: their time is virtual, or doesn't matter
-  - a test that shows a guarantee: named after one (test_G5_...), or in docs/guarantees.md; or any test that says "G5: ..." or "G5 broken: ..."
-  - a crash, or what a sanitizer found
+  - a unit, simulator or fuzz test, because these do not depend on real time
+  - a test of a guarantee: it is named after one (test_G5_...), is listed in docs/guarantees.md, or prints "G5: ..." or "G5 broken: ..."
+  - a crash or a sanitizer finding
 
-The last line counts: N passed, N failed, N skipped. The lines before it name the failed and the skipped tests. A Python test file that
+The last line is "N passed, N failed, N skipped". The lines before it name the failed and the skipped tests. A Python test file that
 skips any of its cases, or runs none, counts as skipped. Exit code:
 
   0  nothing failed
   1  a test failed, or the tests could not be run
-  3  one of those failed that are never run again
+  3  a failure occurred that is never retried
 
-Logs are in BUILD_DIR/meson-logs/: LOGBASE.json and .txt, LOGBASE.pauses, and of a test that was run again LOGBASE-first.txt and LOGBASE-again.txt.
+Logs are in BUILD_DIR/meson-logs/: LOGBASE.json and .txt, LOGBASE.pauses, and for a retried test LOGBASE-first.txt and LOGBASE-again.txt.
 """
 
 import argparse
@@ -30,7 +30,8 @@ import time
 
 GUARANTEES = pathlib.Path(__file__).resolve().parents[1] / "docs/guarantees.md"
 RETRYABLE_SUITES = {"e2e", "fault", "house", "peers"}
-# As an oracle, CHECK (base/check.h) and sanitizers say it, and tests/e2e/harness.py of a process that a signal ended, other than SIGKILL and SIGTERM.
+# Matches the output of an oracle, a failed CHECK (base/check.h), a sanitizer, or tests/e2e/harness.py when a process died of a signal
+# other than SIGKILL and SIGTERM.
 FINAL = re.compile(r"\bG\d+( broken)?: |can't happen: |Sanitizer|runtime error: |exited -(?!9\b|15\b)")
 PASSED, SKIPPED = {"OK", "EXPECTEDFAIL"}, {"SKIP"}
 # Python's unittest exits with 0 in both cases.
@@ -40,7 +41,7 @@ Pause = collections.namedtuple("Pause", "begin length processor")
 
 
 class Test:
-    """A line of meson's LOGBASE.json. Its name there: "lapse:e2e / upgrade"."""
+    """One test result, from a line of meson's LOGBASE.json. Names in that file have the form "lapse:e2e / upgrade"."""
 
     def __init__(self, line):
         self.noted = json.loads(line)
@@ -58,7 +59,7 @@ class Test:
         return "; ".join(dict.fromkeys(map("".join, reasons))) or self.output.strip().rpartition("\n")[2]
 
     def is_final(self):
-        """No pause explains such a failure."""
+        """Returns whether the failure must not be retried, because a pause cannot explain it."""
         failed = re.findall(r"^(?:FAIL|ERROR): (\w+)", self.output, flags=re.M)
         page = GUARANTEES.read_text(encoding="utf-8")
         return (self.suites.isdisjoint(RETRYABLE_SUITES) or FINAL.search(self.output) is not None
@@ -77,18 +78,18 @@ class Run:
         return self.logs / (self.logbase + end)
 
     def meson(self, logbase, *args):
-        """Runs tests; returns what is noted of them, and whether meson itself was content."""
+        """Runs tests. Returns their results, and whether meson exited with 0."""
         noted = self.logs / f"{logbase}.json"
         noted.unlink(missing_ok=True)
         code = subprocess.call(["meson", "test", "-C", self.build, "--no-rebuild", "--print-errorlogs", "--logbase", logbase, *args])
         return [Test(line) for line in noted.read_text(encoding="utf-8").splitlines()] if noted.exists() else [], code == 0
 
-    def measured(self, args):
-        """The same, and when the machine stood still meanwhile."""
+    def run_recording_pauses(self, args):
+        """Runs tests like meson(), and also returns the machine's pauses during the run."""
         self.logs.mkdir(exist_ok=True)
         for end in "-first.txt", "-again.json", "-again.txt":
             self.log(end).unlink(missing_ok=True)
-        # Where it can't run it says why, and nothing is run again.
+        # If machine-pauses cannot run, it prints the reason, and no test is retried.
         with open(self.log(".pauses"), "w", encoding="utf-8") as file:
             meter = subprocess.Popen(["sh", "-c", 'exec "$0"', f"{self.build}/tests/pauses/machine-pauses"], stdin=subprocess.DEVNULL, stdout=file)
         try:
@@ -98,8 +99,8 @@ class Run:
             meter.wait()
         return tests, content, [Pause(*map(float, line.split())) for line in self.log(".pauses").read_text(encoding="utf-8").splitlines()]
 
-    def again(self, test, pauses, args):
-        """Whether it passes alone. The summary names it in any case."""
+    def retry(self, test, pauses, args):
+        """Retries a test alone, prints the outcome, and returns whether it passed."""
         self.log("-first.txt").write_text(test.output, encoding="utf-8")
         options = argparse.ArgumentParser(add_help=False, allow_abbrev=False)
         options.add_argument("-t", "--timeout-multiplier", default="1")
@@ -107,25 +108,25 @@ class Run:
         suites = [f"--suite={suite}" for suite in test.suites]
         tests, content = self.meson(f"{self.logbase}-again", f"--timeout-multiplier={multiplier}", *suites, test.name)
         passed = content and [test.result for test in tests] == ["OK"]
-        print(f"\nRun again: \"{test.name}\" failed while the machine stood still, and {'passed' if passed else 'failed again'} alone.")
+        print(f"\nRetried: \"{test.name}\" failed while the machine was paused, and {'passed' if passed else 'failed again'} alone.")
         for pause in pauses:
-            print(f"  {time.strftime('%H:%M:%S', time.localtime(pause.begin))}: processor {pause.processor:.0f} stood still for {pause.length:.1f} s")
-        print(f"  its logs: {self.log('-first.txt')}, {self.log('-again.txt')}")
+            print(f"  {time.strftime('%H:%M:%S', time.localtime(pause.begin))}: CPU {pause.processor:.0f} was paused for {pause.length:.1f} s")
+        print(f"  logs: {self.log('-first.txt')}, {self.log('-again.txt')}")
         return passed
 
 
 def main(build, logbase, *args):
     run = Run(build, logbase)
-    tests, content, pauses = run.measured(args)
+    tests, content, pauses = run.run_recording_pauses(args)
     failed = [test for test in tests if test.result not in PASSED | SKIPPED]
     skipped = [test for test in tests if test.result in SKIPPED]
     passed = len(tests) - len(failed) - len(skipped)
     final = any(test.is_final() for test in failed)
-    # A test that took too long or was ended says nothing of why: only one that said "failed" by itself is run again.
+    # Retry only a test that reported its own failure. The cause of a timeout or a kill is unknown.
     if len(failed) == 1 and not final and failed[0].noted["returncode"] == 1 and failed[0].pauses(pauses):
-        if run.again(failed[0], failed[0].pauses(pauses), args):
+        if run.retry(failed[0], failed[0].pauses(pauses), args):
             failed, passed, content = [], passed + 1, True
-    # A run that failed without a failed test did not run at all, or tested nothing.
+    # If meson failed but no test did, it could not run. That counts as a failure, and so does a run without tests.
     n_failed = len(failed) or int(not content or not tests)
     print(f"Results in {run.log('.txt')}:")
     for test in failed:

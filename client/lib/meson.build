@@ -10,7 +10,7 @@ client_lib = static_library('lapse-client',
   'guard/guard_state.c', 'guard/guard_stream.c', 'guard/guard_uses.c'),
   client_rpc[2],
   c_args: ['-DLAPSE_VERSION="@0@"'.format(meson.project_version())],
-  implicit_include_directories: false, # <link.h> is libc's
+  implicit_include_directories: false, # Keeps link.h in this directory from shadowing libc's <link.h>.
   dependencies: client_deps)
 client_dep = declare_dependency(link_with: client_lib, dependencies: client_deps)
 

@@ -1,42 +1,43 @@
-/* A Spin model of docs/design/leases.md: when a barrier is done, no promise runs at the point for what was revoked.
+/* A Spin model of docs/design/leases.md. Property: once a barrier is complete, the enforcement point holds no lease under
+ * which it could permit the revoked grant.
  *
- *   point <--promise-- node <--lease, admission-- leader --> the point's instance is over, the barrier is done
- *                           ------- report ------>
+ *   point <--point lease-- node <--node lease, admission-- leader --> the instance ends, the barrier completes
+ *                               --------- report -------->
  *
- * One point, one node, one revocation, the leader of term 1 and that of term 2. Nobody votes: a new leader may win at
- * any moment, and from then on nothing renews the old one's evidence. Each of the steps at the bottom may come at any
- * time, so messages are lost or late, and processes are slow, in every way.
+ * The model has one point, one node, one revocation, and the leaders of terms 1 and 2. Elections are not modelled. A new
+ * leader may win at any moment, after which the old leader's quorum evidence is never renewed. Any step may occur at any
+ * time, which covers lost messages, delayed messages and slow processes.
  *
- * Durations are countdowns, moved by one tick. What a message allows counts down while it is under way, since it counts
- * from the sending of the ping that it answers. That ping itself takes no time here: if it did, less would be allowed.
- * For the same reason evidence is as fresh as can be until the new leader wins.
+ * Durations are countdowns that each tick decrements. A lease counts down while its message is in flight, because it starts
+ * when the corresponding ping was sent. The ping itself takes no time, which is the worst case: a delay would only shorten
+ * the lease. For the same reason, the old leader's evidence is as fresh as possible until the new leader wins.
  *
- * Runs in which the point has received the revocation are of no interest: it denies.
+ * The model omits runs in which the point has received the revocation, because the point then denies the grant.
  *
- * Each rule can be left out, and Spin finds what happens; tests/house/check_model.py does that for all. To read it:
+ * Each rule can be removed, and tests/house/check_model.py verifies that Spin then finds a violation. To see one:
  *   spin -DLEFT_OUT=P3 -search -bfs docs/model/leases.pml
  *   spin -DLEFT_OUT=P3 -k leases.pml.trail -p docs/model/leases.pml */
 
-#define P1 1          /* a point is admitted only when its registration is committed */
-#define P2 2          /* an admitted stream begins at a store with everything that the leader had applied */
-#define P3 3          /* a promise counts from the sending of the point's ping */
-#define P4_SENT 4     /* a node's lease counts from the sending of the node's ping */
-#define P4_AGE 5      /* it is shorter on older evidence */
-#define P4_READ 6     /* the leader looks how old that is after it has taken the ping */
-#define P4_TERM 7     /* a node drops its lease when it learns of another term */
-#define P4_FAR 8      /* older evidence is enough only once that is committed */
-#define P5 9          /* after a cut a point is promised again only when it was admitted anew */
-#define P6_WANT 10    /* a want that is repeated while its admission is under way is no withdrawal */
-#define P6_LIFE 11    /* a node tells how old its process is: an earlier one may have promised until then */
-#define P6_SESSION 12 /* what an earlier process has reported doesn't count any more */
-#define P7_REPORT 13  /* LEASE_EXPIRED only when the last promise has run out that the node has reported, */
-#define P7_LEASE 14   /* ... when the lease of an admitted point's node has, and what it promised last, */
-#define P7_TERM 15    /* ... when promises of earlier terms have run out, or the node has told of them */
-#define P7_FAR 16     /* ... which takes longer once older evidence is enough */
-#define P7_CLOCK 17   /* who waits allows for the error of clocks */
-#define P8_TERM 18    /* what a leader decides enters the log in its term, or not at all */
-#define P8_ADMIT 19   /* from the decision on it refuses to admit the point */
-#define P8_LEASE 20   /* ... and a node where the point is still admitted gets no lease */
+#define P1 1          /* A point is admitted only after its registration is committed. */
+#define P2 2          /* An admitted stream starts only after the node has applied everything that the leader had applied. */
+#define P3 3          /* A point's lease starts when the point sent its ping. */
+#define P4_SENT 4     /* A node's lease starts when the node sent its ping. */
+#define P4_AGE 5      /* A node's lease is shorter if the leader's evidence is older. */
+#define P4_READ 6     /* The leader reads the age of its evidence after it has received the ping. */
+#define P4_TERM 7     /* A node drops its lease when it learns of another term. */
+#define P4_FAR 8      /* The longer limit for distant nodes applies only after it is committed. */
+#define P5 9          /* After a node cuts a point off, it renews that point's lease only after a new admission. */
+#define P6_WANT 10    /* An admission request that is repeated while the admission is in flight is not a withdrawal. */
+#define P6_LIFE 11    /* A node reports the age of its process, because an earlier process may have renewed leases until then. */
+#define P6_SESSION 12 /* The leader ignores reports from an earlier process of the node. */
+#define P7_REPORT 13  /* LEASE_EXPIRED requires that the last point lease that the node reported has expired. */
+#define P7_LEASE 14   /* For an admitted point, it also requires that the node's lease and any renewal under it have expired. */
+#define P7_TERM 15    /* It also requires that point leases of earlier terms have expired, or that the node has reported them. */
+#define P7_FAR 16     /* That wait is longer once the limit for distant nodes applies. */
+#define P7_CLOCK 17   /* Every wait includes a margin for clock error. */
+#define P8_TERM 18    /* A leader's decision enters the log in that leader's term, or not at all. */
+#define P8_ADMIT 19   /* After deciding LEASE_EXPIRED, the leader refuses to admit the point. */
+#define P8_LEASE 20   /* After that decision, a node at which the point is still admitted receives no lease. */
 
 #ifndef LEFT_OUT
 #define LEFT_OUT 0
@@ -44,48 +45,48 @@
 byte left_out = LEFT_OUT;
 #define RULE(rule) (left_out != rule)
 
-#define L 1       /* the longest promise */
-#define LN_NEAR 2 /* the longest lease of a node */
-#define LN_FAR 4  /* ... once it is committed that nodes are far */
-#define X 1       /* how old evidence may be for all of that */
+#define L 1       /* Maximum lease of a point. */
+#define LN_NEAR 2 /* Maximum lease of a node. */
+#define LN_FAR 4  /* Maximum lease of a node once the log records that nodes are distant. */
+#define X 1       /* Maximum age of evidence that allows a full node lease. */
 #define WAIT(time) (time + RULE(P7_CLOCK))
 
-/* What is committed: the term in which it was, or 0 */
+/* Committed state. Each byte is the term in which the entry was committed, or 0. */
 byte registered, revoked;
-bool far;   /* LN_FAR instead of LN_NEAR */
-bool ended; /* the point's instance */
-bool done;  /* the barrier */
+bool far;   /* LN_FAR applies instead of LN_NEAR. */
+bool ended; /* The point's instance has ended. */
+bool done;  /* The barrier is complete. */
 
-/* The point, and the promise that is under way to it */
+/* The point's remaining lease, and the renewal that is in flight to it. */
 byte promise, pong;
 
 /* The node */
 byte term = 1;
-bool applied;       /* the revocation */
-bool admitted;      /* the point */
-byte lease, answer; /* the one that it has, and the one under way */
-byte made;          /* until when the last promise runs */
-byte born;          /* until when one of its earlier processes can */
+bool applied;       /* The node has applied the revocation. */
+bool admitted;      /* The point is admitted. */
+byte lease, answer; /* The node's remaining lease, and the renewal that is in flight to it. */
+byte made;          /* Remaining time of the last point lease that this process granted. */
+byte born;          /* Maximum remaining time of a point lease that an earlier process granted. */
 
-/* Under way between node and leader. A report says: not admitted, and 1 + how long the last promise runs */
-byte report, old_report; /* old: by a process that is gone */
-bool repeated;           /* it had been said, and the admission is under way */
-byte admission;          /* 1 + whether the leader had applied the revocation */
+/* Messages between the node and the leader. A report means "not admitted". Its value is 1 + the remaining time of the last point lease. */
+byte report, old_report; /* old_report is from a process that has exited. */
+bool repeated;           /* The report repeats an earlier one whose admission is in flight. */
+byte admission;          /* 1 + whether the leader had applied the revocation. */
 
 /* The leader of term 1 */
-byte evidence = X + LN_FAR; /* it allows something so long */
-byte looked = X + LN_FAR;   /* ... as it was when it looked last */
-bool decided;               /* that the point's instance is over */
+byte evidence = X + LN_FAR; /* Time for which the leader's evidence still allows a lease. */
+byte looked = X + LN_FAR;   /* The value of `evidence` when the leader last read it. */
+bool decided;               /* The leader has decided to end the point's instance. */
 
-/* The leader that decides: that of term 1 until there is one of term 2 */
+/* The current leader: that of term 1 until a leader of term 2 is elected. */
 bool won;
-bool complete = true, session = true; /* the node has reported in this term; by the process that it is now */
-bool lets;                            /* the point is admitted */
-byte earlier, reported, leased;       /* until when promises run: of earlier terms, as reported, under the last lease */
-bool proposed;                        /* that the instance is over */
-bool lost;                            /* it was proposed in term 1, and is not in the log of term 2 */
+bool complete = true, session = true; /* The node has reported in this term, and its current process has reported. */
+bool lets;                            /* The leader has admitted the point. */
+byte earlier, reported, leased;       /* Remaining point leases: from earlier terms, as reported, and under the last node lease. */
+bool proposed;                        /* The end of the instance has been proposed. */
+bool lost;                            /* It was proposed in term 1, but is not in the log of term 2. */
 
-bool missed; /* one tick of the run is not seen by all clocks */
+bool missed; /* Some clocks have missed a tick. This happens at most once in a run. */
 byte allowed;
 
 #define DOWN(time) time = (time > 0 -> time - 1 : 0)
@@ -96,7 +97,7 @@ byte allowed;
 #define OVER (proposed || ended)
 #define LAST_PROMISE (1 + MAX(made, born))
 
-/* The worst that clocks can do: those by which something is allowed are slow, those by which somebody waits are not. */
+/* Models the worst clock error: clocks that limit a lease run slow, and clocks that time a wait do not. */
 inline tick(point_and_old_leader, node)
 {
     if
@@ -145,25 +146,25 @@ active proctype steps()
 
     /* --- The node --- */
     :: d_step { revoked > 0 && revoked <= term && !applied -> applied = true }
-    /* Once it has applied the revocation, only a point that has received it gets a promise. */
+    /* After the node has applied the revocation, it renews only the leases of points that have received it. */
     :: d_step { admitted && lease > 0 && !applied -> pong = L; made = WAIT(L) }
     :: d_step { answer > 0 -> lease = MAX(lease, answer); answer = 0 }
     :: d_step { admission > 0 && (admission == 1 || applied || !RULE(P2)) -> admission = 0; admitted = true }
     :: d_step { !admitted && report == 0 -> report = LAST_PROMISE; repeated = (admission > 0) }
-    /* A cut, for a revocation before this one. */
+    /* The node cuts the point off because of an earlier revocation. */
     :: d_step { admitted && report == 0 -> report = LAST_PROMISE; repeated = false; admitted = !RULE(P5) }
-    /* It learns of the new term, and takes no answer of the old one. */
+    /* The node learns of the new term, and ignores responses from the old term. */
     :: d_step { won && term == 1 ->
         term = 2; admitted = false; lease = (RULE(P4_TERM) -> 0 : lease);
         answer = 0; admission = 0; report = 0; repeated = false;
-        evidence = 0; looked = 0; decided = false /* nobody hears the old leader any more */ }
-    /* Its process dies, and another begins. */
+        evidence = 0; looked = 0; decided = false /* The old leader's messages are now ignored. */
+    /* The node's process dies and restarts. */
     :: d_step { true ->
         old_report = (RULE(P6_SESSION) -> 0 : report); born = (RULE(P6_LIFE) -> WAIT(L) : 0);
         session = false; admitted = false; lease = 0; made = 0;
         answer = 0; admission = 0; report = 0; repeated = false }
 
-    /* --- The leader of term 1, which may not know that it is the old one --- */
+    /* --- The leader of term 1, which may be unaware that it has been replaced --- */
     :: d_step { term == 1 && !RULE(P4_READ) -> looked = evidence }
     :: d_step { term == 1 && (won || session) && !(decided && RULE(P8_LEASE)) ->
         allowed = (RULE(P4_READ) -> evidence : looked);
@@ -174,12 +175,12 @@ active proctype steps()
     :: d_step { term == 1 && won && report > 0 ->
         admission = (registered == 1 && !decided -> 1 + (revoked == 1) : 0); report = 0; repeated = false }
 
-    /* --- A new leader. What the old one had proposed is in its log, or lost --- */
+    /* --- A new leader is elected. The old leader's proposal is either in its log or lost --- */
     :: d_step { !won ->
         won = true; complete = false; session = false; lets = false; reported = 0; leased = 0;
         earlier = WAIT(X + LN_FAR + L); lost = (proposed && !RULE(P8_TERM)); proposed = false }
 
-    /* --- The leader that decides --- */
+    /* --- The current leader --- */
     :: d_step { term == 2 && session && !(OVER && RULE(P8_LEASE)) -> answer = LN; leased = WAIT(LN + L) }
     :: atomic { report > 0 && term == 1 + won ->
         if
@@ -195,10 +196,10 @@ active proctype steps()
         report = 0; repeated = false }
     :: d_step { old_report > 0 ->
         lets = false; reported = (old_report > 1 -> WAIT(old_report - 1) : 0); old_report = 0 }
-    /* LEASE_EXPIRED: for this revocation, or one before. */
+    /* The leader decides LEASE_EXPIRED, for this revocation or an earlier one. */
     :: d_step { registered > 0 && !OVER && (complete -> REPORTED_RAN_OUT && LEASED_RAN_OUT : EARLIER_RAN_OUT) ->
         proposed = true; decided = !won }
 
-    :: applied && promise == 0 && pong == 0 -> break /* there will be no more promises */
+    :: applied && promise == 0 && pong == 0 -> break /* The point can receive no further lease. */
     od
 }

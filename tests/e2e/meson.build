@@ -1,4 +1,4 @@
-# Programs as their users see them, started for real.
+# End-to-end tests, which run the real programs as users do.
 test('lapsed cli', find_program('test_lapsed_cli.sh'), args: [lapsed, meson.project_source_root()], suite: 'e2e', timeout: 300)
 test('lapse cli', find_program('test_lapse_cli.sh'), args: [lapse_exe, lapsed], suite: 'e2e', timeout: 300)
 test('dev cluster', find_program('test_dev_cluster.sh'), args: [meson.project_source_root(), meson.project_build_root()], suite: 'e2e',
@@ -16,18 +16,18 @@ foreach name : ['gateway', 'access', 'calls', 'tasks', 'helpers', 'guide']
     env: ['LAPSE_BUILD=' + meson.project_build_root()], depends: [lapsed, lapse_exe])
 endforeach
 subdir('grpc_echo')
-# An enforcement point whose every permit is on record.
+# An enforcement point that records every access that it permits.
 guard_probe = executable('guard-probe', 'guard_probe.c', dependencies: [client_dep, jansson_dep, threads_dep])
 
-# What a node asks OpenID providers, without the node.
+# Runs a node's OpenID provider client without the node.
 oidc_probe = executable('oidc-probe', 'login/oidc_probe.c', implicit_include_directories: false, dependencies: [node_dep, json_dep])
 test('issuers', python, args: [files('login/test_issuers.py')], suite: 'e2e', timeout: 600,
   env: ['LAPSE_BUILD=' + meson.project_build_root()], depends: oidc_probe)
 
-# Real clusters and a client that Lapse did not write. They wait more than they work, so several run at one time; the longest begin first.
+# Tests with real clusters and a third-party client. They mostly wait, so several run in parallel. The longest ones start first.
 e2e_long = ['durable', 'guarantee', 'bench', 'audit', 'guard', 'pam', 'webhooks', 'bench_links', 'documents', 'proxy', 'login', 'probe', 'failover',
   'probe_databases', 'provisioner', 'proxy_proof', 'proxy_outage']
-# Into how many parts a long file goes, which run side by side: see load_tests in harness.py.
+# The number of parallel parts into which each long file is split. See load_tests in harness.py.
 e2e_parts = {'audit': 2, 'bench': 3, 'bench_links': 3, 'documents': 3, 'guarantee': 3, 'guard': 2, 'login': 2, 'pam': 3, 'proxy': 2, 'webhooks': 2}
 e2e_tests = e2e_long + [
   'main_job', 'backup', 'reload', 'run', 'connect', 'offers', 'proxy_attacks', 'tutorial', 'patience', 'watch', 'never_late', 'wrong_clocks', 'cut_off', 'regions', 'bad_input', 'membership', 'discovery', 'standby', 'barrier', 'exposures', 'command_line', 'executables', 'copies', 'restore', 'restore_points', 'enforcement', 'sessions', 'agent', 'connections', 'judged', 'programs', 'upgrade',
@@ -41,8 +41,8 @@ e2e_folders = {
   'login': ['after_backup', 'cluster_check', 'console_company', 'intermediate_ca', 'login', 'login_failover', 'login_renewal', 'login_tutorial', 'movers', 'responsible'],
   'records': ['audit', 'doors', 'evidence', 'report', 'use', 'verify', 'webhooks', 'who'],
 }
-# What runs in these runs in others, too: sanitizers would see nothing new in minutes. Who may do what is decided by the store, which the
-# simulator and its unit tests run with them. faketime must be loaded before all else, and so must they.
+# These tests run without sanitizers, because other sanitized tests cover the same code. The simulator and the store's unit tests cover
+# authorization. Tests that use faketime are also listed, because both faketime and the sanitizers must be the first library loaded.
 e2e_once = ['bench', 'certificates', 'command_line', 'console', 'console_company', 'documents', 'doors', 'evidence', 'executables', 'guarantee', 'incidents', 'intermediate_ca', 'json', 'login_tutorial', 'patience', 'plan', 'profiles', 'programs', 'report', 'tutorial', 'use', 'who', 'words', 'wrong_clocks'] + e2e_folders['governance']
 # With -v, unittest prints the reason for each skipped case, which tests/run.py reports.
 foreach name : e2e_tests
@@ -63,7 +63,7 @@ endforeach
 test('store bench', store_bench, args: ['--grants', '2000'], suite: ['e2e', 'once'], timeout: 900)
 test('many points', many_points_bench, args: ['5000'], suite: ['e2e', 'once'], timeout: 900)
 test('many points, all that a cluster takes', many_points_bench, suite: ['e2e', 'once', 'long'], timeout: 3600)
-# A script beside a lapse-bench that the test plays: nothing that a sanitizer could see.
+# Tests scripts/bench-peers with a fake lapse-bench, so sanitizers would find nothing.
 test('bench peers', python, args: [files('test_bench_peers.py'), '-v'], suite: ['e2e', 'once'], timeout: 1800,
   env: ['LAPSE_BUILD=' + meson.project_build_root()], depends: lapse_bench)
 test('minimal build', python, args: [files('test_minimal_build.py')], suite: ['e2e', 'once', 'long'], timeout: 1800)

@@ -1,4 +1,4 @@
-# Everything that takes bytes from outside, fed with a corpus and its mutations (README.md).
+# Fuzz targets for all code that parses external input. Each runs on a corpus and its mutations (README.md).
 fuzz_targets = {
   'command': [store_dep],
   'snapshot': [store_dep],
@@ -21,7 +21,7 @@ fuzz_targets = {
   'json': [declare_dependency(dependencies: [node_dep, json_dep])],
   'issuer': [declare_dependency(dependencies: [json_dep, cjose_dep]), files('../../node/identity/login/token.c')],
 }
-fuzz_slow = ['mcp', 'scim', 'snapshot', 'log', 'peer_frame', 'h2_server', 'h2_client'] # they build a store, a node or a connection
+fuzz_slow = ['mcp', 'scim', 'snapshot', 'log', 'peer_frame', 'h2_server', 'h2_client'] # These targets set up a store, a node or a connection.
 fuzz_driver = get_option('fuzzer') ? [] : files('driver.c')
 fuzz_args = get_option('fuzzer') ? ['-fsanitize=fuzzer'] : []
 foreach name, what : fuzz_targets
@@ -38,14 +38,14 @@ foreach name, what : fuzz_targets
   endif
 endforeach
 
-# Writes the seeds anew: make-corpus tests/fuzz/corpus.
+# Regenerates the seed corpus: make-corpus tests/fuzz/corpus.
 make_corpus = executable('make-corpus',
   'seeds/make_corpus.c', 'seeds/make_corpus_agent.c', 'seeds/make_corpus_scim.c', 'seeds/make_corpus_events.c', 'seeds/make_corpus_h2.c', 'seeds/make_corpus_issuer.c', 'seeds/make_corpus_lease.c', 'seeds/make_corpus_mcp.c', 'seeds/make_corpus_messages.c', 'seeds/make_corpus_peers.c', 'seeds/make_corpus_policy.c', 'seeds/make_corpus_postgres.c', 'seeds/make_corpus_store.c',
   lease_frame_sources, files('../e2e/grpc_echo/echo_service.c', '../sim/virtual_disk.c', '../unit/store/governance/governed_fixture.c', '../unit/raft/log_fixture.c', '../unit/store/store_fixture.c'),
   implicit_include_directories: false, build_by_default: false, dependencies: [json_dep, postgres_dep, raft_room_dep])
 alias_target('make-corpus', make_corpus)
 
-# The same seeds, read by generated code: what is written by hand is what the .proto files say.
+# Decodes the same seeds with generated code, to check that the hand-written encoders match the .proto files.
 checked += make_corpus
 test('schemas', python, args: [files('../unit/proto/test_schemas.py'), meson.project_source_root(), make_corpus],
   suite: 'unit', timeout: 300)

@@ -93,7 +93,7 @@ def main():
             errors.append(f"{len(cycle)} files form a cycle, and the limit is {CYCLE_MAX}: {' '.join(sorted(map(str, cycle)))}")
     if errors:
         sys.exit("\n".join(errors) + "\nMove the shared function to a lower layer, or its caller to a higher one.")
-    print(f"{len(references)} references run one way; the largest cycle in store/ has {max(map(len, cycles), default=0)} files")
+    print(f"{len(references)} references follow the layering; the largest cycle in store/ has {max(map(len, cycles), default=0)} files")
 
 
 if __name__ == "__main__":

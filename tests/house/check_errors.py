@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""docs/reference/errors.md has each code, exit code and reason, and each message that is logged as a warning or an error. And none that isn't there any more.
-Each reason has its words for people, too."""
+"""Checks that docs/reference/errors.md lists every error code, exit code, denial reason, and logged warning or error, and no obsolete
+log message. Also checks that every denial reason has an explanation in proto/grant/reasons.c."""
 
 import pathlib
 import re
@@ -12,7 +12,7 @@ PAGE = "docs/reference/errors.md"
 TEXT = r'((?:"(?:[^"\\]|\\.)*"\s*)+)'
 LOGGED = [re.compile(call + TEXT) for call in (
     r"\blog_(?:warn|error)\(\s*", r"\blog_access\(LOG_(?:WARN|ERROR),\s*", r"\bpam_syslog\(\w+, LOG_WARNING,\s*",
-    # These log what they are given.
+    # These functions and tables pass their strings to the log.
     r"\bpoint_complain\(\w+,\s*", r"\breport_stall\(\w+,\s*", r"\[EXPIRY_\w+\] =\s*")]
 GIVEN = {"what", "warnings[kind]"}
 
@@ -21,20 +21,20 @@ def read(path):
     return (ROOT / path).read_text(encoding="utf-8")
 
 
-def whole(literals):
+def join_literals(literals):
     return "".join(re.findall(r'"((?:[^"\\]|\\.)*)"', literals)).replace('\\"', '"')
 
 
-def logged():
+def find_log_messages():
     for path in [*ROOT.glob("base/*.c"), *ROOT.glob("node/**/*.c"), *ROOT.glob("client/**/*.c")]:
         code = path.read_text(encoding="utf-8")
-        yield from (whole(found) for pattern in LOGGED for found in pattern.findall(code))
+        yield from (join_literals(found) for pattern in LOGGED for found in pattern.findall(code))
         for first in re.findall(r"\blog_(?:warn|error)\(\s*([^\s\",)]+)", code):
             if first not in GIVEN:
-                yield f"({path.relative_to(ROOT)} logs {first}: say in {pathlib.Path(__file__).name} where its texts stand)"
+                yield f"({path.relative_to(ROOT)} logs {first}: add the source of that message to {pathlib.Path(__file__).name})"
 
 
-def named():
+def find_codes():
     yield from (f"`{code}`" for code in re.findall(r"LAPSE_(\w+) = [1-9]", read("base/result.h")))
     reasons = re.search(r"names\[\] = \{(.*?)\}", read("client/enforce/common/counters.c"), re.S)[1]
     yield from (f"`{reason}`" for reason in re.findall(r'"(\w+)"', reasons))
@@ -42,14 +42,14 @@ def named():
 
 
 page = read(PAGE)
-there = {*named(), *(f"| `{message}` |" for message in logged())}
+there = {*find_codes(), *(f"| `{message}` |" for message in find_log_messages())}
 rows = re.findall(r"^\| `.*?` \|", page[page.index("## Log messages"):], re.M)
-wrong = [f"{PAGE} lacks {entry}: say what it means, and what to do" for entry in sorted(there) if entry not in page]
-wrong += [f"{PAGE} has {row}, which is in no source any more" for row in rows if row not in there]
+wrong = [f"{PAGE} lacks {entry}: document its meaning and the next step" for entry in sorted(there) if entry not in page]
+wrong += [f"{PAGE} has {row}, which no longer occurs in the source; remove the row" for row in rows if row not in there]
 table = read("proto/grant/reasons.c")
-said = {*re.findall(r'"(\w+)"', re.search(r"names\[\] = \{(.*?)\}", read("client/enforce/common/counters.c"), re.S)[1]),
+reported = {*re.findall(r'"(\w+)"', re.search(r"names\[\] = \{(.*?)\}", read("client/enforce/common/counters.c"), re.S)[1]),
         *(code for path in ROOT.glob("client/**/*.c")
           for code in re.findall(r'(?:verdict = |reason = |refuse\(\w+, )"([A-Z_]+)"', path.read_text(encoding="utf-8")))}
-wrong += [f"proto/grant/reasons.c lacks {code}: people need a sentence, and what to do" for code in sorted(said - {"ALLOWS", "PUBLIC"}) if f'{{"{code}",' not in table]
-print("\n".join(wrong) or "each error has its entry")
+wrong += [f"proto/grant/reasons.c lacks {code}: add an explanation and the next step" for code in sorted(reported - {"ALLOWS", "PUBLIC"}) if f'{{"{code}",' not in table]
+print("\n".join(wrong) or "every error is documented")
 sys.exit(1 if wrong else 0)

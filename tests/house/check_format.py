@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""The C files that git tracks are formatted as .clang-format says. Names those that aren't, and what formats them."""
+"""Checks that all tracked C files match .clang-format. Lists the files that do not, and the command that formats them."""
 
 import pathlib
 import shutil
@@ -8,7 +8,7 @@ import sys
 
 ROOT = pathlib.Path(sys.argv[1] if len(sys.argv) > 1 else __file__).resolve()
 ROOT = ROOT if ROOT.is_dir() else ROOT.parents[2]
-# Of one major version, since each formats differently. Debian 12's package clang-format brings it.
+# The major version is fixed, because each one formats differently. Debian 12's package clang-format provides it.
 FORMATTER = "clang-format-14"
 
 for missing, why in [

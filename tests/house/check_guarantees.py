@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Each guarantee of docs/guarantees.md names the tests that show it, and each of them exists in the file that is named.
-docs/internals/libraft.md names all tests of libraft, and no others."""
+"""Checks that each guarantee in docs/guarantees.md lists its tests, and that each test exists in the listed file.
+Also checks that docs/internals/libraft.md lists exactly the tests of libraft."""
 
 import pathlib
 import re
@@ -22,7 +22,7 @@ def faults(text):
             if file is None:
                 continue
             if not tests or not (ROOT / file).is_file():
-                yield f"{PAGE}: {guarantee}: {file} is not a file of tests, or none of its tests is named"
+                yield f"{PAGE}: {guarantee}: {file} does not exist, or none of its tests is listed"
                 continue
             code = (ROOT / file).read_text(encoding="utf-8")
             yield from (f"{PAGE}: {guarantee}: {file} has no test {test}" for test in tests

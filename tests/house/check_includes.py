@@ -115,7 +115,7 @@ def main():
     errors = [*check_order(rules), *check_sources(rules), *check_length(root)]
     if errors:
         sys.exit("\n".join(errors))
-    print("includes run one way")
+    print("all includes follow the layering")
 
 
 if __name__ == "__main__":

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Each link in the Markdown files leads to a file that exists, and to a heading that it has: by the anchors that GitHub makes of headings.
-The same applies to the references to design pages in source files."""
+"""Checks that each link in the Markdown files points to an existing file and heading, using GitHub's rules for anchors.
+Also checks the references to design pages in source files."""
 
 import pathlib
 import re
@@ -34,21 +34,21 @@ def faults(page):
         if re.match(r"\w+:", link):
             continue
         if not target.exists():
-            yield f"{page.relative_to(ROOT)}: {link}: there is no such file"
+            yield f"{page.relative_to(ROOT)}: {link}: file not found"
         elif anchor and anchor not in anchors(target):
-            yield f"{page.relative_to(ROOT)}: {link}: there is no such heading"
+            yield f"{page.relative_to(ROOT)}: {link}: heading not found"
 
 
 def source_faults(source):
     for name, anchor in re.findall(r"(docs/design/[\w-]+\.md)(?:#([\w-]+))?", source.read_text(encoding="utf-8", errors="replace")):
         if not (ROOT / name).exists():
-            yield f"{source.relative_to(ROOT)}: {name}: there is no such file"
+            yield f"{source.relative_to(ROOT)}: {name}: file not found"
         elif anchor and anchor not in anchors(ROOT / name):
-            yield f"{source.relative_to(ROOT)}: {name}#{anchor}: there is no such heading"
+            yield f"{source.relative_to(ROOT)}: {name}#{anchor}: heading not found"
 
 
 sources = sorted(path for directory in SOURCE_DIRECTORIES for path in (ROOT / directory).rglob("*") if path.suffix in SOURCE_SUFFIXES)
 wrong = [fault for pattern in PAGES for page in sorted(ROOT.glob(pattern)) for fault in faults(page)]
 wrong += [fault for source in sources for fault in source_faults(source)]
-print("\n".join(wrong) or "all links lead somewhere")
+print("\n".join(wrong) or "all links are valid")
 sys.exit(1 if wrong else 0)

@@ -1,6 +1,8 @@
 #!/usr/bin/python3
-"""A runbook is followed when things go wrong. What it takes over from a command may then be empty, and what it waits for may never come: it has to end, and
-say why, instead of going on. Here all programs of its steps do nothing, print nothing, and say that they succeeded: check_runbooks.py SOURCE_ROOT"""
+"""Usage: check_runbooks.py SOURCE_ROOT
+
+Checks that runbook steps fail safely. During an incident, a command may print nothing, and an awaited condition may never hold.
+A step must then stop with an error message. The check replaces the programs of each step with ones that succeed without output."""
 
 import os
 import pathlib
@@ -12,8 +14,8 @@ import textwrap
 
 PROGRAMS = ["apt-get", "lapse", "lapsed", "scp", "ssh"]
 TOOLS = ["awk", "cat", "grep", "sleep", "tail"]
-ENDS_S = 5
-LOOP, TAKES_OVER = re.compile(r"\b(until|while)\b"), re.compile(rf"^ *\w+=\$\(({'|'.join(PROGRAMS)}) ", re.M)
+TIMEOUT_S = 5
+LOOP, CAPTURES_OUTPUT = re.compile(r"\b(until|while)\b"), re.compile(rf"^ *\w+=\$\(({'|'.join(PROGRAMS)}) ", re.M)
 
 
 def steps(document):
@@ -21,16 +23,16 @@ def steps(document):
 
 
 def fault_of(step, directory):
-    """What is wrong with it; None: nothing."""
+    """Runs a step. Returns a description of its defect, or None if it has none."""
     shell = subprocess.Popen(["/bin/bash", "-uc", step], cwd=directory, env={"PATH": str(directory)}, stdin=subprocess.DEVNULL,
                              stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True, start_new_session=True)
     try:
-        said = shell.communicate(timeout=ENDS_S)[1]
+        errors = shell.communicate(timeout=TIMEOUT_S)[1]
     except subprocess.TimeoutExpired:
         os.killpg(shell.pid, 9)
         shell.communicate()
-        return "waits for ever"
-    return "goes on with nothing" if TAKES_OVER.search(step) and (shell.returncode == 0 or not said) else None
+        return "never times out"
+    return "continues although a command printed nothing" if CAPTURES_OUTPUT.search(step) and (shell.returncode == 0 or not errors) else None
 
 
 def main():
@@ -42,12 +44,12 @@ def main():
             pathlib.Path(temporary, name).symlink_to(f"/usr/bin/{name}")
         for document in sorted(pathlib.Path(sys.argv[1], "docs/operations").glob("*.md")):
             for step in steps(document):
-                if LOOP.search(step) or TAKES_OVER.search(step):
+                if LOOP.search(step) or CAPTURES_OUTPUT.search(step):
                     n += 1
                     fault = fault_of(step, pathlib.Path(temporary))
                     faults += [f"{document.name}: this step {fault}:\n{step}"] if fault else []
     if n == 0:
-        sys.exit("no runbook takes anything over: look for what has changed")
+        sys.exit("found no runbook step that loops or captures output; update the patterns in check_runbooks.py")
     sys.exit("\n".join(faults) or 0)
 
 

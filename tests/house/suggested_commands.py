@@ -1,12 +1,12 @@
 #!/usr/bin/python3
-"""Prints the `lapse` commands that messages, help texts, the console, alerts and the documents' sentences suggest, for a test that
-gives each to the parser (tests/unit/client/test_cli_words.c). With the argument "lapsed": those of that program.
+"""Prints the `lapse` commands that are suggested in messages, help, the console, alerts and the prose of documents.
+tests/unit/client/test_cli_words.c passes each one to the parser. With the argument "lapsed", prints the commands of that program.
 
-A line has, separated by tabs: the file, a kind, and the command's words. "?" is a value that the program or the reader fills in.
-The kinds:
-  whole   behind a colon: it is there to be pasted, so nothing may be missing
-  part    in backticks, quotes or parentheses: what it has must be right
-  prose   elsewhere: the sentence may go on behind it, and "lapse" may be a verb"""
+Each line contains the file, a kind and the command's words, separated by tabs. "?" is a value that the program or the reader fills in.
+The kinds are:
+  whole   after a colon: the reader will paste the command, so it must be complete
+  part    in backticks, quotes or parentheses: the command may be incomplete, but its words must be valid
+  prose   elsewhere: the sentence may continue after the command, and "lapse" may be a verb"""
 
 import pathlib
 import re
@@ -15,16 +15,16 @@ import sys
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 PROGRAM = sys.argv[1] if len(sys.argv) > 1 else "lapse"
 STRING = r'"(?:[^"\\\n]|\\.)*"'
-# Comments and characters are matched to be skipped. Strings go on over format macros, and over others as a value.
+# Comments and character literals are matched only to skip them. A string continues across macros; those other than PRI* count as values.
 C_PARTS = re.compile(rf"/\*.*?\*/|'(?:[^'\\]|\\.)'|({STRING}(?:[\s\\]*(?:[A-Z][A-Za-z0-9_]*[\s\\]*)?{STRING})*)", re.S)
-# It ends with the text, the line, the quotation, or the clause.
+# A command ends at the end of the string, the line, the quotation or the clause.
 COMMAND = re.compile(rf"""(: +|[`("]|^ *|\$ |(?<= )){PROGRAM} ((?=[a-z]|--)(?:'[^'\n]*'|(?<=\s)"[^"\n]*"|(?![.,:?](?:\s|$))[^`()";\n|<>&#\\])*)""", re.M)
 MACRO = re.compile(rf"^#define (\w+) ({STRING})$", re.M)
 
 
-def texts():
-    for room in "base", "net", "proto", "store", "raft", "node", "client":
-        for path in sorted((ROOT / room).rglob("*.[ch]")):
+def find_strings():
+    for directory in "base", "net", "proto", "store", "raft", "node", "client":
+        for path in sorted((ROOT / directory).rglob("*.[ch]")):
             code = path.read_text(encoding="utf-8")
             if f"{PROGRAM} " not in code:
                 continue
@@ -43,7 +43,7 @@ def texts():
         yield path, "\n".join(re.findall(r"`lapsed? [^`\n]*`", path.read_text(encoding="utf-8")))  # other tests run their blocks
 
 
-for source, content in texts():
+for source, content in find_strings():
     for before, command in COMMAND.findall(content):
         kind = "whole" if before.startswith(":") else "part" if before in ("`", "(", '"') else "prose"
         words = [word.strip("'\"") for word in re.findall(r"""'[^']*'|"[^"]*"|\S+""", command.removesuffix("..."))]

@@ -1,4 +1,4 @@
-# The next release: next.h.
+# Simulates the next release of Lapse. See next.h.
 next_schema = custom_target('next schema',
   input: 'next_schema.py', output: ['next.binpb', 'next_model.ini', 'next_commands.ini'],
   depends: [model_codecs, command_codecs], # They are generated from the files that the script reads.

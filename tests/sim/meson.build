@@ -18,7 +18,7 @@ sim_exe = executable('lapse-sim',
 
 checked += sim_exe
 
-# More than 700 seeds in all, always the same; scripts/test --all takes more, and new ones. Each failure prints its seed and the command that replays it.
+# These tests run more than 700 fixed seeds, and scripts/test --all adds new ones. A failure prints its seed and the command that replays it.
 sim_tests = {
   'sim G1 durable': ['G1', '160'],
   'sim G2 one history': ['G2', '198'],
@@ -35,7 +35,7 @@ test('sim tasks', sim_exe, args: ['--profile', 'tasks', '--seeds', '10'], suite:
 test('sim the preferred node leads', sim_exe, args: ['--profile', 'preferred', '--seeds', '2'], suite: 'sim', timeout: 0)
 test('sim is deterministic', sim_exe, args: ['--seeds', '20', '--twice'], suite: 'sim', timeout: 0)
 
-# The oracle itself: what is broken on purpose must be noticed.
+# Tests of the oracle, which must detect each planted defect.
 sim_breaks = {
   'durable': 'crashy',
   'vote': 'elections',

@@ -1,4 +1,4 @@
-# Real sockets, and certificates made on the spot.
+# These tests use real sockets, and generate their certificates at run time.
 unit_programs += {
   'net': [files('test_grpc.c', 'test_grpc_hostile.c', 'test_peer_user.c', 'test_pki.c', 'test_recovery_key.c', 'test_tcp_stream.c', 'test_tls_watch.c', 'test_visitors.c') + echo_service, proto_dep],
   'tls': [files('test_tls.c', 'test_tls_anchors.c', 'test_tls_stream.c', 'tls_harness.c'), proto_dep],

@@ -6,9 +6,9 @@ unit_programs += {
     'test_paced_queue.c', 'test_hook_chat.c', 'test_hook_deliver.c', 'test_hooks.c', 'test_mailbox.c', 'test_memory.c', 'test_oidc_line.c', 'test_refusals.c',
     'test_ring.c', 'test_scim.c', 'test_service_revoke.c', 'test_token.c') + store_fixture,
     [node_dep, jansson_dep]],
-  # The daemon's shell.
+  # The daemon's configuration, HTTP endpoints and metrics.
   'shell': [files('test_config.c', 'test_http.c', 'test_metrics.c'), node_dep, version_args],
-  # A point's stream on its edge, with a core that the test plays; so do the others.
+  # Tests an enforcement point's stream on its edge thread. This program and the following ones replace the core with a fake.
   'point-stream': [files('point_stream_fixture.c', 'test_point_heads.c', 'test_point_reports.c', 'test_point_stream.c'), node_dep],
   'subscription-scheduler': [files('test_subscription_scheduler.c'), node_dep],
   'edge-reload': [files('test_edge_reload.c'), node_dep],

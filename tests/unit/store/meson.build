@@ -14,7 +14,7 @@ unit_programs += {
     'test_store_many_points.c', 'test_store_model.c', 'test_store_named_barriers.c', 'test_store_exposures.c', 'test_store_points.c', 'test_store_points_model.c',
     'test_store_rules.c', 'test_store_shares.c', 'test_store_snapshot.c'),
     [store_dep, threads_dep]],
-  # Beside nodes of the next release.
+  # Tests compatibility with nodes of the next release.
   'store-next': [files('points_fixture.c', 'random/random_commands.c', 'random/random_logins.c', 'store_fixture.c', 'test_store_levels.c', 'test_store_twins.c') +
     next_levels, [store_dep, threads_dep]],
 }
