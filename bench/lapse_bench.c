@@ -57,7 +57,7 @@ static int usage_error(const char *format, ...)
 static const struct cli_flag scenario_flags[] = {
     {"nodes", "N", CLI_NUMBER, "the number of nodes in the cluster", .fallback = "3", .min = 1, .max = SYSTEM_NODES_MAX},
     {"subscribers", "N", CLI_NUMBER, "the number of watchers, each with its own connection", .min = 1, .max = 50000},
-    {"connections", "N", CLI_NUMBER, "floor: readers of the bare fan-out; agent: connections of the load; database: the maximum", .min = 1, .max = 50000},
+    {"connections", "N", CLI_NUMBER, "floor: the number of fan-out readers; agent: the number of load connections; database: the maximum number", .min = 1, .max = 50000},
     {"writes", "N", CLI_NUMBER, "the number of measured writes", .min = 1, .max = 10000000},
     {"warmup", "N", CLI_NUMBER, "the number of writes before the measurement", .max = 1000000},
     {"points", "N", CLI_NUMBER, "the number of enforcement points with leases", .min = 1, .max = 32000},
@@ -79,14 +79,14 @@ static const struct cli_flag other_flags[] = {
     {"tuning", "NAME", CLI_TEXT, "a configuration of the system; see --list"},
     {"program", "FILE", CLI_FILE, "the server's executable; otherwise the lapsed of this build, or the one in PATH"},
     {"node-flag", "FLAG", CLI_LIST, "a flag for every node, as in --node-flag=--log-level=debug; may be repeated"},
-    {"endpoints", "LIST", CLI_TEXT, "measure a running cluster: host:port, separated by commas"},
+    {"endpoints", "LIST", CLI_TEXT, "measure a running cluster at these addresses (HOST:PORT, separated by commas)"},
     {"credentials", "DIR", CLI_DIRECTORY, "with --endpoints: the directory that setup creates"},
     {"metrics", "LIST", CLI_TEXT, "each endpoint's HTTP port (listen.http), in the same order"},
     {"keep", .help = "keep the nodes' directory with data and logs"},
     {"json", "FILE", CLI_FILE, "write the report as JSON; - for standard output"},
-    {"html", "FILE", CLI_FILE, "report: the page; default lapse-bench-report.html, with lapse-bench-report.json"},
+    {"html", "FILE", CLI_FILE, "report: the HTML file to write; default lapse-bench-report.html, with lapse-bench-report.json"},
     {"no-peers", .help = "report: measure only Lapse"},
-    {"pki", "DIR", CLI_DIRECTORY, "setup: ca.pem, ca.key, operator.pem and operator.key"},
+    {"pki", "DIR", CLI_DIRECTORY, "setup: the directory with ca.pem, ca.key, operator.pem and operator.key"},
     {"plots", "DIR", CLI_DIRECTORY, "write SVG plots (requires gnuplot)"},
     {"list", .help = "list the systems, their tunings, and whether they are installed"},
     {"version", .help = "print the version"},
@@ -113,16 +113,7 @@ static void print_help(void)
         print_scenario(scenarios[i]);
     cli_flags_print(stdout, "Flags of scenarios", scenario_flags);
     cli_flags_print(stdout, "Other flags (a flag that would have no effect is rejected)", other_flags);
-    fputs("\nThe nodes are processes of this machine on loopback, and write their logs to $TMPDIR (or /tmp) with "
-          "fsync: what\n"
-          "is measured includes that disk. Percentiles are by nearest rank. How each scenario measures: "
-          "docs/guides/benchmark.md\n"
-          "\n"
-          "Examples:\n"
-          "  lapse-bench report\n"
-          "  lapse-bench revocation --subscribers 300 --writes 500 --json revocation.json\n"
-          "  lapse-bench revocation --system etcd --subscribers 300 --writes 500\n"
-          "  lapse-bench failover --rounds 20 --plots plots\n",
+    fputs("\nThe nodes run on this machine, communicate over loopback, and fsync their logs in $TMPDIR (default: /tmp), so the\nresults depend on that disk. Percentiles use the nearest-rank method. docs/guides/benchmark.md describes each scenario.\n\nExamples:\n  lapse-bench report\n  lapse-bench revocation --subscribers 300 --writes 500 --json revocation.json\n  lapse-bench revocation --system etcd --subscribers 300 --writes 500\n  lapse-bench failover --rounds 20 --plots plots\n",
           stdout);
 }
 
@@ -131,7 +122,7 @@ static void print_systems(void)
     for (size_t i = 0; system_kinds[i] != NULL; i++) {
         const struct system_kind *kind = system_kinds[i];
         bool here = kind->is_here();
-        printf("%-10s %s%s; tunings:", kind->name, here ? "here" : "not here, install ", here ? "" : kind->package);
+        printf("%-10s %s%s; tunings:", kind->name, here ? "installed" : "not installed, install ", here ? "" : kind->package);
         for (size_t t = 0; kind->tunings[t] != NULL; t++)
             printf(" %s", kind->tunings[t]);
         putchar('\n');
@@ -177,14 +168,14 @@ static int read_flags(struct command_line *line)
     struct bench *bench = &line->bench;
     bench->kind = system_find(cli_flags_text(flags, "system"));
     if (bench->kind == NULL)
-        return usage_error("no system \"%s\"; lapse-bench --list names them", cli_flags_text(flags, "system"));
+        return usage_error("unknown system \"%s\"; run lapse-bench --list to see the systems", cli_flags_text(flags, "system"));
     if (cli_flags_number(flags, "duration") % 1000 != 0)
         return usage_error("--duration must be a whole number of seconds, not %s", cli_flags_text(flags, "duration"));
     for (const struct cli_value *value = flags->values; value < flags->values + flags->n_values; value++) {
         if (strcmp(value->flag->name, "node-flag") != 0)
             continue;
         if (line->n_node_flags == NODE_FLAGS_MAX)
-            return usage_error("more than %d --node-flag", NODE_FLAGS_MAX);
+            return usage_error("--node-flag can be given at most %d times", NODE_FLAGS_MAX);
         line->node_flags[line->n_node_flags++] = (char *)(uintptr_t)value->text;
     }
     bench->settings = read_settings(flags);
@@ -250,7 +241,7 @@ static int check_flags(const struct command_line *line)
     if (has_endpoints && scenario->endpoint_flags == NULL)
         return usage_error("%s cannot measure a running cluster: remove --endpoints", scenario->name);
     if (!has_endpoints && scenario->flags == NULL)
-        return usage_error("%s needs --endpoints", scenario->name);
+        return usage_error("%s requires --endpoints", scenario->name);
     for (int i = 0; i < line->flags.n_values; i++) {
         const char *name = line->flags.values[i].flag->name;
         if (!takes_effect(scenario, has_endpoints, name))
@@ -271,7 +262,7 @@ static int check_system(const struct command_line *line)
     unsigned needs = line->scenario->needs;
     const char *name = line->scenario->name;
     if ((needs & NEEDS_LAPSE) != 0 && kind != system_kinds[0])
-        return usage_error("%s is about Lapse alone", name);
+        return usage_error("the scenario %s applies only to Lapse", name);
     if (kind->is_failover_only && options->endpoints != NULL)
         return usage_error("%s can be measured only on a cluster that lapse-bench starts: remove --endpoints",
                            kind->name);
@@ -279,11 +270,11 @@ static int check_system(const struct command_line *line)
         ((needs & NEEDS_EXPIRY) != 0 && (kind->can & SYSTEM_CAN_EXPIRE) == 0) ||
         ((needs & NEEDS_FAIL_OVER) != 0 && (kind->can & SYSTEM_CAN_FAIL_OVER) == 0) ||
         ((needs & NEEDS_WATCH) != 0 && (kind->can & SYSTEM_CAN_WATCH) == 0))
-        return usage_error("%s can't do what %s needs", kind->name, name);
+        return usage_error("%s does not support the scenario %s", kind->name, name);
     if ((needs & NEEDS_THREE_NODES) != 0 && options->nodes < 3)
-        return usage_error("%s needs at least 3 nodes", name);
+        return usage_error("%s requires at least 3 nodes", name);
     if (!is_one_of(options->tuning, kind->tunings))
-        return usage_error("%s has no tuning \"%s\"; lapse-bench --list names them", kind->name, options->tuning);
+        return usage_error("%s has no tuning \"%s\"; run lapse-bench --list to see the tunings", kind->name, options->tuning);
     return 0;
 }
 
@@ -341,7 +332,7 @@ static lapse_result descriptors_raise(uint32_t need, struct lapse_error *error)
     limit.rlim_cur = limit.rlim_max;
     if (setrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_cur < need)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                          "%u file descriptors are needed, %llu allowed: raise the hard limit (ulimit -Hn)", need,
+                          "this run needs %u file descriptors, but the limit is %llu: raise the hard limit (ulimit -Hn)", need,
                           (unsigned long long)limit.rlim_cur);
     return lapse_ok();
 }
@@ -403,10 +394,10 @@ int main(int argc, char **argv)
         return EXIT_SUCCESS;
     const char *name = line.flags.operand;
     if (name == NULL)
-        return usage_error("name one scenario");
+        return usage_error("specify exactly one scenario");
     line.scenario = scenario_find(name);
     if (line.scenario == NULL)
-        return usage_error("no scenario \"%s\"", name);
+        return usage_error("unknown scenario \"%s\"", name);
     int code = read_flags(&line);
     if (code == 0)
         code = check_all(&line);

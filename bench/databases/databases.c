@@ -28,7 +28,7 @@ static lapse_result bouncer_start(struct databases *databases, struct lapse_erro
     char program[PROCESS_PATH_SIZE];
     struct buf text;
     if (!process_find("pgbouncer", program))
-        return lapse_fail(error, LAPSE_NOT_FOUND, "database needs PgBouncer: install the package pgbouncer");
+        return lapse_fail(error, LAPSE_NOT_FOUND, "the database scenario requires PgBouncer: install the package pgbouncer");
     char *const args[] = {program, (char *)"pgbouncer.ini", NULL};
     buf_init(&text, CONFIG_MAX);
     CHECK(lapse_is_ok(
@@ -63,7 +63,7 @@ static lapse_result proxy_start(struct databases *databases, struct lapse_error 
     struct buf text;
     if (!process_find_lapse(program))
         return lapse_fail(error, LAPSE_NOT_FOUND,
-                          "database needs the command `lapse`, built beside this program or in PATH");
+                          "the database scenario requires the lapse command: build it with this program, or add it to PATH");
     snprintf(config, sizeof config, "%s/proxy.conf", databases->dir);
     char *const args[] = {program, (char *)"proxy", (char *)"--config", config, NULL};
     cluster_user(databases->system, "proxy1", 0, &as);

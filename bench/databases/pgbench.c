@@ -57,7 +57,7 @@ lapse_result pgbench_run(const struct databases *databases, enum database_way wa
     double n = find_number(pgbench.log, "number of transactions actually processed: ");
     if (lapse_is_ok(result) && (per_s == 0 || n == 0))
         return lapse_fail(error, LAPSE_DEADLINE_EXCEEDED,
-                          "pgbench made no transaction within %u s: try more --duration", load->seconds);
+                          "pgbench completed no transaction within %u s: increase --duration", load->seconds);
     if (lapse_is_ok(result))
         *outcome = (struct pgbench_outcome){per_s, (double)(cpu_between(databases, way) - before_us) / n};
     return result;

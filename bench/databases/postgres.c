@@ -48,7 +48,7 @@ static void drop_privileges(void *arg)
     if (as->user != 0 && (setgroups(0, NULL) != 0 || setgid(as->group) != 0 || setuid(as->user) != 0))
         _exit(126);
     if (chdir(as->dir) != 0) {
-        dprintf(STDERR_FILENO, "the user nobody can't enter %s: set TMPDIR to a directory that everybody may enter",
+        dprintf(STDERR_FILENO, "permission denied: the user \"nobody\" cannot access %s. Set TMPDIR to a directory that all users can access",
                 as->dir);
         _exit(126);
     }
@@ -150,7 +150,7 @@ static lapse_result wait_for_server(struct databases *databases, struct lapse_er
     for (int64_t until_ns = bench_now_ns() + TIMEOUT_NS; lapse_is_ok(result) && PQping(conninfo) != PQPING_OK;) {
         result = process_check(&databases->server, error);
         if (lapse_is_ok(result) && bench_now_ns() > until_ns)
-            result = lapse_fail(error, LAPSE_UNAVAILABLE, "PostgreSQL doesn't answer; see %s", databases->server.log);
+            result = lapse_fail(error, LAPSE_UNAVAILABLE, "PostgreSQL does not respond; see %s", databases->server.log);
         (void)nanosleep(&(struct timespec){0, POLL_NS}, NULL);
     }
     return result;
@@ -190,7 +190,7 @@ static lapse_result server_start(struct databases *databases, bool is_local, str
     char program[PROCESS_PATH_SIZE];
     char *const args[] = {program, (char *)"-D", (char *)"data", NULL};
     if (!programs_find(databases))
-        return lapse_fail(error, LAPSE_NOT_FOUND, "PostgreSQL is missing: install the package postgresql");
+        return lapse_fail(error, LAPSE_NOT_FOUND, "PostgreSQL is not installed: install the package postgresql");
     snprintf(program, sizeof program, "%s/postgres", databases->programs);
     lapse_result result = create_data_directory(databases, error);
     if (lapse_is_ok(result))

@@ -148,7 +148,7 @@ static size_t deliver_messages(struct grpc_link *link, struct grpc_call *call, s
         if (len > left.len || link->dropping)
             return used;
         if (left.data[0] != 0) {
-            grpc_link_drop(link, "a compressed message");
+            grpc_link_drop(link, "the server sent a compressed message, which is not supported");
             return used;
         }
         call->handler.on_message(call->arg, slice_of(left.data + GRPC_PREFIX, len - GRPC_PREFIX));
@@ -165,7 +165,7 @@ static void handle_stream_data(struct grpc_link *link, struct grpc_call *call, s
             return;
     }
     if (!lapse_is_ok(buf_append(&call->message, bytes.data + used, bytes.len - used))) {
-        grpc_link_drop(link, "a message that is too large");
+        grpc_link_drop(link, "the server sent a message that is too large");
         return;
     }
     if (used == 0)
@@ -191,7 +191,7 @@ static void handle_data(struct grpc_link *link, struct grpc_call *call, size_t f
         size_t skip = call->received < GRPC_PREFIX ? GRPC_PREFIX - call->received : 0;
         skip = skip < bytes.len ? skip : bytes.len;
         if (!lapse_is_ok(buf_append(&call->message, bytes.data + skip, bytes.len - skip)))
-            grpc_link_drop(link, "an answer that is too large");
+            grpc_link_drop(link, "the response is too large");
     } else {
         handle_stream_data(link, call, bytes);
     }
@@ -244,7 +244,7 @@ static void end_call(struct grpc_link *link, struct grpc_call *call)
 {
     struct lapse_error status = call->status;
     if (!call->has_status)
-        (void)lapse_fail(&status, LAPSE_UNKNOWN, "%s: it ended without a status", call->path);
+        (void)lapse_fail(&status, LAPSE_UNKNOWN, "%s: the call ended without a gRPC status", call->path);
     if (call->open)
         grpc_frames_reset(link, call->id);
     grpc_call_end(link, call, &status);
@@ -254,7 +254,7 @@ static void handle_headers(struct grpc_link *link, uint32_t id, uint8_t flags, s
 {
     struct grpc_call *call = grpc_call_find(link, id);
     if (!inflate_headers(link, call, block))
-        grpc_link_drop(link, "headers that make no sense");
+        grpc_link_drop(link, "the server sent invalid HTTP/2 headers");
     else if (call != NULL && (flags & H2_END_STREAM) != 0)
         end_call(link, call);
 }
@@ -268,7 +268,7 @@ static void gather_headers(struct grpc_link *link, uint32_t id, uint8_t flags, s
     if (link->block.len == 0)
         link->block_flags = flags;
     if (!lapse_is_ok(buf_append(&link->block, part.data, part.len))) {
-        grpc_link_drop(link, "headers that are too long");
+        grpc_link_drop(link, "the server sent HTTP/2 headers that are too long");
     } else if ((flags & H2_END_HEADERS) != 0) {
         handle_headers(link, id, link->block_flags, buf_slice(&link->block));
         buf_clear(&link->block);
@@ -298,7 +298,7 @@ static void handle_reset(struct grpc_link *link, uint32_t id, struct slice paylo
     if (call == NULL || payload.len != 4)
         return;
     uint32_t code = get_u32(payload.data);
-    (void)lapse_fail(&why, grpc_code_of_reset(code), "%s: reset with HTTP/2 error %u", call->path, code);
+    (void)lapse_fail(&why, grpc_code_of_reset(code), "%s: the stream was reset with HTTP/2 error %u", call->path, code);
     grpc_call_end(link, call, &why);
 }
 
@@ -322,7 +322,7 @@ static void handle_call_frame(struct grpc_link *link, uint8_t type, uint8_t flag
 {
     size_t frame_len = payload.len;
     if (type != H2_CONTINUATION && !strip_padding(type, flags, &payload)) {
-        grpc_link_drop(link, "padding that makes no sense");
+        grpc_link_drop(link, "the server sent invalid HTTP/2 padding");
     } else if (type == H2_DATA) {
         struct grpc_call *call = grpc_call_find(link, id);
         handle_data(link, call, frame_len, payload);
@@ -352,7 +352,7 @@ static void handle_frame(struct grpc_link *link, uint8_t type, uint8_t flags, ui
             send_frame(link, H2_PING, H2_ACK, 0, payload);
         break;
     case H2_GOAWAY:
-        grpc_link_drop(link, "the server is going away");
+        grpc_link_drop(link, "the server is closing the connection (GOAWAY)");
         break;
     case H2_WINDOW_UPDATE:
         if (id == 0 && payload.len == 4)
@@ -389,7 +389,7 @@ void grpc_frames_take(struct grpc_link *link, struct slice bytes)
         bytes = slice_of(bytes.data + used, bytes.len - used);
     }
     if (bytes.len > 0 && !lapse_is_ok(buf_append(&link->rest, bytes.data, bytes.len)))
-        grpc_link_drop(link, "a frame that is too large");
+        grpc_link_drop(link, "the server sent an HTTP/2 frame that is too large");
     else if (bytes.len > 0 && link->rest.len > bytes.len)
         buf_consume(&link->rest, handle_frames(link, buf_slice(&link->rest)));
     grpc_calls_go_on(link);

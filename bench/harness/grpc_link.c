@@ -113,7 +113,7 @@ static void on_later(uv_timer_t *timer)
 
 static void on_tick(uv_timer_t *timer)
 {
-    static const struct lapse_error late = {LAPSE_DEADLINE_EXCEEDED, "no answer in time"};
+    static const struct lapse_error late = {LAPSE_DEADLINE_EXCEEDED, "timed out waiting for the response"};
     struct grpc_link *link = timer->data;
     int64_t now = bench_now_ns();
     bool more = link->waiting != NULL;
@@ -357,7 +357,7 @@ lapse_result grpc_link_open(struct bench_loop *loop, const struct socket_target 
                             struct grpc_link **link, struct lapse_error *error)
 {
     struct opening opening = {
-        .loop = loop, .target = target, .gate = bench_gate_new(), .why = {LAPSE_UNAVAILABLE, "no answer"}};
+        .loop = loop, .target = target, .gate = bench_gate_new(), .why = {LAPSE_UNAVAILABLE, "connection timed out"}};
     bench_gate_expect(opening.gate, 1);
     bench_loop_call(loop, open_begin, &opening);
     bool up = bench_gate_wait(opening.gate, patience_ms);
@@ -368,7 +368,7 @@ lapse_result grpc_link_open(struct bench_loop *loop, const struct socket_target 
         return lapse_ok();
     }
     grpc_link_close(loop, opening.link);
-    return lapse_fail(error, LAPSE_UNAVAILABLE, "%s can't be reached: %.200s", target->text, opening.why.message);
+    return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot connect to %s: %.200s", target->text, opening.why.message);
 }
 
 struct query {
@@ -387,7 +387,7 @@ static void on_query_done(void *arg, struct slice message, const struct lapse_er
     if (error != NULL)
         query->error = *error;
     else if (query->answer != NULL && !lapse_is_ok(buf_append(query->answer, message.data, message.len)))
-        (void)lapse_fail(&query->error, LAPSE_RESOURCE_EXHAUSTED, "%s: the answer is too large", query->path);
+        (void)lapse_fail(&query->error, LAPSE_RESOURCE_EXHAUSTED, "%s: the response is too large", query->path);
     bench_gate_step(query->gate);
 }
 

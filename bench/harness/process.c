@@ -124,7 +124,7 @@ static lapse_result fail_exited(struct process *process, int status, struct laps
     char tail[TAIL_SIZE];
     log_tail(process, tail);
     process->pid = 0;
-    return lapse_fail(error, LAPSE_UNAVAILABLE, "%s ended with %s %d: ...%s", process->name,
+    return lapse_fail(error, LAPSE_UNAVAILABLE, "%s exited with %s %d: ...%s", process->name,
                       WIFSIGNALED(status) ? "signal" : "code",
                       WIFSIGNALED(status) ? WTERMSIG(status) : WEXITSTATUS(status), tail);
 }
@@ -231,7 +231,7 @@ lapse_result directory_make(char path[PROCESS_PATH_SIZE], struct lapse_error *er
     const char *parent = getenv("TMPDIR");
     int n = snprintf(path, PROCESS_PATH_SIZE - 64, "%s/lapse-bench-XXXXXX", parent != NULL ? parent : "/tmp");
     if (n >= PROCESS_PATH_SIZE - 64)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "TMPDIR is too long");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the path in TMPDIR is too long: use a shorter one");
     if (mkdtemp(path) == NULL)
         return lapse_fail(error, LAPSE_UNAVAILABLE, "%s: %s", path, strerror(errno));
     return lapse_ok();
@@ -256,7 +256,7 @@ lapse_result file_write(const char *directory, const char *name, struct slice te
     FILE *file = fopen(path, "w");
     bool ok = file != NULL && fwrite(text.data, 1, text.len, file) == text.len;
     ok = file != NULL && fclose(file) == 0 && ok && chmod(path, 0644) == 0;
-    return ok ? lapse_ok() : lapse_fail(error, LAPSE_UNAVAILABLE, "%s can't be written", path);
+    return ok ? lapse_ok() : lapse_fail(error, LAPSE_UNAVAILABLE, "cannot write %s", path);
 }
 
 static bool port_is_free(uint16_t port)
@@ -295,11 +295,11 @@ lapse_result ports_find(uint16_t *ports, uint32_t n, struct lapse_error *error)
         first = reserve_port_block();
     for (uint32_t i = 0, tried = 0; i < n && first != 0; tried++) {
         if (tried == PORTS_BLOCK)
-            return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "no free ports from %u on", first);
+            return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "no free ports found at or above %u", first);
         ports[i] = (uint16_t)(first + next++ % PORTS_BLOCK);
         i += port_is_free(ports[i]);
     }
     return first != 0 ? lapse_ok()
-                      : lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "others use all ports from %u to %u", PORT_FIRST,
+                      : lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "all ports from %u to %u are in use", PORT_FIRST,
                                    PORT_FIRST + PORT_BLOCKS * PORTS_BLOCK - 1);
 }

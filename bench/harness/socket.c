@@ -42,7 +42,7 @@ lapse_result socket_target_parse(const char *text, struct ssl_ctx_st *tls, struc
     char host[sizeof target->text];
     const char *colon = strrchr(text, ':');
     if (colon == NULL || colon == text || colon[1] == '\0' || strlen(text) >= sizeof host)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "\"%.80s\" is not host:port", text);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "invalid address \"%.80s\": expected HOST:PORT", text);
     bool bracketed = text[0] == '[' && colon[-1] == ']';
     snprintf(host, sizeof host, "%.*s", (int)(colon - text) - (bracketed ? 2 : 0), text + (bracketed ? 1 : 0));
     int failed = getaddrinfo(host, colon + 1, &hints, &found);
@@ -60,11 +60,11 @@ static lapse_result tls_fill(SSL_CTX *tls, const char *certificate, const char *
 {
     static const unsigned char alpn[] = {2, 'h', '2'};
     if (SSL_CTX_use_certificate_chain_file(tls, certificate) != 1)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s holds no usable certificate", certificate);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s contains no valid certificate", certificate);
     if (SSL_CTX_use_PrivateKey_file(tls, key, SSL_FILETYPE_PEM) != 1)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s holds no key for %s", key, certificate);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s contains no private key that matches %s", key, certificate);
     if (SSL_CTX_load_verify_locations(tls, authorities, NULL) != 1)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s holds no authorities", authorities);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s contains no CA certificate", authorities);
     CHECK(SSL_CTX_set_min_proto_version(tls, TLS1_3_VERSION) == 1);
     CHECK(SSL_CTX_set_alpn_protos(tls, alpn, sizeof alpn) == 0);
     SSL_CTX_set_verify(tls, SSL_VERIFY_PEER, NULL);
@@ -194,7 +194,7 @@ void socket_write(struct socket *socket, struct slice bytes)
     if (socket->state == SOCKET_CLOSED)
         return;
     if (!lapse_is_ok(buf_append(&socket->out, bytes.data, bytes.len))) {
-        close_with_error(socket, LAPSE_RESOURCE_EXHAUSTED, "the server does not read");
+        close_with_error(socket, LAPSE_RESOURCE_EXHAUSTED, "the send buffer is full because the server is not reading");
         return;
     }
     flush_output(socket);

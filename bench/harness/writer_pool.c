@@ -367,7 +367,7 @@ lapse_result writer_pool_wait(struct writer_pool *pool, uint32_t patience_ms, st
         bench_loop_call(pool->loop, read_progress, &view);
         int64_t now_ns = bench_now_ns();
         if (view.made.refused)
-            return lapse_fail(error, LAPSE_INTERNAL, "a write was refused: %s", pool->refusal.message);
+            return lapse_fail(error, LAPSE_INTERNAL, "a write was rejected: %s", pool->refusal.message);
         if (view.all)
             return lapse_ok();
         if (bench_interrupted())
@@ -377,7 +377,7 @@ lapse_result writer_pool_wait(struct writer_pool *pool, uint32_t patience_ms, st
         acked = view.made.acked;
         if (now_ns - since_ns > (int64_t)patience_ms * 1000000)
             return lapse_fail(error, LAPSE_UNAVAILABLE, "no write was acknowledged for %u s%s%s", patience_ms / 1000,
-                              pool->refusal.message[0] != '\0' ? "; the last one failed: " : "", pool->refusal.message);
+                              pool->refusal.message[0] != '\0' ? "; the last error was: " : "", pool->refusal.message);
         if (now_ns - checked_ns > CHECK_EVERY_MS * 1000000LL) {
             lapse_result result = system_check(pool->system, error);
             if (!lapse_is_ok(result))

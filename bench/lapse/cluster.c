@@ -28,7 +28,7 @@ static void end_all_items(struct cluster *cluster)
     struct lapse_error error;
     lapse_result result = lapse_ok();
     snprintf(label, sizeof label, CLUSTER_LABEL "=%s", cluster->run);
-    const struct lapse_bulk_revoke_args args = {.filter = {.label = label}, .reason = "the benchmark is over"};
+    const struct lapse_bulk_revoke_args args = {.filter = {.label = label}, .reason = "the benchmark has finished"};
     for (int empty_rounds = 0; empty_rounds < 2; usleep(LATE_US)) {
         result = lapse_bulk_revoke(cluster->admin, &args, CLUSTER_PATIENCE_MS, &ended, &error);
         if (!lapse_is_ok(result))
@@ -37,7 +37,7 @@ static void end_all_items(struct cluster *cluster)
         lapse_bulk_revoke_result_free(&ended);
     }
     if (!lapse_is_ok(result))
-        fprintf(stderr, "lapse-bench: grants of this run stay for up to %u s: %s. To end them: " END_COMMAND "\n",
+        fprintf(stderr, "lapse-bench: cannot revoke the grants of this run, which expire within %u s: %s. To revoke them now, run: " END_COMMAND "\n",
                 cluster->item_ms / 1000, error.message, cluster->run);
 }
 
@@ -212,7 +212,7 @@ static lapse_result wait_for_leader(struct system *system, uint32_t *node, struc
 /* Waits until `client`'s node has applied what the cluster had committed when this began. */
 static lapse_result catch_up(struct cluster *cluster, struct lapse_client *client, struct lapse_error *error)
 {
-    struct cluster_wait wait = cluster_wait_begin("a node that was restarted to catch up");
+    struct cluster_wait wait = cluster_wait_begin("a restarted node to catch up");
     struct lapse_cluster_status status = {0};
     uint64_t goal = 0;
     lapse_result result = lapse_ok();
@@ -250,7 +250,7 @@ static lapse_result cut_node(struct system *system, uint32_t node, bool is_cut, 
 {
     struct cluster *cluster = cluster_of(system);
     if (cluster->partition == NULL)
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "this cluster's network can't be cut");
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "this cluster does not support network partitions");
     return partition_cut(cluster->partition, node, is_cut, error);
 }
 

@@ -64,7 +64,7 @@ struct cluster_wait {
     const char *what;
 };
 struct cluster_wait cluster_wait_begin(const char *what);
-/* Sleeps briefly. Fails if a node has died, the wait has timed out, or a signal has arrived. */
+/* Sleeps briefly. Fails if a node has died, the timeout has expired, or a signal has arrived. */
 lapse_result cluster_wait_more(struct cluster *cluster, const struct cluster_wait *wait,
                                struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result cluster_client(struct cluster *cluster, const char *user, uint32_t node, struct lapse_client **client,

@@ -23,7 +23,7 @@ static const struct {
 static lapse_result fail_unavailable(struct lapse_error *error)
 {
     bool is_late = errno == EINPROGRESS || errno == EAGAIN;
-    return lapse_fail(error, LAPSE_UNAVAILABLE, "metrics: %s", is_late ? "no answer" : strerror(errno));
+    return lapse_fail(error, LAPSE_UNAVAILABLE, "metrics: %s", is_late ? "no response" : strerror(errno));
 }
 
 static lapse_result read_all(int fd, struct buf *out, struct lapse_error *error)
@@ -102,7 +102,7 @@ lapse_result cluster_metrics_page(struct cluster *cluster, uint32_t node, struct
 {
     buf_init(page, ANSWER_MAX);
     if (!cluster_has_metrics(cluster))
-        return lapse_fail(error, LAPSE_NOT_FOUND, "the HTTP ports of a running cluster are not known: --metrics");
+        return lapse_fail(error, LAPSE_NOT_FOUND, "cannot read the metrics of a running cluster: specify its HTTP addresses with --metrics");
     lapse_result result = fetch_metrics(&cluster->http[node - 1], page, error);
     if (lapse_is_ok(result) && !lapse_is_ok(buf_append(page, "", 1)))
         result = lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "too many metrics");
@@ -115,7 +115,7 @@ lapse_result cluster_metric(struct system *system, uint32_t node, const char *na
     struct buf page;
     lapse_result result = cluster_metrics_page(cluster_of(system), node, &page, error);
     if (lapse_is_ok(result) && !find_named_metric((char *)page.data, name, value))
-        result = lapse_fail(error, LAPSE_NOT_FOUND, "no metric %s", name);
+        result = lapse_fail(error, LAPSE_NOT_FOUND, "metric %s not found", name);
     buf_free(&page);
     return result;
 }

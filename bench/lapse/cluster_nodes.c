@@ -61,7 +61,7 @@ static lapse_result program_find(struct cluster *cluster, const char *given, str
             return lapse_ok();
     }
     if (access(cluster->program, X_OK) != 0)
-        return lapse_fail(error, LAPSE_NOT_FOUND, "no program %s: build it, or name it with --program",
+        return lapse_fail(error, LAPSE_NOT_FOUND, "program %s not found: build it, or specify it with --program",
                           cluster->program);
     return lapse_ok();
 }
@@ -184,7 +184,7 @@ static void flags_note(struct cluster *cluster)
 {
     struct system *system = &cluster->system;
     format(system->flags, sizeof system->flags,
-           "lapsed --log-level=warn, mutual TLS, requests of one principal unlimited, all else at its default");
+           "lapsed --log-level=warn, mutual TLS, no request limit per principal, otherwise default settings");
     for (char *const *flag = cluster->flags; flag != NULL && *flag != NULL; flag++) {
         size_t len = strlen(system->flags);
         snprintf(system->flags + len, sizeof system->flags - len, " %s", *flag);
@@ -217,10 +217,10 @@ static lapse_result endpoint_add(struct cluster *cluster, struct slice text, str
     char host[LINK_ENDPOINT_SIZE];
     uint32_t i = cluster->system.n_nodes;
     if (i == SYSTEM_NODES_MAX)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "more than %d endpoints", SYSTEM_NODES_MAX);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "too many endpoints: the limit is %d", SYSTEM_NODES_MAX);
     lapse_result result = link_endpoint_parse(text, host, &cluster->client_port[i], error);
     if (lapse_is_ok(result) && !slice_to_cstr(slice_str(host), cluster->host[i], sizeof cluster->host[i]))
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the host %s is too long", host);
+        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the host name %s is too long", host);
     if (lapse_is_ok(result))
         cluster->system.n_nodes++;
     return result;
@@ -263,9 +263,8 @@ lapse_result cluster_nodes_given(struct cluster *cluster, const struct system_op
     format(cluster->system.flags, sizeof cluster->system.flags, "a running cluster at %.400s", options->endpoints);
     cluster->item_ms = options->item_ms;
     fprintf(stderr,
-            "lapse-bench: makes grants for " CLUSTER_RESOURCES
-            "* alone. They end with this run, or by themselves within "
-            "%u s; at once by: " END_COMMAND "\n",
+            "lapse-bench: this run creates grants only for " CLUSTER_RESOURCES
+            "*. They are revoked when the run finishes, and otherwise expire within %u s. To revoke them immediately, run: " END_COMMAND "\n",
             options->item_ms / 1000, cluster->run);
     return result;
 }

@@ -30,7 +30,7 @@ lapse_result cluster_wait_more(struct cluster *cluster, const struct cluster_wai
     if (bench_interrupted())
         return lapse_fail(error, LAPSE_CANCELLED, "interrupted");
     if (clock_boot_ms() > wait->until_ms)
-        return lapse_fail(error, LAPSE_UNAVAILABLE, "%s: not within %d s", wait->what, CLUSTER_PATIENCE_MS / 1000);
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "timed out waiting for %s after %d s", wait->what, CLUSTER_PATIENCE_MS / 1000);
     usleep(POLL_US);
     return result;
 }

@@ -142,7 +142,7 @@ static void on_end(void *arg, const struct lapse_error *why)
     if (why->code == LAPSE_CANCELLED)
         return;
     watcher->all->trouble = *why;
-    grpc_link_drop(watcher->link, "its stream ended"); /* The link then reconnects. */
+    grpc_link_drop(watcher->link, "the watch stream was closed"); /* The link then reconnects. */
 }
 
 /* --- connections -------------------------------------------------------------------------------------------------- */
@@ -204,7 +204,7 @@ static lapse_result open_all(struct system_watcher *all, struct lapse_error *err
             bench_loop_call(all->loop, copy_trouble, both);
             return bench_interrupted()
                        ? lapse_fail(error, LAPSE_CANCELLED, "interrupted")
-                       : lapse_fail(error, LAPSE_UNAVAILABLE, "watchers are not in place: %.200s", last.message);
+                       : lapse_fail(error, LAPSE_UNAVAILABLE, "cannot start the watchers: %.200s", last.message);
         }
     }
     progress_end();
@@ -219,8 +219,7 @@ static lapse_result check_capacity(const struct system *system, uint32_t n, uint
     if (!ours || n <= nodes * WATCHERS_PER_NODE)
         return lapse_ok();
     return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                      "%u watchers are more than %u on each of %u nodes: ask for fewer, for more --nodes, or give "
-                      "--node-flag=--limits-connections-per-principal=N",
+                      "%u watchers exceed the limit of %u on each of %u nodes: use fewer watchers, more --nodes, or --node-flag=--limits-connections-per-principal=N",
                       n, WATCHERS_PER_NODE, nodes);
 }
 
@@ -238,7 +237,7 @@ lapse_result cluster_watchers_open(struct system *system, struct bench_loop *loo
     all->gone = gone;
     all->node = node;
     all->n = n;
-    (void)lapse_fail(&all->trouble, LAPSE_UNAVAILABLE, "no answer");
+    (void)lapse_fail(&all->trouble, LAPSE_UNAVAILABLE, "no response");
     for (uint32_t i = 0; i < n; i++) {
         all->each[i].all = all;
         all->each[i].arg = (char *)args + i * size;

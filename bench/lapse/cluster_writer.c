@@ -120,7 +120,7 @@ static void send_approval(struct write *write)
 
 static void on_requested(void *arg, struct slice answer, const struct lapse_error *error)
 {
-    static const struct lapse_error odd = {LAPSE_INTERNAL, "Request was answered without a grant"};
+    static const struct lapse_error odd = {LAPSE_INTERNAL, "the response to Request contains no grant"};
     struct write *write = arg;
     struct cluster *cluster = write->writer->cluster;
     if (error != NULL)
@@ -191,7 +191,7 @@ static void check_enforced(struct write *write, struct slice answer)
 static void on_ended(void *arg, struct slice answer, const struct lapse_error *error)
 {
     static const struct lapse_error late = {LAPSE_INTERNAL,
-                                            "an item reached its deadline before its turn: ask for fewer --writes"};
+                                            "an item expired before it could be revoked: reduce --writes"};
     struct write *write = arg;
     if (error != NULL && error->code == LAPSE_FAILED_PRECONDITION && !write->writer->cluster->is_ours)
         write_done(write, &late);

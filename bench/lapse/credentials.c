@@ -106,7 +106,7 @@ static lapse_result read_principal(const char *directory, const struct member *m
     snprintf(out, sizeof(principal), "spiffe://%s/workload/bench-%s", tls_identity_domain(identity), member->role);
     if (strcmp(out, tls_identity_principal(identity)) != 0)
         result = lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                            "%s is for %s, not for the benchmark: give --credentials a directory of its own",
+                            "%s is for %s, not for the benchmark: specify a separate directory with --credentials",
                             files.certificate, tls_identity_principal(identity));
     tls_identity_unref(identity);
     return result;
@@ -127,7 +127,7 @@ static lapse_result check_directory(const char *directory, struct lapse_error *e
     lapse_result result = check_length(directory, error);
     if (lapse_is_ok(result) && access(files_of(directory, "ca").key, F_OK) == 0)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                          "%s contains a CA's key: give --credentials a directory of its own", directory);
+                          "%s contains a CA's key: specify a separate directory with --credentials", directory);
     return result;
 }
 
@@ -138,7 +138,7 @@ static lapse_result create_directory(const char *pki, const char *directory, str
         return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot create %s: %s", directory, strerror(errno));
     if (access(to.ca, F_OK) == 0 && access(files_of(directory, members[0].file).certificate, F_OK) != 0)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                          "%s contains other certificates: give --credentials a directory of its own", directory);
+                          "%s contains other certificates: specify a separate directory with --credentials", directory);
     lapse_result result = lapse_ok();
     for (size_t i = 0; i < ARRAY_LEN(members) && lapse_is_ok(result); i++)
         result = issue_certificate(pki, directory, &members[i], error);
@@ -206,7 +206,7 @@ static lapse_result apply_policy(struct lapse_client *client, const char *reques
 
 static lapse_result remove_policy(struct lapse_client *client, struct lapse_error *error)
 {
-    const struct lapse_remove_args args = {.name = POLICY, .reason = "the benchmark is over"};
+    const struct lapse_remove_args args = {.name = POLICY, .reason = "the benchmark has finished"};
     struct lapse_change change;
     lapse_result result = lapse_remove_policy(client, &args, CALL_MS, &change, error);
     if (lapse_is_ok(result)) {

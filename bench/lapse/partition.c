@@ -53,9 +53,9 @@ static lapse_result check_programs(struct lapse_error *error)
 {
     char path[PROCESS_PATH_SIZE];
     if (!process_find("ip", path))
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "a partition needs `ip`: install iproute2");
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "a partition requires the ip command: install iproute2");
     if (!process_find("nsenter", path))
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "a partition needs `nsenter`: install util-linux");
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "a partition requires the nsenter command: install util-linux");
     return lapse_ok();
 }
 
@@ -67,7 +67,7 @@ lapse_result partition_isolate(struct lapse_error *error)
         return result;
     if (unshare(CLONE_NEWNET) != 0)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                          "a partition needs network namespaces (%s): run it as root, or choose --fault freeze",
+                          "a partition requires network namespaces (%s): run as root, or use --fault freeze",
                           strerror(errno));
     result = run_shell(&shell,
                        "PATH=$PATH:/usr/sbin:/sbin; ip link set lo up; ip link add br0 type bridge; "
@@ -99,7 +99,7 @@ static lapse_result attach_node(struct partition *partition, uint32_t node, stru
     char command[COMMAND_SIZE], address[16];
     place->fd = create_namespace(&place->socket);
     if (place->fd < 0 || place->socket < 0)
-        return lapse_fail(error, LAPSE_UNAVAILABLE, "a network namespace for node %u: %s", node, strerror(errno));
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot create a network namespace for node %u: %s", node, strerror(errno));
     partition_address(node, address, sizeof address);
     /* A bridge port from an earlier cluster of this run may still exist. */
     int n = snprintf(command, sizeof command,

@@ -16,11 +16,11 @@
 static const struct {
     const char *name, *metric, *what; /* `metric` is NULL if this process measures the part. */
 } kinds[] = {
-    {"network", "lapse_peer_round_trip_seconds", "network: from a node to another and back"},
-    {"disk", "lapse_log_sync_seconds", "disk: a sync of a node's log"},
+    {"network", "lapse_peer_round_trip_seconds", "network: round trip between two nodes"},
+    {"disk", "lapse_log_sync_seconds", "disk: sync of a node's log"},
     {"consensus", "lapse_commit_seconds", "consensus: from the call to its commit"},
     {"fan_out", "lapse_fanout_seconds", "fan-out: from a node to each subscriber"},
-    {"point", NULL, "enforcement point: until it has confirmed"},
+    {"point", NULL, "enforcement point: until its confirmation"},
 };
 
 /* One node's counts, in the buckets of struct histogram. */
@@ -64,7 +64,7 @@ static lapse_result read_node(struct cluster *cluster, uint32_t node, struct rea
     *reading = (struct reading){0};
     lapse_result result = cluster_metrics_page(cluster, node, &page, error);
     if (lapse_is_ok(result) && !metric_find((char *)page.data, "process_start_time_seconds", &reading->started_s))
-        result = lapse_fail(error, LAPSE_NOT_FOUND, "these are not a node's metrics");
+        result = lapse_fail(error, LAPSE_NOT_FOUND, "the response does not contain the metrics of a Lapse node");
     for (size_t i = 0; i < ARRAY_LEN(kinds) && lapse_is_ok(result); i++)
         if (kinds[i].metric != NULL)
             read_buckets((char *)page.data, kinds[i].metric, reading->buckets[i]);
@@ -109,11 +109,11 @@ static void add_node(struct parts *parts, uint32_t node, struct reading *sum, st
     struct reading after;
     struct lapse_error error;
     if (!lapse_is_ok(read_node(parts->cluster, node, &after, &error))) {
-        report_note(report, "%s is missing in the parts: %s", name, error.message);
+        report_note(report, "the time breakdown omits %s: %s", name, error.message);
     } else if (before->started_s == 0) {
-        report_note(report, "%s is missing in the parts: its metrics could not be read at the beginning", name);
+        report_note(report, "the time breakdown omits %s, because its metrics could not be read at the start", name);
     } else if (after.started_s - before->started_s > RESTARTED_S) {
-        report_note(report, "%s was restarted: what it had counted until then is missing in the parts", name);
+        report_note(report, "%s was restarted, so the time breakdown omits its earlier measurements", name);
         add_difference(sum, &none, &after);
     } else {
         add_difference(sum, before, &after);

@@ -78,8 +78,7 @@ static lapse_result wait_ready(struct lapse_guard *guard, uint32_t lease_ms, str
     if (lapse_is_ok(result) && guard->lease_ms + END_MS < lease_ms)
         return lapse_fail(
             error, LAPSE_FAILED_PRECONDITION,
-            "the nodes give leases of %u ms, not %u: start them with --limits-lease-ms-max=%u (lapse-bench "
-            "passes it on to its own with --node-flag)",
+            "the nodes grant leases of %u ms, not %u: start them with --limits-lease-ms-max=%u (use --node-flag for nodes that lapse-bench starts)",
             guard->lease_ms, lease_ms, lease_ms);
     return result;
 }

@@ -48,7 +48,7 @@ int main(int argc, char **argv)
     struct options options = {.n_grants = 100000, .seconds = 3, .threads_max = 2};
     parse_options(&options, argc, argv);
     struct guard_checks *checks = guard_checks_new(options.n_grants);
-    printf("%u grants, %u a subject, paths of three segments\n", options.n_grants, 4);
+    printf("%u grants, %u per subject, resource paths of three segments\n", options.n_grants, 4);
     for (size_t i = 0; i < ARRAY_LEN(rates); i++) {
         struct guard_latency latency = guard_checks_latency(checks, rates[i], options.seconds);
         printf("latency     changes/s %6u   p50 %4u ns   p99 %4u ns   p99.9 %5u ns   permitted %2.0f %%\n", rates[i],

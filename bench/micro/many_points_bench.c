@@ -438,32 +438,32 @@ int main(int argc, char **argv)
            n);
     start_cluster();
     register_points();
-    print_figures("all register");
+    print_figures("all points register");
     run_for(10000);
-    print_figures("10 s of rest");
+    print_figures("10 s idle");
     world.n_concerned = 1;
     for (uint32_t i = 0; i < 100; i++)
         expect_done(revoke_grant("ssh/host-0"), 3000, 1, 0);
     print_figures("100 revocations at one point");
     world.n_concerned = world.n_points;
     revoke_everywhere(world.n_points);
-    print_figures("a revocation at all");
+    print_figures("a revocation at all points");
     stop_one_point();
 
     elect_leader(&world.nodes[1]);
     run_for(2000);
-    print_figures("a new leader");
+    print_figures("leader change");
     world.nodes[0].is_dead = true;
     run_for(LEASE_MS + 1000);
-    print_figures("a node dies");
+    print_figures("node failure");
     revoke_everywhere(world.n_points - 1);
-    print_figures("a revocation at all, again");
+    print_figures("another revocation at all points");
 
     for (uint32_t i = 0; i < world.n_points; i++)
         world.points[i].is_stopped = true;
     expect_done(revoke_grant("fleet/admin"), 2 * LEASE_MS, 0, world.n_points - 1);
     CHECK(store_points(world.leader->store) == 0 && world.figures.receipts_told == world.n_points - 1);
-    print_figures("all stop, and leases expire");
+    print_figures("all points stop, and their leases expire");
 
     run_for(TURN_MS);
     struct lease_leader_status status;

@@ -150,7 +150,7 @@ static void check_outcome(const struct command *command, const struct store_outc
 {
     if (outcome->error.code == LAPSE_OK)
         return;
-    fprintf(stderr, "store-bench: command %d was refused: %s\n", (int)command->type, outcome->error.message);
+    fprintf(stderr, "store-bench: command %d was rejected: %s\n", (int)command->type, outcome->error.message);
     exit(1);
 }
 
@@ -295,7 +295,7 @@ static void bench_mix(struct store *store, uint64_t first, uint64_t rounds)
     /* An approval has two events, every other command except ADVANCE has one, and the remaining events are expiries. */
     uint64_t advances = rounds / (BATCH / 4), others = (mix.n - advances) + rounds / (BATCH / 4) * (BATCH / 4);
     mix.n += mix.events - others;
-    report("  the same with each expiry as one", &mix);
+    report("  the same, counting each expiry", &mix);
 }
 
 struct reader {
@@ -346,7 +346,7 @@ static void restore(struct reader *reader, const struct store *like)
     CHECK(lapse_is_ok(result));
     result = store_restore_end(run, &restored, &error);
     CHECK(lapse_is_ok(result));
-    printf("%-34s %9.0f ms, %.0f ms of processor time\n", "restore", (double)(clock_ns() - start) / 1e6,
+    printf("%-34s %9.0f ms, %.0f ms of CPU time\n", "restore", (double)(clock_ns() - start) / 1e6,
            (double)(cpu_ns() - start_cpu) / 1e6);
     struct store_digest a = store_digest(restored), b = store_digest(like);
     CHECK(a.words[0] == b.words[0] && a.words[1] == b.words[1]);
@@ -419,7 +419,7 @@ static void bench_snapshot(struct store *store, uint64_t first, uint64_t n)
             break;
     }
     CHECK(pthread_join(thread, NULL) == 0);
-    report("applies while a view is read", &viewed);
+    report("commands while a view is read", &viewed);
     printf("%-34s %9.0f ms, %.1f MB\n", "snapshot (other core busy)", (double)reader.took_ns / 1e6,
            (double)reader.snapshot.len / 1e6);
     end_view(&reader);
@@ -472,7 +472,7 @@ static void bench_bulk_revocations(uint64_t n)
                     (struct store_filter){.requester = slice_str("user:dev00001@example.com")}, now_ms);
     bulk_revocation(store, "revoke a subject (at once)",
                     (struct store_filter){.subject = slice_str("user:dev00003@example.com")}, now_ms);
-    bulk_revocation(store, "revoke all that is left", (struct store_filter){.resource = slice_str("*")}, now_ms);
+    bulk_revocation(store, "revoke all remaining grants", (struct store_filter){.resource = slice_str("*")}, now_ms);
     store_free(store);
 }
 
@@ -483,7 +483,7 @@ static void report_memory(const struct store *store, uint64_t before)
     uint64_t bytes = resident_bytes() - before;
     store_counts(store, &counts);
     uint64_t grants = counts.live + counts.ended;
-    printf("%-34s %9.1f resident, %.1f accounted (%llu grants, %llu request keys)\n", "bytes a grant",
+    printf("%-34s %9.1f resident, %.1f accounted (%llu grants, %llu request keys)\n", "bytes per grant",
            (double)bytes / (double)grants, (double)counts.bytes / (double)grants, (unsigned long long)grants,
            (unsigned long long)counts.request_ids);
 }
@@ -500,7 +500,7 @@ int main(int argc, char **argv)
         }
     }
     if (n < 1000 || n > 3000000) {
-        fprintf(stderr, "%s: --grants takes 1000 to 3000000\n", argv[0]);
+        fprintf(stderr, "%s: --grants must be from 1000 to 3000000\n", argv[0]);
         return 2;
     }
     struct timing requests = {0}, approvals = {0};

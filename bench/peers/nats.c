@@ -59,7 +59,7 @@ static lapse_result configure_node(const struct peer *nats, uint32_t node, struc
     if (file != NULL)
         write_config(nats, node, file);
     if (file == NULL || fclose(file) != 0)
-        return lapse_fail(error, LAPSE_UNAVAILABLE, "%s: can't be written", path);
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot write %s", path);
     return lapse_ok();
 }
 
@@ -88,7 +88,7 @@ static bool is_healthy(struct peer *nats, uint32_t node)
 
 static lapse_result wait_for_node(struct peer *nats, uint32_t node, struct lapse_error *error)
 {
-    struct peer_wait wait = peer_wait_for("a node that has caught up");
+    struct peer_wait wait = peer_wait_for("a node to catch up");
     lapse_result result = lapse_ok();
     while (lapse_is_ok(result) && !is_healthy(nats, node))
         result = peer_wait_more(nats, &wait, error);
@@ -142,7 +142,7 @@ static bool find_leader(struct peer *nats, uint32_t *node)
 static lapse_result leader(struct system *system, uint32_t *node, struct lapse_error *error)
 {
     struct peer *nats = peer_of(system);
-    struct peer_wait wait = peer_wait_for("a leader of the bucket");
+    struct peer_wait wait = peer_wait_for("the bucket to have a leader");
     lapse_result result = lapse_ok();
     *node = 1;
     while (system->n_nodes > 1 && lapse_is_ok(result) && !find_leader(nats, node))
@@ -169,7 +169,7 @@ static bool create_bucket(struct peer *nats)
 static lapse_result start_nodes(struct peer *nats, struct lapse_error *error)
 {
     lapse_result result = lapse_ok();
-    struct peer_wait wait = peer_wait_for("a bucket");
+    struct peer_wait wait = peer_wait_for("the bucket to be created");
     uint32_t n = nats->is_ours ? nats->system.n_nodes : 0, leader_node;
     char name[64];
     for (uint32_t i = 1; i <= n && lapse_is_ok(result); i++) {

@@ -150,7 +150,7 @@ static void handle_response(struct peer_link *link, const struct message *messag
     if (!last_number(message->subject, &number))
         return;
     if (contains(message->header, "NATS/1.0 503"))
-        (void)lapse_fail(&error, LAPSE_UNAVAILABLE, "%s: nobody answers for the bucket", link->address);
+        (void)lapse_fail(&error, LAPSE_UNAVAILABLE, "%s: no responders for the bucket", link->address);
     else if (contains(message->body, "\"error\""))
         (void)lapse_fail(&error, LAPSE_UNAVAILABLE, "%s: %.*s", link->address, (int)message->body.len,
                          (const char *)message->body.data);

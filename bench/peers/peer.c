@@ -34,11 +34,11 @@ static lapse_result find_program(struct peer *peer, const char *wanted, const ch
         if (!slice_to_cstr(slice_str(wanted), peer->program, sizeof peer->program))
             return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the program's path is too long");
         return access(wanted, X_OK) == 0 ? lapse_ok()
-                                         : lapse_fail(error, LAPSE_NOT_FOUND, "no program %s", peer->program);
+                                         : lapse_fail(error, LAPSE_NOT_FOUND, "program %s not found", peer->program);
     }
     if (process_find(program, peer->program))
         return lapse_ok();
-    return lapse_fail(error, LAPSE_NOT_FOUND, "%s is not here: install %s", program, peer->system.kind->package);
+    return lapse_fail(error, LAPSE_NOT_FOUND, "%s is not installed: install %s", program, peer->system.kind->package);
 }
 
 static lapse_result prepare_node(struct peer *peer, uint32_t i, uint32_t n_ports, struct lapse_error *error)
@@ -65,13 +65,13 @@ static lapse_result parse_endpoints(struct peer *peer, const char *endpoints, st
         size_t len = strcspn(endpoints, ",");
         if (n == SYSTEM_NODES_MAX || !slice_to_cstr(slice_of(endpoints, len), peer->address[n], PEER_ADDRESS_SIZE) ||
             strchr(peer->address[n], ':') == NULL)
-            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--endpoints: up to %d addresses HOST:PORT",
+            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "invalid --endpoints: expected at most %d addresses of the form HOST:PORT",
                               SYSTEM_NODES_MAX);
         n++;
         endpoints += len + (endpoints[len] == ',');
     }
     peer->system.n_nodes = n;
-    return n > 0 ? lapse_ok() : lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--endpoints names none");
+    return n > 0 ? lapse_ok() : lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--endpoints contains no address");
 }
 
 lapse_result peer_begin(struct peer *peer, const struct system_kind *kind, const struct system_options *options,
@@ -166,7 +166,7 @@ lapse_result peer_start_node(struct peer *peer, uint32_t node, struct peer_args 
     all[0] = peer->program;
     for (char *const *flag = peer->more_flags; flag != NULL && *flag != NULL; flag++) {
         if (args->n == PEER_ARGS_MAX || strlen(*flag) >= sizeof args->text - args->used)
-            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "too many or too long flags for a node");
+            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a node's flags are too many or too long");
         peer_flag(args, "%s", *flag);
     }
     memcpy(all + 1, args->at, (args->n + 1) * sizeof all[0]);
@@ -191,7 +191,7 @@ lapse_result peer_wait_more(struct peer *peer, const struct peer_wait *wait, str
     if (bench_interrupted())
         return lapse_fail(error, LAPSE_CANCELLED, "interrupted");
     if (bench_now_ns() > wait->until_ns)
-        return lapse_fail(error, LAPSE_UNAVAILABLE, "%s: %s: not within %d s", peer->system.kind->name, wait->what,
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "%s: timed out waiting for %s after %d s", peer->system.kind->name, wait->what,
                           TIMEOUT_MS / 1000);
     bench_pause_ms(POLL_MS);
     return lapse_ok();

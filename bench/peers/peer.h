@@ -73,7 +73,7 @@ struct peer_wait {
 };
 
 struct peer_wait peer_wait_for(const char *what);
-/* Sleeps briefly. Returns UNAVAILABLE if a node has exited or the wait has timed out, or CANCELLED after a signal. */
+/* Sleeps briefly. Returns UNAVAILABLE if a node has exited or the timeout has expired, or CANCELLED after a signal. */
 lapse_result peer_wait_more(struct peer *peer, const struct peer_wait *wait, struct lapse_error *error) LAPSE_MUST_USE;
 
 /* --- items -------------------------------------------------------------------------------------------------------- */

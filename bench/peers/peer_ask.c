@@ -38,13 +38,13 @@ static lapse_result exchange_request(int fd, const char *request, const char *en
 {
     size_t len = 0, sent = strlen(request);
     if (send(fd, request, sent, MSG_NOSIGNAL) != (ssize_t)sent)
-        return lapse_fail(error, LAPSE_UNAVAILABLE, "a server takes no request: %s", strerror(errno));
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot send a request to the server: %s", strerror(errno));
     while (len + 1 < size) {
         ssize_t n = recv(fd, answer + len, size - 1 - len, 0);
         if (n <= 0 && enough == NULL && n == 0)
             return lapse_ok();
         if (n <= 0)
-            return lapse_fail(error, LAPSE_UNAVAILABLE, "a server doesn't answer: %s",
+            return lapse_fail(error, LAPSE_UNAVAILABLE, "no response from the server: %s",
                               n == 0 ? "it closed the connection" : strerror(errno));
         len += (size_t)n;
         answer[len] = '\0';

@@ -58,7 +58,7 @@ lapse_result peer_fleet_open(struct peer_fleet *fleet, struct lapse_error *error
     bench_gate_free(gate);
     if (!opened)
         (void)lapse_fail(&fleet->error, bench_interrupted() ? LAPSE_CANCELLED : LAPSE_UNAVAILABLE,
-                         "%s: %u of %u watchers are in place after %d s", fleet->peer->system.kind->name,
+                         "%s: only %u of %u watchers are ready after %d s", fleet->peer->system.kind->name,
                          fleet->in_place, fleet->n, TIMEOUT_MS / 1000);
     return fleet->error.code == LAPSE_OK ? lapse_ok()
                                          : lapse_fail(error, fleet->error.code, "%s", fleet->error.message);

@@ -92,7 +92,7 @@ static void close_link(struct peer_link *link, const struct lapse_error *why)
 void peer_link_close(struct peer_link *link)
 {
     /* Close with an error, so that the stream does not wait for a possibly frozen peer to read the queued data. */
-    const struct lapse_error why = {LAPSE_CANCELLED, "closed by this side"};
+    const struct lapse_error why = {LAPSE_CANCELLED, "the benchmark closed the connection"};
     close_link(link, &why);
 }
 
@@ -113,7 +113,7 @@ void peer_link_write_now(struct peer_link *link, struct slice bytes)
     if (link->stream == NULL || link->ending)
         return;
     if (!lapse_is_ok(stream_write(link->stream, bytes)))
-        peer_link_break(link, LAPSE_UNAVAILABLE, "%s takes nothing more", link->address);
+        peer_link_break(link, LAPSE_UNAVAILABLE, "cannot send more data to %s", link->address);
 }
 
 void peer_link_write(struct peer_link *link, struct slice bytes)
@@ -121,7 +121,7 @@ void peer_link_write(struct peer_link *link, struct slice bytes)
     if (link->state == LINK_READY)
         peer_link_write_now(link, bytes);
     else if (!lapse_is_ok(buf_append(&link->waiting, bytes.data, bytes.len)))
-        peer_link_break(link, LAPSE_RESOURCE_EXHAUSTED, "too much waits for %s", link->address);
+        peer_link_break(link, LAPSE_RESOURCE_EXHAUSTED, "the send buffer for %s is full", link->address);
 }
 
 void peer_link_ready(struct peer_link *link)

@@ -167,7 +167,7 @@ lapse_result peer_watchers_open(const struct peer_link_watchers_options *options
     bench_gate_expect(all->gate, 1);
     bench_loop_call(loop, open_on_loop, all);
     if (!bench_gate_wait(all->gate, TIMEOUT_MS))
-        (void)lapse_fail(error, LAPSE_UNAVAILABLE, "%s: not all of %u watchers are told within %u s",
+        (void)lapse_fail(error, LAPSE_UNAVAILABLE, "%s: not all of the %u watchers received an event within %u s",
                          system->kind->name, n, TIMEOUT_MS / 1000);
     else if (all->error.code != LAPSE_OK)
         (void)lapse_fail(error, LAPSE_UNAVAILABLE, "%s", all->error.message);

@@ -63,7 +63,7 @@ lapse_result peer_writer_open(struct peer_link_writer *writer, struct bench_loop
     bench_gate_expect(writer->gate, 1);
     bench_loop_call(loop, open_on_loop, writer);
     if (!bench_gate_wait(writer->gate, TIMEOUT_MS))
-        (void)lapse_fail(error, LAPSE_UNAVAILABLE, "%s: no connection within %u s", address, TIMEOUT_MS / 1000);
+        (void)lapse_fail(error, LAPSE_UNAVAILABLE, "%s: connection timed out after %u s", address, TIMEOUT_MS / 1000);
     else if (writer->error.code == LAPSE_OK)
         return lapse_ok();
     else

@@ -228,7 +228,7 @@ static void draw_marks(FILE *out, const struct page *page, const struct timeline
 void page_plot_timeline(FILE *out, const struct page *page, const struct report *run)
 {
     const struct timeline timeline = timeline_of(page, run);
-    plot_begin(out, "Latency of each revocation, by the time at which it was due", LEGEND + TIMELINE + FOOT);
+    plot_begin(out, "Latency of each revocation by its scheduled start time", LEGEND + TIMELINE + FOOT);
     draw_legend(out, AXIS_LABEL);
     draw_axes(out, &timeline);
     for (enum stage stage = 0; stage < STAGES; stage++) {

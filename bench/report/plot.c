@@ -79,9 +79,9 @@ lapse_result report_write_plots(struct report *report, const char *directory, st
 {
     char gnuplot[PROCESS_PATH_SIZE];
     if (!process_find("gnuplot", gnuplot))
-        return lapse_fail(error, LAPSE_NOT_FOUND, "plots need gnuplot: install gnuplot-nox");
+        return lapse_fail(error, LAPSE_NOT_FOUND, "plots require gnuplot: install gnuplot-nox");
     if (strlen(directory) >= PROCESS_PATH_SIZE)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the directory's name is too long");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the path of the plot directory is too long");
     if (mkdir(directory, 0777) != 0 && errno != EEXIST)
         return lapse_fail(error, LAPSE_UNAVAILABLE, "%s: %s", directory, strerror(errno));
     FILE *script = popen("gnuplot", "we");

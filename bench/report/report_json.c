@@ -121,7 +121,7 @@ lapse_result report_dump_json(json_t *json, const char *path, struct lapse_error
     bool standard = strcmp(path, "-") == 0;
     FILE *out = standard ? stdout : fopen(path, "w");
     if (out == NULL) {
-        lapse_result result = lapse_fail(error, LAPSE_UNAVAILABLE, "%s can't be written: %s", path, strerror(errno));
+        lapse_result result = lapse_fail(error, LAPSE_UNAVAILABLE, "cannot write %s: %s", path, strerror(errno));
         json_decref(json);
         return result;
     }
@@ -133,5 +133,5 @@ lapse_result report_dump_json(json_t *json, const char *path, struct lapse_error
         failed = errno;
         ok = false;
     }
-    return ok ? lapse_ok() : lapse_fail(error, LAPSE_UNAVAILABLE, "%s can't be written: %s", path, strerror(failed));
+    return ok ? lapse_ok() : lapse_fail(error, LAPSE_UNAVAILABLE, "cannot write %s: %s", path, strerror(failed));
 }

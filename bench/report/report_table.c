@@ -1,9 +1,9 @@
-/* Prints a report as a text table. */
+/* Prints a report as a plain-text table. */
 #include <inttypes.h>
 
 #include "bench/report/report_internal.h"
 
-#define WIDTH "46"
+#define WIDTH "60"
 
 static void print_title(const struct report *report, FILE *out)
 {
@@ -38,7 +38,7 @@ static void print_sets(struct report *report, FILE *out)
 static void print_parts(const struct report *report, FILE *out)
 {
     if (report->n_parts > 0)
-        fputs("  Where the time goes. The parts overlap and don't add up: consensus includes network and disk.\n", out);
+        fputs("  Time breakdown. The parts overlap, so do not add them: consensus includes network and disk.\n", out);
     for (size_t i = 0; i < report->n_parts; i++) {
         const struct report_part_entry *part = &report->parts[i];
         fprintf(out, "  %-" WIDTH "s %8" PRIu64 " %10.3f %10s %10.3f\n", part->what, part->n, part->p50, "", part->p99);

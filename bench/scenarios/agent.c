@@ -118,7 +118,7 @@ static lapse_result page_write(const struct web *web, struct lapse_error *error)
     struct buf text;
     snprintf(path, sizeof path, "%s/www", web->dir);
     if (mkdir(path, 0755) != 0)
-        return lapse_fail(error, LAPSE_UNAVAILABLE, "%s can't be made", path);
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot create %s", path);
     buf_init(&text, TEXT_MAX);
     lapse_result result = buf_printf(&text, "a page\n");
     if (lapse_is_ok(result))
@@ -127,7 +127,7 @@ static lapse_result page_write(const struct web *web, struct lapse_error *error)
     snprintf(path, sizeof path, "%s/www/large", web->dir);
     if (lapse_is_ok(result) && (!lapse_is_ok(result = file_write(web->dir, "www/large", buf_slice(&text), error)) ||
                                 truncate(path, LARGE) != 0))
-        result = lapse_fail(error, LAPSE_UNAVAILABLE, "%s can't be made", path);
+        result = lapse_fail(error, LAPSE_UNAVAILABLE, "cannot create %s", path);
     return result;
 }
 
@@ -136,10 +136,10 @@ static lapse_result page_write(const struct web *web, struct lapse_error *error)
 static lapse_result programs_find(struct web *web, struct lapse_error *error)
 {
     if (!process_find("nginx", web->nginx))
-        return lapse_fail(error, LAPSE_NOT_FOUND, "agent needs nginx: install the package nginx-light (or nginx)");
+        return lapse_fail(error, LAPSE_NOT_FOUND, "the agent scenario requires nginx: install the package nginx-light (or nginx)");
     if (!process_find_lapse(web->lapse))
         return lapse_fail(error, LAPSE_NOT_FOUND,
-                          "agent needs the command `lapse`, built beside this program or in PATH");
+                          "the agent scenario requires the lapse command: build it with this program, or add it to PATH");
     return lapse_ok();
 }
 
@@ -204,7 +204,7 @@ static lapse_result wait_permitted(struct web *web, struct lapse_error *error)
         if (bench_interrupted())
             return lapse_fail(error, LAPSE_CANCELLED, "interrupted");
         if (bench_now_ns() > until_ns)
-            return lapse_fail(error, LAPSE_UNAVAILABLE, "the agent permits nothing: nginx answers %d", status);
+            return lapse_fail(error, LAPSE_UNAVAILABLE, "the agent does not permit the test request: nginx returns status %d", status);
         (void)nanosleep(&(struct timespec){0, POLL_MS * 1000000}, NULL);
     }
 }
@@ -220,17 +220,17 @@ static lapse_result measure_load(struct web *web, int port, const char *request,
     struct http_outcome outcome;
     char figure[64], text[96];
     progress(what, 0, 0);
-    snprintf(text, sizeof text, "request to answer, %s", what);
+    snprintf(text, sizeof text, "request latency, %s", what);
     lapse_result result = http_load_run(&load, report_samples(report, name, text), &outcome, error);
     struct lapse_error death;
     if (!lapse_is_ok(result) && !lapse_is_ok(processes_check(web, &death)))
         *error = death;
     snprintf(figure, sizeof figure, "%s_per_s", name);
-    snprintf(text, sizeof text, "answers a second, %s", what);
+    snprintf(text, sizeof text, "responses per second, %s", what);
     if (lapse_is_ok(result))
         report_value(report, figure, text, "1/s", outcome.per_s);
     if (lapse_is_ok(result) && outcome.others > 0)
-        return lapse_fail(error, LAPSE_INTERNAL, "%llu of %llu requests were answered with %d and not 200 (%s)",
+        return lapse_fail(error, LAPSE_INTERNAL, "%llu of %llu requests returned status %d instead of 200 (%s)",
                           (unsigned long long)outcome.others, (unsigned long long)(outcome.ok + outcome.others),
                           outcome.other_status, what);
     return result;
@@ -243,13 +243,13 @@ static uint32_t count_downloads(const struct bench *bench)
 
 static lapse_result measure_all(struct web *web, struct lapse_error *error)
 {
-    lapse_result result = measure_load(web, PORT_CHECKED, REQUEST, "proxy", "nginx asks the agent", error);
+    lapse_result result = measure_load(web, PORT_CHECKED, REQUEST, "proxy", "nginx with the agent", error);
     if (lapse_is_ok(result))
-        result = measure_load(web, PORT_AGENT, REQUEST_DIRECT, "direct", "the agent itself", error);
+        result = measure_load(web, PORT_AGENT, REQUEST_DIRECT, "direct", "the agent directly", error);
     if (lapse_is_ok(result))
-        result = measure_load(web, PORT_BARE, REQUEST, "bare", "nginx asks nobody", error);
+        result = measure_load(web, PORT_BARE, REQUEST, "bare", "nginx without the agent", error);
     if (lapse_is_ok(result) && geteuid() != 0)
-        report_note(web->bench->report, "as root it measures how long downloads go on, too");
+        report_note(web->bench->report, "run as root to also measure how quickly a revocation closes downloads");
     else if (lapse_is_ok(result))
         result = downloads_run(web->bench, web->ports[PORT_CHECKED], 1, count_downloads(web->bench), error);
     return result;
@@ -261,7 +261,7 @@ static lapse_result validate_settings(struct bench *bench, struct lapse_error *e
     settings->connections = settings->connections > 0 ? settings->connections : CONNECTIONS;
     settings->seconds = settings->seconds > 0 ? settings->seconds : settings->brief ? 1 : SECONDS;
     if (settings->connections > HTTP_LOAD_CONNECTIONS_MAX)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--connections is at most %d for agent",
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--connections must be at most %d for agent",
                           HTTP_LOAD_CONNECTIONS_MAX);
     return lapse_ok();
 }
@@ -306,7 +306,7 @@ static lapse_result run_agent(struct bench *bench, struct lapse_error *error)
 
 const struct scenario scenario_agent = {
     .name = "agent",
-    .summary = "requests a second through nginx and lapse agent",
+    .summary = "requests per second through nginx and lapse agent",
     .flags = "--connections --duration --plots",
     .endpoint_flags = "--connections --duration --plots",
     .needs = NEEDS_LAPSE,

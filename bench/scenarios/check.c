@@ -18,7 +18,7 @@ static lapse_result validate_settings(struct bench *bench, struct lapse_error *e
     settings->items = settings->items > 0 ? settings->items : settings->brief ? 1000 : ITEMS;
     settings->seconds = settings->seconds > 0 ? settings->seconds : settings->brief ? 1 : SECONDS;
     if (settings->items > 10000000)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--items is at most 10000000 for check");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--items must be at most 10000000 for check");
     return lapse_ok();
 }
 
@@ -65,7 +65,7 @@ static lapse_result run_checks(struct bench *bench, struct lapse_error *error)
 
 const struct scenario scenario_check = {
     .name = "check",
-    .summary = "a decision at an enforcement point, beside many grants and while they change",
+    .summary = "time of an access check at an enforcement point with many grants, also while they change",
     .flags = "--items --duration",
     .needs = NEEDS_NO_SYSTEM,
     .check = validate_settings,

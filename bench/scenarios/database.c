@@ -89,11 +89,11 @@ static void report_way(struct people *people, size_t load, enum database_way way
     report_value(report, name, what, "1/s", median(&people->rates[load][way]));
     snprintf(name, sizeof name, "%s_%u_%s_ratio", protocol, clients, way_names[way]);
     if (way != DATABASE_PGBOUNCER)
-        report_value(report, name, "  beside PgBouncer, within a round", "of its rate",
+        report_value(report, name, "  relative to PgBouncer in the same round", "of its rate",
                      median(&people->ratios[load][way]));
     snprintf(name, sizeof name, "%s_%u_%s_us", protocol, clients, way_names[way]);
     if (way != DATABASE_DIRECT)
-        report_value(report, name, "  processor time between, a transaction", "us", median(&people->us[load][way]));
+        report_value(report, name, "  CPU time of the proxy per transaction", "us", median(&people->us[load][way]));
 }
 
 static lapse_result measure_overhead(struct people *people, struct lapse_error *error)
@@ -125,9 +125,9 @@ static lapse_result validate_settings(struct bench *bench, struct lapse_error *e
     settings->rounds = settings->rounds > 0 ? settings->rounds : settings->brief ? 1 : ROUNDS;
     settings->seconds = settings->seconds > 0 ? settings->seconds : SECONDS;
     if (settings->connections > CONNECTIONS_MAX)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--connections is at most %u for database", CONNECTIONS_MAX);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--connections must be at most %u for database", CONNECTIONS_MAX);
     if (settings->rounds > 1000)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--rounds is at most 1000 for database");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--rounds must be at most 1000 for database");
     return lapse_ok();
 }
 
@@ -172,7 +172,7 @@ static lapse_result run_database(struct bench *bench, struct lapse_error *error)
 
 const struct scenario scenario_database = {
     .name = "database",
-    .summary = "connections closed by a revocation at lapse proxy, and pgbench through it",
+    .summary = "pgbench throughput through lapse proxy, and the time until a revocation closes connections",
     .flags = "--connections --rounds --duration --plots",
     .needs = NEEDS_LAPSE,
     .check = validate_settings,

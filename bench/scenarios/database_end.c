@@ -43,17 +43,17 @@ static void record_times(const struct ending *ending, uint32_t n, int64_t last_n
     char name[32], what[64];
     struct report *report = ending->bench->report;
     snprintf(name, sizeof name, "closed_%u", n);
-    snprintf(what, sizeof what, "Revoke to the last closed, of %u", n);
+    snprintf(what, sizeof what, "Revoke until the last connection of %u is closed", n);
     samples_add(report_samples(report, name, what), last_ns - ending->sent_ns);
     if (ending->refusal.code != LAPSE_OK) {
-        report_note(report, "%u connections: after %lld ms Revoke could not say enforced: %s", n,
+        report_note(report, "%u connections: after %lld ms, Revoke returned without confirming enforcement: %s", n,
                     (long long)((ending->answered_ns - ending->sent_ns) / 1000000), ending->refusal.message);
         return;
     }
     snprintf(name, sizeof name, "enforced_%u", n);
-    samples_add(report_samples(report, name, "  to its answer, enforced"), ending->answered_ns - ending->sent_ns);
+    samples_add(report_samples(report, name, "  until Revoke returns ENFORCED"), ending->answered_ns - ending->sent_ns);
     snprintf(name, sizeof name, "after_%u", n);
-    samples_add(report_samples(report, name, "  from that answer to the last closed"), last_ns - ending->answered_ns);
+    samples_add(report_samples(report, name, "  from that response until the last close"), last_ns - ending->answered_ns);
 }
 
 static lapse_result measure_revocation(struct ending *ending, uint32_t n, struct lapse_error *error)
@@ -74,13 +74,13 @@ static lapse_result measure_revocation(struct ending *ending, uint32_t n, struct
         /* A Revoke that coincided with an election may never have been committed. */
         if (result.code != LAPSE_DEADLINE_EXCEEDED || !bench_gate_wait(ending->answered, TIMEOUT_MS))
             break;
-        report_note(bench->report, "%u connections stayed open; Revoke had answered: %s", n,
+        report_note(bench->report, "%u connections stayed open; Revoke had returned: %s", n,
                     ending->refusal.code == LAPSE_OK ? "enforced" : ending->refusal.message);
         if (ending->refusal.code != LAPSE_UNAVAILABLE || attempt == ATTEMPTS)
             break;
     }
     if (lapse_is_ok(result) && !bench_gate_wait(ending->answered, TIMEOUT_MS))
-        result = lapse_fail(error, LAPSE_UNAVAILABLE, "Revoke was not answered within %u s", TIMEOUT_MS / 1000);
+        result = lapse_fail(error, LAPSE_UNAVAILABLE, "Revoke timed out after %u s", TIMEOUT_MS / 1000);
     if (lapse_is_ok(result))
         record_times(ending, n, last_ns);
     connections_free(connections);

@@ -41,7 +41,7 @@ static lapse_result start_download(uint16_t port, uint32_t item, struct download
         recv(download->fd, answer, sizeof answer - 1, MSG_WAITALL) != (ssize_t)sizeof answer - 1)
         return lapse_fail(error, LAPSE_UNAVAILABLE, "127.0.0.1:%u: %s", port, strerror(errno));
     if (strcmp(answer, "HTTP/1.1 200") != 0)
-        return lapse_fail(error, LAPSE_UNAVAILABLE, "a download was answered with %s", answer);
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "a download failed with the response %s", answer);
     return lapse_ok();
 }
 
@@ -61,20 +61,20 @@ static lapse_result revoke_download(struct writer_pool *pool, struct download *d
 {
     read_until(download, bench_now_ns() + BEFORE_NS);
     if (download->ended)
-        return lapse_fail(error, LAPSE_UNAVAILABLE, "a download ended before its grant did");
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "a download stopped before its grant was revoked");
     writer_pool_send_closed(pool, write, 1, 1, NULL, NULL);
     read_until(download, bench_now_ns() + TERMINATION_TIMEOUT_NS);
     lapse_result result = writer_pool_wait(pool, TERMINATION_TIMEOUT_NS / 1000000, error);
     if (lapse_is_ok(result) && !download->ended)
         return lapse_fail(error, LAPSE_UNAVAILABLE,
-                          "a download goes on after its grant was revoked: may the agent close connections (root)?");
+                          "a download continues after its grant was revoked: check that the agent may close connections (this requires root)");
     return result;
 }
 
 lapse_result downloads_run(struct bench *bench, uint16_t port, uint32_t first, uint32_t n, struct lapse_error *error)
 {
-    struct samples *ended = report_samples(bench->report, "last_byte", "call to a download's last byte");
-    struct samples *answered = report_samples(bench->report, "enforced", "call to its answer, which says enforced");
+    struct samples *ended = report_samples(bench->report, "last_byte", "Revoke until the download's last byte");
+    struct samples *answered = report_samples(bench->report, "enforced", "Revoke until it returns ENFORCED");
     struct writer_pool *pool = NULL;
     cluster_set_wait(bench->system, LAPSE_WAIT_ENFORCED);
     lapse_result result = writer_pool_open(bench->system, bench->writers, &pool, error);

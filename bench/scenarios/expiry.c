@@ -77,7 +77,7 @@ static void note_lateness(struct expiry *x, const char *prefix, const struct wri
     if (last_ns == 0 || make->acked_ns == 0)
         return;
     snprintf(name, sizeof name, "%s_lateness", prefix);
-    snprintf(what, sizeof what, "%s: event at the last watcher, after (sent + ttl)", prefix);
+    snprintf(what, sizeof what, "%s: delay of the event at the last watcher, after send time + TTL", prefix);
     samples_add(report_samples(report, name, what), last_ns - (make->sent_ns + ttl_ns));
     snprintf(name, sizeof name, "%s_lateness_least", prefix);
     samples_add(report_samples(report, name, "... after (acknowledged + ttl)"), last_ns - (make->acked_ns + ttl_ns));
@@ -89,9 +89,7 @@ static lapse_result events_wait(struct expiry *x, uint32_t first, uint32_t n, st
     lapse_result result = watcher_times_wait(x->times, first, n, EVENT_TIMEOUT_MS, &missing, error);
     if (lapse_is_ok(result) && missing > 0)
         report_note(x->bench->report,
-                    "%" PRIu64 " of %" PRIu64
-                    " events were not told: none came for %d s. A watcher that is left too far "
-                    "behind gets the state instead, or nothing",
+                    "%" PRIu64 " of %" PRIu64 " events were not delivered, and none arrived for %d s. A watcher that lags too far receives the current state instead, or nothing",
                     missing, (uint64_t)n * x->bench->system->n_nodes, EVENT_TIMEOUT_MS / 1000);
     return result;
 }
@@ -201,10 +199,10 @@ static void note_other(struct expiry *x, const struct writer_pool_write *write, 
         return;
     report_point(report, "other_writes", write->due_ns - x->window_ns, latency_ns);
     if (write->acked_ns < x->window_ns)
-        samples_add(report_samples(report, "writes_before", "other writes acknowledged before the deadlines"),
+        samples_add(report_samples(report, "writes_before", "latency of other writes before the deadlines"),
                     latency_ns);
     else if (write->due_ns < end_ns)
-        samples_add(report_samples(report, "writes_during", "... while deadlines pass"), latency_ns);
+        samples_add(report_samples(report, "writes_during", "... while the items expire"), latency_ns);
 }
 
 static void note_burst(struct expiry *x, uint32_t n_others)
@@ -218,12 +216,12 @@ static void note_burst(struct expiry *x, uint32_t n_others)
     }
     for (uint32_t i = 0; i < n_others; i++)
         note_other(x, &x->writes[i], end_ns);
-    report_moment(report, "other_writes", REPORT_OTHER, 0, "the deadlines begin");
-    report_moment(report, "other_writes", REPORT_OTHER, end_ns - x->window_ns, "the last event");
+    report_moment(report, "other_writes", REPORT_OTHER, 0, "first deadline");
+    report_moment(report, "other_writes", REPORT_OTHER, end_ns - x->window_ns, "last event");
     report_value(report, "burst_took", "from the first deadline to the last event", "s",
                  (double)(end_ns - x->window_ns) / 1e9);
     if (x->late_made > 0)
-        report_note(report, "%u items were made too late for the window: their deadlines came after it", x->late_made);
+        report_note(report, "%u items were created too late, so their deadlines fell after the measured window", x->late_made);
 }
 
 /* Returns a metric, or 0 if the system does not report it. */
@@ -248,14 +246,14 @@ static void note_metrics(struct expiry *x, double term_before)
     if (term > 0)
         report_value(x->bench->report, "elections", "elections during the burst", "", term - term_before);
     if (longest > 0)
-        report_value(x->bench->report, "loop_max", "no iteration of a node's core loop took longer than", "ms",
+        report_value(x->bench->report, "loop_max", "upper bound for one iteration of a node's core loop", "ms",
                      longest / 1000);
 }
 
 static lapse_result measure_burst(struct expiry *x, struct lapse_error *error)
 {
     double term_before = read_metric(x, 1, "elections");
-    progress("expiry: making items", 0, x->n);
+    progress("expiry: creating items", 0, x->n);
     lapse_result result = create_burst(x, error);
     if (!lapse_is_ok(result))
         return result;
@@ -289,9 +287,9 @@ static lapse_result validate_settings(struct bench *bench, struct lapse_error *e
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--rate applies to the burst of deadlines: add --items");
     settings->rate = settings->rate > 0 ? settings->rate : RATE;
     if (settings->rate > 10000)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--rate is at most 10000 for expiry");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--rate must be at most 10000 for expiry");
     if ((uint64_t)settings->items + settings->beside > 10000000)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--items and --preload together are at most 10000000");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the sum of --items and --preload must be at most 10000000");
     return lapse_ok();
 }
 
@@ -337,7 +335,7 @@ static lapse_result run_expiry(struct bench *bench, struct lapse_error *error)
 
 const struct scenario scenario_expiry = {
     .name = "expiry",
-    .summary = "how late a deadline's event comes: one at a time, and many within one second",
+    .summary = "delay from a deadline to its expiry event, for single deadlines and for many in one second",
     .flags = "--rounds --items --preload --rate --plots",
     .endpoint_flags = "--rounds --items --preload --rate --plots",
     .needs = NEEDS_EXPIRY | NEEDS_WATCH,

@@ -287,7 +287,7 @@ static lapse_result check_enforcement(struct bench *bench, struct lapse_error *e
     if (settings->wait == NULL)
         settings->wait = bench->kind == &kind_lapse ? "enforced" : "committed";
     if (strcmp(settings->wait, "received") == 0)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--until is committed or enforced here, not received");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--until must be committed or enforced for this scenario, not received");
     if (strcmp(settings->wait, "committed") == 0)
         return settings->points == 0 && settings->lease == 0
                    ? lapse_ok()
@@ -295,7 +295,7 @@ static lapse_result check_enforcement(struct bench *bench, struct lapse_error *e
     if (settings->points == 0)
         settings->points = POINTS;
     if (settings->points < settings->nodes || settings->points > CLUSTER_POINTS_EACH)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--points is from %u (one for each node) to %u here, not %u",
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--points must be from %u (one for each node) to %u for this scenario, not %u",
                           settings->nodes, CLUSTER_POINTS_EACH, settings->points);
     return lapse_ok();
 }
@@ -314,11 +314,11 @@ static lapse_result check_load(struct bench *bench, struct lapse_error *error)
     if (settings->seconds == 0)
         settings->seconds = settings->brief ? 1 : is_running ? SECONDS_RUNNING_CLUSTER : SECONDS_AFTER_FAULT;
     if (settings->rate > rate_max)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--rate is at most %u for %s with --until %s, not %u",
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--rate must be at most %u for %s with --until %s, not %u",
                           rate_max, bench->kind->name, settings->wait, settings->rate);
     if ((uint64_t)settings->rate * (settings->seconds + 1) * settings->rounds > REVOCATIONS_MAX)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "more than %u revocations: lower --rate, --duration or --rounds", REVOCATIONS_MAX);
+                          "the run would exceed the limit of %u revocations: lower --rate, --duration or --rounds", REVOCATIONS_MAX);
     return lapse_ok();
 }
 
@@ -328,7 +328,7 @@ static lapse_result validate_settings(struct bench *bench, struct lapse_error *e
     settings->fault = settings->fault != NULL ? settings->fault : "kill";
     enum fault fault = find_fault(settings->fault);
     if (fault == FAULTS)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--fault is kill, freeze, partition or none here, not %s",
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--fault must be kill, freeze, partition or none for this scenario, not %s",
                           settings->fault);
     if (fault == FAULT_NONE && settings->victim != NULL)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--victim has no effect with --fault none");

@@ -28,7 +28,7 @@ static void observe_leaders(struct bench *bench, int64_t begin_ns)
         if (lapse_is_ok(system->kind->leader(system, &leader, &ignored)) && leader != previous) {
             int64_t at_ns = bench_now_ns() - begin_ns;
             char what[40];
-            (void)snprintf(what, sizeof what, "endpoint %u leads", leader);
+            (void)snprintf(what, sizeof what, "endpoint %u is the leader", leader);
             if (previous != 0) {
                 revocations_mark(bench, REPORT_ELECTION, at_ns, what);
                 changes++;
@@ -89,7 +89,7 @@ lapse_result failover_others_run(struct bench *bench, struct lapse_error *error)
     lapse_result result = revocations_open(bench, n, &revocations, error);
     if (lapse_is_ok(result)) {
         progress_end();
-        fprintf(stderr, "lapse-bench: %u revocations a second for %u s from now on: kill, freeze or partition nodes\n",
+        fprintf(stderr, "lapse-bench: measuring %u revocations per second for %u s from now on: you can now kill, freeze or partition nodes\n",
                 settings->rate, settings->seconds);
         int64_t begin_ns = revocations_start(revocations, n);
         observe_leaders(bench, begin_ns);

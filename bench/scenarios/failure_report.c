@@ -75,7 +75,7 @@ static void plan_steps(struct plan *plan)
     if (bench->options.endpoints != NULL) {
         plan->steps[plan->n_steps++] = (struct step){&kind_lapse, "default", NULL, NULL};
         if (bench->options.metrics == NULL)
-            page_add_omission(&plan->page, "The nodes' share of the time, which requires --metrics.");
+            page_add_omission(&plan->page, "The time breakdown inside the nodes, which requires --metrics.");
         return;
     }
     if (!lapse_is_ok(partition_isolate(&error)))
@@ -226,7 +226,7 @@ static lapse_result validate_settings(struct bench *bench, struct lapse_error *e
 
 const struct scenario command_report = {
     .name = "report",
-    .summary = "failover for each fault, on Lapse and the installed peers: one HTML page and JSON in ten minutes",
+    .summary = "runs failover for each fault on Lapse and the installed peers, and writes HTML and JSON (ten minutes)",
     .flags = "--html --json --rounds --rate --duration --points --lease --nodes --no-peers --brief --program "
              "--node-flag",
     .endpoint_flags = "--credentials --metrics --html --json --rate --duration --points --lease --brief",

@@ -42,7 +42,7 @@ static void note_memory(struct bench *bench, uint64_t before)
     uint64_t after = sum_resident_bytes(bench);
     double n = bench->settings.subscribers;
     if (before > 0 && after > before)
-        report_value(bench->report, "connection_bytes", "resident memory of the nodes a connection", "bytes",
+        report_value(bench->report, "connection_bytes", "resident memory of the nodes per connection", "bytes",
                      (double)(after - before) / n);
 }
 
@@ -68,9 +68,9 @@ static void note_cpu(struct bench *bench, const uint64_t before[2])
     uint64_t after[2];
     double deliveries = (double)bench->settings.subscribers * (bench->settings.warmup + bench->settings.writes);
     cpu_used(bench, after);
-    report_value(bench->report, "node_cpu_us", "processor time of the nodes a delivery", "us",
+    report_value(bench->report, "node_cpu_us", "CPU time of the nodes per delivery", "us",
                  (double)(after[0] - before[0]) / deliveries);
-    report_value(bench->report, "watcher_cpu_us", "processor time of the reader a delivery", "us",
+    report_value(bench->report, "watcher_cpu_us", "CPU time of the reader per delivery", "us",
                  (double)(after[1] - before[1]) / deliveries);
 }
 
@@ -95,10 +95,10 @@ static lapse_result measure_fanout(struct bench *bench, uint32_t leader, struct 
         note_cpu(bench, cpu);
     }
     if (steady != NULL)
-        steady_stop(steady, report_samples(bench->report, "other_ack", "others' writes acknowledged meanwhile"),
+        steady_stop(steady, report_samples(bench->report, "other_ack", "latency of concurrent writes"),
                     &failed);
     if (failed > 0)
-        report_note(bench->report, "%" PRIu64 " of the others' writes failed", failed);
+        report_note(bench->report, "%" PRIu64 " of the concurrent writes failed", failed);
     spread_close(spread);
     return result;
 }
@@ -121,7 +121,7 @@ static lapse_result run_fanout(struct bench *bench, struct lapse_error *error)
 
 const struct scenario scenario_fanout = {
     .name = "fanout",
-    .summary = "thousands of watchers: until the last knows, others' writes meanwhile, memory a connection",
+    .summary = "delivery time to thousands of watchers, latency of concurrent writes, and memory per connection",
     .flags = "--subscribers --writes --warmup --rate --background --plots",
     .endpoint_flags = "--subscribers --writes --warmup --rate --background --plots",
     .needs = NEEDS_WATCH,

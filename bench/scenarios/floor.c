@@ -92,7 +92,7 @@ void floor_pause(void)
 static lapse_result fail_child_exited(struct lapse_error *error)
 {
     return bench_interrupted() ? lapse_fail(error, LAPSE_CANCELLED, "interrupted")
-                               : lapse_fail(error, LAPSE_UNAVAILABLE, "a child of this program has ended");
+                               : lapse_fail(error, LAPSE_UNAVAILABLE, "a child process exited unexpectedly");
 }
 
 /* --- syncs -------------------------------------------------------------------------------------------------------- */
@@ -139,7 +139,7 @@ static lapse_result single_syncs(struct floor_run *run, bool written, struct lap
 {
     struct samples *samples =
         written ? report_samples(run->bench->report, "sync", "fdatasync of 4 KiB")
-                : report_samples(run->bench->report, "sync_reserved", "... where the file's space was only reserved");
+                : report_samples(run->bench->report, "sync_reserved", "... in space that is reserved but not yet written");
     struct log_file file;
     lapse_result result = log_open(run->dir, written ? 0 : VOTERS + 1, written, &file, error);
     for (uint32_t i = 0; i < run->rounds && lapse_is_ok(result); i++) {
@@ -199,7 +199,7 @@ static int64_t quorum_round(struct floor_child voters[VOTERS])
 
 static lapse_result quorum_syncs(struct floor_run *run, struct lapse_error *error)
 {
-    struct samples *samples = report_samples(run->bench->report, "quorum_sync", "the same by two of three processes");
+    struct samples *samples = report_samples(run->bench->report, "quorum_sync", "fdatasync by a quorum: two of three processes");
     struct floor_child voters[VOTERS] = {0};
     lapse_result result = lapse_ok();
     for (uint32_t i = 0; i < VOTERS && lapse_is_ok(result); i++)
@@ -321,7 +321,7 @@ static lapse_result run(struct bench *bench, struct lapse_error *error)
 
 const struct scenario scenario_floor = {
     .name = "floor",
-    .summary = "this machine at best: syncs, a quorum of them, round trips, bare fan-out, plain and TLS",
+    .summary = "this machine's lower bounds: disk sync, quorum sync, round trip, and fan-out with and without TLS",
     .flags = "--connections --writes --plots",
     .needs = NEEDS_NO_SYSTEM,
     .check = validate_settings,

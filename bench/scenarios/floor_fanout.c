@@ -168,7 +168,7 @@ static lapse_result set_up(struct fan *fan, struct lapse_error *error)
     }
     for (uint32_t i = 0; i < SENDERS && lapse_is_ok(result); i++)
         if (!floor_receive(fan->senders[i].child.fd))
-            result = lapse_fail(error, LAPSE_UNAVAILABLE, "a sender did not come into being");
+            result = lapse_fail(error, LAPSE_UNAVAILABLE, "a sender failed to start");
     return result;
 }
 
@@ -228,7 +228,7 @@ static lapse_result measure_rounds(struct fan *fan, const char *kind, struct lap
     char name[64], what[80];
     uint32_t rounds = fan->run->rounds / (fan->n >= 1000 ? 4 : 1); /* Use fewer rounds if each is long. */
     snprintf(name, sizeof name, "fanout_%s_%u", kind, fan->n);
-    snprintf(what, sizeof what, "bare fan-out, %s, to the last of %u", kind, fan->n);
+    snprintf(what, sizeof what, "raw fan-out, %s, until the last of %u readers", kind, fan->n);
     struct samples *last = report_samples(fan->run->bench->report, name, what);
     for (uint32_t i = 0; i < WARM_UP + rounds; i++) {
         int64_t last_ns = 0;
@@ -237,7 +237,7 @@ static lapse_result measure_rounds(struct fan *fan, const char *kind, struct lap
         if (bench_interrupted())
             return lapse_fail(error, LAPSE_CANCELLED, "interrupted");
         if (!one_round(fan, &last_ns))
-            return lapse_fail(error, LAPSE_UNAVAILABLE, "the bare fan-out did not reach all");
+            return lapse_fail(error, LAPSE_UNAVAILABLE, "the raw fan-out did not reach all readers");
         if (i >= WARM_UP)
             samples_add(last, last_ns);
     }

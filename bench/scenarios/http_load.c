@@ -95,7 +95,7 @@ static lapse_result read_response(uint16_t port, struct connection *connection, 
     connection->answer[connection->len] = '\0';
     *status = response_status(connection);
     if (*status < 0)
-        return lapse_fail(error, LAPSE_UNAVAILABLE, "127.0.0.1:%u: not an answer that can be read: %.40s", port,
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "127.0.0.1:%u: invalid HTTP response: %.40s", port,
                           connection->answer);
     return lapse_ok();
 }
@@ -144,7 +144,7 @@ static lapse_result run_load(struct run *run, struct lapse_error *error)
         int n = epoll_wait(run->epoll, events, EVENTS, POLL_MS);
         last_response_ns = n > 0 ? bench_now_ns() : last_response_ns;
         if (bench_now_ns() - last_response_ns > TIMEOUT_NS)
-            return lapse_fail(error, LAPSE_UNAVAILABLE, "127.0.0.1:%u: no answer for %d s", run->load->port,
+            return lapse_fail(error, LAPSE_UNAVAILABLE, "127.0.0.1:%u: no response for %d s", run->load->port,
                               (int)(TIMEOUT_NS / 1000000000));
         for (int i = 0; i < n && lapse_is_ok(result); i++)
             result = on_ready(run, events[i].data.ptr, error);

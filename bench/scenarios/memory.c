@@ -45,21 +45,21 @@ static lapse_result run_memory(struct bench *bench, struct lapse_error *error)
         return result;
     struct sums after = read_memory(system);
     struct report *report = bench->report;
-    report_value(report, "resident_empty", "resident memory of a member without items, the greatest", "MB",
+    report_value(report, "resident_empty", "resident memory of the largest member, without items", "MB",
                  before.most / 1e6);
-    report_value(report, "resident", "... with them", "MB", after.most / 1e6);
-    report_value(report, "resident_least", "... the smallest", "MB", after.least / 1e6);
-    report_value(report, "per_item", "growth of the greatest, for each item", "bytes",
+    report_value(report, "resident", "... with all items", "MB", after.most / 1e6);
+    report_value(report, "resident_least", "... of the smallest member, with all items", "MB", after.least / 1e6);
+    report_value(report, "per_item", "growth of the largest member per item", "bytes",
                  (after.most - before.most) / items);
     if (after.accounted > 0)
-        report_value(report, "accounted_per_item", "what the member itself counts for each item", "bytes",
+        report_value(report, "accounted_per_item", "memory per item by the member's own accounting", "bytes",
                      after.accounted / items);
     return system_check(system, error);
 }
 
 const struct scenario scenario_memory = {
     .name = "memory",
-    .summary = "resident memory of a member, and for each item",
+    .summary = "resident memory of a member, in total and per item",
     .flags = "--items",
     .needs = 0,
     .check = validate_settings,

@@ -115,7 +115,7 @@ static void note_item(struct overrun *o, uint32_t i)
     const struct writer_pool_write *write = &o->makes[i];
     int64_t event_ns = watcher_times_last_ns(o->times, write->item), ttl_ns = o->ttl_ms * 1000000;
     if (event_ns != 0)
-        samples_add(report_samples(report, "outlived", "event at the last other node's watcher, after the deadline"),
+        samples_add(report_samples(report, "outlived", "from the deadline to the event at the last surviving watcher"),
                     event_ns - (write->sent_ns + ttl_ns));
     if (o->points != NULL && o->permitted_ns[i] != 0)
         samples_add(report_samples(report, "last_permit", "last permit at any point, after the latest deadline"),
@@ -129,7 +129,7 @@ static lapse_result round_wait(struct overrun *o, struct lapse_error *error)
     pause_until(o->makes[0].sent_ns + o->ttl_ms * 1000000);
     lapse_result result = watcher_times_wait(o->times, o->first, n, TIMEOUT_MS, &missing, error);
     if (missing > 0)
-        report_note(o->bench->report, "%" PRIu64 " events were not told within %d s of the deadline", missing,
+        report_note(o->bench->report, "%" PRIu64 " events were not delivered within %d s of the deadline", missing,
                     TIMEOUT_MS / 1000);
     return result;
 }
@@ -166,7 +166,7 @@ static lapse_result validate_settings(struct bench *bench, struct lapse_error *e
     settings->rounds = settings->rounds > 0 ? settings->rounds : settings->brief ? 1 : ROUNDS;
     settings->items = settings->items > 0 ? settings->items : settings->brief ? 10 : ITEMS;
     if (settings->items > 1000 || (uint64_t)settings->items * settings->rounds > 10000000)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--items is at most 1000 for overrun");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--items must be at most 1000 for overrun");
     return lapse_ok();
 }
 
@@ -199,7 +199,7 @@ static void note_permits(struct overrun *o)
     for (size_t i = 0; i < last->n; i++)
         late += last->ns[i] > 0;
     report_value(report, "permits_after_deadline", "items that a point permitted after the deadline", "", (double)late);
-    report_value(report, "permit_checks", "questions to the points", "", (double)o->checks);
+    report_value(report, "permit_checks", "access checks at the enforcement points", "", (double)o->checks);
 }
 
 static lapse_result run_overrun(struct bench *bench, struct lapse_error *error)
@@ -221,7 +221,7 @@ static lapse_result run_overrun(struct bench *bench, struct lapse_error *error)
 
 const struct scenario scenario_overrun = {
     .name = "overrun",
-    .summary = "how long an item outlives its deadline when the leader dies before it",
+    .summary = "how long an item outlives its deadline if the leader is killed just before the deadline",
     .flags = "--items --rounds --plots",
     .needs = NEEDS_EXPIRY | NEEDS_FAIL_OVER | NEEDS_WATCH | NEEDS_THREE_NODES,
     .check = validate_settings,

@@ -20,7 +20,7 @@ static lapse_result validate_settings(struct bench *bench, struct lapse_error *e
 {
     struct bench_settings *settings = &bench->settings;
     if (settings->fault != NULL && (strcmp(settings->fault, "partition") == 0 || strcmp(settings->fault, "none") == 0))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--fault is kill, freeze or stop here, not %s",
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--fault must be kill, freeze or stop for this scenario, not %s",
                           settings->fault);
     if (settings->points == 0)
         settings->points = settings->brief ? POINTS_BRIEF : POINTS;
@@ -51,11 +51,11 @@ static lapse_result register_all(struct bench *bench, struct lapse_points **poin
     lapse_result result = lapse_points_open(bench->system, &options, points, error);
     if (!lapse_is_ok(result))
         return result;
-    report_value(bench->report, "registered_after", "until all points decided", "s",
+    report_value(bench->report, "registered_after", "time until all points were ready", "s",
                  (double)(bench_now_ns() - began_ns) / 1e9);
-    report_value(bench->report, "register_cpu", "the nodes' processor time for each of them", "us",
+    report_value(bench->report, "register_cpu", "CPU time of the nodes per point", "us",
                  (double)(system_cpu_us(bench->system) - cpu_us) / bench->settings.points);
-    report_value(bench->report, "point_memory", "the nodes' memory for each: its connection, and all stores", "KB",
+    report_value(bench->report, "point_memory", "memory of the nodes per point (connection and all stores)", "KB",
                  ((double)resident_of_all(bench->system) - (double)resident) / 1e3 / bench->settings.points);
     return result;
 }
@@ -67,13 +67,13 @@ static void measure_idle(struct bench *bench)
     uint64_t cpu_us = system_cpu_us(bench->system), resident = 0;
     bench_pause_ms(bench->settings.seconds * 1000);
     double took_us = (double)(bench_now_ns() - began_ns) / 1e3;
-    report_value(bench->report, "rest_cpu", "processors that the nodes use while the points rest", "cores",
+    report_value(bench->report, "rest_cpu", "CPU cores that the nodes use while the points are idle", "cores",
                  (double)(system_cpu_us(bench->system) - cpu_us) / took_us);
     for (uint32_t i = 0; i < bench->system->n_nodes; i++) {
         uint64_t one = process_resident(&bench->system->nodes[i]);
         resident = one > resident ? one : resident;
     }
-    report_value(bench->report, "resident", "resident memory of a node, the greatest", "MB", (double)resident / 1e6);
+    report_value(bench->report, "resident", "resident memory of the largest node", "MB", (double)resident / 1e6);
 }
 
 static lapse_result revoke_all(struct bench *bench, uint32_t leader, struct lapse_error *error)
@@ -85,7 +85,7 @@ static lapse_result revoke_all(struct bench *bench, uint32_t leader, struct laps
     if (lapse_is_ok(result))
         result = spread_run(spread, error);
     spread_close(spread);
-    report_value(bench->report, "revoke_cpu", "the nodes' processor time for each revocation", "ms",
+    report_value(bench->report, "revoke_cpu", "CPU time of the nodes per revocation", "ms",
                  (double)(system_cpu_us(bench->system) - cpu_us) / 1e3 / bench->settings.writes);
     return result;
 }
@@ -121,7 +121,7 @@ static lapse_result lose_node(struct bench *bench, struct lapse_points *points, 
         return result;
     uint32_t moving = n - served;
     report_setting_text(bench->report, "fault", fault);
-    report_value(bench->report, "denied_before", "times that a point denied everything before a node failed", "",
+    report_value(bench->report, "denied_before", "times that a point denied all access before the node failure", "",
                  denials);
     report_value(bench->report, "moved", "points at the node that failed", "", moving);
     int64_t began_ns = bench_now_ns(), until_ns = began_ns + BACK_MS * 1000000ll;
@@ -137,17 +137,17 @@ static lapse_result lose_node(struct bench *bench, struct lapse_points *points, 
         if (bench_interrupted())
             result = lapse_fail(error, LAPSE_CANCELLED, "interrupted");
         if (bench_now_ns() > until_ns)
-            result = lapse_fail(error, LAPSE_DEADLINE_EXCEEDED, "%u of %u points are served %d s after a node failed",
+            result = lapse_fail(error, LAPSE_DEADLINE_EXCEEDED, "only %u of %u points are connected %d s after the node failure",
                                 served, n, BACK_MS / 1000);
     } while (lapse_is_ok(result) && (served < n || lapse_points_look(points).deciding < n));
     if (!lapse_is_ok(result))
         return result;
-    report_value(bench->report, "moved_after", "until each of them was served by another node", "s",
+    report_value(bench->report, "moved_after", "time until all of those points had moved to another node", "s",
                  (double)(bench_now_ns() - began_ns) / 1e9);
-    report_value(bench->report, "move_cpu", "the other nodes' processor time meanwhile, for each of them", "us",
+    report_value(bench->report, "move_cpu", "CPU time of the other nodes per moved point", "us",
                  (double)(cpu_us - began_cpu_us) / (moving > 0 ? moving : 1));
     bench_pause_ms(bench->settings.brief ? 0 : 1000); /* The last points receive their first lease renewal. */
-    report_value(bench->report, "denied", "times that a point denied everything meanwhile", "",
+    report_value(bench->report, "denied", "times that a point denied all access during the failover", "",
                  lapse_points_look(points).denials - denials);
     return result;
 }
@@ -185,7 +185,7 @@ static lapse_result run_points(struct bench *bench, struct lapse_error *error)
 
 const struct scenario scenario_points = {
     .name = "points",
-    .summary = "what enforcement points with leases cost, and how they get over a node's death",
+    .summary = "CPU and memory cost of enforcement points with leases, and their recovery from a node failure",
     .flags = "--points --lease --writes --duration --fault --victim --plots",
     .endpoint_flags = "--points --lease --writes --duration --plots",
     .needs = NEEDS_LAPSE | NEEDS_THREE_NODES,

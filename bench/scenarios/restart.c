@@ -25,7 +25,7 @@ static lapse_result validate_settings(struct bench *bench, struct lapse_error *e
     settings->rounds = settings->rounds > 0 ? settings->rounds : settings->brief ? 1 : ROUNDS;
     settings->writes = settings->writes > 0 ? settings->writes : settings->brief ? WRITES_BRIEF : WRITES;
     if ((uint64_t)settings->writes * settings->rounds > settings->items)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--writes in all --rounds are more than --items has");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the --writes of all --rounds exceed --items: raise --items, or lower --writes or --rounds");
     return lapse_ok();
 }
 
@@ -66,7 +66,7 @@ static lapse_result one_round(struct bench *bench, uint32_t round, struct lapse_
     if (!lapse_is_ok(result))
         return result;
     if (system->ready_ns != 0)
-        samples_add(report_samples(bench->report, "ready", "start of the member until it takes calls"),
+        samples_add(report_samples(bench->report, "ready", "from the member's start until it accepts calls"),
                     system->ready_ns - begin_ns);
     samples_add(report_samples(bench->report, "caught_up", "... until it has caught up"), bench_now_ns() - begin_ns);
     return result;
@@ -91,7 +91,7 @@ static lapse_result run_restart(struct bench *bench, struct lapse_error *error)
 
 const struct scenario scenario_restart = {
     .name = "restart",
-    .summary = "how long a killed member takes to serve and to catch up beside many items",
+    .summary = "time until a killed member with many items serves again and has caught up",
     .flags = "--items --rounds --writes --plots",
     .needs = NEEDS_FAIL_OVER | NEEDS_THREE_NODES,
     .check = validate_settings,

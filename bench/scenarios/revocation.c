@@ -26,7 +26,7 @@ static lapse_result validate_settings(struct bench *bench, struct lapse_error *e
     if (!settings->has_warmup)
         settings->warmup = settings->brief ? 2 : 20;
     if (settings->warmup + settings->writes > 2000000)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "at most 2000000 writes");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "too many writes: the limit is 2000000");
     return lapse_ok();
 }
 
@@ -87,7 +87,7 @@ static lapse_result measure_revocations(struct bench *bench, uint32_t leader, st
         parts_end(parts, bench->report);
     }
     if (steady != NULL)
-        steady_stop(steady, report_samples(bench->report, "background", "other writes acknowledged"), &failed);
+        steady_stop(steady, report_samples(bench->report, "background", "latency of other writes"), &failed);
     if (failed > 0)
         report_note(bench->report, "%llu other writes failed", (unsigned long long)failed);
     spread_close(spread);
@@ -112,7 +112,7 @@ static lapse_result run_revocation(struct bench *bench, struct lapse_error *erro
 
 const struct scenario scenario_revocation = {
     .name = "revocation",
-    .summary = "from a call that ends an item to its acknowledgement, and to the first, median and last watcher",
+    .summary = "time from a revocation to its acknowledgement, and to the first, median and last watcher",
     .flags = "--subscribers --writes --warmup --rate --background --until --plots",
     .endpoint_flags = "--subscribers --writes --warmup --rate --background --until --metrics --plots",
     .needs = NEEDS_WATCH,

@@ -12,7 +12,7 @@ lapse_result bench_start_system(struct bench *bench, struct lapse_error *error)
 {
     const struct system_kind *kind = bench->kind;
     if (!kind->is_here())
-        return lapse_fail(error, LAPSE_NOT_FOUND, "%s is not here: install %s", kind->name, kind->package);
+        return lapse_fail(error, LAPSE_NOT_FOUND, "%s is not installed: install %s", kind->name, kind->package);
     progress("starting nodes", 0, 0);
     lapse_result result = kind->start(&bench->options, &bench->system, error);
     progress_end();
@@ -46,12 +46,11 @@ static void note_limits(struct report *report, const struct system *system)
     if (limited->waited > 0)
         report_note(
             report,
-            "this is a limit of the cluster, not what it can do: %llu writes waited for their turn, %.0f ms each "
-            "on average (limits.writes-per-second, for one principal)",
+            "the result reflects a rate limit, not the cluster's capacity: %llu writes were throttled for %.0f ms on average (limits.writes-per-second, per principal)",
             (unsigned long long)limited->waited, (double)limited->waited_ms / (double)limited->waited);
     if (limited->refused > 0)
         report_note(report,
-                    "this is a limit of the cluster, not what it can do: it refused %llu calls, the first with: %s",
+                    "the result reflects a configured limit, not the cluster's capacity: %llu calls were rejected, the first with: %s",
                     (unsigned long long)limited->refused, limited->refusal);
 }
 

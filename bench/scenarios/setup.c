@@ -5,7 +5,7 @@
 static lapse_result check_teardown(struct bench *bench, struct lapse_error *error)
 {
     if (bench->options.credentials == NULL)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--credentials is missing: name the benchmark's directory");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--credentials is required: specify the directory for the benchmark's certificates");
     return lapse_ok();
 }
 
@@ -13,7 +13,7 @@ static lapse_result check_setup(struct bench *bench, struct lapse_error *error)
 {
     if (bench->pki == NULL)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "--pki is missing: name the directory with ca.pem, ca.key, operator.pem and operator.key");
+                          "--pki is required: specify the directory with ca.pem, ca.key, operator.pem and operator.key");
     return check_teardown(bench, error);
 }
 
@@ -37,7 +37,7 @@ static lapse_result run_teardown(struct bench *bench, struct lapse_error *error)
 
 const struct scenario command_setup = {
     .name = "setup",
-    .summary = "creates the certificates, roles and policy with which a running cluster is measured",
+    .summary = "creates the certificates, roles and policy that are needed to measure a running cluster",
     .endpoint_flags = "--pki --credentials",
     .is_command = true,
     .check = check_setup,
@@ -46,7 +46,7 @@ const struct scenario command_setup = {
 
 const struct scenario command_teardown = {
     .name = "teardown",
-    .summary = "removes what setup has created",
+    .summary = "removes the certificates, roles and policy that setup created",
     .endpoint_flags = "--credentials",
     .is_command = true,
     .check = check_teardown,

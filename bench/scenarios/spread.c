@@ -152,7 +152,7 @@ static lapse_result wait_for(struct spread *spread, int64_t timeout_ms, struct l
                                 spread->refusal.message);
         else if (bench_now_ns() > until_ns)
             result = lapse_fail(error, LAPSE_UNAVAILABLE,
-                                "not every watcher was told of every end within %" PRId64 " s", timeout_ms / 1000);
+                                "some watchers did not receive every revocation within %" PRId64 " s", timeout_ms / 1000);
         else
             result = system_check(spread->bench->system, error);
     }
@@ -163,7 +163,7 @@ static lapse_result run_closed(struct spread *spread, struct lapse_error *error)
 {
     lapse_result result = lapse_ok();
     for (uint32_t i = 0; i < spread->n && lapse_is_ok(result); i++) {
-        progress("ending items", i, spread->n);
+        progress("revoking items", i, spread->n);
         bench_gate_expect(spread->gate, steps_of_one(spread));
         bench_loop_call(spread->bench->writers, send_next, spread);
         result = wait_for(spread, TIMEOUT_MS, error);
@@ -174,7 +174,7 @@ static lapse_result run_closed(struct spread *spread, struct lapse_error *error)
 static lapse_result run_open(struct spread *spread, struct lapse_error *error)
 {
     int64_t length_ms = (int64_t)spread->n * 1000 / spread->options.rate;
-    progress("ending items at a rate", 0, 0);
+    progress("revoking items at a fixed rate", 0, 0);
     bench_gate_expect(spread->gate, spread->n * steps_of_one(spread));
     bench_loop_call(spread->bench->writers, begin_paced, spread);
     lapse_result result = wait_for(spread, length_ms + TIMEOUT_MS, error);
@@ -232,7 +232,7 @@ static lapse_result run_others_closed(struct spread *spread, struct lapse_error 
     uint32_t place = spread->options.node;
     lapse_result result = lapse_ok();
     for (uint32_t i = 0; i < spread->n && lapse_is_ok(result); i++) {
-        progress("ending items", i, spread->n);
+        progress("revoking items", i, spread->n);
         writer_pool_send_closed(spread->pool, &spread->writes[i], 1, 1, NULL, NULL);
         result = writer_pool_wait(spread->pool, ACK_TIMEOUT_MS, error);
         if (lapse_is_ok(result))
@@ -245,7 +245,7 @@ static lapse_result run_others_closed(struct spread *spread, struct lapse_error 
 
 static lapse_result run_others_open(struct spread *spread, struct lapse_error *error)
 {
-    progress("ending items at a rate", 0, 0);
+    progress("revoking items at a fixed rate", 0, 0);
     spread->begin_ns = bench_now_ns();
     for (uint32_t i = 0; i < spread->n; i++)
         spread->writes[i].due_ns = due_of(spread, i);
@@ -266,9 +266,7 @@ static lapse_result run_others(struct spread *spread, struct lapse_error *error)
     }
     if (spread->late > 0)
         report_note(spread->bench->report,
-                    "%" PRIu32
-                    " times a watcher had not been told %d s after the acknowledgement: its node was cut off "
-                    "or hung",
+                    "in %" PRIu32 " cases, a watcher had no event %d s after the acknowledgement: its node was partitioned or hung",
                     spread->late, EVENT_TIMEOUT_MS / 1000);
     return result;
 }
@@ -287,19 +285,19 @@ static void add_latency(struct samples *samples, int64_t at_ns, int64_t start_ns
 static void collect_samples(struct spread *spread)
 {
     struct report *report = spread->bench->report;
-    struct samples *ack = report_samples(report, "ack", "acknowledged to its caller"), *first, *median, *last;
+    struct samples *ack = report_samples(report, "ack", "acknowledged to the caller"), *first, *median, *last;
     /* A call to each loop makes its writes visible to this thread. */
     bench_loop_call(spread->bench->writers, do_nothing, NULL);
     bench_loop_call(spread->bench->watchers, do_nothing, NULL);
     for (uint32_t i = spread->options.warmup; i < spread->n; i++)
         add_latency(ack, spread->items[i].ack_ns, spread->items[i].start_ns);
     if (atomic_load(&spread->strays) > 0)
-        report_note(report, "watchers were told %" PRIu64 " times of what they knew", atomic_load(&spread->strays));
+        report_note(report, "watchers received %" PRIu64 " duplicate or unexpected events", atomic_load(&spread->strays));
     if (spread->options.watchers == 0)
         return;
-    first = report_samples(report, "first", "told to the first watcher");
-    median = report_samples(report, "median", "told to half of the watchers");
-    last = report_samples(report, "last", "told to the last watcher");
+    first = report_samples(report, "first", "received by the first watcher");
+    median = report_samples(report, "median", "received by half of the watchers");
+    last = report_samples(report, "last", "received by the last watcher");
     for (uint32_t i = spread->options.warmup; i < spread->n; i++) {
         const struct spreading *one = &spread->items[i];
         if (one->last_ns == 0)

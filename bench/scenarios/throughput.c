@@ -116,9 +116,9 @@ static void record_results(struct load *load)
     *report_samples(report, "make", "made: acknowledged") = load->make;
     *report_samples(report, "end", "ended: acknowledged") = load->end;
     if (load->failed > 0)
-        report_note(report, "%" PRIu64 " writes failed, the first: %s", load->failed, load->failure.message);
+        report_note(report, "%" PRIu64 " writes failed; the first error was: %s", load->failed, load->failure.message);
     if (load->cpu_us > 0 && load->acknowledged > 0)
-        report_value(report, "cpu_per_write", "processor time of all nodes for each", "us",
+        report_value(report, "cpu_per_write", "CPU time of all nodes per write", "us",
                      (double)load->cpu_us / (double)load->acknowledged);
 }
 
@@ -148,11 +148,11 @@ static lapse_result load_run(struct load *load, struct lapse_error *error)
         if (lapse_is_ok(result) && bench_interrupted())
             result = lapse_fail(error, LAPSE_CANCELLED, "interrupted");
         else if (lapse_is_ok(result) && s > seconds + DRAIN_MS / 1000)
-            result = lapse_fail(error, LAPSE_UNAVAILABLE, "writes are not acknowledged any more");
+            result = lapse_fail(error, LAPSE_UNAVAILABLE, "writes are no longer acknowledged");
     }
     load->cpu_us = system_cpu_us(load->bench->system) - cpu_us;
     if (lapse_is_ok(result) && load->failed > load->n_workers)
-        result = lapse_fail(error, load->failure.code, "writes fail: %.200s", load->failure.message);
+        result = lapse_fail(error, load->failure.code, "writes are failing: %.200s", load->failure.message);
     return result;
 }
 
@@ -183,7 +183,7 @@ static lapse_result run_throughput(struct bench *bench, struct lapse_error *erro
 
 const struct scenario scenario_throughput = {
     .name = "throughput",
-    .summary = "writes acknowledged a second with so many under way: half of them make, half end",
+    .summary = "acknowledged writes per second at a fixed concurrency; half create an item, and half revoke one",
     .flags = "--in-flight --duration --preload --plots",
     .endpoint_flags = "--in-flight --duration --preload --plots",
     .needs = 0,

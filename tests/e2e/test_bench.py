@@ -231,7 +231,7 @@ class BenchTest(unittest.TestCase):
         self.assertIn("--fault freeze", done.stderr)
 
     def test_each_peer_that_is_here_is_measured_by_the_same_scenario(self):
-        here = [line.split()[0] for line in self.bench("--list").stdout.splitlines() if line.split()[1].startswith("here")]
+        here = [line.split()[0] for line in self.bench("--list").stdout.splitlines() if line.split()[1].startswith("installed")]
         self.assertIn("lapse", here)
         for system in [name for name in here[1:] if name != "vault"]:
             with self.subTest(system):
@@ -291,7 +291,7 @@ class BenchTest(unittest.TestCase):
         process = subprocess.Popen([BENCH, *map(str, args), "--json", self.report_path, *map(str, self.place_of(cluster, cluster.nodes))], env=self.env,
                                    stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
         self.addCleanup(lambda: process.poll() is None and process.kill())
-        begun = "ending items" if args[0] == "revocation" else "from now on"
+        begun = "revoking items" if args[0] == "revocation" else "from now on"
         while begun not in (line := process.stderr.readline()):
             self.assertNotEqual(line, "", "it ended before it measured")
         return process
@@ -325,7 +325,7 @@ class BenchTest(unittest.TestCase):
 
             before = state()
             said = run("bash", "-euc", setup, cwd=directory, env=env).stdout
-            self.assertIn("told to the last watcher", said)
+            self.assertIn("received by the last watcher", said)
             self.assertNotIn("PARTIAL", said)
             run("bash", "-euc", setup.splitlines()[0], cwd=directory, env=env)
             run(BENCH, "report", "--brief", "--endpoints", endpoints, "--credentials", "bench", cwd=directory, env=env)
@@ -345,7 +345,7 @@ class BenchTest(unittest.TestCase):
             for directory in cluster.pki.dir, copy:
                 files = sorted(os.listdir(directory))
                 for command in ["teardown"], ["setup", "--pki", cluster.pki.dir]:
-                    self.assertIn("a directory of its own", self.bench(*command, *endpoints, "--credentials", directory, code=1).stderr)
+                    self.assertIn("a separate directory", self.bench(*command, *endpoints, "--credentials", directory, code=1).stderr)
                 self.assertEqual(sorted(os.listdir(directory)), files)
             self.assertEqual(cluster.said("operator", "cluster", "roles", "list"), roles)
 
@@ -474,10 +474,10 @@ class BenchTest(unittest.TestCase):
         done = self.bench("memory", "--brief", "--program", "/nowhere/lapsed", code=1)
         self.assertIn("/nowhere/lapsed", done.stderr)
         listed = {line.split()[0]: line for line in self.bench("--list", env={**self.env, "PATH": ""}).stdout.splitlines()}
-        missing = [name for name, line in listed.items() if "not here" in line]
+        missing = [name for name, line in listed.items() if "not installed" in line]
         for system in missing:
             done = self.bench("failover" if system == "vault" else "memory", "--brief", "--system", system, code=1, env={**self.env, "PATH": ""})
-            self.assertIn(f"{system} is not here: install", done.stderr)
+            self.assertIn(f"{system} is not installed: install", done.stderr)
 
     def test_a_report_that_can_not_be_written_is_an_error(self):
         done = self.bench("memory", "--brief", "--json", "/nowhere/report.json", code=1)
@@ -540,17 +540,17 @@ class BenchTest(unittest.TestCase):
         os.kill(nodes[1], signal.SIGKILL)
         out, _ = self.end(process, nodes, 1)
         err += self.rest_of(terminal)
-        self.assertRegex(err, r"lapsed \d ended with signal 9")
+        self.assertRegex(err, r"lapsed \d exited with signal 9")
         self.assertIn("PARTIAL", out)
         report = self.report()
-        self.assertRegex(report["partial"], r"lapsed \d ended with signal 9")
+        self.assertRegex(report["partial"], r"lapsed \d exited with signal 9")
         self.assertTrue(report["samples"], "what was measured until then")
 
     def test_a_node_that_dies_in_the_middle_of_writes_ends_the_run_with_what_was_measured(self):
         self.a_node_that_dies_in_the_middle_ends_the_run_with_what_was_measured("seconds", 2, "throughput", "--duration", "60s")
 
     def test_a_node_that_dies_in_the_middle_of_revocations_ends_the_run_with_what_was_measured(self):
-        self.a_node_that_dies_in_the_middle_ends_the_run_with_what_was_measured("ending items", 20, "revocation", "--writes", "10000")
+        self.a_node_that_dies_in_the_middle_ends_the_run_with_what_was_measured("revoking items", 20, "revocation", "--writes", "10000")
 
     def test_a_node_that_dies_in_the_middle_of_deadlines_ends_the_run_with_what_was_measured(self):
         self.a_node_that_dies_in_the_middle_ends_the_run_with_what_was_measured("single deadlines", 2, "expiry", "--rounds", "1000")

@@ -21,7 +21,7 @@ BENCH = BUILD / "bench/lapse-bench"
 
 def is_here(system):
     listed = subprocess.run([BENCH, "--list"], capture_output=True, text=True, check=True).stdout
-    return any(line.split()[:2] == [system, "here;"] for line in listed.splitlines())
+    return any(line.split()[:2] == [system, "installed;"] for line in listed.splitlines())
 
 
 def children(pid):
@@ -66,13 +66,13 @@ class Nats(unittest.TestCase):
     def test_a_node_that_dies_ends_the_run_with_what_was_measured(self):
         process = self.start("revocation", "--writes", "1000", "--rate", "50")
         deadline = time.monotonic() + 120
-        while time.monotonic() < deadline and "ending items" not in (line := process.stderr.readline()):
+        while time.monotonic() < deadline and "revoking items" not in (line := process.stderr.readline()):
             self.assertNotEqual(line, "", "it ended early")
         time.sleep(1)
         os.kill(children(process.pid)[-1], signal.SIGKILL)
         out, err = process.communicate()
         self.assertEqual(process.returncode, 1, out + err)
-        self.assertRegex(err, self.system + " [123] ended with signal 9")
+        self.assertRegex(err, self.system + " [123] exited with signal 9")
         self.assertIsNotNone(json.loads(self.json.read_text())["partial"])
 
     def test_it_can_not_do_deadlines_and_says_so(self):

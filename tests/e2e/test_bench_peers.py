@@ -107,18 +107,18 @@ class Comparison(unittest.TestCase):
         for system, per_s in (("lapse", 1000), ("nats", 3000), ("etcd", 500)):
             session.add("throughput", report_of("throughput", system, values={"acknowledged_per_s": per_s}), system)
         report, text = session.compare()
-        self.assertEqual(row_of(report, "acknowledged writes a second")["best_peer"], "nats")
+        self.assertEqual(row_of(report, "acknowledged writes per second")["best_peer"], "nats")
         self.assertEqual(report["peer_wins"][0], "revoked → last of 3 watchers, p50")
-        self.assertIn("acknowledged writes a second, 64 in flight", report["peer_wins"])
+        self.assertIn("acknowledged writes per second, 64 in flight", report["peer_wins"])
         self.assertIn("**2.00 (redis)**", text)
-        self.assertIn("- revoked → last of 3 watchers: p99: redis, Lapse: 2.00 times its figure", text)
+        self.assertIn("- revoked → last of 3 watchers: p99: Lapse's figure is 2.00 times that of redis", text)
 
     def test_what_promises_less_is_shown_and_not_compared(self):
         session = Session(self.temporary.name)
         for system, tuning, per_s in (("lapse", "default", 1000), ("redis", "default", 500), ("redis", "nowait", 9000)):
             report = report_of("throughput", system, tuning, values={"acknowledged_per_s": per_s})
             session.add("throughput", report, system, tuning)
-        row = row_of(session.compare()[0], "acknowledged writes a second")
+        row = row_of(session.compare()[0], "acknowledged writes per second")
         self.assertEqual((row["best_peer"], row["ratio_to_best_peer"]), ("redis", 2))
         self.assertEqual(row["figures"]["redis (nowait)"]["median"], 9000)
 
@@ -142,7 +142,7 @@ class Comparison(unittest.TestCase):
     def test_partial_runs_are_marked_and_bad_files_named(self):
         session = Session(self.temporary.name)
         session.revocation("lapse", 1)
-        session.revocation("etcd", 2, partial="etcd 2 ended with signal 9")
+        session.revocation("etcd", 2, partial="etcd 2 exited with signal 9")
         session.add("fanout", {"schema": "another/9"}, "lapse")
         session.add("fanout", system="etcd")
         report, text = session.compare()
@@ -173,8 +173,8 @@ def bench_peers(*args, code=0, env=None):
 class Runs(unittest.TestCase):
     """The session itself, with a program that does as told in place of lapse-bench."""
 
-    LIST = "\n".join(("lapse      here; tunings: default", "etcd       here; tunings: default tuned",
-                      "nats       not here, install nats-server; tunings: default"))
+    LIST = "\n".join(("lapse      installed; tunings: default", "etcd       installed; tunings: default tuned",
+                      "nats       not installed, install nats-server; tunings: default"))
 
     def setUp(self):
         temporary = tempfile.TemporaryDirectory()
@@ -199,14 +199,14 @@ class Runs(unittest.TestCase):
     def test_systems_take_turns_and_what_is_missing_is_named(self):
         said = self.run_session("--runs", "revocation-3", "--rounds", "2")
         self.assertEqual(self.calls(), [f"revocation {system} default" for system in ("lapse", "etcd", "etcd", "lapse")])
-        self.assertIn("nats is skipped: it is not here; install nats-server", said)
-        self.assertIn("nats is not here: install nats-server", (self.out / "report.md").read_text())
+        self.assertIn("nats is skipped: it is not installed; install nats-server", said)
+        self.assertIn("nats is not installed: install nats-server", (self.out / "report.md").read_text())
 
     def test_a_failing_run_is_marked_and_the_others_go_on(self):
-        self.script["revocation etcd default"].update(code=1, error="etcd 2 ended with signal 9: ...panic (UNAVAILABLE)")
-        self.script["revocation etcd default"]["report"]["partial"] = "etcd 2 ended with signal 9: ...panic"
-        self.script["failover etcd default"] = {"code": 1, "error": "etcd 1 ended with code 1: ...no space"}
-        self.script["failover etcd tuned"] = {"code": 64, "error": "etcd can't do what failover needs"}
+        self.script["revocation etcd default"].update(code=1, error="etcd 2 exited with signal 9: ...panic (UNAVAILABLE)")
+        self.script["revocation etcd default"]["report"]["partial"] = "etcd 2 exited with signal 9: ...panic"
+        self.script["failover etcd default"] = {"code": 1, "error": "etcd 1 exited with code 1: ...no space"}
+        self.script["failover etcd tuned"] = {"code": 64, "error": "etcd does not support the scenario failover"}
         self.script["failover lapse default"] = {"report": report_of("failover", "lapse", gap=8)}
         self.run_session("--runs", "revocation-3,failover-kill", "--rounds", "1", code=1)
         states = {(run["id"], run["system"], run["tuning"]): run["state"]
@@ -215,9 +215,9 @@ class Runs(unittest.TestCase):
                                   ("failover-kill", "lapse", "default"): "done", ("failover-kill", "etcd", "default"): "failed",
                                   ("failover-kill", "etcd", "tuned"): "skipped"})
         text = (self.out / "report.md").read_text()
-        for line in ("2.00*", "revocation-3, etcd: partial: etcd 2 ended with signal 9",
-                     "failover-kill, etcd: failed: etcd 1 ended with code 1: ...no space",
-                     "failover-kill, etcd (tuned): skipped: etcd can't do what failover needs"):
+        for line in ("2.00*", "revocation-3, etcd: partial: etcd 2 exited with signal 9",
+                     "failover-kill, etcd: failed: etcd 1 exited with code 1: ...no space",
+                     "failover-kill, etcd (tuned): skipped: etcd does not support the scenario failover"):
             self.assertIn(line, text)
 
     def test_a_session_is_gone_on_with(self):
@@ -228,7 +228,7 @@ class Runs(unittest.TestCase):
         self.assertEqual(self.calls(), ["revocation etcd default"])
         self.run_session("--runs", "revocation-3")
         self.assertEqual(self.calls(), [])
-        self.assertIn("- nothing", (self.out / "report.md").read_text())
+        self.assertIn("- none", (self.out / "report.md").read_text())
 
     def test_an_interrupted_session_has_a_report(self):
         self.script["revocation etcd default"]["sleep"] = 3600
@@ -246,13 +246,13 @@ class Runs(unittest.TestCase):
 
     def test_wrong_uses_are_refused(self):
         self.run_session("--runs", "revocation-3", "--rounds", "1")
-        for args, why in ((("--runs", "nonsense"), 'no run "nonsense"'), (("--only", "lapse,oracle"), 'no system "oracle"'),
-                          (("--rounds", "0"), "--rounds"), (("--rounds",), "wants a value"), (("--fast",), 'no "--fast"'),
-                          (("--brief",), "holds a session without --brief")):
+        for args, why in ((("--runs", "nonsense"), 'unknown run "nonsense"'), (("--only", "lapse,oracle"), 'unknown system "oracle"'),
+                          (("--rounds", "0"), "--rounds"), (("--rounds",), "requires a value"), (("--fast",), 'unknown argument "--fast"'),
+                          (("--brief",), "contains a session without --brief")):
             self.assertIn(why, self.run_session(*args, code=64))
-        self.assertIn("no program", bench_peers("--build", self.dir / "nowhere", code=64))
+        self.assertIn("lapse-bench not found", bench_peers("--build", self.dir / "nowhere", code=64))
         (self.out / "session.json").write_text("{")
-        self.assertIn("can't be read", self.run_session(code=64))
+        self.assertIn("cannot read", self.run_session(code=64))
         self.assertIn("Usage", bench_peers("--help"))
 
 
@@ -275,20 +275,20 @@ class ForReal(unittest.TestCase):
             said = bench_peers("--brief", "--build", BUILD, "--out", out, "--only", "lapse,etcd,redis", "--runs",
                                "revocation-3,throughput")
             report, text = json.loads((out / "report.json").read_text()), (out / "report.md").read_text()
-        self.assertIn("its figures mean nothing", text)
+        self.assertIn("its figures are meaningless", text)
         missing = {system["system"] for system in report["missing"]}
         for system in ("etcd", "redis"):
             figures = row_of(report, "last of 3 watchers, p50")["figures"]
             self.assertNotEqual(system in missing, system in figures, said)
         self.assertEqual(report["problems"], [])
-        self.assertGreater(row_of(report, "acknowledged writes a second")["figures"]["lapse"]["median"], 0)
+        self.assertGreater(row_of(report, "acknowledged writes per second")["figures"]["lapse"]["median"], 0)
 
     def test_a_peer_that_is_not_here_is_named(self):
         with tempfile.TemporaryDirectory() as temporary:
             said = bench_peers("--brief", "--build", BUILD, "--out", temporary, "--only", "etcd", "--runs", "revocation-3",
                                env={**os.environ, "PATH": "/nonexistent"})
-            self.assertIn("etcd is skipped: it is not here; install etcd-server", said)
-            self.assertIn("etcd is not here: install etcd-server", pathlib.Path(temporary, "report.md").read_text())
+            self.assertIn("etcd is skipped: it is not installed; install etcd-server", said)
+            self.assertIn("etcd is not installed: install etcd-server", pathlib.Path(temporary, "report.md").read_text())
 
 
 if __name__ == "__main__":

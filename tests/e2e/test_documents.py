@@ -61,7 +61,7 @@ class DocumentsTest(unittest.TestCase):
                 os.killpg(console.pid, signal.SIGTERM)
         harness.run("bash", "-c", stop_cluster, env=env)
         status = harness.run(DEV_CLUSTER, "status", work / "cluster", env=env | {"LAPSE_TIMEOUT": "100ms"}, check=False).stdout
-        self.assertEqual(status.count("does not run"), 3)
+        self.assertEqual(status.count("not running"), 3)
 
     def test_tutorial(self):
         reader = Reader(self, "docs/getting-started/tutorial.md", nodes=3)

@@ -50,7 +50,7 @@ mkdir "$work/forged"
 cp "$dir"/lapse_*.deb "$work/forged"
 sign() { XDG_DATA_HOME=$work/$1 "$root/scripts/apt-repository" "${@:2}" "$work/forged"; }
 made=$(sign forger)
-grep -q 'made a signing key' <<<"$made" || die "nobody was told of the new key: $made"
+grep -q 'generated a signing key' <<<"$made" || die "nobody was told of the new key: $made"
 [ "$(sign forger)" = "${made##*$'\n'}" ] || die "the second repository has another key than the first"
 ! sign other --key nobody@example.org 2>/dev/null || die "a key that doesn't exist has signed"
 GNUPGHOME=$work/forger/lapse/apt-key sign other --key "${made##* }" --url https://apt.example.org/lapse | grep -q "${made##* }" || die "--key has not signed"
@@ -216,7 +216,7 @@ say "lapse-bench measures this cluster: docs/guides/benchmark.md"
   runbook docs/guides/benchmark.md "Measure a running cluster" | sed 's/--endpoints [^ ]*/--endpoints localhost:7400/'
   echo 'apt-get purge -q --yes lapse-bench'
 } | on_machine web1 | tee "$work/printed"
-grep "told to the last watcher" "$work/printed"
+grep "received by the last watcher" "$work/printed"
 
 say "an upgrade restarts what runs, and keeps the configuration"
 mkdir "$work/web1/disk/root/next"

@@ -71,8 +71,8 @@ class Runner(unittest.TestCase):
     def test_a_cluster_that_failed_while_the_machine_stood_still_is_run_again_alone(self):
         self.assertEqual(self.run_tests(GOOD, BAD, test("e2e / audit", "SKIP")), (0, "2 passed, 0 failed, 1 skipped"), self.said)
         self.assertRegex(self.calls[1], "--logbase testlog-again --timeout-multiplier=5 --suite=e2e pam$")
-        self.assertRegex(self.said, r'"pam" failed while the machine stood still, and passed alone')
-        self.assertIn("processor 1 stood still for 0.7 s", self.said)
+        self.assertRegex(self.said, r'"pam" failed while the machine was paused, and passed alone')
+        self.assertIn("CPU 1 was paused for 0.7 s", self.said)
         self.assertIn("never happened: a leader", (self.build / "meson-logs/testlog-first.txt").read_text())
 
     def test_who_fails_again_has_failed(self):

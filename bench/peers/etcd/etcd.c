@@ -37,7 +37,7 @@ static lapse_result query_status(struct etcd_system *etcd, uint32_t node, struct
         result = grpc_link_ask(etcd->loop, link, ETCD_STATUS, nothing, QUERY_TIMEOUT_MS, answer, error);
     grpc_link_close(etcd->loop, link);
     if (lapse_is_ok(result) && !etcd_status_answer(buf_slice(answer), status))
-        result = lapse_fail(error, LAPSE_INTERNAL, "etcd at %s: no status", etcd->peer.address[node - 1]);
+        result = lapse_fail(error, LAPSE_INTERNAL, "etcd at %s returned no status", etcd->peer.address[node - 1]);
     return result;
 }
 
@@ -93,7 +93,7 @@ static lapse_result read_metric(struct system *system, uint32_t node, const char
     if (strcmp(name, "elections") != 0)
         return lapse_fail(error, LAPSE_NOT_FOUND, "etcd has no metric %s", name);
     if (!status_of(etcd_of(system), node, &status))
-        return lapse_fail(error, LAPSE_UNAVAILABLE, "etcd %u does not answer", node);
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "etcd %u does not respond", node);
     *value = (double)status.term;
     return lapse_ok();
 }
@@ -159,7 +159,7 @@ static lapse_result wait_for(struct etcd_system *etcd, uint32_t node, const char
 /* Waits until every node responds and names a known member as its leader. */
 static lapse_result wait_for_all(struct etcd_system *etcd, struct lapse_error *error)
 {
-    const struct peer_wait wait = peer_wait_for("the start");
+    const struct peer_wait wait = peer_wait_for("the nodes to start");
     lapse_result result = lapse_ok();
     while (lapse_is_ok(result)) {
         uint32_t ready = 0;

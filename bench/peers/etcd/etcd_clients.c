@@ -116,7 +116,7 @@ static void on_lease(void *arg, struct slice message, const struct lapse_error *
     struct lapse_error malformed;
     uint64_t lease = 0;
     if (error == NULL && !etcd_lease_answer(message, &lease)) {
-        (void)lapse_fail(&malformed, LAPSE_INTERNAL, "etcd: no lease in the answer");
+        (void)lapse_fail(&malformed, LAPSE_INTERNAL, "etcd returned no lease");
         error = &malformed;
     }
     if (error != NULL)
@@ -214,7 +214,7 @@ static void on_end(void *arg, const struct lapse_error *why)
 {
     struct watcher *watcher = arg;
     opening_failed(watcher, why->message);
-    grpc_link_drop(watcher->link, "its watch was closed");
+    grpc_link_drop(watcher->link, "the watch was closed");
 }
 
 static void on_up(void *arg)

@@ -188,7 +188,7 @@ static lapse_result start_cluster(const struct system_options *options, struct s
     for (uint32_t node = 1; node <= peer->system.n_nodes && peer->is_ours && lapse_is_ok(result); node++)
         result = start_node(redis, node, error);
     for (uint32_t node = 1; node <= peer->system.n_nodes && lapse_is_ok(result); node++)
-        result = wait_for(redis, node, "the start", error);
+        result = wait_for(redis, node, "the nodes to start", error);
     if (!lapse_is_ok(result)) {
         peer_stop(&peer->system);
         return result;
@@ -202,7 +202,7 @@ static lapse_result start_cluster(const struct system_options *options, struct s
 static lapse_result find_primary(struct system *system, uint32_t *node, struct lapse_error *error)
 {
     if (redis_of(system)->peer.is_ours && system->nodes[0].pid == 0)
-        return lapse_fail(error, LAPSE_UNAVAILABLE, "redis: the primary is dead, and nothing elects another");
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "redis: the primary has failed, and this setup has no automatic failover");
     *node = 1;
     return lapse_ok();
 }
@@ -226,7 +226,7 @@ static lapse_result read_metric(struct system *system, uint32_t node, const char
     if (!lapse_is_ok(result))
         return result;
     if (!read_field(info, "used_memory", text, sizeof text))
-        return lapse_fail(error, LAPSE_NOT_FOUND, "redis doesn't say what it uses");
+        return lapse_fail(error, LAPSE_NOT_FOUND, "redis did not report its memory usage");
     *value = strtod(text, NULL);
     return result;
 }

@@ -326,7 +326,7 @@ lapse_result redis_writer_open(struct system *system, struct bench_loop *loop, u
     bench_gate_free(gate);
     if (!opened && writer->lost.code == LAPSE_OK)
         (void)lapse_fail(&writer->lost, bench_interrupted() ? LAPSE_CANCELLED : LAPSE_UNAVAILABLE,
-                         "redis at %s does not answer", writer->redis->peer.address[0]);
+                         "redis at %s does not respond", writer->redis->peer.address[0]);
     if (writer->lost.code == LAPSE_OK) {
         *out = writer;
         return lapse_ok();

@@ -163,7 +163,7 @@ static lapse_result start_cluster(struct vault *vault, struct lapse_error *error
     for (uint32_t node = 2; node <= system->n_nodes && lapse_is_ok(result); node++)
         result = unseal_node(vault, node, error);
     /* Autopilot promotes a new node after it has been healthy for ten seconds. */
-    const struct peer_wait wait = peer_wait_for("all nodes to be voters");
+    const struct peer_wait wait = peer_wait_for("all nodes to become voters");
     while (lapse_is_ok(result) && count_voters(vault) < system->n_nodes) {
         bench_pause_ms(200);
         result = peer_wait_more(&vault->peer, &wait, error);

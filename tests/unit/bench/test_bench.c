@@ -152,9 +152,9 @@ Test(bench, a_part_that_nodes_counted_in_buckets_has_estimates_between_their_bou
 Test(bench, a_run_that_ended_early_is_marked_with_the_reason)
 {
     struct report *report = a_report();
-    report_partial(report, "lapsed 2 ended with signal 9");
+    report_partial(report, "lapsed 2 exited with signal 9");
     json_t *json = written(report);
-    expect_str_eq(text_at(json, "partial"), "lapsed 2 ended with signal 9");
+    expect_str_eq(text_at(json, "partial"), "lapsed 2 exited with signal 9");
     expect_not_null(json_object_get(json_object_get(json, "samples"), "ack"), "what was measured is kept");
     json_decref(json);
     report_free(report);
@@ -190,7 +190,7 @@ Test(bench, a_process_that_fails_is_named_with_its_last_words)
     struct lapse_error error;
     char *args[] = {(char *)"/bin/sh", (char *)"-c", (char *)"echo no room left; exit 3", NULL};
     expect_eq(process_run(&process, args, &error).code, LAPSE_UNAVAILABLE);
-    expect_not_null(strstr(error.message, "server 1 ended with code 3"), "%s", error.message);
+    expect_not_null(strstr(error.message, "server 1 exited with code 3"), "%s", error.message);
     expect_not_null(strstr(error.message, "no room left"), "%s", error.message);
     unlink(path);
 }
@@ -204,7 +204,7 @@ Test(bench, a_process_that_somebody_else_killed_is_noticed)
     expect(lapse_is_ok(process_start(&process, args, NULL, NULL, &error)));
     while (lapse_is_ok(process_check(&process, &error)))
         usleep(1000);
-    expect_not_null(strstr(error.message, "server 1 ended with signal 9"), "%s", error.message);
+    expect_not_null(strstr(error.message, "server 1 exited with signal 9"), "%s", error.message);
     expect_eq(process.pid, 0);
     unlink(path);
 }

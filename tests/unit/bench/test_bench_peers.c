@@ -88,7 +88,7 @@ Test(bench_peers, a_program_that_is_not_here_is_named_with_its_package)
     const struct system_options options = {.nodes = 3};
     lapse_result result = peer_begin(&peer, &kind_etcd, &options, "no-such-program", 1, &error);
     expect_eq(result.code, LAPSE_NOT_FOUND);
-    expect_str_eq(error.message, "no-such-program is not here: install etcd-server");
+    expect_str_eq(error.message, "no-such-program is not installed: install etcd-server");
     peer_end(&peer);
 }
 
