@@ -113,7 +113,11 @@ static void print_help(void)
         print_scenario(scenarios[i]);
     cli_flags_print(stdout, "Flags of scenarios", scenario_flags);
     cli_flags_print(stdout, "Other flags (a flag that would have no effect is rejected)", other_flags);
-    fputs("\nThe nodes run on this machine, communicate over loopback, and fsync their logs in $TMPDIR (default: /tmp), so the\nresults depend on that disk. Percentiles use the nearest-rank method. docs/guides/benchmark.md describes each scenario.\n\nExamples:\n  lapse-bench report\n  lapse-bench revocation --subscribers 300 --writes 500 --json revocation.json\n  lapse-bench revocation --system etcd --subscribers 300 --writes 500\n  lapse-bench failover --rounds 20 --plots plots\n",
+    fputs("\nThe nodes run on this machine, communicate over loopback, and fsync their logs in $TMPDIR (default: "
+          "/tmp), so the\nresults depend on that disk. Percentiles use the nearest-rank method. "
+          "docs/guides/benchmark.md describes each scenario.\n\nExamples:\n  lapse-bench report\n  lapse-bench "
+          "revocation --subscribers 300 --writes 500 --json revocation.json\n  lapse-bench revocation --system etcd "
+          "--subscribers 300 --writes 500\n  lapse-bench failover --rounds 20 --plots plots\n",
           stdout);
 }
 
@@ -121,8 +125,9 @@ static void print_systems(void)
 {
     for (size_t i = 0; system_kinds[i] != NULL; i++) {
         const struct system_kind *kind = system_kinds[i];
-        bool here = kind->is_here();
-        printf("%-10s %s%s; tunings:", kind->name, here ? "installed" : "not installed, install ", here ? "" : kind->package);
+        bool here = kind->is_installed();
+        printf("%-10s %s%s; tunings:", kind->name, here ? "installed" : "not installed, install ",
+               here ? "" : kind->package);
         for (size_t t = 0; kind->tunings[t] != NULL; t++)
             printf(" %s", kind->tunings[t]);
         putchar('\n');
@@ -168,7 +173,8 @@ static int read_flags(struct command_line *line)
     struct bench *bench = &line->bench;
     bench->kind = system_find(cli_flags_text(flags, "system"));
     if (bench->kind == NULL)
-        return usage_error("unknown system \"%s\"; run lapse-bench --list to see the systems", cli_flags_text(flags, "system"));
+        return usage_error("unknown system \"%s\"; run lapse-bench --list to see the systems",
+                           cli_flags_text(flags, "system"));
     if (cli_flags_number(flags, "duration") % 1000 != 0)
         return usage_error("--duration must be a whole number of seconds, not %s", cli_flags_text(flags, "duration"));
     for (const struct cli_value *value = flags->values; value < flags->values + flags->n_values; value++) {
@@ -274,7 +280,8 @@ static int check_system(const struct command_line *line)
     if ((needs & NEEDS_THREE_NODES) != 0 && options->nodes < 3)
         return usage_error("%s requires at least 3 nodes", name);
     if (!is_one_of(options->tuning, kind->tunings))
-        return usage_error("%s has no tuning \"%s\"; run lapse-bench --list to see the tunings", kind->name, options->tuning);
+        return usage_error("%s has no tuning \"%s\"; run lapse-bench --list to see the tunings", kind->name,
+                           options->tuning);
     return 0;
 }
 
@@ -331,9 +338,10 @@ static lapse_result descriptors_raise(uint32_t need, struct lapse_error *error)
         return lapse_ok();
     limit.rlim_cur = limit.rlim_max;
     if (setrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_cur < need)
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                          "this run needs %u file descriptors, but the limit is %llu: raise the hard limit (ulimit -Hn)", need,
-                          (unsigned long long)limit.rlim_cur);
+        return lapse_fail(
+            error, LAPSE_FAILED_PRECONDITION,
+            "this run needs %u file descriptors, but the limit is %llu: raise the hard limit (ulimit -Hn)", need,
+            (unsigned long long)limit.rlim_cur);
     return lapse_ok();
 }
 

@@ -24,7 +24,7 @@ database_sources = files('databases/connections.c', 'databases/databases.c', 'da
 
 # If a peer's C library is not installed, lapse-bench still lists that peer, as not installed.
 peer_sources = files('peers/etcd/etcd.c', 'peers/etcd/etcd_clients.c', 'peers/etcd/etcd_messages.c', 'peers/nats.c', 'peers/nats_link.c',
-  'peers/peer.c', 'peers/peer_ask.c', 'peers/peer_fleet.c', 'peers/peer_link.c', 'peers/peer_link_watchers.c',
+  'peers/peer.c', 'peers/peer_query.c', 'peers/peer_fleet.c', 'peers/peer_link.c', 'peers/peer_link_watchers.c',
   'peers/peer_link_writer.c', 'peers/peer_pending.c', 'peers/redis/redis_push.c', 'peers/vault/vault.c',
   'peers/vault/vault_writer.c')
 hiredis_dep = dependency('hiredis', required: false)

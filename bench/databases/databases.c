@@ -28,7 +28,8 @@ static lapse_result bouncer_start(struct databases *databases, struct lapse_erro
     char program[PROCESS_PATH_SIZE];
     struct buf text;
     if (!process_find("pgbouncer", program))
-        return lapse_fail(error, LAPSE_NOT_FOUND, "the database scenario requires PgBouncer: install the package pgbouncer");
+        return lapse_fail(error, LAPSE_NOT_FOUND,
+                          "the database scenario requires PgBouncer: install the package pgbouncer");
     char *const args[] = {program, (char *)"pgbouncer.ini", NULL};
     buf_init(&text, CONFIG_MAX);
     CHECK(lapse_is_ok(
@@ -62,8 +63,9 @@ static lapse_result proxy_start(struct databases *databases, struct lapse_error 
     struct cluster_user as;
     struct buf text;
     if (!process_find_lapse(program))
-        return lapse_fail(error, LAPSE_NOT_FOUND,
-                          "the database scenario requires the lapse command: build it with this program, or add it to PATH");
+        return lapse_fail(
+            error, LAPSE_NOT_FOUND,
+            "the database scenario requires the lapse command: build it with this program, or add it to PATH");
     snprintf(config, sizeof config, "%s/proxy.conf", databases->dir);
     char *const args[] = {program, (char *)"proxy", (char *)"--config", config, NULL};
     cluster_user(databases->system, "proxy1", 0, &as);
@@ -72,7 +74,7 @@ static lapse_result proxy_start(struct databases *databases, struct lapse_error 
                                  "[cluster]\nendpoints = %s\ncertificate = %s\nkey = %s\nca-file = %s\n"
                                  "[point]\nid = bench-database\n[log]\nlevel = warn\n[proxy]\n"
                                  "listen = 127.0.0.1:%u\nconnections-max = %u\nperson-connections-max = %u\n",
-                                 as.endpoints, as.certificate, as.key, as.authorities, databases->ports[DATABASE_PROXY],
+                                 as.endpoints, as.certificate, as.key, as.ca_file, databases->ports[DATABASE_PROXY],
                                  databases->connections_max, databases->connections_max)));
     write_database(databases, "bench", &text);
     write_database(databases, "logged", &text);
@@ -91,7 +93,7 @@ static lapse_result certificates_copy(const struct databases *databases, struct 
     lapse_result result = postgres_copy(databases, node.certificate, "server.pem", error);
     if (lapse_is_ok(result))
         result = postgres_copy(databases, node.key, "server.key", error);
-    return lapse_is_ok(result) ? postgres_copy(databases, node.authorities, "ca.pem", error) : result;
+    return lapse_is_ok(result) ? postgres_copy(databases, node.ca_file, "ca.pem", error) : result;
 }
 
 lapse_result databases_start(struct databases *databases, struct lapse_error *error)
@@ -134,6 +136,6 @@ void databases_conninfo(const struct databases *databases, enum database_way way
     cluster_user(databases->system, "subject0", 0, &person);
     snprintf(out, DATABASES_CONNINFO_SIZE,
              "host=127.0.0.1 port=%u user=bench_read dbname=%s sslmode=verify-ca sslrootcert=%s sslcert=%s sslkey=%s",
-             databases->ports[way == DATABASE_LOGGED ? DATABASE_PROXY : way], names[way], person.authorities,
+             databases->ports[way == DATABASE_LOGGED ? DATABASE_PROXY : way], names[way], person.ca_file,
              person.certificate, person.key);
 }

@@ -48,7 +48,9 @@ static void drop_privileges(void *arg)
     if (as->user != 0 && (setgroups(0, NULL) != 0 || setgid(as->group) != 0 || setuid(as->user) != 0))
         _exit(126);
     if (chdir(as->dir) != 0) {
-        dprintf(STDERR_FILENO, "permission denied: the user \"nobody\" cannot access %s. Set TMPDIR to a directory that all users can access",
+        dprintf(STDERR_FILENO,
+                "permission denied: the user \"nobody\" cannot access %s. Set TMPDIR to a directory that all users can "
+                "access",
                 as->dir);
         _exit(126);
     }

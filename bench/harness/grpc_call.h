@@ -31,7 +31,7 @@ struct grpc_call {
     uint32_t id;            /* 0 until the call is sent. */
     bool open;              /* The client's side of the stream stays open. */
     const char *path;
-    grpc_answer answer; /* Set for a unary call. */
+    grpc_response_callback answer; /* Set for a unary call. */
     struct grpc_stream_handler handler;
     void *arg;
     uint32_t timeout_ms;
@@ -77,7 +77,7 @@ struct grpc_call *grpc_call_find(struct grpc_link *link, uint32_t id);
 /* Reports the call's completion and removes the call. */
 void grpc_call_end(struct grpc_link *link, struct grpc_call *call, const struct lapse_error *why);
 /* Sends queued calls, within the server's limits. */
-void grpc_calls_go_on(struct grpc_link *link);
+void grpc_calls_resume(struct grpc_link *link);
 
 /* grpc_frames.c */
 void grpc_frames_begin(struct grpc_link *link);

@@ -93,7 +93,7 @@ void grpc_frames_end(struct grpc_link *link)
     buf_free(&link->block);
 }
 
-static nghttp2_nv field(const char *name, const char *value)
+static nghttp2_nv build_header(const char *name, const char *value)
 {
     return (nghttp2_nv){(uint8_t *)(uintptr_t)name, (uint8_t *)(uintptr_t)value, strlen(name), strlen(value), 0};
 }
@@ -101,17 +101,17 @@ static nghttp2_nv field(const char *name, const char *value)
 static size_t request_block(struct grpc_link *link, const struct grpc_call *call, uint8_t block[BLOCK_MAX])
 {
     char timeout[GRPC_TIMEOUT_TEXT_SIZE];
-    nghttp2_nv fields[] = {field(":method", "POST"),
-                           field(":scheme", link->target.tls != NULL ? "https" : "http"),
-                           field(":path", call->path),
-                           field(":authority", link->target.text),
-                           field("te", "trailers"),
-                           field("content-type", "application/grpc"),
-                           field("", "")};
+    nghttp2_nv fields[] = {build_header(":method", "POST"),
+                           build_header(":scheme", link->target.tls != NULL ? "https" : "http"),
+                           build_header(":path", call->path),
+                           build_header(":authority", link->target.text),
+                           build_header("te", "trailers"),
+                           build_header("content-type", "application/grpc"),
+                           build_header("", "")};
     size_t n = ARRAY_LEN(fields) - 1;
     if (call->timeout_ms != 0) {
         grpc_timeout_format(call->timeout_ms, timeout);
-        fields[n++] = field("grpc-timeout", timeout);
+        fields[n++] = build_header("grpc-timeout", timeout);
     }
     ssize_t len = nghttp2_hd_deflate_hd(link->deflater, block, BLOCK_MAX, fields, n);
     CHECK(len > 0);
@@ -392,7 +392,7 @@ void grpc_frames_take(struct grpc_link *link, struct slice bytes)
         grpc_link_drop(link, "the server sent an HTTP/2 frame that is too large");
     else if (bytes.len > 0 && link->rest.len > bytes.len)
         buf_consume(&link->rest, handle_frames(link, buf_slice(&link->rest)));
-    grpc_calls_go_on(link);
+    grpc_calls_resume(link);
     link->corked = false;
     socket_cork(link->socket, false);
 }

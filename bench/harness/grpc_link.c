@@ -84,7 +84,7 @@ static void send_call(struct grpc_link *link, struct grpc_call *call, struct sli
     grpc_frames_request(link, call, message);
 }
 
-void grpc_calls_go_on(struct grpc_link *link)
+void grpc_calls_resume(struct grpc_link *link)
 {
     while (link->waiting != NULL && may_send(link, link->waiting->message.len)) {
         struct grpc_call *call = link->waiting;
@@ -157,7 +157,7 @@ static void start_call(struct grpc_link *link, struct grpc_call *call, const cha
 }
 
 void grpc_link_call(struct grpc_link *link, const char *path, struct slice message, uint32_t timeout_ms,
-                    grpc_answer answer, void *arg)
+                    grpc_response_callback answer, void *arg)
 {
     struct grpc_call *call = call_new(link);
     call->answer = answer;
@@ -353,14 +353,14 @@ static void open_part(void *arg)
     opening->link->handler = (struct grpc_link_handler){0};
 }
 
-lapse_result grpc_link_open(struct bench_loop *loop, const struct socket_target *target, uint32_t patience_ms,
+lapse_result grpc_link_open(struct bench_loop *loop, const struct socket_target *target, uint32_t timeout_ms,
                             struct grpc_link **link, struct lapse_error *error)
 {
     struct opening opening = {
         .loop = loop, .target = target, .gate = bench_gate_new(), .why = {LAPSE_UNAVAILABLE, "connection timed out"}};
     bench_gate_expect(opening.gate, 1);
     bench_loop_call(loop, open_begin, &opening);
-    bool up = bench_gate_wait(opening.gate, patience_ms);
+    bool up = bench_gate_wait(opening.gate, timeout_ms);
     bench_loop_call(loop, open_part, &opening);
     bench_gate_free(opening.gate);
     if (up) {
@@ -397,8 +397,9 @@ static void start_query(void *arg)
     grpc_link_call(query->link, query->path, query->message, query->timeout_ms, on_query_done, query);
 }
 
-lapse_result grpc_link_ask(struct bench_loop *loop, struct grpc_link *link, const char *path, struct slice message,
-                           uint32_t timeout_ms, struct buf *answer, struct lapse_error *error)
+lapse_result grpc_link_call_sync(struct bench_loop *loop, struct grpc_link *link, const char *path,
+                                 struct slice message, uint32_t timeout_ms, struct buf *answer,
+                                 struct lapse_error *error)
 {
     CHECK(timeout_ms > 0);
     struct query query = {link, path, message, timeout_ms, answer, bench_gate_new(), {0}};

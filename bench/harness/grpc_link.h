@@ -32,7 +32,7 @@ struct grpc_link_handler {
 
 /* Receives the response or the error, exactly once. The error is the server's status, UNAVAILABLE (not connected),
  * DEADLINE_EXCEEDED, or CANCELLED (the link was closed). `message` is borrowed. */
-typedef void (*grpc_answer)(void *arg, struct slice message, const struct lapse_error *error);
+typedef void (*grpc_response_callback)(void *arg, struct slice message, const struct lapse_error *error);
 
 struct grpc_stream_handler {
     void (*on_message)(void *arg, struct slice message); /* `message` is borrowed. */
@@ -55,19 +55,20 @@ void grpc_link_free(struct grpc_link *link, void (*closed)(void *arg), void *arg
 /* Starts a unary call, and copies `message`. A `timeout_ms` of 0 means no timeout. The call fails with UNAVAILABLE if
  * the link is down. */
 void grpc_link_call(struct grpc_link *link, const char *path, struct slice message, uint32_t timeout_ms,
-                    grpc_answer answer, void *arg);
+                    grpc_response_callback answer, void *arg);
 /* Sends one message and receives a stream. If `open` is set, the client's side stays open, as some services require. */
 void grpc_link_stream(struct grpc_link *link, const char *path, struct slice message, bool open,
                       const struct grpc_stream_handler *handler, void *arg);
 
 /* The following functions block, and are for the scenario's thread. */
 
-/* Opens a link, and returns when it is connected. Returns UNAVAILABLE with the last failure after `patience_ms`. */
-lapse_result grpc_link_open(struct bench_loop *loop, const struct socket_target *target, uint32_t patience_ms,
+/* Opens a link, and returns when it is connected. Returns UNAVAILABLE with the last failure after `timeout_ms`. */
+lapse_result grpc_link_open(struct bench_loop *loop, const struct socket_target *target, uint32_t timeout_ms,
                             struct grpc_link **link, struct lapse_error *error) LAPSE_MUST_USE;
 /* Performs a unary call, and appends the response to `answer`, which may be NULL. */
-lapse_result grpc_link_ask(struct bench_loop *loop, struct grpc_link *link, const char *path, struct slice message,
-                           uint32_t timeout_ms, struct buf *answer, struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result grpc_link_call_sync(struct bench_loop *loop, struct grpc_link *link, const char *path,
+                                 struct slice message, uint32_t timeout_ms, struct buf *answer,
+                                 struct lapse_error *error) LAPSE_MUST_USE;
 /* Like grpc_link_free(), but waits until the link is closed. Accepts NULL. */
 void grpc_link_close(struct bench_loop *loop, struct grpc_link *link);
 

@@ -180,12 +180,12 @@ void bench_gate_step(struct bench_gate *gate)
     pthread_mutex_unlock(&gate->lock);
 }
 
-bool bench_gate_wait(struct bench_gate *gate, uint32_t patience_ms)
+bool bench_gate_wait(struct bench_gate *gate, uint32_t timeout_ms)
 {
-    int64_t until_ns = bench_now_ns() + (int64_t)patience_ms * 1000000;
+    int64_t until_ns = bench_now_ns() + (int64_t)timeout_ms * 1000000;
     pthread_mutex_lock(&gate->lock);
     while (gate->need > 0 && !bench_interrupted() && bench_now_ns() < until_ns) {
-        struct timespec moment = clock_moment_after(patience_ms < SIGNAL_POLL_MS ? patience_ms : SIGNAL_POLL_MS);
+        struct timespec moment = clock_moment_after(timeout_ms < SIGNAL_POLL_MS ? timeout_ms : SIGNAL_POLL_MS);
         (void)pthread_cond_timedwait(&gate->open, &gate->lock, &moment);
     }
     bool opened = gate->need == 0;

@@ -33,9 +33,9 @@ void bench_gate_free(struct bench_gate *gate);
 /* Adds `need` to the number of outstanding steps. */
 void bench_gate_expect(struct bench_gate *gate, uint32_t need);
 void bench_gate_step(struct bench_gate *gate);
-/* Returns true when no step is outstanding. Returns false after `patience_ms`, or when a signal interrupts the
+/* Returns true when no step is outstanding. Returns false after `timeout_ms`, or when a signal interrupts the
  * program. */
-bool bench_gate_wait(struct bench_gate *gate, uint32_t patience_ms);
+bool bench_gate_wait(struct bench_gate *gate, uint32_t timeout_ms);
 
 /* Returns true after SIGINT or SIGTERM. Scenarios then stop, and report their results as partial. */
 bool bench_interrupted(void);

@@ -55,16 +55,17 @@ lapse_result socket_target_parse(const char *text, struct ssl_ctx_st *tls, struc
     return lapse_ok();
 }
 
-static lapse_result tls_fill(SSL_CTX *tls, const char *certificate, const char *key, const char *authorities,
+static lapse_result tls_fill(SSL_CTX *tls, const char *certificate, const char *key, const char *ca_file,
                              struct lapse_error *error)
 {
     static const unsigned char alpn[] = {2, 'h', '2'};
     if (SSL_CTX_use_certificate_chain_file(tls, certificate) != 1)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s contains no valid certificate", certificate);
     if (SSL_CTX_use_PrivateKey_file(tls, key, SSL_FILETYPE_PEM) != 1)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s contains no private key that matches %s", key, certificate);
-    if (SSL_CTX_load_verify_locations(tls, authorities, NULL) != 1)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s contains no CA certificate", authorities);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s contains no private key that matches %s", key,
+                          certificate);
+    if (SSL_CTX_load_verify_locations(tls, ca_file, NULL) != 1)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s contains no CA certificate", ca_file);
     CHECK(SSL_CTX_set_min_proto_version(tls, TLS1_3_VERSION) == 1);
     CHECK(SSL_CTX_set_alpn_protos(tls, alpn, sizeof alpn) == 0);
     SSL_CTX_set_verify(tls, SSL_VERIFY_PEER, NULL);
@@ -74,12 +75,12 @@ static lapse_result tls_fill(SSL_CTX *tls, const char *certificate, const char *
     return lapse_ok();
 }
 
-lapse_result socket_tls_new(const char *certificate, const char *key, const char *authorities, struct ssl_ctx_st **tls,
+lapse_result socket_tls_new(const char *certificate, const char *key, const char *ca_file, struct ssl_ctx_st **tls,
                             struct lapse_error *error)
 {
     SSL_CTX *context = SSL_CTX_new(TLS_client_method());
     CHECK(context != NULL);
-    lapse_result result = tls_fill(context, certificate, key, authorities, error);
+    lapse_result result = tls_fill(context, certificate, key, ca_file, error);
     ERR_clear_error();
     if (lapse_is_ok(result))
         *tls = context;

@@ -36,9 +36,9 @@ struct socket_target {
 lapse_result socket_target_parse(const char *text, struct ssl_ctx_st *tls, struct socket_target *target,
                                  struct lapse_error *error) LAPSE_MUST_USE;
 
-/* Creates a client context for HTTP/2 over TLS 1.3. Servers must present a certificate from a CA in `authorities`. It
+/* Creates a client context for HTTP/2 over TLS 1.3. Servers must present a certificate from a CA in `ca_file`. It
  * may run on any thread. Returns INVALID_ARGUMENT with the name of the invalid file. */
-lapse_result socket_tls_new(const char *certificate, const char *key, const char *authorities, struct ssl_ctx_st **tls,
+lapse_result socket_tls_new(const char *certificate, const char *key, const char *ca_file, struct ssl_ctx_st **tls,
                             struct lapse_error *error) LAPSE_MUST_USE;
 void socket_tls_free(struct ssl_ctx_st *tls); /* Accepts NULL. */
 

@@ -90,7 +90,7 @@ struct system_kind {
     int64_t ttl_ms_step;        /* A TTL must be a multiple of this; 0: any. */
 
     /* Returns true if the system's programs and libraries are installed. */
-    bool (*is_here)(void);
+    bool (*is_installed)(void);
     /* Starts nodes and returns when writes work. Nodes are numbered from 1. */
     lapse_result (*start)(const struct system_options *options, struct system **system, struct lapse_error *error);
     /* Kills the nodes, removes the directory and frees the system, even after a failed scenario. Accepts NULL. */
@@ -140,7 +140,7 @@ struct system_kind {
 };
 
 /* All kinds, NULL-terminated, with Lapse first. A peer whose client library was missing at build time is included, but
- * its is_here returns false. */
+ * its is_installed returns false. */
 extern const struct system_kind *const system_kinds[];
 const struct system_kind *system_find(const char *name);
 

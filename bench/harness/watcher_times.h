@@ -27,8 +27,8 @@ lapse_result watcher_times_take_in(struct watcher_times *times, uint32_t node,
 void watcher_times_await(struct watcher_times *times, uint32_t node, bool awaited);
 
 /* Waits until every awaited watcher has received all items [first, first + n). Stops early if no event arrives for
- * `patience_ms`, or on a signal. Sets `*missing` to the number of missing (watcher, item) pairs. */
-lapse_result watcher_times_wait(struct watcher_times *times, uint32_t first, uint32_t n, uint32_t patience_ms,
+ * `timeout_ms`, or on a signal. Sets `*missing` to the number of missing (watcher, item) pairs. */
+lapse_result watcher_times_wait(struct watcher_times *times, uint32_t first, uint32_t n, uint32_t timeout_ms,
                                 uint64_t *missing, struct lapse_error *error) LAPSE_MUST_USE;
 /* These return when the first and the last awaited watcher received the item, or 0 if none has (first) or not all have
  * (last). Call them only for items that have been waited for. */

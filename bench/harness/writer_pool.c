@@ -32,7 +32,7 @@ struct operation {
 };
 
 /* The progress that the scenario's thread waits for. */
-struct progress_made {
+struct write_counts {
     uint32_t sent, acked;
     bool refused;
 };
@@ -53,8 +53,8 @@ struct writer_pool {
     void (*prepare)(void *arg, struct writer_pool_write *write);
     void *arg;
 
-    struct operation *under_way;
-    struct progress_made made;
+    struct operation *operations;
+    struct write_counts counts;
     struct lapse_error refusal; /* The first permanent error; until there is one, the latest error. */
 };
 
@@ -104,15 +104,15 @@ static void start_next(struct writer_pool *pool)
     operation->node = pool->stays ? pool->turn : pool->turn++ % pool->system->n_nodes;
     for (uint32_t i = 0; i < SYSTEM_NODES_MAX; i++)
         operation->attempts[i].operation = operation;
-    operation->next = pool->under_way;
+    operation->next = pool->operations;
     if (operation->next != NULL)
         operation->next->link = &operation->next;
-    operation->link = &pool->under_way;
-    pool->under_way = operation;
+    operation->link = &pool->operations;
+    pool->operations = operation;
     if (pool->prepare != NULL)
         pool->prepare(pool->arg, write);
     write->sent_ns = bench_now_ns();
-    pool->made.sent++;
+    pool->counts.sent++;
     send_attempt(operation, write->sent_ns);
 }
 
@@ -120,7 +120,7 @@ static void start_next(struct writer_pool *pool)
 static void start_due_writes(struct writer_pool *pool)
 {
     if (pool->in_flight > 0) {
-        while (pool->next < pool->n && pool->made.sent - pool->made.acked < pool->in_flight)
+        while (pool->next < pool->n && pool->counts.sent - pool->counts.acked < pool->in_flight)
             start_next(pool);
         return;
     }
@@ -135,7 +135,7 @@ static void handle_ack(struct writer_pool *pool, struct operation *operation)
     struct writer_pool_write *write = operation->write;
     operation_unlink(operation);
     write->acked_ns = bench_now_ns();
-    pool->made.acked++;
+    pool->counts.acked++;
     if (pool->in_flight > 0)
         start_due_writes(pool);
 }
@@ -149,10 +149,10 @@ static bool is_retryable(enum lapse_code code)
 
 static void handle_failure(struct writer_pool *pool, struct operation *operation, const struct lapse_error *error)
 {
-    if (!pool->made.refused)
+    if (!pool->counts.refused)
         pool->refusal = *error;
     if (!is_retryable(error->code)) {
-        pool->made.refused = true;
+        pool->counts.refused = true;
         operation_unlink(operation);
     } else if (++operation->failures < pool->system->n_nodes) {
         send_attempt(operation, bench_now_ns());
@@ -190,7 +190,7 @@ static void on_tick(uv_timer_t *tick)
 {
     struct writer_pool *pool = tick->data;
     int64_t now_ns = bench_now_ns();
-    for (struct operation *operation = pool->under_way; operation != NULL; operation = operation->next)
+    for (struct operation *operation = pool->operations; operation != NULL; operation = operation->next)
         if (now_ns - operation->asked_ns >= retry_interval_ns(operation, now_ns)) {
             operation->failures = 0;
             send_attempt(operation, now_ns);
@@ -217,8 +217,8 @@ static void open_handles(void *arg)
 static void on_tick_closed(uv_handle_t *handle)
 {
     struct writer_pool *pool = handle->data;
-    while (pool->under_way != NULL) {
-        struct operation *operation = pool->under_way;
+    while (pool->operations != NULL) {
+        struct operation *operation = pool->operations;
         CHECK(operation->n_open == 0);
         operation_unlink(operation);
         free(operation);
@@ -305,14 +305,14 @@ static void start_order(void *arg)
 {
     struct order *order = arg;
     struct writer_pool *pool = order->pool;
-    CHECK(pool->under_way == NULL && pool->next == pool->n);
+    CHECK(pool->operations == NULL && pool->next == pool->n);
     pool->writes = order->writes;
     pool->n = order->n;
     pool->next = 0;
     pool->in_flight = order->in_flight;
     pool->prepare = order->prepare;
     pool->arg = order->arg;
-    pool->made = (struct progress_made){0};
+    pool->counts = (struct write_counts){0};
     start_due_writes(pool);
 }
 
@@ -346,7 +346,7 @@ uint32_t writer_pool_stop(struct writer_pool *pool)
 
 struct view {
     struct writer_pool *pool;
-    struct progress_made made;
+    struct write_counts counts;
     bool all;
 };
 
@@ -354,11 +354,11 @@ static void read_progress(void *arg)
 {
     struct view *view = arg;
     struct writer_pool *pool = view->pool;
-    view->made = pool->made;
-    view->all = pool->next == pool->n && pool->made.acked == pool->made.sent;
+    view->counts = pool->counts;
+    view->all = pool->next == pool->n && pool->counts.acked == pool->counts.sent;
 }
 
-lapse_result writer_pool_wait(struct writer_pool *pool, uint32_t patience_ms, struct lapse_error *error)
+lapse_result writer_pool_wait(struct writer_pool *pool, uint32_t timeout_ms, struct lapse_error *error)
 {
     struct view view = {.pool = pool};
     uint32_t acked = 0;
@@ -366,17 +366,17 @@ lapse_result writer_pool_wait(struct writer_pool *pool, uint32_t patience_ms, st
     for (;;) {
         bench_loop_call(pool->loop, read_progress, &view);
         int64_t now_ns = bench_now_ns();
-        if (view.made.refused)
+        if (view.counts.refused)
             return lapse_fail(error, LAPSE_INTERNAL, "a write was rejected: %s", pool->refusal.message);
         if (view.all)
             return lapse_ok();
         if (bench_interrupted())
             return lapse_fail(error, LAPSE_CANCELLED, "interrupted");
-        if (view.made.acked != acked)
+        if (view.counts.acked != acked)
             since_ns = now_ns;
-        acked = view.made.acked;
-        if (now_ns - since_ns > (int64_t)patience_ms * 1000000)
-            return lapse_fail(error, LAPSE_UNAVAILABLE, "no write was acknowledged for %u s%s%s", patience_ms / 1000,
+        acked = view.counts.acked;
+        if (now_ns - since_ns > (int64_t)timeout_ms * 1000000)
+            return lapse_fail(error, LAPSE_UNAVAILABLE, "no write was acknowledged for %u s%s%s", timeout_ms / 1000,
                               pool->refusal.message[0] != '\0' ? "; the last error was: " : "", pool->refusal.message);
         if (now_ns - checked_ns > CHECK_EVERY_MS * 1000000LL) {
             lapse_result result = system_check(pool->system, error);

@@ -59,9 +59,9 @@ void writer_pool_send_closed(struct writer_pool *pool, struct writer_pool_write 
 uint32_t writer_pool_stop(struct writer_pool *pool);
 
 /* Waits until all writes of the set are acknowledged. Errors:
- * - UNAVAILABLE: no acknowledgement arrived for `patience_ms`, or a node exited unexpectedly.
+ * - UNAVAILABLE: no acknowledgement arrived for `timeout_ms`, or a node exited unexpectedly.
  * - INTERNAL: a write was rejected.
  * - CANCELLED: a signal arrived. */
-lapse_result writer_pool_wait(struct writer_pool *pool, uint32_t patience_ms, struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result writer_pool_wait(struct writer_pool *pool, uint32_t timeout_ms, struct lapse_error *error) LAPSE_MUST_USE;
 
 #endif

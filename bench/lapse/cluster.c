@@ -14,7 +14,7 @@
 /* The first search for the leader has a short timeout, so that an unresponsive node causes little delay. */
 #define FIRST_STATUS_MS 200
 
-static bool is_here(void)
+static bool is_installed(void)
 {
     return true; /* If lapsed is missing, cluster_nodes_begin reports the path that it tried. */
 }
@@ -30,14 +30,16 @@ static void end_all_items(struct cluster *cluster)
     snprintf(label, sizeof label, CLUSTER_LABEL "=%s", cluster->run);
     const struct lapse_bulk_revoke_args args = {.filter = {.label = label}, .reason = "the benchmark has finished"};
     for (int empty_rounds = 0; empty_rounds < 2; usleep(LATE_US)) {
-        result = lapse_bulk_revoke(cluster->admin, &args, CLUSTER_PATIENCE_MS, &ended, &error);
+        result = lapse_bulk_revoke(cluster->admin, &args, CLUSTER_TIMEOUT_MS, &ended, &error);
         if (!lapse_is_ok(result))
             break;
         empty_rounds = ended.barrier.grants > 0 ? 0 : empty_rounds + 1;
         lapse_bulk_revoke_result_free(&ended);
     }
     if (!lapse_is_ok(result))
-        fprintf(stderr, "lapse-bench: cannot revoke the grants of this run, which expire within %u s: %s. To revoke them now, run: " END_COMMAND "\n",
+        fprintf(stderr,
+                "lapse-bench: cannot revoke the grants of this run, which expire within %u s: %s. To revoke them now, "
+                "run: " END_COMMAND "\n",
                 cluster->item_ms / 1000, error.message, cluster->run);
 }
 
@@ -92,11 +94,11 @@ void cluster_user(const struct system *system, const char *name, uint32_t node, 
     }
     file_name(user->certificate, cluster->pki, name, "pem");
     file_name(user->key, cluster->pki, name, "key");
-    file_name(user->authorities, cluster->pki, "ca", "pem");
+    file_name(user->ca_file, cluster->pki, "ca", "pem");
     user->options = (struct lapse_client_options){.endpoints = user->endpoints,
                                                   .certificate = user->certificate,
                                                   .key = user->key,
-                                                  .ca_file = user->authorities,
+                                                  .ca_file = user->ca_file,
                                                   .backoff_max_ms = 100,
                                                   .fixed_endpoints = node != 0};
 }
@@ -106,7 +108,7 @@ static lapse_result identity_load(struct cluster *cluster, const char *name, str
 {
     struct cluster_user user;
     cluster_user(&cluster->system, name, 0, &user);
-    return socket_tls_new(user.certificate, user.key, user.authorities, tls, error);
+    return socket_tls_new(user.certificate, user.key, user.ca_file, tls, error);
 }
 
 static lapse_result writers_load(struct cluster *cluster, struct lapse_error *error)
@@ -271,7 +273,7 @@ const struct system_kind kind_lapse = {
     .package = "lapsed (--program FILE)",
     .tunings = tunings,
     .can = SYSTEM_CAN_EXPIRE | SYSTEM_CAN_FAIL_OVER | SYSTEM_CAN_WATCH | SYSTEM_CAN_PARTITION,
-    .is_here = is_here,
+    .is_installed = is_installed,
     .start = start_cluster,
     .stop = stop_cluster,
     .leader = wait_for_leader,

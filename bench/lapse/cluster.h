@@ -27,7 +27,7 @@ extern const struct system_kind kind_lapse;
 /* The endpoints and credentials of one of the users listed above. In cluster_user(), `node` 0 selects all nodes. */
 struct cluster_user {
     char endpoints[SYSTEM_NODES_MAX * 64];
-    char certificate[PROCESS_PATH_SIZE], key[PROCESS_PATH_SIZE], authorities[PROCESS_PATH_SIZE];
+    char certificate[PROCESS_PATH_SIZE], key[PROCESS_PATH_SIZE], ca_file[PROCESS_PATH_SIZE];
     struct lapse_client_options options; /* Points into this struct, which must therefore not be copied. */
 };
 /* Number of enforcement points per principal. The first group registers as proxy1, the next groups as proxy2 to

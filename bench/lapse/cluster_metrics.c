@@ -14,7 +14,7 @@
 #define TIMEOUT_S 5
 
 static const struct {
-    const char *asked, *name;
+    const char *alias, *name;
 } names[] = {{"elections", "lapse_raft_term"},
              {"accounted_bytes", "lapse_store_bytes"},
              {"hints", "lapse_failover_hints_total"}};
@@ -93,7 +93,7 @@ static bool find_named_metric(const char *text, const char *name, double *value)
     if (strcmp(name, "loop_us_max") == 0)
         return find_longest(text, "lapse_core_loop_seconds", value);
     for (size_t i = 0; i < ARRAY_LEN(names); i++)
-        if (strcmp(name, names[i].asked) == 0)
+        if (strcmp(name, names[i].alias) == 0)
             name = names[i].name;
     return metric_find(text, name, value);
 }
@@ -102,7 +102,8 @@ lapse_result cluster_metrics_page(struct cluster *cluster, uint32_t node, struct
 {
     buf_init(page, ANSWER_MAX);
     if (!cluster_has_metrics(cluster))
-        return lapse_fail(error, LAPSE_NOT_FOUND, "cannot read the metrics of a running cluster: specify its HTTP addresses with --metrics");
+        return lapse_fail(error, LAPSE_NOT_FOUND,
+                          "cannot read the metrics of a running cluster: specify its HTTP addresses with --metrics");
     lapse_result result = fetch_metrics(&cluster->http[node - 1], page, error);
     if (lapse_is_ok(result) && !lapse_is_ok(buf_append(page, "", 1)))
         result = lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "too many metrics");

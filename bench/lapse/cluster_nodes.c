@@ -32,8 +32,8 @@ static const struct {
              {"proxy8", "workload/proxy8"},
              {"subject0", "user/lapse-bench-0"}}; /* The subject of item 0; see cluster_item_subject. */
 
-static void format(char *out, size_t size, const char *text, ...) LAPSE_PRINTF(3, 4);
-static void format(char *out, size_t size, const char *text, ...)
+static void format_checked(char *out, size_t size, const char *text, ...) LAPSE_PRINTF(3, 4);
+static void format_checked(char *out, size_t size, const char *text, ...)
 {
     va_list args;
     va_start(args, text);
@@ -56,7 +56,7 @@ static lapse_result program_find(struct cluster *cluster, const char *given, str
         char *slash = strrchr(self, '/');
         if (slash != NULL)
             *slash = '\0';
-        format(cluster->program, sizeof cluster->program, "%s/../node/lapsed", self);
+        format_checked(cluster->program, sizeof cluster->program, "%s/../node/lapsed", self);
         if (access(cluster->program, X_OK) != 0 && process_find("lapsed", cluster->program))
             return lapse_ok();
     }
@@ -75,8 +75,8 @@ static lapse_result issue_certificates(struct cluster *cluster, struct lapse_err
         result =
             pki_issue(cluster->pki, &(struct pki_request){users[i].path, users[i].name, NULL, CERTIFICATE_DAYS}, error);
     for (uint32_t i = 1; i <= cluster->system.n_nodes && lapse_is_ok(result); i++) {
-        format(name, sizeof name, "node%u", i);
-        format(principal, sizeof principal, "lapse/node/%u", i);
+        format_checked(name, sizeof name, "node%u", i);
+        format_checked(principal, sizeof principal, "lapse/node/%u", i);
         result = pki_issue(cluster->pki, &(struct pki_request){principal, name, hosts, CERTIFICATE_DAYS}, error);
     }
     return result;
@@ -89,22 +89,22 @@ static lapse_result assign_addresses(struct cluster *cluster, struct lapse_error
     char log[PROCESS_PATH_SIZE];
     lapse_result result = ports_find(ports, 3 * system->n_nodes, error);
     if (lapse_is_ok(result) && partition_is_isolated()) {
-        format(log, sizeof log, "%.200s/network.log", system->dir);
+        format_checked(log, sizeof log, "%.200s/network.log", system->dir);
         result = partition_new(system->n_nodes, log, &cluster->partition, error);
     }
     for (uint32_t i = 0; i < system->n_nodes && lapse_is_ok(result); i++) {
         char http[sizeof cluster->host[0] + 16];
         struct process *process = &system->nodes[i];
-        format(process->name, sizeof process->name, "lapsed %u", i + 1);
-        format(process->log, sizeof process->log, "%.200s/node%u.log", system->dir, i + 1);
+        format_checked(process->name, sizeof process->name, "lapsed %u", i + 1);
+        format_checked(process->log, sizeof process->log, "%.200s/node%u.log", system->dir, i + 1);
         if (cluster->partition != NULL)
             partition_address(i + 1, cluster->host[i], sizeof cluster->host[i]);
         else
-            format(cluster->host[i], sizeof cluster->host[i], "127.0.0.1");
+            format_checked(cluster->host[i], sizeof cluster->host[i], "127.0.0.1");
         cluster->client_port[i] = ports[3 * i];
         cluster->peer_port[i] = ports[3 * i + 1];
         cluster->http_port[i] = ports[3 * i + 2];
-        format(http, sizeof http, "%s:%u", cluster->host[i], cluster->http_port[i]);
+        format_checked(http, sizeof http, "%s:%u", cluster->host[i], cluster->http_port[i]);
         result = socket_target_parse(http, NULL, &cluster->http[i], error);
     }
     return result;
@@ -127,8 +127,8 @@ static lapse_result member_init(struct cluster *cluster, uint32_t node, const ch
                     (char *)"--data-dir",
                     data,
                     NULL};
-    format(id, sizeof id, "%u", node);
-    format(data, sizeof data, "%.200s/node%u", cluster->system.dir, node);
+    format_checked(id, sizeof id, "%u", node);
+    format_checked(data, sizeof data, "%.200s/node%u", cluster->system.dir, node);
     return process_run(&cluster->system.nodes[node - 1], args, error);
 }
 
@@ -141,18 +141,18 @@ lapse_result cluster_node_start(struct cluster *cluster, uint32_t node, struct l
     const char *host = cluster->host[node - 1];
     char text[OURS][TEXT_SIZE], *args[ARGS_MAX + 1];
     int n = 0;
-    format(text[0], TEXT_SIZE, "--node-id=%u", node);
-    format(text[1], TEXT_SIZE, "--data-dir=%s/node%u", system->dir, node);
-    format(text[2], TEXT_SIZE, "--listen-client=%s:%u", host, cluster->client_port[node - 1]);
-    format(text[3], TEXT_SIZE, "--listen-peer=%s:%u", host, cluster->peer_port[node - 1]);
-    format(text[4], TEXT_SIZE, "--listen-http=%s:%u", host, cluster->http_port[node - 1]);
-    format(text[5], TEXT_SIZE, "--tls-certificate=%s/node%u.pem", cluster->pki, node);
-    format(text[6], TEXT_SIZE, "--tls-key=%s/node%u.key", cluster->pki, node);
-    format(text[7], TEXT_SIZE, "--tls-ca-file=%s/ca.pem", cluster->pki);
-    format(text[8], TEXT_SIZE, "--log-level=warn");
+    format_checked(text[0], TEXT_SIZE, "--node-id=%u", node);
+    format_checked(text[1], TEXT_SIZE, "--data-dir=%s/node%u", system->dir, node);
+    format_checked(text[2], TEXT_SIZE, "--listen-client=%s:%u", host, cluster->client_port[node - 1]);
+    format_checked(text[3], TEXT_SIZE, "--listen-peer=%s:%u", host, cluster->peer_port[node - 1]);
+    format_checked(text[4], TEXT_SIZE, "--listen-http=%s:%u", host, cluster->http_port[node - 1]);
+    format_checked(text[5], TEXT_SIZE, "--tls-certificate=%s/node%u.pem", cluster->pki, node);
+    format_checked(text[6], TEXT_SIZE, "--tls-key=%s/node%u.key", cluster->pki, node);
+    format_checked(text[7], TEXT_SIZE, "--tls-ca-file=%s/ca.pem", cluster->pki);
+    format_checked(text[8], TEXT_SIZE, "--log-level=warn");
     /* Raise the rate limits, because one principal writes on behalf of all subjects. */
-    format(text[9], TEXT_SIZE, "--limits-writes-per-second=10000000");
-    format(text[10], TEXT_SIZE, "--limits-requests-per-second=10000000");
+    format_checked(text[9], TEXT_SIZE, "--limits-writes-per-second=10000000");
+    format_checked(text[10], TEXT_SIZE, "--limits-requests-per-second=10000000");
     args[n++] = cluster->program;
     for (int i = 0; i < OURS; i++)
         args[n++] = text[i];
@@ -169,8 +169,8 @@ static lapse_result nodes_start(struct cluster *cluster, struct lapse_error *err
     lapse_result result = lapse_ok();
     for (uint32_t i = 0; i < cluster->system.n_nodes; i++) {
         size_t len = strlen(members);
-        format(members + len, sizeof members - len, "%s%u=%s:%u", i == 0 ? "" : ",", i + 1, cluster->host[i],
-               cluster->peer_port[i]);
+        format_checked(members + len, sizeof members - len, "%s%u=%s:%u", i == 0 ? "" : ",", i + 1, cluster->host[i],
+                       cluster->peer_port[i]);
     }
     for (uint32_t node = 1; node <= cluster->system.n_nodes && lapse_is_ok(result); node++)
         result = member_init(cluster, node, members, error);
@@ -183,8 +183,8 @@ static lapse_result nodes_start(struct cluster *cluster, struct lapse_error *err
 static void flags_note(struct cluster *cluster)
 {
     struct system *system = &cluster->system;
-    format(system->flags, sizeof system->flags,
-           "lapsed --log-level=warn, mutual TLS, no request limit per principal, otherwise default settings");
+    format_checked(system->flags, sizeof system->flags,
+                   "lapsed --log-level=warn, mutual TLS, no request limit per principal, otherwise default settings");
     for (char *const *flag = cluster->flags; flag != NULL && *flag != NULL; flag++) {
         size_t len = strlen(system->flags);
         snprintf(system->flags + len, sizeof system->flags - len, " %s", *flag);
@@ -203,7 +203,7 @@ lapse_result cluster_nodes_begin(struct cluster *cluster, const struct system_op
         result = directory_make(cluster->system.dir, error);
     if (!lapse_is_ok(result))
         return result;
-    format(cluster->pki, sizeof cluster->pki, "%.200s/pki", cluster->system.dir);
+    format_checked(cluster->pki, sizeof cluster->pki, "%.200s/pki", cluster->system.dir);
     result = assign_addresses(cluster, error);
     if (lapse_is_ok(result))
         result = issue_certificates(cluster, error);
@@ -260,11 +260,13 @@ lapse_result cluster_nodes_given(struct cluster *cluster, const struct system_op
     }
     if (lapse_is_ok(result) && options->metrics != NULL)
         result = metrics_given(cluster, options->metrics, error);
-    format(cluster->system.flags, sizeof cluster->system.flags, "a running cluster at %.400s", options->endpoints);
+    format_checked(cluster->system.flags, sizeof cluster->system.flags, "a running cluster at %.400s",
+                   options->endpoints);
     cluster->item_ms = options->item_ms;
     fprintf(stderr,
             "lapse-bench: this run creates grants only for " CLUSTER_RESOURCES
-            "*. They are revoked when the run finishes, and otherwise expire within %u s. To revoke them immediately, run: " END_COMMAND "\n",
+            "*. They are revoked when the run finishes, and otherwise expire within %u s. To revoke them immediately, "
+            "run: " END_COMMAND "\n",
             options->item_ms / 1000, cluster->run);
     return result;
 }
@@ -274,8 +276,8 @@ lapse_result cluster_target(struct cluster *cluster, uint32_t node, enum cluster
 {
     char text[sizeof cluster->host[0] + 16];
     bool bare = strchr(cluster->host[node - 1], ':') != NULL; /* An IPv6 address. */
-    format(text, sizeof text, "%s%s%s:%u", bare ? "[" : "", cluster->host[node - 1], bare ? "]" : "",
-           cluster->client_port[node - 1]);
+    format_checked(text, sizeof text, "%s%s%s:%u", bare ? "[" : "", cluster->host[node - 1], bare ? "]" : "",
+                   cluster->client_port[node - 1]);
     struct ssl_ctx_st *tls = cluster->tls[role];
     if (cluster->is_ours && tls == cluster->writers[0])
         tls = cluster->writers[(node - 1) % CLUSTER_WRITERS];

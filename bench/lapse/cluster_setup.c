@@ -19,7 +19,7 @@
 
 struct cluster_wait cluster_wait_begin(const char *what)
 {
-    return (struct cluster_wait){clock_boot_ms() + CLUSTER_PATIENCE_MS, what};
+    return (struct cluster_wait){clock_boot_ms() + CLUSTER_TIMEOUT_MS, what};
 }
 
 lapse_result cluster_wait_more(struct cluster *cluster, const struct cluster_wait *wait, struct lapse_error *error)
@@ -30,7 +30,8 @@ lapse_result cluster_wait_more(struct cluster *cluster, const struct cluster_wai
     if (bench_interrupted())
         return lapse_fail(error, LAPSE_CANCELLED, "interrupted");
     if (clock_boot_ms() > wait->until_ms)
-        return lapse_fail(error, LAPSE_UNAVAILABLE, "timed out waiting for %s after %d s", wait->what, CLUSTER_PATIENCE_MS / 1000);
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "timed out waiting for %s after %d s", wait->what,
+                          CLUSTER_TIMEOUT_MS / 1000);
     usleep(POLL_US);
     return result;
 }

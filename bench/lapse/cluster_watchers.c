@@ -219,7 +219,8 @@ static lapse_result check_capacity(const struct system *system, uint32_t n, uint
     if (!ours || n <= nodes * WATCHERS_PER_NODE)
         return lapse_ok();
     return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                      "%u watchers exceed the limit of %u on each of %u nodes: use fewer watchers, more --nodes, or --node-flag=--limits-connections-per-principal=N",
+                      "%u watchers exceed the limit of %u on each of %u nodes: use fewer watchers, more --nodes, or "
+                      "--node-flag=--limits-connections-per-principal=N",
                       n, WATCHERS_PER_NODE, nodes);
 }
 

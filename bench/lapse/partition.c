@@ -55,7 +55,8 @@ static lapse_result check_programs(struct lapse_error *error)
     if (!process_find("ip", path))
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "a partition requires the ip command: install iproute2");
     if (!process_find("nsenter", path))
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "a partition requires the nsenter command: install util-linux");
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                          "a partition requires the nsenter command: install util-linux");
     return lapse_ok();
 }
 
@@ -99,7 +100,8 @@ static lapse_result attach_node(struct partition *partition, uint32_t node, stru
     char command[COMMAND_SIZE], address[16];
     place->fd = create_namespace(&place->socket);
     if (place->fd < 0 || place->socket < 0)
-        return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot create a network namespace for node %u: %s", node, strerror(errno));
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot create a network namespace for node %u: %s", node,
+                          strerror(errno));
     partition_address(node, address, sizeof address);
     /* A bridge port from an earlier cluster of this run may still exist. */
     int n = snprintf(command, sizeof command,

@@ -72,7 +72,7 @@ static lapse_result read_node(struct cluster *cluster, uint32_t node, struct rea
     return result;
 }
 
-static void read_here(struct reading *reading)
+static void read_local_histogram(struct reading *reading)
 {
     for (size_t i = 0; i < ARRAY_LEN(kinds); i++)
         for (size_t k = 0; k < REPORT_BUCKETS && kinds[i].metric == NULL; k++)
@@ -89,7 +89,7 @@ struct parts *parts_begin(struct system *system)
     for (uint32_t i = 0; i < system->n_nodes && cluster_has_metrics(parts->cluster); i++)
         if (!lapse_is_ok(read_node(parts->cluster, i + 1, &parts->nodes[i], &ignored)))
             parts->nodes[i].started_s = 0;
-    read_here(&parts->here);
+    read_local_histogram(&parts->here);
     return parts;
 }
 
@@ -127,7 +127,7 @@ void parts_end(struct parts *parts, struct report *report)
         return;
     for (uint32_t i = 0; i < parts->cluster->system.n_nodes && cluster_has_metrics(parts->cluster); i++)
         add_node(parts, i + 1, &sum, report);
-    read_here(&here);
+    read_local_histogram(&here);
     add_difference(&sum, &parts->here, &here);
     for (size_t i = 0; i < ARRAY_LEN(kinds); i++)
         report_part(report, kinds[i].name, kinds[i].what, sum.buckets[i]);

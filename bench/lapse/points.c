@@ -76,10 +76,10 @@ static lapse_result wait_ready(struct lapse_guard *guard, uint32_t lease_ms, str
 {
     lapse_result result = lapse_guard_wait_ready(guard, READY_MS, error);
     if (lapse_is_ok(result) && guard->lease_ms + END_MS < lease_ms)
-        return lapse_fail(
-            error, LAPSE_FAILED_PRECONDITION,
-            "the nodes grant leases of %u ms, not %u: start them with --limits-lease-ms-max=%u (use --node-flag for nodes that lapse-bench starts)",
-            guard->lease_ms, lease_ms, lease_ms);
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                          "the nodes grant leases of %u ms, not %u: start them with --limits-lease-ms-max=%u (use "
+                          "--node-flag for nodes that lapse-bench starts)",
+                          guard->lease_ms, lease_ms, lease_ms);
     return result;
 }
 
@@ -123,7 +123,7 @@ static void point_user(const struct system *system, uint32_t first, struct clust
 static lapse_result hosts_wait(struct lapse_points *points, uint32_t n, struct lapse_error *error)
 {
     lapse_result result = lapse_ok();
-    while (lapse_is_ok(result) && lapse_points_look(points).deciding < n) {
+    while (lapse_is_ok(result) && lapse_points_read_counts(points).deciding < n) {
         for (uint32_t i = 0; i < points->n_hosts && lapse_is_ok(result); i++)
             result = points_host_check(points->hosts[i], error);
         if (bench_interrupted())
@@ -174,7 +174,7 @@ void lapse_points_close(struct lapse_points *points)
     free(points);
 }
 
-struct lapse_points_state lapse_points_look(const struct lapse_points *points)
+struct lapse_points_state lapse_points_read_counts(const struct lapse_points *points)
 {
     struct lapse_points_state state = {0};
     for (uint32_t i = 0; i <= points->n_hosts; i++) {

@@ -37,7 +37,7 @@ void lapse_points_close(struct lapse_points *points);
 struct lapse_points_state {
     uint32_t deciding, denials;
 };
-struct lapse_points_state lapse_points_look(const struct lapse_points *points);
+struct lapse_points_state lapse_points_read_counts(const struct lapse_points *points);
 
 /* Returns whether guard `i`, which runs in this process, permits the access of the item's grant. It may run on any
  * thread, and takes at most a microsecond. */

@@ -33,7 +33,7 @@ static lapse_result start_host(struct points_host *host, const struct cluster_us
                     (char *)user->endpoints,
                     (char *)user->certificate,
                     (char *)user->key,
-                    (char *)user->authorities,
+                    (char *)user->ca_file,
                     NULL};
     return process_start(&host->process, args, NULL, NULL, error);
 }
@@ -46,7 +46,8 @@ lapse_result points_host_open(const struct cluster_user *user, uint32_t first, u
     if (fd >= 0 && ftruncate(fd, sizeof(struct lapse_points_counts)) == 0)
         memory = mmap(NULL, sizeof(struct lapse_points_counts), PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
     if (memory == MAP_FAILED) {
-        lapse_result result = lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "cannot create shared memory: %s", strerror(errno));
+        lapse_result result =
+            lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "cannot create shared memory: %s", strerror(errno));
         if (fd >= 0)
             close(fd);
         return result;
@@ -91,7 +92,8 @@ int points_host_main(int argc, char **argv)
     struct lapse_error error;
     struct lapse_points *points;
     if (argc != 10) {
-        fputs("lapse-bench " POINTS_HOST_COMMAND ": this is an internal command that only lapse-bench itself runs\n", stderr);
+        fputs("lapse-bench " POINTS_HOST_COMMAND ": this is an internal command that only lapse-bench itself runs\n",
+              stderr);
         return 64;
     }
     for (int i = 0; i < 4; i++)

@@ -49,7 +49,7 @@ struct simulated_point {
     struct lease_stream *stream;
     bool is_admitted, is_stopped;
     uint64_t confirmed;
-    int64_t ping_us, promised_us;
+    int64_t ping_us, lease_expiry_us;
 };
 
 static struct {
@@ -136,10 +136,10 @@ static void propose(void *arg, const struct command *command)
     while (receipt_next_instance(&receipt) || receipts_next(&receipts, &receipt)) {
         const struct simulated_point *point = point_of(receipt.instance);
         CHECK(receipt.level == RECEIPT_ENFORCED ? point->confirmed >= receipt.barrier
-                                                : point->is_stopped && point->promised_us <= world.now_us);
+                                                : point->is_stopped && point->lease_expiry_us <= world.now_us);
     }
     CHECK(command->type != COMMAND_DEREGISTER_POINT ||
-          point_of(command->deregister_point.instance)->promised_us <= world.now_us);
+          point_of(command->deregister_point.instance)->lease_expiry_us <= world.now_us);
     commit_command(*command);
 }
 
@@ -218,7 +218,7 @@ static void run_point(uint32_t i)
     if (point->is_stopped)
         return;
     /* Otherwise the point would deny all access. */
-    CHECK(point->promised_us == 0 || point->promised_us > world.now_us);
+    CHECK(point->lease_expiry_us == 0 || point->lease_expiry_us > world.now_us);
     for (uint32_t k = i; point->node == NULL || point->node->is_dead; k += 1 + i / NODES % 2) {
         point->node = &world.nodes[k % NODES];
         point->is_admitted = false;
@@ -235,7 +235,7 @@ static void run_point(uint32_t i)
     uint32_t ttl_ms =
         point->ping_us > world.now_us ? 0 : lease_node_promise(point->node->leases, point->stream, world.now_us);
     if (ttl_ms > 0) {
-        point->promised_us = world.now_us + ttl_ms * 1000ll;
+        point->lease_expiry_us = world.now_us + ttl_ms * 1000ll;
         point->ping_us = world.now_us + ttl_ms * 1000ll / 3;
     }
 }
@@ -286,7 +286,7 @@ static void start_cluster(void)
     static const struct {
         const char *member;
         uint32_t roles;
-    } bindings[] = {{"user:dev1", ROLE_REQUESTER}, {"user:lead", ROLE_APPROVER}, {"user:door*", ROLE_ENFORCER}};
+    } bindings[] = {{"user:dev1", ROLE_REQUESTER}, {"user:lead", ROLE_APPROVER}, {"user:gate*", ROLE_ENFORCER}};
     for (uint32_t i = 0; i < NODES; i++) {
         struct node *node = &world.nodes[i];
         *node = (struct node){.id = ids[i], .store = store_new(NULL)};
@@ -310,7 +310,7 @@ static void register_points(void)
     for (uint32_t i = 0; i < world.n_points; i++) {
         char id[32], principal[32], scope[64];
         (void)snprintf(id, sizeof id, "host-%08x", i * 0x9E3779B1u);
-        (void)snprintf(principal, sizeof principal, "user:door%u", i / LIMIT_POINTS_PER_PRINCIPAL);
+        (void)snprintf(principal, sizeof principal, "user:gate%u", i / LIMIT_POINTS_PER_PRINCIPAL);
         (void)snprintf(scope, sizeof scope, "fleet/* ssh/host-%u", i);
         commit_command((struct command){.type = COMMAND_REGISTER_POINT,
                                         .principal = slice_str(principal),
@@ -327,7 +327,7 @@ static void register_points(void)
     }
     run_for(2000);
     for (uint32_t i = 0; i < world.n_points; i++)
-        CHECK(world.points[i].promised_us > world.now_us);
+        CHECK(world.points[i].lease_expiry_us > world.now_us);
 }
 
 /* Creates and revokes a grant, and returns the barrier's ID. A node follows the barrier, as it does for a waiting

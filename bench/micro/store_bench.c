@@ -71,7 +71,7 @@ static void count_instructions(void)
     instructions_fd = (int)syscall(SYS_perf_event_open, &attr, 0, -1, -1, PERF_FLAG_FD_CLOEXEC);
 }
 
-static uint64_t instructions(void)
+static uint64_t read_instruction_count(void)
 {
     uint64_t n = 0;
     if (instructions_fd >= 0 && read(instructions_fd, &n, sizeof n) != (ssize_t)sizeof n)
@@ -93,7 +93,7 @@ static uint64_t resident_bytes(void)
 }
 
 /* Storage for a command's slices. */
-struct texts {
+struct strings {
     char subject[40], resource[40], justification[80];
 };
 
@@ -115,21 +115,23 @@ static struct request_key key_of(uint64_t i, uint64_t kind)
     return key;
 }
 
-static struct command request(uint64_t i, struct texts *texts, int64_t deadline_ms)
+static struct command build_request(uint64_t i, struct strings *strings, int64_t deadline_ms)
 {
     struct command command = {.type = COMMAND_REQUEST};
-    (void)snprintf(texts->subject, sizeof texts->subject, "user:dev%05u@example.com", (unsigned)(i * 7919 % SUBJECTS));
-    (void)snprintf(texts->resource, sizeof texts->resource, "db/prod/orders-%04u", (unsigned)(i * 104729 % RESOURCES));
-    (void)snprintf(texts->justification, sizeof texts->justification,
+    (void)snprintf(strings->subject, sizeof strings->subject, "user:dev%05u@example.com",
+                   (unsigned)(i * 7919 % SUBJECTS));
+    (void)snprintf(strings->resource, sizeof strings->resource, "db/prod/orders-%04u",
+                   (unsigned)(i * 104729 % RESOURCES));
+    (void)snprintf(strings->justification, sizeof strings->justification,
                    "restore order %09llu for a customer, see the ticket", (unsigned long long)i);
     command.key = key_of(i, COMMAND_REQUEST);
-    command.principal = slice_str(texts->subject);
+    command.principal = slice_str(strings->subject);
     command.request.grant = id_of(i);
     command.request.terms.subject = command.principal;
-    command.request.terms.resource = slice_str(texts->resource);
+    command.request.terms.resource = slice_str(strings->resource);
     command.request.terms.actions[0] = slice_str("read");
     command.request.terms.n_actions = 1;
-    command.request.terms.justification = slice_str(texts->justification);
+    command.request.terms.justification = slice_str(strings->justification);
     command.request.terms.policy = slice_str("prod-read");
     command.request.terms.deadline_ms = deadline_ms;
     return command;
@@ -209,7 +211,7 @@ static struct store *new_store(void)
     return store;
 }
 
-static struct command about(enum command_type type, uint64_t i, const char *principal)
+static struct command build_grant_command(enum command_type type, uint64_t i, const char *principal)
 {
     struct command command = {.type = type, .principal = slice_str(principal)};
     command_set_grant(&command, id_of(i));
@@ -222,7 +224,7 @@ static struct command about(enum command_type type, uint64_t i, const char *prin
 
 struct batch {
     struct command commands[BATCH];
-    struct texts texts[BATCH];
+    struct strings strings[BATCH];
     uint32_t n;
 };
 
@@ -231,14 +233,14 @@ static void apply_batch(struct store *store, struct batch *batch, int64_t time_m
     struct store_outcome outcome;
     for (uint32_t i = 0; i < batch->n; i++)
         batch->commands[i].domains_revision = store_own_domains(store)->revision;
-    uint64_t before = instructions();
+    uint64_t before = read_instruction_count();
     int64_t start = cpu_ns();
     for (uint32_t i = 0; i < batch->n; i++) {
         store_apply(store, &batch->commands[i], time_ms, on_event, &timing->events, &outcome);
         check_outcome(&batch->commands[i], &outcome);
     }
     timing->total_ns += cpu_ns() - start;
-    timing->instructions += instructions() - before;
+    timing->instructions += read_instruction_count() - before;
     timing->n += batch->n;
     batch->n = 0;
 }
@@ -248,19 +250,19 @@ static void fill_store(struct store *store, uint64_t n, struct timing *requests,
     struct batch *batch = calloc(1, sizeof *batch);
     CHECK(batch != NULL);
     for (uint64_t i = 0; i < n; i++) {
-        batch->commands[batch->n] = request(i, &batch->texts[batch->n], DEADLINE_MS);
+        batch->commands[batch->n] = build_request(i, &batch->strings[batch->n], DEADLINE_MS);
         if (++batch->n == BATCH || i + 1 == n)
             apply_batch(store, batch, START_MS + (int64_t)(i / 1000), requests);
     }
     for (uint64_t i = 0; i < n; i++) {
-        batch->commands[batch->n++] = about(COMMAND_APPROVE, i, "user:oncall");
+        batch->commands[batch->n++] = build_grant_command(COMMAND_APPROVE, i, "user:oncall");
         if (batch->n == BATCH || i + 1 == n)
             apply_batch(store, batch, START_MS + (int64_t)(n / 1000), approvals);
     }
     free(batch);
 }
 
-static void report(const char *what, const struct timing *timing)
+static void print_timing(const char *what, const struct timing *timing)
 {
     printf("%-34s %9.0f /s, %8.0f ns each", what, (double)timing->n * 1e9 / (double)timing->total_ns,
            (double)timing->total_ns / (double)timing->n);
@@ -282,20 +284,20 @@ static void bench_mix(struct store *store, uint64_t first, uint64_t rounds)
     for (uint64_t i = first; i + BATCH / 4 <= first + rounds; i += BATCH / 4) {
         int64_t now_ms = START_MS + (int64_t)(i / 1000);
         for (uint64_t k = i; k < i + BATCH / 4; k++, batch->n++)
-            batch->commands[batch->n] = request(k, &batch->texts[batch->n], now_ms + 300);
+            batch->commands[batch->n] = build_request(k, &batch->strings[batch->n], now_ms + 300);
         for (uint64_t k = i; k < i + BATCH / 4; k++)
-            batch->commands[batch->n++] = about(COMMAND_APPROVE, k, "user:oncall");
+            batch->commands[batch->n++] = build_grant_command(COMMAND_APPROVE, k, "user:oncall");
         for (uint64_t k = i; k < i + BATCH / 4; k += 2)
-            batch->commands[batch->n++] = about(COMMAND_REVOKE, k, "user:root");
+            batch->commands[batch->n++] = build_grant_command(COMMAND_REVOKE, k, "user:root");
         batch->commands[batch->n++] = advance;
         apply_batch(store, batch, now_ms, &mix);
     }
     free(batch);
-    report("request, approve, revoke, advance", &mix);
+    print_timing("request, approve, revoke, advance", &mix);
     /* An approval has two events, every other command except ADVANCE has one, and the remaining events are expiries. */
     uint64_t advances = rounds / (BATCH / 4), others = (mix.n - advances) + rounds / (BATCH / 4) * (BATCH / 4);
     mix.n += mix.events - others;
-    report("  the same, counting each expiry", &mix);
+    print_timing("  the same, counting each expiry", &mix);
 }
 
 struct reader {
@@ -336,7 +338,7 @@ static void end_view(struct reader *reader)
     printf("%-34s %9.3f ms\n", "view free", (double)(cpu_ns() - start) / 1e6);
 }
 
-static void restore(struct reader *reader, const struct store *like)
+static void measure_restore(struct reader *reader, const struct store *like)
 {
     struct lapse_error error;
     struct store *restored = NULL;
@@ -364,7 +366,7 @@ static void bench_restore(struct store *store)
     printf("%-34s %9.0f ms, %.1f MB, %llu live and %llu ended grants\n", "snapshot", (double)reader.took_ns / 1e6,
            (double)reader.snapshot.len / 1e6, (unsigned long long)counts.live, (unsigned long long)counts.ended);
     end_view(&reader);
-    restore(&reader, store);
+    measure_restore(&reader, store);
     buf_free(&reader.snapshot);
 }
 
@@ -391,22 +393,22 @@ static void bench_expiry(struct store *store)
     CHECK(pthread_join(thread, NULL) == 0);
     end_view(&reader);
     buf_free(&reader.snapshot);
-    report("ADVANCE of 1000", &quiet);
-    report("ADVANCE of 1000, view being read", &viewed);
+    print_timing("ADVANCE of 1000", &quiet);
+    print_timing("ADVANCE of 1000, view being read", &viewed);
 }
 
 static void bench_snapshot(struct store *store, uint64_t first, uint64_t n)
 {
     struct reader reader = {0};
     struct timing viewed = {0};
-    struct texts texts;
+    struct strings strings;
     pthread_t thread;
     start_view(store, &reader);
     CHECK(pthread_create(&thread, NULL, read_view, &reader) == 0);
     for (uint64_t i = first; i < first + n || !atomic_load(&reader.done); i++) {
-        struct command command = about(COMMAND_REVOKE, (i - first) * 7919 % first, "user:root");
+        struct command command = build_grant_command(COMMAND_REVOKE, (i - first) * 7919 % first, "user:root");
         if (i % 2 == 0)
-            command = request(i, &texts, DEADLINE_MS);
+            command = build_request(i, &strings, DEADLINE_MS);
         command.domains_revision = store_own_domains(store)->revision;
         struct store_outcome outcome;
         int64_t begin = cpu_ns();
@@ -419,7 +421,7 @@ static void bench_snapshot(struct store *store, uint64_t first, uint64_t n)
             break;
     }
     CHECK(pthread_join(thread, NULL) == 0);
-    report("commands while a view is read", &viewed);
+    print_timing("commands while a view is read", &viewed);
     printf("%-34s %9.0f ms, %.1f MB\n", "snapshot (other core busy)", (double)reader.took_ns / 1e6,
            (double)reader.snapshot.len / 1e6);
     end_view(&reader);
@@ -447,7 +449,7 @@ static void bench_bulk_revocations(uint64_t n)
 {
     struct timing unused = {0};
     struct store *store = new_store();
-    struct texts texts;
+    struct strings strings;
     char policy[16];
     int64_t now_ms = START_MS + (int64_t)(n / 1000);
     for (unsigned i = 0; i < 10; i++) {
@@ -455,12 +457,13 @@ static void bench_bulk_revocations(uint64_t n)
         open_policy(store, policy);
     }
     for (uint64_t i = 0; i < n; i++) {
-        struct command command = request(i, &texts, DEADLINE_MS), approval = about(COMMAND_APPROVE, i, "user:oncall");
+        struct command command = build_request(i, &strings, DEADLINE_MS),
+                       approval = build_grant_command(COMMAND_APPROVE, i, "user:oncall");
         (void)snprintf(policy, sizeof policy, "policy-%u", (unsigned)(i % 10));
-        (void)snprintf(texts.resource, sizeof texts.resource, "db/area-%u/orders-%04u", (unsigned)(i / 10 % 10),
+        (void)snprintf(strings.resource, sizeof strings.resource, "db/area-%u/orders-%04u", (unsigned)(i / 10 % 10),
                        (unsigned)(i * 104729 % RESOURCES));
         command.request.terms.policy = slice_str(policy);
-        command.request.terms.resource = slice_str(texts.resource);
+        command.request.terms.resource = slice_str(strings.resource);
         apply_timed(store, &command, now_ms, &unused);
         apply_timed(store, &approval, now_ms, &unused);
     }
@@ -510,8 +513,8 @@ int main(int argc, char **argv)
     struct store *store = new_store();
     fill_store(store, n, &requests, &approvals);
     report_memory(store, before);
-    report("request", &requests);
-    report("approve", &approvals);
+    print_timing("request", &requests);
+    print_timing("approve", &approvals);
     bench_restore(store);
     bench_mix(store, n, n);
     bench_snapshot(store, 2 * n, n / 2);

@@ -14,7 +14,7 @@
 #include "bench/peers/kinds.h"
 #include "bench/peers/nats_link.h"
 #include "bench/peers/peer.h"
-#include "bench/peers/peer_ask.h"
+#include "bench/peers/peer_query.h"
 #include "bench/peers/peer_link_clients.h"
 
 #define STREAM "KV_" NATS_BUCKET
@@ -28,7 +28,7 @@ struct system_writer {
     const struct system *system;
 };
 
-static bool is_here(void)
+static bool is_installed(void)
 {
     char path[PROCESS_PATH_SIZE];
     return process_find("nats-server", path);
@@ -66,8 +66,8 @@ static lapse_result configure_node(const struct peer *nats, uint32_t node, struc
 static lapse_result start_node(struct peer *nats, uint32_t node, struct lapse_error *error)
 {
     struct peer_args args = {0};
-    peer_place(&args, "-c");
-    peer_place(&args, "%s/node%u.conf", nats->system.dir, node);
+    peer_add_location_arg(&args, "-c");
+    peer_add_location_arg(&args, "%s/node%u.conf", nats->system.dir, node);
     lapse_result result = peer_start_node(nats, node, &args, error);
     /* Report the settings of the configuration file. The only flags are those that the caller adds. */
     snprintf(nats->system.flags, sizeof nats->system.flags, "jetstream: replicas %u, file storage, synced every 2 min",
@@ -81,8 +81,8 @@ static bool is_healthy(struct peer *nats, uint32_t node)
     char address[PEER_ADDRESS_SIZE], response[2048];
     struct lapse_error unused;
     snprintf(address, sizeof address, "127.0.0.1:%u", nats->ports[node - 1][PORT_MONITOR]);
-    lapse_result result =
-        peer_ask(address, "GET /healthz HTTP/1.0\r\nHost: localhost\r\n\r\n", NULL, response, sizeof response, &unused);
+    lapse_result result = peer_query(address, "GET /healthz HTTP/1.0\r\nHost: localhost\r\n\r\n", NULL, response,
+                                     sizeof response, &unused);
     return lapse_is_ok(result) && strstr(response, "\"ok\"") != NULL;
 }
 
@@ -111,7 +111,7 @@ static bool leader_name(struct peer *nats, uint32_t node, char name[64])
     struct lapse_error unused;
     const char *request = HELLO "PUB $JS.API.STREAM.INFO." STREAM " answer 0\r\n\r\n";
     return lapse_is_ok(
-               peer_ask(nats->address[node - 1], request, "\"replicas\":", response, sizeof response, &unused)) &&
+               peer_query(nats->address[node - 1], request, "\"replicas\":", response, sizeof response, &unused)) &&
            peer_json_text(response, "leader", name, 64);
 }
 
@@ -119,7 +119,7 @@ static bool server_name(struct peer *nats, uint32_t node, char name[64])
 {
     char response[INFO_SIZE], *version = nats->system.version;
     struct lapse_error unused;
-    return lapse_is_ok(peer_ask(nats->address[node - 1], HELLO, "\r\n", response, sizeof response, &unused)) &&
+    return lapse_is_ok(peer_query(nats->address[node - 1], HELLO, "\r\n", response, sizeof response, &unused)) &&
            peer_json_text(response, "version", version, sizeof nats->system.version) &&
            peer_json_text(response, "server_name", name, 64);
 }
@@ -128,10 +128,10 @@ static bool find_leader(struct peer *nats, uint32_t *node)
 {
     char leader[64], name[64];
     for (uint32_t i = 1; i <= nats->system.n_nodes; i++) {
-        if (!peer_may_answer(nats, i) || !leader_name(nats, i, leader))
+        if (!peer_may_respond(nats, i) || !leader_name(nats, i, leader))
             continue;
         for (uint32_t k = 1; k <= nats->system.n_nodes; k++)
-            if (peer_may_answer(nats, k) && server_name(nats, k, name) && strcmp(name, leader) == 0) {
+            if (peer_may_respond(nats, k) && server_name(nats, k, name) && strcmp(name, leader) == 0) {
                 *node = k;
                 return true;
             }
@@ -163,7 +163,8 @@ static bool create_bucket(struct peer *nats)
                        n);
     CHECK(len > 0 && (size_t)len < sizeof body);
     snprintf(request, sizeof request, HELLO "PUB $JS.API.STREAM.CREATE." STREAM " answer %d\r\n%s\r\n", len, body);
-    return lapse_is_ok(peer_ask(nats->address[0], request, "\"did_create\":true", response, sizeof response, &unused));
+    return lapse_is_ok(
+        peer_query(nats->address[0], request, "\"did_create\":true", response, sizeof response, &unused));
 }
 
 static lapse_result start_nodes(struct peer *nats, struct lapse_error *error)
@@ -256,7 +257,7 @@ const struct system_kind kind_nats = {
     .package = "nats-server",
     .tunings = tunings,
     .can = SYSTEM_CAN_FAIL_OVER | SYSTEM_CAN_WATCH,
-    .is_here = is_here,
+    .is_installed = is_installed,
     .start = start_cluster,
     .stop = peer_stop,
     .leader = leader,

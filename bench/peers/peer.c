@@ -65,7 +65,8 @@ static lapse_result parse_endpoints(struct peer *peer, const char *endpoints, st
         size_t len = strcspn(endpoints, ",");
         if (n == SYSTEM_NODES_MAX || !slice_to_cstr(slice_of(endpoints, len), peer->address[n], PEER_ADDRESS_SIZE) ||
             strchr(peer->address[n], ':') == NULL)
-            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "invalid --endpoints: expected at most %d addresses of the form HOST:PORT",
+            return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                              "invalid --endpoints: expected at most %d addresses of the form HOST:PORT",
                               SYSTEM_NODES_MAX);
         n++;
         endpoints += len + (endpoints[len] == ',');
@@ -116,7 +117,7 @@ void peer_stop(struct system *system)
     free(peer_of(system));
 }
 
-bool peer_may_answer(const struct peer *peer, uint32_t node)
+bool peer_may_respond(const struct peer *peer, uint32_t node)
 {
     const struct process *process = &peer->system.nodes[node - 1];
     return !peer->is_ours || (process->pid != 0 && !process->frozen);
@@ -135,7 +136,7 @@ static const char *add_argument(struct peer_args *args, const char *format, va_l
     return text;
 }
 
-void peer_place(struct peer_args *args, const char *format, ...)
+void peer_add_location_arg(struct peer_args *args, const char *format, ...)
 {
     va_list values;
     va_start(values, format);
@@ -191,8 +192,8 @@ lapse_result peer_wait_more(struct peer *peer, const struct peer_wait *wait, str
     if (bench_interrupted())
         return lapse_fail(error, LAPSE_CANCELLED, "interrupted");
     if (bench_now_ns() > wait->until_ns)
-        return lapse_fail(error, LAPSE_UNAVAILABLE, "%s: timed out waiting for %s after %d s", peer->system.kind->name, wait->what,
-                          TIMEOUT_MS / 1000);
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "%s: timed out waiting for %s after %d s", peer->system.kind->name,
+                          wait->what, TIMEOUT_MS / 1000);
     bench_pause_ms(POLL_MS);
     return lapse_ok();
 }

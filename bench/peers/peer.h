@@ -42,7 +42,7 @@ void peer_end(struct peer *peer);
 /* Implements kind->stop: calls peer_end and frees the kind's struct. */
 void peer_stop(struct system *system);
 /* Returns false for a node that the benchmark started and that is dead or frozen. */
-bool peer_may_answer(const struct peer *peer, uint32_t node);
+bool peer_may_respond(const struct peer *peer, uint32_t node);
 
 /* --- starting a node ---------------------------------------------------------------------------------------------- */
 
@@ -57,7 +57,7 @@ struct peer_args {
 };
 
 /* Adds an argument that specifies a directory or port. It is not included in the report. */
-void peer_place(struct peer_args *args, const char *format, ...) LAPSE_PRINTF(2, 3);
+void peer_add_location_arg(struct peer_args *args, const char *format, ...) LAPSE_PRINTF(2, 3);
 /* Adds an argument that affects behavior. It is included in the report. */
 void peer_flag(struct peer_args *args, const char *format, ...) LAPSE_PRINTF(2, 3);
 /* Starts the peer's program as node `node`, with `args` followed by the options' flags. Records the flags for the

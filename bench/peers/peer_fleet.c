@@ -16,7 +16,7 @@ static void open_more(struct peer_fleet *fleet)
         fleet->ops->dial(fleet, fleet->begun++);
 }
 
-void peer_fleet_in_place(struct peer_fleet *fleet)
+void peer_fleet_mark_ready(struct peer_fleet *fleet)
 {
     fleet->in_place++;
     if (fleet->in_place < fleet->n)

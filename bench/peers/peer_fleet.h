@@ -2,7 +2,7 @@
  * and closed all at once. A kind opens and closes a single watcher. The fleet counts them, waits for them, and keeps
  * the first failure.
  *
- *   peer_fleet_open --> dial(i) --> peer_fleet_in_place | peer_fleet_failed          (on the loop)
+ *   peer_fleet_open --> dial(i) --> peer_fleet_mark_ready | peer_fleet_failed          (on the loop)
  *   peer_fleet_close --> hang_up(i) --> peer_fleet_closed
  *
  * The fleet is embedded in the kind's own struct. */
@@ -42,7 +42,7 @@ lapse_result peer_fleet_open(struct peer_fleet *fleet, struct lapse_error *error
 void peer_fleet_close(struct peer_fleet *fleet);
 
 /* Reports that a watcher is established. Call it on the loop, at most once per watcher. */
-void peer_fleet_in_place(struct peer_fleet *fleet);
+void peer_fleet_mark_ready(struct peer_fleet *fleet);
 /* Reports that watcher i has failed. It has an effect only during opening. */
 void peer_fleet_failed(struct peer_fleet *fleet, uint32_t i, const char *why);
 /* Reports that a watcher has closed. It has an effect only while peer_fleet_close waits. */

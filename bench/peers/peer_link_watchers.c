@@ -19,8 +19,8 @@ struct peer_link_watcher {
     struct system_watcher *all;
     void *arg;
     uint32_t node;
-    int64_t asked_ns;
-    bool told, again;
+    int64_t subscribe_sent_ns;
+    bool is_subscribed, again;
 };
 
 struct system_watcher {
@@ -30,7 +30,7 @@ struct system_watcher {
     struct bench_gate *gate; /* Waits until all are subscribed, and later until all are closed. */
     system_gone gone;
     uv_timer_t recheck, retry;
-    uint32_t n, started, n_told;
+    uint32_t n, started, n_subscribed;
     bool closing;
     struct lapse_error error; /* Why a watcher could not be opened. */
     struct peer_link_watcher list[];
@@ -50,7 +50,7 @@ static void start_next(struct system_watcher *all)
 static void on_ready(struct peer_link *link)
 {
     struct peer_link_watcher *watcher = of_link(link);
-    watcher->asked_ns = bench_now_ns();
+    watcher->subscribe_sent_ns = bench_now_ns();
     watcher->all->options->subscribe(link);
 }
 
@@ -60,12 +60,12 @@ static void on_answer(struct peer_link *link, uint32_t number, const struct laps
     struct system_watcher *all = watcher->all;
     (void)number;
     /* A rejected first subscription is retried by on_recheck, because NATS rejects them for a while after a failover. */
-    if (error != NULL && watcher->told)
+    if (error != NULL && watcher->is_subscribed)
         peer_link_break(link, error->code, "%s", error->message);
-    if (error != NULL || watcher->told)
+    if (error != NULL || watcher->is_subscribed)
         return;
-    watcher->told = true;
-    if (++all->n_told == all->n)
+    watcher->is_subscribed = true;
+    if (++all->n_subscribed == all->n)
         bench_gate_step(all->gate);
     start_next(all);
 }
@@ -81,7 +81,7 @@ static void on_retry(uv_timer_t *timer)
 {
     struct system_watcher *all = timer->data;
     for (struct peer_link_watcher *watcher = all->list; watcher < all->list + all->n; watcher++)
-        if (watcher->told && watcher->link.state == LINK_CLOSED) {
+        if (watcher->is_subscribed && watcher->link.state == LINK_CLOSED) {
             watcher->node = watcher->node % all->peer->system.n_nodes + 1;
             watcher->link.address = all->peer->address[watcher->node - 1];
             peer_link_renew(&watcher->link);
@@ -99,7 +99,7 @@ static void on_closed(struct peer_link *link, const struct lapse_error *why)
         watcher->again = false;
         peer_link_renew(link);
         peer_link_open(link);
-    } else if (watcher->told) {
+    } else if (watcher->is_subscribed) {
         if (!uv_is_active((uv_handle_t *)&all->retry))
             CHECK(uv_timer_start(&all->retry, on_retry, RETRY_MS, 0) == 0);
     } else if (all->error.code == LAPSE_OK) {
@@ -117,9 +117,10 @@ static void on_recheck(uv_timer_t *timer)
     int64_t now_ns = bench_now_ns();
     for (uint32_t i = 0; i < all->started; i++) {
         struct peer_link_watcher *watcher = &all->list[i];
-        watcher->again =
-            watcher->link.state == LINK_READY && !watcher->told && now_ns - watcher->asked_ns > SUBSCRIBE_TIMEOUT_NS;
-        if (watcher->again || (watcher->told && now_ns - watcher->link.received_ns > all->options->silence_timeout_ns))
+        watcher->again = watcher->link.state == LINK_READY && !watcher->is_subscribed &&
+                         now_ns - watcher->subscribe_sent_ns > SUBSCRIBE_TIMEOUT_NS;
+        if (watcher->again ||
+            (watcher->is_subscribed && now_ns - watcher->link.received_ns > all->options->silence_timeout_ns))
             peer_link_close(&watcher->link);
     }
 }

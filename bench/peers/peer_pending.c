@@ -7,7 +7,7 @@
 
 #define CAPACITY_MIN 64u
 
-static struct peer_pending_one *at(const struct peer_pending *pending, uint32_t number)
+static struct peer_pending_one *find_slot(const struct peer_pending *pending, uint32_t number)
 {
     return &pending->list[number & (pending->capacity - 1)];
 }
@@ -18,7 +18,7 @@ static void grow_list(struct peer_pending *pending)
     pending->capacity = old.capacity == 0 ? CAPACITY_MIN : 2 * old.capacity;
     pending->list = mem_calloc(pending->capacity, sizeof *pending->list);
     for (uint32_t i = old.first; i != old.next; i++)
-        *at(pending, i) = *at(&old, i);
+        *find_slot(pending, i) = *find_slot(&old, i);
     free(old.list);
 }
 
@@ -27,17 +27,17 @@ uint32_t peer_pending_add(struct peer_pending *pending, system_done done, void *
     CHECK(done != NULL);
     if (pending->next - pending->first == pending->capacity)
         grow_list(pending);
-    *at(pending, pending->next) = (struct peer_pending_one){done, arg};
+    *find_slot(pending, pending->next) = (struct peer_pending_one){done, arg};
     return pending->next++;
 }
 
 void peer_pending_finish(struct peer_pending *pending, uint32_t number, const struct lapse_error *error)
 {
-    if (number - pending->first >= pending->next - pending->first || at(pending, number)->done == NULL)
+    if (number - pending->first >= pending->next - pending->first || find_slot(pending, number)->done == NULL)
         return;
-    struct peer_pending_one one = *at(pending, number);
-    at(pending, number)->done = NULL;
-    while (pending->first != pending->next && at(pending, pending->first)->done == NULL)
+    struct peer_pending_one one = *find_slot(pending, number);
+    find_slot(pending, number)->done = NULL;
+    while (pending->first != pending->next && find_slot(pending, pending->first)->done == NULL)
         pending->first++;
     one.done(one.arg, error);
 }

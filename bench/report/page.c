@@ -187,7 +187,8 @@ static void write_stages(FILE *out, const struct page *page)
             write_stage_table(out, page, "_incident", "The slowest revocation of each incident:");
     } else {
         write_stage_table(out, page, "",
-                          "This is the revocation that starts at the moment of the fault. With fewer than 100 samples, p99 equals the maximum.");
+                          "This is the revocation that starts at the moment of the fault. With fewer than 100 samples, "
+                          "p99 equals the maximum.");
         write_stage_table(out, page, "_after", "All revocations that started while the node was down:");
     }
     html_section_end(out);
@@ -199,8 +200,10 @@ static void write_timelines(FILE *out, const struct page *page)
     html_section(out, "Timeline");
     html_paragraph(out,
                    page->is_running_cluster
-                       ? "The plot shows the latency of each revocation against its scheduled start time. An incident is a period in which revocations took at least 50 ms and four times their usual latency."
-                       : "The plot shows the latency of each revocation against its scheduled start time. All rounds are overlaid. A falling curve means that the revocations waited for the same event.");
+                       ? "The plot shows the latency of each revocation against its scheduled start time. An incident "
+                         "is a period in which revocations took at least 50 ms and four times their usual latency."
+                       : "The plot shows the latency of each revocation against its scheduled start time. All rounds "
+                         "are overlaid. A falling curve means that the revocations waited for the same event.");
     for (size_t i = 0; i < page->n_runs && is_lapse(page->runs[i]); i++) {
         page_run_label(page, page->runs[i], label);
         fputs("<h3>", out);
@@ -269,7 +272,8 @@ static void write_counts(FILE *out, const struct page *page)
                                   is_running ? "incidents" : "points at the failed node"};
     char label[PAGE_LABEL_SIZE], strings[ARRAY_LEN(names)][NUMBER_SIZE];
     html_section(out, "Correctness and availability");
-    html_paragraph(out, "The counts \"permits after enforced\" and \"incomplete revocations\" must be zero. An enforcement point whose lease has expired denies all access until it reconnects.");
+    html_paragraph(out, "The counts \"permits after enforced\" and \"incomplete revocations\" must be zero. An "
+                        "enforcement point whose lease has expired denies all access until it reconnects.");
     html_table(out, ARRAY_LEN(titles), titles);
     for (size_t i = 0; i < page->n_runs; i++) {
         const char *cells[ARRAY_LEN(titles)] = {label};
@@ -288,9 +292,11 @@ static void write_method(FILE *out, const struct page *page)
 {
     html_section(out, "Method");
     html_paragraph(out,
-                   "Revocations start at a fixed rate, and each one is timed from its scheduled start. Subscribers and enforcement points are spread over all nodes, and reconnect automatically when their node fails.");
+                   "Revocations start at a fixed rate, and each one is timed from its scheduled start. Subscribers and "
+                   "enforcement points are spread over all nodes, and reconnect automatically when their node fails.");
     html_paragraph(out, page->is_running_cluster
-                            ? "The benchmark injected no faults. If a call has no response after 100 ms, the benchmark also sends it to a second node."
+                            ? "The benchmark injected no faults. If a call has no response after 100 ms, the benchmark "
+                              "also sends it to a second node."
                             : "Calls go to a follower that does not fail. A killed node receives SIGKILL, and a frozen "
                               "node receives SIGSTOP. A partitioned node loses its packets to and from other nodes, "
                               "while clients still reach it. All nodes and clients share the machine below.");
@@ -299,9 +305,11 @@ static void write_method(FILE *out, const struct page *page)
               "The call has returned, or the first subscriber has the event. Vault returns after it has dropped the "
               "database role.");
     html_fact(out, stage_label(STAGE_SUBSCRIBER),
-              "All subscribers have received the event. They switch away from an unresponsive node after a hint from another node (Lapse), or after 8 s (etcd) or 10 s (NATS). A revocation does not wait for subscribers.");
+              "All subscribers have received the event. They switch away from an unresponsive node after a hint from "
+              "another node (Lapse), or after 8 s (etcd) or 10 s (NATS). A revocation does not wait for subscribers.");
     html_fact(out, stage_label(STAGE_PERMIT),
-              "Every enforcement point denies the grant and has terminated its sessions. These sessions are simulated, so a real resource adds its own termination time.");
+              "Every enforcement point denies the grant and has terminated its sessions. These sessions are simulated, "
+              "so a real resource adds its own termination time.");
     html_fact(out, stage_label(STAGE_ENFORCED),
               "The Revoke call has returned with the outcome ENFORCED. Other systems have no equivalent.");
     html_facts_end(out);

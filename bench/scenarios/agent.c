@@ -66,7 +66,7 @@ static lapse_result agent_config(const struct web *web, struct lapse_error *erro
                    "[point]\nid = bench-agent\nscope = " CLUSTER_RESOURCES
                    "*\n[http]\nlisten = 127.0.0.1:%u\n[log]\nlevel = warn\n"
                    "[connections]\nports = %u\n" DOWNLOADS_MAP "[map all]\nsubject = %s\nresource = %s\naction = %s\n",
-                   user.endpoints, user.certificate, user.key, user.authorities, web->ports[PORT_AGENT],
+                   user.endpoints, user.certificate, user.key, user.ca_file, web->ports[PORT_AGENT],
                    web->ports[PORT_CHECKED], subject, resource, CLUSTER_ACTION);
     if (lapse_is_ok(result))
         result = file_write(web->dir, "agent.conf", buf_slice(&text), error);
@@ -136,10 +136,12 @@ static lapse_result page_write(const struct web *web, struct lapse_error *error)
 static lapse_result programs_find(struct web *web, struct lapse_error *error)
 {
     if (!process_find("nginx", web->nginx))
-        return lapse_fail(error, LAPSE_NOT_FOUND, "the agent scenario requires nginx: install the package nginx-light (or nginx)");
-    if (!process_find_lapse(web->lapse))
         return lapse_fail(error, LAPSE_NOT_FOUND,
-                          "the agent scenario requires the lapse command: build it with this program, or add it to PATH");
+                          "the agent scenario requires nginx: install the package nginx-light (or nginx)");
+    if (!process_find_lapse(web->lapse))
+        return lapse_fail(
+            error, LAPSE_NOT_FOUND,
+            "the agent scenario requires the lapse command: build it with this program, or add it to PATH");
     return lapse_ok();
 }
 
@@ -204,7 +206,8 @@ static lapse_result wait_permitted(struct web *web, struct lapse_error *error)
         if (bench_interrupted())
             return lapse_fail(error, LAPSE_CANCELLED, "interrupted");
         if (bench_now_ns() > until_ns)
-            return lapse_fail(error, LAPSE_UNAVAILABLE, "the agent does not permit the test request: nginx returns status %d", status);
+            return lapse_fail(error, LAPSE_UNAVAILABLE,
+                              "the agent does not permit the test request: nginx returns status %d", status);
         (void)nanosleep(&(struct timespec){0, POLL_MS * 1000000}, NULL);
     }
 }

@@ -67,7 +67,8 @@ static lapse_result revoke_download(struct writer_pool *pool, struct download *d
     lapse_result result = writer_pool_wait(pool, TERMINATION_TIMEOUT_NS / 1000000, error);
     if (lapse_is_ok(result) && !download->ended)
         return lapse_fail(error, LAPSE_UNAVAILABLE,
-                          "a download continues after its grant was revoked: check that the agent may close connections (this requires root)");
+                          "a download continues after its grant was revoked: check that the agent may close "
+                          "connections (this requires root)");
     return result;
 }
 

@@ -51,7 +51,7 @@ struct expiry {
     uint32_t next;                     /* The next item's number. */
     int64_t window_ns;                 /* Start of the burst's deadlines. */
     uint32_t first, n;                 /* The burst's items. */
-    uint32_t late_made;                /* Number of items that were created too late for the window. */
+    uint32_t created_late;             /* Number of items that were created too late for the window. */
     /* The write of a single deadline. The pool may access it until the pool is closed. */
     struct writer_pool_write alone;
     struct writer_pool_write *makes, *writes;
@@ -80,7 +80,8 @@ static void note_lateness(struct expiry *x, const char *prefix, const struct wri
     snprintf(what, sizeof what, "%s: delay of the event at the last watcher, after send time + TTL", prefix);
     samples_add(report_samples(report, name, what), last_ns - (make->sent_ns + ttl_ns));
     snprintf(name, sizeof name, "%s_lateness_least", prefix);
-    samples_add(report_samples(report, name, "... after (acknowledged + ttl)"), last_ns - (make->acked_ns + ttl_ns));
+    samples_add(report_samples(report, name, "... after acknowledgement time + TTL"),
+                last_ns - (make->acked_ns + ttl_ns));
 }
 
 static lapse_result events_wait(struct expiry *x, uint32_t first, uint32_t n, struct lapse_error *error)
@@ -89,7 +90,8 @@ static lapse_result events_wait(struct expiry *x, uint32_t first, uint32_t n, st
     lapse_result result = watcher_times_wait(x->times, first, n, EVENT_TIMEOUT_MS, &missing, error);
     if (lapse_is_ok(result) && missing > 0)
         report_note(x->bench->report,
-                    "%" PRIu64 " of %" PRIu64 " events were not delivered, and none arrived for %d s. A watcher that lags too far receives the current state instead, or nothing",
+                    "%" PRIu64 " of %" PRIu64 " events were not delivered, and none arrived for %d s. A watcher that "
+                    "lags too far receives the current state instead, or nothing",
                     missing, (uint64_t)n * x->bench->system->n_nodes, EVENT_TIMEOUT_MS / 1000);
     return result;
 }
@@ -137,7 +139,7 @@ static void set_ttl_for_window(void *arg, struct writer_pool_write *make)
     if (kind->ttl_ms_step > 1)
         target_ns = x->window_ns;
     make->ttl_ms = ttl_allowed(kind, (target_ns - now_ns + 999999) / 1000000);
-    x->late_made += now_ns + make->ttl_ms * 1000000 >= x->window_ns + 2 * WINDOW_NS;
+    x->created_late += now_ns + make->ttl_ms * 1000000 >= x->window_ns + 2 * WINDOW_NS;
 }
 
 static uint32_t pilot_items(const struct expiry *x)
@@ -220,8 +222,9 @@ static void note_burst(struct expiry *x, uint32_t n_others)
     report_moment(report, "other_writes", REPORT_OTHER, end_ns - x->window_ns, "last event");
     report_value(report, "burst_took", "from the first deadline to the last event", "s",
                  (double)(end_ns - x->window_ns) / 1e9);
-    if (x->late_made > 0)
-        report_note(report, "%u items were created too late, so their deadlines fell after the measured window", x->late_made);
+    if (x->created_late > 0)
+        report_note(report, "%u items were created too late, so their deadlines fell after the measured window",
+                    x->created_late);
 }
 
 /* Returns a metric, or 0 if the system does not report it. */

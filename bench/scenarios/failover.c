@@ -287,7 +287,8 @@ static lapse_result check_enforcement(struct bench *bench, struct lapse_error *e
     if (settings->wait == NULL)
         settings->wait = bench->kind == &kind_lapse ? "enforced" : "committed";
     if (strcmp(settings->wait, "received") == 0)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--until must be committed or enforced for this scenario, not received");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "--until must be committed or enforced for this scenario, not received");
     if (strcmp(settings->wait, "committed") == 0)
         return settings->points == 0 && settings->lease == 0
                    ? lapse_ok()
@@ -295,7 +296,8 @@ static lapse_result check_enforcement(struct bench *bench, struct lapse_error *e
     if (settings->points == 0)
         settings->points = POINTS;
     if (settings->points < settings->nodes || settings->points > CLUSTER_POINTS_EACH)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--points must be from %u (one for each node) to %u for this scenario, not %u",
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "--points must be from %u (one for each node) to %u for this scenario, not %u",
                           settings->nodes, CLUSTER_POINTS_EACH, settings->points);
     return lapse_ok();
 }
@@ -318,7 +320,8 @@ static lapse_result check_load(struct bench *bench, struct lapse_error *error)
                           rate_max, bench->kind->name, settings->wait, settings->rate);
     if ((uint64_t)settings->rate * (settings->seconds + 1) * settings->rounds > REVOCATIONS_MAX)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "the run would exceed the limit of %u revocations: lower --rate, --duration or --rounds", REVOCATIONS_MAX);
+                          "the run would exceed the limit of %u revocations: lower --rate, --duration or --rounds",
+                          REVOCATIONS_MAX);
     return lapse_ok();
 }
 
@@ -328,8 +331,8 @@ static lapse_result validate_settings(struct bench *bench, struct lapse_error *e
     settings->fault = settings->fault != NULL ? settings->fault : "kill";
     enum fault fault = find_fault(settings->fault);
     if (fault == FAULTS)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--fault must be kill, freeze, partition or none for this scenario, not %s",
-                          settings->fault);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "--fault must be kill, freeze, partition or none for this scenario, not %s", settings->fault);
     if (fault == FAULT_NONE && settings->victim != NULL)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--victim has no effect with --fault none");
     if (fault == FAULT_PARTITION && (bench->kind->can & SYSTEM_CAN_PARTITION) == 0)

@@ -89,7 +89,9 @@ lapse_result failover_others_run(struct bench *bench, struct lapse_error *error)
     lapse_result result = revocations_open(bench, n, &revocations, error);
     if (lapse_is_ok(result)) {
         progress_end();
-        fprintf(stderr, "lapse-bench: measuring %u revocations per second for %u s from now on: you can now kill, freeze or partition nodes\n",
+        fprintf(stderr,
+                "lapse-bench: measuring %u revocations per second for %u s from now on: you can now kill, freeze or "
+                "partition nodes\n",
                 settings->rate, settings->seconds);
         int64_t begin_ns = revocations_start(revocations, n);
         observe_leaders(bench, begin_ns);

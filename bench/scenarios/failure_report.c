@@ -59,7 +59,7 @@ static void plan_peer(struct plan *plan, const struct system_kind *kind)
 {
     if ((kind->can & SYSTEM_CAN_FAIL_OVER) == 0) {
         page_add_omission(&plan->page, "%s has no automatic failover.", kind->name);
-    } else if (!kind->is_here()) {
+    } else if (!kind->is_installed()) {
         page_add_omission(&plan->page, "%s is not installed. It needs %s.", kind->name, kind->package);
     } else {
         for (const char *const *tuning = kind->tunings; *tuning != NULL; tuning++)

@@ -95,8 +95,7 @@ static lapse_result measure_fanout(struct bench *bench, uint32_t leader, struct 
         note_cpu(bench, cpu);
     }
     if (steady != NULL)
-        steady_stop(steady, report_samples(bench->report, "other_ack", "latency of concurrent writes"),
-                    &failed);
+        steady_stop(steady, report_samples(bench->report, "other_ack", "latency of concurrent writes"), &failed);
     if (failed > 0)
         report_note(bench->report, "%" PRIu64 " of the concurrent writes failed", failed);
     spread_close(spread);

@@ -137,9 +137,9 @@ static bool log_append(struct log_file *file)
 
 static lapse_result single_syncs(struct floor_run *run, bool written, struct lapse_error *error)
 {
-    struct samples *samples =
-        written ? report_samples(run->bench->report, "sync", "fdatasync of 4 KiB")
-                : report_samples(run->bench->report, "sync_reserved", "... in space that is reserved but not yet written");
+    struct samples *samples = written ? report_samples(run->bench->report, "sync", "fdatasync of 4 KiB")
+                                      : report_samples(run->bench->report, "sync_reserved",
+                                                       "... in space that is reserved but not yet written");
     struct log_file file;
     lapse_result result = log_open(run->dir, written ? 0 : VOTERS + 1, written, &file, error);
     for (uint32_t i = 0; i < run->rounds && lapse_is_ok(result); i++) {
@@ -199,7 +199,8 @@ static int64_t quorum_round(struct floor_child voters[VOTERS])
 
 static lapse_result quorum_syncs(struct floor_run *run, struct lapse_error *error)
 {
-    struct samples *samples = report_samples(run->bench->report, "quorum_sync", "fdatasync by a quorum: two of three processes");
+    struct samples *samples =
+        report_samples(run->bench->report, "quorum_sync", "fdatasync by a quorum: two of three processes");
     struct floor_child voters[VOTERS] = {0};
     lapse_result result = lapse_ok();
     for (uint32_t i = 0; i < VOTERS && lapse_is_ok(result); i++)
@@ -303,7 +304,7 @@ static lapse_result measure_fanouts(struct floor_run *run, struct lapse_error *e
     return result;
 }
 
-static lapse_result run(struct bench *bench, struct lapse_error *error)
+static lapse_result run_floor(struct bench *bench, struct lapse_error *error)
 {
     struct floor_run run = {.bench = bench, .rounds = bench->settings.writes};
     report_setting(bench->report, "writes", run.rounds);
@@ -325,5 +326,5 @@ const struct scenario scenario_floor = {
     .flags = "--connections --writes --plots",
     .needs = NEEDS_NO_SYSTEM,
     .check = validate_settings,
-    .run = run,
+    .run = run_floor,
 };

@@ -20,8 +20,8 @@ static lapse_result validate_settings(struct bench *bench, struct lapse_error *e
 {
     struct bench_settings *settings = &bench->settings;
     if (settings->fault != NULL && (strcmp(settings->fault, "partition") == 0 || strcmp(settings->fault, "none") == 0))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--fault must be kill, freeze or stop for this scenario, not %s",
-                          settings->fault);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "--fault must be kill, freeze or stop for this scenario, not %s", settings->fault);
     if (settings->points == 0)
         settings->points = settings->brief ? POINTS_BRIEF : POINTS;
     if (settings->lease == 0)
@@ -114,7 +114,7 @@ static lapse_result lose_node(struct bench *bench, struct lapse_points *points, 
 {
     struct system *system = bench->system;
     const char *fault = bench->settings.fault != NULL ? bench->settings.fault : "kill";
-    uint32_t n = bench->settings.points, denials = lapse_points_look(points).denials, served;
+    uint32_t n = bench->settings.points, denials = lapse_points_read_counts(points).denials, served;
     uint64_t began_cpu_us, cpu_us;
     lapse_result result = sum_other_nodes(system, victim, &served, &began_cpu_us, error);
     if (!lapse_is_ok(result))
@@ -137,9 +137,10 @@ static lapse_result lose_node(struct bench *bench, struct lapse_points *points, 
         if (bench_interrupted())
             result = lapse_fail(error, LAPSE_CANCELLED, "interrupted");
         if (bench_now_ns() > until_ns)
-            result = lapse_fail(error, LAPSE_DEADLINE_EXCEEDED, "only %u of %u points are connected %d s after the node failure",
-                                served, n, BACK_MS / 1000);
-    } while (lapse_is_ok(result) && (served < n || lapse_points_look(points).deciding < n));
+            result =
+                lapse_fail(error, LAPSE_DEADLINE_EXCEEDED,
+                           "only %u of %u points are connected %d s after the node failure", served, n, BACK_MS / 1000);
+    } while (lapse_is_ok(result) && (served < n || lapse_points_read_counts(points).deciding < n));
     if (!lapse_is_ok(result))
         return result;
     report_value(bench->report, "moved_after", "time until all of those points had moved to another node", "s",
@@ -148,7 +149,7 @@ static lapse_result lose_node(struct bench *bench, struct lapse_points *points, 
                  (double)(cpu_us - began_cpu_us) / (moving > 0 ? moving : 1));
     bench_pause_ms(bench->settings.brief ? 0 : 1000); /* The last points receive their first lease renewal. */
     report_value(bench->report, "denied", "times that a point denied all access during the failover", "",
-                 lapse_points_look(points).denials - denials);
+                 lapse_points_read_counts(points).denials - denials);
     return result;
 }
 

@@ -25,7 +25,8 @@ static lapse_result validate_settings(struct bench *bench, struct lapse_error *e
     settings->rounds = settings->rounds > 0 ? settings->rounds : settings->brief ? 1 : ROUNDS;
     settings->writes = settings->writes > 0 ? settings->writes : settings->brief ? WRITES_BRIEF : WRITES;
     if ((uint64_t)settings->writes * settings->rounds > settings->items)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the --writes of all --rounds exceed --items: raise --items, or lower --writes or --rounds");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "the --writes of all --rounds exceed --items: raise --items, or lower --writes or --rounds");
     return lapse_ok();
 }
 

@@ -11,7 +11,7 @@
 lapse_result bench_start_system(struct bench *bench, struct lapse_error *error)
 {
     const struct system_kind *kind = bench->kind;
-    if (!kind->is_here())
+    if (!kind->is_installed())
         return lapse_fail(error, LAPSE_NOT_FOUND, "%s is not installed: install %s", kind->name, kind->package);
     progress("starting nodes", 0, 0);
     lapse_result result = kind->start(&bench->options, &bench->system, error);
@@ -44,13 +44,14 @@ static void note_limits(struct report *report, const struct system *system)
 {
     const struct system_limited *limited = system == NULL ? &(struct system_limited){0} : &system->limited;
     if (limited->waited > 0)
-        report_note(
-            report,
-            "the result reflects a rate limit, not the cluster's capacity: %llu writes were throttled for %.0f ms on average (limits.writes-per-second, per principal)",
-            (unsigned long long)limited->waited, (double)limited->waited_ms / (double)limited->waited);
+        report_note(report,
+                    "the result reflects a rate limit, not the cluster's capacity: %llu writes were throttled for %.0f "
+                    "ms on average (limits.writes-per-second, per principal)",
+                    (unsigned long long)limited->waited, (double)limited->waited_ms / (double)limited->waited);
     if (limited->refused > 0)
         report_note(report,
-                    "the result reflects a configured limit, not the cluster's capacity: %llu calls were rejected, the first with: %s",
+                    "the result reflects a configured limit, not the cluster's capacity: %llu calls were rejected, the "
+                    "first with: %s",
                     (unsigned long long)limited->refused, limited->refusal);
 }
 

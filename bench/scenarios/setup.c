@@ -5,15 +5,17 @@
 static lapse_result check_teardown(struct bench *bench, struct lapse_error *error)
 {
     if (bench->options.credentials == NULL)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--credentials is required: specify the directory for the benchmark's certificates");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "--credentials is required: specify the directory for the benchmark's certificates");
     return lapse_ok();
 }
 
 static lapse_result check_setup(struct bench *bench, struct lapse_error *error)
 {
     if (bench->pki == NULL)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "--pki is required: specify the directory with ca.pem, ca.key, operator.pem and operator.key");
+        return lapse_fail(
+            error, LAPSE_INVALID_ARGUMENT,
+            "--pki is required: specify the directory with ca.pem, ca.key, operator.pem and operator.key");
     return check_teardown(bench, error);
 }
 

@@ -23,7 +23,7 @@ struct spreading {
     struct spread *spread;
     int64_t start_ns, ack_ns;             /* Written by the writers' loop. */
     int64_t first_ns, median_ns, last_ns; /* Written by the watchers' loop; 0 until then. */
-    uint32_t told;
+    uint32_t deliveries;
 };
 
 struct spread {
@@ -59,17 +59,17 @@ static void on_gone(void *arg, uint32_t item)
         return;
     }
     struct spreading *one = &spread->items[item];
-    uint32_t watchers = spread->options.watchers, told = ++one->told;
+    uint32_t watchers = spread->options.watchers, deliveries = ++one->deliveries;
     int64_t now = bench_now_ns();
-    if (told == 1)
+    if (deliveries == 1)
         one->first_ns = now;
-    if (told == (watchers + 1) / 2)
+    if (deliveries == (watchers + 1) / 2)
         one->median_ns = now;
-    if (told == watchers) {
+    if (deliveries == watchers) {
         one->last_ns = now;
         if (!spread->others)
             bench_gate_step(spread->gate);
-    } else if (told > watchers) {
+    } else if (deliveries > watchers) {
         atomic_fetch_add(&spread->strays, 1);
     }
 }
@@ -151,8 +151,9 @@ static lapse_result wait_for(struct spread *spread, int64_t timeout_ms, struct l
             result = lapse_fail(error, spread->refusal.code, "a write was not acknowledged: %.200s",
                                 spread->refusal.message);
         else if (bench_now_ns() > until_ns)
-            result = lapse_fail(error, LAPSE_UNAVAILABLE,
-                                "some watchers did not receive every revocation within %" PRId64 " s", timeout_ms / 1000);
+            result =
+                lapse_fail(error, LAPSE_UNAVAILABLE,
+                           "some watchers did not receive every revocation within %" PRId64 " s", timeout_ms / 1000);
         else
             result = system_check(spread->bench->system, error);
     }
@@ -266,7 +267,8 @@ static lapse_result run_others(struct spread *spread, struct lapse_error *error)
     }
     if (spread->late > 0)
         report_note(spread->bench->report,
-                    "in %" PRIu32 " cases, a watcher had no event %d s after the acknowledgement: its node was partitioned or hung",
+                    "in %" PRIu32
+                    " cases, a watcher had no event %d s after the acknowledgement: its node was partitioned or hung",
                     spread->late, EVENT_TIMEOUT_MS / 1000);
     return result;
 }
@@ -292,7 +294,8 @@ static void collect_samples(struct spread *spread)
     for (uint32_t i = spread->options.warmup; i < spread->n; i++)
         add_latency(ack, spread->items[i].ack_ns, spread->items[i].start_ns);
     if (atomic_load(&spread->strays) > 0)
-        report_note(report, "watchers received %" PRIu64 " duplicate or unexpected events", atomic_load(&spread->strays));
+        report_note(report, "watchers received %" PRIu64 " duplicate or unexpected events",
+                    atomic_load(&spread->strays));
     if (spread->options.watchers == 0)
         return;
     first = report_samples(report, "first", "received by the first watcher");

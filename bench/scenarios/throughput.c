@@ -26,7 +26,7 @@ struct worker {
     struct load *load;
     struct system_writer *writer;
     uint32_t item;
-    bool made;
+    bool has_item;
     int64_t start_ns;
 };
 
@@ -69,11 +69,11 @@ static void on_done(void *arg, const struct lapse_error *error)
     if (error != NULL) {
         if (load->failed++ == 0)
             load->failure = *error;
-        worker->made = false; /* The next attempt uses another item. */
+        worker->has_item = false; /* The next attempt uses another item. */
     } else {
         if (worker->start_ns >= load->warm_ns && now <= load->end_ns)
-            samples_add(worker->made ? &load->end : &load->make, now - worker->start_ns);
-        worker->made = !worker->made;
+            samples_add(worker->has_item ? &load->end : &load->make, now - worker->start_ns);
+        worker->has_item = !worker->has_item;
         load->acknowledged++;
     }
     send_next_write(worker);
@@ -88,7 +88,7 @@ static void send_next_write(struct worker *worker)
         bench_gate_step(load->gate);
         return;
     }
-    if (worker->made) {
+    if (worker->has_item) {
         kind->item_end(worker->writer, worker->item, on_done, worker);
     } else {
         worker->item = load->next_item;
@@ -113,8 +113,8 @@ static void record_results(struct load *load)
     double seconds = load->bench->settings.seconds;
     size_t n = load->make.n + load->end.n;
     report_value(report, "acknowledged_per_s", "acknowledged writes", "1/s", (double)n / seconds);
-    *report_samples(report, "make", "made: acknowledged") = load->make;
-    *report_samples(report, "end", "ended: acknowledged") = load->end;
+    *report_samples(report, "make", "create: until acknowledged") = load->make;
+    *report_samples(report, "end", "revoke: until acknowledged") = load->end;
     if (load->failed > 0)
         report_note(report, "%" PRIu64 " writes failed; the first error was: %s", load->failed, load->failure.message);
     if (load->cpu_us > 0 && load->acknowledged > 0)

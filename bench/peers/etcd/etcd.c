@@ -18,7 +18,7 @@ enum port { CLIENT, PEER, N_PORTS };
 /* "tuned" is for failover. "checkpoint" also replicates the remaining time of leases. */
 static const char *const tunings[] = {"default", "tuned", "checkpoint", NULL};
 
-static bool is_here(void)
+static bool is_installed(void)
 {
     char path[PROCESS_PATH_SIZE];
     return process_find("etcd", path);
@@ -34,9 +34,9 @@ static lapse_result query_status(struct etcd_system *etcd, uint32_t node, struct
     const struct slice nothing = {0};
     lapse_result result = grpc_link_open(etcd->loop, &etcd->targets[node - 1], OPEN_MS, &link, error);
     if (lapse_is_ok(result))
-        result = grpc_link_ask(etcd->loop, link, ETCD_STATUS, nothing, QUERY_TIMEOUT_MS, answer, error);
+        result = grpc_link_call_sync(etcd->loop, link, ETCD_STATUS, nothing, QUERY_TIMEOUT_MS, answer, error);
     grpc_link_close(etcd->loop, link);
-    if (lapse_is_ok(result) && !etcd_status_answer(buf_slice(answer), status))
+    if (lapse_is_ok(result) && !etcd_parse_status_response(buf_slice(answer), status))
         result = lapse_fail(error, LAPSE_INTERNAL, "etcd at %s returned no status", etcd->peer.address[node - 1]);
     return result;
 }
@@ -46,7 +46,7 @@ static bool status_of(struct etcd_system *etcd, uint32_t node, struct etcd_statu
 {
     struct buf answer;
     struct lapse_error error;
-    if (!peer_may_answer(&etcd->peer, node))
+    if (!peer_may_respond(&etcd->peer, node))
         return false;
     buf_init(&answer, 65536);
     bool ok = lapse_is_ok(query_status(etcd, node, &answer, status, &error));
@@ -64,7 +64,7 @@ static bool status_of(struct etcd_system *etcd, uint32_t node, struct etcd_statu
 static uint32_t leader_in(const struct etcd_system *etcd, const struct etcd_status *status)
 {
     for (uint32_t i = 0; i < etcd->peer.system.n_nodes; i++) {
-        if (peer_may_answer(&etcd->peer, i + 1) && status->leader != 0 && etcd->members[i] == status->leader)
+        if (peer_may_respond(&etcd->peer, i + 1) && status->leader != 0 && etcd->members[i] == status->leader)
             return i + 1;
     }
     return 0;
@@ -123,13 +123,13 @@ static lapse_result start_node(struct etcd_system *etcd, uint32_t node, struct l
         snprintf(members + len, sizeof members - len, "%snode%u=http://127.0.0.1:%u", i == 0 ? "" : ",", i + 1,
                  peer->ports[i][PEER]);
     }
-    peer_place(&args, "--name=node%u", node);
-    peer_place(&args, "--data-dir=%s/node%u", peer->system.dir, node);
-    peer_place(&args, "--listen-client-urls=http://127.0.0.1:%u", ports[CLIENT]);
-    peer_place(&args, "--advertise-client-urls=http://127.0.0.1:%u", ports[CLIENT]);
-    peer_place(&args, "--listen-peer-urls=http://127.0.0.1:%u", ports[PEER]);
-    peer_place(&args, "--initial-advertise-peer-urls=http://127.0.0.1:%u", ports[PEER]);
-    peer_place(&args, "--initial-cluster=%s", members);
+    peer_add_location_arg(&args, "--name=node%u", node);
+    peer_add_location_arg(&args, "--data-dir=%s/node%u", peer->system.dir, node);
+    peer_add_location_arg(&args, "--listen-client-urls=http://127.0.0.1:%u", ports[CLIENT]);
+    peer_add_location_arg(&args, "--advertise-client-urls=http://127.0.0.1:%u", ports[CLIENT]);
+    peer_add_location_arg(&args, "--listen-peer-urls=http://127.0.0.1:%u", ports[PEER]);
+    peer_add_location_arg(&args, "--initial-advertise-peer-urls=http://127.0.0.1:%u", ports[PEER]);
+    peer_add_location_arg(&args, "--initial-cluster=%s", members);
     add_tuning_flags(&peer->system, &args);
     return peer_start_node(&etcd->peer, node, &args, error);
 }
@@ -217,7 +217,7 @@ const struct system_kind kind_etcd = {
     .can = SYSTEM_CAN_EXPIRE | SYSTEM_CAN_FAIL_OVER | SYSTEM_CAN_WATCH,
     .ttl_ms_min = 2000, /* One and a half election timeouts, rounded up to whole seconds. */
     .ttl_ms_step = 1000,
-    .is_here = is_here,
+    .is_installed = is_installed,
     .start = start_cluster,
     .stop = stop_cluster,
     .leader = wait_for_leader,

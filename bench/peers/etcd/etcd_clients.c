@@ -115,7 +115,7 @@ static void on_lease(void *arg, struct slice message, const struct lapse_error *
 {
     struct lapse_error malformed;
     uint64_t lease = 0;
-    if (error == NULL && !etcd_lease_answer(message, &lease)) {
+    if (error == NULL && !etcd_parse_lease_response(message, &lease)) {
         (void)lapse_fail(&malformed, LAPSE_INTERNAL, "etcd returned no lease");
         error = &malformed;
     }
@@ -183,7 +183,7 @@ static void on_created(void *arg, uint64_t revision)
     if (watcher->next_revision != 0)
         return;
     watcher->next_revision = revision + 1;
-    peer_fleet_in_place(&watcher->all->fleet);
+    peer_fleet_mark_ready(&watcher->all->fleet);
 }
 
 static void on_deleted(void *arg, struct slice key, uint64_t revision)
@@ -206,7 +206,7 @@ static void on_message(void *arg, struct slice message)
     static const struct etcd_watch_handler handler = {on_created, on_deleted, on_canceled};
     struct watcher *watcher = arg;
     watcher->received_ns = bench_now_ns();
-    if (!etcd_watch_answer(message, &handler, arg))
+    if (!etcd_parse_watch_response(message, &handler, arg))
         opening_failed(arg, "malformed event");
 }
 

@@ -71,7 +71,7 @@ static bool is_bytes(const struct wire_field *field, uint32_t number)
     return field->number == number && field->type == WIRE_BYTES;
 }
 
-bool etcd_lease_answer(struct slice message, uint64_t *lease)
+bool etcd_parse_lease_response(struct slice message, uint64_t *lease)
 {
     struct wire_reader reader = wire_reader(message);
     struct wire_field field;
@@ -100,7 +100,7 @@ static bool parse_header(struct slice message, struct etcd_status *status)
     return !reader.failed;
 }
 
-bool etcd_status_answer(struct slice message, struct etcd_status *status)
+bool etcd_parse_status_response(struct slice message, struct etcd_status *status)
 {
     struct wire_reader reader = wire_reader(message);
     struct wire_field field;
@@ -147,7 +147,7 @@ static bool handle_event(struct slice event, const struct etcd_watch_handler *ha
     return !reader.failed;
 }
 
-bool etcd_watch_answer(struct slice message, const struct etcd_watch_handler *handler, void *arg)
+bool etcd_parse_watch_response(struct slice message, const struct etcd_watch_handler *handler, void *arg)
 {
     struct wire_reader reader = wire_reader(message);
     struct wire_field field;

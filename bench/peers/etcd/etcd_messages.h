@@ -27,14 +27,14 @@ struct etcd_status {
 };
 
 /* The decoding functions return false for any other message. */
-bool etcd_lease_answer(struct slice message, uint64_t *lease);
-bool etcd_status_answer(struct slice message, struct etcd_status *status);
+bool etcd_parse_lease_response(struct slice message, uint64_t *lease);
+bool etcd_parse_status_response(struct slice message, struct etcd_status *status);
 
 struct etcd_watch_handler {
     void (*on_created)(void *arg, uint64_t revision);
     void (*on_deleted)(void *arg, struct slice key, uint64_t revision);
     void (*on_canceled)(void *arg, struct slice reason);
 };
-bool etcd_watch_answer(struct slice message, const struct etcd_watch_handler *handler, void *arg);
+bool etcd_parse_watch_response(struct slice message, const struct etcd_watch_handler *handler, void *arg);
 
 #endif

@@ -22,7 +22,7 @@
 
 static const char *const tunings[] = {"default", "tuned", "nowait", NULL};
 
-static bool is_here(void)
+static bool is_installed(void)
 {
     char path[PROCESS_PATH_SIZE];
     return process_find("redis-server", path);
@@ -43,7 +43,7 @@ redisAsyncContext *redis_connect(uv_loop_t *loop, const char *address, void *dat
     char host[PEER_ADDRESS_SIZE];
     int port;
     if (!split_address(address, host, &port)) {
-        (void)lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s: not HOST:PORT", address);
+        (void)lapse_fail(error, LAPSE_INVALID_ARGUMENT, "invalid address %s: expected HOST:PORT", address);
         return NULL;
     }
     redisAsyncContext *context = redisAsyncConnect(host, port);
@@ -66,7 +66,7 @@ static lapse_result query_node(const struct peer *peer, uint32_t node, const cha
     int port = 0;
     const char *address = peer->address[node - 1];
     if (!split_address(address, host, &port))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s: not HOST:PORT", address);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "invalid address %s: expected HOST:PORT", address);
     redisContext *context = redisConnectWithTimeout(host, port, (struct timeval){CALL_TIMEOUT_S, 0});
     CHECK(context != NULL);
     redisReply *reply = NULL;
@@ -131,17 +131,17 @@ static lapse_result start_node(struct redis_system *redis, uint32_t node, struct
 {
     struct peer *peer = &redis->peer;
     struct peer_args args = {0};
-    peer_place(&args, "--port");
-    peer_place(&args, "%u", peer->ports[node - 1][0]);
-    peer_place(&args, "--bind");
-    peer_place(&args, "127.0.0.1");
-    peer_place(&args, "--dir");
-    peer_place(&args, "%s/node%u", peer->system.dir, node);
-    peer_place(&args, "--repl-diskless-sync-delay"); /* Otherwise a start takes five seconds. */
-    peer_place(&args, "0");
+    peer_add_location_arg(&args, "--port");
+    peer_add_location_arg(&args, "%u", peer->ports[node - 1][0]);
+    peer_add_location_arg(&args, "--bind");
+    peer_add_location_arg(&args, "127.0.0.1");
+    peer_add_location_arg(&args, "--dir");
+    peer_add_location_arg(&args, "%s/node%u", peer->system.dir, node);
+    peer_add_location_arg(&args, "--repl-diskless-sync-delay"); /* Otherwise a start takes five seconds. */
+    peer_add_location_arg(&args, "0");
     if (node > 1) {
-        peer_place(&args, "--replicaof");
-        peer_place(&args, "127.0.0.1 %u", peer->ports[0][0]);
+        peer_add_location_arg(&args, "--replicaof");
+        peer_add_location_arg(&args, "127.0.0.1 %u", peer->ports[0][0]);
     }
     add_tuning_flags(redis, &args);
     return peer_start_node(peer, node, &args, error);
@@ -202,7 +202,8 @@ static lapse_result start_cluster(const struct system_options *options, struct s
 static lapse_result find_primary(struct system *system, uint32_t *node, struct lapse_error *error)
 {
     if (redis_of(system)->peer.is_ours && system->nodes[0].pid == 0)
-        return lapse_fail(error, LAPSE_UNAVAILABLE, "redis: the primary has failed, and this setup has no automatic failover");
+        return lapse_fail(error, LAPSE_UNAVAILABLE,
+                          "redis: the primary has failed, and this setup has no automatic failover");
     *node = 1;
     return lapse_ok();
 }
@@ -237,7 +238,7 @@ const struct system_kind kind_redis = {
     .tunings = tunings,
     .can = SYSTEM_CAN_EXPIRE | SYSTEM_CAN_WATCH,
     .ttl_ms_min = 1,
-    .is_here = is_here,
+    .is_installed = is_installed,
     .start = start_cluster,
     .stop = peer_stop,
     .leader = find_primary,

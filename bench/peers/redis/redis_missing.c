@@ -3,7 +3,7 @@
 
 static const char *const tunings[] = {"default", "tuned", "nowait", NULL};
 
-static bool is_here(void)
+static bool is_installed(void)
 {
     return false;
 }
@@ -12,4 +12,4 @@ const struct system_kind kind_redis = {.name = "redis",
                                        .package = "redis-server and libhiredis-dev, and build again",
                                        .tunings = tunings,
                                        .can = SYSTEM_CAN_EXPIRE | SYSTEM_CAN_WATCH,
-                                       .is_here = is_here};
+                                       .is_installed = is_installed};

@@ -49,7 +49,7 @@ static void on_push(struct watcher *watcher, const struct redis_push *push)
     uint32_t item;
     if (push->kind == REDIS_PUSH_SUBSCRIBED) {
         if (++watcher->confirmed == N_CHANNELS)
-            peer_fleet_in_place(&watcher->all->fleet);
+            peer_fleet_mark_ready(&watcher->all->fleet);
     } else if (peer_item(push->key, &item)) {
         watcher->all->gone(watcher->arg, item);
     }

@@ -8,7 +8,7 @@
 
 #include "bench/databases/postgres.h"
 #include "bench/peers/kinds.h"
-#include "bench/peers/peer_ask.h"
+#include "bench/peers/peer_query.h"
 
 #define CALL_S 60
 #define CONFIG_MAX 4096
@@ -23,7 +23,7 @@ enum { HEALTH_ACTIVE = 200, HEALTH_STANDBY = 429 };
 /* tuned: performance_multiplier = 1, which Vault's documentation recommends for production. The default is 5. */
 static const char *const tunings[] = {"default", "tuned", NULL};
 
-static bool is_here(void)
+static bool is_installed(void)
 {
     char path[PROCESS_PATH_SIZE];
     return process_find("vault", path);
@@ -35,7 +35,7 @@ static lapse_result send_request(struct vault *vault, uint32_t node, const char 
                                  char response[VAULT_RESPONSE_SIZE], struct lapse_error *error)
 {
     lapse_result result =
-        peer_ask_within(vault->peer.address[node - 1], CALL_S, request, NULL, response, VAULT_RESPONSE_SIZE, error);
+        peer_query_within(vault->peer.address[node - 1], CALL_S, request, NULL, response, VAULT_RESPONSE_SIZE, error);
     return lapse_is_ok(result) ? vault_check_response(response, error) : result;
 }
 
@@ -54,8 +54,8 @@ static int read_health(struct vault *vault, uint32_t node)
     struct system *system = &vault->peer.system;
     struct lapse_error ignored;
     vault_format_request(vault, "sys/health", NULL, request);
-    if (!peer_may_answer(&vault->peer, node) ||
-        !lapse_is_ok(peer_ask(vault->peer.address[node - 1], request, NULL, response, sizeof response, &ignored)))
+    if (!peer_may_respond(&vault->peer, node) ||
+        !lapse_is_ok(peer_query(vault->peer.address[node - 1], request, NULL, response, sizeof response, &ignored)))
         return 0;
     (void)peer_json_text(response, "version", system->version, sizeof system->version);
     return vault_status(response);
@@ -92,8 +92,8 @@ static lapse_result start_node(struct vault *vault, uint32_t node, struct lapse_
              "disable_mlock = true\n",
              peer->system.dir, node, node, tuning, peer->address[0], ports[PORT_API], ports[PORT_CLUSTER],
              ports[PORT_API], ports[PORT_CLUSTER]);
-    peer_place(&args, "server");
-    peer_place(&args, "-config=%s/%s", peer->system.dir, name);
+    peer_add_location_arg(&args, "server");
+    peer_add_location_arg(&args, "-config=%s/%s", peer->system.dir, name);
     lapse_result result = file_write(peer->system.dir, name, slice_str(config), error);
     if (lapse_is_ok(result))
         result = peer_start_node(peer, node, &args, error);
@@ -286,7 +286,7 @@ const struct system_kind kind_vault = {
     .can = SYSTEM_CAN_FAIL_OVER,
     .is_failover_only = true,
     .rate_max = RATE_MAX,
-    .is_here = is_here,
+    .is_installed = is_installed,
     .start = start_vault,
     .stop = stop_vault,
     .leader = find_leader,

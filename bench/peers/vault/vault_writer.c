@@ -6,7 +6,7 @@
 #include <string.h>
 #include <sys/queue.h>
 
-#include "bench/peers/peer_ask.h"
+#include "bench/peers/peer_query.h"
 #include "net/tcp_stream.h"
 
 struct call {

@@ -95,7 +95,7 @@ Test(bench_peers, a_program_that_is_not_here_is_named_with_its_package)
 Test(bench_peers, the_report_has_the_flags_but_not_the_places)
 {
     struct peer_args args = {0};
-    peer_place(&args, "--data-dir=%s", "/somewhere");
+    peer_add_location_arg(&args, "--data-dir=%s", "/somewhere");
     peer_flag(&args, "--heartbeat-interval=%d", 20);
     peer_flag(&args, "%s", "");
     expect_str_eq(args.flags, "--heartbeat-interval=20 \"\"");
@@ -142,24 +142,24 @@ Test(etcd_messages, requests_are_as_documented)
 Test(etcd_messages, a_lease_has_an_id)
 {
     uint64_t lease = 0;
-    expect(etcd_lease_answer(BYTES(0x0a, 2, 0x08, 1, 0x10, 0x96, 1, 0x18, 10), &lease));
+    expect(etcd_parse_lease_response(BYTES(0x0a, 2, 0x08, 1, 0x10, 0x96, 1, 0x18, 10), &lease));
     expect_eq(lease, 150);
-    expect(!etcd_lease_answer(BYTES(0x18, 10), &lease));
-    expect(!etcd_lease_answer(BYTES(0x10), &lease));
+    expect(!etcd_parse_lease_response(BYTES(0x18, 10), &lease));
+    expect(!etcd_parse_lease_response(BYTES(0x10), &lease));
 }
 
 Test(etcd_messages, a_status_says_who_leads)
 {
     struct etcd_status status;
-    expect(etcd_status_answer(BYTES(0x0a, 6, 0x10, 7, 0x18, 9, 0x20, 3, 0x12, 3, '3', '.', '4', 0x18, 5, 0x20, 8),
-                              &status));
+    expect(etcd_parse_status_response(
+        BYTES(0x0a, 6, 0x10, 7, 0x18, 9, 0x20, 3, 0x12, 3, '3', '.', '4', 0x18, 5, 0x20, 8), &status));
     expect_eq(status.member, 7);
     expect_eq(status.revision, 9);
     expect_eq(status.term, 3);
     expect_eq(status.leader, 8);
     expect(slice_equal(status.version, slice_str("3.4")));
-    expect(!etcd_status_answer(BYTES(0x12, 3, '3', '.', '4'), &status), "nobody answered");
-    expect(!etcd_status_answer(BYTES(0x0a, 9, 0x10), &status), "cut off");
+    expect(!etcd_parse_status_response(BYTES(0x12, 3, '3', '.', '4'), &status), "nobody answered");
+    expect(!etcd_parse_status_response(BYTES(0x0a, 9, 0x10), &status), "cut off");
 }
 
 struct heard {
@@ -194,24 +194,24 @@ static const struct etcd_watch_handler handler = {on_created, on_deleted, on_can
 Test(etcd_messages, a_watch_tells_deletions_only)
 {
     struct heard heard = {0};
-    expect(etcd_watch_answer(BYTES(0x0a, 2, 0x18, 5, 0x18, 1), &handler, &heard));
+    expect(etcd_parse_watch_response(BYTES(0x0a, 2, 0x18, 5, 0x18, 1), &handler, &heard));
     expect_eq(heard.revision, 5);
     expect_eq(heard.created, 1);
     /* A put of "p", deletions of "d" and "e". */
-    expect(etcd_watch_answer(BYTES(0x5a, 5, 0x12, 3, 0x0a, 1, 'p', 0x5a, 7, 0x08, 1, 0x12, 3, 0x0a, 1, 'd', 0x5a, 9,
-                                   0x08, 1, 0x12, 5, 0x0a, 1, 'e', 0x18, 8),
-                             &handler, &heard));
+    expect(etcd_parse_watch_response(BYTES(0x5a, 5, 0x12, 3, 0x0a, 1, 'p', 0x5a, 7, 0x08, 1, 0x12, 3, 0x0a, 1, 'd',
+                                           0x5a, 9, 0x08, 1, 0x12, 5, 0x0a, 1, 'e', 0x18, 8),
+                                     &handler, &heard));
     expect_eq(heard.deleted, 2);
     expect_str_eq(heard.last, "e");
     expect_eq(heard.revision, 8);
-    expect(!etcd_watch_answer(BYTES(0x5a, 7, 0x08, 1, 0x12, 9, 0x0a, 1, 'd'), &handler, &heard));
+    expect(!etcd_parse_watch_response(BYTES(0x5a, 7, 0x08, 1, 0x12, 9, 0x0a, 1, 'd'), &handler, &heard));
     expect_eq(heard.created + heard.canceled, 1);
 }
 
 Test(etcd_messages, a_refused_watch_is_canceled_and_not_created)
 {
     struct heard heard = {0};
-    expect(etcd_watch_answer(BYTES(0x18, 1, 0x20, 1, 0x32, 2, 'n', 'o'), &handler, &heard));
+    expect(etcd_parse_watch_response(BYTES(0x18, 1, 0x20, 1, 0x32, 2, 'n', 'o'), &handler, &heard));
     expect_eq(heard.created, 0);
     expect_eq(heard.canceled, 1);
     expect_str_eq(heard.reason, "no");

@@ -222,10 +222,10 @@ static struct watcher_times *watcher_times_of(uint32_t per_node)
     return times;
 }
 
-static uint64_t missing_of(struct watcher_times *times, uint32_t patience_ms)
+static uint64_t missing_of(struct watcher_times *times, uint32_t timeout_ms)
 {
     uint64_t missing = UINT64_MAX;
-    expect(lapse_is_ok(watcher_times_wait(times, 0, ITEMS, patience_ms, &missing, &error)), "%s", error.message);
+    expect(lapse_is_ok(watcher_times_wait(times, 0, ITEMS, timeout_ms, &missing, &error)), "%s", error.message);
     return missing;
 }
 

@@ -1,4 +1,4 @@
-#include "bench/peers/peer_ask.h"
+#include "bench/peers/peer_query.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
@@ -54,14 +54,14 @@ static lapse_result exchange_request(int fd, const char *request, const char *en
     return lapse_ok();
 }
 
-lapse_result peer_ask(const char *address, const char *request, const char *enough, char *answer, size_t size,
-                      struct lapse_error *error)
+lapse_result peer_query(const char *address, const char *request, const char *enough, char *answer, size_t size,
+                        struct lapse_error *error)
 {
-    return peer_ask_within(address, SILENCE_S, request, enough, answer, size, error);
+    return peer_query_within(address, SILENCE_S, request, enough, answer, size, error);
 }
 
-lapse_result peer_ask_within(const char *address, uint32_t silence_s, const char *request, const char *enough,
-                             char *answer, size_t size, struct lapse_error *error)
+lapse_result peer_query_within(const char *address, uint32_t silence_s, const char *request, const char *enough,
+                               char *answer, size_t size, struct lapse_error *error)
 {
     int fd = -1;
     answer[0] = '\0';
