@@ -66,7 +66,7 @@ def revocations(cluster, rate):
 @contextlib.contextmanager
 def flood_writes(cluster):
     attackers = [
-        bench(cluster, cluster.dir / "hostile", "throughput", "--in-flight", IN_FLIGHT, "--seconds", 600) for _ in range(ATTACKERS)
+        bench(cluster, cluster.dir / "hostile", "throughput", "--in-flight", IN_FLIGHT, "--duration", "600s") for _ in range(ATTACKERS)
     ]
     try:
         yield

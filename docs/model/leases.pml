@@ -157,7 +157,7 @@ active proctype steps()
     :: d_step { won && term == 1 ->
         term = 2; admitted = false; lease = (RULE(P4_TERM) -> 0 : lease);
         answer = 0; admission = 0; report = 0; repeated = false;
-        evidence = 0; looked = 0; decided = false /* The old leader's messages are now ignored. */
+        evidence = 0; looked = 0; decided = false /* The old leader's messages are now ignored. */ }
     /* The node's process dies and restarts. */
     :: d_step { true ->
         old_report = (RULE(P6_SESSION) -> 0 : report); born = (RULE(P6_LIFE) -> WAIT(L) : 0);
