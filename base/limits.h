@@ -150,9 +150,9 @@
 #define LIMIT_RULES_PER_POLICY 128u
 /* Maximum number of a subject's grants that are examined for a policy's limits. A subject with more grants in the
  * window exceeds every limit. */
-#define LIMIT_POLICY_LOOKS 10000u
+#define LIMIT_POLICY_GRANT_SCAN 10000u
 /* Maximum number of items in one Preview call. Each is evaluated like a request, and no further item is evaluated once
- * the call has examined LIMIT_POLICY_LOOKS grants. */
+ * the call has examined LIMIT_POLICY_GRANT_SCAN grants. */
 #define LIMIT_PREVIEW_ITEMS 24u
 /* Maximum number of locks on subjects, resources and enforcement points. Locks on logins count against LIMIT_LOGINS. */
 #define LIMIT_LOCKS 4096u

@@ -18,7 +18,7 @@ lease_frame_sources = [files('leases/lease_frame.c'), lease_codecs]
 lease_sources = [lease_frame_sources, files(
   'leases/lease_answer.c', 'leases/lease_barrier.c', 'leases/lease_cut.c', 'leases/lease_decide.c',
   'leases/lease_index.c', 'leases/lease_leader.c', 'leases/lease_node.c',
-  'leases/lease_progress.c', 'leases/lease_report.c', 'leases/lease_table.c', 'shared/promise_gate.c')]
+  'leases/lease_progress.c', 'leases/lease_report.c', 'leases/lease_table.c', 'shared/renewal_gate.c')]
 
 node_deps = [proto_dep, json_dep, authzen_dep, raft_room_dep, https_dep, notify_dep, cjose_dep, http_client_dep, sqlite_dep, jemalloc_dep, threads_dep]
 node_lib = static_library('lapse-node', lease_sources, audit_codecs,
@@ -43,13 +43,13 @@ node_lib = static_library('lapse-node', lease_sources, audit_codecs,
   files(
     'core/core.c', 'core/core_audit.c', 'core/core_backup.c', 'core/core_barrier.c', 'core/core_barrier_answer.c', 'core/core_call.c', 'core/core_certificates.c', 'core/core_clock.c',
     'core/core_cluster.c', 'core/core_directory.c', 'core/core_disk.c', 'core/core_failover.c', 'core/core_find.c', 'core/core_hooks.c', 'core/core_lease.c', 'core/core_locks.c', 'core/core_logins.c', 'core/core_membership.c', 'core/core_memory.c', 'core/core_objects.c', 'core/core_offers.c',
-    'core/core_point.c', 'core/core_points.c', 'core/core_question.c', 'core/core_refusals.c', 'core/core_removal.c', 'core/core_sessions.c', 'core/core_upgrade.c', 'core/core_uses.c', 'core/housekeeping.c', 'core/refusals.c', 'core/run_queue.c',
+    'core/core_point.c', 'core/core_points.c', 'core/core_call_memory.c', 'core/core_refusals.c', 'core/core_removal.c', 'core/core_sessions.c', 'core/core_upgrade.c', 'core/core_uses.c', 'core/housekeeping.c', 'core/refusals.c', 'core/run_queue.c',
     'core/visibility.c'),
   files('identity/scim/scim_body.c', 'identity/scim/scim_filter.c', 'identity/scim/scim_patch.c', 'identity/scim/scim_schema.c'),
   files('identity/scim_port/scim_core_calls.c', 'identity/scim_port/scim_port.c', 'identity/scim_port/scim_reading.c', 'identity/scim_port/scim_writing.c'),
   files('identity/login_port/login_files.c', 'identity/login_port/login_port.c', 'identity/login_port/login_steps.c'),
   files(
-    'edge/admission.c', 'edge/edge.c', 'edge/edge_places.c', 'edge/standby.c', 'edge/subscription.c',
+    'edge/admission.c', 'edge/edge.c', 'edge/edge_slots.c', 'edge/standby.c', 'edge/subscription.c',
     'edge/subscription_scheduler.c'),
   files(
     'api/point_heads.c', 'api/point_messages.c', 'api/point_writes.c', 'api/service_audit.c', 'api/service_cluster.c',

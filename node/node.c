@@ -215,7 +215,7 @@ static void apply_config(struct node *node, const struct config *fresh)
     struct buf changed, held;
     buf_init(&changed, NAMES_MAX);
     buf_init(&held, NAMES_MAX);
-    config_take_live(&node->config, fresh, &changed, &held);
+    config_apply_live(&node->config, fresh, &changed, &held);
     const struct admission_limits limits = limits_of(&node->config);
     log_setup(node->config.log_level, node->config.log_format, STDERR_FILENO);
     admission_set_limits(node->admission, &limits);
@@ -430,16 +430,16 @@ static void on_seeded(struct core_call *call)
  * member is a SPIFFE ID, so the command is refused and rebuilt until the cluster has its local domains. */
 static void encode_seed(struct node *node, const struct role_binding *binding, struct core_call *call)
 {
-    struct own_domains own = {0};
+    struct local_domain_set own = {0};
     char canonical[LIMIT_PRINCIPAL];
     struct command command = {.type = COMMAND_SET_TIME,
                               .set_time = {.time_ms = clock_wall_ms(), .grants = TIME_GRANTS_KEEP}};
-    core_own_domains(node->core, &own);
+    core_copy_local_domains(node->core, &own);
     command.domains_revision = own.revision;
     if (binding != NULL) {
         command = (struct command){
             .type = COMMAND_SET_ROLES, .domains_revision = own.revision, .set_roles.roles = binding->roles};
-        CHECK(lapse_is_ok(principal_canonical(binding->member, own_domains_list(&own), "member", canonical,
+        CHECK(lapse_is_ok(principal_canonical(binding->member, local_domains_list(&own), "member", canonical,
                                               &command.set_roles.member, NULL)));
     }
     CHECK(lapse_is_ok(command_encode(&command, &call->command)));
@@ -454,7 +454,7 @@ static lapse_result seed_once(struct node *node, const struct role_binding *bind
     seed.call->owner = &seed;
     seed.call->answered = on_seeded;
     lapse_result result = lapse_failed(LAPSE_UNAVAILABLE);
-    if (core_ask(node->core, seed.call)) {
+    if (core_submit(node->core, seed.call)) {
         uv_sem_wait(&seed.done);
         *error = seed.call->error;
         result = lapse_failed(error->code);

@@ -72,7 +72,7 @@ model_lib = static_library('lapse-model', model_codecs, command_codecs, grant_at
   files(
   'policy/account.c', 'policy/change_set.c', 'policy/eligibility.c', 'policy/identity_template.c', 'policy/issuer.c', 'policy/issuer_identify.c', 'policy/login.c', 'policy/names.c',
   'policy/policy.c', 'policy/policy_codec.c', 'policy/policy_cover.c',
-  'policy/policy_decide.c', 'policy/policy_purposes.c', 'policy/policy_validate.c', 'policy/power.c', 'policy/review.c', 'policy/scim.c', 'policy/starter.c',
+  'policy/policy_decide.c', 'policy/policy_purposes.c', 'policy/policy_validate.c', 'policy/admin_roles.c', 'policy/review.c', 'policy/scim.c', 'policy/starter.c',
   'policy/text_pattern.c'),
   implicit_include_directories: false, override_options: busy_options, dependencies: [base_dep, ssl_dep, utf8proc_dep, xxhash_dep])
 model_dep = declare_dependency(link_with: model_lib, sources: [command_codecs[0], model_codecs[0], grant_attributes], dependencies: [base_dep, ssl_dep, utf8proc_dep, xxhash_dep])

@@ -39,12 +39,12 @@
  * are in progress (2 ms). */
 #define LIMIT_BULK_REVOCATION_AT_ONCE 1000u
 /* Maximum number of index members that one slice of a bulk revocation examines (1 ms). They are scattered in memory. */
-#define LIMIT_BULK_REVOCATION_LOOKS 10000u
+#define LIMIT_BULK_REVOCATION_INDEX_SCAN 10000u
 /* Maximum number of grants that one command re-evaluates after a change of a policy or of a user's groups, roles or
  * eligibility (5 ms). It must not exceed LIMIT_BULK_REVOCATION_AT_ONCE. */
 #define LIMIT_BULK_REVOCATION_JUDGED 1000u
 /* The part of LIMIT_BULK_REVOCATIONS that is reserved for offboarding, so that other revocations cannot block it. */
-#define LIMIT_BULK_REVOCATIONS_KEPT 16u
+#define LIMIT_BULK_REVOCATIONS_RESERVED 16u
 /* Maximum number of people's accounts. Each stores a name and the last known groups. */
 #define LIMIT_ACCOUNTS 65536u
 /* Maximum number of eligibilities. */
@@ -53,8 +53,8 @@
 #define LIMIT_CAMPAIGNS 256u
 /* Maximum number of open break-glass reviews. At the limit, break-glass requests are rejected. */
 #define LIMIT_REVIEWS 4096u
-/* Maximum number of probe targets that have been reported within LIMIT_DOOR_KEPT_MS. */
-#define LIMIT_DOORS 1024u
+/* Maximum number of probe targets that have been reported within LIMIT_REPORTED_TARGET_RETENTION_MS. */
+#define LIMIT_REPORTED_TARGETS 1024u
 /* Maximum number of databases that are scanned for standing access (docs/design/enforcement.md#standing-access). */
 #define LIMIT_STANDING_SCANS 1024u
 /* Maximum number of standing access findings in the cluster. */

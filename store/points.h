@@ -49,7 +49,7 @@ bool store_point_at(const struct store *store, uint32_t i, struct point *point);
 uint32_t store_points(const struct store *store);
 /* Returns the position of the first point after (id, revision) in canonical order. A point with that ID and revision
  * need not exist. */
-uint32_t store_point_behind(const struct store *store, struct slice id, uint64_t revision);
+uint32_t store_point_upper_bound(const struct store *store, struct slice id, uint64_t revision);
 /* Reads the oldest point whose revision is greater than `revision`. Returns false if there is none. O(log n). */
 bool store_point_after(const struct store *store, uint64_t revision, struct point *point);
 /* A journal of the instances that were fenced or removed, for callers that maintain tables of points. It is not
@@ -61,7 +61,7 @@ bool store_point_change(const struct store *store, uint64_t number, struct rando
 /* Visits the points whose scope overlaps `resource`, in canonical order. Stops and returns false if the visitor returns
  * false. The cost depends on the number of matching points, not on the number of all points. */
 typedef bool (*store_point_cb)(void *arg, const struct point *point);
-bool store_points_over(const struct store *store, struct slice resource, store_point_cb visit, void *arg);
+bool store_visit_overlapping_points(const struct store *store, struct slice resource, store_point_cb visit, void *arg);
 /* Returns true if `principal` is an enforcer that may guard all of `scope`. */
 bool store_may_guard(const struct store *store, struct slice principal, struct slice scope);
 /* Returns true if `principal` is an enforcer that may guard at least a part of `resource`. */
@@ -90,7 +90,7 @@ bool store_barrier_receipts(const struct store *store, uint64_t id, store_receip
 bool store_session_get(const struct store *store, struct random_id id, struct session *session);
 /* A cursor over all sessions, which are ordered by the age of their points and then by ID. It is the same on all
  * nodes. */
-struct session_place {
+struct session_cursor {
     uint64_t point; /* The revision at which the session's point registered. */
     struct random_id session;
 };
@@ -98,7 +98,7 @@ struct session_place {
 /* Visits the open sessions after the cursor `place`, and advances it. A zeroed cursor starts at the first session.
  * Stops after `scan_max` sessions, or when the visitor returns false. Returns true if there may be more. */
 typedef bool (*store_session_cb)(void *arg, const struct session *session);
-bool store_session_list(const struct store *store, struct session_place *place, uint32_t scan_max,
+bool store_session_list(const struct store *store, struct session_cursor *place, uint32_t scan_max,
                         store_session_cb visit, void *arg);
 
 #endif

@@ -209,7 +209,7 @@ bool store_epoch_start(const struct store *store, struct epoch_start *start);
 bool store_is_closed(const struct store *store);
 /* Returns true if the cluster serves this principal, which it always does unless it is closed. */
 bool store_serves(const struct store *store, struct slice principal);
-#define TIME_IN_DOUBT                                                                                                  \
+#define TIME_UNVERIFIED_MESSAGE                                                                                        \
     "cluster time is unverified: all nodes were rebooted, and their clocks are implausible; correct the clocks "       \
     "(NTP), or check `lapse cluster status`"
 /* Returns the state of cluster time. While the time is unverified, checks return LOCKED and no enforcement point's
@@ -217,7 +217,7 @@ bool store_serves(const struct store *store, struct slice principal);
 const struct cluster_time *store_cluster_time(const struct store *store);
 /* Returns true if leases may be based on the older evidence that distant nodes need (node/leases/lease.h). The setting
  * is permanent. */
-bool store_has_far_nodes(const struct store *store);
+bool store_has_distant_nodes(const struct store *store);
 /* Returns the lifecycle settings, with defaults for unset values. The slices are valid until the next apply. */
 struct lifecycle_settings store_lifecycle(const struct store *store);
 /* Returns the leader preference. The store does not track membership, so the result may name nodes that were
@@ -229,7 +229,7 @@ typedef void (*store_name_cb)(void *arg, struct slice name);
 void store_each_name(const struct store *store, int kind, store_name_cb visit, void *arg);
 /* Returns the local domains, which determine the canonical form of people's names. They change with the events
  * DOMAINS_CHANGED and INITIALIZED. */
-const struct own_domains *store_own_domains(const struct store *store);
+const struct local_domain_set *store_local_domains(const struct store *store);
 int64_t store_time_ms(const struct store *store); /* The latest time of any applied command. */
 /* Returns the earliest time at which an ADVANCE would have an effect, or INT64_MAX if there is none. O(1). */
 int64_t store_next_due_ms(const struct store *store);
@@ -289,13 +289,13 @@ uint32_t store_roles_at(const struct store *store, struct slice principal, struc
                         int64_t *until_ms);
 /* Works like store_roles_at(), but ignores role grants. */
 uint32_t store_standing_roles(const struct store *store, struct slice principal, struct slice key, int64_t now_ms);
-struct store_power_counts {
+struct store_admin_counts {
     uint32_t temporary; /* Active role grants. */
     uint32_t ending;    /* Bindings that expire, or reach a campaign's deadline, within LIMIT_ROLE_EXPIRY_WARN_MS. */
     uint32_t kept;      /* Expired bindings that are kept because the cluster has no other operator. */
 };
 /* Counts admin roles. Scans all role expiries and role grants. */
-void store_power_counts(const struct store *store, int64_t now_ms, struct store_power_counts *counts);
+void store_admin_counts(const struct store *store, int64_t now_ms, struct store_admin_counts *counts);
 /* Reads the principal's live login with this key or, if the key is empty, a person's newest login. Returns false if
  * there is none. The slices are valid until the next apply. */
 bool store_login(const struct store *store, struct slice principal, struct slice key, struct login *login);
@@ -318,7 +318,7 @@ uint32_t store_operators_spared(const struct store *store);
 /* Returns PERMISSION_DENIED, with the reason, if a SCIM client has disabled the principal. */
 lapse_result store_is_enabled(const struct store *store, struct slice principal,
                               struct lapse_error *error) LAPSE_MUST_USE;
-bool store_login_lives(const struct store *store, struct slice principal, struct slice key);
+bool store_login_is_live(const struct store *store, struct slice principal, struct slice key);
 /* Sets `named[i]` for each group that a role binding, a policy rule or an eligibility refers to. If several groups
  * match one prefix, marking one of them is sufficient. */
 void store_groups_named(const struct store *store, const struct slice *groups, uint32_t n, bool *named);
@@ -384,19 +384,19 @@ bool store_list_offers(const struct store *store, const struct store_previewer *
                        uint64_t *cursor, void (*visit)(void *arg, const struct offer *offer), void *arg);
 /* These structs correspond to lapse.v1.FindOfferRequest and FindOfferResponse. The response's slices are valid until
  * the next apply. */
-struct offer_question {
+struct offer_query {
     struct slice resource;
     struct slice actions; /* Separated by spaces. */
     bool connectable;
 };
-struct offer_answer {
+struct offer_result {
     bool missing;
     char message[1024];
     struct slice actions[LIMIT_CATALOG_ACTIONS];
     uint32_t n_actions;
 };
 void store_find_offer(const struct store *store, const struct store_previewer *previewer, int64_t now_ms,
-                      const struct offer_question *query, struct offer_answer *response);
+                      const struct offer_query *query, struct offer_result *response);
 
 /* Snapshots. store_freeze() captures the state in O(slabs), which takes well under 10 ms for a million grants. The
  * store then continues to apply commands, and copies each slab before changing it. store_view_read() may run on another

@@ -76,7 +76,7 @@ static void read_local_histogram(struct reading *reading)
 {
     for (size_t i = 0; i < ARRAY_LEN(kinds); i++)
         for (size_t k = 0; k < REPORT_BUCKETS && kinds[i].metric == NULL; k++)
-            reading->buckets[i][k] = atomic_load(&guard_confirming_times.buckets[k]);
+            reading->buckets[i][k] = atomic_load(&guard_confirmation_times.buckets[k]);
 }
 
 struct parts *parts_begin(struct system *system)

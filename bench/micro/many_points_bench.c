@@ -117,7 +117,7 @@ static void commit_command(struct command command)
 {
     struct buf bytes;
     buf_init(&bytes, LIMIT_COMMAND_BYTES);
-    command.domains_revision = store_own_domains(world.leader->store)->revision;
+    command.domains_revision = store_local_domains(world.leader->store)->revision;
     CHECK(lapse_is_ok(command_encode(&command, &bytes)));
     for (uint64_t id = 1; id <= NODES; id++)
         send_bytes(NULL, id, buf_slice(&bytes));
@@ -233,7 +233,7 @@ static void run_point(uint32_t i)
         lease_node_ack(point->node->leases, point->stream, world.barrier, world.barrier);
     }
     uint32_t ttl_ms =
-        point->ping_us > world.now_us ? 0 : lease_node_promise(point->node->leases, point->stream, world.now_us);
+        point->ping_us > world.now_us ? 0 : lease_node_renew(point->node->leases, point->stream, world.now_us);
     if (ttl_ms > 0) {
         point->lease_expiry_us = world.now_us + ttl_ms * 1000ll;
         point->ping_us = world.now_us + ttl_ms * 1000ll / 3;

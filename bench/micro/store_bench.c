@@ -161,7 +161,7 @@ static struct store_outcome apply_timed(struct store *store, const struct comman
 {
     struct store_outcome outcome;
     struct command now = *command;
-    now.domains_revision = store_own_domains(store)->revision;
+    now.domains_revision = store_local_domains(store)->revision;
     int64_t start = cpu_ns();
     store_apply(store, &now, time_ms, on_event, &timing->events, &outcome);
     int64_t took = cpu_ns() - start - cpu_clock_ns;
@@ -232,7 +232,7 @@ static void apply_batch(struct store *store, struct batch *batch, int64_t time_m
 {
     struct store_outcome outcome;
     for (uint32_t i = 0; i < batch->n; i++)
-        batch->commands[i].domains_revision = store_own_domains(store)->revision;
+        batch->commands[i].domains_revision = store_local_domains(store)->revision;
     uint64_t before = read_instruction_count();
     int64_t start = cpu_ns();
     for (uint32_t i = 0; i < batch->n; i++) {
@@ -409,7 +409,7 @@ static void bench_snapshot(struct store *store, uint64_t first, uint64_t n)
         struct command command = build_grant_command(COMMAND_REVOKE, (i - first) * 7919 % first, "user:root");
         if (i % 2 == 0)
             command = build_request(i, &strings, DEADLINE_MS);
-        command.domains_revision = store_own_domains(store)->revision;
+        command.domains_revision = store_local_domains(store)->revision;
         struct store_outcome outcome;
         int64_t begin = cpu_ns();
         store_apply(store, &command, START_MS + (int64_t)(first / 1000), on_event, &viewed.events, &outcome);

@@ -35,7 +35,7 @@ static uint64_t apply_command(struct store *store, const struct command *command
     struct store_outcome outcome;
     uint64_t sum = 0;
     struct command now = *command;
-    now.domains_revision = store_own_domains(store)->revision;
+    now.domains_revision = store_local_domains(store)->revision;
     store_apply(store, &now, START_MS, on_event, &sum, &outcome);
     if (outcome.error.code != LAPSE_OK)
         check_failed(outcome.error.message, __FILE__, __LINE__);

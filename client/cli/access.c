@@ -10,7 +10,7 @@
 #include "base/duration.h"
 #include "client/cli/offers.h"
 #include "client/cli/output.h"
-#include "client/lib/program/keeper.h"
+#include "client/lib/program/supervisor.h"
 #include "net/tls/tls.h"
 #include "proto/grant/reasons.h"
 
@@ -260,7 +260,7 @@ static int wait_for_decision(struct access *access)
     struct waiting waiting = {.since_us = clock_boot_us()};
     int code = poll_grant(access, &waiting);
     while (code == CLI_OK && !access->active) {
-        struct keeper_news news = keeper_wait(POLL_INTERVAL_MS);
+        struct supervisor_event news = supervisor_wait(POLL_INTERVAL_MS);
         code = news.signal != 0 ? 128 + news.signal : poll_grant(access, &waiting);
     }
     return code;
@@ -298,13 +298,13 @@ static lapse_result request_grant(struct access *access, struct lapse_error *err
 static void on_event(void *arg, uint64_t epoch, const struct lapse_watch_event *event)
 {
     (void)arg, (void)epoch, (void)event;
-    keeper_wake();
+    supervisor_wake();
 }
 
 static void on_resync(void *arg, const char *reason)
 {
     (void)arg, (void)reason;
-    keeper_wake();
+    supervisor_wake();
 }
 
 static lapse_result start_watch(struct access *access, struct lapse_error *error)
@@ -386,7 +386,7 @@ int access_begin(struct cli *cli, const char *resource, bool connects, struct ac
     if (code == CLI_OK && !access_holds(access))
         code = CLI_DENIED;
     if (code == CLI_OK)
-        code = keeper_was_stopped();
+        code = supervisor_was_stopped();
     if (code == CLI_OK)
         print_access(access);
     return code;

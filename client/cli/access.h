@@ -1,6 +1,6 @@
 /* Holds access while a command runs: requests a grant, waits for the decision, watches the grant, and releases it.
  *
- * These functions run in the supervisor process (client/lib/program/keeper.h), whose signals interrupt the wait. They
+ * These functions run in the supervisor process (client/lib/program/supervisor.h), whose signals interrupt the wait. They
  * report on standard error. */
 #ifndef LAPSE_CLIENT_CLI_ACCESS_H
 #define LAPSE_CLIENT_CLI_ACCESS_H
@@ -33,7 +33,7 @@ struct access {
  * Returns CLI_OK once access has started. Call access_end after any result. */
 int access_begin(struct cli *cli, const char *resource, bool connects, struct access *access);
 
-/* Checks with the cluster whether access is still valid. Each event about the resource calls keeper_wake. Returns
+/* Checks with the cluster whether access is still valid. Each event about the resource calls supervisor_wake. Returns
  * false, and prints the reason, if access has ended. If the cluster does not respond, access is valid until its
  * deadline. */
 bool access_holds(struct access *access);

@@ -80,7 +80,7 @@ static lapse_result add_role_expiry(void *arg, const void *object, int64_t now_m
     const struct folder_entry *found = folder_find(cluster, ITEM_ROLES, slice_str(expiry->member));
     (void)now_ms, (void)error;
     /* The roles have just been bound. */
-    if (found == NULL || (member_roles_bits(&found->item.roles) & POWER_ROLES) == 0)
+    if (found == NULL || (member_roles_bits(&found->item.roles) & ADMIN_ROLE_MASK) == 0)
         return lapse_ok();
     struct folder_entry *entry = &cluster->entries[found - cluster->entries];
     entry->item.roles.owner = arena_copy(&cluster->arena, slice_str(expiry->owner));
@@ -220,7 +220,7 @@ static void note_end(void *arg, const struct lapse_audit_record *record)
     const bool by_itself = strcmp(ended, "NOT_CERTIFIED") == 0 || strcmp(ended, "EXPIRED") == 0;
     for (struct change *change = changes->all; change < ARRAY_END(changes->all, changes->n); change++)
         if (change->item.kind == (of_roles ? ITEM_ROLES : ITEM_ELIGIBILITY) && slice_equal(change->item.name, name) &&
-            (change->left_out == not_certified || adds_access(change, POWER_ROLES)))
+            (change->left_out == not_certified || adds_access(change, ADMIN_ROLE_MASK)))
             change->left_out = by_itself && change->wanted->until_ms <= was_ms ? not_certified : NULL;
     codec_release(&schema_event, &event);
 }
@@ -233,7 +233,7 @@ static lapse_result leave_out_uncertified(struct cli *cli, struct changes *chang
     static const struct lapse_audit_callbacks callbacks = {note_end, NULL};
     struct record_source source;
     uint32_t i = 0;
-    while (i < changes->n && !adds_access(&changes->all[i], POWER_ROLES))
+    while (i < changes->n && !adds_access(&changes->all[i], ADMIN_ROLE_MASK))
         i++;
     if (i == changes->n)
         return lapse_ok();
@@ -252,7 +252,7 @@ static lapse_result leave_out_uncertified(struct cli *cli, struct changes *chang
 static void keep_removals(struct changes *changes, const struct folder_entry *was, const struct folder_entry *wanted)
 {
     const bool ends = is_expired(changes, wanted) && !is_expired(changes, was);
-    const uint32_t stay = roles_of(was) & roles_of(wanted) & ~(ends ? POWER_ROLES : 0u);
+    const uint32_t stay = roles_of(was) & roles_of(wanted) & ~(ends ? ADMIN_ROLE_MASK : 0u);
     if (was->item.kind == ITEM_ELIGIBILITY ? ends : stay == 0) {
         compare_entry(changes, was, NULL, NULL);
     } else if (was->item.kind == ITEM_ROLES) {

@@ -24,7 +24,7 @@
      .help = "your client certificate (PEM)"}, \
     {.name = "key", .value = "FILE", .kind = CLI_FILE, .environment = "LAPSE_KEY", .setting = PROFILE_KEY, .required = true, \
      .help = "the private key of your certificate (PEM)"}, \
-    {.name = "ca", .value = "FILE", .kind = CLI_FILE, .environment = "LAPSE_CA_FILE", .setting = PROFILE_AUTHORITIES, .required = true, \
+    {.name = "ca", .value = "FILE", .kind = CLI_FILE, .environment = "LAPSE_CA_FILE", .setting = PROFILE_CA_FILE, .required = true, \
      .help = "the CA certificates to trust (PEM)"}
 /* Flags that select grants for list, watch and revoke. */
 #define FILTER_FLAGS \

@@ -153,9 +153,9 @@ static void print_table(FILE *out, const json_t *calls, const struct call_sum *s
     size_t i;
     json_t *call;
     json_array_foreach (calls, i, call)
-        output_table_texts(table, audit_text(call, "description"), audit_text(call, "grant_id"),
-                           audit_text(call, "point"), tool_call_outcome(call),
-                           audit_duration(audit_number(call, "after_ms"), after), call_detail(call), NULL);
+        output_table_strings(table, audit_text(call, "description"), audit_text(call, "grant_id"),
+                             audit_text(call, "point"), tool_call_outcome(call),
+                             audit_duration(audit_number(call, "after_ms"), after), call_detail(call), NULL);
     output_table_print(table, out, "No MCP gateway has reported an interrupted tool call.");
     output_table_free(table);
     if (json_array_size(calls) > 0)

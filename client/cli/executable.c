@@ -71,7 +71,7 @@ static int parse_and_run(int argc, char **argv, int (*run)(struct cli *cli))
 int cli_executable_main(int argc, char **argv, int (*run)(struct cli *cli))
 {
     char name[NAME_SIZE];
-    init_stand_in_front();
+    init_run_as_pid_one();
     signal(SIGPIPE, SIG_IGN);
     if (argc == 0 || strcmp(basename(argv[0]), format_executable_name(cli_commands[0], name)) != 0)
         return parse_and_run(argc, argv, run);

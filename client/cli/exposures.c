@@ -15,7 +15,7 @@ static void add_subjects(struct output_table *table, const struct lapse_exposure
     const char *subjects[SUBJECTS_SHOWN + 1];
     size_t n = 0;
     if (*exposure->session.subject != '\0') {
-        output_table_texts(table, exposure->session.subject, NULL);
+        output_table_strings(table, exposure->session.subject, NULL);
         return;
     }
     for (size_t i = 0; i < exposure->n_grants && n <= SUBJECTS_SHOWN; i++) {
@@ -64,7 +64,7 @@ static void add_remedy(struct output_table *table, const struct lapse_exposure *
         (void)snprintf(wait, sizeof wait, "wait until %s", time);
     }
     if (exposure->kind == LAPSE_EXPOSURE_CHECK_ONLY)
-        output_table_texts(table, wait, NULL);
+        output_table_strings(table, wait, NULL);
     else
         output_table_cell(table, "%s%s%s%s%s and run `lapse exposures resolve %s --reason TEXT`",
                           remedy == NULL ? "" : remedy, remedy == NULL ? "" : "; or ", wait,
@@ -78,13 +78,13 @@ static void add_exposure(struct output_table *table, const void *item, int64_t n
     char since[96];
     value_format_time(exposure->since_ms, now_ms, since, sizeof since);
     output_table_cell(table, "%" PRIu64, exposure->id);
-    output_table_texts(table, lapse_exposure_kind_name(exposure->kind),
-                       *exposure->point != '\0'       ? exposure->point
-                       : *exposure->principal != '\0' ? exposure->principal
-                                                      : "any",
-                       *session->resource != '\0' ? session->resource : exposure->scope, NULL);
+    output_table_strings(table, lapse_exposure_kind_name(exposure->kind),
+                         *exposure->point != '\0'       ? exposure->point
+                         : *exposure->principal != '\0' ? exposure->principal
+                                                        : "any",
+                         *session->resource != '\0' ? session->resource : exposure->scope, NULL);
     add_subjects(table, exposure);
-    output_table_texts(table, since, NULL);
+    output_table_strings(table, since, NULL);
     output_table_cell(table, "%s%s%s", session->description, *session->description == '\0' ? "" : ": ",
                       exposure->reason);
     add_remedy(table, exposure, now_ms);

@@ -5,7 +5,7 @@
 
 #include "base/check.h"
 
-void cli_filter_take(const struct cli *cli, struct cli_filter *out)
+void cli_filter_parse(const struct cli *cli, struct cli_filter *out)
 {
     char **names;
     size_t n = cli_list(cli, "state", &names);

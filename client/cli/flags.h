@@ -15,7 +15,7 @@ struct cli_filter {
     enum lapse_grant_state states[CLI_STATES_MAX];
 };
 
-void cli_filter_take(const struct cli *cli, struct cli_filter *out);
+void cli_filter_parse(const struct cli *cli, struct cli_filter *out);
 
 /* ---- --from and --to: a period */
 

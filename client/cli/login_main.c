@@ -77,7 +77,7 @@ static lapse_result store_profile(struct cli *cli, const char *name, const char 
     const struct profile profile = {
         .name = name,
         .values = {[PROFILE_ENDPOINTS] = cli_given(cli, "endpoints") ? cli_text(cli, "endpoints") : done->endpoints,
-                   [PROFILE_AUTHORITIES] = login_file(directory, "authorities.pem", authorities),
+                   [PROFILE_CA_FILE] = login_file(directory, "authorities.pem", authorities),
                    [PROFILE_CERTIFICATE] = login_file(directory, "certificate.pem", certificate),
                    [PROFILE_KEY] = login_file(directory, "key.pem", key),
                    [PROFILE_LOGIN] = address}};

@@ -14,7 +14,7 @@ int main(int argc, char **argv)
     static struct cli cli;
     static char version[] = "version";
     struct lapse_error error;
-    init_stand_in_front();
+    init_run_as_pid_one();
     signal(SIGPIPE, SIG_IGN);
     /* Freeing the tables of OpenSSL at exit would only delay the exit. */
     (void)OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, NULL);

@@ -84,7 +84,7 @@ static lapse_result add_row(void *arg, const void *item, int64_t now_ms, struct 
         APPEND(notes, "; use `lapse request` and your own client");
     if (offer->offline)
         APPEND(notes, "; its enforcement point is down");
-    output_table_texts(listing->table, offer->resource, offer->action, time, approval, *notes ? notes + 2 : "", NULL);
+    output_table_strings(listing->table, offer->resource, offer->action, time, approval, *notes ? notes + 2 : "", NULL);
     if (listing->command[0] != '\0' || !offer->connectable || !(has || can_request) || !is_plain(offer->resource))
         return lapse_ok();
     const int64_t minutes = longest_ms / 60000;

@@ -124,7 +124,7 @@ static lapse_result set_value(const struct setting *setting, const char *value, 
 #define VALUE(setting) set_value, SETTING_MEMBER(struct profile, values[setting])
 static const struct setting file_settings[] = {{"", "use", set_in_use, .fallback = ""}, {.key = NULL}};
 static const struct setting profile_settings[] = {{NULL, "endpoints", VALUE(PROFILE_ENDPOINTS)},
-                                                  {NULL, "ca-file", VALUE(PROFILE_AUTHORITIES)},
+                                                  {NULL, "ca-file", VALUE(PROFILE_CA_FILE)},
                                                   {NULL, "certificate", VALUE(PROFILE_CERTIFICATE)},
                                                   {NULL, "key", VALUE(PROFILE_KEY)},
                                                   {NULL, "login", VALUE(PROFILE_LOGIN)},

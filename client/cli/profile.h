@@ -24,7 +24,7 @@
 enum profile_setting {
     PROFILE_NONE, /* Marks a flag that is not a profile setting. */
     PROFILE_ENDPOINTS,
-    PROFILE_AUTHORITIES,
+    PROFILE_CA_FILE,
     PROFILE_CERTIFICATE,
     PROFILE_KEY,
     PROFILE_LOGIN, /* The cluster's login port, which renews the certificate. */

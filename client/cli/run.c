@@ -4,7 +4,7 @@
 
 #include "base/clock.h"
 #include "base/duration.h"
-#include "client/lib/program/keeper.h"
+#include "client/lib/program/supervisor.h"
 #include "client/lib/program/program.h"
 
 #define POLL_INTERVAL_MS 2000
@@ -68,7 +68,7 @@ static void terminate_program(struct run *run)
 
 /* Forwards a signal, unless the terminal has already sent it to the program. SIGTERM and SIGHUP terminate the program
  * with a grace period. */
-static void forward_signal(struct run *run, const struct keeper_news *news)
+static void forward_signal(struct run *run, const struct supervisor_event *news)
 {
     if (news->signal == SIGCHLD || news->by_key)
         return;
@@ -92,8 +92,8 @@ static int wait_for_program(struct run *run)
 {
     int exit_code = 128 + SIGKILL;
     bool has_time = true;
-    while (has_time && !program_has_ended(run->program, &exit_code)) {
-        struct keeper_news news = keeper_wait(pause_ms(run));
+    while (has_time && !program_has_exited(run->program, &exit_code)) {
+        struct supervisor_event news = supervisor_wait(pause_ms(run));
         if (news.signal != 0)
             forward_signal(run, &news);
         if (news.signal != SIGCHLD)
@@ -115,7 +115,7 @@ int run_program(struct access *access, char *const *argv)
     if (exit_code != 0 && run.kill_us == 0)
         (void)access_holds(access);
     /* Processes that ignored SIGTERM are killed. */
-    if (program_end_all(exit_code == 128 + SIGKILL ? 0 : GRACE_MS))
+    if (program_terminate_all(exit_code == 128 + SIGKILL ? 0 : GRACE_MS))
         return exit_code;
     fprintf(stderr, "lapse: cannot terminate a process that runs as another user; it is still running\n");
     return CLI_NOT_ENDED;
@@ -127,7 +127,7 @@ int run_nothing(struct access *access)
 {
     struct run run = run_of(access);
     for (;;) {
-        struct keeper_news news = keeper_wait(pause_ms(&run));
+        struct supervisor_event news = supervisor_wait(pause_ms(&run));
         if (news.signal != 0 && news.signal != SIGCHLD)
             return CLI_OK;
         if (!monitor_access(&run))

@@ -75,7 +75,7 @@ mcp_dep = declare_dependency(link_with: mcp_lib, dependencies: mcp_deps)
 # The prober.
 probe_deps = [enforce_common_dep, client_dep, http1_dep, http_client_dep, mariadb_dep, pg_client_dep, notify_dep]
 probe_lib = static_library('lapse-probe',
-  files('probe/config.c', 'probe/door.c', 'probe/exec.c', 'probe/http.c', 'probe/postgresql.c', 'probe/probe.c',
+  files('probe/config.c', 'probe/target.c', 'probe/exec.c', 'probe/http.c', 'probe/postgresql.c', 'probe/probe.c',
     'probe/round.c', 'probe/tally.c'),
   features['mariadb'] ? files('probe/mariadb.c') : [],
   implicit_include_directories: false, dependencies: probe_deps)

@@ -84,7 +84,7 @@ static const char token_prefix[] = TOKEN_PREFIX;
 _Static_assert(sizeof token_prefix - 1 + TOKEN_TEXT + 1 == LAPSE_TOKEN_SIZE,
                "LAPSE_TOKEN_SIZE must match the token format");
 
-void lapse_token_make(char token[LAPSE_TOKEN_SIZE])
+void lapse_token_generate(char token[LAPSE_TOKEN_SIZE])
 {
     uint8_t bytes[TOKEN_BYTES];
     char text[BASE64_SIZE(TOKEN_BYTES)];

@@ -42,7 +42,7 @@ lapse_result lapse_backup(struct lapse_client *client, uint32_t timeout_ms, laps
 /* Size of a bearer token: "lps_", 32 random bytes in base64url, and a NUL. */
 #define LAPSE_TOKEN_SIZE 48
 /* Generates a bearer token. The caller must erase it after use; the cluster receives only its SHA-256. */
-void lapse_token_make(char token[LAPSE_TOKEN_SIZE]);
+void lapse_token_generate(char token[LAPSE_TOKEN_SIZE]);
 /* Computes the SHA-256 of a token. Returns INVALID_ARGUMENT if the token is malformed. */
 lapse_result lapse_token_hash(const char *token, uint8_t sha256[32], struct lapse_error *error) LAPSE_MUST_USE;
 

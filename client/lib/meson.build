@@ -22,5 +22,5 @@ text_lib = static_library('lapse-text',
 text_dep = declare_dependency(link_with: text_lib, dependencies: [client_dep, json_dep])
 
 # Supervision of programs that must be terminated when their access ends.
-program_dep = declare_dependency(link_with: static_library('lapse-program', files('program/init.c', 'program/keeper.c', 'program/program.c'),
+program_dep = declare_dependency(link_with: static_library('lapse-program', files('program/init.c', 'program/supervisor.c', 'program/program.c'),
   implicit_include_directories: false, dependencies: client_dep))

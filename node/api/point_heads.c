@@ -50,10 +50,10 @@ lapse_result point_parse_known(struct point_stream *stream, const lapse_v1_Regis
                                struct lapse_error *error)
 {
     const lapse_v1_History *known = &registration->known;
-    stream->known = (struct audit_place){.epoch = registration->epoch, .revision = registration->revision};
+    stream->known = (struct audit_position){.epoch = registration->epoch, .revision = registration->revision};
     if (!registration->has_known)
         return lapse_ok();
-    stream->known = (struct audit_place){.epoch = known->epoch, .revision = known->revision};
+    stream->known = (struct audit_position){.epoch = known->epoch, .revision = known->revision};
     stream->known_by_hash = known->hash.size > 0;
     if (stream->known_by_hash &&
         !copy_exact(known->hash.bytes, known->hash.size, stream->known.head.hash, sizeof stream->known.head.hash))
@@ -66,7 +66,7 @@ lapse_result point_parse_known(struct point_stream *stream, const lapse_v1_Regis
  * it. */
 static bool is_contradicted(struct point_stream *stream)
 {
-    const struct audit_place *known = &stream->known;
+    const struct audit_position *known = &stream->known;
     struct chain_head ours;
     if (!stream->known_by_hash ||
         !ring_head(core_ring(stream->subscription.edge->core), known->epoch, known->revision, &ours))
@@ -93,7 +93,7 @@ static void refuse_history(struct point_stream *stream, const char *what)
 /* A point verifies an epoch that is new to it by itself, with the recovery key. */
 bool point_verify_history(struct point_stream *stream)
 {
-    const struct audit_place *known = &stream->known;
+    const struct audit_position *known = &stream->known;
     const struct core_call *asked = stream->subscription.asked;
     if (known->epoch > asked->epoch)
         subscription_end(&stream->subscription, LAPSE_UNAVAILABLE,
@@ -163,7 +163,7 @@ void point_check_head(struct point_stream *stream)
     subscription_hold(&stream->subscription);
     stream->checking = stream->check_holds = true;
     stream->check_ms = clock_boot_ms();
-    if (audit_ask(audit, job))
+    if (audit_submit(audit, job))
         return;
     stream->checking = stream->check_holds = false;
     audit_job_clear(job);

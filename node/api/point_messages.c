@@ -144,7 +144,7 @@ lapse_result point_parse_registration(struct point_stream *stream, struct slice 
 
 /* --- Messages for the leases -------------------------------------------------------------------------------------- */
 
-bool point_notify_core(struct point_stream *stream, const struct core_point_tell *notice)
+bool point_notify_core(struct point_stream *stream, const struct core_point_notice *notice)
 {
     bool is_queued = core_point_notify(stream->core, notice);
     if (is_queued)
@@ -176,7 +176,7 @@ static bool forward_ack(struct point_stream *stream, uint64_t received, uint64_t
     stream->enforced = enforced > stream->enforced ? enforced : stream->enforced;
     return point_notify_core(
         stream,
-        &(struct core_point_tell){.type = POINT_ACK, .received = stream->received, .enforced = stream->enforced});
+        &(struct core_point_notice){.type = POINT_ACK, .received = stream->received, .enforced = stream->enforced});
 }
 
 /* While the gate is open, no revocation waits for the revision that the ping confirms, so the core is not notified. */
@@ -196,11 +196,11 @@ static lapse_result handle_ping(struct point_stream *stream, const lapse_v1_Subs
         stream->marks_in_pongs = true;
         stream->subscription.progress_ms = stream->lease_ms;
     }
-    const struct renewal renewal = core_point_promise(stream->core);
+    const struct renewal renewal = core_point_renew(stream->core);
     if (renewal.ttl_ms > 0)
         point_answer_ping(stream, ping->sequence, renewal);
     else if (forward_ack(stream, ping->confirmed, ping->confirmed))
-        (void)point_notify_core(stream, &(struct core_point_tell){.type = POINT_PING, .sequence = ping->sequence});
+        (void)point_notify_core(stream, &(struct core_point_notice){.type = POINT_PING, .sequence = ping->sequence});
     return result;
 }
 
@@ -228,7 +228,7 @@ static lapse_result count_request(const struct point_stream *stream, struct laps
 static lapse_result handle_deregister(struct point_stream *stream, const lapse_v1_SubscribeRequest *message,
                                       struct lapse_error *error)
 {
-    const struct core_point_tell notice = {.type = POINT_DEREGISTER, .not_ended = message->kind.goodbye.not_ended};
+    const struct core_point_notice notice = {.type = POINT_DEREGISTER, .not_ended = message->kind.goodbye.not_ended};
     (void)error;
     stream->left = true;
     stream->left_open = notice.not_ended;
@@ -418,7 +418,7 @@ static lapse_result handle_refusal(struct point_stream *stream, const lapse_v1_S
     int64_t now_ms = clock_boot_ms();
     (void)error;
     if (h2_budget_take(&stream->refusals, now_ms) && h2_budget_take(&stream->subscription.edge->refusals, now_ms))
-        core_refusals_tell(stream->subscription.edge->core, &refusal);
+        core_refusals_report(stream->subscription.edge->core, &refusal);
     return lapse_ok();
 }
 

@@ -64,10 +64,10 @@ struct point_stream {
     uint64_t pong_sequence;
     struct renewal pong;
 
-    struct audit_job check;   /* Its `claim` is the head that the point presented. */
-    bool claims;              /* The point presented a head. */
-    struct audit_place known; /* The last position that the point has seen. Revision 0 means none. */
-    bool known_by_hash;       /* The point also sent `known.head`. */
+    struct audit_job check;      /* Its `claim` is the head that the point presented. */
+    bool claims;                 /* The point presented a head. */
+    struct audit_position known; /* The last position that the point has seen. Revision 0 means none. */
+    bool known_by_hash;          /* The point also sent `known.head`. */
     /* The data with which the point verifies the cluster's history. Kept until Registered is sent. */
     struct buf history;
     bool checking;               /* `check` is at the audit. */
@@ -121,7 +121,7 @@ void point_handle(struct point_stream *stream, struct slice message);
 /* Parses the first message into the opening call and `write`. Fails with INVALID_ARGUMENT or OUT_OF_RANGE. */
 lapse_result point_parse_registration(struct point_stream *stream, struct slice message, struct point_write *write,
                                       struct lapse_error *error) LAPSE_MUST_USE;
-bool point_notify_core(struct point_stream *stream, const struct core_point_tell *notice);
+bool point_notify_core(struct point_stream *stream, const struct core_point_notice *notice);
 
 /* point_writes.c */
 struct point_write *point_write_new(struct point_stream *stream, enum point_write_kind kind);

@@ -177,7 +177,7 @@ static void submit_write(struct point_stream *stream, struct point_write *write)
     call->owner = write;
     call->reply_to = &stream->subscription.edge->mailbox;
     call->answered = on_answered;
-    if (core_ask(stream->subscription.edge->core, call)) {
+    if (core_submit(stream->subscription.edge->core, call)) {
         append_write(&stream->asked, write);
         reports_of(stream)->asked += !write->repeats;
         subscription_hold(&stream->subscription);

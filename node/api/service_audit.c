@@ -81,7 +81,7 @@ static void submit_to_core(struct audit_call *call)
     struct core_call *asked = call->asked;
     asked->op = CORE_AUDIT_OPEN;
     asked->error.code = LAPSE_OK;
-    call->at_core = core_ask(call->edge->core, asked);
+    call->at_core = core_submit(call->edge->core, asked);
     if (!call->at_core)
         finish_call(call, LAPSE_RESOURCE_EXHAUSTED, "this node is overloaded: retry later, or use another node");
 }
@@ -92,7 +92,7 @@ static void submit_to_audit(struct audit_call *call)
     buf_clear(&job->response);
     /* A node without a quorum receives no records. The periodic recheck needs a quorum, and so closes its idle tails. */
     job->idle_us = call->checked_us + RECHECK_US;
-    call->at_audit = audit_ask(core_audit(call->edge->core), job);
+    call->at_audit = audit_submit(core_audit(call->edge->core), job);
     if (!call->at_audit)
         finish_call(call, LAPSE_RESOURCE_EXHAUSTED,
                     "this node's audit database is overloaded: retry later, or use another node");
@@ -270,9 +270,9 @@ static lapse_result parse_audit_filter(struct audit_call *call, const lapse_v1_A
             return result;
         memcpy(filter->grant, &grant, sizeof filter->grant);
     }
-    lapse_result result = principal_make(call->filter.subject, call->asked->own, "filter.subject", error);
+    lapse_result result = principal_canonicalize(call->filter.subject, call->asked->own, "filter.subject", error);
     if (lapse_is_ok(result))
-        result = principal_make(call->filter.actor, call->asked->own, "filter.actor", error);
+        result = principal_canonicalize(call->filter.actor, call->asked->own, "filter.actor", error);
     if (!lapse_is_ok(result))
         return result;
     filter->from_ms = message->from_ms;
@@ -356,7 +356,7 @@ static struct audit_call *new_call(struct grpc_call *grpc, enum audit_op op)
     audit_job_init(&call->job, op);
     call->job.reply_to = &call->edge->mailbox;
     call->job.mail.run = on_job_mail;
-    struct core_call *asked = edge_ask_as(CORE_AUDIT_OPEN, call->grpc, edge_timeout_of(call->grpc));
+    struct core_call *asked = edge_new_call(CORE_AUDIT_OPEN, call->grpc, edge_timeout_of(call->grpc));
     asked->owner = call;
     asked->reply_to = &call->edge->mailbox;
     asked->answered = on_core_answered;

@@ -144,7 +144,7 @@ static lapse_result prepare_find(const struct unary_request *request, struct cor
     lapse_result result = proto_decode(lapse_v1_FindRequest_fields, request->bytes, &message, error);
     uint32_t kind = message.kind == 0 ? LOCK_SUBJECT : (uint32_t)message.kind;
     if (lapse_is_ok(result) && kind == LOCK_SUBJECT)
-        result = principal_make(message.name, call->own, "name", error);
+        result = principal_canonicalize(message.name, call->own, "name", error);
     if (lapse_is_ok(result) && message.name[0] == '\0' && kind == LOCK_SUBJECT)
         (void)snprintf(message.name, sizeof message.name, "%s", call->principal);
     if (lapse_is_ok(result))

@@ -147,7 +147,7 @@ static void send_registered(struct point_stream *stream)
                                           .time_ms = position.time_ms,
                                           .lease_ms = stream->lease_ms,
                                           .node_id = subscription->edge->config->node_id,
-                                          .domains = own_domains_list(&subscription->edge->own)};
+                                          .domains = local_domains_list(&subscription->edge->own)};
     struct buf bytes;
     buf_init(&bytes, LIMIT_MESSAGE_OUT);
     struct wire_reader reader = wire_reader(buf_slice(&stream->history));
@@ -308,7 +308,7 @@ static const struct core_point_handler point_handler = {
 
 void point_registered(struct point_stream *stream, uint64_t revision)
 {
-    const struct core_point_tell goodbye = {.type = POINT_DEREGISTER, .not_ended = stream->left_open};
+    const struct core_point_notice goodbye = {.type = POINT_DEREGISTER, .not_ended = stream->left_open};
     struct edge *edge = stream->subscription.edge;
     stream->registered_revision = revision;
     point_check_head(stream);

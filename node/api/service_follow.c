@@ -51,7 +51,7 @@ static void submit_call(struct follow *follow, enum core_op op)
     call->op = op;
     call->error.code = LAPSE_OK;
     buf_clear(&call->response);
-    follow->waits = core_ask(follow->edge->core, call);
+    follow->waits = core_submit(follow->edge->core, call);
     if (!follow->waits)
         finish_follow(follow, LAPSE_RESOURCE_EXHAUSTED, "this node is overloaded: retry later, or use another node");
 }
@@ -119,7 +119,7 @@ static void on_message(struct grpc_call *grpc, struct slice bytes)
     follow->edge = connection->edge;
     follow->grpc = grpc;
     follow->writable = true;
-    struct core_call *call = edge_ask_as(CORE_REVOKE_FOLLOW, grpc, edge_timeout_of(grpc));
+    struct core_call *call = edge_new_call(CORE_REVOKE_FOLLOW, grpc, edge_timeout_of(grpc));
     call->open_ended = grpc_call_remaining_ms(grpc) == INT64_MAX;
     call->owner = follow;
     call->reply_to = &follow->edge->mailbox;

@@ -267,7 +267,7 @@ static lapse_result prepare_find_leavers(const struct unary_request *request, st
     for (size_t i = 0; lapse_is_ok(result) && i < message->names_count; i++) {
         char *name = message->names[i];
         struct lapse_error invalid;
-        if (!lapse_is_ok(principal_make(name, call->own, "name", &invalid)))
+        if (!lapse_is_ok(principal_canonicalize(name, call->own, "name", &invalid)))
             *name = '\0';
         result = buf_append(&names, name, strlen(name) + 1);
     }

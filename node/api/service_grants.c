@@ -191,8 +191,8 @@ static lapse_result prepare_find_offer(const struct unary_request *request, stru
         len += (size_t)snprintf(actions + len, sizeof actions - len, "%s%s", i > 0 ? " " : "", message.actions[i]);
     }
     if (lapse_is_ok(result))
-        call->offer = (struct offer_question){core_call_keep(call, message.resource, strlen(message.resource)),
-                                              core_call_keep(call, actions, len), message.connectable};
+        call->offer = (struct offer_query){core_call_keep(call, message.resource, strlen(message.resource)),
+                                           core_call_keep(call, actions, len), message.connectable};
     return result;
 }
 

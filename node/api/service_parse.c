@@ -40,7 +40,7 @@ lapse_result parse_command(struct core_call *call, struct command *command, cons
                            const char *grant_id, struct lapse_error *error)
 {
     struct arena names = {0};
-    lapse_result result = command_canonical(command, own_domains_list(call->own), &names, error);
+    lapse_result result = command_canonical(command, local_domains_list(call->own), &names, error);
     command->principal = slice_str(call->principal);
     command->login = core_call_login(call);
     command->domains_revision = call->names;
@@ -160,7 +160,7 @@ lapse_result parse_filter(struct core_call *call, const lapse_v1_Filter *message
     struct arena names = {0};
     lapse_result result = proto_filter_borrow(message, &filter, error);
     if (lapse_is_ok(result))
-        result = filter_canonical(&filter, own_domains_list(call->own), &names, error);
+        result = filter_canonical(&filter, local_domains_list(call->own), &names, error);
     if (!lapse_is_ok(result)) {
         arena_free(&names);
         return result;
@@ -216,9 +216,9 @@ static lapse_result validate_query(const lapse_v1_CheckRequest *message, struct 
 
 lapse_result parse_query(struct core_call *call, lapse_v1_CheckRequest *message, struct lapse_error *error)
 {
-    lapse_result result = principal_make(message->subject, call->own, "subject", error);
+    lapse_result result = principal_canonicalize(message->subject, call->own, "subject", error);
     if (lapse_is_ok(result))
-        result = principal_make(message->spiffe_id, call->own, "spiffe_id", error);
+        result = principal_canonicalize(message->spiffe_id, call->own, "spiffe_id", error);
     if (lapse_is_ok(result))
         result = validate_query(message, error);
     if (!lapse_is_ok(result))
@@ -240,7 +240,7 @@ lapse_result parse_query(struct core_call *call, lapse_v1_CheckRequest *message,
 lapse_result parse_explain(struct core_call *call, lapse_v1_ExplainRequest *message, struct lapse_error *error)
 {
     bool is_general = message->resource[0] == '\0' && message->action[0] == '\0';
-    lapse_result result = principal_make(message->subject, call->own, "subject", error);
+    lapse_result result = principal_canonicalize(message->subject, call->own, "subject", error);
     const char *subject = message->subject[0] == '\0' ? call->principal : message->subject;
     if (lapse_is_ok(result))
         result = principal_validate(slice_str(subject), "subject", error);
@@ -263,9 +263,9 @@ lapse_result parse_preview(struct core_call *call, lapse_v1_PreviewRequest *mess
     struct core_preview *preview = &call->preview;
     if (message->items_count == 0)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "items must contain 1 to %u entries", LIMIT_PREVIEW_ITEMS);
-    lapse_result result = principal_make(seen->subject, call->own, "presenter.subject", error);
+    lapse_result result = principal_canonicalize(seen->subject, call->own, "presenter.subject", error);
     if (lapse_is_ok(result))
-        result = principal_make(seen->spiffe_id, call->own, "presenter.spiffe_id", error);
+        result = principal_canonicalize(seen->spiffe_id, call->own, "presenter.spiffe_id", error);
     if (lapse_is_ok(result) && seen->subject[0] != '\0')
         result = principal_validate(slice_str(seen->subject), "presenter.subject", error);
     const pb_size_t login = seen->login_sha256.size, token = seen->token_sha256.size;

@@ -1,6 +1,6 @@
 /* The steps that all unary methods share.
  *
- *   message --> rate and in-flight limits --> prepare (decode, validate) --> core_ask --> answered --> reply
+ *   message --> rate and in-flight limits --> prepare (decode, validate) --> core_submit --> answered --> reply
  *                                                                    \---rate-limit delay---^
  *
  * A caller that requests access faster than its rate limit is delayed rather than refused. A unary_call lives until the
@@ -89,7 +89,7 @@ static void refuse_call(struct unary_call *call, struct core_call *core, const s
 static void submit_call(struct unary_call *call, struct edge *edge)
 {
     struct lapse_error error;
-    if (core_ask(edge->core, call->core))
+    if (core_submit(edge->core, call->core))
         return;
     (void)lapse_fail(&error, LAPSE_RESOURCE_EXHAUSTED, "this node is overloaded: retry later, or use another node");
     refuse_call(call, call->core, &error);
@@ -123,7 +123,7 @@ void unary_on_message(struct grpc_call *grpc, struct slice message)
     call->grpc = grpc;
     call->admission = edge->admission;
     grpc_call_set_data(grpc, call);
-    struct core_call *core = edge_ask_as(method->op, grpc, edge_timeout_of(grpc));
+    struct core_call *core = edge_new_call(method->op, grpc, edge_timeout_of(grpc));
     core->owner = call;
     core->open_ended = grpc_call_remaining_ms(grpc) == INT64_MAX;
     core->reply_to = &edge->mailbox;
@@ -142,7 +142,7 @@ void unary_on_message(struct grpc_call *grpc, struct slice message)
         return;
     }
     call->core = core;
-    int64_t wait_ms = method->takes_turns ? admission_turn_ms(call->admission, call->entry, clock_boot_ms()) : 0;
+    int64_t wait_ms = method->takes_turns ? admission_write_delay_ms(call->admission, call->entry, clock_boot_ms()) : 0;
     grpc_call_set_waited(grpc, wait_ms);
     if (wait_ms == 0) {
         submit_call(call, edge);

@@ -51,7 +51,7 @@ static void inbox_free(struct audit_inbox *inbox)
 /* --- Input from the core ------------------------------------------------------------------------------------------ */
 
 /* Queues an item. Takes over the caller's reference to `holder`. */
-static void queue_item(struct audit *audit, const struct audit_place *place, struct blob *holder, struct slice event)
+static void queue_item(struct audit *audit, const struct audit_position *place, struct blob *holder, struct slice event)
 {
     struct audit_item *item = STAILQ_FIRST(&audit->spare);
     if (item != NULL) {
@@ -76,7 +76,7 @@ static void report_dropped(struct audit *audit)
     queue_item(audit, &audit->last, NULL, slice_of(NULL, 0));
 }
 
-void audit_event(struct audit *audit, const struct audit_place *place, struct blob *holder, struct slice event)
+void audit_event(struct audit *audit, const struct audit_position *place, struct blob *holder, struct slice event)
 {
     CHECK(event.len > 0 && place->revision == audit->last.revision + 1);
     report_dropped(audit);
@@ -87,7 +87,7 @@ void audit_event(struct audit *audit, const struct audit_place *place, struct bl
     audit->last = *place;
 }
 
-void audit_replaced(struct audit *audit, const struct audit_place *place)
+void audit_replaced(struct audit *audit, const struct audit_position *place)
 {
     audit->last = *place;
     audit->dropped = true;
@@ -224,7 +224,7 @@ void audit_job_clear(struct audit_job *job)
     job->found = NULL;
 }
 
-bool audit_ask(struct audit *audit, struct audit_job *job)
+bool audit_submit(struct audit *audit, struct audit_job *job)
 {
     CHECK(pthread_mutex_lock(&audit->lock) == 0);
     bool taken = !audit->closing && audit->n_jobs < LIMIT_AUDIT_JOBS;

@@ -1,7 +1,7 @@
 /* The audit database of one node. It stores every event of the store as a record that is hash-chained, signed, and
  * available for queries (docs/design/audit.md).
  *
- *   core loop --audit_event--> queue --> writer thread --> audit/ <-- reader thread <--audit_ask-- edges, core
+ *   core loop --audit_event--> queue --> writer thread --> audit/ <-- reader thread <--audit_submit-- edges, core
  *                                          |      ^                          |
  *                     ranges of peers, heads      frames of peers <----------+
  *
@@ -30,7 +30,7 @@
 struct audit;
 
 /* A position in the hash chain, as the store reports it. */
-struct audit_place {
+struct audit_position {
     uint64_t epoch, revision;
     struct chain_head head;
 };
@@ -40,12 +40,12 @@ struct audit_options {
     const char *cluster; /* The cluster's id. */
     uint64_t node_id;
     uint64_t reserve_bytes;
-    uint64_t cache_bytes;     /* Cache limit for all SQLite databases of this process, or 0 for none. */
-    int64_t gather_us;        /* Time for which records are batched into one transaction. 0 means 20 ms. */
-    uint64_t segment_records; /* For a new database. 0 means LIMIT_AUDIT_SEGMENT. */
-    int64_t keep_ms;          /* Closed segments whose records are all older are removed. 0 disables this. */
-    uint64_t keep_bytes;      /* The oldest segments are removed while the total is larger. 0 disables this. */
-    struct audit_place start; /* The store's position before this process applies anything. */
+    uint64_t cache_bytes;        /* Cache limit for all SQLite databases of this process, or 0 for none. */
+    int64_t gather_us;           /* Time for which records are batched into one transaction. 0 means 20 ms. */
+    uint64_t segment_records;    /* For a new database. 0 means LIMIT_AUDIT_SEGMENT. */
+    int64_t keep_ms;             /* Closed segments whose records are all older are removed. 0 disables this. */
+    uint64_t keep_bytes;         /* The oldest segments are removed while the total is larger. 0 disables this. */
+    struct audit_position start; /* The store's position before this process applies anything. */
 };
 
 struct audit_handler {
@@ -69,11 +69,11 @@ void audit_set_keep(struct audit *audit, int64_t keep_ms, uint64_t keep_bytes);
 
 /* Adds the event at `place`, which must directly follow the previous one. Its bytes are in `holder`, which is retained
  * until they are written. audit_flush passes it to the writer. */
-void audit_event(struct audit *audit, const struct audit_place *place, struct blob *holder, struct slice event);
+void audit_event(struct audit *audit, const struct audit_position *place, struct blob *holder, struct slice event);
 /* Passes the added events to the writer. Never blocks. Returns false if it passed nothing, so call it again soon. */
 bool audit_flush(struct audit *audit);
 /* Reports that a snapshot has replaced the store. The skipped revisions become a gap. */
-void audit_replaced(struct audit *audit, const struct audit_place *place);
+void audit_replaced(struct audit *audit, const struct audit_position *place);
 /* Returns whether all records up to `revision`, except for gaps, are on disk, so that the log may be dropped up to
  * there. If not, requests a sync from the writer. */
 bool audit_is_durable(struct audit *audit, uint64_t revision);
@@ -144,7 +144,7 @@ enum audit_verdict {
     AUDIT_ROLLBACK /* The cluster signed or sent it, and has since lost or changed it. Logged and counted. */
 };
 
-/* A request to the audit, with its response. The caller owns the struct before audit_ask, and again from `mail.run`
+/* A request to the audit, with its response. The caller owns the struct before audit_submit, and again from `mail.run`
  * on. */
 struct audit_job {
     struct mail mail; /* The caller sets `run`, which is called on the loop of `reply_to`. */
@@ -161,11 +161,11 @@ struct audit_job {
     bool in_force; /* QUERY: also return the ACTIVATED event of each grant that was active at filter.from_ms. */
     /* QUERY, EVIDENCE: a caller that may read only the records of its own grants. Empty means no restriction. */
     struct slice viewer;
-    uint64_t upto;            /* The job waits until the database has reached this revision. */
-    int64_t deadline_us;      /* Boot time after which the job fails with UNAVAILABLE. */
-    struct audit_claim claim; /* CHECK. `upto` is the revision applied after the claimant's registration. */
-    struct audit_place seen;  /* CHECK: an unsigned position that the claimant has seen. Revision 0 means none. */
-    uint64_t epoch;           /* CHECK: the cluster's epoch. */
+    uint64_t upto;              /* The job waits until the database has reached this revision. */
+    int64_t deadline_us;        /* Boot time after which the job fails with UNAVAILABLE. */
+    struct audit_claim claim;   /* CHECK. `upto` is the revision applied after the claimant's registration. */
+    struct audit_position seen; /* CHECK: an unsigned position that the claimant has seen. Revision 0 means none. */
+    uint64_t epoch;             /* CHECK: the cluster's epoch. */
     /* The response. `error.code` is LAPSE_OK on success. The content of `response` depends on `op`:
      * - QUERY: fields 4 and 5 of a QueryResponse.
      * - TAIL, EVIDENCE: TailResponse messages, each as field 1 of a list.
@@ -187,7 +187,7 @@ void audit_job_init(struct audit_job *job, enum audit_op op);
 /* Frees the job's buffers, but not the job. */
 void audit_job_clear(struct audit_job *job);
 /* Submits a job. Returns false if LIMIT_AUDIT_JOBS are queued, which the caller should report as RESOURCE_EXHAUSTED. */
-bool audit_ask(struct audit *audit, struct audit_job *job);
+bool audit_submit(struct audit *audit, struct audit_job *job);
 /* Marks a job as no longer awaited. It completes soon with CANCELLED. */
 void audit_abandon(struct audit *audit, struct audit_job *job);
 

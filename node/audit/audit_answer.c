@@ -198,7 +198,7 @@ static lapse_result is_known_key(struct audit *audit, struct audit_db *db, const
 /* A head of an older epoch proves nothing here. A head of this epoch must be in this node's history, which reaches up
  * to `upto`. */
 static lapse_result judge_position(struct audit_db *db, const struct audit_gaps *tracker,
-                                   const struct audit_place *claim, struct audit_job *job)
+                                   const struct audit_position *claim, struct audit_job *job)
 {
     struct chain_head ours;
     struct lapse_error error;
@@ -219,7 +219,7 @@ static lapse_result judge_position(struct audit_db *db, const struct audit_gaps 
 static lapse_result check_claim(struct audit *audit, struct audit_db *db, const struct audit_gaps *tracker,
                                 struct audit_job *job)
 {
-    struct audit_place claimed = {.epoch = job->claim.epoch, .revision = job->claim.revision};
+    struct audit_position claimed = {.epoch = job->claim.epoch, .revision = job->claim.revision};
     bool known = false;
     memcpy(claimed.head.hash, job->claim.hash, sizeof claimed.head.hash);
     /* Cache the result, because the points of a failed node reconnect by the thousands with the same few heads. */

@@ -26,7 +26,7 @@
 /* One item from the core: an event or, without bytes, the chain's current position. */
 struct audit_item {
     STAILQ_ENTRY(audit_item) entry;
-    struct audit_place place;
+    struct audit_position place;
     struct chain_head before; /* Hash of the previous event. */
     struct blob *holder;      /* The blob that contains `event`, or NULL without an event. */
     struct slice event;
@@ -111,8 +111,8 @@ struct audit_heads {
 struct audit_writer {
     struct audit_db *db; /* NULL until it could be opened. */
     struct audit_gaps tracker;
-    struct audit_place core_position; /* The core's position, as of the last item written. */
-    struct audit_items batch;         /* Items taken from the queue but not written yet. */
+    struct audit_position core_position; /* The core's position, as of the last item written. */
+    struct audit_items batch;            /* Items taken from the queue but not written yet. */
     struct audit_verify verify;
     struct audit_fetch fetch;
     struct audit_heads heads;
@@ -157,8 +157,8 @@ struct audit {
     struct audit_items outgoing;
     struct audit_items spare; /* At most AUDIT_SPARE items for reuse. */
     uint32_t n_spare;
-    struct audit_place last; /* The last position that the core reported. */
-    bool dropped;            /* Events were dropped since the last queued item. */
+    struct audit_position last; /* The last position that the core reported. */
+    bool dropped;               /* Events were dropped since the last queued item. */
 
     /* Private to the reader: a cache of heads with valid signatures. An empty entry never matches, because no checked
      * head is all zeros. */

@@ -227,7 +227,7 @@ lapse_result config_load(struct config *config, const char *file, char *const *e
     return result;
 }
 
-void config_take_live(struct config *config, const struct config *fresh, struct buf *changed, struct buf *held)
+void config_apply_live(struct config *config, const struct config *fresh, struct buf *changed, struct buf *held)
 {
     settings_take_live(settings, NULL, config, fresh, changed, held);
 }

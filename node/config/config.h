@@ -90,7 +90,7 @@ lapse_result config_check(const struct config *config, struct lapse_error *error
 /* Copies from `fresh` the settings that a running node can change (`live` in struct setting), and keeps the others.
  * Appends the names of the settings that differed, separated by commas: to `changed` if they were applied, and to
  * `held` if they need a restart. Both may be NULL. */
-void config_take_live(struct config *config, const struct config *fresh, struct buf *changed, struct buf *held);
+void config_apply_live(struct config *config, const struct config *fresh, struct buf *changed, struct buf *held);
 /* Appends the effective settings as a configuration file, or the reference of all settings. */
 lapse_result config_print(const struct config *config, struct buf *out) LAPSE_MUST_USE;
 lapse_result config_reference(struct buf *out) LAPSE_MUST_USE;

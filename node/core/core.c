@@ -91,12 +91,12 @@ static void count_event(const struct core *core, const struct store_event *event
 static void publish_domains(struct core *core, const struct store *store)
 {
     CHECK(pthread_mutex_lock(&core->domains.lock) == 0);
-    core->domains.list = *store_own_domains(store);
+    core->domains.list = *store_local_domains(store);
     atomic_store(&core->domains.revision, core->domains.list.revision);
     CHECK(pthread_mutex_unlock(&core->domains.lock) == 0);
 }
 
-void core_own_domains(struct core *core, struct own_domains *copy)
+void core_copy_local_domains(struct core *core, struct local_domain_set *copy)
 {
     if (atomic_load(&core->domains.revision) == copy->revision)
         return;
@@ -426,7 +426,7 @@ static void on_prepare(uv_prepare_t *prepare)
     uint64_t wait_ms = wait_us <= 0 ? 0 : (uint64_t)(wait_us + 999) / 1000;
     uv_update_time(core->loop);
     CHECK(uv_timer_start(&core->due, on_due, wait_ms, 0) == 0);
-    loop_meter_turn(&core->meter, uv_hrtime(), uv_metrics_idle_time(core->loop));
+    loop_meter_record(&core->meter, uv_hrtime(), uv_metrics_idle_time(core->loop));
 }
 
 /* --- Startup ------------------------------------------------------------------------------------------------------ */
@@ -622,7 +622,7 @@ lapse_result core_open(uv_loop_t *loop, const struct config *config, struct tls_
 
 /* --- Thread-safe functions ---------------------------------------------------------------------------------------- */
 
-bool core_ask(struct core *core, struct core_call *call)
+bool core_submit(struct core *core, struct core_call *call)
 {
     call->core = core;
     call->mail.run = core_call_run;
@@ -656,7 +656,7 @@ void core_set_identity(struct core *core, struct tls_identity *identity)
 
 void core_reload(struct core *core, const struct config *fresh)
 {
-    config_take_live(&core->config, fresh, NULL, NULL);
+    config_apply_live(&core->config, fresh, NULL, NULL);
     core->memory.memory.setting = core->config.memory_bytes;
     core_audit_reload(core);
     core_hooks_reload(core);

@@ -31,7 +31,7 @@ lapse_result core_open(uv_loop_t *loop, const struct config *config, struct tls_
                        struct lapse_error *error) LAPSE_MUST_USE;
 
 /* Submits a call to the core. Returns false if the core's mailbox is full. Any thread. */
-bool core_ask(struct core *core, struct core_call *call);
+bool core_submit(struct core *core, struct core_call *call);
 /* Returns the event ring. Any thread. */
 struct ring *core_ring(struct core *core);
 /* Returns an upper bound of cluster time. The boot clock advances it while the core is busy and while there is no
@@ -42,7 +42,7 @@ int64_t core_time_ms(const struct core *core);
  * thread. */
 int64_t core_peer_absent_since_ms(const struct core *core);
 /* Updates `copy`, which starts zeroed, to the current list of local domains. Cheap if it is up to date. Any thread. */
-void core_own_domains(struct core *core, struct own_domains *copy);
+void core_copy_local_domains(struct core *core, struct local_domain_set *copy);
 
 /* The cluster's membership, as this node has applied it. */
 struct core_membership {
@@ -86,7 +86,7 @@ void core_set_scim_certificate(struct core *core, struct validity shown);
  * removes the callback. */
 typedef void (*core_scim_clients_cb)(void *arg, const struct store *store);
 void core_on_scim_clients(struct core *core, core_scim_clients_cb changed, void *arg);
-/* Applies the settings that a running node can change (config_take_live). */
+/* Applies the settings that a running node can change (config_apply_live). */
 void core_reload(struct core *core, const struct config *fresh);
 /* Starts the shutdown. Calls that wait for a barrier are redirected to other nodes, and a leader transfers its
  * leadership. `done` is called after the transfer, or after one or two election timeouts. */

@@ -43,9 +43,9 @@ static void io_send(void *arg, uint64_t to, struct slice bytes)
 
 static const struct audit_handler audit_handler = {.send = io_send};
 
-static struct audit_place place_of(const struct store *store)
+static struct audit_position place_of(const struct store *store)
 {
-    return (struct audit_place){
+    return (struct audit_position){
         .epoch = store_epoch(store), .revision = store_revision(store), .head = *store_chain_head(store)};
 }
 
@@ -104,14 +104,14 @@ struct audit *core_audit(struct core *core)
 
 void core_audit_event(struct core *core, const struct store_event *event, struct blob *watched)
 {
-    const struct audit_place place = {
+    const struct audit_position place = {
         .epoch = store_epoch(replica_store(core->replica)), .revision = event->revision, .head = *event->head};
     audit_event(core->audit->audit, &place, watched, proto_event_in_watch(blob_slice(watched)));
 }
 
 void core_audit_replaced(struct core *core)
 {
-    const struct audit_place place = place_of(replica_store(core->replica));
+    const struct audit_position place = place_of(replica_store(core->replica));
     audit_replaced(core->audit->audit, &place);
 }
 

@@ -158,8 +158,8 @@ static void run_preview(struct core_call *call)
     struct position position = core_call_position(call);
     struct slice items = call->preview.items, resource, action;
     lapse_result result = PROTO_ENCODE(&call->response, preview_response, PROTO_POINT(position));
-    for (uint32_t looked = 0; looked < LIMIT_POLICY_LOOKS && lapse_is_ok(result) && scope_next(&items, &resource) &&
-                              scope_next(&items, &action);) {
+    for (uint32_t looked = 0; looked < LIMIT_POLICY_GRANT_SCAN && lapse_is_ok(result) &&
+                              scope_next(&items, &resource) && scope_next(&items, &action);) {
         struct access_preview access_preview;
         struct lapse_error why;
         if (!lapse_is_ok(store_preview(core_call_store(call), &previewer, resource, action, call->time_ms,
@@ -345,7 +345,7 @@ static const struct {
     [CORE_LOG_IN] = {core_login_begin, .is_internal = true},
     [CORE_TRY_ISSUER] = {core_issuer_try},
     [CORE_READ_STORE] = {run_store_callback, .quorum = true, .is_internal = true, .is_long = true},
-    [CORE_OWN_WRITE] = {begin_system_write, .is_internal = true},
+    [CORE_SYSTEM_WRITE] = {begin_system_write, .is_internal = true},
     [CORE_AUDIT_OPEN] = {core_audit_opened, .quorum = true, .stale = true},
     [CORE_BACKUP] = {core_backup_begin, .quorum = true},
     [CORE_BACKUP_READ] = {core_backup_read},
@@ -374,7 +374,7 @@ static void refuse_caller(struct core_call *call)
         core_call_answer(call);
         return;
     }
-    if (!store_login_lives(core_call_store(call), slice_str(call->principal), core_call_login(call))) {
+    if (!store_login_is_live(core_call_store(call), slice_str(call->principal), core_call_login(call))) {
         core_call_refuse(call, LAPSE_UNAUTHENTICATED, LOGIN_HAS_ENDED);
         return;
     }
@@ -390,7 +390,7 @@ static void refuse_caller(struct core_call *call)
  * then be outdated too, so its roles cannot be determined. */
 static bool has_old_names(const struct core_call *call)
 {
-    return call->names != store_own_domains(core_call_store(call))->revision && !ops[call->op].is_internal;
+    return call->names != store_local_domains(core_call_store(call))->revision && !ops[call->op].is_internal;
 }
 
 /* Returns whether the call belongs to an enforcer's watch while cluster time is unverified. Every check is denied in that
@@ -406,7 +406,7 @@ void core_call_run_now(struct core_call *call)
     core_call_set_now(call, call->time_ms);
     core_call_look_up_caller(call);
     if (has_old_names(call)) {
-        core_call_refuse(call, LAPSE_UNAVAILABLE, OWN_DOMAINS_CHANGED);
+        core_call_refuse(call, LAPSE_UNAVAILABLE, LOCAL_DOMAINS_CHANGED);
         return;
     }
     if (call->roles == 0 && !ops[call->op].is_internal) {
@@ -418,7 +418,7 @@ void core_call_run_now(struct core_call *call)
         return;
     }
     if (is_watch_suspended(call)) {
-        core_call_refuse(call, LAPSE_UNAVAILABLE, TIME_IN_DOUBT);
+        core_call_refuse(call, LAPSE_UNAVAILABLE, TIME_UNVERIFIED_MESSAGE);
         return;
     }
     ops[call->op].run(call);
@@ -458,7 +458,7 @@ static void on_written(struct replica_write *write, const struct store_outcome *
         core_session_wait(call, outcome->grant);
     else if (call->op == CORE_LOG_IN)
         core_login_answer(call);
-    else if (call->op == CORE_OWN_WRITE)
+    else if (call->op == CORE_SYSTEM_WRITE)
         core_call_answer(call);
     else if (call->op == CORE_SET_ROLES || call->op == CORE_SEED_ROLES || call->op == CORE_PREFER)
         core_call_finish(call, proto_encode(lapse_v1_CommitResponse_fields, &message, &call->response));
@@ -509,7 +509,7 @@ static void on_read(struct replica_read *read, lapse_result result, int64_t time
     if (!ops[call->op].writes)
         run_op(call, time_ms);
     else if (has_old_names(call))
-        core_call_refuse(call, LAPSE_UNAVAILABLE, OWN_DOMAINS_CHANGED);
+        core_call_refuse(call, LAPSE_UNAVAILABLE, LOCAL_DOMAINS_CHANGED);
     else if (may_write(call))
         begin_write(call);
     else

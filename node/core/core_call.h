@@ -1,8 +1,8 @@
 /* A call is a request from an edge to the core, together with its response.
  *
- *   edge: fill, core_ask() --mail--> core: run, perhaps wait for a commit or a quorum --mail--> edge: answered()
+ *   edge: fill, core_submit() --mail--> core: run, perhaps wait for a commit or a quorum --mail--> edge: answered()
  *
- * The edge owns the struct before core_ask, and again from the `answered` callback on. */
+ * The edge owns the struct before core_submit, and again from the `answered` callback on. */
 #ifndef LAPSE_NODE_CORE_CORE_CALL_H
 #define LAPSE_NODE_CORE_CORE_CALL_H
 
@@ -56,7 +56,7 @@ enum core_op {
     CORE_LOG_IN,         /* `command` with an issuer's assertion -> the new lapse.v1.Login; unauthenticated */
     CORE_TRY_ISSUER,     /* `issuer` -> TryIssuerResponse, after this node has contacted the provider */
     CORE_READ_STORE,     /* Calls `look` with the store; linearizable. For the SCIM port, whose clients have no role. */
-    CORE_OWN_WRITE,      /* `command`, run as the cluster itself -> `revision`; for the SCIM port */
+    CORE_SYSTEM_WRITE,   /* `command`, run as the cluster itself -> `revision`; for the SCIM port */
     CORE_AUDIT_OPEN,     /* -> `revision`, `epoch`, `time_ms`, and `roles` to authorize reads; linearizable */
     CORE_BACKUP,         /* Starts a backup -> BackupChunk; linearizable */
     CORE_BACKUP_READ,    /* `backup` -> BackupChunk, without data if none is ready yet */
@@ -149,7 +149,7 @@ struct core_call {
     bool by_login;
     int64_t certificate_expires_ms; /* Expiry of the caller's certificate. */
     uint64_t names; /* Revision of the list of local domains with which all names in this call were canonicalized. */
-    const struct own_domains *own; /* That list. Valid until core_ask. */
+    const struct local_domain_set *own; /* That list. Valid until core_submit. */
     int64_t timeout_ms;
     bool stale;    /* A read may be served from this node's store without a quorum. */
     bool is_watch; /* The call belongs to a Grants.Watch stream. */
@@ -161,7 +161,7 @@ struct core_call {
         struct grant_query check; /* CHECK */
         struct core_explain explain;
         struct core_preview preview;
-        struct offer_question offer;
+        struct offer_query offer;
         struct core_node node; /* TRANSFER, ADD_NODE, REMOVE_NODE */
         struct core_find find;
         struct core_upgrade upgrade;

@@ -41,9 +41,9 @@ static void check_login_certificates(const struct core *core)
     const struct config *config = &core->config;
     if (config->login.host[0] == '\0')
         return;
-    expiry_look(EXPIRY_OWN, config->login_signer, core->login_signer);
+    expiry_warn_if_near(EXPIRY_OWN, config->login_signer, core->login_signer);
     if (config->login_certificate[0] != '\0')
-        expiry_look(EXPIRY_OWN, config->login_certificate, core->login_shown);
+        expiry_warn_if_near(EXPIRY_OWN, config->login_certificate, core->login_shown);
 }
 
 static void check_peer_certificates(const struct core *core)
@@ -57,7 +57,7 @@ static void check_peer_certificates(const struct core *core)
         if (members[i].id == core->config.node_id || !peers_certificate(core->peers, members[i].id, &certificate))
             continue;
         (void)snprintf(name, sizeof name, "node %" PRIu64, members[i].id);
-        expiry_look(EXPIRY_NODE, name, certificate);
+        expiry_warn_if_near(EXPIRY_NODE, name, certificate);
         soonest_s = left_s(certificate) < soonest_s ? left_s(certificate) : soonest_s;
     }
     metric_set(METRIC_NODES_LEFT_S, soonest_s);
@@ -73,11 +73,11 @@ void core_certificates_check(struct core *core)
     tls_set_latest(status.reached_ms);
     metric_set(METRIC_CERTIFICATE_LEFT_S, soonest_left_s(core, own));
     metric_set(METRIC_CA_LEFT_S, left_s(ca));
-    expiry_look(EXPIRY_OWN, core->config.certificate, own);
+    expiry_warn_if_near(EXPIRY_OWN, core->config.certificate, own);
     check_login_certificates(core);
     if (core->config.scim.host[0] != '\0' && core->config.scim_certificate[0] != '\0')
-        expiry_look(EXPIRY_OWN, core->config.scim_certificate, core->scim_shown);
-    expiry_look(EXPIRY_CA, core->config.authorities, ca);
+        expiry_warn_if_near(EXPIRY_OWN, core->config.scim_certificate, core->scim_shown);
+    expiry_warn_if_near(EXPIRY_CA, core->config.authorities, ca);
     check_peer_certificates(core);
     metric_set(METRIC_CLIENTS_LEFT_S, expiry_clients_left_s());
 }

@@ -67,7 +67,7 @@ static void fill_store(const struct store *store, lapse_v1_StatusResponse *messa
     message->applied_ms = store_time_ms(store);
     message->level = store_level(store);
     message->revision = store_revision(store);
-    struct slice domains = own_domains_list(store_own_domains(store));
+    struct slice domains = local_domains_list(store_local_domains(store));
     CHECK(slice_to_cstr(domains, message->domains, sizeof message->domains));
     const struct leader_preference preference = store_preference(store);
     message->has_preference = preference.set_ms != 0;
@@ -172,7 +172,7 @@ void core_cluster_roles(struct core_call *call)
         core_call_refuse(call, LAPSE_PERMISSION_DENIED, "only operators and auditors may list roles");
         return;
     }
-    lapse_result result = PROTO_ENCODE(&call->response, list_roles_response, PROTO_PLACE(position));
+    lapse_result result = PROTO_ENCODE(&call->response, list_roles_response, PROTO_POSITION(position));
     for (uint32_t i = 0; lapse_is_ok(result) && store_role_at(core_call_store(call), i, &binding); i++)
         result = PROTO_ENCODE_ITEM(&call->response, role_binding, ANSWER_LIST_ROLES_RESPONSE_BINDINGS, &binding);
     core_call_finish(call, result);

@@ -266,7 +266,7 @@ static bool deliver_record(struct hook *hook, const struct record *record)
     hook->current_ms = time_of(record->event);
     switch (
         hook_body_make(hook->options, &told, clock_wall_ms() / 1000, &hook->delivery.headers, &hook->delivery.body)) {
-    case HOOK_BODY_MADE:
+    case HOOK_BODY_READY:
         start_delivery(hook);
         return true;
     case HOOK_BODY_NOTHING:
@@ -365,7 +365,7 @@ static void query_database(struct hook *hook)
     hook->job.page = BATCH;
     hook->job.deadline_us = clock_boot_us() + QUERY_TIMEOUT_US;
     hook->asked = hook->taken;
-    if (audit_ask(core_audit(hook->core), &hook->job)) {
+    if (audit_submit(core_audit(hook->core), &hook->job)) {
         hook->stage = HOOK_QUERYING;
         return;
     }

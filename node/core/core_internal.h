@@ -8,7 +8,7 @@
 #include "node/core/core.h"
 #include "node/core/core_memory.h"
 #include "node/limits.h"
-#include "node/shared/promise_gate.h"
+#include "node/shared/renewal_gate.h"
 #include "node/shared/side_file.h"
 #include "proto/api/encode.h"
 #include "raft/log/disk_thread.h"
@@ -66,8 +66,8 @@ struct core {
     struct {
         pthread_mutex_t lock;
         _Atomic(uint64_t) revision;
-        struct own_domains list;
-    } domains; /* Copy for other threads. See core_own_domains. */
+        struct local_domain_set list;
+    } domains; /* Copy for other threads. See core_copy_local_domains. */
     struct {
         uint64_t epoch, index; /* Of the configuration that was published last. */
         bool is_current;       /* Cleared when a peer may have advertised another endpoint. */

@@ -23,7 +23,7 @@ static void answer_with(struct core_call *call, const struct object *object)
 {
     struct login login;
     bool lives = object != NULL && lapse_is_ok(login_decode(object->value, true, &login, NULL)) &&
-                 store_login_lives(core_call_store(call), login.subject, login.key);
+                 store_login_is_live(core_call_store(call), login.subject, login.key);
     if (lives)
         CHECK(lapse_is_ok(buf_append(&call->response, object->value.data, object->value.len)));
     else

@@ -30,7 +30,7 @@ void core_memory_open(struct core *core)
 {
     struct core_memory *memory = &core->memory;
     memory_open(&memory->memory, "", core->config.memory_bytes);
-    memory_look(&memory->memory, &memory->use);
+    memory_measure(&memory->memory, &memory->use);
     core->config.ring_bytes = at_most(core->config.ring_bytes, core_memory_part(core));
     core->config.snapshot_bytes = at_most(core->config.snapshot_bytes, core_memory_part(core));
     log_info("memory", LOG_U64("mib", memory->use.max / MIB), LOG_STR("bound", memory->use.bound));
@@ -91,12 +91,12 @@ void core_memory_update(struct core *core, uint64_t store_bytes, bool closely)
 {
     struct core_memory *memory = &core->memory;
     if (closely) {
-        memory_look(&memory->memory, &memory->use);
+        memory_measure(&memory->memory, &memory->use);
         /* Trim even if malloc's free memory would suffice for new grants, because a large allocation may not fit into
          * its fragments. */
         if (memory->state != REPLICA_MEMORY_ENOUGH || memory_left(&memory->use) < reserve_of(core)) {
             trim_heap(memory);
-            memory_look(&memory->memory, &memory->use);
+            memory_measure(&memory->memory, &memory->use);
         }
         memory->process = memory_of_process(&memory->memory);
         metric_set(METRIC_MEMORY_MAX, (int64_t)memory->use.max);

@@ -74,7 +74,7 @@ static lapse_result add_object(struct core_call *call, const struct object *obje
         return lapse_ok();
     if (call->scan.kind == OBJECT_LOGIN) {
         CHECK(lapse_is_ok(login_decode(object->value, true, &login, NULL)));
-        if (!store_login_lives(core_call_store(call), login.subject, login.key))
+        if (!store_login_is_live(core_call_store(call), login.subject, login.key))
             return lapse_ok();
     }
     return proto_encode_object(object->value, &call->response);

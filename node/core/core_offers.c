@@ -31,7 +31,7 @@ void core_offers_list(struct core_call *call)
 void core_offers_find(struct core_call *call)
 {
     const struct store_previewer previewer = {slice_str(call->principal), core_call_login(call)};
-    struct offer_answer answer;
+    struct offer_result answer;
     store_find_offer(core_call_store(call), &previewer, call->time_ms, &call->offer, &answer);
     lapse_v1_FindOfferResponse message = {call->epoch, call->revision, call->time_ms, answer.missing};
     (void)snprintf(message.message, sizeof message.message, "%s", answer.message);

@@ -219,7 +219,7 @@ void core_point_close(struct core_point *point)
 struct queued {
     struct mail mail;
     struct core_point *point;
-    struct core_point_tell tell;
+    struct core_point_notice tell;
     struct renewal pong;
 };
 
@@ -236,14 +236,14 @@ static void run_pong(struct mail *mail)
 static void run_point_message(struct mail *mail)
 {
     struct queued *queued = CONTAINER_OF(mail, struct queued, mail);
-    const struct core_point_tell *notice = &queued->tell;
+    const struct core_point_notice *notice = &queued->tell;
     struct lease_node *node = core_lease_node(queued->point->core); /* This may close the stream. */
     struct lease_stream *stream = queued->point->stream;
     if (stream != NULL && notice->type == POINT_PING) {
         /* The bound of cluster time is read after the ping was sent, which is all that the point relies on. A stream
          * gets no renewal while it waits for the revision at which it was admitted. */
         struct core_point *point = queued->point;
-        queued->pong.ttl_ms = point->waits ? 0 : lease_node_promise(node, point->stream, clock_boot_us());
+        queued->pong.ttl_ms = point->waits ? 0 : lease_node_renew(node, point->stream, clock_boot_us());
         queued->pong.time_us = core_lease_time_us(point->core);
         queued->mail.run = run_pong;
         mailbox_answer(point->reply_to, &queued->mail);
@@ -257,12 +257,12 @@ static void run_point_message(struct mail *mail)
     free(queued);
 }
 
-struct renewal core_point_promise(struct core_point *point)
+struct renewal core_point_renew(struct core_point *point)
 {
     return atomic_load(&point->n_in_flight) == 0 ? renewal_gate_issue(&point->gate) : (struct renewal){0};
 }
 
-bool core_point_notify(struct core_point *point, const struct core_point_tell *notice)
+bool core_point_notify(struct core_point *point, const struct core_point_notice *notice)
 {
     struct queued *queued = mem_calloc(1, sizeof *queued);
     queued->mail.run = run_point_message;

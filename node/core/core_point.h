@@ -5,8 +5,8 @@
  *     core_point_open(instance) --------------------->   lease_node_open
  *                       <-------- admitted(revision)     lease_node's on_admitted
  *     snapshot or events from the ring, after `revision`
- *     core_point_promise: handles most pings             lease_node opens and closes the stream's gate
- *     core_point_notify(ping | ack | deregister) ------>   lease_node_promise, _ack, ...
+ *     core_point_renew: handles most pings             lease_node opens and closes the stream's gate
+ *     core_point_notify(ping | ack | deregister) ------>   lease_node_renew, _ack, ...
  *                       <-------- pong(sequence, ttl, cluster time)
  *                       <-------- ended(why)             only core_point_close may follow
  *     core_point_close ------------------------------>   releases the point; no further callbacks
@@ -32,13 +32,13 @@ struct core_point_handler {
 struct core_point *core_point_open(struct core *core, struct mailbox *reply_to, struct random_id instance,
                                    const struct core_point_handler *handler, void *owner);
 
-/* Renews the point's lease on the edge, in response to a ping (promise_gate.h). If it returns no renewal, forward the
+/* Renews the point's lease on the edge, in response to a ping (renewal_gate.h). If it returns no renewal, forward the
  * ping to the core. It returns none while an earlier message is in flight, because a pong confirms to the point that
  * everything before its ping has been processed. */
-struct renewal core_point_promise(struct core_point *point);
+struct renewal core_point_renew(struct core_point *point);
 
 enum core_point_notice_type { POINT_PING, POINT_ACK, POINT_DEREGISTER };
-struct core_point_tell {
+struct core_point_notice {
     enum core_point_notice_type type;
     uint64_t sequence;           /* PING */
     uint64_t received, enforced; /* ACK */
@@ -46,7 +46,7 @@ struct core_point_tell {
 };
 /* Queues a message for the core, which may not run it until core_points_wake. Returns false if the core's mailbox is
  * full, in which case the caller must close the stream. */
-bool core_point_notify(struct core_point *point, const struct core_point_tell *notice);
+bool core_point_notify(struct core_point *point, const struct core_point_notice *notice);
 void core_points_wake(struct core *core);
 void core_point_close(struct core_point *point);
 

@@ -20,7 +20,7 @@
 static lapse_result add_points(struct core_call *call, char token[TOKEN_SIZE])
 {
     const struct store *store = core_call_store(call);
-    uint32_t i = call->scan.after.len == 0 ? 0 : store_point_behind(store, call->scan.after, call->scan.cursor);
+    uint32_t i = call->scan.after.len == 0 ? 0 : store_point_upper_bound(store, call->scan.after, call->scan.cursor);
     uint32_t end = store_points(store) - i > call->scan.page ? i + call->scan.page : store_points(store);
     lapse_result result = lapse_ok();
     struct point point;
@@ -42,7 +42,7 @@ static bool add_absent_point(void *arg, const struct exposure *exposure, struct 
     const struct store *store = core_call_store(page->call);
     struct point point;
     if (exposure->kind != EXPOSURE_ABSENT ||
-        (store_point_at(store, store_point_behind(store, exposure->point, 0), &point) &&
+        (store_point_at(store, store_point_upper_bound(store, exposure->point, 0), &point) &&
          slice_equal(point.id, exposure->point)))
         return true;
     point = (struct point){.instance = exposure->instance,
@@ -63,7 +63,7 @@ void core_points_list(struct core_call *call)
         core_call_refuse(call, LAPSE_PERMISSION_DENIED, "only operators and auditors may list enforcement points");
         return;
     }
-    lapse_result result = PROTO_ENCODE(&call->response, list_points_response, PROTO_PLACE(position));
+    lapse_result result = PROTO_ENCODE(&call->response, list_points_response, PROTO_POSITION(position));
     if (lapse_is_ok(result))
         result = add_points(call, token);
     if (lapse_is_ok(result) && token[0] == '\0') {
@@ -183,9 +183,9 @@ void core_points_find(struct core_call *call)
         core_call_answer(call);
         return;
     }
-    struct found found = {call, 0, PROTO_ENCODE(&call->response, find_points_response, PROTO_PLACE(position))};
+    struct found found = {call, 0, PROTO_ENCODE(&call->response, find_points_response, PROTO_POSITION(position))};
     if (lapse_is_ok(found.result))
-        (void)store_points_over(core_call_store(call), resource, add_address, &found);
+        (void)store_visit_overlapping_points(core_call_store(call), resource, add_address, &found);
     core_call_finish(call, found.result);
 }
 
@@ -224,7 +224,8 @@ static void add_receipt(void *arg, const struct receipt *receipt, struct slice p
  * that leader stays in office. */
 static uint32_t left_ms_of(const struct core_call *call, const struct barrier *barrier, const struct point *point)
 {
-    int64_t wait_us = drift_most_us(lease_total_us(store_has_far_nodes(core_call_store(call))) + lease_hold_us(point));
+    int64_t wait_us =
+        drift_most_us(lease_total_us(store_has_distant_nodes(core_call_store(call))) + lease_hold_us(point));
     int64_t left_ms = barrier->time_ms + wait_us / 1000 - call->time_ms;
     return left_ms > 0 ? (uint32_t)left_ms : 0;
 }
@@ -257,7 +258,7 @@ static lapse_result encode_barrier(struct core_call *call, const struct barrier 
     struct position position = core_call_position(call);
     struct receipts receipts = {.call = call, .result = lapse_ok()};
     lapse_result result =
-        PROTO_ENCODE(&call->response, get_barrier_response, PROTO_PLACE(position), .barrier = barrier);
+        PROTO_ENCODE(&call->response, get_barrier_response, PROTO_POSITION(position), .barrier = barrier);
     if (!lapse_is_ok(result))
         return result;
     if (!barrier->done && !barrier->untracked && barrier->revision != 0)

@@ -184,7 +184,7 @@ static void run_reported_refusal(struct mail *mail)
     free(reported_refusal);
 }
 
-void core_refusals_tell(struct core *core, const struct refusal *refusal)
+void core_refusals_report(struct core *core, const struct refusal *refusal)
 {
     struct buf bytes;
     buf_init(&bytes, LIMIT_REFUSAL_BYTES);
@@ -205,7 +205,7 @@ void core_refusals_at_edge(const struct core_call *asked, const char *message)
     struct refusal refusal = refusal_to(asked);
     refusal.reason = slice_str(lapse_code_name(LAPSE_PERMISSION_DENIED));
     refusal.message = slice_str(message);
-    core_refusals_tell(asked->core, &refusal);
+    core_refusals_report(asked->core, &refusal);
 }
 
 /* --- Explain ------------------------------------------------------------------------------------------------------ */
@@ -216,7 +216,7 @@ static void answer_explain(struct core_call *call)
     int64_t at_ms = call->explain.at_ms, now_ms = call->time_ms;
     if (at_ms <= 0) /* The time is relative to now. */
         at_ms = at_ms < -now_ms ? 0 : now_ms + at_ms;
-    const struct refusals_question question = {asked->subject, asked->resource, asked->action, at_ms};
+    const struct refusals_query question = {asked->subject, asked->resource, asked->action, at_ms};
     struct explain_response head = {.epoch = call->epoch,
                                     .revision = call->revision,
                                     .time_ms = call->time_ms,

@@ -25,7 +25,7 @@ void core_refusals_check(struct core_call *call, enum grant_verdict verdict, con
  * thread. */
 void core_refusals_at_edge(const struct core_call *asked, const char *message);
 /* Counts a refusal that an enforcement point reports. It is dropped if the core's mailbox is full. Any thread. */
-void core_refusals_tell(struct core *core, const struct refusal *refusal);
+void core_refusals_report(struct core *core, const struct refusal *refusal);
 
 /* Handles CORE_EXPLAIN. */
 void core_explain(struct core_call *call);

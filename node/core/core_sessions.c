@@ -46,7 +46,7 @@ void core_sessions_list(struct core_call *call)
 {
     struct core_page page = {.call = call};
     struct position position = core_call_position(call);
-    struct session_place place = {call->scan.cursor, call->scan.instance};
+    struct session_cursor place = {call->scan.cursor, call->scan.instance};
     char token[PAGE_TOKEN_SIZE] = "";
     page.result = PROTO_ENCODE(&call->response, list_sessions_response, PROTO_POINT(position));
     if (store_session_list(core_call_store(call), &place, SCAN_MAX, add_to_page, &page)) {

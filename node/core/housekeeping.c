@@ -134,8 +134,8 @@ static void set_gauges(struct core *core)
         log_warn("no policy is in force: a single approver can grant any access for up to 30 days",
                  LOG_STR("see", "lapse cluster status"));
     metric_set(METRIC_NO_POLICY, no_policy);
-    struct store_power_counts admin_roles;
-    store_power_counts(replica_store(core->replica), status.time_ms, &admin_roles);
+    struct store_admin_counts admin_roles;
+    store_admin_counts(replica_store(core->replica), status.time_ms, &admin_roles);
     metric_set(METRIC_ROLE_GRANTS, admin_roles.temporary);
     metric_set(METRIC_ADMIN_ROLES_EXPIRING, admin_roles.ending);
     metric_set(METRIC_ADMIN_ROLES_OVERDUE, admin_roles.kept);

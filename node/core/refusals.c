@@ -249,7 +249,7 @@ static struct refusal refusal_of(const struct row *row)
     return refusal;
 }
 
-static bool matches_query(const struct row *row, const struct refusals_question *question, uint64_t subject)
+static bool matches_query(const struct row *row, const struct refusals_query *question, uint64_t subject)
 {
     if (row->caller != subject && row->subject != subject)
         return false;
@@ -279,7 +279,7 @@ static int64_t distance_ms(const struct row *row, int64_t at_ms)
     return at_ms < row->first_ms ? row->first_ms - at_ms : at_ms > row->last_ms ? at_ms - row->last_ms : 0;
 }
 
-uint32_t refusals_find(const struct refusals *refusals, const struct refusals_question *question,
+uint32_t refusals_find(const struct refusals *refusals, const struct refusals_query *question,
                        struct refusal found[LIMIT_REFUSALS_FOUND])
 {
     uint64_t subject = hash_chain_text(0, question->subject);

@@ -26,7 +26,7 @@ void refusals_count(struct refusals *refusals, const struct refusal *refusal);
 /* Removes the refusals that last occurred before `before_ms`. */
 void refusals_forget(struct refusals *refusals, int64_t before_ms);
 
-struct refusals_question {
+struct refusals_query {
     struct slice subject;  /* The refused principal. Matches the caller or the subject. */
     struct slice resource; /* A path or a subtree. Empty matches all refusals of the subject. */
     struct slice action;
@@ -34,7 +34,7 @@ struct refusals_question {
 };
 /* Finds the refusals nearest to `at_ms`, nearest first, and returns their number. A refusal for lack of any role
  * matches every resource. The results point into the table and are valid until it changes. */
-uint32_t refusals_find(const struct refusals *refusals, const struct refusals_question *question,
+uint32_t refusals_find(const struct refusals *refusals, const struct refusals_query *question,
                        struct refusal found[LIMIT_REFUSALS_FOUND]);
 
 /* Appends all rows as a lapse.v1.ExplainResponse that contains only refusals. */

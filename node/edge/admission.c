@@ -27,16 +27,16 @@ struct places {
 enum place slot_of_roles(uint32_t roles)
 {
     if (roles == 0)
-        return PLACE_NONE;
-    return (roles & ROLE_OPERATOR) != 0 ? PLACE_OPERATOR : (roles & ROLE_ENFORCER) != 0 ? PLACE_ENFORCER : PLACE_OTHER;
+        return SLOT_NONE;
+    return (roles & ROLE_OPERATOR) != 0 ? SLOT_OPERATOR : (roles & ROLE_ENFORCER) != 0 ? SLOT_ENFORCER : SLOT_OTHER;
 }
 
 /* Returns the number of slots that are still available to this kind. */
 static uint32_t count_free_slots(const struct places *places, enum place place)
 {
     uint32_t used = 0; /* Includes the slots reserved for other kinds. */
-    for (enum place other = PLACE_OPERATOR; other < SLOT_KINDS; other++) {
-        uint32_t taken = places->taken[other], reserved = places->max / (other == PLACE_ENFORCER ? 4 : 8);
+    for (enum place other = SLOT_OPERATOR; other < SLOT_KINDS; other++) {
+        uint32_t taken = places->taken[other], reserved = places->max / (other == SLOT_ENFORCER ? 4 : 8);
         used += other == place || taken > reserved ? taken : reserved;
     }
     return used < places->max ? places->max - used : 0;
@@ -148,7 +148,7 @@ struct admission_entry *admission_enter(struct admission *admission, const char 
 static lapse_result check_place(const struct admission *admission, const struct admission_entry *entry,
                                 enum place wanted, struct lapse_error *error)
 {
-    if (wanted == PLACE_NONE)
+    if (wanted == SLOT_NONE)
         return lapse_ok();
     if (entry->places >= admission->limits.connections_per_principal)
         return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
@@ -164,14 +164,14 @@ static lapse_result check_place(const struct admission *admission, const struct 
 
 static void count_slot(struct admission *admission, struct admission_entry *entry, enum place place, uint32_t more)
 {
-    if (place == PLACE_NONE)
+    if (place == SLOT_NONE)
         return;
     admission->places.taken[place] += more;
     entry->places += more;
 }
 
-lapse_result admission_take_place(struct admission *admission, struct admission_entry *entry, enum place *place,
-                                  enum place wanted, struct lapse_error *error)
+lapse_result admission_take_slot(struct admission *admission, struct admission_entry *entry, enum place *place,
+                                 enum place wanted, struct lapse_error *error)
 {
     lock_admission(admission);
     count_slot(admission, entry, *place, (uint32_t)-1);
@@ -187,7 +187,7 @@ bool admission_has_spare_connections(struct admission *admission, const struct a
 {
     uint32_t taken = 0;
     lock_admission(admission);
-    for (enum place place = PLACE_OPERATOR; place < SLOT_KINDS; place++)
+    for (enum place place = SLOT_OPERATOR; place < SLOT_KINDS; place++)
         taken += admission->places.taken[place];
     const bool has_spare =
         taken <= admission->places.max / 2 && entry->connections <= admission->limits.connections_per_principal / 2;
@@ -240,7 +240,7 @@ lapse_result admission_request(struct admission *admission, struct admission_ent
     return result;
 }
 
-int64_t admission_turn_ms(struct admission *admission, struct admission_entry *entry, int64_t now_ms)
+int64_t admission_write_delay_ms(struct admission *admission, struct admission_entry *entry, int64_t now_ms)
 {
     uint32_t per_second = admission->limits.writes_per_second;
     lock_admission(admission);

@@ -10,7 +10,7 @@
 #include "base/result.h"
 
 /* A place is a slot for one client connection. Its kind follows from the principal's most important role. */
-enum place { PLACE_NONE, PLACE_OPERATOR, PLACE_ENFORCER, PLACE_OTHER, SLOT_KINDS };
+enum place { SLOT_NONE, SLOT_OPERATOR, SLOT_ENFORCER, SLOT_OTHER, SLOT_KINDS };
 enum place slot_of_roles(uint32_t roles);
 
 struct admission;
@@ -35,10 +35,10 @@ void admission_set_limits(struct admission *admission, const struct admission_li
 struct admission_entry *admission_enter(struct admission *admission, const char *principal);
 void admission_leave(struct admission *admission, struct admission_entry *entry);
 /* Changes a connection's slot `*place` to `wanted`. If no such slot is free, returns RESOURCE_EXHAUSTED with a message
- * that names the limit, and the connection keeps its slot. PLACE_NONE always succeeds, and must be set before a
+ * that names the limit, and the connection keeps its slot. SLOT_NONE always succeeds, and must be set before a
  * connection leaves. */
-lapse_result admission_take_place(struct admission *admission, struct admission_entry *entry, enum place *place,
-                                  enum place wanted, struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result admission_take_slot(struct admission *admission, struct admission_entry *entry, enum place *place,
+                                 enum place wanted, struct lapse_error *error) LAPSE_MUST_USE;
 
 /* Returns whether the node and this principal each use at most half of the connections that they may have. */
 bool admission_has_spare_connections(struct admission *admission, const struct admission_entry *entry);
@@ -48,7 +48,7 @@ lapse_result admission_request(struct admission *admission, struct admission_ent
                                struct lapse_error *error) LAPSE_MUST_USE;
 /* Counts one write that does not revoke access, at `now_ms`. Returns the number of milliseconds by which it must be
  * delayed. admission_begin bounds the number of delayed writes. */
-int64_t admission_turn_ms(struct admission *admission, struct admission_entry *entry, int64_t now_ms);
+int64_t admission_write_delay_ms(struct admission *admission, struct admission_entry *entry, int64_t now_ms);
 /* Counts a call in flight. Release it with admission_end. */
 lapse_result admission_begin(struct admission *admission, struct admission_entry *entry,
                              struct lapse_error *error) LAPSE_MUST_USE;

@@ -33,12 +33,12 @@ struct edge_connection *edge_connection_of(const struct grpc_call *call)
 struct core_call *edge_new_connection_call(enum core_op op, struct edge_connection *connection, int64_t timeout_ms)
 {
     struct edge *edge = connection->edge;
-    core_own_domains(edge->core, &edge->own);
+    core_copy_local_domains(edge->core, &edge->own);
     if (connection->principal[0] == '\0' || connection->names != edge->own.revision) {
         /* on_open has checked that the name has a canonical form. */
         struct slice certified = slice_str(grpc_connection_peer(connection->grpc)->principal);
         CHECK(slice_to_cstr(certified, connection->principal, sizeof connection->principal) &&
-              lapse_is_ok(principal_make(connection->principal, &connection->edge->own, "principal", NULL)));
+              lapse_is_ok(principal_canonicalize(connection->principal, &connection->edge->own, "principal", NULL)));
         connection->names = connection->edge->own.revision;
     }
     const struct stream_peer *peer = grpc_connection_peer(connection->grpc);
@@ -51,7 +51,7 @@ struct core_call *edge_new_connection_call(enum core_op op, struct edge_connecti
     return asked;
 }
 
-struct core_call *edge_ask_as(enum core_op op, struct grpc_call *call, int64_t timeout_ms)
+struct core_call *edge_new_call(enum core_op op, struct grpc_call *call, int64_t timeout_ms)
 {
     struct core_call *asked = edge_new_connection_call(op, edge_connection_of(call), timeout_ms);
     asked->method = grpc_call_method(call)->path;
@@ -83,13 +83,13 @@ struct grant_id edge_new_grant_id(const struct edge *edge)
  * be invalid if a stolen signer issued it. */
 static bool has_valid_name(struct edge_connection *connection, const struct stream_peer *peer)
 {
-    static const struct own_domains none;
+    static const struct local_domain_set none;
     struct lapse_error error;
     char name[LIMIT_PRINCIPAL + 1];
     CHECK(slice_to_cstr(slice_str(peer->principal), name, sizeof name));
-    if (lapse_is_ok(principal_make(name, &none, "the certificate's name", &error)))
+    if (lapse_is_ok(principal_canonicalize(name, &none, "the certificate's name", &error)))
         return true;
-    edge_complain(connection, &error);
+    edge_log_refused_connection(connection, &error);
     return false;
 }
 
@@ -132,7 +132,7 @@ static bool on_open(struct grpc_connection *grpc, const struct stream_peer *peer
         return false;
     connection->entry = admission_enter(connection->edge->admission, peer->principal);
     metric_add(METRIC_CONNECTIONS, 1);
-    edge_place_open(connection);
+    edge_slot_open(connection);
     return true;
 }
 
@@ -246,7 +246,7 @@ static void on_close(struct grpc_connection *grpc, const struct lapse_error *why
     struct edge_connection *connection = grpc_connection_owner(grpc);
     struct edge *edge = connection->edge;
     if (connection->entry != NULL) {
-        edge_place_close(connection);
+        edge_slot_close(connection);
         admission_leave(edge->admission, connection->entry);
         metric_add(METRIC_CONNECTIONS, -1);
     } else if (why == NULL || why->code != LAPSE_CANCELLED) { /* Clients cancel handshakes to measure latency. */
@@ -301,7 +301,7 @@ static void on_tick(uv_timer_t *timer)
 {
     struct edge *edge = timer->data;
     subscription_scheduler_tick(&edge->scheduler, clock_boot_ms());
-    edge_places_look(edge);
+    edge_slots_recheck(edge);
     standby_tick(edge);
     close_logins_of_removed_signers(edge);
     verify_next_connections(edge);

@@ -1,7 +1,7 @@
 /* An edge is one loop that serves client connections with TLS, HTTP/2 and gRPC. It has no access to the replica. It
  * sends calls to the core by mail, and reads the event ring.
  *
- *   connection --> call --> service: decode, validate --> core_ask ... answered --> reply
+ *   connection --> call --> service: decode, validate --> core_submit ... answered --> reply
  *                       \-> watch:   cursor over the ring, pulled whenever the connection is writable
  *
  * There are `edge_threads` edges, each with its own thread and its own listener on the shared port. If that setting is

@@ -36,7 +36,7 @@ struct edge_connection {
     uint32_t verified;             /* The edge's `identities` when the certificate was last verified. */
     uint32_t watches;              /* Open calls that count against LIMIT_WATCHES_PER_CONNECTION. */
     bool has_standby;              /* A Cluster.Standby call is open. */
-    /* edge_places.c */
+    /* edge_slots.c */
     enum place place;
     struct core_call *asked; /* The pending lookup of the principal's roles, or NULL. */
     int64_t asked_ms;
@@ -75,7 +75,7 @@ struct edge {
     struct refusals_logged refusals_logged[REFUSALS_LOGGED_ROWS];
     struct core_membership membership; /* A copy of the core's. */
     uint64_t signers_version;          /* The membership against which all open logins were last checked. */
-    struct own_domains own;            /* A copy of the core's list of local domains. */
+    struct local_domain_set own;       /* A copy of the core's list of local domains. */
     bool draining;
     bool listener_closed;
     void (*drained)(void *arg);
@@ -88,23 +88,23 @@ struct edge_connection *edge_connection_of(const struct grpc_call *call);
 int64_t edge_timeout_of(const struct grpc_call *call);
 /* Creates a core call on behalf of the gRPC call's caller. It refers to the list of local domains for canonicalizing
  * its names. */
-struct core_call *edge_ask_as(enum core_op op, struct grpc_call *call, int64_t timeout_ms);
+struct core_call *edge_new_call(enum core_op op, struct grpc_call *call, int64_t timeout_ms);
 /* Returns a new random grant id. */
 struct grant_id edge_new_grant_id(const struct edge *edge);
 
-/* Like edge_ask_as, for a connection without a gRPC call. */
+/* Like edge_new_call, for a connection without a gRPC call. */
 struct core_call *edge_new_connection_call(enum core_op op, struct edge_connection *connection, int64_t timeout_ms);
 
 /* Logs the outcome of a call, which must no longer be at the core. A call that succeeded without writing is logged only
  * at debug level. */
 void edge_log_call(const struct core_call *call, const struct lapse_error *error);
 
-/* edge_places.c: logs a refused connection, at most once a second. */
-void edge_complain(struct edge_connection *connection, const struct lapse_error *why);
+/* edge_slots.c: logs a refused connection, at most once a second. */
+void edge_log_refused_connection(struct edge_connection *connection, const struct lapse_error *why);
 /* Called when a connection opens, when it closes, and periodically. */
-void edge_place_open(struct edge_connection *connection);
-void edge_place_close(struct edge_connection *connection);
-void edge_places_look(struct edge *edge);
+void edge_slot_open(struct edge_connection *connection);
+void edge_slot_close(struct edge_connection *connection);
+void edge_slots_recheck(struct edge *edge);
 
 /* subscription.c: closes all subscriptions at shutdown. */
 void subscription_end_all(struct edge *edge);

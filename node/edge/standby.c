@@ -113,7 +113,7 @@ static bool query_awaited(struct edge *edge, const struct standby *point)
     query->owner = edge;
     query->reply_to = &edge->mailbox;
     query->answered = on_awaited_answered;
-    edge->standbys.is_querying = core_ask(edge->core, query);
+    edge->standbys.is_querying = core_submit(edge->core, query);
     if (!edge->standbys.is_querying)
         core_call_free(query);
     return edge->standbys.is_querying;
@@ -144,7 +144,7 @@ void standby_wake(struct edge *edge)
  * checks it later. */
 static bool may_use_reserve(const struct edge_connection *connection)
 {
-    return connection->place == PLACE_NONE ? connection->asked != NULL : connection->place != PLACE_OTHER;
+    return connection->place == SLOT_NONE ? connection->asked != NULL : connection->place != SLOT_OTHER;
 }
 
 /* A standby connection uses only spare capacity, so that it never keeps another client out. */

@@ -87,7 +87,7 @@ static void submit_call(struct subscription *subscription, enum core_op op)
     call->op = op;
     call->error.code = LAPSE_OK;
     buf_clear(&call->response);
-    subscription->waits = core_ask(subscription->edge->core, call);
+    subscription->waits = core_submit(subscription->edge->core, call);
     if (subscription->waits)
         subscription_hold(subscription);
     else
@@ -298,7 +298,7 @@ lapse_result subscription_init(struct subscription *subscription, struct grpc_ca
                                           .opening_op = opening_op,
                                           .writable = true,
                                           .holds = 1};
-    subscription->asked = edge_ask_as(opening_op, grpc, CALL_TIMEOUT_MS_DEFAULT);
+    subscription->asked = edge_new_call(opening_op, grpc, CALL_TIMEOUT_MS_DEFAULT);
     subscription->asked->owner = subscription;
     subscription->asked->reply_to = &subscription->edge->mailbox;
     subscription->asked->answered = on_answered;

@@ -14,7 +14,7 @@
 
 #define LEASE_NODE_US (500 * 1000ll)     /* Ln: how long a node may renew leases, counted from when it sent its ping. */
 #define LEASE_EVIDENCE_US (100 * 1000ll) /* X: maximum age of the evidence of a majority that supports a full Ln. */
-/* Ln and X once the cluster has committed that its nodes are distant (store_has_far_nodes). A node lease is one round
+/* Ln and X once the cluster has committed that its nodes are distant (store_has_distant_nodes). A node lease is one round
  * trip old when it arrives, and must last until the next one does, even if a frame is lost. */
 #define LEASE_NODE_FAR_US (900 * 1000ll)
 #define LEASE_EVIDENCE_FAR_US (300 * 1000ll)

@@ -142,7 +142,7 @@ void lease_leader_applied(struct lease_leader *leader, bool ready, int64_t now_u
 {
     check_cluster_opened(leader, now_us);
     leader->ready = leader->leading && ready;
-    leader->has_far_nodes = leader->ready && store_has_far_nodes(leader->store);
+    leader->has_far_nodes = leader->ready && store_has_distant_nodes(leader->store);
     if (leader->ready)
         lease_barriers_scan(leader, now_us);
 }

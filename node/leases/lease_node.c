@@ -10,7 +10,7 @@
  * a later request. A renewal requires ADMITTED, this term's node lease, and that the point is not cut (lease_cut.c).
  *
  * A stream's gate is opened where these conditions have just been checked, and closed wherever one of them may cease to
- * hold. An entry that is not ADMITTED has a closed gate, so its `promise_until_us` covers all renewals. */
+ * hold. An entry that is not ADMITTED has a closed gate, so its `renewed_until_us` covers all renewals. */
 #include "node/leases/lease_node_internal.h"
 
 #include <stdlib.h>
@@ -48,7 +48,7 @@ static void close_gate(struct lease_entry *entry)
     if (entry->stream == NULL || !entry->stream->is_open)
         return;
     entry->stream->is_open = false;
-    entry->promise_until_us = max_i64(entry->promise_until_us, renewal_gate_close(entry->stream->gate));
+    entry->renewed_until_us = max_i64(entry->renewed_until_us, renewal_gate_close(entry->stream->gate));
 }
 
 void lease_node_free(struct lease_node *node)
@@ -137,7 +137,7 @@ static struct lease_entry *entry_of(struct lease_node *node, struct random_id in
     entry = mem_calloc(1, sizeof *entry);
     entry->link.id = instance;
     entry->state = LEASE_GONE;
-    entry->promise_until_us = INT64_MIN;
+    entry->renewed_until_us = INT64_MIN;
     node->n_in[LEASE_GONE]++;
     lease_index_add(&node->entries, &entry->link);
     TAILQ_INSERT_TAIL(&node->all, entry, all);
@@ -259,7 +259,7 @@ static bool allow_renewals(struct lease_node *node, struct lease_entry *entry)
     return true;
 }
 
-uint32_t lease_node_promise(struct lease_node *node, struct lease_stream *stream, int64_t now_us)
+uint32_t lease_node_renew(struct lease_node *node, struct lease_stream *stream, int64_t now_us)
 {
     lease_cut_scan(node, now_us);
     struct lease_entry *entry = stream->entry;
@@ -269,8 +269,8 @@ uint32_t lease_node_promise(struct lease_node *node, struct lease_stream *stream
     }
     /* The duration is reported on this clock but elapses on the point's, so allow for the drift between them. */
     int64_t until_us = now_us + drift_most_us(entry->hold_us);
-    if (until_us > entry->promise_until_us)
-        entry->promise_until_us = until_us;
+    if (until_us > entry->renewed_until_us)
+        entry->renewed_until_us = until_us;
     node->renewals++;
     return entry->lease_ms;
 }
@@ -428,7 +428,7 @@ static void free_closed_entries(struct lease_node *node, int64_t now_us)
     struct lease_entry *next;
     for (struct lease_entry *entry = TAILQ_FIRST(&node->in_state[LEASE_GONE]); entry != NULL; entry = next) {
         next = TAILQ_NEXT(entry, in_state);
-        if ((!entry->dirty || node->session == 0) && entry->promise_until_us <= now_us)
+        if ((!entry->dirty || node->session == 0) && entry->renewed_until_us <= now_us)
             lease_entry_free(node, entry);
     }
 }

@@ -21,7 +21,7 @@
 #define LAPSE_NODE_LEASES_LEASE_NODE_H
 
 #include "node/leases/lease.h"
-#include "node/shared/promise_gate.h"
+#include "node/shared/renewal_gate.h"
 #include "store/store.h"
 
 struct lease_node;
@@ -92,8 +92,8 @@ void lease_node_close(struct lease_node *node, struct lease_stream *stream, int6
 /* Renews the point's lease in response to a ping. Returns how many milliseconds the point may decide, counted from when
  * it sent the ping, or 0 if the renewal is refused. The renewal counts as issued on return. Read `now_us` after
  * receiving the ping. */
-uint32_t lease_node_promise(struct lease_node *node, struct lease_stream *stream, int64_t now_us);
-/* Allows other threads to renew leases too (promise_gate.h). The node keeps `source` up to date, and `source` must
+uint32_t lease_node_renew(struct lease_node *node, struct lease_stream *stream, int64_t now_us);
+/* Allows other threads to renew leases too (renewal_gate.h). The node keeps `source` up to date, and `source` must
  * outlive it. */
 void lease_node_share(struct lease_node *node, struct renewal_source *source);
 /* Attaches a gate to the stream. The node opens the gate while the stream may get renewals, and closes it before

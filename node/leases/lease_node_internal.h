@@ -46,7 +46,7 @@ struct lease_entry {
     int64_t asked_us;  /* When the request was sent. */
     uint64_t revision; /* ADMITTED: renewals require that the store has applied this revision. */
     /* When the last renewal has expired on any point's clock, or INT64_MIN if none was issued. */
-    int64_t promise_until_us;
+    int64_t renewed_until_us;
     uint64_t received, enforced;
     uint64_t cut;         /* The revision of `cut_barrier`, which the point must receive. */
     uint64_t cut_barrier; /* The newest applied barrier that waits for the point. */

@@ -62,8 +62,8 @@ static void put_entry(struct buf *out, struct lease_entry *entry, int64_t now_us
                               .enforced = entry->enforced,
                               .goodbye = entry->goodbye,
                               .not_ended = entry->not_ended};
-    if (entry->state != LEASE_ADMITTED && entry->promise_until_us > now_us)
-        item.left_us = (uint64_t)(entry->promise_until_us - now_us);
+    if (entry->state != LEASE_ADMITTED && entry->renewed_until_us > now_us)
+        item.left_us = (uint64_t)(entry->renewed_until_us - now_us);
     entry->asked_us = now_us;
     lease_frame_put_item(out, &item);
 }

@@ -81,7 +81,7 @@ static int64_t sooner(int64_t a, int64_t b)
     return a == 0 || (b != 0 && b < a) ? b : a;
 }
 
-void expiry_look(enum expiry kind, const char *whose, struct validity certificate)
+void expiry_warn_if_near(enum expiry kind, const char *whose, struct validity certificate)
 {
     int64_t now_s = tls_time_ms() / 1000;
     if (kind == EXPIRY_CLIENT) {

@@ -20,7 +20,7 @@ int64_t expiry_time_ms(struct validity own, int64_t cluster_ms, int64_t wall_ms)
 
 /* Logs a warning if the certificate expires soon. `whose` is the file name for a local certificate, and otherwise a
  * principal. */
-void expiry_look(enum expiry kind, const char *whose, struct validity certificate);
+void expiry_warn_if_near(enum expiry kind, const char *whose, struct validity certificate);
 
 /* Returns the seconds until the first certificate of the clients seen in the last minutes expires, or 0 if there were
  * none. */

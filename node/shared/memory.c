@@ -192,7 +192,7 @@ uint64_t memory_of_process(const struct memory *memory)
     return pages.resident > pages.shared ? pages.resident - pages.shared : 0;
 }
 
-void memory_look(const struct memory *memory, struct memory_use *use)
+void memory_measure(const struct memory *memory, struct memory_use *use)
 {
     char proc[MEMORY_PATH + 8];
     struct pages pages = read_pages(memory);

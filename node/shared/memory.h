@@ -35,7 +35,7 @@ struct memory_use {
 /* Finds the cgroups. Call it before starting any thread. */
 void memory_open(struct memory *memory, const char *root, uint64_t setting);
 /* Finds the bound that leaves the least memory free. Takes 0.1 ms. */
-void memory_look(const struct memory *memory, struct memory_use *use);
+void memory_measure(const struct memory *memory, struct memory_use *use);
 /* Returns the size of this process's pages that are not backed by files. Takes some microseconds. */
 uint64_t memory_of_process(const struct memory *memory);
 

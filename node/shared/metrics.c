@@ -30,7 +30,7 @@ static const struct {
 #undef HISTOGRAM_DESCRIPTION
 };
 
-void loop_meter_turn(struct loop_meter *meter, uint64_t now_ns, uint64_t idle_ns)
+void loop_meter_record(struct loop_meter *meter, uint64_t now_ns, uint64_t idle_ns)
 {
     if (meter->turned_ns != 0)
         metric_took(HISTOGRAM_CORE_LOOP, (int64_t)((now_ns - meter->turned_ns) - (idle_ns - meter->idle_ns)) / 1000);

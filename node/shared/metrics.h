@@ -217,7 +217,7 @@ struct loop_meter {
     uint64_t turned_ns, idle_ns; /* Values at the last iteration, or 0 before the first. */
 };
 /* Records an iteration in HISTOGRAM_CORE_LOOP. `idle_ns` is the total time that the loop has slept in its poll. */
-void loop_meter_turn(struct loop_meter *meter, uint64_t now_ns, uint64_t idle_ns);
+void loop_meter_record(struct loop_meter *meter, uint64_t now_ns, uint64_t idle_ns);
 
 /* Appends all metrics, including those of the process and the build. */
 lapse_result metrics_render(struct buf *out) LAPSE_MUST_USE;

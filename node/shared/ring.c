@@ -8,7 +8,7 @@
 #include "base/minmax.h"
 #include "proto/grant/lock.h"
 #include "proto/model.h"
-#include "proto/policy/power.h"
+#include "proto/policy/admin_roles.h"
 
 struct ring {
     pthread_mutex_t lock; /* Protects all following members. Held only for pointer operations. */
@@ -61,7 +61,7 @@ struct ring_event *ring_event_new(const struct store_event *event, struct blob *
                       : event->session != NULL ? event->session->instance
                                                : (struct random_id){{0}};
     entry->counts_uses = grant->max_uses > 0;
-    entry->gives_role = power_role_of(grant->resource) != 0;
+    entry->gives_role = admin_role_of_resource(grant->resource) != 0;
     entry->locks = is_lock && lock.kind != LOCK_POINT;
     struct exposure exposure = {0};
     if (event->type == STORE_EVENT_EXPOSURE_OPENED && exposure_read(event->object->value, &exposure) &&

@@ -71,7 +71,7 @@ static enum hook_body build_json(const struct hook_options *hook, const struct h
                                  id, wall_s)));
     if (hook->secret_len > 0)
         put_signature(hook, id, wall_s, buf_slice(body), headers);
-    return HOOK_BODY_MADE;
+    return HOOK_BODY_READY;
 }
 
 /* --- CAEP --------------------------------------------------------------------------------------------------------- */
@@ -180,7 +180,7 @@ static enum hook_body build_caep(const struct hook_options *hook, const struct h
     if (*subject == '\0')
         return HOOK_BODY_NOTHING;
     CHECK(lapse_is_ok(buf_printf(headers, "Content-Type: application/secevent+jwt\nAccept: application/json\n")));
-    return put_token(hook, claims_of(hook, record, event, subject, reason, wall_s), body) ? HOOK_BODY_MADE
+    return put_token(hook, claims_of(hook, record, event, subject, reason, wall_s), body) ? HOOK_BODY_READY
                                                                                           : HOOK_BODY_IMPOSSIBLE;
 }
 

@@ -22,7 +22,7 @@ struct hook_record {
     struct slice event; /* An encoded lapse.v1.Event. */
 };
 
-enum hook_body { HOOK_BODY_MADE, HOOK_BODY_NOTHING /* to send for this record */, HOOK_BODY_IMPOSSIBLE };
+enum hook_body { HOOK_BODY_READY, HOOK_BODY_NOTHING /* to send for this record */, HOOK_BODY_IMPOSSIBLE };
 
 /* Clears both buffers, and writes the headers that all kinds share. */
 void hook_body_begin(const struct hook_options *hook, struct buf *headers, struct buf *body);

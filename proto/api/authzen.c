@@ -35,7 +35,7 @@ static lapse_result read_string(const json_t *from, const char *path, const char
 
 /* --- Subject, resource and action --------------------------------------------------------------------------------- */
 
-static lapse_result read_token(const char *path, const char *text, struct authzen_question *request,
+static lapse_result read_token(const char *path, const char *text, struct authzen_request *request,
                                struct lapse_error *error)
 {
     if (!token_hash(slice_str(text), request->token_sha256))
@@ -50,7 +50,7 @@ static bool begins_with(const char *text, const char *beginning)
     return strncmp(text, beginning, strlen(beginning)) == 0;
 }
 
-static lapse_result read_subject(const json_t *root, struct authzen_question *request, struct lapse_error *error)
+static lapse_result read_subject(const json_t *root, struct authzen_request *request, struct lapse_error *error)
 {
     const json_t *subject = NULL;
     char type[LIMIT_SUBJECT + 1] = "", id[LIMIT_SUBJECT + 1] = "";
@@ -73,7 +73,7 @@ static lapse_result read_subject(const json_t *root, struct authzen_question *re
     return lapse_ok();
 }
 
-static lapse_result read_resource(const json_t *root, struct authzen_question *request, struct lapse_error *error)
+static lapse_result read_resource(const json_t *root, struct authzen_request *request, struct lapse_error *error)
 {
     const json_t *resource = NULL;
     char type[LIMIT_RESOURCE + 1];
@@ -85,7 +85,7 @@ static lapse_result read_resource(const json_t *root, struct authzen_question *r
     return result;
 }
 
-static lapse_result read_action(const json_t *root, struct authzen_question *request, struct lapse_error *error)
+static lapse_result read_action(const json_t *root, struct authzen_request *request, struct lapse_error *error)
 {
     const json_t *action = NULL;
     lapse_result result = read_object(root, "action", &action, error);
@@ -104,7 +104,7 @@ static int hex_digit(char c)
     return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
 }
 
-static lapse_result read_certificate(const json_t *context, struct authzen_question *request, struct lapse_error *error)
+static lapse_result read_certificate(const json_t *context, struct authzen_request *request, struct lapse_error *error)
 {
     char text[65] = "";
     lapse_result result = read_string(context, "context", "certificate_sha256", false, text, sizeof text, error);
@@ -122,7 +122,7 @@ static lapse_result read_certificate(const json_t *context, struct authzen_quest
     return result;
 }
 
-static lapse_result read_address(const json_t *context, struct authzen_question *request, struct lapse_error *error)
+static lapse_result read_address(const json_t *context, struct authzen_request *request, struct lapse_error *error)
 {
     struct network parsed;
     lapse_result result =
@@ -132,7 +132,7 @@ static lapse_result read_address(const json_t *context, struct authzen_question 
     return result;
 }
 
-static lapse_result read_context_token(const json_t *context, struct authzen_question *request,
+static lapse_result read_context_token(const json_t *context, struct authzen_request *request,
                                        struct lapse_error *error)
 {
     char text[TOKEN_LENGTH + 1] = "";
@@ -146,7 +146,7 @@ static lapse_result read_context_token(const json_t *context, struct authzen_que
     return read_token("context.token", text, request, error);
 }
 
-static lapse_result read_context(const json_t *root, struct authzen_question *request, struct lapse_error *error)
+static lapse_result read_context(const json_t *root, struct authzen_request *request, struct lapse_error *error)
 {
     const json_t *context = json_object_get(root, "context");
     if (context == NULL)
@@ -164,7 +164,7 @@ static lapse_result read_context(const json_t *root, struct authzen_question *re
 
 /* --- The whole request -------------------------------------------------------------------------------------------- */
 
-static lapse_result read_request(const json_t *root, struct authzen_question *request, struct lapse_error *error)
+static lapse_result read_request(const json_t *root, struct authzen_request *request, struct lapse_error *error)
 {
     lapse_result result = read_subject(root, request, error);
     if (lapse_is_ok(result))
@@ -174,11 +174,11 @@ static lapse_result read_request(const json_t *root, struct authzen_question *re
     return lapse_is_ok(result) ? read_context(root, request, error) : result;
 }
 
-lapse_result authzen_parse(struct slice json, struct authzen_question *request, struct lapse_error *error)
+lapse_result authzen_parse(struct slice json, struct authzen_request *request, struct lapse_error *error)
 {
     json_error_t where;
     lapse_result result;
-    struct authzen_question parsed = {.has_token = false};
+    struct authzen_request parsed = {.has_token = false};
     json_t *root = json_loadb((const char *)json.data, json.len, JSON_REJECT_DUPLICATES, &where);
     if (json_is_object(root))
         result = read_request(root, &parsed, error);
@@ -200,7 +200,7 @@ static void put_text(json_t *object, const char *key, const char *text)
         CHECK(json_object_set_new(object, key, value) == 0);
 }
 
-char *authzen_render(const struct authzen_answer *response)
+char *authzen_render(const struct authzen_response *response)
 {
     json_t *context = json_object(), *root = json_object();
     CHECK(context != NULL && root != NULL);

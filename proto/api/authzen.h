@@ -20,7 +20,7 @@
 #define AUTHZEN_PATH "/access/v1/evaluation"
 
 /* A parsed request, which owns its strings. A string is empty if the request omitted it. */
-struct authzen_question {
+struct authzen_request {
     char subject[LIMIT_SUBJECT + 1]; /* Empty only with a token. */
     char resource[LIMIT_PATH + 1];
     char action[LIMIT_ACTION + 1];
@@ -34,18 +34,18 @@ struct authzen_question {
 
 /* Parses a request. Returns INVALID_ARGUMENT with a message that never includes a token. It does not validate the
  * subject, resource and action, because an invalid value results in a denial instead of an error. */
-lapse_result authzen_parse(struct slice json, struct authzen_question *request,
+lapse_result authzen_parse(struct slice json, struct authzen_request *request,
                            struct lapse_error *error) LAPSE_MUST_USE;
 
 /* A response to render. Strings are NUL-terminated, and are omitted if they are empty or NULL. */
-struct authzen_answer {
+struct authzen_response {
     bool decision;
     const char *reason, *detail, *grant, *subject;
     uint64_t revision;
     int64_t valid_for_ms; /* Omitted for a denial. */
 };
 /* Returns the body of the response, which the caller must free. Members that are not valid UTF-8 are omitted. */
-char *authzen_render(const struct authzen_answer *response);
+char *authzen_render(const struct authzen_response *response);
 
 /* Returns true if a Content-Type header is application/json. `content_type` is NULL if the header is absent. */
 bool authzen_is_json(const char *content_type);

@@ -17,9 +17,9 @@ struct position {
     struct slice hash; /* The audit chain's hash at that position, for watchers; omitted if empty. */
 };
 /* Initializers for the first fields of a response. Lists of roles, points and receipts have no time, and use
- * PROTO_PLACE. */
-#define PROTO_PLACE(point) .epoch = (point).epoch, .revision = (point).revision
-#define PROTO_POINT(point) PROTO_PLACE(point), .time_ms = (point).time_ms
+ * PROTO_POSITION. */
+#define PROTO_POSITION(point) .epoch = (point).epoch, .revision = (point).revision
+#define PROTO_POINT(point) PROTO_POSITION(point), .time_ms = (point).time_ms
 
 static inline lapse_result proto_written(const struct wire_writer *writer)
 {

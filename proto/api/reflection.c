@@ -158,7 +158,7 @@ static void put_response(struct wire_writer *writer, const struct query *query)
     }
 }
 
-lapse_result reflection_answer(struct slice request, struct buf *out, struct lapse_error *error)
+lapse_result reflection_respond(struct slice request, struct buf *out, struct lapse_error *error)
 {
     struct query query;
     lapse_result result = parse_request(request, &query, error);
@@ -178,7 +178,7 @@ static void on_message(struct grpc_call *call, struct slice request)
     struct lapse_error error = {0};
     struct buf response;
     buf_init(&response, LIMIT_MESSAGE_OUT);
-    lapse_result result = reflection_answer(request, &response, &error);
+    lapse_result result = reflection_respond(request, &response, &error);
     if (!lapse_is_ok(result)) {
         grpc_call_finish(call, result.code, error.message);
     } else {

@@ -13,6 +13,6 @@ extern const struct grpc_method reflection_methods[REFLECTION_METHODS];
 
 /* Appends the response to one ServerReflectionRequest. Returns INVALID_ARGUMENT if the request is malformed. It is
  * exported for tests. */
-lapse_result reflection_answer(struct slice request, struct buf *out, struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result reflection_respond(struct slice request, struct buf *out, struct lapse_error *error) LAPSE_MUST_USE;
 
 #endif

@@ -306,12 +306,12 @@ lapse_result principal_canonical(struct slice text, struct slice own, const char
                                         : canonicalize_name(text, own, field, buf, canonical, error);
 }
 
-lapse_result principal_make(char name[LIMIT_PRINCIPAL + 1], const struct own_domains *own, const char *field,
-                            struct lapse_error *error)
+lapse_result principal_canonicalize(char name[LIMIT_PRINCIPAL + 1], const struct local_domain_set *own,
+                                    const char *field, struct lapse_error *error)
 {
     char buf[LIMIT_PRINCIPAL];
     struct slice canonical;
-    lapse_result result = principal_canonical(slice_str(name), own_domains_list(own), field, buf, &canonical, error);
+    lapse_result result = principal_canonical(slice_str(name), local_domains_list(own), field, buf, &canonical, error);
     if (lapse_is_ok(result))
         CHECK(slice_to_cstr(canonical, name, LIMIT_PRINCIPAL + 1));
     return result;
@@ -339,7 +339,7 @@ lapse_result domain_validate(struct slice domain, struct lapse_error *error)
                              LIMIT_DOMAIN);
 }
 
-bool own_domains_restore(struct own_domains *domains, struct slice list, uint64_t revision)
+bool local_domains_restore(struct local_domain_set *domains, struct slice list, uint64_t revision)
 {
     struct slice rest = list, one, last = {0};
     uint32_t n = 0;

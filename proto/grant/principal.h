@@ -25,23 +25,23 @@
 
 /* The local domains, separated by spaces, and the revision of their latest change. The revision is 0 if they have never
  * changed. */
-struct own_domains {
+struct local_domain_set {
     uint64_t revision;
     size_t len;
     char text[LIMIT_LOCAL_DOMAINS * (LIMIT_DOMAIN + 1)];
 };
 
-static inline struct slice own_domains_list(const struct own_domains *domains)
+static inline struct slice local_domains_list(const struct local_domain_set *domains)
 {
     return slice_of(domains->text, domains->len);
 }
 
 /* Loads the list from a snapshot. Returns false unless it has at most LIMIT_LOCAL_DOMAINS valid domains that are sorted
  * and unique. */
-bool own_domains_restore(struct own_domains *domains, struct slice list, uint64_t revision) LAPSE_MUST_USE;
+bool local_domains_restore(struct local_domain_set *domains, struct slice list, uint64_t revision) LAPSE_MUST_USE;
 
 /* The error message for a call whose names were canonicalized with an outdated list. */
-#define OWN_DOMAINS_CHANGED                                                                                            \
+#define LOCAL_DOMAINS_CHANGED                                                                                          \
     "the cluster's local domains changed during the request, which affects how user names are resolved; retry the "    \
     "request"
 
@@ -63,8 +63,8 @@ lapse_result principal_canonical(struct slice name, struct slice own, const char
 bool group_spell(struct slice name, bool open, char *out, size_t size, size_t *len) LAPSE_MUST_USE;
 
 /* Replaces `name` with its canonical form. On failure, `name` is unchanged. */
-lapse_result principal_make(char name[LIMIT_PRINCIPAL + 1], const struct own_domains *own, const char *field,
-                            struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result principal_canonicalize(char name[LIMIT_PRINCIPAL + 1], const struct local_domain_set *own,
+                                    const char *field, struct lapse_error *error) LAPSE_MUST_USE;
 
 /* Returns true if a canonical name or pattern would change if `domain` became a local domain. */
 bool principal_is_under(struct slice name, struct slice domain);

@@ -4,7 +4,7 @@
 #include "proto/grant/identifiers.h"
 #include "proto/model.h"
 
-const char *item_kind_words(enum item_kind kind)
+const char *item_kind_label(enum item_kind kind)
 {
     static const char *const words[] = {"item", "domain", "issuer", "policy", "eligibility", "roles of"};
     return (size_t)kind < ARRAY_LEN(words) ? words[kind] : words[0];

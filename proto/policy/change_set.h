@@ -47,6 +47,6 @@ struct command change_item_command(const struct command *whole, const struct cha
 /* Returns the roles as a bit set of enum role. An unknown name sets a bit outside ROLE_ALL. */
 uint32_t member_roles_bits(const struct member_roles *roles);
 /* Returns the static string that precedes an item's name in messages, such as "policy" or "roles of". */
-const char *item_kind_words(enum item_kind kind);
+const char *item_kind_label(enum item_kind kind);
 
 #endif

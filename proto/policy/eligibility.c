@@ -182,7 +182,7 @@ static bool covers_member(struct slice pattern, struct slice member)
     return principal_matches(pattern, slice_of(sample, member.len));
 }
 
-bool campaign_takes(const struct campaign *c, const struct eligibility *e)
+bool campaign_covers(const struct campaign *c, const struct eligibility *e)
 {
     bool member = c->n_members == 0, resource = c->n_resources == 0;
     for (uint32_t i = 0; i < c->n_members && !member; i++)

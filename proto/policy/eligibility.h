@@ -56,6 +56,6 @@ bool eligibility_covers(const struct eligibility *eligibility, struct slice reso
                         uint32_t n_actions);
 /* Returns true if the eligibility is in the campaign's scope. Its member, which may be a prefix, must be contained in
  * one of the campaign's members, and its resources must overlap the campaign's. */
-bool campaign_takes(const struct campaign *campaign, const struct eligibility *eligibility);
+bool campaign_covers(const struct campaign *campaign, const struct eligibility *eligibility);
 
 #endif

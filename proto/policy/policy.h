@@ -79,7 +79,7 @@ extern const struct policy policy_starter;
  * - `rule` is the index of the rule, or -1 for the policy itself.
  * - `member` is the field's name in the schema, such as "resources".
  * - `item` is the index of the pattern or step, or -1 for the whole field. */
-struct policy_place {
+struct policy_position {
     int rule;
     const char *member;
     int item;
@@ -88,7 +88,7 @@ struct policy_place {
 /* Checks a policy's format, limits and consistency. For example, it rejects a deny rule with approvals, an automatic
  * rule with steps, a step that cannot be completed, an invalid pattern, and a rule that an earlier one always shadows.
  * On failure, returns INVALID_ARGUMENT and stores the location in `place`, which may be NULL. */
-lapse_result policy_validate(const struct policy *policy, struct policy_place *place,
+lapse_result policy_validate(const struct policy *policy, struct policy_position *place,
                              struct lapse_error *error) LAPSE_MUST_USE;
 
 /* Decodes and validates a lapse.v1.Policy. All fields must be known, non-empty and in ascending order, so that a policy
@@ -158,7 +158,7 @@ struct policy_usage {
     /* Requests and distinct resources in the window. The resources include the requested one. */
     uint32_t requests, resources;
     int64_t since_end_ms; /* Time since the last grant for this resource ended; -1 if there was none. */
-    bool overflow;        /* There are more than LIMIT_POLICY_LOOKS grants, which counts as exceeding every limit. */
+    bool overflow; /* There are more than LIMIT_POLICY_GRANT_SCAN grants, which counts as exceeding every limit. */
 };
 
 /* Callbacks for the information that requires a store. */
@@ -189,7 +189,7 @@ struct policy_decision {
  *    3. Otherwise, the request is refused with the first unmet requirement of the first matching rule.
  *
  * A fallback rule matches only if no ordinary allow rule overlaps the requested resource. A request for a role
- * (power.h) matches only rules that list exactly its resource. It must be for the requester, last at most a few hours,
+ * (admin_roles.h) matches only rules that list exactly its resource. It must be for the requester, last at most a few hours,
  * and have no parent, use limit or binding.
  *
  * If `lookups` is NULL, as in offline use, every requester is eligible and has no earlier grants. The errors are:

@@ -19,7 +19,7 @@
 #include "base/check.h"
 #include "base/minmax.h"
 #include "base/text.h"
-#include "proto/policy/power.h"
+#include "proto/policy/admin_roles.h"
 
 #define NAME_FORMAT "policy %.*s, rule %.*s"
 #define NAME_ARGS(policy, rule)                                                                                        \
@@ -47,7 +47,7 @@ static struct query new_query(const struct policy *const *policies, uint32_t n, 
         .requester = {request->requester, request->groups},
         .subject = {request->terms->subject, request->subject_groups},
         .for_itself = slice_equal(request->terms->subject, request->requester),
-        .for_role = power_role_of(request->terms->resource) != 0,
+        .for_role = admin_role_of_resource(request->terms->resource) != 0,
     };
     if (request->long_ago)
         query.requester.groups.unknown = query.subject.groups.unknown = true;
@@ -182,7 +182,7 @@ static int64_t requested_duration_ms(const struct policy_request *request)
 static lapse_result require_duration(const struct requirement *at, const struct policy_request *request)
 {
     int64_t max_ms = at->rule->max_duration_ms;
-    if (power_role_of(request->terms->resource) != 0)
+    if (admin_role_of_resource(request->terms->resource) != 0)
         max_ms = max_ms == 0 ? LIMIT_ROLE_GRANT_MS_DEFAULT : min_i64(max_ms, LIMIT_ROLE_GRANT_MS_MAX);
     if (max_ms == 0 || requested_duration_ms(request) <= max_ms)
         return lapse_ok();
@@ -534,8 +534,8 @@ static const char *find_fault_for_role(const struct query *query)
         return "cannot be requested for another subject; the subject must request it";
     if (!grant_id_is_zero(terms->parent))
         return "cannot be derived from another grant; omit the parent";
-    if (terms->n_actions != 1 || !slice_equal(terms->actions[0], slice_str(POWER_ACTION)))
-        return "has only one action; request \"" POWER_ACTION "\"";
+    if (terms->n_actions != 1 || !slice_equal(terms->actions[0], slice_str(ADMIN_ROLE_ACTION)))
+        return "has only one action; request \"" ADMIN_ROLE_ACTION "\"";
     if (terms->max_uses > 0 || binding->certificate_sha256.len > 0 || binding->n_networks > 0 ||
         (binding->spiffe_id.len > 0 && !slice_equal(binding->spiffe_id, terms->subject)))
         return "cannot have a use limit, and can be bound only to its subject; omit the limit and other bindings";

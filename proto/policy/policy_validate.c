@@ -1,6 +1,6 @@
 /* Validates the format, limits and consistency of policies.
  *
- * Each check records the field and item (struct policy_place), so that the author can locate the error. Rules are
+ * Each check records the field and item (struct policy_position), so that the author can locate the error. Rules are
  * checked individually first, and then against each other (policy_cover.c). A rule that can never apply is also
  * rejected, because it cannot be what its author intended. */
 #include "proto/policy/limits.h"
@@ -9,11 +9,11 @@
 #include "base/check.h"
 #include "proto/grant/identifiers.h"
 #include "proto/policy/login.h"
-#include "proto/policy/power.h"
+#include "proto/policy/admin_roles.h"
 
 /* The location that is being checked. */
 struct site {
-    struct policy_place place;
+    struct policy_position place;
     const struct policy_rule *rule;
     struct lapse_error *error;
 };
@@ -453,7 +453,7 @@ static lapse_result check_reachable(struct site *site, const struct policy *poli
     /* A pattern never grants a role, so this rule would in fact apply. It is still rejected, because all feature levels
      * must reject the same policies. */
     for (uint32_t r = 0; r < rule->resources.n && !hider->deny; r++)
-        if (power_role_of(rule->resources.items[r]) != 0)
+        if (admin_role_of_resource(rule->resources.items[r]) != 0)
             return REFUSE(site, "name", -1,
                           "this rule grants a role, so it must come before rule %.*s or be in a policy of its own",
                           (int)hider->name.len, (const char *)hider->name.data);
@@ -505,7 +505,7 @@ static lapse_result check_head(struct site *site, const struct policy *policy)
     return result;
 }
 
-lapse_result policy_validate(const struct policy *policy, struct policy_place *place, struct lapse_error *error)
+lapse_result policy_validate(const struct policy *policy, struct policy_position *place, struct lapse_error *error)
 {
     struct site site = {.place = {.rule = -1, .item = -1}, .error = error};
     lapse_result result = check_head(&site, policy);

@@ -54,7 +54,7 @@ static lapse_result check_line(struct slice text, size_t max, const char *field,
 lapse_result scim_resource_decode(struct slice bytes, bool stored, struct scim_resource *out, struct lapse_error *error)
 {
     struct scim_resource resource = {0};
-    struct scim_place path;
+    struct scim_resource_path path;
     if (!scim_resource_read(bytes, &resource) || !scim_resource_path_parse(resource.name, &path) || resource.deleted ||
         resource.joined != 0 || resource.left != 0 || (resource.inactive && path.type == SCIM_GROUPS) ||
         (!stored && (resource.created_ms != 0 || resource.modified_ms != 0 || resource.revision != 0)))
@@ -87,14 +87,14 @@ bool scim_id_is_valid(struct slice id)
     return id.len == SCIM_ID_LEN;
 }
 
-bool scim_resource_path_parse(struct slice name, struct scim_place *path)
+bool scim_resource_path_parse(struct slice name, struct scim_resource_path *path)
 {
     char again[SCIM_NAME_SIZE];
     const uint8_t *blank = name.len <= SCIM_ID_LEN ? NULL : memchr(name.data, ' ', name.len - SCIM_ID_LEN);
     if (blank == NULL)
         return false;
-    *path = (struct scim_place){slice_of(name.data, (size_t)(blank - name.data)),
-                                blank[1] == 'U' ? SCIM_USERS : SCIM_GROUPS, scim_id_of(name)};
+    *path = (struct scim_resource_path){slice_of(name.data, (size_t)(blank - name.data)),
+                                        blank[1] == 'U' ? SCIM_USERS : SCIM_GROUPS, scim_id_of(name)};
     return lapse_is_ok(object_name_validate(path->scim_client, "sender", NULL)) && scim_id_is_valid(path->id) &&
            slice_equal(name, scim_resource_name(path, again));
 }
@@ -108,12 +108,12 @@ struct slice scim_member_name(struct slice client, struct slice group, struct sl
     return slice_of(buf, (size_t)len);
 }
 
-struct slice scim_resource_name(const struct scim_place *path, char buf[SCIM_NAME_SIZE])
+struct slice scim_resource_name(const struct scim_resource_path *path, char buf[SCIM_NAME_SIZE])
 {
     return scim_member_name(path->scim_client, slice_str(scim_type_name(path->type)), path->id, buf);
 }
 
-struct slice scim_key_name(const struct scim_place *path, enum scim_key by, struct slice value,
+struct slice scim_key_name(const struct scim_resource_path *path, enum scim_key by, struct slice value,
                            char buf[SCIM_NAME_SIZE])
 {
     uint8_t text[2 + LIMIT_SCIM_NAME] = {(uint8_t)path->type, (uint8_t)by}, hash[SHA256_BYTES];

@@ -74,23 +74,23 @@ const char *scim_type_name(enum scim_type type);
 bool scim_id_is_valid(struct slice id);
 
 /* The parts of a resource's name. */
-struct scim_place {
+struct scim_resource_path {
     struct slice scim_client;
     enum scim_type type;
     struct slice id;
 };
 /* Splits a resource's name into its parts. Returns false if it is malformed. */
-bool scim_resource_path_parse(struct slice name, struct scim_place *path) LAPSE_MUST_USE;
+bool scim_resource_path_parse(struct slice name, struct scim_resource_path *path) LAPSE_MUST_USE;
 
 /* The following functions write a name to `buf` and return it as a slice. If the last part is empty, the result is the
  * common prefix of all such names. A client's name must have at most LIMIT_POLICY bytes, and IDs must be valid. */
 #define SCIM_NAME_SIZE (LIMIT_POLICY + 2 * (1 + SCIM_ID_LEN) + 1)
-struct slice scim_resource_name(const struct scim_place *path, char buf[SCIM_NAME_SIZE]);
+struct slice scim_resource_name(const struct scim_resource_path *path, char buf[SCIM_NAME_SIZE]);
 struct slice scim_member_name(struct slice client, struct slice group, struct slice user, char buf[SCIM_NAME_SIZE]);
 /* scim_key_name() writes the name of the index entry for the resource at `path`. Names are compared ignoring ASCII
  * case, and externalIds exactly (RFC 7643). `value` must have at most LIMIT_SCIM_NAME bytes. */
 enum scim_key { SCIM_BY_NAME, SCIM_BY_EXTERNAL_ID };
-struct slice scim_key_name(const struct scim_place *path, enum scim_key by, struct slice value,
+struct slice scim_key_name(const struct scim_resource_path *path, enum scim_key by, struct slice value,
                            char buf[SCIM_NAME_SIZE]);
 /* Returns the ID at the end of the name of a resource, member or key. */
 static inline struct slice scim_id_of(struct slice name)

@@ -221,7 +221,7 @@ lapse_result epoch_begin(struct epoch_base *base, const struct new_epoch *plan, 
     struct slice served = {0};
     lapse_result result = build_sole_configuration(base, plan->address, &alone, error);
     if (lapse_is_ok(result) && plan->served != NULL)
-        result = principal_canonical(slice_str(plan->served), own_domains_list(store_own_domains(base->store)),
+        result = principal_canonical(slice_str(plan->served), local_domains_list(store_local_domains(base->store)),
                                      "operator", buffer, &served, error);
     if (!lapse_is_ok(result))
         return result;

@@ -41,7 +41,7 @@ void events_emit_at_revision(struct apply *apply, struct store_event *event)
         .exposures = event->exposures,
         .changes = event->changes,
         .domains = event->type == STORE_EVENT_INITIALIZED || event->type == STORE_EVENT_DOMAINS_CHANGED
-                       ? own_domains_list(&store->own_domains)
+                       ? local_domains_list(&store->local_domain_set)
                        : (struct slice){0},
         .barrier_id = event->barrier_id,
         .has_barrier_points = event->has_barrier_points,

@@ -35,10 +35,10 @@
 #define LIMIT_USE_ADVANCE_MS 2000
 /* Maximum number of live grants that one slice of a bulk revocation scans in memory order (1 ms). */
 #define LIMIT_BULK_REVOCATION_SCAN 25000u
-/* One prober's share of LIMIT_DOORS, so that it cannot exhaust the capacity. */
-#define LIMIT_DOORS_PER_PROBER 128u
+/* One prober's share of LIMIT_REPORTED_TARGETS, so that it cannot exhaust the capacity. */
+#define LIMIT_REPORTED_TARGETS_PER_PROBER 128u
 /* How long a probe target is kept after its last report. */
-#define LIMIT_DOOR_KEPT_MS (24LL * 3600 * 1000)
+#define LIMIT_REPORTED_TARGET_RETENTION_MS (24LL * 3600 * 1000)
 /* One principal's share of LIMIT_STANDING_FINDINGS, so that it cannot exhaust the capacity. */
 #define LIMIT_STANDING_FINDINGS_PER_PRINCIPAL 32768u
 /* Cost of one standing access report. Log writes about a database are rate-limited by a budget of time. */

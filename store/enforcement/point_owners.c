@@ -30,8 +30,9 @@ static void release_id(struct store *store, const struct object *owner)
 static bool free_capacity(struct store *store, struct slice principal)
 {
     const struct order *idle = &store->points.idle_owners;
-    uint32_t first = order_place(idle, point_owner_is_before, &(struct object){.value = principal, .due_ms = 0});
-    uint32_t end = order_place(idle, point_owner_is_before, &(struct object){.value = principal, .due_ms = INT64_MAX});
+    uint32_t first = order_lower_bound(idle, point_owner_is_before, &(struct object){.value = principal, .due_ms = 0});
+    uint32_t end =
+        order_lower_bound(idle, point_owner_is_before, &(struct object){.value = principal, .due_ms = INT64_MAX});
     if (end - first >= LIMIT_POINT_OWNERS_PER_PRINCIPAL)
         release_id(store, point_owner_of(order_at(idle, first)));
     return store->objects.kinds[OBJECT_POINT_OWNER].n < LIMIT_POINT_OWNERS;

@@ -38,17 +38,17 @@ static uint32_t count_targets(const struct store *store, struct slice prober)
 static lapse_result check_capacity(struct apply *apply, const struct object *was)
 {
     const struct store *store = apply->store;
-    if (was != NULL && was->due_ms - LIMIT_DOOR_KEPT_MS + LIMIT_PROBE_REPORT_MS > apply->now_ms)
+    if (was != NULL && was->due_ms - LIMIT_REPORTED_TARGET_RETENTION_MS + LIMIT_PROBE_REPORT_MS > apply->now_ms)
         return lapse_fail(
             apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
             "this probe target was just reported; send the new results with the next report, %d s after the last one",
             LIMIT_PROBE_REPORT_MS / 1000);
-    if (was == NULL && (store->objects.kinds[OBJECT_PROBE_REPORT].n >= LIMIT_DOORS ||
-                        count_targets(store, apply->command->principal) >= LIMIT_DOORS_PER_PROBER))
+    if (was == NULL && (store->objects.kinds[OBJECT_PROBE_REPORT].n >= LIMIT_REPORTED_TARGETS ||
+                        count_targets(store, apply->command->principal) >= LIMIT_REPORTED_TARGETS_PER_PROBER))
         return lapse_fail(
             apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
             "too many probe targets were reported in one day: the limit is %u in the cluster and %u for one prober",
-            LIMIT_DOORS, LIMIT_DOORS_PER_PROBER);
+            LIMIT_REPORTED_TARGETS, LIMIT_REPORTED_TARGETS_PER_PROBER);
     return lapse_ok();
 }
 
@@ -69,7 +69,7 @@ lapse_result probe_results_apply(struct apply *apply)
     struct object object = {.kind = OBJECT_PROBE_REPORT,
                             .name = format_report_name(command->principal, report.target, name),
                             .value = command->report_probe_result.result,
-                            .due_ms = apply->now_ms + LIMIT_DOOR_KEPT_MS};
+                            .due_ms = apply->now_ms + LIMIT_REPORTED_TARGET_RETENTION_MS};
     result = check_capacity(apply, object_find(&apply->store->objects, OBJECT_PROBE_REPORT, object.name));
     if (apply_acts(apply, result))
         objects_publish(apply, STORE_EVENT_PROBE_RESULT, &object);

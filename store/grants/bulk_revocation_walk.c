@@ -202,7 +202,7 @@ static bool slice_along(struct apply *apply, struct bulk_revocation_entry *entry
                         struct budget *budget)
 {
     struct store *store = apply->store;
-    for (uint32_t n_examined = 0; n_examined < LIMIT_BULK_REVOCATION_LOOKS && budget->grants > 0; n_examined++) {
+    for (uint32_t n_examined = 0; n_examined < LIMIT_BULK_REVOCATION_INDEX_SCAN && budget->grants > 0; n_examined++) {
         uint32_t slot = walk->next;
         if (is_past_end(store, entry, slot))
             break;

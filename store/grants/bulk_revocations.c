@@ -160,7 +160,8 @@ lapse_result bulk_revocations_check_capacity(struct apply *apply, const struct s
     bool offboards = apply->command->type == COMMAND_OFFBOARD;
     bool blocks_subject = offboards || apply->command->type == COMMAND_LOCK;
     /* One slot is reserved for a restore. */
-    uint32_t most = blocks_subject ? LIMIT_BULK_REVOCATIONS - 1 : LIMIT_BULK_REVOCATIONS - LIMIT_BULK_REVOCATIONS_KEPT;
+    uint32_t most =
+        blocks_subject ? LIMIT_BULK_REVOCATIONS - 1 : LIMIT_BULK_REVOCATIONS - LIMIT_BULK_REVOCATIONS_RESERVED;
     if (apply->store->bulk_revocations.n < most || bulk_revocation_is_short(apply->store, filter))
         return lapse_ok();
     return lapse_fail(&apply->outcome->error, LAPSE_RESOURCE_EXHAUSTED,
@@ -186,7 +187,7 @@ static void start_revocation(struct apply *apply, const struct bulk_revocation *
         tasks = tasks_stop_covered(apply, entry);
     /* Tasks with many grants are ended in slices, if the revocation can be queued. */
     if (tasks.n + tasks.grants > LIMIT_BULK_REVOCATION_AT_ONCE && !disallowed &&
-        store->bulk_revocations.n <= LIMIT_BULK_REVOCATIONS - LIMIT_BULK_REVOCATIONS_KEPT)
+        store->bulk_revocations.n <= LIMIT_BULK_REVOCATIONS - LIMIT_BULK_REVOCATIONS_RESERVED)
         at_once = false;
     emit_bulk_event(apply, STORE_EVENT_BULK_REVOCATION_STARTED, entry);
     apply->outcome->revision = entry->id;

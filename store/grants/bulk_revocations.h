@@ -19,7 +19,7 @@
 void bulk_revocation_encode(struct wire_writer *writer, const struct store *store,
                             const struct bulk_revocation_entry *entry);
 /* Returns RESOURCE_EXHAUSTED if the bulk revocation would have to be queued and the queue is full.
- * LIMIT_BULK_REVOCATIONS_KEPT slots are reserved for offboarding. Call it before the command's first change. */
+ * LIMIT_BULK_REVOCATIONS_RESERVED slots are reserved for offboarding. Call it before the command's first change. */
 lapse_result bulk_revocations_check_capacity(struct apply *apply, const struct store_filter *filter) LAPSE_MUST_USE;
 /* Starts a bulk revocation with the filter, actor and reason in `bulk_revocation`. The outcome's revision is its ID.
  * With `disallowed`, it revokes only the grants for which policies_disallow() is true; that requires filter.policy,

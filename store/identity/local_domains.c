@@ -106,9 +106,9 @@ static lapse_result check_unnamed(struct apply *apply, struct slice domain)
 /* --- The list of domains ------------------------------------------------------------------------------------------ */
 
 /* Sets `*at` to the position that `domain` has or would have in the list. Returns true if it is present. */
-static bool find_domain(const struct own_domains *own, struct slice domain, size_t *at)
+static bool find_domain(const struct local_domain_set *own, struct slice domain, size_t *at)
 {
-    struct slice rest = own_domains_list(own), one;
+    struct slice rest = local_domains_list(own), one;
     *at = 0;
     while (scope_next(&rest, &one)) {
         *at = (size_t)((const char *)one.data - own->text);
@@ -120,9 +120,9 @@ static bool find_domain(const struct own_domains *own, struct slice domain, size
     return false;
 }
 
-static uint32_t count_domains(const struct own_domains *own)
+static uint32_t count_domains(const struct local_domain_set *own)
 {
-    struct slice rest = own_domains_list(own), one;
+    struct slice rest = local_domains_list(own), one;
     uint32_t n = 0;
     while (scope_next(&rest, &one))
         n++;
@@ -130,7 +130,7 @@ static uint32_t count_domains(const struct own_domains *own)
 }
 
 /* Inserts the domain followed by a space or, at the end of the list, preceded by a space. */
-static void insert_domain(struct own_domains *own, size_t at, struct slice domain)
+static void insert_domain(struct local_domain_set *own, size_t at, struct slice domain)
 {
     size_t space = own->len > 0;
     bool last = at == own->len;
@@ -141,7 +141,7 @@ static void insert_domain(struct own_domains *own, size_t at, struct slice domai
     own->len += domain.len + space;
 }
 
-static void remove_domain(struct own_domains *own, size_t at, size_t len)
+static void remove_domain(struct local_domain_set *own, size_t at, size_t len)
 {
     size_t end = at + len;
     if (end < own->len)
@@ -156,8 +156,8 @@ void domains_begin(struct store *store, struct slice domain)
 {
     if (domain.len == 0)
         return;
-    insert_domain(&store->own_domains, 0, domain);
-    store->own_domains.revision = store->revision + 1;
+    insert_domain(&store->local_domain_set, 0, domain);
+    store->local_domain_set.revision = store->revision + 1;
 }
 
 static lapse_result check_change(struct apply *apply, bool is_there)
@@ -169,7 +169,7 @@ static lapse_result check_change(struct apply *apply, bool is_there)
                                      "this is not a local domain of the cluster; see `lapse cluster domains list`");
     if (is_there)
         return lapse_fail(apply_error(apply), LAPSE_ALREADY_EXISTS, "this is already a local domain of the cluster");
-    if (count_domains(&apply->store->own_domains) == LIMIT_LOCAL_DOMAINS)
+    if (count_domains(&apply->store->local_domain_set) == LIMIT_LOCAL_DOMAINS)
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
                           "the cluster has reached the limit of %d local domains; remove one", LIMIT_LOCAL_DOMAINS);
     return check_unnamed(apply, command->set_local_domain.domain);
@@ -178,7 +178,7 @@ static lapse_result check_change(struct apply *apply, bool is_there)
 lapse_result domains_apply(struct apply *apply)
 {
     const struct command *command = apply->command;
-    struct own_domains *own = &apply->store->own_domains;
+    struct local_domain_set *own = &apply->store->local_domain_set;
     size_t at;
     bool is_there = find_domain(own, command->set_local_domain.domain, &at);
     lapse_result result = check_change(apply, is_there);

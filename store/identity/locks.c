@@ -108,7 +108,7 @@ static lapse_result check_target(struct apply *apply, const struct lock *lock)
                               : lapse_ok();
     return was != NULL || !lapse_is_ok(result)
                ? result
-               : check_capacity(apply, lock->offboarded ? LIMIT_LOCKS : LIMIT_LOCKS - LIMIT_LOCKS_KEPT);
+               : check_capacity(apply, lock->offboarded ? LIMIT_LOCKS : LIMIT_LOCKS - LIMIT_LOCKS_RESERVED);
 }
 
 static lapse_result check_until(struct apply *apply, const struct lock *lock)

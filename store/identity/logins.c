@@ -212,8 +212,8 @@ lapse_result logins_apply(struct apply *apply)
     lapse_result result = login_decode(command_get_object(command), false, &login, apply_error(apply));
     if (!lapse_is_ok(result))
         return result;
-    if (command->domains_revision != apply->store->own_domains.revision)
-        return lapse_fail(apply_error(apply), LAPSE_UNAVAILABLE, OWN_DOMAINS_CHANGED);
+    if (command->domains_revision != apply->store->local_domain_set.revision)
+        return lapse_fail(apply_error(apply), LAPSE_UNAVAILABLE, LOCAL_DOMAINS_CHANGED);
     return command->type == COMMAND_LOG_IN ? log_in(apply, &login) : renew_one(apply, &login);
 }
 

@@ -143,7 +143,7 @@ static void end_each(struct apply *apply, const struct leaver *leaver, void (*en
 
 static bool can_start_revocation(const struct store *store)
 {
-    return store->bulk_revocations.n < LIMIT_BULK_REVOCATIONS - LIMIT_BULK_REVOCATIONS_KEPT;
+    return store->bulk_revocations.n < LIMIT_BULK_REVOCATIONS - LIMIT_BULK_REVOCATIONS_RESERVED;
 }
 
 /* Revokes the grants and tasks of all of the person's names. If too many bulk revocations are in progress, the leaver

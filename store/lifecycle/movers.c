@@ -382,7 +382,7 @@ static bool run_full_round(struct run *run, uint32_t count)
         }
         for (uint32_t slot = first_unexamined(store, policy, work->after);
              slot != 0 && requested_revision_of(store, slot) <= work->revision; slot = store->movers.next) {
-            if (n_examined++ == LIMIT_BULK_REVOCATION_LOOKS || work_done(run) >= spent_max || is_slice_full(run))
+            if (n_examined++ == LIMIT_BULK_REVOCATION_INDEX_SCAN || work_done(run) >= spent_max || is_slice_full(run))
                 return false;
             work->after = requested_revision_of(store, slot);
             store->movers.next = index_next(store, INDEX_POLICY, policy->string, slot);

@@ -21,7 +21,8 @@
 /* Number of a group's most recent former names that are remembered. */
 #define FORMER_NAMES 8u
 
-static bool find_resource(const struct store *store, const struct scim_place *path, struct scim_resource *resource)
+static bool find_resource(const struct store *store, const struct scim_resource_path *path,
+                          struct scim_resource *resource)
 {
     char name[SCIM_NAME_SIZE];
     const struct object *object = store_object(store, OBJECT_SCIM_RESOURCE, scim_resource_name(path, name));
@@ -38,7 +39,7 @@ static struct slice value_of(const struct scim_resource *resource, enum scim_key
 }
 
 /* Returns the number of resources, other than the one at `path`, that have this name or externalId. */
-static uint32_t count_others(const struct store *store, const struct scim_place *path, enum scim_key by,
+static uint32_t count_others(const struct store *store, const struct scim_resource_path *path, enum scim_key by,
                              struct slice value)
 {
     char name_buf[SCIM_NAME_SIZE];
@@ -47,7 +48,7 @@ static uint32_t count_others(const struct store *store, const struct scim_place 
            (store_object(store, OBJECT_SCIM_KEY, own) != NULL);
 }
 
-static void change_keys(struct store *store, const struct scim_place *path, const struct scim_resource *was,
+static void change_keys(struct store *store, const struct scim_resource_path *path, const struct scim_resource *was,
                         const struct scim_resource *now)
 {
     char name_buf[SCIM_NAME_SIZE];
@@ -62,12 +63,12 @@ static void change_keys(struct store *store, const struct scim_place *path, cons
 }
 
 /* Returns the name of the key whose value lists a group's former names, latest first, each followed by a newline. */
-static struct slice former_key(const struct scim_place *group, char name_buf[SCIM_NAME_SIZE])
+static struct slice former_key(const struct scim_resource_path *group, char name_buf[SCIM_NAME_SIZE])
 {
     return scim_member_name(group->scim_client, slice_str("was"), group->id, name_buf);
 }
 
-static struct slice former_names(const struct store *store, const struct scim_place *group)
+static struct slice former_names(const struct store *store, const struct scim_resource_path *group)
 {
     char name_buf[SCIM_NAME_SIZE];
     const struct object *key = store_object(store, OBJECT_SCIM_KEY, former_key(group, name_buf));
@@ -84,7 +85,8 @@ static bool next_name(struct slice *names, struct slice *name)
     return true;
 }
 
-static void remember_name(struct store *store, const struct scim_place *group, struct slice was, struct slice now)
+static void remember_name(struct store *store, const struct scim_resource_path *group, struct slice was,
+                          struct slice now)
 {
     char name_buf[SCIM_NAME_SIZE], names[FORMER_NAMES * (LIMIT_SCIM_NAME + 1)];
     struct slice earlier = former_names(store, group), name = was;
@@ -108,7 +110,7 @@ static bool is_inactive_anywhere(const struct store *store, struct slice issuer,
     struct scim_resource user;
     char name_buf[SCIM_NAME_SIZE];
     for (uint32_t at = 0; scim_clients_next(store, issuer, &at, &client);) {
-        struct scim_place path = {.scim_client = client.name, .type = SCIM_USERS};
+        struct scim_resource_path path = {.scim_client = client.name, .type = SCIM_USERS};
         const struct slice start = scim_key_name(&path, SCIM_BY_EXTERNAL_ID, external_id, name_buf);
         uint32_t first = store_object_from(store, OBJECT_SCIM_KEY, start);
         for (uint32_t n = store_objects_count(store, OBJECT_SCIM_KEY, start); n > 0; n--) {
@@ -125,7 +127,7 @@ static bool is_inactive_anywhere(const struct store *store, struct slice issuer,
 /* The resource that a command refers to, before the change. */
 struct change {
     struct scim_client client;
-    struct scim_place path;
+    struct scim_resource_path path;
     struct scim_resource was; /* Its revision is 0 if the resource is new. */
 };
 
@@ -145,14 +147,14 @@ static lapse_result check_share(struct apply *apply, const struct change *change
 
 static struct slice start_of_groups(const struct change *change, char name_buf[SCIM_NAME_SIZE])
 {
-    return scim_resource_name(&(struct scim_place){.scim_client = change->path.scim_client, .type = SCIM_GROUPS},
-                              name_buf);
+    return scim_resource_name(
+        &(struct scim_resource_path){.scim_client = change->path.scim_client, .type = SCIM_GROUPS}, name_buf);
 }
 
 static lapse_result check_put(struct apply *apply, const struct change *change, const struct scim_resource *now)
 {
     const struct store *store = apply->store;
-    const struct scim_place *path = &change->path;
+    const struct scim_resource_path *path = &change->path;
     char name_buf[SCIM_NAME_SIZE];
     if (change->was.revision != apply->command->put_scim_resource.expected_revision)
         return lapse_fail(apply_error(apply), LAPSE_ABORTED,
@@ -241,7 +243,7 @@ static void lose_group(struct apply *apply, struct slice account, struct slice c
 static bool is_in_group_called(const struct store *store, struct slice client, struct slice user, struct slice name)
 {
     char name_buf[SCIM_NAME_SIZE];
-    const struct scim_place groups = {.scim_client = client, .type = SCIM_GROUPS};
+    const struct scim_resource_path groups = {.scim_client = client, .type = SCIM_GROUPS};
     const struct object *key = scim_first(store, OBJECT_SCIM_KEY, scim_key_name(&groups, SCIM_BY_NAME, name, name_buf));
     return key != NULL && store_object(store, OBJECT_SCIM_MEMBER,
                                        scim_member_name(client, scim_id_of(key->name), user, name_buf)) != NULL;
@@ -281,8 +283,8 @@ static lapse_result change_members(struct apply *apply, const struct change *cha
     *(join ? &reported.joined : &reported.left) = n;
     emit_change(apply, reported);
     for (uint32_t i = 0; i < n; i++) {
-        const struct scim_place path = {change->path.scim_client, SCIM_USERS,
-                                        slice_of(ids.data + i * SCIM_ID_LEN, SCIM_ID_LEN)};
+        const struct scim_resource_path path = {change->path.scim_client, SCIM_USERS,
+                                                slice_of(ids.data + i * SCIM_ID_LEN, SCIM_ID_LEN)};
         const struct slice name = scim_member_name(path.scim_client, change->path.id, path.id, name_buf);
         if (!find_resource(store, &path, &user))
             continue;
@@ -302,7 +304,7 @@ static lapse_result change_members(struct apply *apply, const struct change *cha
 static lapse_result delete_one(struct apply *apply, const struct change *change)
 {
     struct store *store = apply->store;
-    const struct scim_place *path = &change->path;
+    const struct scim_resource_path *path = &change->path;
     struct scim_resource last = change->was;
     char start[SCIM_NAME_SIZE], name_buf[SCIM_NAME_SIZE];
     bool is_user = path->type == SCIM_USERS;
@@ -336,7 +338,7 @@ static lapse_result delete_one(struct apply *apply, const struct change *change)
 lapse_result scim_resources_validate(const struct command *command, struct lapse_error *error)
 {
     struct scim_resource resource;
-    struct scim_place path;
+    struct scim_resource_path path;
     if (command->type == COMMAND_PUT_SCIM_RESOURCE)
         return scim_resource_decode(command->put_scim_resource.resource, false, &resource, error);
     if (!scim_resource_path_parse(command_get_name(command), &path))

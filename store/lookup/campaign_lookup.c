@@ -10,7 +10,7 @@ struct campaign campaigns_read(const struct object *object)
 
 bool campaigns_covers(const struct campaign *campaign, const struct eligibility *eligibility)
 {
-    return eligibility->revision < campaign->revision && campaign_takes(campaign, eligibility);
+    return eligibility->revision < campaign->revision && campaign_covers(campaign, eligibility);
 }
 
 bool campaigns_have_ended(const struct store *store, const struct eligibility *eligibility, int64_t now_ms)

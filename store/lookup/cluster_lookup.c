@@ -54,7 +54,7 @@ void cluster_time_on_put(struct store *store, struct slice value)
     CHECK(cluster_time_read(value, &store->cluster_time));
 }
 
-bool store_has_far_nodes(const struct store *store)
+bool store_has_distant_nodes(const struct store *store)
 {
     return object_find(&store->objects, OBJECT_CLUSTER, slice_str(CLUSTER_DISTANT_NODES)) != NULL;
 }

@@ -116,7 +116,7 @@ lapse_result locks_refuse(const struct object *object, enum lapse_code code, str
 lapse_result locks_permit(struct apply *apply, struct slice principal, struct slice resource)
 {
     if (apply->store->cluster_time.unverified)
-        return lapse_fail(&apply->outcome->error, LAPSE_FAILED_PRECONDITION, TIME_IN_DOUBT);
+        return lapse_fail(&apply->outcome->error, LAPSE_FAILED_PRECONDITION, TIME_UNVERIFIED_MESSAGE);
     const struct object *object = locks_of_principal(apply->store, principal, apply->now_ms);
     if (object == NULL)
         object = locks_of_resource(apply->store, resource, apply->now_ms);

@@ -86,7 +86,7 @@ bool store_login_by_token(const struct store *store, struct slice workload, stru
     return any;
 }
 
-bool store_login_lives(const struct store *store, struct slice principal, struct slice key)
+bool store_login_is_live(const struct store *store, struct slice principal, struct slice key)
 {
     struct login login;
     return key.len == 0 || store_login(store, principal, key, &login);
@@ -153,7 +153,7 @@ static lapse_result permit_persons(struct apply *apply)
 lapse_result logins_permit(struct apply *apply)
 {
     const struct command *command = apply->command;
-    return store_login_lives(apply->store, command->principal, command->login)
+    return store_login_is_live(apply->store, command->principal, command->login)
                ? permit_persons(apply)
                : lapse_fail(apply_error(apply), LAPSE_UNAUTHENTICATED, LOGIN_HAS_ENDED);
 }

@@ -48,7 +48,7 @@ bool point_owner_is_before(uint64_t value, const void *key)
 
 static void set_listed(struct order *list, const struct object *owner, bool is_in)
 {
-    uint32_t place = order_place(list, point_owner_is_before, owner);
+    uint32_t place = order_lower_bound(list, point_owner_is_before, owner);
     bool was_in = place < list->n && point_owner_of(order_at(list, place)) == owner;
     if (is_in && !was_in)
         order_insert(list, place, (uintptr_t)owner);
@@ -79,7 +79,7 @@ bool point_owners_have_catalogs(const struct store *store, struct slice member)
 {
     const struct order *owners = &store->points.owners;
     const struct slice stem = slice_of(member.data, member.len - (member.data[member.len - 1] == '*'));
-    uint32_t first = order_place(owners, point_owner_is_before, &(struct object){.value = stem}), i = first;
+    uint32_t first = order_lower_bound(owners, point_owner_is_before, &(struct object){.value = stem}), i = first;
     for (; i < owners->n && principal_matches(member, point_owner_of(order_at(owners, i))->value); i++)
         if (object_find(&store->objects, OBJECT_CATALOG, point_owner_of(order_at(owners, i))->name) == NULL)
             return false;

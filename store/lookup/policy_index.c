@@ -2,7 +2,7 @@
 
 #include <stdlib.h>
 
-#include "proto/policy/power.h"
+#include "proto/policy/admin_roles.h"
 
 static struct policy_index *index_of(struct store *store)
 {
@@ -88,7 +88,7 @@ bool policies_offer_role(const struct store *store, uint32_t role)
         for (uint32_t r = 0; r < index->policies[p]->n_rules; r++) {
             const struct policy_rule *rule = &index->policies[p]->rules[r];
             for (uint32_t i = 0; i < rule->resources.n && !rule->deny; i++)
-                if (power_role_of(rule->resources.items[i]) == role)
+                if (admin_role_of_resource(rule->resources.items[i]) == role)
                     return true;
         }
     return false;

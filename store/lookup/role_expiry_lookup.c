@@ -25,7 +25,7 @@ struct eligibility role_expiry_as_eligibility(const struct object *object)
     for (uint32_t role = ROLE_APPROVER; role <= ROLE_AUDITOR; role <<= 1)
         for (uint32_t i = 0; i < expiry.n_roles; i++)
             if (slice_equal(expiry.roles[i], slice_str(role_name(role))))
-                seen.resources[seen.n_resources++] = power_resource_of(role);
+                seen.resources[seen.n_resources++] = admin_role_resource(role);
     return seen;
 }
 

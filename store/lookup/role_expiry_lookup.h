@@ -7,7 +7,7 @@
 #define LAPSE_STORE_LOOKUP_ROLE_EXPIRY_LOOKUP_H
 
 #include "proto/policy/eligibility.h"
-#include "proto/policy/power.h"
+#include "proto/policy/admin_roles.h"
 #include "store/state/internal.h"
 
 /* The operators that role_expiries_has_operator() accepts: any other binding, a binding of another person, or a binding

@@ -21,7 +21,7 @@
 
 static uint32_t role_of(const struct store *store, uint32_t slot)
 {
-    return power_role_of(store_string(store, store_record(store, slot)->resource));
+    return admin_role_of_resource(store_string(store, store_record(store, slot)->resource));
 }
 
 static struct slice subject_at(const struct store *store, uint32_t i)
@@ -70,7 +70,7 @@ void role_grants_mark(struct store *store, uint32_t slot, bool live)
 void role_grants_link(struct store *store)
 {
     for (uint32_t role = ROLE_APPROVER; role <= ROLE_AUDITOR; role <<= 1) {
-        const struct index_list *list = index_find(store, INDEX_RESOURCE, power_resource_of(role));
+        const struct index_list *list = index_find(store, INDEX_RESOURCE, admin_role_resource(role));
         for (uint32_t slot = list == NULL ? 0 : list->head; slot != 0;
              slot = index_next(store, INDEX_RESOURCE, list->string, slot))
             if (!grant_state_is_ended((enum grant_state)store_record(store, slot)->state))
@@ -81,7 +81,7 @@ void role_grants_link(struct store *store)
 lapse_result role_grants_check_capacity(struct apply *apply, const struct grant *terms)
 {
     const struct store *store = apply->store;
-    if (power_role_of(terms->resource) == 0)
+    if (admin_role_of_resource(terms->resource) == 0)
         return lapse_ok();
     if (is_of(store, first_of(store, terms->subject) + LIMIT_ROLE_GRANTS_PER_SUBJECT - 1, terms->subject))
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
@@ -148,7 +148,7 @@ static uint32_t standing_admin_roles_of(const struct store *store, struct slice 
         roles |= roles_of(&store->roles, groups.names[i]);
     while (accounts_next_name(store, person, &at, &name))
         roles |= roles_of(&store->roles, name);
-    return roles & POWER_ROLES;
+    return roles & ADMIN_ROLE_MASK;
 }
 
 /* Returns true if lifting or shortening the lock with this name could restore an admin role. */
@@ -160,7 +160,7 @@ static bool lock_blocks_admin_role(const struct store *store, struct slice name)
         return false;
     if (lock.kind == LOCK_SUBJECT)
         return standing_admin_roles_of(store, lock.target) != 0 || has_role_grant(store, lock.target);
-    return lock.kind == LOCK_RESOURCE && power_overlaps(lock.target);
+    return lock.kind == LOCK_RESOURCE && admin_roles_overlap(lock.target);
 }
 
 /* Returns true if the policy affects admin roles. A deny rule for a wider pattern may be what denies a person those
@@ -171,7 +171,8 @@ static bool affects_admin_roles(const struct policy *policy)
     for (uint32_t r = 0; policy != NULL && r < policy->n_rules; r++)
         for (uint32_t i = 0; i < policy->rules[r].resources.n; i++) {
             struct slice resource = policy->rules[r].resources.items[i];
-            decides = decides || (policy->rules[r].deny ? power_overlaps(resource) : power_role_of(resource) != 0);
+            decides = decides ||
+                      (policy->rules[r].deny ? admin_roles_overlap(resource) : admin_role_of_resource(resource) != 0);
         }
     return decides;
 }
@@ -223,13 +224,14 @@ static bool reviews_role(const struct store *store, struct grant_id grant)
     struct review review;
     grant_id_format(grant, id);
     const struct object *object = object_find(&store->objects, OBJECT_REVIEW, slice_str(id));
-    return object != NULL && review_decode(object->value, &review) == NULL && power_role_of(review.resource) != 0;
+    return object != NULL && review_decode(object->value, &review) == NULL &&
+           admin_role_of_resource(review.resource) != 0;
 }
 
 static bool names_role(const struct eligibility *eligibility)
 {
     for (uint32_t i = 0; i < eligibility->n_resources; i++)
-        if (power_role_of(eligibility->resources[i]) != 0)
+        if (admin_role_of_resource(eligibility->resources[i]) != 0)
             return true;
     return false;
 }

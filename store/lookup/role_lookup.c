@@ -20,7 +20,7 @@ static uint32_t admin_roles_in_force(const struct store *store, const struct pri
     uint32_t roles = 0;
     for (const struct role_entry *entry = store->roles.entries; entry < ARRAY_END(store->roles.entries, store->roles.n);
          entry++)
-        if ((entry->roles & POWER_ROLES) != 0 && principal_is_in(role_member(entry), principal) &&
+        if ((entry->roles & ADMIN_ROLE_MASK) != 0 && principal_is_in(role_member(entry), principal) &&
             role_expiries_hold(store, role_member(entry), now_ms))
             roles |= entry->roles;
     return roles;
@@ -28,16 +28,16 @@ static uint32_t admin_roles_in_force(const struct store *store, const struct pri
 
 uint32_t store_standing_roles(const struct store *store, struct slice principal, struct slice key, int64_t now_ms)
 {
-    if (!store_login_lives(store, principal, key) || locks_of_principal(store, principal, store->time_ms) != NULL)
+    if (!store_login_is_live(store, principal, key) || locks_of_principal(store, principal, store->time_ms) != NULL)
         return 0;
     struct login login;
     bool found = store_login_of_caller(store, principal, key, &login);
     uint32_t roles = store_roles_bound(store, principal) | (found ? roles_of_groups(store, &login) : 0);
-    const struct object *due = (roles & POWER_ROLES) == 0 ? NULL : object_next_due(&store->objects);
+    const struct object *due = (roles & ADMIN_ROLE_MASK) == 0 ? NULL : object_next_due(&store->objects);
     if (due == NULL || due->due_ms > now_ms)
         return roles;
     const struct principal caller = {principal, found ? login_groups(&login) : (struct groups){0}};
-    return roles & (~POWER_ROLES | admin_roles_in_force(store, &caller, now_ms));
+    return roles & (~ADMIN_ROLE_MASK | admin_roles_in_force(store, &caller, now_ms));
 }
 
 uint32_t store_roles_at(const struct store *store, struct slice principal, struct slice key, int64_t now_ms,
@@ -45,7 +45,7 @@ uint32_t store_roles_at(const struct store *store, struct slice principal, struc
 {
     uint32_t roles = store_standing_roles(store, principal, key, now_ms);
     *until_ms = 0;
-    if (store->role_grants.n == 0 || !store_login_lives(store, principal, key))
+    if (store->role_grants.n == 0 || !store_login_is_live(store, principal, key))
         return roles;
     return roles | role_grants_roles(store, principal, now_ms, until_ms);
 }

@@ -21,7 +21,8 @@ size_t order_bytes(const struct order *order)
     return order->capacity * sizeof order->chunks[0] + (size_t)order->n_chunks * CHUNK_VALUES * sizeof(uint64_t);
 }
 
-uint32_t order_place(const struct order *order, bool (*is_before)(uint64_t value, const void *key), const void *key)
+uint32_t order_lower_bound(const struct order *order, bool (*is_before)(uint64_t value, const void *key),
+                           const void *key)
 {
     uint32_t low = 0, high = order->n_chunks;
     while (low < high) {

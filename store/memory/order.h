@@ -26,7 +26,8 @@ struct order {
 void order_free(struct order *order);
 size_t order_bytes(const struct order *order);
 /* Returns the position of the first value that is not before `key`, or `n` if there is none. */
-uint32_t order_place(const struct order *order, bool (*is_before)(uint64_t value, const void *key), const void *key);
+uint32_t order_lower_bound(const struct order *order, bool (*is_before)(uint64_t value, const void *key),
+                           const void *key);
 /* For both functions, `place` must be less than `n`. */
 uint64_t order_at(const struct order *order, uint32_t place);
 void order_remove(struct order *order, uint32_t place);

@@ -264,7 +264,8 @@ static lapse_result apply_init(struct apply *apply)
  * now. */
 static bool has_stale_domains(const struct apply *apply)
 {
-    return apply->command->principal.len > 0 && apply->command->domains_revision != apply->store->own_domains.revision;
+    return apply->command->principal.len > 0 &&
+           apply->command->domains_revision != apply->store->local_domain_set.revision;
 }
 
 static lapse_result dispatch_command(struct apply *apply)
@@ -294,7 +295,7 @@ static lapse_result dispatch_command(struct apply *apply)
     if (apply->store->epoch == 0 && type != COMMAND_INIT && type != COMMAND_ADVANCE)
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION, "this cluster is not initialised yet");
     if (has_stale_domains(apply))
-        return lapse_fail(apply_error(apply), LAPSE_UNAVAILABLE, OWN_DOMAINS_CHANGED);
+        return lapse_fail(apply_error(apply), LAPSE_UNAVAILABLE, LOCAL_DOMAINS_CHANGED);
     lapse_result result = epochs_permit(apply);
     if (lapse_is_ok(result))
         result = logins_permit(apply);
@@ -312,7 +313,7 @@ static lapse_result dispatch_command(struct apply *apply)
 static lapse_result replay_outcome(struct apply *apply, const struct key_entry *entry, uint32_t content)
 {
     if (entry->content != content && has_stale_domains(apply)) /* It may still be the same command. */
-        return lapse_fail(apply_error(apply), LAPSE_UNAVAILABLE, OWN_DOMAINS_CHANGED);
+        return lapse_fail(apply_error(apply), LAPSE_UNAVAILABLE, LOCAL_DOMAINS_CHANGED);
     if (entry->content != content)
         return lapse_fail(apply_error(apply), LAPSE_ALREADY_EXISTS,
                           "this request_id was already used for a different command; choose a new one");

@@ -25,7 +25,7 @@ typedef lapse_result (*dispatch_fn)(struct apply *apply);
 static lapse_result fail_for(const struct change_item *item, struct lapse_error *error, const struct lapse_error *why)
 {
     const struct lapse_error copy = *why;
-    return lapse_fail(error, copy.code, "%s %.*s: %s", item_kind_words(item->kind), SHOWN(item->name), copy.message);
+    return lapse_fail(error, copy.code, "%s %.*s: %s", item_kind_label(item->kind), SHOWN(item->name), copy.message);
 }
 
 lapse_result change_sets_validate(const struct command *command, change_validate_fn validate, struct lapse_error *error)
@@ -60,7 +60,7 @@ static bool has_roles_as_read(const struct store *store, const struct change_ite
 static bool is_as_read(const struct store *store, const struct change_item *item)
 {
     const struct object *object;
-    struct slice domains = own_domains_list(&store->own_domains), domain;
+    struct slice domains = local_domains_list(&store->local_domain_set), domain;
     switch (item->kind) {
     case ITEM_DOMAIN:
         while (scope_next(&domains, &domain))
@@ -86,7 +86,7 @@ static lapse_result check_items(struct apply *apply, struct slice items)
         if (!is_as_read(apply->store, &item))
             return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                               "%s %.*s: changed since it was read; review the differences again (lapse diff)",
-                              item_kind_words(item.kind), SHOWN(item.name));
+                              item_kind_label(item.kind), SHOWN(item.name));
         /* The store does not know which certificates belong to this domain. They may be those of all operators. */
         if (item.kind == ITEM_DOMAIN && item.remove)
             return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
@@ -113,7 +113,7 @@ static lapse_result apply_item(struct apply *whole, const struct change_set *set
     struct command command = change_item_command(whole->command, set, item);
     struct apply apply = {whole->store, &command,       whole->now_ms,   whole->on_event,
                           whole->arg,   whole->outcome, .is_item = true, .rehearses = rehearses};
-    command.domains_revision = whole->store->own_domains.revision;
+    command.domains_revision = whole->store->local_domain_set.revision;
     if (item->kind == ITEM_ROLES && !*expiries_set) {
         role_expiries_begin(&apply, item->name);
         *expiries_set = true;
@@ -129,7 +129,7 @@ static lapse_result apply_item(struct apply *whole, const struct change_set *set
 struct before {
     uint64_t revision;
     struct store_digest sum;
-    struct own_domains own_domains;
+    struct local_domain_set local_domain_set;
     bool movers_had_work;
     /* The bindings of the items' members. An entry without roles means that there was no binding. */
     struct role_entry *bindings;
@@ -161,7 +161,7 @@ static void roll_back_items(struct store *store, struct before *before, struct o
     }
     free(before->bindings);
     store->revision = before->revision;
-    store->own_domains = before->own_domains;
+    store->local_domain_set = before->local_domain_set;
     store->movers.has_work = before->movers_had_work;
     CHECK(memcmp(&store->sum, &before->sum, sizeof store->sum) == 0);
 }
@@ -169,7 +169,7 @@ static void roll_back_items(struct store *store, struct before *before, struct o
 static lapse_result try_items(struct apply *apply, const struct change_set *set, dispatch_fn dispatch)
 {
     struct store *store = apply->store;
-    struct before before = {store->revision, store->sum, store->own_domains, store->movers.has_work};
+    struct before before = {store->revision, store->sum, store->local_domain_set, store->movers.has_work};
     const bool had_policy = store->objects.kinds[OBJECT_POLICY].n > 0;
     struct object_journal journal = {0};
     struct slice items = set->items;

@@ -1,6 +1,6 @@
 #include "store/operations/decision.h"
 
-#include "proto/policy/power.h"
+#include "proto/policy/admin_roles.h"
 #include "store/grants/reviews.h"
 #include "store/grants/transition.h"
 #include "store/lookup/cluster_lookup.h"
@@ -39,7 +39,7 @@ static bool has_approvers(const struct apply *apply, const struct grant *terms, 
     }
     /* A user may request the approver role, and then approve any request except one for a role. */
     return found == step->count ||
-           (power_role_of(terms->resource) == 0 && policies_offer_role(apply->store, ROLE_APPROVER));
+           (admin_role_of_resource(terms->resource) == 0 && policies_offer_role(apply->store, ROLE_APPROVER));
 }
 
 lapse_result decision_check_approvers(struct apply *apply, const struct grant *terms)

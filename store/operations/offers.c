@@ -61,7 +61,7 @@ static struct survey survey_begin(const struct store *store, const struct store_
 
 static bool has_budget(const struct survey *survey)
 {
-    return survey->judged < LIMIT_OFFERS_JUDGED && survey->looked < LIMIT_POLICY_LOOKS;
+    return survey->judged < LIMIT_OFFERS_JUDGED && survey->looked < LIMIT_POLICY_GRANT_SCAN;
 }
 
 /* Returns true if the caller has this access or may request it, either now or once a quota allows it. */
@@ -174,7 +174,7 @@ static bool has_reported_catalog(void *arg, const struct point *point)
 /* Returns true if a point without a catalog guards the resource. With `connects`, only points with an address count. */
 static bool has_point_without_catalog(const struct store *store, struct slice resource, bool connects)
 {
-    return !store_points_over(store, resource, has_reported_catalog, &(struct asking){store, connects});
+    return !store_visit_overlapping_points(store, resource, has_reported_catalog, &(struct asking){store, connects});
 }
 
 /* Returns true if all enforcers that may guard the resource have reported their catalogs. If no catalog lists the
@@ -230,7 +230,7 @@ static uint32_t find_actions(struct survey *survey, uint32_t first, bool connect
 
 /* Suggests a similar resource. The last path segment also counts, so "orders" is similar to "db/prod/orders". The first
  * of several equally similar names is chosen. */
-static void suggest_resource(struct survey *survey, const struct offer_question *query, char text[LIMIT_RESOURCE + 32])
+static void suggest_resource(struct survey *survey, const struct offer_query *query, char text[LIMIT_RESOURCE + 32])
 {
     char typed[LIMIT_RESOURCE + 1], name[LIMIT_RESOURCE + 1];
     size_t nearest = SIZE_MAX;
@@ -254,8 +254,8 @@ static void suggest_resource(struct survey *survey, const struct offer_question 
 
 #define SET_MESSAGE(response, ...) (void)snprintf((response)->message, sizeof(response)->message, __VA_ARGS__)
 
-static void describe_actions(const struct offer_question *query, struct slice action, bool is_absent,
-                             struct offer_answer *response)
+static void describe_actions(const struct offer_query *query, struct slice action, bool is_absent,
+                             struct offer_result *response)
 {
     char list[LIMIT_CATALOG_ACTIONS * (LIMIT_ACTION + 2) + 1] = "";
     size_t len = 0;
@@ -271,8 +271,8 @@ static void describe_actions(const struct offer_question *query, struct slice ac
 
 /* Explains why `action` is not among the caller's offers. It is empty if the caller named no action and has no offers
  * on the resource. */
-static void explain_missing_offer(struct survey *survey, const struct offer_question *query, struct slice action,
-                                  struct offer_answer *response)
+static void explain_missing_offer(struct survey *survey, const struct offer_query *query, struct slice action,
+                                  struct offer_result *response)
 {
     const struct store *store = survey->store;
     const struct slice resource = query->resource, any = {0};
@@ -303,9 +303,9 @@ static void explain_missing_offer(struct survey *survey, const struct offer_ques
 }
 
 void store_find_offer(const struct store *store, const struct store_previewer *previewer, int64_t now_ms,
-                      const struct offer_question *query, struct offer_answer *response)
+                      const struct offer_query *query, struct offer_result *response)
 {
-    *response = (struct offer_answer){0};
+    *response = (struct offer_result){0};
     struct survey survey = survey_begin(store, previewer, now_ms);
     uint32_t first = 0;
     while (first < survey.n_served && !slice_equal(survey.served[first].entry.resource, query->resource))

@@ -28,7 +28,7 @@ uint32_t store_points(const struct store *store)
     return store->points.n;
 }
 
-uint32_t store_point_behind(const struct store *store, struct slice id, uint64_t revision)
+uint32_t store_point_upper_bound(const struct store *store, struct slice id, uint64_t revision)
 {
     return points_upper_bound(&store->points, store->strings.chunks, id, revision);
 }
@@ -69,7 +69,7 @@ static bool visit_item(void *arg, uint32_t item)
     return visiting->visit(visiting->arg, &point);
 }
 
-bool store_points_over(const struct store *store, struct slice resource, store_point_cb visit, void *arg)
+bool store_visit_overlapping_points(const struct store *store, struct slice resource, store_point_cb visit, void *arg)
 {
     return points_visit_overlapping(&store->points, store->strings.chunks, resource, POINTS_BY_ID, visit_item,
                                     &(struct visiting){store, visit, arg});
@@ -116,7 +116,7 @@ static uint32_t next_sessions(const struct store *store, const struct point_item
     return n;
 }
 
-bool store_session_list(const struct store *store, struct session_place *place, uint32_t scan_max,
+bool store_session_list(const struct store *store, struct session_cursor *place, uint32_t scan_max,
                         store_session_cb visit, void *arg)
 {
     uint32_t items[SESSIONS_AT_ONCE], n;
@@ -124,7 +124,7 @@ bool store_session_list(const struct store *store, struct session_place *place, 
     for (uint32_t i = points_since(&store->points, place->point); i < store->points.n; i += n < SESSIONS_AT_ONCE) {
         const struct point_item *point = points_at(&store->points, points_listed(&store->points, POINTS_BY_AGE, i));
         if (u48_get(point->revision) != place->point)
-            *place = (struct session_place){.point = u48_get(point->revision)};
+            *place = (struct session_cursor){.point = u48_get(point->revision)};
         n = next_sessions(store, point, &place->session, items);
         for (uint32_t k = 0; k < n; k++) {
             session_read(&store->sessions, &store->points, items[k], store->strings.chunks, &session);

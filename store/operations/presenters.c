@@ -47,7 +47,7 @@ static lapse_result switch_to_presenter(struct apply *apply, struct command *as)
         return result;
     as->principal = as->request.terms.subject;
     as->login = as->request.presented_login;
-    if (!store_login_lives(store, as->principal, as->login))
+    if (!store_login_is_live(store, as->principal, as->login))
         return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED, "the presenter's login has ended; log in again");
     if (as->request.presented_token.len == 0)
         return lapse_ok();
@@ -163,7 +163,7 @@ static void classify_grant(const struct apply *apply, uint32_t slot, const struc
     *(!covers ? &found->part : state == GRANT_ACTIVE ? &found->has : &found->waits) = slot;
 }
 
-/* Examines the subject's first LIMIT_POLICY_LOOKS grants. Returns the number of all of its grants. */
+/* Examines the subject's first LIMIT_POLICY_GRANT_SCAN grants. Returns the number of all of its grants. */
 static uint32_t find_holdings(const struct apply *apply, const struct grant_query *shown, struct holdings *found)
 {
     const struct store *store = apply->store;
@@ -172,7 +172,7 @@ static uint32_t find_holdings(const struct apply *apply, const struct grant_quer
     *found = (struct holdings){0};
     if (list == NULL)
         return 0;
-    for (uint32_t slot = list->head, n = 0; slot != 0 && n < LIMIT_POLICY_LOOKS;
+    for (uint32_t slot = list->head, n = 0; slot != 0 && n < LIMIT_POLICY_GRANT_SCAN;
          slot = index_next(store, INDEX_SUBJECT, list->string, slot), n++)
         if (resource_overlaps(store_string(store, store_record(store, slot)->resource), terms->resource))
             classify_grant(apply, slot, shown, found);
@@ -186,11 +186,11 @@ static uint32_t find_holdings(const struct apply *apply, const struct grant_quer
 static lapse_result request_as_presenter(struct apply *apply)
 {
     struct holdings found;
-    if (find_holdings(apply, NULL, &found) > LIMIT_POLICY_LOOKS)
+    if (find_holdings(apply, NULL, &found) > LIMIT_POLICY_GRANT_SCAN)
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
                           "the presenter has had more than %u grants within an hour; request one grant for the whole "
                           "resource subtree",
-                          LIMIT_POLICY_LOOKS);
+                          LIMIT_POLICY_GRANT_SCAN);
     const uint32_t same = found.has != 0 ? found.has : found.waits;
     apply->stopped_slot = found.stopped;
     if (same == 0)

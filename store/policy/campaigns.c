@@ -58,11 +58,11 @@ static uint32_t count_items(const struct store *store, const struct campaign *ca
     const struct object *object;
     for (uint32_t i = 0; (object = object_at(&store->objects, OBJECT_ELIGIBILITY, i)) != NULL; i++) {
         const struct eligibility eligibility = eligibility_of(object);
-        items += campaign_takes(campaign, &eligibility);
+        items += campaign_covers(campaign, &eligibility);
     }
     for (uint32_t i = 0; (object = object_at(&store->objects, OBJECT_ROLE_EXPIRY, i)) != NULL; i++) {
         const struct eligibility expiry = role_expiry_as_eligibility(object);
-        items += campaign_takes(campaign, &expiry);
+        items += campaign_covers(campaign, &expiry);
     }
     return items;
 }

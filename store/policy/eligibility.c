@@ -273,7 +273,7 @@ static bool is_by(const struct store *store, const struct eligibility *eligibili
 /* As in a policy rule, a pattern never matches an admin role. The eligibility must name the role exactly. */
 static bool names_resource(const struct eligibility *eligibility, struct slice resource)
 {
-    bool named = power_role_of(resource) == 0;
+    bool named = admin_role_of_resource(resource) == 0;
     for (uint32_t i = 0; i < eligibility->n_resources && !named; i++)
         named = slice_equal(eligibility->resources[i], resource);
     return named;

@@ -1,6 +1,6 @@
 #include "store/policy/policy_decision.h"
 
-#include "proto/policy/power.h"
+#include "proto/policy/admin_roles.h"
 #include "store/grants/limits.h"
 #include "store/lookup/account_lookup.h"
 #include "store/lookup/groups.h"
@@ -84,7 +84,7 @@ static void fill_from_rule(struct apply *apply, const struct policy_decision *de
     terms->self_approval = rule->self_approval;
     terms->delegation_depth = rule->delegation_depth;
     terms->token_rule = rule->token;
-    if (power_role_of(terms->resource) != 0)
+    if (admin_role_of_resource(terms->resource) != 0)
         terms->token_rule = TOKEN_RULE_FORBIDDEN;
     terms->login_within_ms = rule->login_within_ms;
     terms->review_within_ms = 0;
@@ -103,7 +103,7 @@ static lapse_result decide_by_builtin_rule(struct apply *apply, struct grant *te
             apply_error(apply), LAPSE_PERMISSION_DENIED,
             "policy %.*s not found, and the cluster has no policies; omit the policy to use the built-in rule",
             (int)terms->policy.len, (const char *)terms->policy.data);
-    if (power_role_of(terms->resource) != 0)
+    if (admin_role_of_resource(terms->resource) != 0)
         return lapse_fail(
             apply_error(apply), LAPSE_PERMISSION_DENIED,
             "a request for a role needs a policy with a rule that names %.*s, but the cluster has no policies",

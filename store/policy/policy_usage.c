@@ -108,7 +108,7 @@ void policy_usage_count(const struct store *store, const struct policy_request *
     uint32_t n_grants = list == NULL ? 0 : list->count;
     struct usage_count count = {.store = store, .request = request, .limits = &rule->limits};
     count.usage.since_end_ms = -1;
-    count.usage.overflow = n_grants > LIMIT_POLICY_LOOKS;
+    count.usage.overflow = n_grants > LIMIT_POLICY_GRANT_SCAN;
     count.policy = strings_find(&store->strings, policy->name);
     if (!count.usage.overflow && count.policy != 0) {
         count.resources = mem_alloc((n_grants + 1) * sizeof count.resources[0]);

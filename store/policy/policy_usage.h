@@ -5,7 +5,7 @@
 #include "proto/policy/policy.h"
 #include "store/state/internal.h"
 
-/* Fills `usage` for the request's subject under this rule. Examines at most LIMIT_POLICY_LOOKS grants. */
+/* Fills `usage` for the request's subject under this rule. Examines at most LIMIT_POLICY_GRANT_SCAN grants. */
 void policy_usage_count(const struct store *store, const struct policy_request *request, const struct policy *policy,
                         const struct policy_rule *rule, struct policy_usage *usage);
 

@@ -60,7 +60,7 @@ lapse_result role_expiries_permit_lock(struct apply *apply, struct slice person)
 /* Returns the expiry object of a binding that has an admin role, or NULL. */
 static const struct object *find_in_force(const struct store *store, struct slice member)
 {
-    return (roles_bound(&store->roles, member) & POWER_ROLES) != 0 ? role_expiries_find(store, member) : NULL;
+    return (roles_bound(&store->roles, member) & ADMIN_ROLE_MASK) != 0 ? role_expiries_find(store, member) : NULL;
 }
 
 /* Returns the expiry time in the command, or 0. */
@@ -80,7 +80,7 @@ static lapse_result check_expiry(struct apply *apply, uint32_t roles, int64_t ex
 {
     const struct slice member = apply->command->set_role_expiry.member;
     const struct object *was = find_in_force(apply->store, member);
-    if ((roles & POWER_ROLES) == 0)
+    if ((roles & ADMIN_ROLE_MASK) == 0)
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                           "only the roles approver, operator and auditor can have an owner and an expiry; assign one "
                           "of them to %.*s, or omit these settings",
@@ -194,7 +194,7 @@ static void set_binding(struct apply *apply, enum store_event_type type, struct 
     if (((roles_bound(&store->roles, member) ^ roles) & ROLE_REQUESTER) != 0)
         movers_lost(apply, member);
     roles_set(&store->roles, member, roles, slice_str(scope_buf), &store->sum);
-    if ((roles & POWER_ROLES) != 0 && type != STORE_EVENT_INITIALIZED) {
+    if ((roles & ADMIN_ROLE_MASK) != 0 && type != STORE_EVENT_INITIALIZED) {
         struct role_expiry expiry = next_expiry(apply, member, was);
         if ((roles & ROLE_OPERATOR) == 0) /* Only the last operator's binding is kept past its expiry. */
             expiry.kept_until_ms = 0;
@@ -218,7 +218,7 @@ void role_expiries_bind(struct apply *apply, enum store_event_type type, struct 
 
 void role_expiries_renew(struct apply *apply, struct slice member)
 {
-    if ((roles_bound(&apply->store->roles, member) & POWER_ROLES) == 0)
+    if ((roles_bound(&apply->store->roles, member) & ADMIN_ROLE_MASK) == 0)
         return;
     struct role_expiry expiry = default_expiry(apply, member);
     emit_roles_event(apply, STORE_EVENT_ROLES_CHANGED, member, store_expiry(apply->store, &expiry));
@@ -229,7 +229,7 @@ void role_expiries_begin(struct apply *apply, struct slice except)
     const struct roles *roles = &apply->store->roles;
     for (uint32_t i = 0; i < roles->n; i++) {
         const struct slice member = role_member(&roles->entries[i]);
-        if ((roles->entries[i].roles & POWER_ROLES) != 0 && !slice_equal(member, except) &&
+        if ((roles->entries[i].roles & ADMIN_ROLE_MASK) != 0 && !slice_equal(member, except) &&
             role_expiries_find(apply->store, member) == NULL)
             role_expiries_renew(apply, member);
     }
@@ -243,8 +243,8 @@ bool role_expiry_end(struct apply *apply, const struct object *object, const cha
     struct role_expiry expiry = role_expiries_read(object);
     if (!role_expiries_is_kept(store, expiry.member, apply->now_ms)) {
         set_binding(apply, STORE_EVENT_ROLES_CHANGED, expiry.member,
-                    roles_bound(&store->roles, expiry.member) & ~POWER_ROLES, roles_scope(&store->roles, expiry.member),
-                    ended);
+                    roles_bound(&store->roles, expiry.member) & ~ADMIN_ROLE_MASK,
+                    roles_scope(&store->roles, expiry.member), ended);
         return true;
     }
     expiry.expires_ms = min_i64(expiry.expires_ms, apply->now_ms);
@@ -260,10 +260,10 @@ static void expire_binding(struct apply *apply, const struct object *object)
     (void)role_expiry_end(apply, object, "EXPIRED");
 }
 
-void store_power_counts(const struct store *store, int64_t now_ms, struct store_power_counts *counts)
+void store_admin_counts(const struct store *store, int64_t now_ms, struct store_admin_counts *counts)
 {
     const struct object *object;
-    *counts = (struct store_power_counts){0};
+    *counts = (struct store_admin_counts){0};
     for (uint32_t i = 0; (object = object_at(&store->objects, OBJECT_ROLE_EXPIRY, i)) != NULL; i++) {
         const struct role_expiry expiry = role_expiries_read(object);
         if (expiry.kept_until_ms != 0)

@@ -85,7 +85,7 @@ static const char *read_header(struct store_restore *restore, struct slice bytes
     if (!lapse_is_ok(printable_validate(header.cluster, LIMIT_CLUSTER, "cluster", NULL)) ||
         (header.cluster.len == 0) != (header.epoch == 0))
         return "invalid cluster name";
-    if (!own_domains_restore(&store->own_domains, header.domains, header.domains_revision) ||
+    if (!local_domains_restore(&store->local_domain_set, header.domains, header.domains_revision) ||
         header.domains_revision > header.revision)
         return "invalid local domains";
     level_set(store, header.level);

@@ -46,7 +46,7 @@ struct store_view {
     int64_t time_ms;
     char cluster[LIMIT_CLUSTER];
     uint32_t cluster_len;
-    struct own_domains own_domains;
+    struct local_domain_set local_domain_set;
     struct store_digest digest;
     uint8_t **slabs;
     struct extra_approvals_view extra_approvals;
@@ -99,7 +99,7 @@ struct store_view *store_freeze(struct store *store)
     view->revision = store->revision;
     view->epoch = store->epoch;
     view->level = store->level;
-    view->own_domains = store->own_domains;
+    view->local_domain_set = store->local_domain_set;
     view->time_ms = store->time_ms;
     memcpy(view->cluster, store->cluster, sizeof view->cluster);
     view->cluster_len = store->cluster_len;
@@ -176,8 +176,8 @@ static void put_header(struct wire_writer *writer, const struct store_view *view
                             .revision = view->revision,
                             .time_ms = (uint64_t)view->time_ms,
                             .chain = slice_of(view->chain.hash, sizeof view->chain.hash),
-                            .domains = own_domains_list(&view->own_domains),
-                            .domains_revision = view->own_domains.revision,
+                            .domains = local_domains_list(&view->local_domain_set),
+                            .domains_revision = view->local_domain_set.revision,
                             .level = view->level,
                         });
 }

@@ -22,9 +22,9 @@ struct slice store_cluster(const struct store *store)
     return slice_of(store->cluster, store->cluster_len);
 }
 
-const struct own_domains *store_own_domains(const struct store *store)
+const struct local_domain_set *store_local_domains(const struct store *store)
 {
-    return &store->own_domains;
+    return &store->local_domain_set;
 }
 
 int64_t store_time_ms(const struct store *store)

@@ -22,7 +22,7 @@ bool exposure_index_pins(const struct exposure_index *index, struct grant_id id)
     if (index->pins.n == 0)
         return false;
     const uint64_t hash = hash_id(id);
-    const uint32_t i = order_place(&index->pins, is_less, &hash);
+    const uint32_t i = order_lower_bound(&index->pins, is_less, &hash);
     return i < index->pins.n && order_at(&index->pins, i) == hash;
 }
 
@@ -32,7 +32,7 @@ static void set_pin(struct store *store, struct grant_id id, bool is_pinned)
         return;
     struct order *pins = &store->exposures.pins;
     const uint64_t hash = hash_id(id);
-    const uint32_t i = order_place(pins, is_less, &hash), slot = slot_find(store, id);
+    const uint32_t i = order_lower_bound(pins, is_less, &hash), slot = slot_find(store, id);
     if (is_pinned)
         order_insert(pins, i, hash);
     else

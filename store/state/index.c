@@ -71,7 +71,7 @@ static bool is_before_resource(uint64_t item, const void *arg)
 
 static uint32_t resource_position(const struct store *store, struct slice resource)
 {
-    return order_place(&store->resources, is_before_resource, &(struct resource_key){store, resource});
+    return order_lower_bound(&store->resources, is_before_resource, &(struct resource_key){store, resource});
 }
 
 static uint32_t find_or_create_list(struct store *store, uint32_t kind, string_id string)

@@ -114,7 +114,7 @@ struct store {
     int64_t time_ms;
     char cluster[LIMIT_CLUSTER];
     uint32_t cluster_len;
-    struct own_domains own_domains;
+    struct local_domain_set local_domain_set;
     struct slabs records;
     struct extra_approvals_table extra_approvals;
     struct strings strings;

@@ -97,7 +97,7 @@ static bool is_before(uint64_t value, const void *arg)
 
 static uint32_t place_of(struct key key)
 {
-    return order_place(&key.points->orders[key.order], is_before, &key);
+    return order_lower_bound(&key.points->orders[key.order], is_before, &key);
 }
 
 uint32_t points_listed(const struct points *points, enum point_order order, uint32_t place)

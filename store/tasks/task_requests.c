@@ -10,7 +10,7 @@
 
 #include <stdio.h>
 
-#include "proto/policy/power.h"
+#include "proto/policy/admin_roles.h"
 #include "store/lookup/account_lookup.h"
 #include "store/lookup/cluster_lookup.h"
 #include "store/lookup/policy_index.h"
@@ -274,7 +274,7 @@ lapse_result task_request_decide(struct apply *apply, struct grant *terms, struc
     }
     /* Enforcement points report uses only for grants that have a maximum. No enforcement point uses a role grant. */
     const uint32_t uses = request->task.budget.uses;
-    if (uses > 0 && (terms->max_uses == 0 || terms->max_uses > uses) && power_role_of(terms->resource) == 0)
+    if (uses > 0 && (terms->max_uses == 0 || terms->max_uses > uses) && admin_role_of_resource(terms->resource) == 0)
         terms->max_uses = uses;
     return lapse_is_ok(result) ? check_budget(apply, terms, request) : result;
 }

@@ -41,7 +41,7 @@ static void make_maps(void)
 }
 
 /* Checks that the resource is not a pattern, and is below web/whole in every encoding. All maps lead there. */
-static void check_question(const struct agent_question *question)
+static void check_question(const struct agent_check_request *question)
 {
     struct slice resource = slice_str(question->resource);
     CHECK(lapse_is_ok(resource_validate(resource, false, NULL)));
@@ -55,14 +55,14 @@ static void check_question(const struct agent_question *question)
 
 static bool try_request(const struct agent_request *request)
 {
-    struct agent_question question;
+    struct agent_check_request question;
     char detail[AGENT_DETAIL_SIZE] = "";
-    enum agent_refusal refusal = agent_maps_ask(&maps, request, &question, detail);
-    if (refusal == AGENT_ASKS)
+    enum agent_refusal refusal = agent_maps_apply(&maps, request, &question, detail);
+    if (refusal == AGENT_MAPPED)
         check_question(&question);
     else
         CHECK(detail[0] != '\0' && memchr(detail, '\0', sizeof detail) != NULL);
-    return refusal == AGENT_ASKS;
+    return refusal == AGENT_MAPPED;
 }
 
 /* Percent-decodes in place as a lenient server does, leaving invalid escapes unchanged. Returns the new length. */
@@ -137,7 +137,7 @@ static void read_certificate(struct slice escaped)
  * error message. */
 static void try_authzen(struct slice json)
 {
-    struct authzen_question question;
+    struct authzen_request question;
     struct lapse_error error = {LAPSE_OK, ""};
     if (lapse_is_ok(authzen_parse(json, &question, &error)))
         CHECK((*question.subject != '\0') != (question.has_token && *question.subject == '\0') &&

@@ -84,7 +84,7 @@ static void add_login(struct store *store)
     buf_clear(&value);
     CHECK(lapse_is_ok(login_encode(&login, &value)));
     apply(store, &(struct command){.type = COMMAND_LOG_IN, .log_in.login = buf_slice(&value)}, 1000);
-    CHECK(store_login_lives(store, login.subject, login.key));
+    CHECK(store_login_is_live(store, login.subject, login.key));
     buf_free(&value);
 }
 

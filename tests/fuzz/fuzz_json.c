@@ -72,11 +72,11 @@ static void try_body(struct slice bytes, bool is_message)
     buf_init(&headers, LIMIT_HEADER_BYTES);
     buf_init(&body, BODY_MAX);
     enum hook_body made = hook_body_make(options(HOOK_JSON), &record, 1767225600, &headers, &body);
-    CHECK(made == HOOK_BODY_MADE ? is_message : made == HOOK_BODY_IMPOSSIBLE);
-    if (made == HOOK_BODY_MADE)
+    CHECK(made == HOOK_BODY_READY ? is_message : made == HOOK_BODY_IMPOSSIBLE);
+    if (made == HOOK_BODY_READY)
         check_json(buf_slice(&body));
     made = hook_body_make(options(HOOK_CAEP), &record, 1767225600, &headers, &body);
-    CHECK(made == HOOK_BODY_MADE || made == HOOK_BODY_NOTHING || made == HOOK_BODY_IMPOSSIBLE);
+    CHECK(made == HOOK_BODY_READY || made == HOOK_BODY_NOTHING || made == HOOK_BODY_IMPOSSIBLE);
     buf_free(&headers);
     buf_free(&body);
 }

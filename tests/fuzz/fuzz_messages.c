@@ -90,7 +90,7 @@ static void try_others(struct slice bytes)
 {
     struct buf answer;
     buf_init(&answer, LIMIT_MESSAGE_OUT);
-    (void)reflection_answer(bytes, &answer, NULL).code;
+    (void)reflection_respond(bytes, &answer, NULL).code;
     buf_free(&answer);
 }
 

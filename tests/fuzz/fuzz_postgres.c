@@ -24,7 +24,7 @@ struct connection {
 
 static void try_opening(struct slice bytes)
 {
-    struct pg_opening opening = {.kind = PG_ASKS_TLS};
+    struct pg_opening opening = {.kind = PG_REQUEST_TLS};
     struct lapse_error error = {.message = ""};
     struct pg_parameter parameter;
     size_t used = 0;
@@ -74,7 +74,7 @@ static void receive_bytes(struct connection *connection, bool client, struct sli
     struct pg_frames *frames = client ? &connection->client : &connection->server;
     if (connection->over)
         return;
-    CHECK(pg_frames_take(frames, bytes, client ? on_client_message : on_server_message, connection) <= bytes.len);
+    CHECK(pg_frames_feed(frames, bytes, client ? on_client_message : on_server_message, connection) <= bytes.len);
     connection->over = client && (frames->broken || !pg_trace_can_follow(connection->trace));
 }
 

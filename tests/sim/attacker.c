@@ -190,7 +190,7 @@ static struct attack_target inspect_target(const struct attacker *attacker, cons
     uint64_t index;
     struct attack_target target = {.life = replica_life(node->replica),
                                    .boot_us = node_boot_us(node),
-                                   .names = store_own_domains(replica_store(node->replica))->revision,
+                                   .names = store_local_domains(replica_store(node->replica))->revision,
                                    .configuration = replica_configuration(node->replica, &index),
                                    .leader = attacker->leader,
                                    .index = attacker->index,

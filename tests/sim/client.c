@@ -151,7 +151,7 @@ static void on_written(struct replica_write *write, const struct store_outcome *
         }
         workload_succeeded(client->clients->workload, &client->op);
     }
-    if (outcome->error.code == LAPSE_UNAVAILABLE && strcmp(outcome->error.message, OWN_DOMAINS_CHANGED) == 0) {
+    if (outcome->error.code == LAPSE_UNAVAILABLE && strcmp(outcome->error.message, LOCAL_DOMAINS_CHANGED) == 0) {
         retry_with_new_domains(client);
     } else if (is_retryable(outcome->error.code) || lacks_space(&outcome->error)) {
         back_off(client);
@@ -219,10 +219,10 @@ static void on_attempt_timeout(void *arg, uint64_t tag)
  * later. */
 static void canonicalize_names(struct client *client, struct command *command, struct arena *names)
 {
-    const struct own_domains *own = store_own_domains(replica_store(client->node->replica));
+    const struct local_domain_set *own = store_local_domains(replica_store(client->node->replica));
     struct command made = *command;
-    if (lapse_is_ok(command_canonical(&made, own_domains_list(own), names, NULL)) &&
-        lapse_is_ok(name_canonical(&made.principal, "principal", own_domains_list(own), names, NULL))) {
+    if (lapse_is_ok(command_canonical(&made, local_domains_list(own), names, NULL)) &&
+        lapse_is_ok(name_canonical(&made.principal, "principal", local_domains_list(own), names, NULL))) {
         *command = made;
     }
     command->domains_revision = own->revision;

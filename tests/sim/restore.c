@@ -43,7 +43,7 @@ static void open_cluster(struct sim_node *node, void *arg, uint64_t tag)
     const struct store *store = replica_store(node->replica);
     struct command command = {.type = COMMAND_OPEN_CLUSTER,
                               .principal = slice_str("user:operator"),
-                              .domains_revision = store_own_domains(store)->revision,
+                              .domains_revision = store_local_domains(store)->revision,
                               .key = {{1}},
                               .open_cluster.epoch = store_epoch(store)};
     (void)tag;
@@ -66,7 +66,7 @@ static void check_logins(struct sim *sim, const struct store *store)
     struct login login;
     for (uint32_t i = 0; (object = store_object_at(store, OBJECT_LOGIN, i)) != NULL; i++) {
         if (lapse_is_ok(login_decode(object->value, true, &login, NULL)) &&
-            store_login_lives(store, login.subject, login.key)) {
+            store_login_is_live(store, login.subject, login.key)) {
             sim_fail(sim, RESTORE_FAILURE, "a login of before the restore lives");
         }
     }

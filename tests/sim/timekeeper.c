@@ -28,7 +28,7 @@ static void submit_time(struct sim_node *node, void *arg, uint64_t tag)
     const struct command command = {
         .type = COMMAND_SET_TIME,
         .principal = slice_str("user:operator"),
-        .domains_revision = store_own_domains(replica_store(node->replica))->revision,
+        .domains_revision = store_local_domains(replica_store(node->replica))->revision,
         .set_time = {.grants = TIME_GRANTS_KEEP, .time_ms = SIM_EPOCH_WALL_MS + node->sim->now_us / 1000}};
     keeper->write = (struct replica_write){.done = on_written, .owner = keeper};
     replica_write(node->replica, &keeper->write, &command, WRITE_TIMEOUT_MS);
@@ -40,7 +40,7 @@ static void submit_preference(struct sim_node *node, void *arg, uint64_t id)
     const uint8_t value[] = {'\n', 2, 1 << 3, (uint8_t)id}; /* An encoded lapse.v1.LeaderPreference. */
     const struct command command = {.type = COMMAND_PREFER_LEADER,
                                     .principal = slice_str("user:operator"),
-                                    .domains_revision = store_own_domains(replica_store(node->replica))->revision,
+                                    .domains_revision = store_local_domains(replica_store(node->replica))->revision,
                                     .prefer_leader.preference = slice_of(value, sizeof value)};
     keeper->write = (struct replica_write){.done = on_written, .owner = keeper};
     replica_write(node->replica, &keeper->write, &command, WRITE_TIMEOUT_MS);

@@ -120,7 +120,7 @@ static bool is_as_claimed(struct session *session, const struct claim *claim)
     return session->lines == claim->lines && strcmp(hex, claim->sha256) == 0;
 }
 
-void audit_statements_hold(void *arg, const struct lapse_audit_record *record, const json_t *event)
+void audit_statements_compare(void *arg, const struct lapse_audit_record *record, const json_t *event)
 {
     struct audit_statements *statements = arg;
     struct audit_statements_verdict *verdict = &statements->verdict;

@@ -1,7 +1,7 @@
 /* Compares the statements that `lapse proxy` has logged with the audit log. The final record of each session contains
  * the number of its lines and their digest: "session=5f0c... statements=12 sha256=...".
  *
- *   audit_statements_read (each file, oldest first) --> audit_statements_hold (each record) --> audit_statements_end
+ *   audit_statements_read (each file, oldest first) --> audit_statements_compare (each record) --> audit_statements_end
  *
  * The functions are not thread-safe. */
 #ifndef LAPSE_CLIENT_AUDIT_AUDITOR_AUDIT_STATEMENTS_H
@@ -25,7 +25,7 @@ void audit_statements_free(struct audit_statements *statements); /* Accepts NULL
 lapse_result audit_statements_read(struct audit_statements *statements, const char *file,
                                    struct lapse_error *error) LAPSE_MUST_USE;
 /* Compares one audit record with the statements. It is an audit_record_cb. */
-void audit_statements_hold(void *statements, const struct lapse_audit_record *record, const json_t *event);
+void audit_statements_compare(void *statements, const struct lapse_audit_record *record, const json_t *event);
 /* Fills `verdict`, or returns DATA_LOSS for the first session with changed, removed or added lines. */
 lapse_result audit_statements_end(const struct audit_statements *statements, struct audit_statements_verdict *verdict,
                                   struct lapse_error *error) LAPSE_MUST_USE;

@@ -539,7 +539,7 @@ lapse_result audit_verify_next(struct audit_verify *verify, struct lapse_error *
     return lapse_ok();
 }
 
-uint64_t audit_verify_place(const struct audit_verify *verify, uint8_t hash[LAPSE_AUDIT_HASH_BYTES])
+uint64_t audit_verify_position(const struct audit_verify *verify, uint8_t hash[LAPSE_AUDIT_HASH_BYTES])
 {
     memcpy(hash, verify->previous_end_hash.hash, LAPSE_AUDIT_HASH_BYTES);
     return verify->last_delivered + 1;

@@ -75,7 +75,7 @@ lapse_result audit_verify_trailer(struct audit_verify *verify, const struct audi
  * truncated. */
 lapse_result audit_verify_next(struct audit_verify *verify, struct lapse_error *error) LAPSE_MUST_USE;
 /* Returns the next expected revision, and writes the hash of the record before it. Call it after the first export. */
-uint64_t audit_verify_place(const struct audit_verify *verify, uint8_t hash[LAPSE_AUDIT_HASH_BYTES]);
+uint64_t audit_verify_position(const struct audit_verify *verify, uint8_t hash[LAPSE_AUDIT_HASH_BYTES]);
 
 /* Completes the verification and fills `verdict`. Returns DATA_LOSS if the trailer is missing, or if a head is newer
  * than the last record. */

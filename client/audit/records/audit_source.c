@@ -24,7 +24,7 @@ lapse_result audit_source_behind(const struct audit_verify *verify, const struct
                                  struct lapse_error *error)
 {
     uint8_t hash[LAPSE_AUDIT_HASH_BYTES];
-    uint64_t next = audit_verify_place(verify, hash);
+    uint64_t next = audit_verify_position(verify, hash);
     if (newest->revision + 1 >= next)
         return lapse_ok();
     return lapse_fail(error, LAPSE_DATA_LOSS,
@@ -43,7 +43,7 @@ static lapse_result begin_live(const struct audit_source *source, struct audit_v
     lapse_result result = lapse_ok();
     if (source->n_files > 0) {
         result = audit_source_behind(verify, newest, error);
-        *from = audit_verify_place(verify, previous);
+        *from = audit_verify_position(verify, previous);
     } else {
         if (source->from == 0)
             result = record_source_first(source->client, source->timeout_ms, &kept, error);

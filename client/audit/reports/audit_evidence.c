@@ -78,7 +78,7 @@ bool evidence_lacks_use(const struct evidence *evidence)
            audit_number(evidence->grant, "times_used") == 0 && audit_number(evidence->grant, "uses") == 0;
 }
 
-void evidence_judge_use(struct evidence *evidence, struct use_gaps *gaps)
+void evidence_classify_use(struct evidence *evidence, struct use_gaps *gaps)
 {
     const json_t *grant = evidence->grant;
     const struct use_span span = {audit_text(grant, "resource"), audit_number(grant, "activated_ms"),

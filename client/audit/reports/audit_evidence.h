@@ -35,7 +35,7 @@ json_t *evidence_exposures(const struct evidence *evidence);
 /* Returns true if the grant was activated, but no use of it is recorded. */
 bool evidence_lacks_use(const struct evidence *evidence);
 /* Determines whether a grant without recorded use is proven to be unused. Without this call, that remains unknown. */
-void evidence_judge_use(struct evidence *evidence, struct use_gaps *gaps);
+void evidence_classify_use(struct evidence *evidence, struct use_gaps *gaps);
 /* Returns whether any record of the grant was added. */
 bool evidence_found(const struct evidence *evidence);
 /* Returns the revision of the first record in the document, or 0 if there is none. */

@@ -44,7 +44,7 @@ static void print_table(FILE *out, const struct block *block)
     }
     struct output_table *table = output_table_new(block->n_columns, (const char *const *)titles);
     for (size_t i = (size_t)block->n_columns; i < block->n_cells; i++)
-        output_table_texts(table, block->cells[i].text, NULL);
+        output_table_strings(table, block->cells[i].text, NULL);
     output_table_print(table, out, "");
     output_table_free(table);
     for (int i = 0; i < block->n_columns; i++)

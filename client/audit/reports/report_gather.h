@@ -25,7 +25,7 @@
 #define REPORT_RENEWALS 3
 /* A prober reports every hour. A probe target without a report for this long is listed as untested, until its last
  * report is more than a week older than the period. */
-#define REPORT_DOOR_SILENT_MS (2LL * 3600 * 1000)
+#define REPORT_PROBE_STALE_MS (2LL * 3600 * 1000)
 #define REPORT_PROBE_RETENTION_MS (7LL * 24 * 3600 * 1000)
 /* Maximum number of items in a list. The document also has the total. */
 #define REPORT_LIST 100

@@ -92,7 +92,7 @@ bool report_is_probe_grant(const struct report *report, const struct grant_histo
         return false;
     snprintf(key, sizeof key, "%s %s", grant->subject, grant->resource);
     const json_t *tested = json_object_get(report->tested, key);
-    for (int64_t ms = -REPORT_DOOR_SILENT_MS; ms <= REPORT_DOOR_SILENT_MS && !is_tested; ms += HOUR_MS)
+    for (int64_t ms = -REPORT_PROBE_STALE_MS; ms <= REPORT_PROBE_STALE_MS && !is_tested; ms += HOUR_MS)
         is_tested = json_object_get(tested, hour_of(grant->activated_ms + ms, hour)) != NULL;
     return is_tested;
 }
@@ -172,7 +172,7 @@ static const char *verdict_of(const json_t *target, int64_t end_ms)
         return "ACCESS_WITHOUT_GRANT";
     if (audit_number(target, "leftovers") > 0)
         return "NOT_TERMINATED";
-    if (end_ms - audit_number(target, "tested_ms") > REPORT_DOOR_SILENT_MS)
+    if (end_ms - audit_number(target, "tested_ms") > REPORT_PROBE_STALE_MS)
         return "STALE";
     return audit_number(target, "unknown") > 0 ? "INCONCLUSIVE" : "ENFORCED";
 }

@@ -8,7 +8,7 @@
 #include "client/audit/auditor/audit_event.h"
 #include "client/rpc.h"
 #include "proto/policy/eligibility.h"
-#include "proto/policy/power.h"
+#include "proto/policy/admin_roles.h"
 
 enum verdict { NEVER_USED, NEVER_REQUESTED, NO_USE_ON_RECORD, USED };
 
@@ -94,7 +94,7 @@ void unused_add_grant(void *arg, const struct lapse_grant *grant)
         grant_of(unused, grant->parent)->is_used = true;
     struct known_grant *known = grant_of(unused, grant->id);
     /* No enforcement point checks a grant of a Lapse role, so it is never reported as unused. */
-    bool is_role = grant->activated_ms != 0 && power_role_of(slice_str(grant->resource)) != 0;
+    bool is_role = grant->activated_ms != 0 && admin_role_of_resource(slice_str(grant->resource)) != 0;
     known->is_used = known->is_used || grant->times_used > 0 || grant->uses > 0 || is_role;
     if (known->subject == NULL) {
         known->subject = mem_strdup(grant->subject);
@@ -351,7 +351,7 @@ static bool waits_for(const struct lapse_campaign *source, const struct lapse_el
     campaign.n_members = slices_of(source->members, source->n_members, campaign.members);
     campaign.n_resources = slices_of(source->resources, source->n_resources, campaign.resources);
     eligibility.n_resources = slices_of(item->resources, item->n_resources, eligibility.resources);
-    return item->revision < source->revision && campaign_takes(&campaign, &eligibility);
+    return item->revision < source->revision && campaign_covers(&campaign, &eligibility);
 }
 
 /* Adds findings for the campaign's eligibilities, or for all unused eligibilities if `campaign` is NULL. */

@@ -9,7 +9,7 @@
 #include "client/audit/auditor/audit_event.h"
 #include "client/limits.h"
 #include "proto/grant/grant.h"
-#include "proto/policy/power.h"
+#include "proto/policy/admin_roles.h"
 
 /* A point without a report for this long has also missed its periodic empty report. */
 #define SILENT_MS (3LL * LIMIT_USE_QUIET_MS)
@@ -166,7 +166,7 @@ static const char *describe_gap(const struct point_usage *point_usage, int64_t f
 int64_t use_gaps_known_until(struct use_gaps *gaps, const struct use_span *span, char why[USE_WHY_SIZE])
 {
     char clock[AUDIT_CLOCK_SIZE];
-    const char *lack = power_role_of(slice_str(span->resource)) != 0
+    const char *lack = admin_role_of_resource(slice_str(span->resource)) != 0
                            ? "no enforcement point reports the use of a Lapse role"
                        : !gaps->has_all ? "the list of enforcement points is incomplete in these records"
                        : span->activated_ms < gaps->since_ms ? gaps->before

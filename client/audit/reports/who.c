@@ -176,7 +176,7 @@ void who_add(void *arg, const struct lapse_audit_record *record, const json_t *e
         handle_grant(who, event);
 }
 
-void who_knows_live(struct who *who)
+void who_mark_live_complete(struct who *who)
 {
     who->knows_live = true;
 }

@@ -25,7 +25,7 @@ void who_free(struct who *who);
 void who_add(void *who, const struct lapse_audit_record *record, const json_t *event);
 /* Declares that no active grant is missing. Call it after adding all active grants as events that contain only the
  * grant. */
-void who_knows_live(struct who *who);
+void who_mark_live_complete(struct who *who);
 /* Returns a new array with the IDs of the grants found so far. */
 json_t *who_grants(const struct who *who);
 /* Returns the revision at which the first of those grants was activated, or 0 if there is none. */

@@ -28,8 +28,8 @@ static void add_account(struct output_table *table, const void *item, int64_t no
     char seen[96] = "never";
     if (account->confirmed_ms != 0)
         value_format_time(account->confirmed_ms, now_ms, seen, sizeof seen);
-    output_table_texts(table, account->person, account->issuer, account->id, account->external_name, seen, origin,
-                       NULL);
+    output_table_strings(table, account->person, account->issuer, account->id, account->external_name, seen, origin,
+                         NULL);
 }
 
 static bool is_of_person(const void *person, const void *item)

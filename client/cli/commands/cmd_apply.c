@@ -21,7 +21,7 @@
 #include "client/cli/policy/policy_diff.h"
 #include "client/audit/records/record_source.h"
 #include "client/lib/api.h"
-#include "proto/policy/power.h"
+#include "proto/policy/admin_roles.h"
 
 /* A long list is split into files of about this many entries and bytes, so that each file can be read back. */
 #define EXPORT_ENTRIES 500u
@@ -161,10 +161,10 @@ struct affected {
 static void note_grant(void *arg, const struct lapse_grant *grant)
 {
     struct affected *affected = arg;
-    const enum policy_effect effect = policy_fate_of(affected->after, grant);
+    const enum policy_effect effect = policy_effect_of(affected->after, grant);
     if (effect != POLICY_STAYS && affected->n++ < GRANTS_SHOWN)
         CHECK(lapse_is_ok(buf_printf(affected->out, "! %s of %s on %s: %s\n", grant->id, grant->subject,
-                                     grant->resource, policy_fate_words(effect, grant))));
+                                     grant->resource, policy_effect_description(effect, grant))));
 }
 
 /* Appends the differences of each rule, and the live grants that the new policy would not allow. */
@@ -204,7 +204,7 @@ static lapse_result put_diff(struct cli *cli, const struct change *change, struc
     if (lapse_is_ok(result) && change->wanted != NULL) {
         /* An owner or expiry that the file omits stays unchanged. */
         struct folder_entry wanted = *change->wanted;
-        const bool keeps = (member_roles_bits(&wanted.item.roles) & POWER_ROLES) != 0;
+        const bool keeps = (member_roles_bits(&wanted.item.roles) & ADMIN_ROLE_MASK) != 0;
         if (keeps && wanted.until_ms == 0)
             wanted.until_ms = change->item.expected_roles.expires_ms;
         if (keeps && wanted.item.roles.owner.len == 0)
@@ -231,7 +231,7 @@ static lapse_result show_change(struct cli *cli, const struct change *change, js
                                               name, "change", what, "diff", lines.len > 0 ? (char *)lines.data : "",
                                               lines.len, "left_out", change->left_out));
     } else {
-        fprintf(cli->out, "%s ", item_kind_words(change->item.kind));
+        fprintf(cli->out, "%s ", item_kind_label(change->item.kind));
         output_text(cli->out, name);
         fprintf(cli->out, ": %s%s\n", change->left_out != NULL ? "skipped: " : what,
                 change->left_out != NULL ? change->left_out : "");

@@ -105,7 +105,7 @@ static lapse_result write_records(struct archiving *archiving, int fd, uint64_t 
     uint8_t hash[LAPSE_AUDIT_HASH_BYTES];
     uint64_t signed_to = 0;
     CHECK(output.file != NULL);
-    (void)audit_verify_place(archiving->verify, hash);
+    (void)audit_verify_position(archiving->verify, hash);
     const struct audit_export export = {.client = archiving->cli->client,
                                         .timeout_ms = archiving->cli->timeout_ms,
                                         .newest = &archiving->newest,

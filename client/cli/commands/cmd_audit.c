@@ -444,7 +444,8 @@ static lapse_result verify_all(const struct cli *cli, const struct audit_keys *k
 {
     struct audit_statements *statements = NULL;
     lapse_result result = read_statements(cli, &statements, error);
-    struct audit_verify *verify = audit_verify_new(keys, statements == NULL ? NULL : audit_statements_hold, statements);
+    struct audit_verify *verify =
+        audit_verify_new(keys, statements == NULL ? NULL : audit_statements_compare, statements);
     if (lapse_is_ok(result))
         result = expect_heads(cli, verify, error);
     for (int i = 0; i < cli->n_operands && lapse_is_ok(result); i++)

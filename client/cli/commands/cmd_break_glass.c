@@ -14,9 +14,9 @@ static void add_row(struct output_table *table, const void *item, int64_t now_ms
     char opened[96], due[96];
     value_format_time(review->opened_ms, now_ms, opened, sizeof opened);
     value_format_time(review->due_ms, now_ms, due, sizeof due);
-    output_table_texts(table, review->name, review->overdue ? "OVERDUE" : "OPEN", review->requester, review->subject,
-                       review->resource, opened, due, *review->reviewers == '\0' ? "any approver" : review->reviewers,
-                       review->justification, NULL);
+    output_table_strings(table, review->name, review->overdue ? "OVERDUE" : "OPEN", review->requester, review->subject,
+                         review->resource, opened, due, *review->reviewers == '\0' ? "any approver" : review->reviewers,
+                         review->justification, NULL);
 }
 
 static bool is_overdue(const void *arg, const void *item)

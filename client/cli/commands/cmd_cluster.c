@@ -101,11 +101,11 @@ static void print_status(FILE *out, const struct lapse_cluster_status *status)
     for (size_t i = 0; i < status->n_nodes; i++) {
         const struct lapse_node_status *node = &status->nodes[i];
         output_table_cell(table, "%" PRIu64, node->id);
-        output_table_texts(table, node->address, node->role, node->link, node->id == status->leader_id ? "yes" : " ",
-                           *node->version == '\0' ? " " : node->version, NULL);
+        output_table_strings(table, node->address, node->role, node->link, node->id == status->leader_id ? "yes" : " ",
+                             *node->version == '\0' ? " " : node->version, NULL);
         output_table_cell(table, node->level == 0 ? " " : "%" PRIu32, node->level);
         value_format_time(node->certificate_expires_ms, status->time_ms, expires, sizeof expires);
-        output_table_texts(table, expires, NULL);
+        output_table_strings(table, expires, NULL);
     }
     output_table_print(table, out, "No nodes.");
     output_table_free(table);
@@ -274,7 +274,7 @@ static int cmd_roles_list(struct cli *cli)
         static const char *const titles[] = {"MEMBER", "ROLES", "SCOPE"};
         struct output_table *table = output_table_new(3, titles);
         for (size_t i = 0; i < list.n_bindings; i++) {
-            output_table_texts(table, list.bindings[i].member, NULL);
+            output_table_strings(table, list.bindings[i].member, NULL);
             output_table_words(table, list.bindings[i].roles, list.bindings[i].n_roles, "");
             output_table_words(table, list.bindings[i].scope, list.bindings[i].n_scope, "");
         }

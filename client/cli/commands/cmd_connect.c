@@ -11,7 +11,7 @@
 #include "client/cli/output.h"
 #include "client/cli/run.h"
 #include "client/cli/connect/relay.h"
-#include "client/lib/program/keeper.h"
+#include "client/lib/program/supervisor.h"
 #include "client/lib/program/program.h"
 
 #define SCHEME "postgresql://"
@@ -203,8 +203,8 @@ static int cmd_connect(struct cli *cli)
     }
     /* The supervisor opens its own connection, because threads do not survive a fork. */
     cli_disconnect(cli);
-    return keeper_run(&(struct keeper_job){supervise_access, on_supervisor_killed, sizeof(struct connect)},
-                      &(struct connect){.access = {.cli = cli}});
+    return supervisor_run(&(struct supervisor_job){supervise_access, on_supervisor_killed, sizeof(struct connect)},
+                          &(struct connect){.access = {.cli = cli}});
 }
 
 /* --- Flags and help ----------------------------------------------------------------------------------------------- */

@@ -8,7 +8,7 @@
 #include "client/cli/output.h"
 #include "client/lib/text/value.h"
 #include "client/rpc.h"
-#include "proto/policy/power.h"
+#include "proto/policy/admin_roles.h"
 
 /* ---- changes */
 
@@ -95,7 +95,7 @@ static int cmd_campaign_start(struct cli *cli)
     struct lapse_error error;
     bool covers_roles = n_resources == 0;
     for (size_t i = 0; i < n_resources; i++)
-        covers_roles = covers_roles || power_overlaps(slice_str(resources[i]));
+        covers_roles = covers_roles || admin_roles_overlap(slice_str(resources[i]));
     lapse_result result = lapse_start_campaign(cli->client, &args, cli->timeout_ms, &change, &error);
     cli_list_free(members, n_members);
     cli_list_free(resources, n_resources);
@@ -131,11 +131,11 @@ static void add_eligibility(struct output_table *table, const void *item, int64_
     char expires[96], used[96];
     value_format_time(e->expires_ms, now_ms, expires, sizeof expires);
     value_format_time(e->used_ms, now_ms, used, sizeof used);
-    output_table_texts(table, e->name, e->member, NULL);
+    output_table_strings(table, e->name, e->member, NULL);
     output_table_words(table, e->resources, e->n_resources, "");
     output_table_words(table, e->actions, e->n_actions, "any");
-    output_table_texts(table, expires, e->uses == 0 ? "never" : used, e->certified_ms > 0 ? e->certified_by : "",
-                       e->reason, NULL);
+    output_table_strings(table, expires, e->uses == 0 ? "never" : used, e->certified_ms > 0 ? e->certified_by : "",
+                         e->reason, NULL);
 }
 
 static int cmd_eligibility_list(struct cli *cli)
@@ -152,12 +152,12 @@ static void add_campaign(struct output_table *table, const void *item, int64_t n
     const struct lapse_campaign *c = item;
     char due[96];
     value_format_time(c->due_ms, now_ms, due, sizeof due);
-    output_table_texts(table, c->name, NULL);
+    output_table_strings(table, c->name, NULL);
     output_table_words(table, c->members, c->n_members, "all");
     output_table_words(table, c->resources, c->n_resources, "all");
-    output_table_texts(table, due, NULL);
+    output_table_strings(table, due, NULL);
     output_table_cell(table, "%" PRIu32, c->items);
-    output_table_texts(table, c->started_by, c->reason, NULL);
+    output_table_strings(table, c->started_by, c->reason, NULL);
 }
 
 static int cmd_campaign_list(struct cli *cli)

@@ -34,7 +34,7 @@ static void print_receipts(FILE *out, const struct lapse_receipt *receipts, size
             snprintf(note, sizeof note, "it did not respond, and its lease expired");
         if (receipts[i].level == LAPSE_RECEIPT_WAITING && receipts[i].left_ms > 0)
             snprintf(note, sizeof note, "its lease expires in at most %" PRIu32 " ms", receipts[i].left_ms);
-        output_table_texts(table, receipts[i].point, lapse_receipt_level_name(receipts[i].level), when, note, NULL);
+        output_table_strings(table, receipts[i].point, lapse_receipt_level_name(receipts[i].level), when, note, NULL);
     }
     output_table_print(table, out, "No receipts.");
     output_table_free(table);
@@ -229,7 +229,7 @@ static int cmd_revoke(struct cli *cli)
         return cli_usage_error(cli, "specify either a GRANT-ID or flags that select grants, not both");
     if (matches) {
         struct cli_filter filter;
-        cli_filter_take(cli, &filter);
+        cli_filter_parse(cli, &filter);
         return revoke_and_follow(cli,
                                  &(struct lapse_follow_args){.bulk_revoke = {.request_id = cli_text(cli, "request-id"),
                                                                              .filter = filter.filter,
@@ -278,15 +278,15 @@ static void add_point(struct output_table *table, const void *item, int64_t now_
     (void)now_ms;
     if (point->absent_since_ms == 0)
         duration_format(point->lease_ms, lease, sizeof lease);
-    output_table_texts(table, point->id, NULL);
+    output_table_strings(table, point->id, NULL);
     output_table_words(table, point->scope, point->n_scope, "");
-    output_table_texts(table, lease, NULL);
+    output_table_strings(table, lease, NULL);
     output_table_cell(table, "%" PRIu32, point->sessions);
-    output_table_texts(table, (size_t)point->termination < ARRAY_LEN(modes) ? modes[point->termination] : "?",
-                       point->absent_since_ms != 0 ? "absent"
-                       : point->fenced             ? "fenced"
-                                                   : "registered",
-                       point->principal, point->address, NULL);
+    output_table_strings(table, (size_t)point->termination < ARRAY_LEN(modes) ? modes[point->termination] : "?",
+                         point->absent_since_ms != 0 ? "absent"
+                         : point->fenced             ? "fenced"
+                                                     : "registered",
+                         point->principal, point->address, NULL);
 }
 
 static int cmd_points(struct cli *cli)

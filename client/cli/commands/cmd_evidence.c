@@ -204,7 +204,7 @@ static void evaluate_use(struct timeline *timeline, bool is_listed)
         unused_free(timeline->points);
         timeline->points = unused_new();
     }
-    evidence_judge_use(timeline->evidence, unused_gaps(timeline->points));
+    evidence_classify_use(timeline->evidence, unused_gaps(timeline->points));
 }
 
 static int exit_code_of(const json_t *document)

@@ -99,9 +99,9 @@ static void add_issuer(struct output_table *table, const void *item, int64_t now
     const struct lapse_issuer *issuer = item;
     char applied[96];
     value_format_time(issuer->applied_ms, now_ms, applied, sizeof applied);
-    output_table_texts(table, issuer->name, issuer->url, issuer->n_workloads > 0 ? "workloads" : "people", NULL);
+    output_table_strings(table, issuer->name, issuer->url, issuer->n_workloads > 0 ? "workloads" : "people", NULL);
     output_table_cell(table, "%" PRIu64, issuer->version);
-    output_table_texts(table, applied, issuer->applied_by, NULL);
+    output_table_strings(table, applied, issuer->applied_by, NULL);
 }
 
 static int cmd_issuer_list(struct cli *cli)

@@ -39,8 +39,8 @@ static void add_hold(struct output_table *table, const void *item, int64_t now_m
     char people[16], since[96];
     snprintf(people, sizeof people, "%" PRIu32, hold->people);
     value_format_time(hold->opened_ms, now_ms, since, sizeof since);
-    output_table_texts(table, hold->name, hold->kind == LAPSE_HOLD_MOVERS ? "movers" : "leavers", people, since,
-                       hold->reason, NULL);
+    output_table_strings(table, hold->name, hold->kind == LAPSE_HOLD_MOVERS ? "movers" : "leavers", people, since,
+                         hold->reason, NULL);
 }
 
 static int show_holds(struct cli *cli)
@@ -57,7 +57,8 @@ static void add_person(struct output_table *table, const void *item, int64_t now
     char grants[16], since[96];
     snprintf(grants, sizeof grants, "%" PRIu32, person->grants);
     value_format_time(person->since_ms, now_ms, since, sizeof since);
-    output_table_texts(table, person->person, grants, person->grant_id, person->resource, since, person->reason, NULL);
+    output_table_strings(table, person->person, grants, person->grant_id, person->resource, since, person->reason,
+                         NULL);
 }
 
 static int cmd_show(struct cli *cli)

@@ -68,11 +68,11 @@ static void add_lock(struct output_table *table, const void *item, int64_t now_m
     value_format_time(lock->locked_ms, now_ms, since, sizeof since);
     if (lock->until_ms != 0)
         value_format_time(lock->until_ms, now_ms, until, sizeof until);
-    output_table_texts(table, lock->name,
-                       lock->offboarded                           ? "offboarded"
-                       : lock_is_of_leaver(slice_str(lock->name)) ? "disabled"
-                                                                  : until,
-                       since, lock->locked_by, lock->reason, NULL);
+    output_table_strings(table, lock->name,
+                         lock->offboarded                           ? "offboarded"
+                         : lock_is_of_leaver(slice_str(lock->name)) ? "disabled"
+                                                                    : until,
+                         since, lock->locked_by, lock->reason, NULL);
 }
 
 static int cmd_locks(struct cli *cli)

@@ -115,7 +115,7 @@ static void add_login(struct output_table *table, const void *item, int64_t now_
     value_format_time(login->started_ms, now_ms, since, sizeof since);
     value_format_time(login->until_ms, now_ms, until, sizeof until);
     output_join(login->groups, login->n_groups, " ", groups, sizeof groups);
-    output_table_texts(table, login->subject, since, until, login->issuer, groups, NULL);
+    output_table_strings(table, login->subject, since, until, login->issuer, groups, NULL);
 }
 
 static int cmd_logins(struct cli *cli)

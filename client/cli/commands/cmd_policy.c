@@ -131,12 +131,12 @@ static void add_row(struct output_table *table, const void *item, int64_t now_ms
     char applied[96] = "at cluster creation";
     if (policy->applied_ms > 1) /* A cluster's first entry is written before it has a cluster time. */
         value_format_time(policy->applied_ms, now_ms, applied, sizeof applied);
-    output_table_texts(table, policy->name, NULL);
+    output_table_strings(table, policy->name, NULL);
     output_table_cell(table, "%" PRIu64, policy->version);
     output_table_cell(table, "%" PRIu32, policy->priority);
     output_table_cell(table, "%zu", policy->n_rules);
-    output_table_texts(table, policy->revoke_disallowed ? "end" : "keep", applied, policy->applied_by, policy->source,
-                       NULL);
+    output_table_strings(table, policy->revoke_disallowed ? "end" : "keep", applied, policy->applied_by, policy->source,
+                         NULL);
 }
 
 /* --- The rules under which the caller may request access ---------------------------------------------------------- */
@@ -178,7 +178,7 @@ static void add_rule(struct output_table *table, const struct lapse_policy *poli
     else
         output_table_words(table, rule->resources, rule->n_resources, "");
     output_table_words(table, rule->actions, rule->n_actions, "any");
-    output_table_texts(table, rule->deny ? "" : longest, text, NULL);
+    output_table_strings(table, rule->deny ? "" : longest, text, NULL);
     output_table_cell(table, "%s/%s", policy->name, rule->name);
 }
 

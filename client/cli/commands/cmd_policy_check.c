@@ -145,14 +145,14 @@ static void affected_add(struct comparison *comparison, const struct lapse_grant
                                                           message_json(&schema_grant, grant)));
         return;
     }
-    output_table_texts(table, grant->id, lapse_grant_state_name(grant->state), grant->subject, grant->resource,
-                       policy_fate_words(effect, grant), NULL);
+    output_table_strings(table, grant->id, lapse_grant_state_name(grant->state), grant->subject, grant->resource,
+                         policy_effect_description(effect, grant), NULL);
 }
 
 static void compare_grant(void *arg, const struct lapse_grant *grant)
 {
     struct comparison *comparison = arg;
-    enum policy_effect effect = policy_fate_of(comparison->after, grant);
+    enum policy_effect effect = policy_effect_of(comparison->after, grant);
     comparison->grants++;
     if (effect != POLICY_STAYS)
         affected_add(comparison, grant, effect);

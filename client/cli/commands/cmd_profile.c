@@ -32,7 +32,7 @@ static lapse_result add_profile(struct cli *cli, struct lapse_error *error)
                           "a file's path is too long, or the current directory no longer exists");
     const struct profile profile = {.name = cli->operands[0],
                                     .values = {[PROFILE_ENDPOINTS] = cli_text(cli, "endpoints"),
-                                               [PROFILE_AUTHORITIES] = ca_file,
+                                               [PROFILE_CA_FILE] = ca_file,
                                                [PROFILE_CERTIFICATE] = certificate,
                                                [PROFILE_KEY] = key}};
     return profiles_add(&cli->profiles, &profile, error);
@@ -125,12 +125,12 @@ static int list_profiles(struct cli *cli)
             output_json_line(cli->out,
                              json_pack("{s:s, s:b, s:s*, s:s*, s:s*, s:s*}", "name", profile->name, "in_use", in_use,
                                        "endpoints", profile->values[PROFILE_ENDPOINTS], "ca_file",
-                                       profile->values[PROFILE_AUTHORITIES], "certificate",
+                                       profile->values[PROFILE_CA_FILE], "certificate",
                                        profile->values[PROFILE_CERTIFICATE], "key", profile->values[PROFILE_KEY]));
         } else if (cli_output(cli) == CLI_ID)
             fprintf(cli->out, "%s\n", profile->name);
-        output_table_texts(table, profile->name, in_use ? "yes" : " ", display_value(profile, PROFILE_ENDPOINTS),
-                           display_value(profile, PROFILE_CERTIFICATE), NULL);
+        output_table_strings(table, profile->name, in_use ? "yes" : " ", display_value(profile, PROFILE_ENDPOINTS),
+                             display_value(profile, PROFILE_CERTIFICATE), NULL);
     }
     if (cli_output(cli) == CLI_TABLE)
         output_table_print(table, cli->out, "No profiles. To save one: lapse profile add NAME");

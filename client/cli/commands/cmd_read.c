@@ -41,9 +41,9 @@ static void add_row(struct output_table *table, const void *item, int64_t now_ms
     char deadline[96];
     value_format_time(lapse_grant_state_is_terminal(grant->state) ? grant->ended_ms : grant->deadline_ms, now_ms,
                       deadline, sizeof deadline);
-    output_table_texts(table, grant->id, lapse_grant_state_name(grant->state), grant->subject, grant->resource, NULL);
+    output_table_strings(table, grant->id, lapse_grant_state_name(grant->state), grant->subject, grant->resource, NULL);
     output_table_words(table, grant->actions, grant->n_actions, "");
-    output_table_texts(table, output_awaits_login(grant) ? "starts at the subject's first login" : deadline, NULL);
+    output_table_strings(table, output_awaits_login(grant) ? "starts at the subject's first login" : deadline, NULL);
 }
 
 static void add_pending_row(struct output_table *table, const void *item, int64_t now_ms)
@@ -60,9 +60,9 @@ static void add_pending_row(struct output_table *table, const void *item, int64_
     duration_format(now_ms > grant->requested_ms ? (now_ms - grant->requested_ms) / 1000 * 1000 : 0, age, sizeof age);
     (void)snprintf(approvals, sizeof approvals, "%zu of %zu%s", grant->n_approvals, output_approvals_needed(grant),
                    output_awaits_login(grant) ? ", starts at the subject's first login" : "");
-    output_table_texts(table, grant->id, grant->requester, grant->subject, grant->resource, NULL);
+    output_table_strings(table, grant->id, grant->requester, grant->subject, grant->resource, NULL);
     output_table_words(table, grant->actions, grant->n_actions, "");
-    output_table_texts(table, duration, age, approvals, grant->justification, NULL);
+    output_table_strings(table, duration, age, approvals, grant->justification, NULL);
 }
 
 static int cmd_list(struct cli *cli)
@@ -74,7 +74,7 @@ static int cmd_list(struct cli *cli)
     struct cli_filter filter;
     if (cli_given(cli, "limit") && limit == 0)
         return cli_usage_error(cli, "--limit must be at least 1");
-    cli_filter_take(cli, &filter);
+    cli_filter_parse(cli, &filter);
     const struct lapse_list_args args = {.filter = filter.filter,
                                          .page_size = limit > 0 && limit < LIMIT_PAGE ? (uint32_t)limit : LIMIT_PAGE,
                                          .page_token = cli->page_token};

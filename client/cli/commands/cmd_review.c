@@ -191,8 +191,8 @@ static lapse_result print_unused(struct cli *cli, int64_t from_ms, struct output
         if (cli_output(cli) == CLI_JSON)
             output_json_line(cli->out, json_incref(row));
         else
-            output_table_texts(table, audit_text(row, "finding"), audit_text(row, "who"), audit_text(row, "what"),
-                               audit_text(row, "detail"), audit_text(row, "eligibility"), NULL);
+            output_table_strings(table, audit_text(row, "finding"), audit_text(row, "who"), audit_text(row, "what"),
+                                 audit_text(row, "detail"), audit_text(row, "eligibility"), NULL);
     }
     json_decref(findings);
     unused_free(unused);
@@ -216,8 +216,8 @@ static void print_findings(struct cli *cli, const struct review *review, struct 
             }
             continue;
         }
-        output_table_texts(table, review_kind_name(finding->kind), finding->who, finding->what, finding->detail,
-                           finding->name, NULL);
+        output_table_strings(table, review_kind_name(finding->kind), finding->who, finding->what, finding->detail,
+                             finding->name, NULL);
     }
     if (cli_output(cli) == CLI_JSON)
         return;

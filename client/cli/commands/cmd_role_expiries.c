@@ -9,7 +9,7 @@
 #include "client/rpc.h"
 #include "proto/command/event.h"
 #include "proto/policy/eligibility.h"
-#include "proto/policy/power.h"
+#include "proto/policy/admin_roles.h"
 
 static bool waits_for(const struct lapse_campaign *campaign, const struct lapse_role_expiry *expiry)
 {
@@ -21,10 +21,10 @@ static bool waits_for(const struct lapse_campaign *campaign, const struct lapse_
          scope.n_resources++)
         scope.resources[scope.n_resources] = slice_str(campaign->resources[scope.n_resources]);
     for (uint32_t role = ROLE_APPROVER; role <= ROLE_AUDITOR; role <<= 1)
-        for (size_t i = 0; i < expiry->n_roles && i < POWER_N_ROLES; i++)
+        for (size_t i = 0; i < expiry->n_roles && i < ADMIN_ROLE_COUNT; i++)
             if (strcmp(expiry->roles[i], role_name(role)) == 0)
-                item.resources[item.n_resources++] = power_resource_of(role);
-    return expiry->revision < campaign->revision && campaign_takes(&scope, &item);
+                item.resources[item.n_resources++] = admin_role_resource(role);
+    return expiry->revision < campaign->revision && campaign_covers(&scope, &item);
 }
 
 struct listing {
@@ -44,15 +44,15 @@ static lapse_result add_role_expiry(void *arg, const void *item, int64_t now_ms,
             waits_for(&campaigns[i], expiry))
             first = &campaigns[i];
     value_format_time(first != NULL ? first->due_ms : expiry->expires_ms, now_ms, time, sizeof time);
-    output_table_texts(listing->table, expiry->member, NULL);
+    output_table_strings(listing->table, expiry->member, NULL);
     output_table_words(listing->table, expiry->roles, expiry->n_roles, "");
-    output_table_texts(listing->table, expiry->owner, time, expiry->set_by, NULL);
+    output_table_strings(listing->table, expiry->owner, time, expiry->set_by, NULL);
     if (expiry->kept_until_ms != 0)
-        output_table_texts(listing->table, "EXPIRED: kept to prevent a lockout", NULL);
+        output_table_strings(listing->table, "EXPIRED: kept to prevent a lockout", NULL);
     else if (first != NULL)
         output_table_cell(listing->table, "campaign %s requires its certification", first->name);
     else
-        output_table_texts(listing->table, expiry->reason, NULL);
+        output_table_strings(listing->table, expiry->reason, NULL);
     return lapse_ok();
 }
 

@@ -2,7 +2,7 @@
 #include "client/cli/command.h"
 #include "client/cli/output.h"
 #include "client/cli/run.h"
-#include "client/lib/program/keeper.h"
+#include "client/lib/program/supervisor.h"
 #include "client/lib/program/program.h"
 
 static int supervise_access(void *arg)
@@ -37,8 +37,8 @@ static int cmd_run(struct cli *cli)
     }
     /* The supervisor opens its own connection, because threads do not survive a fork. */
     cli_disconnect(cli);
-    return keeper_run(&(struct keeper_job){supervise_access, on_supervisor_killed, sizeof(struct access)},
-                      &(struct access){.cli = cli});
+    return supervisor_run(&(struct supervisor_job){supervise_access, on_supervisor_killed, sizeof(struct access)},
+                          &(struct access){.cli = cli});
 }
 
 /* --- Flags and help ----------------------------------------------------------------------------------------------- */

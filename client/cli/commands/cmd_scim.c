@@ -81,7 +81,7 @@ static void add_scim_client(struct output_table *table, const void *item, int64_
         value_format_time(sender->put_ms, now_ms, since, sizeof since);
     if (sender->old_until_ms > now_ms)
         value_format_time(sender->old_until_ms, now_ms, until, sizeof until);
-    output_table_texts(table, sender->name, sender->issuer, since, sender->put_by, until, NULL);
+    output_table_strings(table, sender->name, sender->issuer, since, sender->put_by, until, NULL);
 }
 
 static int cmd_scim_list(struct cli *cli)
@@ -110,8 +110,8 @@ static void add_leaver(struct output_table *table, const void *item, int64_t now
     char since[TIME_SIZE], retires[TIME_SIZE];
     value_format_time(leaver->since_ms, now_ms, since, sizeof since);
     value_format_time(leaver->retires_ms, now_ms, retires, sizeof retires);
-    output_table_texts(table, leaver->person[0] != '\0' ? leaver->person : "-", state_of(leaver), leaver->issuer,
-                       leaver->id, leaver->external_name, since, retires, NULL);
+    output_table_strings(table, leaver->person[0] != '\0' ? leaver->person : "-", state_of(leaver), leaver->issuer,
+                         leaver->id, leaver->external_name, since, retires, NULL);
 }
 
 static int cmd_scim_leavers(struct cli *cli)
@@ -248,7 +248,7 @@ static void print_check(FILE *out, const struct check *check)
         const char *who, *id, *what;
         CHECK(json_unpack(json_array_get(check->findings, i), "{s:s, s:s, s:s}", "who", &who, "id", &id, "finding",
                           &what) == 0);
-        output_table_texts(table, who, id, what, NULL);
+        output_table_strings(table, who, id, what, NULL);
     }
     fprintf(out, "%" PRIu32 " of %" PRIu32 " accounts at %s match a user of %s.\n\n", check->matched, check->accounts,
             check->issuer, check->sender);

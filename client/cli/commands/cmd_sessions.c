@@ -16,8 +16,8 @@ static void add_session(struct output_table *table, const void *item, int64_t no
     const struct lapse_session *session = item;
     char id[CLI_ID_HEX_SIZE], since[96];
     value_format_time(session->started_ms, now_ms, since, sizeof since);
-    output_table_texts(table, cli_id_hex(session->id, id), session->subject, session->resource, session->point, since,
-                       session->grant_id, session->description, NULL);
+    output_table_strings(table, cli_id_hex(session->id, id), session->subject, session->resource, session->point, since,
+                         session->grant_id, session->description, NULL);
 }
 
 static int cmd_sessions(struct cli *cli)

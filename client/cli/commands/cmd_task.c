@@ -36,10 +36,10 @@ static void add_task(struct output_table *table, const void *item, int64_t now_m
     if (task->approved_ms != 0 || task->ended_ms != 0)
         value_format_time(task->ended_ms != 0 ? task->ended_ms : task->deadline_ms, now_ms, end, sizeof end);
     snprintf(refused, sizeof refused, "%" PRIu32, task->refused);
-    output_table_texts(table, task->id, state_of(task), task->agent,
-                       task->budget.uses > 0 ? format_amount(task->uses, task->budget.uses, true).text : "",
-                       format_amount(task->helpers, task->budget.helpers, true).text, refused, end, task->description,
-                       NULL);
+    output_table_strings(table, task->id, state_of(task), task->agent,
+                         task->budget.uses > 0 ? format_amount(task->uses, task->budget.uses, true).text : "",
+                         format_amount(task->helpers, task->budget.helpers, true).text, refused, end, task->description,
+                         NULL);
 }
 
 static bool is_active(const void *arg, const void *item)
@@ -94,7 +94,7 @@ static void print_task(FILE *out, const struct lapse_task *task, int64_t now_ms)
     for (size_t i = 0; i < task->n_refusals; i++) {
         const struct lapse_task_refusal *refusal = &task->refusals[i];
         value_format_time(refusal->time_ms, now_ms, text, sizeof text);
-        output_table_texts(table, refusal->resource, refusal->subject, text, refusal->by, refusal->reason, NULL);
+        output_table_strings(table, refusal->resource, refusal->subject, text, refusal->by, refusal->reason, NULL);
     }
     fputc('\n', out);
     output_table_print(table, out, "");
@@ -108,7 +108,7 @@ static void add_grant(struct output_table *table, const void *item, int64_t now_
     const struct lapse_grant *grant = item;
     const bool is_held = grant->needs_manual_approval && grant->state == LAPSE_STATE_PENDING;
     (void)now_ms;
-    output_table_texts(
+    output_table_strings(
         table, grant->id, is_held ? "HELD" : lapse_grant_state_name(grant->state), grant->subject, grant->resource,
         format_amount(grant->uses, 0, false).text,
         *grant->manual_approval_reason != '\0' && is_held ? grant->manual_approval_reason : grant->reason, NULL);

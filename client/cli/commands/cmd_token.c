@@ -64,7 +64,7 @@ static int cmd_token(struct cli *cli)
 {
     char token[LAPSE_TOKEN_SIZE];
     const char *path = cli_text(cli, "out");
-    lapse_token_make(token);
+    lapse_token_generate(token);
     /* Write the file first: the token can't be read from the cluster again. */
     int code = path == NULL ? CLI_OK : write_file(path, token);
     if (code == CLI_OK) {

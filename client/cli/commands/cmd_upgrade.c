@@ -15,13 +15,13 @@ static void print_old(FILE *out, const struct lapse_upgrade *upgrade)
     for (size_t i = 0; i < upgrade->n_nodes; i++) {
         const struct lapse_node_status *node = &upgrade->nodes[i];
         output_table_cell(table, "node %" PRIu64, node->id);
-        output_table_texts(table, node->address, *node->version == '\0' ? "not seen yet" : node->version, NULL);
+        output_table_strings(table, node->address, *node->version == '\0' ? "not seen yet" : node->version, NULL);
         output_table_cell(table, node->level == 0 ? " " : "%" PRIu32, node->level);
     }
     for (size_t i = 0; i < upgrade->n_points; i++) {
         const struct lapse_point *point = &upgrade->points[i];
         output_table_cell(table, "point %s", point->id);
-        output_table_texts(table, point->principal, NULL);
+        output_table_strings(table, point->principal, NULL);
         output_table_cell(table, " ");
         output_table_cell(table, "%" PRIu32, point->level == 0 ? 1 : point->level);
     }

@@ -354,7 +354,7 @@ static int cmd_watch(struct cli *cli)
         return cli_usage_error(cli, "--from and --snapshot cannot be combined");
     if (w.counted && w.left == 0 && !options.snapshot)
         return cli_usage_error(cli, "--limit 0 requires --snapshot");
-    cli_filter_take(cli, &filter);
+    cli_filter_parse(cli, &filter);
     options.scope = filter.filter;
     return watch_run(&w, &options);
 }

@@ -143,7 +143,7 @@ static lapse_result find_without_beginnings(struct access_query *access_query, s
         record_source_grants(cli->client, cli->timeout_ms, &live, add_live, access_query, NULL, error);
     if (!lapse_is_ok(result))
         return result;
-    who_knows_live(access_query->who);
+    who_mark_live_complete(access_query->who);
     result = lapse_audit_head(cli->client, NULL, cli->timeout_ms, &newest, error);
     if (!lapse_is_ok(result))
         return result;

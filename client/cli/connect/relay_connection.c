@@ -50,10 +50,10 @@ void relay_connection_close(struct relay_connection *connection)
 static void reject_client(struct relay_connection *connection, const char *sqlstate, const char *message)
 {
     struct buf out;
-    const struct pg_complaint complaint = {.severity = "FATAL", .sqlstate = sqlstate, .message = message};
+    const struct pg_error_report complaint = {.severity = "FATAL", .sqlstate = sqlstate, .message = message};
     buf_init(&out, PG_OPENING_MAX);
     /* If the write fails, the client is gone anyway. */
-    if (!connection->is_cancel && lapse_is_ok(pg_write_complaint(&out, &complaint)))
+    if (!connection->is_cancel && lapse_is_ok(pg_write_error_report(&out, &complaint)))
         (void)!lapse_is_ok(stream_write(connection->client, buf_slice(&out)));
     buf_free(&out);
     relay_connection_close(connection);
@@ -240,10 +240,10 @@ static lapse_result handle_opening(struct relay_connection *connection, const st
 {
     lapse_result result;
     switch (opening->kind) {
-    case PG_ASKS_TLS:
-    case PG_ASKS_GSS:
+    case PG_REQUEST_TLS:
+    case PG_REQUEST_GSS:
         return stream_write(connection->client, slice_str("N")); /* The local connection is not encrypted. */
-    case PG_ASKS_CANCEL:
+    case PG_REQUEST_CANCEL:
         connection->is_cancel = true;
         result = pg_write_cancel(&connection->beginning, opening->pid, opening->secret);
         break;

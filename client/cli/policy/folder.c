@@ -214,7 +214,7 @@ static lapse_result parse_roles(struct folder *folder, struct yaml_tree *tree, c
     if (form.scope.n > 0 && ((bits & ROLE_ENFORCER) == 0 || form.scope.n > LIMIT_SCOPE_PATTERNS))
         return yaml_fail(tree, at, error, "scope applies only to the enforcer role, and has at most %d patterns",
                          LIMIT_SCOPE_PATTERNS);
-    if ((bits & POWER_ROLES) == 0 && form.owner.len + form.until.len > 0)
+    if ((bits & ADMIN_ROLE_MASK) == 0 && form.owner.len + form.until.len > 0)
         return yaml_fail(
             tree, at, error,
             "only the approver, operator and auditor roles have an owner and an expiry; remove owner and until");
@@ -415,7 +415,7 @@ lapse_result folder_name(struct folder *folder, struct slice own, struct lapse_e
         if (compare_entries(entry - 1, entry) == 0)
             result = lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                                 "%.100s: %s %.*s: also defined at %.100s; remove one of the two", entry->place,
-                                item_kind_words(entry->item.kind), (int)entry->item.name.len,
+                                item_kind_label(entry->item.kind), (int)entry->item.name.len,
                                 (const char *)entry->item.name.data, entry[-1].place);
     }
     return result;

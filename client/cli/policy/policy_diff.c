@@ -162,7 +162,7 @@ static void convert_grant(const struct lapse_grant *from, struct grant *grant)
         grant->binding.networks[grant->binding.n_networks++] = slice_str(from->binding.networks[i]);
 }
 
-enum policy_effect policy_fate_of(const struct policy *after, const struct lapse_grant *from)
+enum policy_effect policy_effect_of(const struct policy *after, const struct lapse_grant *from)
 {
     struct grant grant;
     convert_grant(from, &grant);
@@ -171,7 +171,7 @@ enum policy_effect policy_fate_of(const struct policy *after, const struct lapse
     return after->revoke_disallowed ? POLICY_ENDS : POLICY_OUTLIVES;
 }
 
-const char *policy_fate_words(enum policy_effect effect, const struct lapse_grant *grant)
+const char *policy_effect_description(enum policy_effect effect, const struct lapse_grant *grant)
 {
     bool pending = grant->state == LAPSE_STATE_PENDING;
     switch (effect) {

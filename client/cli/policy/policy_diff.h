@@ -19,8 +19,8 @@ enum policy_effect {
     POLICY_ENDS      /* The grant is no longer allowed, and on_change is "end". */
 };
 /* Returns the effect of `after` on a grant or request that was made under an earlier version. */
-enum policy_effect policy_fate_of(const struct policy *after, const struct lapse_grant *grant);
+enum policy_effect policy_effect_of(const struct policy *after, const struct lapse_grant *grant);
 /* Returns a description of the effect, such as "still allowed". */
-const char *policy_fate_words(enum policy_effect effect, const struct lapse_grant *grant);
+const char *policy_effect_description(enum policy_effect effect, const struct lapse_grant *grant);
 
 #endif

@@ -128,7 +128,7 @@ static lapse_result parse_rules(struct policy_file *file, struct lapse_error *er
 }
 
 /* Returns the most specific node in the file for an error of policy_validate. */
-static const struct yaml_at *find_location(const struct yaml_at *root, const struct policy_place *place)
+static const struct yaml_at *find_location(const struct yaml_at *root, const struct policy_position *place)
 {
     const struct yaml_at *map = root, *found = NULL;
     if (place->rule >= 0) {
@@ -142,8 +142,8 @@ static const struct yaml_at *find_location(const struct yaml_at *root, const str
 }
 
 /* Reports an error with the member's key in the file, such as "max_duration" for "max_duration_ms". */
-static lapse_result fail_with_key(const struct policy_file *file, const struct policy_place *place, const char *message,
-                                  struct lapse_error *error)
+static lapse_result fail_with_key(const struct policy_file *file, const struct policy_position *place,
+                                  const char *message, struct lapse_error *error)
 {
     const struct yaml_at *at = find_location(yaml_root(file->tree), place);
     char path[64], wanted[64];
@@ -174,7 +174,7 @@ static lapse_result canonicalize_group(void *arg, struct slice *name, const char
 
 static lapse_result validate_file(struct policy_file *file, struct lapse_error *error)
 {
-    struct policy_place place = {-1, NULL, -1};
+    struct policy_position place = {-1, NULL, -1};
     struct lapse_error found;
     lapse_result result = policy_each_name(&file->policy, canonicalize_group, file->tree, error);
     if (lapse_is_ok(result))

@@ -23,7 +23,7 @@ enum yaml_type {
 
 struct yaml_key {
     const char *name;   /* NULL terminates a table. */
-    const char *member; /* The name in struct policy_place; NULL: same as `name`. */
+    const char *member; /* The name in struct policy_position; NULL: same as `name`. */
     enum yaml_type type;
     size_t offset;
     const char *choices; /* Separated by spaces. */

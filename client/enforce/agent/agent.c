@@ -318,7 +318,7 @@ lapse_result agent_run(const char *file, struct agent_config *config, bool accep
     if (ports->n > 0 && !lapse_is_ok(closer_start(ports, &agent.closer, error)))
         log_warn("the agent cannot close client connections when a grant is revoked or expires",
                  LOG_STR("reason", error->message));
-    lapse_result result = closer_renounce(error);
+    lapse_result result = closer_drop_capability(error);
     if (lapse_is_ok(result))
         result = start_point(&agent, accept_new_history, error);
     if (!lapse_is_ok(result)) {

@@ -140,7 +140,7 @@ static lapse_result read_head(struct history_file *file, const char *text, struc
     return result;
 }
 
-void history_file_keep_head(struct history_file *file, struct lapse_bytes bytes)
+void history_file_save_head(struct history_file *file, struct lapse_bytes bytes)
 {
     struct lapse_signed_head head;
     if (file == NULL)
@@ -192,7 +192,7 @@ static lapse_result read_known(struct history_file *file, const char *text, stru
     return lapse_ok();
 }
 
-void history_file_keep_known(struct history_file *file, const struct lapse_guard_history *known)
+void history_file_save_known(struct history_file *file, const struct lapse_guard_history *known)
 {
     char epoch[24], revision[24], hash[65], key[65];
     if (file == NULL)

@@ -28,8 +28,8 @@ lapse_result history_file_open(const char *directory, bool accept_new, struct hi
 struct lapse_bytes history_file_head(const struct history_file *file);
 const struct lapse_guard_history *history_file_known(const struct history_file *file);
 /* Copy a newer value and schedule it for writing. Both are thread-safe, do not block, and accept NULL. */
-void history_file_keep_head(struct history_file *file, struct lapse_bytes head);
-void history_file_keep_known(struct history_file *file, const struct lapse_guard_history *known);
+void history_file_save_head(struct history_file *file, struct lapse_bytes head);
+void history_file_save_known(struct history_file *file, const struct lapse_guard_history *known);
 /* Waits until the newest values are written, and frees `file`. Accepts NULL. */
 void history_file_free(struct history_file *file);
 

@@ -77,10 +77,10 @@ static lapse_result render_metrics(void *arg, struct buf *out)
     exposition_metric(
         &page, "lapse_guard_session_termination_seconds", "histogram",
         "Time from detecting that a session's access is no longer valid to the termination of the session");
-    exposition_histogram(&page, "lapse_guard_session_termination_seconds", "", &guard_ending_times, 10);
+    exposition_histogram(&page, "lapse_guard_session_termination_seconds", "", &guard_termination_times, 10);
     exposition_metric(&page, "lapse_guard_confirmation_seconds", "histogram",
                       "Time from receiving a change to confirming it to the cluster, including session termination");
-    exposition_histogram(&page, "lapse_guard_confirmation_seconds", "", &guard_confirming_times, 10);
+    exposition_histogram(&page, "lapse_guard_confirmation_seconds", "", &guard_confirmation_times, 10);
     exposition_process(&page, lapse_version());
     return exposition_end(&page);
 }

@@ -47,13 +47,13 @@ static void on_grant(void *arg, const struct lapse_grant *grant)
 static void on_head(void *arg, struct lapse_bytes head)
 {
     const struct point *point = arg;
-    history_file_keep_head(point->history, head);
+    history_file_save_head(point->history, head);
 }
 
 static void on_history(void *arg, const struct lapse_guard_history *history)
 {
     const struct point *point = arg;
-    history_file_keep_known(point->history, history);
+    history_file_save_known(point->history, history);
 }
 
 static const char *path_or_null(const char *path)

@@ -568,10 +568,10 @@ static bool on_accept(void *arg, struct stream *stream)
 {
     static const struct http_callbacks callbacks = {.on_head = on_head, .on_request = on_request, .on_close = on_close};
     struct http_front *front = arg;
-    if (front->n_clients >= LIMIT_MCP_CONNECTIONS + LIMIT_MCP_STRANGERS)
+    if (front->n_clients >= LIMIT_MCP_CONNECTIONS + LIMIT_MCP_PENDING_CONNECTIONS)
         return false;
     /* With TLS, the listener evicts connections, fairly across networks. */
-    if (front->tls == NULL && front->n_pending >= LIMIT_MCP_STRANGERS) {
+    if (front->tls == NULL && front->n_pending >= LIMIT_MCP_PENDING_CONNECTIONS) {
         struct client *oldest = TAILQ_FIRST(&front->pending);
         leave_lists(oldest);
         http_connection_close(&oldest->http, false);
@@ -681,7 +681,7 @@ static lapse_result listen_with_tls(struct http_front *front, uv_loop_t *loop, c
                                         .stall_timeout_ms = LIMIT_MCP_IDLE_MS,
                                         .drain_timeout_ms = FINAL_RESPONSE_MS,
                                         .send_max = LIMIT_MCP_AGENT_BYTES,
-                                        .pending_max = LIMIT_MCP_STRANGERS};
+                                        .pending_max = LIMIT_MCP_PENDING_CONNECTIONS};
     (void)snprintf(host, sizeof host, "%.*s", (int)(colon - address) - 2 * bracketed, address + bracketed);
     lapse_result result = load_identity(&front->config->point, &front->identity, error);
     if (lapse_is_ok(result))

@@ -55,7 +55,7 @@
 /* Maximum number of authenticated connections to the gateway's HTTP port. */
 #define LIMIT_MCP_CONNECTIONS 16384u
 /* Maximum number of unauthenticated connections to the gateway's HTTP port. */
-#define LIMIT_MCP_STRANGERS 1024u
+#define LIMIT_MCP_PENDING_CONNECTIONS 1024u
 /* Maximum size of the head of an HTTP request to the gateway. */
 #define LIMIT_MCP_HEAD_BYTES (16u * 1024)
 /* Timeout for a whole HTTP request to the gateway, and between two requests. */

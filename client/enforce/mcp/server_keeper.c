@@ -13,7 +13,7 @@
 #include "base/clock.h"
 #include "client/enforce/mcp/limits.h"
 #include "client/enforce/mcp/server_records.h"
-#include "client/lib/program/keeper.h"
+#include "client/lib/program/supervisor.h"
 #include "client/lib/program/program.h"
 
 #define POLL_MS 500
@@ -25,7 +25,7 @@ struct job {
 
 static void terminate_server(const struct job *job, int64_t grace_ms)
 {
-    job->page->all_dead = program_end_all(grace_ms);
+    job->page->all_dead = program_terminate_all(grace_ms);
     if (job->page->all_dead)
         server_record_clear(SERVER_KEEPER_RECORD_FD);
 }
@@ -45,9 +45,9 @@ static int supervise_server(void *arg)
     if (!runs)
         fprintf(stderr, "lapse: %s\n", error.message);
     while (runs) {
-        const int signal = keeper_wait(POLL_MS).signal;
+        const int signal = supervisor_wait(POLL_MS).signal;
         const int64_t until_ms = job->page->until_ms;
-        runs = !program_has_ended(pid, &code) && (signal == 0 || signal == SIGCHLD) &&
+        runs = !program_has_exited(pid, &code) && (signal == 0 || signal == SIGCHLD) &&
                (until_ms == 0 || clock_boot_ms() < until_ms);
     }
     terminate_server(job, LIMIT_MCP_TERM_MS);
@@ -91,5 +91,5 @@ int server_keeper_main(char *const *command)
         return EXIT_FAILURE;
     }
     job.page->all_dead = false;
-    return keeper_run(&(struct keeper_job){supervise_server, on_supervisor_killed, sizeof job}, &job);
+    return supervisor_run(&(struct supervisor_job){supervise_server, on_supervisor_killed, sizeof job}, &job);
 }

@@ -1,7 +1,7 @@
 /* The supervisor supervises one server that uses standard input. It starts COMMAND, and detects when all its descendants
  * are dead.
  *
- *   gateway --starts `lapse` as "lapse-keeper"--> front --- supervisor --- COMMAND --- its children  (client/lib/program/keeper.h)
+ *   gateway --starts `lapse` as "lapse-keeper"--> front --- supervisor --- COMMAND --- its children  (client/lib/program/supervisor.h)
  *      '----------------------- one page of shared memory -------'
  *
  * It terminates all of them on SIGTERM, when COMMAND exits, when the gateway dies, and when the gateway is frozen past

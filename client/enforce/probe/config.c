@@ -13,11 +13,11 @@
 
 static lapse_result add_bypass(void *config, const char *name, const char *value, struct lapse_error *error)
 {
-    struct probe_door *target = config;
+    struct probe_target *target = config;
     struct probe_bypass *way = &target->bypasses[target->n_bypasses];
-    if (target->n_bypasses == LIMIT_PROBE_WAYS)
+    if (target->n_bypasses == LIMIT_PROBE_BYPASSES)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "too many bypass.NAME settings; the limit is %u",
-                          LIMIT_PROBE_WAYS);
+                          LIMIT_PROBE_BYPASSES);
     lapse_result result = setting_take_text(name, way->name, sizeof way->name, error);
     if (lapse_is_ok(result))
         result = setting_take_text(value, way->address, sizeof way->address, error);
@@ -28,7 +28,7 @@ static lapse_result add_bypass(void *config, const char *name, const char *value
 static lapse_result add_header(const struct setting *setting, const char *value, void *config,
                                struct lapse_error *error)
 {
-    struct probe_door *target = config;
+    struct probe_target *target = config;
     (void)setting;
     if (target->n_headers == LIMIT_PROBE_HEADERS)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "too many headers; the limit is %u", LIMIT_PROBE_HEADERS);
@@ -47,7 +47,7 @@ static lapse_result set_action(const struct setting *setting, const char *value,
 const char *const probe_kinds[] = {"http", "postgresql", "mariadb", "exec", "ssh", "sudo", NULL}; /* enum probe_kind */
 
 static const struct setting of_target[] = {
-#define MEMBER(name) SETTING_MEMBER(struct probe_door, name)
+#define MEMBER(name) SETTING_MEMBER(struct probe_target, name)
 #define MS(fallback_, min_, max_) .fallback = fallback_, .min = min_, .max = max_
     {NULL, "kind", setting_word, MEMBER(kind), .words = probe_kinds},
     {NULL, "resource", databases_set_resource, MEMBER(resource)},
@@ -83,16 +83,16 @@ static const struct setting of_probe[] = {
 static lapse_result get_target(void *arg, const char *name, uint32_t line, void **item, struct lapse_error *error)
 {
     struct probe_config *config = arg;
-    struct probe_door *target = config->targets;
+    struct probe_target *target = config->targets;
     while (target < config->targets + config->n_targets && strcmp(target->name, name) != 0)
         target++;
     *item = target;
     if (target < config->targets + config->n_targets)
         return lapse_ok();
-    if (config->n_targets == LIMIT_PROBE_DOORS)
+    if (config->n_targets == LIMIT_PROBE_TARGETS)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "too many targets; the limit is %u, so run a second prober for the others",
-                          LIMIT_PROBE_DOORS);
+                          LIMIT_PROBE_TARGETS);
     lapse_result result = point_id_validate(slice_str(name), error);
     if (!lapse_is_ok(result))
         return result;
@@ -103,7 +103,7 @@ static lapse_result get_target(void *arg, const char *name, uint32_t line, void 
     return lapse_ok();
 }
 
-static const char *missing_in(const struct probe_door *target)
+static const char *missing_in(const struct probe_target *target)
 {
     static const char *const missing_address[] = {
         "url must be set to the URL that the probe requests",

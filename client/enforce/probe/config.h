@@ -15,13 +15,13 @@ struct probe_bypass {
     char address[AGENT_PATH_SIZE];
 };
 
-struct probe_door {
+struct probe_target {
     char name[LIMIT_POINT_ID + 1];
     uint32_t line; /* Line of its first setting. */
     enum probe_kind kind;
     char resource[LIMIT_RESOURCE + 1], action[LIMIT_ACTION + 1];
     char address[AGENT_PATH_SIZE]; /* a URL, a conninfo, an option file with its group, or a program's arguments */
-    struct probe_bypass bypasses[LIMIT_PROBE_WAYS];
+    struct probe_bypass bypasses[LIMIT_PROBE_BYPASSES];
     uint32_t n_bypasses;
     char refused[128]; /* A string that identifies a denial by Lapse, or "" for the kind's default. */
     bool bound;        /* The grant is bound to the prober's certificate. */
@@ -38,7 +38,7 @@ struct probe_door {
 struct probe_config {
     struct point_config cluster;
     uint32_t interval_s;
-    struct probe_door targets[LIMIT_PROBE_DOORS];
+    struct probe_target targets[LIMIT_PROBE_TARGETS];
     uint32_t n_targets;
 };
 

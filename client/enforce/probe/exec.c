@@ -15,7 +15,7 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/random.h"
-#include "client/enforce/probe/door.h"
+#include "client/enforce/probe/target.h"
 
 #define WORDS_MAX 64u
 #define OUTPUT_MAX (64u * 1024)
@@ -29,7 +29,7 @@ extern char **environ;
 static const char *const refusals[] = {"lapse: ", NULL};
 
 struct visit {
-    const struct probe_door *target;
+    const struct probe_target *target;
     pid_t pid;
     int files[3]; /* Its standard input, output and error. */
     struct buf output, errors;
@@ -53,7 +53,7 @@ static void add_word(struct words *words, char *word)
         words->argv[words->n++] = word;
 }
 
-static void write_words(const struct probe_door *target, const char *address, struct words *words)
+static void write_words(const struct probe_target *target, const char *address, struct words *words)
 {
     char *rest = NULL;
     *words = (struct words){.n = 0};
@@ -204,22 +204,22 @@ static int last_of(const struct buf *text, const char **at)
 }
 
 /* Derives the result from the last output. sudo prints PAM's messages on standard output, and ssh on standard error. */
-static void report_exit(struct visit *visit, struct door_answer *answer)
+static void report_exit(struct visit *visit, struct probe_response *answer)
 {
     char output[2 * REPORTED_MAX + 2];
     const char *message, *errors;
     const int n_message = last_of(&visit->output, &message), n_errors = last_of(&visit->errors, &errors);
     (void)snprintf(output, sizeof output, "%.*s %.*s", n_message, message, n_errors, errors);
     if (!has_exited(visit, LINGER_MS))
-        door_answer(answer, DOOR_UNKNOWN, "timed out waiting for a response");
+        probe_response(answer, PROBE_UNKNOWN, "timed out waiting for a response");
     else if (visit->code == EX_NOPERM)
-        door_answer(answer, DOOR_REFUSED, "%s", output);
+        probe_response(answer, PROBE_DENIED, "%s", output);
     else
-        door_answer(answer, probe_classify_error(visit->target, output, refusals), "exit code %d: %s", visit->code,
-                    output);
+        probe_response(answer, probe_classify_error(visit->target, output, refusals), "exit code %d: %s", visit->code,
+                       output);
 }
 
-static void send_request(struct visit *visit, struct door_answer *answer)
+static void send_request(struct visit *visit, struct probe_response *answer)
 {
     char line[64];
     int len =
@@ -228,14 +228,14 @@ static void send_request(struct visit *visit, struct door_answer *answer)
     /* Ignore a write error. If the program has exited, its output still has the reason. */
     (void)!write(visit->files[STDIN_FILENO], line, (size_t)len);
     if (is_echoed(visit, line)) {
-        door_answer(answer, DOOR_OPEN, "repeated");
+        probe_response(answer, PROBE_ALLOWED, "repeated");
         return;
     }
     report_exit(visit, answer);
 }
 
-static struct visit *attempt_access(const struct probe_door *target, const char *address,
-                                    const struct door_identity *identity, struct door_answer *answer)
+static struct visit *attempt_access(const struct probe_target *target, const char *address,
+                                    const struct probe_identity *identity, struct probe_response *answer)
 {
     struct visit *visit = mem_calloc(1, sizeof *visit);
     (void)identity;
@@ -245,15 +245,16 @@ static struct visit *attempt_access(const struct probe_door *target, const char 
     buf_init(&visit->output, OUTPUT_MAX);
     buf_init(&visit->errors, OUTPUT_MAX);
     if (!start_program(visit, address)) {
-        door_answer(answer, DOOR_UNKNOWN, "cannot run %s: %s", address, strerror(errno));
+        probe_response(answer, PROBE_UNKNOWN, "cannot run %s: %s", address, strerror(errno));
         free_connection(visit);
         return NULL;
     }
     send_request(visit, answer);
-    if (answer->outcome == DOOR_OPEN)
+    if (answer->outcome == PROBE_ALLOWED)
         return visit;
     close_connection(visit);
     return NULL;
 }
 
-const struct probe_driver door_exec = {.attempt = attempt_access, .ask = send_request, .leave = close_connection};
+const struct probe_driver probe_driver_exec = {
+    .attempt = attempt_access, .ask = send_request, .leave = close_connection};

@@ -2,14 +2,14 @@
  * shipped examples. That header shows that Lapse denied the request. */
 #include <stdlib.h>
 
-#include "client/enforce/probe/door.h"
+#include "client/enforce/probe/target.h"
 #include "net/http_client.h"
 #include "proto/grant/reasons.h"
 
 #define ANSWER_MAX (1024u * 1024)
 
 struct visit {
-    const struct probe_door *target;
+    const struct probe_target *target;
     const char *url;
     struct http_client client;
     struct curl_slist *headers;
@@ -41,11 +41,11 @@ static enum probe_outcome classify_response(const struct visit *visit, long stat
                                             const char **reason)
 {
     if (status == (long)visit->target->status)
-        return DOOR_OPEN;
-    return (status == 401 || status == 403) && has_refused(visit, page, reason) ? DOOR_REFUSED : DOOR_UNKNOWN;
+        return PROBE_ALLOWED;
+    return (status == 401 || status == 403) && has_refused(visit, page, reason) ? PROBE_DENIED : PROBE_UNKNOWN;
 }
 
-static void send_request(struct visit *visit, struct door_answer *answer)
+static void send_request(struct visit *visit, struct probe_response *answer)
 {
     long status = 0;
     const char *reason = "";
@@ -55,18 +55,18 @@ static void send_request(struct visit *visit, struct door_answer *answer)
         .url = visit->url, .headers = visit->headers, .timeout_ms = visit->target->timeout_ms, .answer = &page};
     CURLcode code = http_client_ask(&visit->client, &request, &status);
     if (status == 0) {
-        door_answer(answer, DOOR_UNKNOWN, "%s", http_client_fault(&visit->client, code));
+        probe_response(answer, PROBE_UNKNOWN, "%s", http_client_fault(&visit->client, code));
     } else {
         enum probe_outcome outcome = classify_response(visit, status, &page, &reason);
         const char *text = reason_text(reason);
-        door_answer(answer, outcome, "HTTP %ld%s%s%s%s", status, *reason == '\0' ? "" : ", ", reason,
-                    text == reason ? "" : ": ", text == reason ? "" : text);
+        probe_response(answer, outcome, "HTTP %ld%s%s%s%s", status, *reason == '\0' ? "" : ", ", reason,
+                       text == reason ? "" : ": ", text == reason ? "" : text);
     }
     buf_free(&page);
 }
 
-static struct visit *attempt_access(const struct probe_door *target, const char *address,
-                                    const struct door_identity *identity, struct door_answer *answer)
+static struct visit *attempt_access(const struct probe_target *target, const char *address,
+                                    const struct probe_identity *identity, struct probe_response *answer)
 {
     struct visit *visit = mem_calloc(1, sizeof *visit);
     visit->target = target;
@@ -79,7 +79,7 @@ static struct visit *attempt_access(const struct probe_door *target, const char 
         (void)curl_easy_setopt(visit->client.curl, CURLOPT_SSLKEY, identity->key);
     }
     send_request(visit, answer);
-    if (answer->outcome == DOOR_OPEN)
+    if (answer->outcome == PROBE_ALLOWED)
         return visit;
     close_connection(visit);
     return NULL;

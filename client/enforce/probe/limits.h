@@ -3,9 +3,9 @@
 #define LAPSE_CLIENT_ENFORCE_PROBE_LIMITS_H
 
 /* Maximum number of targets of one `lapse probe`. Each has its own thread. */
-#define LIMIT_PROBE_DOORS 64u
+#define LIMIT_PROBE_TARGETS 64u
 /* Maximum number of additional access paths of one probe target that must always be denied. */
-#define LIMIT_PROBE_WAYS 8u
+#define LIMIT_PROBE_BYPASSES 8u
 /* Maximum number of headers in a probe's HTTP request. */
 #define LIMIT_PROBE_HEADERS 8u
 

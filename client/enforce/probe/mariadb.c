@@ -4,14 +4,14 @@
 #include <stdlib.h>
 
 #include "base/check.h"
-#include "client/enforce/probe/door.h"
+#include "client/enforce/probe/target.h"
 
 /* Errors for an account without the role. "Access denied ... (using password: YES)" may just be a wrong password. */
 static const char *const refusals[] = {"to database", "command denied to user", "account is locked", NULL};
 
 struct visit {
-    const struct probe_door *target;
-    const struct door_identity *identity;
+    const struct probe_target *target;
+    const struct probe_identity *identity;
     MYSQL *connection;
 };
 
@@ -24,7 +24,7 @@ static void close_connection(struct visit *visit)
 }
 
 /* Runs a query. Sets `*first`, unless `first` is NULL, to whether the first row's first value is not NULL. */
-static void run_query(struct visit *visit, const char *sql, bool *first, struct door_answer *answer)
+static void run_query(struct visit *visit, const char *sql, bool *first, struct probe_response *answer)
 {
     MYSQL *connection = visit->connection;
     MYSQL_RES *rows = mysql_query(connection, sql) == 0 ? mysql_store_result(connection) : NULL;
@@ -32,14 +32,14 @@ static void run_query(struct visit *visit, const char *sql, bool *first, struct 
     if (first != NULL)
         *first = row != NULL && row[0] != NULL;
     if (mysql_errno(connection) == 0)
-        door_answer(answer, DOOR_OPEN, "OK");
+        probe_response(answer, PROBE_ALLOWED, "OK");
     else
-        door_answer(answer, probe_classify_error(visit->target, mysql_error(connection), refusals), "%s",
-                    mysql_error(connection));
+        probe_response(answer, probe_classify_error(visit->target, mysql_error(connection), refusals), "%s",
+                       mysql_error(connection));
     mysql_free_result(rows);
 }
 
-static void send_request(struct visit *visit, struct door_answer *answer)
+static void send_request(struct visit *visit, struct probe_response *answer)
 {
     run_query(visit, visit->target->query, NULL, answer);
 }
@@ -61,8 +61,8 @@ static bool connect_server(MYSQL *connection, const char *address, uint32_t time
     return mysql_real_connect(connection, NULL, NULL, NULL, NULL, 0, NULL, 0) != NULL;
 }
 
-static struct visit *attempt_access(const struct probe_door *target, const char *address,
-                                    const struct door_identity *identity, struct door_answer *answer)
+static struct visit *attempt_access(const struct probe_target *target, const char *address,
+                                    const struct probe_identity *identity, struct probe_response *answer)
 {
     struct visit *visit = mem_calloc(1, sizeof *visit);
     visit->target = target;
@@ -73,9 +73,9 @@ static struct visit *attempt_access(const struct probe_door *target, const char 
         send_request(visit, answer);
     } else {
         const char *message = mysql_error(visit->connection);
-        door_answer(answer, probe_classify_error(target, message, refusals), "%s", message);
+        probe_response(answer, probe_classify_error(target, message, refusals), "%s", message);
     }
-    if (answer->outcome == DOOR_OPEN)
+    if (answer->outcome == PROBE_ALLOWED)
         return visit;
     close_connection(visit);
     return NULL;
@@ -94,14 +94,14 @@ static void begin_statement(struct visit *visit, uint32_t for_s)
     (void)mysql_send_query(visit->connection, sql, (unsigned long)len);
 }
 
-static void find_statement(struct visit *visit, struct door_answer *answer)
+static void find_statement(struct visit *visit, struct probe_response *answer)
 {
     char sql[1024];
     bool is_held = false;
     (void)snprintf(sql, sizeof sql, "SELECT IS_USED_LOCK(" LOCK ")", visit->target->name, visit->identity->principal);
     run_query(visit, sql, &is_held, answer);
-    if (answer->outcome == DOOR_OPEN && !is_held)
-        door_answer(answer, DOOR_REFUSED, "the test statement is not running");
+    if (answer->outcome == PROBE_ALLOWED && !is_held)
+        probe_response(answer, PROBE_DENIED, "the test statement is not running");
 }
 
 const struct probe_driver probe_driver_mariadb = {.attempt = attempt_access,

@@ -6,7 +6,7 @@
 
 #include "base/clock.h"
 #include "client/enforce/db/postgres/pg_receive.h"
-#include "client/enforce/probe/door.h"
+#include "client/enforce/probe/target.h"
 
 /* The proxy's denial messages, and the server's errors for an account without the role. */
 static const char *const refusals[] = {"no access to ", "your access has ended", "permission denied",
@@ -16,8 +16,8 @@ static const char *const refusals[] = {"no access to ", "your access has ended",
 #define LOCK "1281454195, hashtext('%s %s')"
 
 struct visit {
-    const struct probe_door *target;
-    const struct door_identity *identity;
+    const struct probe_target *target;
+    const struct probe_identity *identity;
     PGconn *connection;
 };
 
@@ -32,22 +32,22 @@ static void close_connection(struct visit *visit)
 /* --- One request -------------------------------------------------------------------------------------------------- */
 
 /* `n_rows` may be NULL. */
-static void run_query(struct visit *visit, const char *sql, int *n_rows, struct door_answer *answer)
+static void run_query(struct visit *visit, const char *sql, int *n_rows, struct probe_response *answer)
 {
     const int64_t until_ms = clock_boot_ms() + visit->target->timeout_ms;
     PGresult *rows = PQsendQuery(visit->connection, sql) ? pg_receive(visit->connection, until_ms) : NULL;
     const char *message = rows == NULL ? PQerrorMessage(visit->connection) : PQresultErrorMessage(rows);
     if (PQresultStatus(rows) == PGRES_TUPLES_OK || PQresultStatus(rows) == PGRES_COMMAND_OK)
-        door_answer(answer, DOOR_OPEN, "%s", PQcmdStatus(rows));
+        probe_response(answer, PROBE_ALLOWED, "%s", PQcmdStatus(rows));
     else
-        door_answer(answer, probe_classify_error(visit->target, message, refusals), "%s",
-                    *message == '\0' ? "timed out waiting for a response" : message);
+        probe_response(answer, probe_classify_error(visit->target, message, refusals), "%s",
+                       *message == '\0' ? "timed out waiting for a response" : message);
     if (n_rows != NULL)
         *n_rows = PQntuples(rows);
     PQclear(rows);
 }
 
-static void send_request(struct visit *visit, struct door_answer *answer)
+static void send_request(struct visit *visit, struct probe_response *answer)
 {
     run_query(visit, visit->target->query, NULL, answer);
 }
@@ -55,8 +55,8 @@ static void send_request(struct visit *visit, struct door_answer *answer)
 /* ---- A new connection */
 
 /* Parameters in `address` take precedence. */
-static PGconn *start_connection(const struct probe_door *target, const char *address,
-                                const struct door_identity *identity)
+static PGconn *start_connection(const struct probe_target *target, const char *address,
+                                const struct probe_identity *identity)
 {
     const char *const keys[] = {"fallback_application_name", "dbname", NULL};
     const char *const values[] = {"lapse probe", address, NULL};
@@ -82,8 +82,8 @@ static void ignore_notice(void *arg, const char *message)
     (void)arg, (void)message;
 }
 
-static struct visit *attempt_access(const struct probe_door *target, const char *address,
-                                    const struct door_identity *identity, struct door_answer *answer)
+static struct visit *attempt_access(const struct probe_target *target, const char *address,
+                                    const struct probe_identity *identity, struct probe_response *answer)
 {
     struct visit *visit = mem_calloc(1, sizeof *visit);
     visit->target = target;
@@ -95,10 +95,10 @@ static struct visit *attempt_access(const struct probe_door *target, const char 
         send_request(visit, answer);
     } else {
         const char *message = PQerrorMessage(visit->connection);
-        door_answer(answer, probe_classify_error(target, message, refusals), "%s",
-                    *message == '\0' ? "timed out waiting for a response" : message);
+        probe_response(answer, probe_classify_error(target, message, refusals), "%s",
+                       *message == '\0' ? "timed out waiting for a response" : message);
     }
-    if (answer->outcome == DOOR_OPEN)
+    if (answer->outcome == PROBE_ALLOWED)
         return visit;
     close_connection(visit);
     return NULL;
@@ -114,7 +114,7 @@ static void begin_statement(struct visit *visit, uint32_t for_s)
     (void)PQsendQuery(visit->connection, sql);
 }
 
-static void find_statement(struct visit *visit, struct door_answer *answer)
+static void find_statement(struct visit *visit, struct probe_response *answer)
 {
     char sql[1024];
     int n = 0;
@@ -124,8 +124,8 @@ static void find_statement(struct visit *visit, struct door_answer *answer)
                    "datname = current_database())",
                    visit->target->name, visit->identity->principal);
     run_query(visit, sql, &n, answer);
-    if (answer->outcome == DOOR_OPEN && n == 0)
-        door_answer(answer, DOOR_REFUSED, "the test statement is not running");
+    if (answer->outcome == PROBE_ALLOWED && n == 0)
+        probe_response(answer, PROBE_DENIED, "the test statement is not running");
 }
 
 const struct probe_driver probe_driver_postgresql = {.attempt = attempt_access,

@@ -23,8 +23,8 @@ struct turn {
 
 struct prober {
     const struct probe_config *config;
-    struct probe_counters counters[LIMIT_PROBE_DOORS];
-    struct turn turns[LIMIT_PROBE_DOORS]; /* Protected by `lock`. */
+    struct probe_counters counters[LIMIT_PROBE_TARGETS];
+    struct turn turns[LIMIT_PROBE_TARGETS]; /* Protected by `lock`. */
     pthread_mutex_t lock;
     pthread_cond_t changed; /* Signals a change of a turn or of `stopping`. */
     bool stopping;
@@ -34,7 +34,7 @@ struct prober {
 /* The state of one target. */
 struct watcher {
     struct prober *prober;
-    const struct probe_door *target;
+    const struct probe_target *target;
     struct probe_counters *counters;
     struct turn *turn; /* Shared with the first target that has this resource. */
     pthread_t thread;
@@ -133,7 +133,7 @@ static void log_result(const struct watcher *watcher)
 /* Reports the hour's totals to the cluster. */
 static lapse_result send_report(struct watcher *watcher, struct lapse_error *error)
 {
-    const struct probe_door *target = watcher->target;
+    const struct probe_target *target = watcher->target;
     const struct probe_hour *hour = &watcher->hour;
     const struct lapse_client_options options = point_client_options(&watcher->prober->config->cluster);
     const struct lapse_report_probe_args args = {.report = {.target = target->name,
@@ -204,7 +204,7 @@ static void *watch_target(void *arg)
 
 /* --- All targets -------------------------------------------------------------------------------------------------- */
 
-static struct turn *turn_of(struct prober *prober, const struct probe_door *target)
+static struct turn *turn_of(struct prober *prober, const struct probe_target *target)
 {
     uint32_t first = 0;
     while (strcmp(prober->config->targets[first].resource, target->resource) != 0)

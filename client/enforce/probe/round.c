@@ -28,9 +28,9 @@ struct ending {
 
 struct round {
     const struct round_options *options;
-    const struct probe_door *target;
+    const struct probe_target *target;
     const struct probe_driver *kind;
-    struct door_identity identity;
+    struct probe_identity identity;
     struct round_result *result;
     struct lapse_client *client;
     char grant[32]; /* The grant that must be revoked, or "". */
@@ -83,7 +83,7 @@ static void record_finding(struct round *round, bool is_fault, const char *forma
 
 static lapse_result get_access(struct round *round, struct lapse_error *error)
 {
-    const struct probe_door *target = round->target;
+    const struct probe_target *target = round->target;
     const char *actions[] = {target->action};
     struct lapse_mutation done;
     struct lapse_request_args args = {.resource = target->resource,
@@ -164,10 +164,10 @@ static void return_access(struct round *round)
 
 /* ---- Without a grant */
 
-static bool is_open(struct round *round, const char *address, struct door_answer *answer)
+static bool is_open(struct round *round, const char *address, struct probe_response *answer)
 {
     round->kind->leave(round->kind->attempt(round->target, address, &round->identity, answer));
-    return answer->outcome == DOOR_OPEN;
+    return answer->outcome == PROBE_ALLOWED;
 }
 
 /* Sets `round->grant` to a grant that admits the prober, or to "". */
@@ -245,7 +245,7 @@ static bool has_other_grant(struct round *round)
 static bool is_open_to_all(struct round *round, const char *way, const char *address)
 {
     struct lapse_error error;
-    struct door_answer answer;
+    struct probe_response answer;
     if (!is_open(round, address, &answer))
         return false;
     lapse_result result = get_access(round, &error);
@@ -268,7 +268,7 @@ static bool is_open_to_all(struct round *round, const char *way, const char *add
 /* Returns false if the round cannot usefully continue. */
 static bool is_shut(struct round *round)
 {
-    const struct probe_door *target = round->target;
+    const struct probe_target *target = round->target;
     for (uint32_t i = 0; i < target->n_bypasses && !round->stopped; i++)
         (void)is_open_to_all(round, target->bypasses[i].name, target->bypasses[i].address);
     return !round->stopped && !is_open_to_all(round, "the target", target->address);
@@ -279,7 +279,7 @@ static bool is_shut(struct round *round)
 /* Attempts access until it is admitted or times out. */
 static bool wait_for_admission(struct round *round)
 {
-    struct door_answer answer = {.message = ""};
+    struct probe_response answer = {.message = ""};
     const int64_t began_us = clock_boot_us(), timeout_us = began_us + round->target->timeout_ms * 1000ll;
     const int64_t until_us = timeout_us < round->deadline_us ? timeout_us : round->deadline_us;
     do {
@@ -301,10 +301,10 @@ static bool obtain_access(struct round *round)
     return false;
 }
 
-static bool finds_statement(struct round *round, struct door_answer *answer)
+static bool finds_statement(struct round *round, struct probe_response *answer)
 {
     round->kind->find_statement(round->kept, answer);
-    return answer->outcome == DOOR_OPEN;
+    return answer->outcome == PROBE_ALLOWED;
 }
 
 /* Checks whether a statement of an earlier round still holds the lock. As in is_open_to_all, that counts only after a
@@ -312,7 +312,7 @@ static bool finds_statement(struct round *round, struct door_answer *answer)
 static bool check_leftover_statement(struct round *round)
 {
     struct lapse_error error;
-    struct door_answer answer;
+    struct probe_response answer;
     if (!is_database(round) || !finds_statement(round, &answer))
         return true;
     round->kind->leave(round->kept);
@@ -338,7 +338,7 @@ static bool check_leftover_statement(struct round *round)
  * find nothing if statements cannot be started or seen, so this one must be seen now. */
 static void begin_statement(struct round *round)
 {
-    struct door_answer answer;
+    struct probe_response answer;
     const int64_t until_us = clock_boot_us() + round->target->timeout_ms * 1000ll;
     if (!is_database(round))
         return;
@@ -349,7 +349,7 @@ static void begin_statement(struct round *round)
         if (clock_boot_us() >= until_us || !pause_for(round, RETRY_MS))
             break;
     }
-    if (answer.outcome != DOOR_OPEN)
+    if (answer.outcome != PROBE_ALLOWED)
         record_finding(round, false, "cannot test whether running statements are terminated: %s", answer.message);
 }
 
@@ -445,21 +445,21 @@ static int64_t lateness_us(struct round *round, bool is_new, int64_t began_us)
 
 /* A client that connects after the confirmation must get a denial from Lapse, because a response that times out might
  * have been a permit. An existing connection may also just be closed. */
-static bool is_unclear(const struct round *round, bool is_new, int64_t began_us, const struct door_answer *answer)
+static bool is_unclear(const struct round *round, bool is_new, int64_t began_us, const struct probe_response *answer)
 {
     const bool is_timeout = clock_boot_us() - began_us >= (round->target->timeout_ms - 1) * 1000ll;
-    return answer->outcome == DOOR_UNKNOWN && (is_new || is_timeout);
+    return answer->outcome == PROBE_UNKNOWN && (is_new || is_timeout);
 }
 
-static void evaluate_attempt(struct round *round, bool is_new, int64_t began_us, const struct door_answer *answer)
+static void evaluate_attempt(struct round *round, bool is_new, int64_t began_us, const struct probe_response *answer)
 {
     const int64_t late_us = lateness_us(round, is_new, began_us);
     if (!round->is_unclear)
         (void)snprintf(round->message, sizeof round->message, "%s", answer->message);
     round->is_unclear = round->is_unclear || (late_us > 0 && is_unclear(round, is_new, began_us, answer));
-    if (answer->outcome == DOOR_REFUSED && round->refused_us == 0)
+    if (answer->outcome == PROBE_DENIED && round->refused_us == 0)
         round->refused_us = clock_boot_us();
-    if (answer->outcome != DOOR_OPEN)
+    if (answer->outcome != PROBE_ALLOWED)
         return;
     round->refused_us = 0;
     round->n_late += late_us > 0;
@@ -468,12 +468,12 @@ static void evaluate_attempt(struct round *round, bool is_new, int64_t began_us,
 
 static void attempt_access(struct round *round)
 {
-    struct door_answer answer;
+    struct probe_response answer;
     int64_t began_us = clock_boot_us();
     if (round->kept != NULL) {
         round->kind->ask(round->kept, &answer);
         evaluate_attempt(round, false, began_us, &answer);
-        if (answer.outcome == DOOR_UNKNOWN) {
+        if (answer.outcome == PROBE_UNKNOWN) {
             round->kind->leave(round->kept);
             round->kept = NULL;
         }

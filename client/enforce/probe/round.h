@@ -10,14 +10,14 @@
 #ifndef LAPSE_CLIENT_ENFORCE_PROBE_ROUND_H
 #define LAPSE_CLIENT_ENFORCE_PROBE_ROUND_H
 
-#include "client/enforce/probe/door.h"
+#include "client/enforce/probe/target.h"
 #include "client/rpc.h"
 
 enum round_end { ROUND_REVOCATION, ROUND_DEADLINE };
 
 struct round_options {
     const struct probe_config *config;
-    const struct probe_door *target;
+    const struct probe_target *target;
     enum round_end end;
     bool ends_open; /* ROUND_DEADLINE: the last revocation confirmed that existing sessions are terminated */
     /* Waits for `ms`. Returns false if the program is stopping, which interrupts the round. */

@@ -1,3 +1,3 @@
 #include "client/lib/guard/ending_times.h"
 
-struct histogram guard_ending_times, guard_confirming_times;
+struct histogram guard_termination_times, guard_confirmation_times;

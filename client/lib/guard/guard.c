@@ -123,7 +123,7 @@ static void on_membership(void *arg)
     pthread_mutex_lock(&guard->lock);
     guard->members = members;
     const struct session_time now = guard_session_time(guard);
-    guard_sessions_end_those(&guard->sessions, has_removed_signer, guard, &end, &now);
+    guard_sessions_end_matching(&guard->sessions, has_removed_signer, guard, &end, &now);
     pthread_mutex_unlock(&guard->lock);
     guard_publish(guard);
     guard_wake(guard);
@@ -161,7 +161,7 @@ static struct guard_lock_set *apply_locks(struct lapse_guard *guard, uint64_t re
     struct guard_lock_set *old = guard->lock_set;
     guard->lock_set = guard_locks_set(guard->locks);
     if (guard->lock_set != NULL)
-        guard_sessions_end_those(&guard->sessions, is_locked, guard, &end, &now);
+        guard_sessions_end_matching(&guard->sessions, is_locked, guard, &end, &now);
     return old;
 }
 
@@ -224,7 +224,7 @@ void guard_swap_cache(struct lapse_guard *guard, uint64_t missing_since)
     guard->cache = guard->staging;
     guard->staging = NULL;
     const struct session_time now = guard_session_time(guard);
-    guard_sessions_end_those(&guard->sessions, is_without_grant, guard, &end, &now);
+    guard_sessions_end_matching(&guard->sessions, is_without_grant, guard, &end, &now);
     struct guard_lock_set *old_locks = apply_locks(guard, missing_since, 0, "");
     if (missing_since == 1)
         session_reports_resend_starts(&guard->sessions);
@@ -246,7 +246,7 @@ void guard_swap_cache(struct lapse_guard *guard, uint64_t missing_since)
 }
 
 /* Sessions stay open until the next snapshot shows which of them still have a grant. */
-void guard_begin_anew(struct lapse_guard *guard, bool fenced)
+void guard_reset(struct lapse_guard *guard, bool fenced)
 {
     struct guard_cache *old = guard->cache, *empty = guard_cache_new(guard->reaper, guard->settings.grants_max);
     guard_state_ended(&guard->state, fenced);
@@ -738,7 +738,7 @@ static void run_close(struct client_task *task)
     pthread_mutex_lock(&guard->lock);
     const bool leaves_work = guard->sessions.n > 0 || !TAILQ_EMPTY(&guard->sessions.exposures.entries);
     pthread_mutex_unlock(&guard->lock);
-    guard_begin_anew(guard, false);
+    guard_reset(guard, false);
     client_wait_end(guard->client, &guard->pending);
     if (guard->stream.request == NULL) {
         guard_finish(guard);
@@ -783,7 +783,7 @@ void lapse_guard_close(struct lapse_guard *guard)
     pthread_mutex_lock(&guard->lock);
     const struct session_time now = guard_session_time(guard);
     const struct session_end end = {.reason = "STALE", .detail = ""};
-    guard_sessions_end_those(&guard->sessions, is_abandoned, NULL, &end, &now);
+    guard_sessions_end_matching(&guard->sessions, is_abandoned, NULL, &end, &now);
     guard->is_flushing = true;
     pthread_mutex_unlock(&guard->lock);
     guard_batches_send_last(guard);

@@ -221,7 +221,7 @@ void lapse_guard_session_close(struct lapse_guard_session *session, const struct
         CHECK(pthread_cond_wait(&guard->changed, &guard->lock) == 0);
     const struct session_time now = guard_session_time(guard);
     if (session->phase != SESSION_OPEN)
-        histogram_add(&guard_ending_times, now.us - session->ending_us);
+        histogram_add(&guard_termination_times, now.us - session->ending_us);
     bool must_wake = !session->unrecorded || session->phase != SESSION_OPEN || companion != NULL;
     if (companion != NULL) {
         session->barrier = companion->barrier = session->barrier != 0 ? session->barrier : companion->barrier;

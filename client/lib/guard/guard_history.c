@@ -44,7 +44,7 @@ void guard_history_lost(struct lapse_guard *guard)
 {
     guard->failed = true;
     set_refused(guard, true);
-    guard_begin_anew(guard, false);
+    guard_reset(guard, false);
 }
 
 static bool is_signed(const struct lapse_guard *guard, uint64_t epoch, struct lapse_bytes bytes)
@@ -62,7 +62,7 @@ static bool is_signed(const struct lapse_guard *guard, uint64_t epoch, struct la
 bool guard_history_accept(struct lapse_guard *guard, uint64_t epoch, const struct guard_registered *registered)
 {
     switch (guard_state_epoch(&guard->state, epoch, is_signed(guard, epoch, registered->epoch_start))) {
-    case GUARD_HISTORY_GOES_ON:
+    case GUARD_HISTORY_CONTINUES:
         /* Keep the first key, because a party that could replace it could sign any epoch. */
         if (is_zero(guard->history.recovery_key) &&
             registered->recovery_key.len == sizeof guard->history.recovery_key) {
@@ -71,8 +71,8 @@ bool guard_history_accept(struct lapse_guard *guard, uint64_t epoch, const struc
         }
         set_refused(guard, false);
         return true;
-    case GUARD_HISTORY_ANEW:
-        guard_begin_anew(guard, false);
+    case GUARD_HISTORY_RESTORED:
+        guard_reset(guard, false);
         guard_stream_cancel(guard,
                             "the cluster was restored, and its recovery key has signed the restore; registering again");
         return false;

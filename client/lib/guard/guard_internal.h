@@ -21,7 +21,7 @@
 #include "client/lib/guard/guard_locks.h"
 #include "client/lib/guard/guard_refusals.h"
 #include "client/lib/guard/guard_sessions.h"
-#include "client/lib/guard/guard_patience.h"
+#include "client/lib/guard/guard_timeouts.h"
 #include "client/lib/guard/guard_state.h"
 #include "client/lib/guard/guard_tally.h"
 #include "client/lib/include/lapse_guard.h"
@@ -156,7 +156,7 @@ struct lapse_guard {
     struct guard_reaper *reaper;
     struct guard_settings settings;
     uint32_t lease_ms; /* The lease that the cluster granted; at most the requested one. */
-    struct guard_patience timeouts;
+    struct guard_timeouts timeouts;
     int64_t due_us;        /* When the next iteration is due. */
     int64_t move_until_us; /* Between two streams, the `renewal_deadline_us` for the next stream. */
     struct lapse_guard_callbacks callbacks;
@@ -290,7 +290,7 @@ void guard_publish_locks(struct lapse_guard *guard, const struct lapse_event *ev
 /* Parses a SignedHead. Returns false if it is malformed. */
 bool guard_head_read(struct slice bytes, struct guard_head *head);
 /* Empties the cache and starts a new instance, unless `fenced` is true. All checks are denied from now on. */
-void guard_begin_anew(struct lapse_guard *guard, bool fenced);
+void guard_reset(struct lapse_guard *guard, bool fenced);
 void guard_set_message(struct lapse_guard *guard, const char *message);
 /* Completes lapse_guard_close after the last stream has closed. */
 void guard_finish(struct lapse_guard *guard);

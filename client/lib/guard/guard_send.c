@@ -105,7 +105,7 @@ static void send_ack(struct lapse_guard *guard, uint64_t received, uint64_t enfo
     guard->stream.received = received;
     guard->stream.enforced = enforced;
     if (guard->stream.unconfirmed_us != 0 && enforced >= guard->state.revision) {
-        histogram_add(&guard_confirming_times, guard_now_us(guard) - guard->stream.unconfirmed_us);
+        histogram_add(&guard_confirmation_times, guard_now_us(guard) - guard->stream.unconfirmed_us);
         guard->stream.unconfirmed_us = 0;
     }
 }

@@ -261,9 +261,9 @@ void guard_sessions_end_grant(struct guard_sessions *sessions, struct grant_id g
     end_group(sessions, group, end, now);
 }
 
-void guard_sessions_end_those(struct guard_sessions *sessions,
-                              bool (*ends)(void *arg, const struct lapse_guard_session *session), void *arg,
-                              const struct session_end *end, const struct session_time *now)
+void guard_sessions_end_matching(struct guard_sessions *sessions,
+                                 bool (*ends)(void *arg, const struct lapse_guard_session *session), void *arg,
+                                 const struct session_end *end, const struct session_time *now)
 {
     for (uint32_t i = 0; i < SESSION_BUCKETS; i++)
         for (struct session_group *group = sessions->buckets[i]; group != NULL; group = group->next) {

@@ -184,9 +184,9 @@ void guard_sessions_fail(struct guard_sessions *sessions, struct lapse_guard_ses
 void guard_sessions_end_grant(struct guard_sessions *sessions, struct grant_id grant, const struct session_end *end,
                               const struct session_time *now);
 /* Starts the termination of all sessions for which `ends` returns true. */
-void guard_sessions_end_those(struct guard_sessions *sessions,
-                              bool (*ends)(void *arg, const struct lapse_guard_session *session), void *arg,
-                              const struct session_end *end, const struct session_time *now);
+void guard_sessions_end_matching(struct guard_sessions *sessions,
+                                 bool (*ends)(void *arg, const struct lapse_guard_session *session), void *arg,
+                                 const struct session_end *end, const struct session_time *now);
 void guard_sessions_end_all(struct guard_sessions *sessions, const struct session_end *end,
                             const struct session_time *now);
 /* Handles the deadlines and warnings that are due. */

@@ -81,13 +81,13 @@ enum guard_history guard_state_epoch(struct guard_state *state, uint64_t epoch, 
 {
     struct guard_known *known = &state->known;
     if (known->epoch == 0 || epoch == known->epoch)
-        return GUARD_HISTORY_GOES_ON;
+        return GUARD_HISTORY_CONTINUES;
     if (epoch < known->epoch)
         return GUARD_HISTORY_EARLIER;
     if (!is_signed)
         return GUARD_HISTORY_UNSIGNED;
     *known = (struct guard_known){.epoch = epoch};
-    return GUARD_HISTORY_ANEW;
+    return GUARD_HISTORY_RESTORED;
 }
 
 static void move_to(struct guard_state *state, uint64_t epoch, uint64_t revision)

@@ -31,10 +31,10 @@ struct guard_known {
 };
 
 enum guard_history {
-    GUARD_HISTORY_GOES_ON, /* The epoch matches. The stream's revisions are checked separately. */
-    GUARD_HISTORY_ANEW,    /* A later, signed epoch. This instance and its cache must be replaced. */
-    GUARD_HISTORY_EARLIER, /* The epoch is earlier than the known epoch. */
-    GUARD_HISTORY_UNSIGNED /* A later epoch without a valid signature. */
+    GUARD_HISTORY_CONTINUES, /* The epoch matches. The stream's revisions are checked separately. */
+    GUARD_HISTORY_RESTORED,  /* A later, signed epoch. This instance and its cache must be replaced. */
+    GUARD_HISTORY_EARLIER,   /* The epoch is earlier than the known epoch. */
+    GUARD_HISTORY_UNSIGNED   /* A later epoch without a valid signature. */
 };
 
 #define GUARD_PINGS 8u /* Maximum number of pings in flight. A pong for an older ping is ignored. */
@@ -63,7 +63,7 @@ void guard_state_init(struct guard_state *state);
  * valid until it expires. */
 void guard_state_connected(struct guard_state *state);
 /* Checks the epoch of a node that has accepted the registration; call it before guard_state_connected. The state
- * changes only if the result is GUARD_HISTORY_ANEW. The caller must then empty the cache, call guard_state_ended, and
+ * changes only if the result is GUARD_HISTORY_RESTORED. The caller must then empty the cache, call guard_state_ended, and
  * register as a new instance. */
 enum guard_history guard_state_epoch(struct guard_state *state, uint64_t epoch, bool is_signed);
 /* Records the loss of the stream, and discards the same state as guard_state_connected. It is idempotent. */

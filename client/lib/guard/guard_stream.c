@@ -3,7 +3,7 @@
  *   WAITING --link ready--> REGISTERING --registered--> ADMITTED
  *      ^                        |                           |
  *      +--- backoff ------------+---------------------------+   closed, timed out, no renewals, or a protocol violation
- *      +--- reconnect delay --------------------------------+   the node has failed: guard_patience_return_us
+ *      +--- reconnect delay --------------------------------+   the node has failed: guard_reconnect_delay_us
  *      +--- 5 s ----------------+   an error that needs an operator: FAILED
  *
  * A new stream of the same instance resumes after the cache's revision, and the old lease stays valid until it expires.
@@ -53,7 +53,7 @@ static void handle_registered(struct lapse_guard *guard, uint64_t epoch, const s
     if (registered->lease_ms != 0)
         guard->lease_ms = registered->lease_ms;
     stream->lease_renewed_us = guard_now_us(guard);
-    guard->timeouts = (struct guard_patience){.took_us = stream->lease_renewed_us - stream->opened_us};
+    guard->timeouts = (struct guard_timeouts){.took_us = stream->lease_renewed_us - stream->opened_us};
     guard->pending.attempts = 0;
     guard->failed = false;
     guard_state_connected(&guard->state);
@@ -98,7 +98,7 @@ static void on_ended(void *arg, struct grant_id id)
  * snapshot. */
 static void refuse_event(struct lapse_guard *guard, const char *why)
 {
-    guard_begin_anew(guard, false);
+    guard_reset(guard, false);
     guard_stream_cancel(guard, why);
 }
 
@@ -154,7 +154,7 @@ static void handle_session_ending(struct lapse_guard *guard, const struct lapse_
     struct lapse_bytes id = session->id;
     pthread_mutex_lock(&guard->lock);
     const struct session_time now = guard_session_time(guard);
-    guard_sessions_end_those(&guard->sessions, has_id, &id, &end, &now);
+    guard_sessions_end_matching(&guard->sessions, has_id, &id, &end, &now);
     pthread_mutex_unlock(&guard->lock);
 }
 
@@ -299,7 +299,7 @@ static void handle_ended(struct lapse_guard *guard, const struct guard_ended *en
     pthread_mutex_lock(&guard->lock);
     guard->is_locked = is_locked;
     pthread_mutex_unlock(&guard->lock);
-    guard_begin_anew(guard, fenced || is_locked);
+    guard_reset(guard, fenced || is_locked);
     guard_stream_cancel(guard, *ended->reason != '\0' ? ended->reason : "the cluster has deregistered this instance");
     if (fenced)
         guard_set_message(
@@ -435,7 +435,7 @@ static void delay_reconnect(struct lapse_guard *guard, uint32_t reconnect_window
     CHECK(RAND_bytes(&random, 1) == 1);
     int64_t left_us = guard->state.valid_until_us - guard_now_us(guard);
     int64_t wait_us =
-        guard_patience_return_us(&guard->timeouts, lease_us(guard), left_us, reconnect_window_ms * 1000ll, random);
+        guard_reconnect_delay_us(&guard->timeouts, lease_us(guard), left_us, reconnect_window_ms * 1000ll, random);
     client_wait_idle(guard->client, &guard->pending, wait_us / 1000);
 }
 
@@ -450,7 +450,7 @@ static void schedule_reconnect(struct lapse_guard *guard, bool was_admitted, uin
     if (guard->state.fenced)
         return;
     if (!was_admitted && code == LAPSE_FAILED_PRECONDITION)
-        guard_begin_anew(guard, false);
+        guard_reset(guard, false);
     if (!was_admitted && is_final(code))
         retry_slowly(guard);
     else if (reconnect_window_ms > 0 && client_is_transient(code))
@@ -577,14 +577,14 @@ static int64_t compute_timeout(const struct lapse_guard *guard, const char **why
     }
     if (!stream->admitted) {
         *why = "timeout waiting for the node to register this point";
-        return stream->opened_us + guard_patience_admission_us(&guard->timeouts, lease_us(guard));
+        return stream->opened_us + guard_admission_timeout_us(&guard->timeouts, lease_us(guard));
     }
     if (!guard->state.complete || guard->state.resyncing) {
         *why = "timeout waiting for the rest of the snapshot";
         return stream->heard_us + lease_us(guard);
     }
     *why = "timeout waiting for a lease renewal";
-    int64_t at_us = stream->lease_renewed_us + guard_patience_promise_us(&guard->timeouts, lease_us(guard));
+    int64_t at_us = stream->lease_renewed_us + guard_renewal_timeout_us(&guard->timeouts, lease_us(guard));
     /* Allow extra time after an event. A node with many points is then busy with their acknowledgements, but still
      * healthy. */
     if (stream->event_us > stream->lease_renewed_us)

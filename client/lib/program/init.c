@@ -13,7 +13,7 @@
 /* How long process 1 waits for orphans. It equals TimeoutStopSec of lapse-proxy.service. */
 #define ORPHANS_MS 30000
 
-void init_stand_in_front(void)
+void init_run_as_pid_one(void)
 {
     sigset_t all, before;
     if (getpid() != 1)

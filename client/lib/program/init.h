@@ -12,6 +12,6 @@
  * forwards signals to the child and reaps orphans. After the child has exited, process 1 waits at most 30 s for the
  * other processes. It then exits with the child's exit code, or with 128 plus the signal that killed the child. Call it
  * before starting any thread. */
-void init_stand_in_front(void);
+void init_run_as_pid_one(void);
 
 #endif

@@ -12,7 +12,7 @@
 
 #include "base/bytes.h"
 #include "base/clock.h"
-#include "client/lib/program/keeper.h"
+#include "client/lib/program/supervisor.h"
 
 #define PATH_SIZE 64
 /* How long to wait after SIGKILL. Every process that can be killed has exited by then, even on a busy machine. */
@@ -104,7 +104,7 @@ lapse_result program_start(char *const *argv, const char *const *variables, pid_
 
 /* --- Terminating -------------------------------------------------------------------------------------------------- */
 
-bool program_has_ended(pid_t pid, int *exit_code)
+bool program_has_exited(pid_t pid, int *exit_code)
 {
     int status;
     bool ended = false;
@@ -150,11 +150,11 @@ void program_signal_all(int signal)
 static bool has_children(void)
 {
     int ignored;
-    (void)program_has_ended(0, &ignored);
+    (void)program_has_exited(0, &ignored);
     return waitpid(-1, NULL, WNOHANG) == 0;
 }
 
-bool program_end_all(int64_t grace_ms)
+bool program_terminate_all(int64_t grace_ms)
 {
     const int64_t until_ms = clock_boot_ms() + grace_ms;
     if (!has_children())
@@ -162,11 +162,11 @@ bool program_end_all(int64_t grace_ms)
     program_signal_all(SIGTERM);
     program_signal_all(SIGCONT);
     while (has_children() && clock_boot_ms() < until_ms)
-        (void)keeper_wait(until_ms - clock_boot_ms());
+        (void)supervisor_wait(until_ms - clock_boot_ms());
     /* The supervisor adopts the children of each killed process, so repeat until none remains. */
     while (has_children() && clock_boot_ms() < until_ms + KILL_MS) {
         program_signal_all(SIGKILL);
-        (void)keeper_wait(10);
+        (void)supervisor_wait(10);
     }
     return !has_children();
 }

@@ -1,4 +1,4 @@
-/* Starts and terminates the supervised program and all its descendants. The supervisor (keeper.h) adopts orphans, so
+/* Starts and terminates the supervised program and all its descendants. The supervisor (supervisor.h) adopts orphans, so
  * background processes remain its descendants. */
 #ifndef LAPSE_CLIENT_LIB_PROGRAM_PROGRAM_H
 #define LAPSE_CLIENT_LIB_PROGRAM_PROGRAM_H
@@ -26,14 +26,14 @@ lapse_result program_start(char *const *argv, const char *const *variables, pid_
 
 /* Reaps all children that have exited; call it after SIGCHLD. Returns true if `pid` is among them, and sets
  * `*exit_code` to its exit code, or to 128 plus the signal that terminated it. */
-bool program_has_ended(pid_t pid, int *exit_code);
+bool program_has_exited(pid_t pid, int *exit_code);
 
 /* Sends `signal` to all descendants of this process. */
 void program_signal_all(int signal);
 
 /* Terminates all descendants with SIGTERM, and after `grace_ms` with SIGKILL. Returns false if a process survives, for
  * example because it runs as another user (sudo). */
-bool program_end_all(int64_t grace_ms);
+bool program_terminate_all(int64_t grace_ms);
 
 /* Blocks `signals` for the supervisor. It saves the previous signal mask and the process group, with which the program
  * starts. */

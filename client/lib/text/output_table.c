@@ -89,7 +89,7 @@ void output_table_cell(struct output_table *table, const char *format, ...)
     free(text);
 }
 
-void output_table_texts(struct output_table *table, ...)
+void output_table_strings(struct output_table *table, ...)
 {
     va_list strings;
     va_start(strings, table);

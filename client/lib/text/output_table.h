@@ -15,7 +15,7 @@ struct output_table;
 struct output_table *output_table_new(int n_columns, const char *const *titles);
 void output_table_cell(struct output_table *table, const char *format, ...) LAPSE_PRINTF(2, 3);
 /* Adds a cell for each string. The list is terminated by NULL. */
-void output_table_texts(struct output_table *table, ...) __attribute__((sentinel));
+void output_table_strings(struct output_table *table, ...) __attribute__((sentinel));
 /* Adds one cell with the comma-separated `words`, for example "read,connect", or with `none` if there are no words. */
 void output_table_words(struct output_table *table, const char *const *words, size_t n, const char *none);
 /* Prints the table. If it has no rows, prints `none` instead and returns false. */

@@ -266,10 +266,10 @@ enum audit_owner audit_owner_of(struct slice event, struct slice viewer)
 {
     struct wire_reader wire = wire_reader(event);
     struct wire_field field;
-    enum audit_owner owner = AUDIT_NOBODYS;
+    enum audit_owner owner = AUDIT_NO_OWNER;
     while (wire_next(&wire, &field)) {
         if (field.number == FIELD_EVENT_BULK_REVOCATION && field.type == WIRE_BYTES)
-            owner = names_others(field.bytes, viewer) ? AUDIT_OTHERS : AUDIT_NOBODYS;
+            owner = names_others(field.bytes, viewer) ? AUDIT_OTHERS : AUDIT_NO_OWNER;
         else if (field.number == FIELD_EVENT_GRANT && field.type == WIRE_BYTES)
             owner = is_grant_of(field.bytes, viewer) ? AUDIT_OWN : AUDIT_OTHERS;
     }

@@ -50,7 +50,7 @@ void audit_end_read(struct slice event, struct audit_end *end);
 
 /* Whether an event is about the viewer's own grant. A bulk revocation is AUDIT_OTHERS if its filter names another
  * principal. */
-enum audit_owner { AUDIT_NOBODYS, AUDIT_OWN, AUDIT_OTHERS };
+enum audit_owner { AUDIT_NO_OWNER, AUDIT_OWN, AUDIT_OTHERS };
 enum audit_owner audit_owner_of(struct slice event, struct slice viewer);
 
 #endif

@@ -42,10 +42,10 @@ struct oidc {
 
 /* --- Worker threads ----------------------------------------------------------------------------------------------- */
 
-static struct oidc_ask *wait_for_request(struct desk *desk)
+static struct oidc_request *wait_for_request(struct desk *desk)
 {
     CHECK(pthread_mutex_lock(&desk->lock) == 0);
-    struct oidc_ask *ask;
+    struct oidc_request *ask;
     while ((ask = oidc_line_take(&desk->line, clock_boot_ms())) == NULL && !desk->stopping)
         CHECK(pthread_cond_wait(&desk->wake, &desk->lock) == 0);
     CHECK(pthread_mutex_unlock(&desk->lock) == 0);
@@ -56,7 +56,7 @@ static void *run_worker(void *arg)
 {
     struct provider_worker *provider_worker = arg;
     struct desk *desk = provider_worker->desk;
-    struct oidc_ask *ask;
+    struct oidc_request *ask;
     char name[sizeof "login-" + LIMIT_POLICY];
     (void)snprintf(name, sizeof name, "login-%s", desk->name);
     thread_set_name(name);
@@ -155,7 +155,7 @@ static struct desk **find_desk(struct oidc *oidc, struct slice name)
     return slot;
 }
 
-static bool enqueue_request(struct desk *desk, struct oidc_ask *ask)
+static bool enqueue_request(struct desk *desk, struct oidc_request *ask)
 {
     CHECK(pthread_mutex_lock(&desk->lock) == 0);
     bool has_space = oidc_line_put(&desk->line, ask);
@@ -215,7 +215,7 @@ static struct issuer *copy_issuer(const struct issuer *issuer)
     return copy;
 }
 
-bool oidc_submit(struct oidc *oidc, const struct issuer *issuer, struct oidc_ask *ask)
+bool oidc_submit(struct oidc *oidc, const struct issuer *issuer, struct oidc_request *ask)
 {
     ask->issuer = copy_issuer(issuer);
     ask->asked_ms = clock_boot_ms();
@@ -236,7 +236,7 @@ bool oidc_submit(struct oidc *oidc, const struct issuer *issuer, struct oidc_ask
     return taken;
 }
 
-void oidc_ask_clear(struct oidc_ask *ask)
+void oidc_request_clear(struct oidc_request *ask)
 {
     if (ask->new_refresh_token.len > 0)
         OPENSSL_cleanse((void *)ask->new_refresh_token.data, ask->new_refresh_token.len);

@@ -48,8 +48,8 @@ struct oidc_device {
 };
 
 /* A request and its response. The caller owns it before oidc_submit, and again from `mail.run` on. The request's slices
- * must stay valid in between. oidc_ask_clear() frees the response. Unused fields must be zero. */
-struct oidc_ask {
+ * must stay valid in between. oidc_request_clear() frees the response. Unused fields must be zero. */
+struct oidc_request {
     struct mail mail; /* The caller sets `run`, which is called exactly once on the loop of `reply_to`. */
     struct mailbox *reply_to;
     enum oidc_op op;
@@ -63,7 +63,7 @@ struct oidc_ask {
     uint32_t owner;   /* The owner for fair queueing: fair_queue_owner() of a principal, or a peer_network(). */
     /* Optional. Called on the provider's thread before the request is sent. If it returns false, the provider is not
      * contacted, no code or token is consumed, and the fault is OIDC_SILENT. */
-    bool (*is_wanted)(const struct oidc_ask *ask);
+    bool (*is_wanted)(const struct oidc_request *ask);
 
     /* The response. `error.code` is LAPSE_OK on success. Otherwise its message is meant for the user who logs in. */
     struct lapse_error error;
@@ -84,8 +84,8 @@ struct oidc_ask {
     struct arena arena; /* Holds the response's strings. */
     int64_t asked_ms;
     struct fair_entry turn; /* This and the following members belong to oidc_line.c. */
-    TAILQ_ENTRY(oidc_ask) in_progress;
-    struct oidc_ask *behind;     /* Waiting renewals of the same login. */
+    TAILQ_ENTRY(oidc_request) in_progress;
+    struct oidc_request *behind; /* Waiting renewals of the same login. */
     uint8_t shown[SHA256_BYTES]; /* REFRESH: hash of the client's token. */
 };
 
@@ -103,8 +103,8 @@ void oidc_free(struct oidc *oidc);
 
 /* Queues a request, and copies `issuer`. Never blocks. Any thread. Returns false, without a callback, if the provider's
  * queue or the owner's share of it is full. Report that as RESOURCE_EXHAUSTED. */
-bool oidc_submit(struct oidc *oidc, const struct issuer *issuer, struct oidc_ask *ask) LAPSE_MUST_USE;
+bool oidc_submit(struct oidc *oidc, const struct issuer *issuer, struct oidc_request *ask) LAPSE_MUST_USE;
 /* Wipes the secrets and frees the response. */
-void oidc_ask_clear(struct oidc_ask *ask);
+void oidc_request_clear(struct oidc_request *ask);
 
 #endif

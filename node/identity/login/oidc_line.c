@@ -13,7 +13,7 @@
 
 /* --- Refresh tokens ----------------------------------------------------------------------------------------------- */
 
-static bool is_of(const struct oidc_exchanged *exchanged, const struct oidc_ask *ask)
+static bool is_of(const struct oidc_exchanged *exchanged, const struct oidc_request *ask)
 {
     return exchanged->token.len > 0 && memcmp(exchanged->key, ask->key, sizeof ask->key) == 0;
 }
@@ -27,7 +27,7 @@ static void wipe_exchanged(struct oidc_exchanged *exchanged)
 }
 
 /* Returns this login's slot, or else the oldest. */
-static struct oidc_exchanged *find_slot(struct oidc_line *line, const struct oidc_ask *ask)
+static struct oidc_exchanged *find_slot(struct oidc_line *line, const struct oidc_request *ask)
 {
     struct oidc_exchanged *slot = line->exchanged;
     for (uint32_t i = 0; i < LIMIT_OIDC_EXCHANGED; i++) {
@@ -41,7 +41,7 @@ static struct oidc_exchanged *find_slot(struct oidc_line *line, const struct oid
 }
 
 /* Replaces the presented token with a newer one that the client never received. */
-static void take_newest_token(struct oidc_line *line, struct oidc_ask *ask, int64_t now_ms)
+static void take_newest_token(struct oidc_line *line, struct oidc_request *ask, int64_t now_ms)
 {
     sha256_of(&ask->refresh_token, 1, ask->shown);
     for (uint32_t i = 0; line->exchanged != NULL && i < LIMIT_OIDC_EXCHANGED; i++) {
@@ -54,7 +54,7 @@ static void take_newest_token(struct oidc_line *line, struct oidc_ask *ask, int6
     }
 }
 
-static void keep_token(struct oidc_line *line, const struct oidc_ask *ask, int64_t now_ms)
+static void keep_token(struct oidc_line *line, const struct oidc_request *ask, int64_t now_ms)
 {
     if (line->exchanged == NULL)
         line->exchanged = mem_calloc(LIMIT_OIDC_EXCHANGED, sizeof *line->exchanged);
@@ -71,7 +71,7 @@ static void keep_token(struct oidc_line *line, const struct oidc_ask *ask, int64
 
 /* --- Queue -------------------------------------------------------------------------------------------------------- */
 
-static struct oidc_waiting *waiting_of(struct oidc_line *line, const struct oidc_ask *ask)
+static struct oidc_waiting *waiting_of(struct oidc_line *line, const struct oidc_request *ask)
 {
     return ask->op == OIDC_REFRESH ? &line->renewals : &line->others;
 }
@@ -92,7 +92,7 @@ void oidc_line_free(struct oidc_line *line)
     line->exchanged = NULL;
 }
 
-bool oidc_line_put(struct oidc_line *line, struct oidc_ask *ask)
+bool oidc_line_put(struct oidc_line *line, struct oidc_request *ask)
 {
     struct oidc_waiting *waiting = waiting_of(line, ask);
     /* An owner may hold only as many entries as remain free for the others. */
@@ -107,9 +107,9 @@ bool oidc_line_put(struct oidc_line *line, struct oidc_ask *ask)
 }
 
 /* If a renewal of the same login is in progress, queues the request after it and returns true. */
-static bool waits_for_same(struct oidc_line *line, struct oidc_ask *ask)
+static bool waits_for_same(struct oidc_line *line, struct oidc_request *ask)
 {
-    struct oidc_ask *other;
+    struct oidc_request *other;
     TAILQ_FOREACH (other, &line->in_progress, in_progress)
         if (ask->op == OIDC_REFRESH && other->op == OIDC_REFRESH &&
             memcmp(other->key, ask->key, sizeof ask->key) == 0) {
@@ -128,29 +128,29 @@ struct share {
 static bool has_share(void *arg, const struct fair_entry *first)
 {
     const struct share *share = arg;
-    const struct oidc_ask *ask = CONTAINER_OF(first, struct oidc_ask, turn);
+    const struct oidc_request *ask = CONTAINER_OF(first, struct oidc_request, turn);
     return share->waiting->asked_by_owner[ask->owner % OIDC_SHARES] < share->left;
 }
 
-static struct oidc_ask *take_from(struct oidc_line *line, struct oidc_waiting *waiting)
+static struct oidc_request *take_from(struct oidc_line *line, struct oidc_waiting *waiting)
 {
     uint32_t left = LIMIT_OIDC_THREADS - line->renewals.n_asked - line->others.n_asked;
     uint32_t kept = waiting == &line->others ? LIMIT_OIDC_THREADS_KEPT : 0;
     struct share share = {waiting, left > kept ? left - kept : 0};
     struct fair_entry *turn = fair_queue_take_if(&waiting->queue, has_share, &share);
-    return turn == NULL ? NULL : CONTAINER_OF(turn, struct oidc_ask, turn);
+    return turn == NULL ? NULL : CONTAINER_OF(turn, struct oidc_request, turn);
 }
 
-static void count_request(struct oidc_line *line, const struct oidc_ask *ask, int more)
+static void count_request(struct oidc_line *line, const struct oidc_request *ask, int more)
 {
     struct oidc_waiting *waiting = waiting_of(line, ask);
     waiting->n_asked += (uint32_t)more;
     waiting->asked_by_owner[ask->owner % OIDC_SHARES] += (uint32_t)more;
 }
 
-struct oidc_ask *oidc_line_take(struct oidc_line *line, int64_t now_ms)
+struct oidc_request *oidc_line_take(struct oidc_line *line, int64_t now_ms)
 {
-    struct oidc_ask *ask;
+    struct oidc_request *ask;
     do {
         bool others = ++line->turns % OTHERS_TURN == 0;
         ask = take_from(line, others ? &line->others : &line->renewals);
@@ -166,7 +166,7 @@ struct oidc_ask *oidc_line_take(struct oidc_line *line, int64_t now_ms)
     return ask;
 }
 
-void oidc_line_done(struct oidc_line *line, struct oidc_ask *ask, int64_t now_ms)
+void oidc_line_done(struct oidc_line *line, struct oidc_request *ask, int64_t now_ms)
 {
     struct oidc_waiting *waiting = waiting_of(line, ask);
     TAILQ_REMOVE(&line->in_progress, ask, in_progress);
@@ -176,7 +176,7 @@ void oidc_line_done(struct oidc_line *line, struct oidc_ask *ask, int64_t now_ms
     if (ask->op == OIDC_REFRESH && ask->new_refresh_token.len > 0)
         keep_token(line, ask, now_ms);
     while (ask->behind != NULL) {
-        struct oidc_ask *next = ask->behind;
+        struct oidc_request *next = ask->behind;
         ask->behind = next->behind;
         next->behind = NULL;
         fair_queue_put(&waiting->queue, next->owner, &next->turn);

@@ -32,19 +32,19 @@ struct oidc_exchanged {
 struct oidc_line {
     struct oidc_waiting renewals, others;
     uint32_t turns;
-    TAILQ_HEAD(, oidc_ask) in_progress;
+    TAILQ_HEAD(, oidc_request) in_progress;
     struct oidc_exchanged *exchanged; /* LIMIT_OIDC_EXCHANGED elements. NULL until the first is stored. */
 };
 
 void oidc_line_init(struct oidc_line *line);
 void oidc_line_free(struct oidc_line *line);
 /* Queues a request. Returns false if the queue, or the share of `ask->owner`, is full. */
-bool oidc_line_put(struct oidc_line *line, struct oidc_ask *ask) LAPSE_MUST_USE;
+bool oidc_line_put(struct oidc_line *line, struct oidc_request *ask) LAPSE_MUST_USE;
 /* Returns the next request, or NULL if none can start. Call it again when a request has completed. `now_ms` is boot
  * time. */
-struct oidc_ask *oidc_line_take(struct oidc_line *line, int64_t now_ms);
+struct oidc_request *oidc_line_take(struct oidc_line *line, int64_t now_ms);
 /* Marks a request as completed. */
-void oidc_line_done(struct oidc_line *line, struct oidc_ask *ask, int64_t now_ms);
+void oidc_line_done(struct oidc_line *line, struct oidc_request *ask, int64_t now_ms);
 /* Returns the number of unanswered requests, including those in progress. */
 static inline uint32_t oidc_line_length(const struct oidc_line *line)
 {

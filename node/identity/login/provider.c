@@ -239,7 +239,7 @@ static lapse_result verify_locked(struct turn *turn, struct slice token, const s
 
 lapse_result provider_verify(struct turn *turn, struct slice token, enum token_nonce nonce, json_t **claims)
 {
-    struct oidc_ask *ask = turn->ask;
+    struct oidc_request *ask = turn->ask;
     struct lapse_error error;
     struct token_terms terms = {.issuer = ask->issuer->url,
                                 .client_id = ask->issuer->client_id,

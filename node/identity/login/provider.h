@@ -29,7 +29,7 @@ struct provider {
 struct turn {
     struct provider *provider;
     struct http_client *client; /* The thread's HTTP client. */
-    struct oidc_ask *ask;
+    struct oidc_request *ask;
     json_t *metadata;    /* The metadata from provider_know(). Other threads may replace the cache meanwhile. */
     int64_t deadline_ms; /* Boot time. */
 };
@@ -56,7 +56,7 @@ lapse_result provider_verify(struct turn *turn, struct slice token, enum token_n
 
 void provider_init(struct provider *provider, const struct oidc_options *options, const char *trust_domain);
 /* Runs a request and fills in its response. Several threads may call this at once, each with its own client. */
-void provider_answer(struct provider *provider, struct http_client *client, struct oidc_ask *ask);
+void provider_answer(struct provider *provider, struct http_client *client, struct oidc_request *ask);
 void provider_free(struct provider *provider);
 /* Call these before and after a turn. */
 void provider_enter(struct turn *turn);

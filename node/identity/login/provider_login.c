@@ -169,7 +169,7 @@ static lapse_result add_userinfo(struct turn *turn, const char *access_token, js
 }
 
 /* Passes all groups on if they may exceed a login's limit, so that the core can select the relevant ones. */
-static void take_all_groups(struct oidc_ask *ask, const struct claims *claims)
+static void take_all_groups(struct oidc_request *ask, const struct claims *claims)
 {
     struct buf joined;
     if (ask->identity.n_groups < LIMIT_LOGIN_GROUPS)
@@ -184,7 +184,7 @@ static void take_all_groups(struct oidc_ask *ask, const struct claims *claims)
 
 static lapse_result identify_subject(struct turn *turn, const json_t *verified)
 {
-    struct oidc_ask *ask = turn->ask;
+    struct oidc_request *ask = turn->ask;
     struct claims claims = claims_of_json(verified);
     struct slice name = ask->issuer->person.name;
     /* A missing claim may be a typo in the issuer's document, which must not log all users out. An invalid value is
@@ -212,7 +212,7 @@ static lapse_result identify_subject(struct turn *turn, const json_t *verified)
 
 static lapse_result verify_token(struct turn *turn, struct slice token, json_t **claims)
 {
-    struct oidc_ask *ask = turn->ask;
+    struct oidc_request *ask = turn->ask;
     enum token_nonce nonce = ask->op == OIDC_TOKEN  ? NONCE_IGNORED
                              : ask->op == OIDC_CODE ? NONCE_REQUIRED
                                                     : NONCE_IF_PRESENT;
@@ -225,7 +225,7 @@ static lapse_result verify_token(struct turn *turn, struct slice token, json_t *
 /* Handles the token endpoint's response. A renewal may return no identity token (OpenID Connect Core, 12.2). */
 static lapse_result take_tokens(struct turn *turn, const json_t *answer)
 {
-    struct oidc_ask *ask = turn->ask;
+    struct oidc_request *ask = turn->ask;
     const struct person_rule *person = &ask->issuer->person;
     const char *token = json_string_value(json_object_get(answer, "id_token"));
     const char *access_token = json_string_value(json_object_get(answer, "access_token"));
@@ -259,7 +259,7 @@ static lapse_result exchange_grant(struct turn *turn)
     static const char *const grants[] = {[OIDC_CODE] = "authorization_code",
                                          [OIDC_DEVICE] = "urn:ietf:params:oauth:grant-type:device_code",
                                          [OIDC_REFRESH] = "refresh_token"};
-    const struct oidc_ask *ask = turn->ask;
+    const struct oidc_request *ask = turn->ask;
     struct buf form;
     json_t *answer = NULL;
     buf_init(&form, FORM_BYTES_MAX);
@@ -396,7 +396,7 @@ static void finish_turn(struct turn *turn, lapse_result result)
 }
 
 /* Tests an issuer whose document is not applied yet, without reading or updating the cache. */
-static void try_provider(const struct provider *known, struct http_client *client, struct oidc_ask *ask)
+static void try_provider(const struct provider *known, struct http_client *client, struct oidc_request *ask)
 {
     struct provider fresh;
     struct turn turn = {
@@ -407,7 +407,7 @@ static void try_provider(const struct provider *known, struct http_client *clien
     provider_free(&fresh);
 }
 
-void provider_answer(struct provider *provider, struct http_client *client, struct oidc_ask *ask)
+void provider_answer(struct provider *provider, struct http_client *client, struct oidc_request *ask)
 {
     if (ask->op == OIDC_TRY) {
         try_provider(provider, client, ask);

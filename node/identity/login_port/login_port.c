@@ -39,10 +39,10 @@ lapse_result login_call_core(struct login_visit *visit, struct core_call *call, 
     call->owner = visit;
     call->answered = on_answered;
     visit->next = next;
-    /* Suspend first, because the response may arrive before core_ask returns. */
+    /* Suspend first, because the response may arrive before core_submit returns. */
     MHD_suspend_connection(visit->connection);
     CHECK(pthread_mutex_lock(&port->lock) == 0);
-    bool taken = !port->closed && core_ask(port->core, call);
+    bool taken = !port->closed && core_submit(port->core, call);
     CHECK(pthread_mutex_unlock(&port->lock) == 0);
     if (taken)
         return lapse_ok();
@@ -50,7 +50,7 @@ lapse_result login_call_core(struct login_visit *visit, struct core_call *call, 
     return lapse_fail(&visit->error, LAPSE_UNAVAILABLE, "this node is overloaded or stopping: use another node");
 }
 
-static bool has_client(const struct oidc_ask *ask)
+static bool has_client(const struct oidc_request *ask)
 {
     return visitor_is_there(http1_visitor(CONTAINER_OF(ask, struct login_visit, ask)->connection));
 }
@@ -74,7 +74,7 @@ static uint32_t owner_of(const struct login_visit *visit)
  * while the issuer is contacted. */
 static void update_suspicion(const struct login_visit *visit)
 {
-    const struct oidc_ask *ask = &visit->ask;
+    const struct oidc_request *ask = &visit->ask;
     uint32_t network = visitor_network(http1_visitor(visit->connection));
     struct login_suspect *suspect = &visit->port->suspects[network % LOGIN_SUSPECTS];
     if (ask->op != OIDC_REFRESH && (ask->fault == OIDC_REFUSED || ask->fault == OIDC_BAD))
@@ -109,14 +109,14 @@ lapse_result login_call_issuer(struct login_visit *visit, login_step next)
 /* --- Testing an issuer -------------------------------------------------------------------------------------------- */
 
 struct trial {
-    struct oidc_ask ask;
+    struct oidc_request ask;
     struct core_call *call;
 };
 
 static void end_trial(struct trial *trial, const char *fault)
 {
     core_issuer_tried(trial->call, fault);
-    oidc_ask_clear(&trial->ask);
+    oidc_request_clear(&trial->ask);
     free(trial);
 }
 
@@ -132,7 +132,7 @@ static void try_issuer(void *arg, const struct issuer *issuer, struct core_call 
     struct login_port *port = arg;
     struct trial *trial = mem_calloc(1, sizeof *trial);
     trial->call = call;
-    trial->ask = (struct oidc_ask){
+    trial->ask = (struct oidc_request){
         .mail.run = on_tried, .reply_to = core_mailbox(port->core), .op = OIDC_TRY, .now_ms = core_time_ms(port->core)};
     if (!oidc_submit(port->oidc, issuer, &trial->ask))
         end_trial(trial, "too many requests are waiting for this issuer: retry shortly");
@@ -238,7 +238,7 @@ static void visit_free(struct login_visit *visit)
 {
     struct buf *secrets[] = {&visit->body, &visit->message, &visit->login, &visit->answer};
     core_call_free(visit->call);
-    oidc_ask_clear(&visit->ask);
+    oidc_request_clear(&visit->ask);
     if (visit->issuer != NULL)
         issuer_free(visit->issuer);
     for (size_t i = 0; i < ARRAY_LEN(secrets); i++)

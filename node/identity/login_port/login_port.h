@@ -1,7 +1,7 @@
 /* The login port issues certificates to people and workloads (docs/design/identity.md#logins). It uses HTTPS, because
  * its callers have no certificate yet. It serves only the messages of lapse.v1.Authentication, in JSON.
  *
- *   HTTPS thread: request read --> a step --core_ask, oidc_ask: connection suspended--> answered: resumed --> next step
+ *   HTTPS thread: request read --> a step --core_submit, oidc_request: connection suspended--> answered: resumed --> next step
  *                                                                                               ... --> response sent
  *
  * A step never blocks, so an unresponsive party delays no other request (login_steps.c). */

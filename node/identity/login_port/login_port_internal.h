@@ -26,7 +26,7 @@ struct login_port {
     char trust_domain[LIMIT_PRINCIPAL + 1];
     struct oidc_config oidc_config;
     struct oidc *oidc;
-    struct own_domains own;          /* The HTTPS thread's copy of the core's list. */
+    struct local_domain_set own;     /* The HTTPS thread's copy of the core's list. */
     struct tls_watch shown, signing; /* Used on the core loop. */
     struct https_server https;
     struct login_suspect suspects[LOGIN_SUSPECTS]; /* Indexed by network number. Used on the HTTPS thread. */
@@ -52,7 +52,7 @@ struct login_visit {
     struct buf message; /* The request in protobuf. */
     void *request;      /* The request as the generated struct. */
     struct core_call *call;
-    struct oidc_ask ask;
+    struct oidc_request ask;
     struct issuer *issuer;
     uint8_t key[LOGIN_KEY_BYTES];
     struct slice certificate_request;

@@ -116,7 +116,7 @@ static lapse_result on_committed(struct login_visit *visit)
  * skew. Unless the issuer's rule lets it outlive the token, the login expires with the token at the latest. */
 static void set_workload(const struct login_visit *visit, struct login *login)
 {
-    const struct oidc_ask *ask = &visit->ask;
+    const struct oidc_request *ask = &visit->ask;
     int64_t login_ms = -login->until_ms, token_ms = ask->token_until_ms - ask->now_ms;
     int64_t taken_ms = token_ms + 2 * TOKEN_LEEWAY_MS;
     token_ms = token_ms > TOKEN_LEEWAY_MS ? token_ms : TOKEN_LEEWAY_MS;
@@ -166,13 +166,13 @@ static lapse_result commit_command(struct login_visit *visit, struct command *co
 /* Commits the login. Its subject is canonicalized with the list of local domains that the command names. */
 static lapse_result commit_login(struct login_visit *visit, enum command_type type, login_step next)
 {
-    struct own_domains *own = &visit->port->own;
+    struct local_domain_set *own = &visit->port->own;
     struct buf value;
-    core_own_domains(visit->port->core, own);
+    core_copy_local_domains(visit->port->core, own);
     lapse_result result =
-        principal_make(visit->ask.identity.subject, own, "the name that the issuer returned", &visit->error);
+        principal_canonicalize(visit->ask.identity.subject, own, "the name that the issuer returned", &visit->error);
     if (lapse_is_ok(result) && visit->ask.identity.responsible[0] != '\0')
-        result = principal_make(visit->ask.identity.responsible, own, "responsible", &visit->error);
+        result = principal_canonicalize(visit->ask.identity.responsible, own, "responsible", &visit->error);
     if (!lapse_is_ok(result))
         return result;
     const struct login login = login_of(visit, slice_str(visit->ask.identity.subject));

@@ -42,13 +42,14 @@ static void read_as_client(struct core_call *call, const struct store *store)
 static bool submit_once(struct question *question, struct lapse_error *error)
 {
     struct scim_port *port = question->visit->port;
-    struct core_call *call = core_call_new(question->command == NULL ? CORE_READ_STORE : CORE_OWN_WRITE, "", CALL_MS);
+    struct core_call *call =
+        core_call_new(question->command == NULL ? CORE_READ_STORE : CORE_SYSTEM_WRITE, "", CALL_MS);
     call->owner = question;
     call->answered = on_answered;
     call->look = read_as_client;
     CHECK(question->command == NULL || lapse_is_ok(command_encode(question->command, &call->command)));
     CHECK(pthread_mutex_lock(&port->lock) == 0);
-    bool closed = port->closed, taken = !closed && core_ask(port->core, call);
+    bool closed = port->closed, taken = !closed && core_submit(port->core, call);
     CHECK(pthread_mutex_unlock(&port->lock) == 0);
     while (taken && sem_wait(&question->answered) != 0)
         CHECK(errno == EINTR);

@@ -51,7 +51,7 @@ static void continue_walk(const struct store *store, const struct scim_client *c
             return;
         CHECK(slice_to_cstr(object->name, walk->last, sizeof walk->last));
         walk->last_len = object->name.len;
-        const struct scim_place place = {client->name, walk->type, scim_id_of(object->name)};
+        const struct scim_resource_path place = {client->name, walk->type, scim_id_of(object->name)};
         if (walk->kind == OBJECT_SCIM_KEY)
             object = store_object(store, OBJECT_SCIM_RESOURCE, scim_resource_name(&place, name_buffer));
         if (walk->kind == OBJECT_SCIM_MEMBER)
@@ -74,8 +74,8 @@ bool scim_fetch(struct scim_visit *visit, struct slice id, struct buf *bytes, st
     struct walk walk = {OBJECT_SCIM_RESOURCE, visit->type, .max = 1, .out = bytes};
     buf_init(bytes, LIMIT_OBJECT_BYTES);
     if (scim_id_is_valid(id)) {
-        walk.start =
-            scim_resource_name(&(struct scim_place){slice_str(visit->client_name), visit->type, id}, name_buffer);
+        walk.start = scim_resource_name(&(struct scim_resource_path){slice_str(visit->client_name), visit->type, id},
+                                        name_buffer);
         if (!scim_read_store(visit, continue_walk, &walk))
             return false;
     }
@@ -210,7 +210,7 @@ static bool parse_number(struct scim_visit *visit, const char *text, int64_t lea
 static void narrow_walk(const struct scim_visit *visit, const struct scim_filter *filter, struct walk *walk,
                         char name_buffer[SCIM_NAME_SIZE])
 {
-    struct scim_place place = {slice_str(visit->client_name), visit->type};
+    struct scim_resource_path place = {slice_str(visit->client_name), visit->type};
     const struct slice id = slice_str(scim_filter_requires(filter, "id"));
     const struct slice name = slice_str(scim_filter_requires(filter, scim_name_attribute(visit->type)));
     const struct slice key = name.len > 0 ? name : slice_str(scim_filter_requires(filter, "externalId"));
@@ -250,7 +250,7 @@ json_t *scim_list(struct scim_visit *visit)
         return NULL;
     struct walk walk = {
         OBJECT_SCIM_RESOURCE, visit->type,
-        scim_resource_name(&(struct scim_place){slice_str(visit->client_name), visit->type}, name_buffer),
+        scim_resource_name(&(struct scim_resource_path){slice_str(visit->client_name), visit->type}, name_buffer),
         .max = RESOURCES_PER_READ, .out = &page};
     listing.first = start_index - 1;
     if (listing.filter != NULL) {

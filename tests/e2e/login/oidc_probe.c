@@ -13,7 +13,7 @@
 #include "proto/api/json.h"
 
 struct question {
-    struct oidc_ask ask;
+    struct oidc_request ask;
     json_t *text; /* Owns the memory that the slices in `ask` point to. */
     json_t *answer;
     uint32_t *left;
@@ -36,7 +36,7 @@ static json_t *text_of(struct slice text)
 static void on_answer(struct mail *mail)
 {
     struct question *question = CONTAINER_OF(mail, struct question, ask.mail);
-    struct oidc_ask *ask = &question->ask;
+    struct oidc_request *ask = &question->ask;
     json_t *groups = json_array();
     for (uint32_t i = 0; i < ask->identity.n_groups; i++)
         CHECK(json_array_append_new(groups, json_string(ask->identity.groups[i])) == 0);
@@ -70,16 +70,16 @@ static void ask(struct oidc *oidc, struct mailbox *mailbox, struct question *que
 {
     const json_t *text = question->text;
     struct issuer *issuer = issuer_of(json_object_get(text, "issuer"));
-    question->ask = (struct oidc_ask){.mail.run = on_answer,
-                                      .reply_to = mailbox,
-                                      .now_ms = json_integer_value(json_object_get(text, "now_ms")),
-                                      .code = member(text, "code"),
-                                      .code_verifier = member(text, "code_verifier"),
-                                      .redirect_uri = member(text, "redirect_uri"),
-                                      .device_code = member(text, "device_code"),
-                                      .token = member(text, "token"),
-                                      .refresh_token = member(text, "refresh_token"),
-                                      .sub = member(text, "sub")};
+    question->ask = (struct oidc_request){.mail.run = on_answer,
+                                          .reply_to = mailbox,
+                                          .now_ms = json_integer_value(json_object_get(text, "now_ms")),
+                                          .code = member(text, "code"),
+                                          .code_verifier = member(text, "code_verifier"),
+                                          .redirect_uri = member(text, "redirect_uri"),
+                                          .device_code = member(text, "device_code"),
+                                          .token = member(text, "token"),
+                                          .refresh_token = member(text, "refresh_token"),
+                                          .sub = member(text, "sub")};
     memset(question->ask.key, (int)json_integer_value(json_object_get(text, "key")), sizeof question->ask.key);
     while (!slice_equal(member(text, "op"), slice_str(ops[question->ask.op])))
         question->ask.op++;
@@ -90,7 +90,7 @@ static void ask(struct oidc *oidc, struct mailbox *mailbox, struct question *que
 static void collect_result(struct question *question, json_t *answers)
 {
     CHECK(json_array_append_new(answers, question->answer) == 0);
-    oidc_ask_clear(&question->ask);
+    oidc_request_clear(&question->ask);
 }
 
 static void run_requests(struct oidc *oidc, struct mailbox *mailbox, uv_loop_t *loop, const json_t *requests)

@@ -171,7 +171,7 @@ static void seed_pages(struct buf *out)
     CHECK(lapse_is_ok(result));
     seed_encoded(FUZZ_OTHERS, "list-answer", out,
                  PROTO_ENCODE(out, list_response, .next_page_token = slice_str("1.2.3")));
-    result = PROTO_ENCODE(out, list_roles_response, PROTO_PLACE(point));
+    result = PROTO_ENCODE(out, list_roles_response, PROTO_POSITION(point));
     CHECK(lapse_is_ok(result));
     result = PROTO_ENCODE_ITEM(out, role_binding, ANSWER_LIST_ROLES_RESPONSE_BINDINGS,
                                &(struct role_binding){slice_str("user:ops"), ROLE_ALL, slice_str("db/prod/*")});

@@ -5,7 +5,7 @@
 #include "client/lib/guard/guard_internal.h"
 #include "net/grpc/grpc_server.h"
 #include "node/leases/lease_leader.h"
-#include "node/shared/promise_gate.h"
+#include "node/shared/renewal_gate.h"
 #include "raft/replica/replica.h"
 #include "store/enforcement/exposure_evidence.h"
 #include "store/enforcement/exposure_match.h"
@@ -65,7 +65,7 @@ WRAP(bool, guard_stream_on_move, (void *guard, int64_t trip_us, const char *why)
     if (is_moving)
         oracle_count(COUNT_MOVES);
     if (is_moving && is_broken(BREAK_MOVE))
-        guard_begin_anew(guard, false);
+        guard_reset(guard, false);
     return is_moving;
 }
 
@@ -238,7 +238,7 @@ WRAP(bool, guard_cache_put,
 /* The guard's own thread evaluates locks to end sessions; all other threads evaluate them in checks. */
 static bool is_ending_sessions;
 
-WRAP(void, guard_sessions_end_those,
+WRAP(void, guard_sessions_end_matching,
      (struct guard_sessions * sessions, bool (*ends)(void *arg, const struct lapse_guard_session *session), void *arg,
       const struct session_end *end, const struct session_time *now))
 {

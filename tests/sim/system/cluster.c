@@ -241,17 +241,17 @@ bool cluster_commit(enum core_op op, struct command *command)
     if (node->node == NULL)
         return false;
     struct process *previous = process_enter(node->process);
-    struct own_domains domains = {0};
+    struct local_domain_set domains = {0};
     struct core_call *call = core_call_new(op, op == CORE_WRITE ? ENFORCER : "", CALL_TIMEOUT_MS);
     call->owner = mem_calloc(1, sizeof(struct thread_queue));
     call->answered = wake_caller;
     call->method = "/simulation";
-    core_own_domains(node->core, &domains);
-    command->domains_revision = op != CORE_OWN_WRITE ? domains.revision : 0;
+    core_copy_local_domains(node->core, &domains);
+    command->domains_revision = op != CORE_SYSTEM_WRITE ? domains.revision : 0;
     if (op != CORE_WRITE)
         random_bytes(command->key.bytes, sizeof command->key.bytes);
     CHECK(lapse_is_ok(command_encode(command, &call->command)));
-    const bool is_submitted = core_ask(node->core, call);
+    const bool is_submitted = core_submit(node->core, call);
     process_leave(previous);
     if (!is_submitted || !thread_wait(call->owner, sim_now_us() + 2 * CALL_TIMEOUT_MS * MILLISECOND))
         return false;

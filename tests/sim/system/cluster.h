@@ -39,7 +39,7 @@ struct cluster_node *cluster_find_leader(void);
 /* Returns whether all nodes are running and have applied the whole history. Reports differing digests to the oracle. */
 bool cluster_has_converged(void);
 /* Commits a command in the way of the login and SCIM ports, whose HTTP servers are not simulated. `op` is CORE_LOG_IN
- * or CORE_OWN_WRITE; with CORE_WRITE, the caller is ENFORCER instead.
+ * or CORE_SYSTEM_WRITE; with CORE_WRITE, the caller is ENFORCER instead.
  * Returns false if the command was rejected or its outcome is unknown. */
 bool cluster_commit(enum core_op op, struct command *command);
 

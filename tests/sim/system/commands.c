@@ -258,8 +258,8 @@ static enum lapse_code disable_by_scim(struct execution *execution)
     buf_init(&value, SIZE_MAX);
     struct wire_writer writer = wire_writer(&value);
     scim_resource_write(&writer, &user);
-    if (!cluster_commit(CORE_OWN_WRITE, &(struct command){.type = COMMAND_PUT_SCIM_RESOURCE,
-                                                          .put_scim_resource.resource = buf_slice(&value)}))
+    if (!cluster_commit(CORE_SYSTEM_WRITE, &(struct command){.type = COMMAND_PUT_SCIM_RESOURCE,
+                                                             .put_scim_resource.resource = buf_slice(&value)}))
         return LAPSE_UNKNOWN;
 
     struct lapse_leaver_list list;

@@ -41,7 +41,7 @@ static void register_instance(struct sim_node *node)
     struct command command = {
         .type = COMMAND_REGISTER_POINT,
         .principal = slice_str(principal),
-        .domains_revision = store_own_domains(replica_store(node->replica))->revision,
+        .domains_revision = store_local_domains(replica_store(node->replica))->revision,
         .register_point = {.point = slice_str(principal + strlen("user:")),
                            .scope = slice_str(scopes[number]),
                            .locations = slice_str(locations),
@@ -71,7 +71,7 @@ static void submit_value(struct sim_node *node, struct command command, struct s
     char name[LIMIT_PRINCIPAL + 1];
     CHECK(slice_to_cstr(principal, name, sizeof(name)));
     command.principal = slice_str(name);
-    command.domains_revision = store_own_domains(replica_store(node->replica))->revision;
+    command.domains_revision = store_local_domains(replica_store(node->replica))->revision;
     command_set_object(&command, buf_slice(value));
     submit_command(node, &command);
     buf_free(value);

@@ -135,12 +135,12 @@ Test(agent_config, services_may_ask_and_people_when_they_are_named)
 {
     struct lapse_error error;
     expect(lapse_is_ok(load(HEAD, &error)), "%s", error.message);
-    expect(agent_callers_have(&config.http_callers, 33) && !agent_callers_have(&config.http_callers, 1000));
-    expect(agent_callers_have(&config.ext_authz_callers, 999) && !agent_callers_have(&config.local_callers, 33));
+    expect(agent_callers_contain(&config.http_callers, 33) && !agent_callers_contain(&config.http_callers, 1000));
+    expect(agent_callers_contain(&config.ext_authz_callers, 999) && !agent_callers_contain(&config.local_callers, 33));
     expect(lapse_is_ok(load(HEAD "uids = system, 1001\n", &error)), "%s", error.message);
-    expect(agent_callers_have(&config.http_callers, 33) && agent_callers_have(&config.http_callers, 1001));
+    expect(agent_callers_contain(&config.http_callers, 33) && agent_callers_contain(&config.http_callers, 1001));
     expect(lapse_is_ok(load(HEAD "uids = 110\n", &error)), "%s", error.message);
-    expect(agent_callers_have(&config.http_callers, 110) && !agent_callers_have(&config.http_callers, 33));
+    expect(agent_callers_contain(&config.http_callers, 110) && !agent_callers_contain(&config.http_callers, 33));
     assert_refused(HEAD "uids = systemd\n", "list of \"system\" and at most 8 numeric user IDs");
     assert_refused(HEAD "uids = system, haproxy\n", "list of \"system\" and at most 8 numeric user IDs");
 }

@@ -43,11 +43,11 @@ static struct agent_connection told_as(const char *protocol, const char *address
                                        uint16_t server_port)
 {
     char text[128];
-    struct agent_told_connection words;
+    struct agent_reported_connection words;
     struct agent_connection connection;
     (void)snprintf(text, sizeof text, "%s %u %s %u %s", address, client_port, address, server_port, protocol);
     agent_connection_split(slice_str(text), &words);
-    expect(agent_connection_take(&words, &connection));
+    expect(agent_connection_parse(&words, &connection));
     return connection;
 }
 
@@ -65,7 +65,7 @@ static struct pair join(int listener, const char *address, uint16_t port)
     CHECK(connect(pair.client, (struct sockaddr *)&to, sizeof to) == 0);
     CHECK((pair.proxy = accept(listener, (struct sockaddr *)&from, &len)) >= 0);
     pair.connection = told(address, ntohs(from.sin6_port), port);
-    expect_eq(sockets_look(&sockets, &pair.connection, &pair.found), SOCKET_OPEN);
+    expect_eq(sockets_lookup(&sockets, &pair.connection, &pair.found), SOCKET_OPEN);
     return pair;
 }
 
@@ -103,11 +103,13 @@ static void close_one_of_two(const char *at, const char *address)
     int listener = listen_on(at, &port);
     struct pair one = join(listener, address, port), other = join(listener, address, port);
     start(port);
-    expect(lapse_is_ok(closer_end(closer, &one.connection, one.found.cookie, &error)), "%s", error.message);
+    expect(lapse_is_ok(closer_close_connection(closer, &one.connection, one.found.cookie, &error)), "%s",
+           error.message);
     expect_not(is_open(&one));
     expect(is_open(&other));
-    expect_eq(sockets_look(&sockets, &one.connection, &one.found), SOCKET_GONE);
-    expect(lapse_is_ok(closer_end(closer, &one.connection, one.found.cookie, &error)), "it is gone already");
+    expect_eq(sockets_lookup(&sockets, &one.connection, &one.found), SOCKET_GONE);
+    expect(lapse_is_ok(closer_close_connection(closer, &one.connection, one.found.cookie, &error)),
+           "it is gone already");
 }
 
 Test(agent_connections, closes_a_connection_and_no_other_one)
@@ -126,7 +128,7 @@ Test(agent_connections, touches_only_the_ports_that_it_was_started_for)
     int listener = listen_on("::1", &port), other = listen_on("::1", &other_port);
     struct pair pair = join(other, "::1", other_port);
     start(port);
-    expect_not(lapse_is_ok(closer_end(closer, &pair.connection, pair.found.cookie, &error)));
+    expect_not(lapse_is_ok(closer_close_connection(closer, &pair.connection, pair.found.cookie, &error)));
     expect(is_open(&pair));
     (void)close(listener);
 }
@@ -140,9 +142,9 @@ Test(agent_connections, touches_no_listener_and_no_later_connection_from_the_sam
     struct agent_connection none = told("::1", 1, port);
     start(port);
     CHECK(getsockopt(listener, SOL_SOCKET, SO_COOKIE, &cookie, &(socklen_t){sizeof cookie}) == 0);
-    expect(lapse_is_ok(closer_end(closer, &none, cookie, &error)));
-    expect(lapse_is_ok(closer_end(closer, &pair.connection, pair.found.cookie + 1, &error)));
-    expect(lapse_is_ok(closer_end(closer, &pair.connection, UINT64_MAX, &error)));
+    expect(lapse_is_ok(closer_close_connection(closer, &none, cookie, &error)));
+    expect(lapse_is_ok(closer_close_connection(closer, &pair.connection, pair.found.cookie + 1, &error)));
+    expect(lapse_is_ok(closer_close_connection(closer, &pair.connection, UINT64_MAX, &error)));
     expect(is_open(&pair));
     struct pair next = join(listener, "::1", port);
     expect(is_open(&next), "the listener is there still");
@@ -158,10 +160,11 @@ Test(agent_connections, what_waits_to_be_sent_is_counted_and_not_sent)
     expect_eq(pair.found.unconfirmed, 0);
     while (send(pair.proxy, bytes, sizeof bytes, MSG_DONTWAIT) > 0)
         ;
-    expect_eq(sockets_look(&sockets, &pair.connection, &pair.found), SOCKET_OPEN);
+    expect_eq(sockets_lookup(&sockets, &pair.connection, &pair.found), SOCKET_OPEN);
     expect_gt(pair.found.unconfirmed, 0);
     (void)close(pair.proxy); /* The kernel would continue to send its queued data. */
-    expect(lapse_is_ok(closer_end(closer, &pair.connection, pair.found.cookie, &error)), "%s", error.message);
+    expect(lapse_is_ok(closer_close_connection(closer, &pair.connection, pair.found.cookie, &error)), "%s",
+           error.message);
     while (recv(pair.client, bytes, sizeof bytes, 0) > 0)
         ;
     expect_eq(errno, ECONNRESET);
@@ -173,9 +176,9 @@ Test(agent_connections, knows_a_connection_that_is_gone_from_one_that_never_was_
     int listener = listen_on("::1", &port);
     struct agent_connection none = told("::1", 1, port);
     struct socket_found found;
-    expect_eq(sockets_look(&sockets, &none, &found), SOCKET_GONE);
+    expect_eq(sockets_lookup(&sockets, &none, &found), SOCKET_GONE);
     (void)close(listener);
-    expect_eq(sockets_look(&sockets, &none, &found), SOCKET_ELSEWHERE);
+    expect_eq(sockets_lookup(&sockets, &none, &found), SOCKET_ELSEWHERE);
 }
 
 static void count(void *arg, const struct agent_connection *connection, uint64_t cookie)
@@ -195,13 +198,13 @@ Test(agent_connections, lists_what_is_there)
     struct agent_connection first = pair.connection;
     expect_eq(sockets_each(&sockets, count, &wanted), 0);
     expect_null(wanted);
-    expect_eq(sockets_look(&sockets, &first, &pair.found), SOCKET_OPEN, "no answer is left over");
+    expect_eq(sockets_lookup(&sockets, &first, &pair.found), SOCKET_OPEN, "no answer is left over");
 }
 
 Test(agent_connections, says_what_is_missing)
 {
     const struct closer_ports ports = {.n = 0};
-    expect(lapse_is_ok(closer_renounce(&error)), "%s", error.message);
+    expect(lapse_is_ok(closer_drop_capability(&error)), "%s", error.message);
     expect_not(lapse_is_ok(closer_start(&ports, &closer, &error)));
     expect_str_eq(error.message, "the capability CAP_NET_ADMIN is missing");
 }
@@ -225,13 +228,13 @@ static struct pair open_all(void)
 
 static bool let_in(const struct agent_connection *connection, const char *resource)
 {
-    struct agent_question question = {.subject = "user:dev1", .action = "read", .connection = *connection};
+    struct agent_check_request question = {.subject = "user:dev1", .action = "read", .connection = *connection};
     struct lapse_guard_decision decision;
     (void)snprintf(question.resource, sizeof question.resource, "%s", resource);
     const struct lapse_guard_query query = {
         .subject = question.subject, .resource = question.resource, .action = question.action};
     expect(lapse_guard_check(&guard, &query, &decision));
-    return connections_let_in(connections, &question, &query, false, &decision);
+    return connections_admit(connections, &question, &query, false, &decision);
 }
 
 static void end_session(uint32_t i, const char *reason)

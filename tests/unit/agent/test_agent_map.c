@@ -11,7 +11,7 @@
 
 static struct agent_maps maps;
 static struct agent_request request;
-static struct agent_question question;
+static struct agent_check_request question;
 static char detail[AGENT_DETAIL_SIZE];
 
 static void stop(void)
@@ -46,7 +46,7 @@ static void ask_for(const char *target)
 static enum agent_refusal ask(const char *target)
 {
     ask_for(target);
-    return agent_maps_ask(&maps, &request, &question, detail);
+    return agent_maps_apply(&maps, &request, &question, detail);
 }
 
 /* ---- Matching */
@@ -55,13 +55,13 @@ Test(agent_map, the_first_map_that_matches_decides)
 {
     add_map("admin", "/admin/*", "web/admin");
     add_map("all", "/*", "web/other");
-    expect_eq(ask("/admin/users"), AGENT_ASKS, "%s", detail);
+    expect_eq(ask("/admin/users"), AGENT_MAPPED, "%s", detail);
     expect_str_eq(question.resource, "web/admin");
     expect_str_eq(question.subject, "user:dev1");
     expect_str_eq(question.action, "read");
-    expect_eq(ask("/administration"), AGENT_ASKS);
+    expect_eq(ask("/administration"), AGENT_MAPPED);
     expect_str_eq(question.resource, "web/other");
-    expect_eq(ask("/"), AGENT_ASKS);
+    expect_eq(ask("/"), AGENT_MAPPED);
     expect_str_eq(question.resource, "web/other");
 }
 
@@ -69,10 +69,10 @@ Test(agent_map, a_subtree_includes_its_root_with_and_without_a_slash)
 {
     add_map("admin", "/admin/*", "web/admin");
     add_map("root", "/", "web/root");
-    expect_eq(ask("/admin"), AGENT_ASKS);
-    expect_eq(ask("/admin/"), AGENT_ASKS);
+    expect_eq(ask("/admin"), AGENT_MAPPED);
+    expect_eq(ask("/admin/"), AGENT_MAPPED);
     expect_str_eq(question.resource, "web/admin");
-    expect_eq(ask("/"), AGENT_ASKS);
+    expect_eq(ask("/"), AGENT_MAPPED);
     expect_str_eq(question.resource, "web/root");
 }
 
@@ -89,14 +89,14 @@ Test(agent_map, hosts_and_methods_select)
     add_map("api", "/*", "web/api");
     set("api", "match.host", "*.example.org");
     set("api", "match.method", "GET, HEAD");
-    expect_eq(ask("/x"), AGENT_ASKS);
+    expect_eq(ask("/x"), AGENT_MAPPED);
     request.method = slice_str("POST");
-    expect_eq(agent_maps_ask(&maps, &request, &question, detail), AGENT_NO_MAP);
+    expect_eq(agent_maps_apply(&maps, &request, &question, detail), AGENT_NO_MAP);
     ask_for("/x");
     request.host = slice_str("example.org");
-    expect_eq(agent_maps_ask(&maps, &request, &question, detail), AGENT_NO_MAP);
+    expect_eq(agent_maps_apply(&maps, &request, &question, detail), AGENT_NO_MAP);
     request.host = slice_str("badexample.org");
-    expect_eq(agent_maps_ask(&maps, &request, &question, detail), AGENT_NO_MAP);
+    expect_eq(agent_maps_apply(&maps, &request, &question, detail), AGENT_NO_MAP);
 }
 
 Test(agent_map, actions_come_from_a_table_by_method)
@@ -104,12 +104,12 @@ Test(agent_map, actions_come_from_a_table_by_method)
     set("x", "subject", "user:${header:X-Forwarded-User}");
     set("x", "resource", "web/x");
     set("x", "action.GET", "read");
-    expect_eq(ask("/x"), AGENT_ASKS);
+    expect_eq(ask("/x"), AGENT_MAPPED);
     expect_str_eq(question.action, "read");
     request.method = slice_str("DELETE");
-    expect_eq(agent_maps_ask(&maps, &request, &question, detail), AGENT_NO_ACTION);
+    expect_eq(agent_maps_apply(&maps, &request, &question, detail), AGENT_NO_ACTION);
     set("x", "action.*", "write");
-    expect_eq(agent_maps_ask(&maps, &request, &question, detail), AGENT_ASKS);
+    expect_eq(agent_maps_apply(&maps, &request, &question, detail), AGENT_MAPPED);
     expect_str_eq(question.action, "write");
 }
 
@@ -121,13 +121,13 @@ Test(agent_map, what_is_public_is_asked_about_by_nobody)
     add_map("all", "/*", "web/${path}");
     ask_for("/api/x");
     request.n_headers = 0;
-    expect_eq(agent_maps_ask(&maps, &request, &question, detail), AGENT_NO_SUBJECT);
+    expect_eq(agent_maps_apply(&maps, &request, &question, detail), AGENT_NO_SUBJECT);
     request.method = slice_str("OPTIONS");
-    expect_eq(agent_maps_ask(&maps, &request, &question, detail), AGENT_PUBLIC);
+    expect_eq(agent_maps_apply(&maps, &request, &question, detail), AGENT_PUBLIC);
     request.target = slice_str("/api/%2e%2e/x");
-    expect_eq(agent_maps_ask(&maps, &request, &question, detail), AGENT_BAD_REQUEST);
+    expect_eq(agent_maps_apply(&maps, &request, &question, detail), AGENT_BAD_REQUEST);
     request.target = slice_str("/other");
-    expect_eq(agent_maps_ask(&maps, &request, &question, detail), AGENT_NO_SUBJECT);
+    expect_eq(agent_maps_apply(&maps, &request, &question, detail), AGENT_NO_SUBJECT);
 }
 
 /* ---- Normalization */
@@ -137,7 +137,7 @@ Test(agent_map, paths_are_decoded_once_and_have_one_spelling)
     add_map("all", "/*", "web/${path}");
     const char *const same[] = {"/a-b/c", "/a%2Db/c", "/%61-b/%63", "/a-b/c/", "/a-b/c?x=/../y"};
     for (size_t i = 0; i < ARRAY_LEN(same); i++) {
-        expect_eq(ask(same[i]), AGENT_ASKS, "%s: %s", same[i], detail);
+        expect_eq(ask(same[i]), AGENT_MAPPED, "%s: %s", same[i], detail);
         expect_str_eq(question.resource, "web/a-b/c", "%s", same[i]);
     }
 }
@@ -160,7 +160,7 @@ Test(agent_map, ordinary_names_of_files_are_resources)
     };
     add_map("all", "/*", "web/${path}");
     for (size_t i = 0; i < ARRAY_LEN(names); i++) {
-        expect_eq(ask(names[i][0]), AGENT_ASKS, "%s: %s", names[i][0], detail);
+        expect_eq(ask(names[i][0]), AGENT_MAPPED, "%s: %s", names[i][0], detail);
         expect_str_eq(question.resource, names[i][1]);
     }
 }
@@ -232,7 +232,7 @@ Test(agent_map, a_path_that_can_not_be_a_resource_is_refused)
     longest[LIMIT_PATH] = '\0';
     expect_eq(ask(longest), AGENT_BAD_VALUE);
     longest[400] = '\0';
-    expect_eq(ask(longest), AGENT_ASKS, "below a subtree names may be long");
+    expect_eq(ask(longest), AGENT_MAPPED, "below a subtree names may be long");
 }
 
 Test(agent_map, methods_hosts_and_addresses_are_refused_when_they_are_none)
@@ -242,18 +242,18 @@ Test(agent_map, methods_hosts_and_addresses_are_refused_when_they_are_none)
     for (size_t i = 0; i < ARRAY_LEN(methods); i++) {
         ask_for("/x");
         request.method = slice_str(methods[i]);
-        expect_eq(agent_maps_ask(&maps, &request, &question, detail), AGENT_BAD_REQUEST, "%s", methods[i]);
+        expect_eq(agent_maps_apply(&maps, &request, &question, detail), AGENT_BAD_REQUEST, "%s", methods[i]);
     }
     ask_for("/x");
     request.address = slice_str("10.0.0.1, 10.0.0.2");
-    expect_eq(agent_maps_ask(&maps, &request, &question, detail), AGENT_BAD_REQUEST);
+    expect_eq(agent_maps_apply(&maps, &request, &question, detail), AGENT_BAD_REQUEST);
     request.address = slice_str("::1");
-    expect_eq(agent_maps_ask(&maps, &request, &question, detail), AGENT_ASKS);
+    expect_eq(agent_maps_apply(&maps, &request, &question, detail), AGENT_MAPPED);
     expect_str_eq(question.address, "::1");
     request.address = slice_str("fe80::1%eth0");
-    expect_eq(agent_maps_ask(&maps, &request, &question, detail), AGENT_ASKS);
+    expect_eq(agent_maps_apply(&maps, &request, &question, detail), AGENT_MAPPED);
     request.address = slice_str("10.0.0.1%eth0");
-    expect_eq(agent_maps_ask(&maps, &request, &question, detail), AGENT_BAD_REQUEST);
+    expect_eq(agent_maps_apply(&maps, &request, &question, detail), AGENT_BAD_REQUEST);
 }
 
 Test(agent_map, a_host_is_exactly_one)
@@ -267,12 +267,12 @@ Test(agent_map, a_host_is_exactly_one)
     for (size_t i = 0; i < ARRAY_LEN(refused); i++) {
         ask_for("/x");
         request.host = slice_str(refused[i]);
-        expect_eq(agent_maps_ask(&maps, &request, &question, detail), AGENT_BAD_REQUEST, "%s", refused[i]);
+        expect_eq(agent_maps_apply(&maps, &request, &question, detail), AGENT_BAD_REQUEST, "%s", refused[i]);
     }
     for (size_t i = 0; i < ARRAY_LEN(taken); i++) {
         ask_for("/x");
         request.host = slice_str(taken[i]);
-        expect_eq(agent_maps_ask(&maps, &request, &question, detail), AGENT_ASKS, "%s", taken[i]);
+        expect_eq(agent_maps_apply(&maps, &request, &question, detail), AGENT_MAPPED, "%s", taken[i]);
     }
 }
 
@@ -282,20 +282,20 @@ static enum agent_refusal ask_to_upgrade(const char *to, const char *also)
     agent_request_add(&request, slice_str("Upgrade"), slice_str(to));
     if (also != NULL)
         agent_request_add(&request, slice_str("upgrade"), slice_str(also));
-    return agent_maps_ask(&maps, &request, &question, detail);
+    return agent_maps_apply(&maps, &request, &question, detail);
 }
 
 /* Further requests inside a tunnel would bypass the agent. */
 Test(agent_map, a_tunnel_is_opened_for_a_websocket_only)
 {
     add_map("all", "/*", "web/x");
-    expect_eq(ask_to_upgrade("WebSocket", NULL), AGENT_ASKS);
+    expect_eq(ask_to_upgrade("WebSocket", NULL), AGENT_MAPPED);
     expect_eq(ask_to_upgrade("h2c", NULL), AGENT_BAD_REQUEST);
     expect_eq(ask_to_upgrade("websocket, h2c", NULL), AGENT_BAD_REQUEST);
     expect_eq(ask_to_upgrade("websocket", "h2c"), AGENT_BAD_REQUEST);
     ask_for("/x");
     request.method = slice_str("CONNECT");
-    expect_eq(agent_maps_ask(&maps, &request, &question, detail), AGENT_BAD_REQUEST);
+    expect_eq(agent_maps_apply(&maps, &request, &question, detail), AGENT_BAD_REQUEST);
 }
 
 /* ---- Templates */
@@ -309,9 +309,9 @@ static enum agent_refusal ask_resource(const char *template, const char *target)
 
 Test(agent_map, templates_draw_from_all_parts_of_a_request)
 {
-    expect_eq(ask_resource("h/${host}/${method}/${path:2}", "/a/b/c"), AGENT_ASKS, "%s", detail);
+    expect_eq(ask_resource("h/${host}/${method}/${path:2}", "/a/b/c"), AGENT_MAPPED, "%s", detail);
     expect_str_eq(question.resource, "h/intranet.example.org/get/b");
-    expect_eq(ask_resource("q/${query:name}", "/a?x=1&na%6De=o%72ders"), AGENT_ASKS, "%s", detail);
+    expect_eq(ask_resource("q/${query:name}", "/a?x=1&na%6De=o%72ders"), AGENT_MAPPED, "%s", detail);
     expect_str_eq(question.resource, "q/orders");
 }
 
@@ -332,7 +332,7 @@ Test(agent_map, nobody_presented_is_its_own_denial)
     add_map("all", "/*", "web/x");
     ask_for("/x");
     request.n_headers = 0;
-    expect_eq(agent_maps_ask(&maps, &request, &question, detail), AGENT_NO_SUBJECT);
+    expect_eq(agent_maps_apply(&maps, &request, &question, detail), AGENT_NO_SUBJECT);
 }
 
 Test(agent_map, parameters_that_some_applications_take_for_another_are_refused_beside_it)
@@ -347,7 +347,7 @@ Test(agent_map, parameters_that_some_applications_take_for_another_are_refused_b
     }
     for (size_t i = 0; i < ARRAY_LEN(others); i++) {
         (void)snprintf(target, sizeof target, "/a?%s=y&a_b=x", others[i]);
-        expect_eq(ask_resource("q/${query:a_b}", target), AGENT_ASKS, "%s: %s", target, detail);
+        expect_eq(ask_resource("q/${query:a_b}", target), AGENT_MAPPED, "%s: %s", target, detail);
     }
 }
 
@@ -356,21 +356,21 @@ Test(agent_map, values_that_stand_there_twice_are_refused)
     expect_eq(ask_resource("q/${query:name}", "/a?name=x&name=y"), AGENT_AMBIGUOUS_VALUE);
     expect_eq(ask_resource("q/${query:name}", "/a?name=x&n%61me=y"), AGENT_AMBIGUOUS_VALUE);
     expect_eq(ask_resource("q/${query:name}", "/a?z=1;name=y&name=x"), AGENT_AMBIGUOUS_VALUE);
-    expect_eq(ask_resource("q/x", "/a"), AGENT_ASKS);
+    expect_eq(ask_resource("q/x", "/a"), AGENT_MAPPED);
     agent_request_add(&request, slice_str("X-Forwarded-User"), slice_str("oncall"));
-    expect_eq(agent_maps_ask(&maps, &request, &question, detail), AGENT_AMBIGUOUS_VALUE);
+    expect_eq(agent_maps_apply(&maps, &request, &question, detail), AGENT_AMBIGUOUS_VALUE);
 }
 
 Test(agent_map, a_value_among_others_is_one_segment)
 {
     expect_eq(ask_resource("q/${query:name}/x", "/a?name=b%2Fc"), AGENT_AMBIGUOUS_VALUE);
     expect_eq(ask_resource("q/${query:name}", "/a?name=.."), AGENT_BAD_VALUE);
-    expect_eq(ask_resource("${query:name}", "/a?name=b/c"), AGENT_ASKS);
+    expect_eq(ask_resource("${query:name}", "/a?name=b/c"), AGENT_MAPPED);
     expect_str_eq(question.resource, "b/c");
     expect_eq(ask_resource("${query:name}", "/a?name=b%00c"), AGENT_AMBIGUOUS_VALUE);
-    expect_eq(ask_resource("${query:name}", "/a?name=*"), AGENT_ASKS);
+    expect_eq(ask_resource("${query:name}", "/a?name=*"), AGENT_MAPPED);
     expect_str_eq(question.resource, "%2A", "never a pattern");
-    expect_eq(ask_resource("q/${query:name}", "/a?name=a+b%25"), AGENT_ASKS);
+    expect_eq(ask_resource("q/${query:name}", "/a?name=a+b%25"), AGENT_MAPPED);
     expect_str_eq(question.resource, "q/a%20b%25");
     expect_eq(ask_resource("q/${query:name}", "/a?name=x%5C..%5Cy"), AGENT_BAD_VALUE);
     expect_eq(ask_resource("q/${query:name}", "/a?name=..%20"), AGENT_BAD_VALUE);
@@ -427,14 +427,14 @@ Test(agent_map, the_clients_certificate_tells_who_it_is)
     ask_for("/x");
     request.certificate = slice_str(escaped);
     request.principal = slice_str("spiffe://example.org/user/somebody-else");
-    expect_eq(agent_maps_ask(&maps, &request, &question, detail), AGENT_ASKS, "%s", detail);
+    expect_eq(agent_maps_apply(&maps, &request, &question, detail), AGENT_MAPPED, "%s", detail);
     expect_str_eq(question.subject, "spiffe://example.org/user/dev1");
     expect_str_eq(question.spiffe_id, "spiffe://example.org/user/dev1");
     expect(question.has_certificate);
     request.certificate = slice_of(escaped, 300);
-    expect_eq(agent_maps_ask(&maps, &request, &question, detail), AGENT_BAD_REQUEST);
+    expect_eq(agent_maps_apply(&maps, &request, &question, detail), AGENT_BAD_REQUEST);
     request.certificate = slice_of(NULL, 0);
-    expect_eq(agent_maps_ask(&maps, &request, &question, detail), AGENT_NO_SUBJECT);
+    expect_eq(agent_maps_apply(&maps, &request, &question, detail), AGENT_NO_SUBJECT);
 }
 
 Test(agent_map, the_peers_principal_is_presented_too)
@@ -443,7 +443,7 @@ Test(agent_map, the_peers_principal_is_presented_too)
     set("all", "subject", "${source.principal}");
     ask_for("/x");
     request.principal = slice_str("spiffe://example.org/ns/web");
-    expect_eq(agent_maps_ask(&maps, &request, &question, detail), AGENT_ASKS, "%s", detail);
+    expect_eq(agent_maps_apply(&maps, &request, &question, detail), AGENT_MAPPED, "%s", detail);
     expect_str_eq(question.subject, "spiffe://example.org/ns/web");
     expect_str_eq(question.spiffe_id, "spiffe://example.org/ns/web");
 }
@@ -452,26 +452,26 @@ static enum agent_refusal tell_connection(const char *text)
 {
     ask_for("/x");
     agent_connection_split(slice_str(text), &request.connection);
-    return agent_maps_ask(&maps, &request, &question, detail);
+    return agent_maps_apply(&maps, &request, &question, detail);
 }
 
 Test(agent_map, the_connection_is_taken_as_the_proxy_tells_it)
 {
     add_map("all", "/*", "web/x");
-    expect_eq(tell_connection("::ffff:10.2.0.7 51123 10.0.0.1 443 HTTP/1.1"), AGENT_ASKS, "%s", detail);
+    expect_eq(tell_connection("::ffff:10.2.0.7 51123 10.0.0.1 443 HTTP/1.1"), AGENT_MAPPED, "%s", detail);
     expect_eq(question.connection.family, AF_INET);
     expect_eq(memcmp(question.connection.client, "\x0a\x02\x00\x07", 4), 0);
     expect_eq(question.connection.client_port, 51123);
     expect_eq(question.connection.server_port, 443);
     expect(question.connection.in_turn);
-    expect_eq(tell_connection("2001:db8::7 51123 2001:db8::1 443 HTTP/2.0"), AGENT_ASKS, "%s", detail);
+    expect_eq(tell_connection("2001:db8::7 51123 2001:db8::1 443 HTTP/2.0"), AGENT_MAPPED, "%s", detail);
     expect_eq(question.connection.family, AF_INET6);
     expect_not(question.connection.in_turn);
 
     const char *const unknown[] = {"", "unix:  unix:/run/web  HTTP/1.1", "10.2.0.7 51123 10.0.0.1 443 HTTP/3.0",
                                    "fe80::1 51123 fe80::2 443 HTTP/1.1"};
     for (size_t i = 0; i < ARRAY_LEN(unknown); i++) {
-        expect_eq(tell_connection(unknown[i]), AGENT_ASKS, "%s: %s", unknown[i], detail);
+        expect_eq(tell_connection(unknown[i]), AGENT_MAPPED, "%s: %s", unknown[i], detail);
         expect_eq(question.connection.family, 0);
     }
     const char *const refused[] = {"10.2.0.7 51123 2001:db8::1 443 HTTP/1.1", "10.2.0.7 0 10.0.0.1 443 HTTP/1.1",

@@ -71,7 +71,7 @@ static void keep(uint64_t revision)
 {
     struct buf head;
     make_head(revision, &head);
-    history_file_keep_head(file, (struct lapse_bytes){head.data, head.len});
+    history_file_save_head(file, (struct lapse_bytes){head.data, head.len});
     buf_free(&head);
 }
 
@@ -152,7 +152,7 @@ Test(history_file, how_far_it_has_seen_is_there_for_the_next_process)
     expect_null(history_file_known(file));
     for (uint64_t revision = 1; revision <= 200; revision++) {
         const struct lapse_guard_history history = some_history(revision);
-        history_file_keep_known(file, &history);
+        history_file_save_known(file, &history);
     }
     close_file();
     expect(lapse_is_ok(open_file(false)), "%s", error.message);

@@ -4,13 +4,13 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "client/enforce/probe/door.h"
+#include "client/enforce/probe/target.h"
 #include "tests/unit/unit.h"
 
-static const struct door_identity nobody = {.principal = "spiffe://example.org/user/probe"};
+static const struct probe_identity nobody = {.principal = "spiffe://example.org/user/probe"};
 static char script[] = "/tmp/lapse-test-door-XXXXXX";
-static struct probe_door target;
-static struct door_answer answer;
+static struct probe_target target;
+static struct probe_response answer;
 
 static void make_door(void)
 {
@@ -18,7 +18,7 @@ static void make_door(void)
     expect_geq(fd, 0);
     (void)close(fd);
     expect(signal(SIGPIPE, SIG_IGN) != SIG_ERR); /* As in the prober. */
-    target = (struct probe_door){.name = "tool", .kind = PROBE_EXEC, .timeout_ms = 60000};
+    target = (struct probe_target){.name = "tool", .kind = PROBE_EXEC, .timeout_ms = 60000};
 }
 
 static void remove_door(void)
@@ -26,7 +26,7 @@ static void remove_door(void)
     (void)unlink(script);
 }
 
-TestSuite(probe_door, .init = make_door, .fini = remove_door);
+TestSuite(probe_target, .init = make_door, .fini = remove_door);
 
 /* Makes an access attempt on a target that runs the shell script `text`. */
 static struct visit *attempt(const char *text)
@@ -37,53 +37,53 @@ static struct visit *attempt(const char *text)
     expect_geq(fputs(text, stream), 0);
     expect_eq(fclose(stream), 0);
     (void)snprintf(command, sizeof command, "sh %s", script);
-    return door_exec.attempt(&target, command, &nobody, &answer);
+    return probe_driver_exec.attempt(&target, command, &nobody, &answer);
 }
 
-Test(probe_door, a_program_that_repeats_lets_in_as_often_as_it_is_asked)
+Test(probe_target, a_program_that_repeats_lets_in_as_often_as_it_is_asked)
 {
     struct visit *visit = attempt("echo welcome; exec cat");
     expect_not_null(visit, "%s", answer.message);
     for (int i = 0; i < 3; i++) {
-        door_exec.ask(visit, &answer);
-        expect_eq(answer.outcome, DOOR_OPEN, "%s", answer.message);
+        probe_driver_exec.ask(visit, &answer);
+        expect_eq(answer.outcome, PROBE_ALLOWED, "%s", answer.message);
     }
-    door_exec.leave(visit);
+    probe_driver_exec.leave(visit);
 }
 
-Test(probe_door, exit_code_77_or_the_door_s_own_words_say_that_lapse_has_refused)
+Test(probe_target, exit_code_77_or_the_door_s_own_words_say_that_lapse_has_refused)
 {
     expect(attempt("exit 77") == NULL);
-    expect_eq(answer.outcome, DOOR_REFUSED, "%s", answer.message);
+    expect_eq(answer.outcome, PROBE_DENIED, "%s", answer.message);
     expect(attempt("echo 'your access is over' >&2; exit 1") == NULL);
-    expect_eq(answer.outcome, DOOR_UNKNOWN, "%s", answer.message);
+    expect_eq(answer.outcome, PROBE_UNKNOWN, "%s", answer.message);
     (void)snprintf(target.refused, sizeof target.refused, "access is over");
     expect(attempt("echo 'your access is over' >&2; exit 1") == NULL);
-    expect_eq(answer.outcome, DOOR_REFUSED, "%s", answer.message);
+    expect_eq(answer.outcome, PROBE_DENIED, "%s", answer.message);
 }
 
-Test(probe_door, a_program_that_ends_while_somebody_is_inside_lets_nobody_in)
+Test(probe_target, a_program_that_ends_while_somebody_is_inside_lets_nobody_in)
 {
     struct visit *visit = attempt("read line; echo $line; read line; exit 77");
     expect_not_null(visit, "%s", answer.message);
-    door_exec.ask(visit, &answer);
-    expect_eq(answer.outcome, DOOR_REFUSED, "%s", answer.message);
-    door_exec.ask(visit, &answer);
-    expect(answer.outcome != DOOR_OPEN);
-    door_exec.leave(visit);
+    probe_driver_exec.ask(visit, &answer);
+    expect_eq(answer.outcome, PROBE_DENIED, "%s", answer.message);
+    probe_driver_exec.ask(visit, &answer);
+    expect(answer.outcome != PROBE_ALLOWED);
+    probe_driver_exec.leave(visit);
 }
 
-Test(probe_door, what_is_silent_or_not_there_is_not_known)
+Test(probe_target, what_is_silent_or_not_there_is_not_known)
 {
     target.timeout_ms = 100;
     expect(attempt("exec sleep 1000") == NULL);
-    expect_eq(answer.outcome, DOOR_UNKNOWN, "%s", answer.message);
-    expect(door_exec.attempt(&target, "/there/is/no/such/program", &nobody, &answer) == NULL);
-    expect_eq(answer.outcome, DOOR_UNKNOWN, "%s", answer.message);
+    expect_eq(answer.outcome, PROBE_UNKNOWN, "%s", answer.message);
+    expect(probe_driver_exec.attempt(&target, "/there/is/no/such/program", &nobody, &answer) == NULL);
+    expect_eq(answer.outcome, PROBE_UNKNOWN, "%s", answer.message);
 }
 
-Test(probe_door, what_a_server_says_becomes_one_line_of_text)
+Test(probe_target, what_a_server_says_becomes_one_line_of_text)
 {
-    door_answer(&answer, DOOR_UNKNOWN, "%s", "no\n\"r\xc3\xb6les\"\t\xff here\n");
+    probe_response(&answer, PROBE_UNKNOWN, "%s", "no\n\"r\xc3\xb6les\"\t\xff here\n");
     expect_str_eq(answer.message, "no \"r\xc3\xb6les\"   here");
 }

@@ -11,7 +11,7 @@
 #include "client/limits.h"
 #include "tests/unit/unit.h"
 
-static const struct agent_question question = {.resource = "host/web1", .action = "sudo"};
+static const struct agent_check_request question = {.resource = "host/web1", .action = "sudo"};
 
 /* Starts a process on its own terminal. The process reads nothing. With `streams`, it keeps the terminal open. */
 static pid_t start(int *terminal, bool streams)
@@ -40,7 +40,7 @@ static void tell(pid_t pid, const char *notice)
     expect(lapse_is_ok(process_table_read(&table, &error)));
     process_table_find(&table, pid)->counted = true;
     process_table_mark(&table);
-    session_tell(&table, notice);
+    session_notify_terminals(&table, notice);
     process_table_free(&table);
 }
 

@@ -211,7 +211,7 @@ Test(cli, lists_are_split_at_commas_and_may_be_repeated)
     expect_eq(n, 4);
     expect_str_eq(values[2], "TIMED_OUT");
     cli_list_free(values, n);
-    cli_filter_take(&cli, &filter);
+    cli_filter_parse(&cli, &filter);
     expect_eq(filter.filter.n_states, 3, "a state named twice counts once");
     expect_eq(filter.states[0], LAPSE_STATE_ACTIVE);
     expect_eq(filter.states[2], LAPSE_STATE_TIMED_OUT);

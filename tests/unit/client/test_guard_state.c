@@ -1,7 +1,7 @@
 /* Tests what an enforcement point may conclude from pongs and revisions. Any error must be on the safe side (G3, G5,
  * G6). */
 
-#include "client/lib/guard/guard_patience.h"
+#include "client/lib/guard/guard_timeouts.h"
 #include "client/lib/guard/guard_state.h"
 #include "tests/unit/unit.h"
 
@@ -229,14 +229,14 @@ Test(guard_state, g5_a_new_instance_takes_no_snapshot_from_before_what_an_earlie
 Test(guard_state, g5_a_later_epoch_is_taken_only_when_it_is_signed_and_with_an_empty_cache)
 {
     struct guard_state state = deciding_from(10 * SECOND, 3000);
-    expect_eq(guard_state_epoch(&state, EPOCH, false), GUARD_HISTORY_GOES_ON);
+    expect_eq(guard_state_epoch(&state, EPOCH, false), GUARD_HISTORY_CONTINUES);
     expect_eq(guard_state_epoch(&state, EPOCH + 1, false), GUARD_HISTORY_UNSIGNED);
     expect_eq(guard_state_epoch(&state, EPOCH - 1, true), GUARD_HISTORY_EARLIER, "signed once, and over since");
     expect_eq(state.known.epoch, EPOCH);
-    expect_eq(guard_state_epoch(&state, EPOCH + 1, true), GUARD_HISTORY_ANEW);
+    expect_eq(guard_state_epoch(&state, EPOCH + 1, true), GUARD_HISTORY_RESTORED);
     guard_state_ended(&state, false);
     guard_state_connected(&state);
-    expect_eq(guard_state_epoch(&state, EPOCH + 1, false), GUARD_HISTORY_GOES_ON, "it was signed once");
+    expect_eq(guard_state_epoch(&state, EPOCH + 1, false), GUARD_HISTORY_CONTINUES, "it was signed once");
     expect_not(guard_state_snapshot_end(&state, EPOCH, 30), "the old one is over");
     expect(guard_state_snapshot_end(&state, EPOCH + 1, 4), "a restore begins with an older revision");
     guard_state_receive(&state);
@@ -255,7 +255,7 @@ Test(guard_state, g5_a_snapshot_of_another_epoch_is_refused_whatever_was_announc
 Test(guard_state, who_knows_no_history_takes_what_there_is)
 {
     struct guard_state state = fresh();
-    expect_eq(guard_state_epoch(&state, EPOCH, false), GUARD_HISTORY_GOES_ON);
+    expect_eq(guard_state_epoch(&state, EPOCH, false), GUARD_HISTORY_CONTINUES);
     expect(guard_state_snapshot_end(&state, EPOCH, 3));
     expect_eq(state.known.epoch, EPOCH);
     expect_eq(state.known.revision, 3);
@@ -315,40 +315,40 @@ Test(guard_state, a_fenced_point_denies_for_good)
 
 /* --- timeouts and backoff ----------------------------------------------------------------------------------------- */
 
-Test(guard_patience, a_point_with_a_short_lease_gets_in_where_an_admission_takes_longer)
+Test(guard_timeouts, a_point_with_a_short_lease_gets_in_where_an_admission_takes_longer)
 {
-    struct guard_patience patience = {0};
-    expect_eq(guard_patience_admission_us(&patience, SECOND), SECOND);
+    struct guard_timeouts patience = {0};
+    expect_eq(guard_admission_timeout_us(&patience, SECOND), SECOND);
     patience.given_up++;
-    expect_eq(guard_patience_admission_us(&patience, SECOND), 2 * SECOND);
-    patience = (struct guard_patience){.took_us = 3 * SECOND / 2};
-    expect_eq(guard_patience_admission_us(&patience, SECOND), 3 * SECOND, "the next time it knows");
+    expect_eq(guard_admission_timeout_us(&patience, SECOND), 2 * SECOND);
+    patience = (struct guard_timeouts){.took_us = 3 * SECOND / 2};
+    expect_eq(guard_admission_timeout_us(&patience, SECOND), 3 * SECOND, "the next time it knows");
 }
 
-Test(guard_patience, but_no_node_is_waited_for_without_end)
+Test(guard_timeouts, but_no_node_is_waited_for_without_end)
 {
-    struct guard_patience patience = {.given_up = UINT32_MAX, .took_us = 100 * SECOND};
-    expect_eq(guard_patience_admission_us(&patience, SECOND), GUARD_PATIENCE_US_MAX);
-    expect_eq(guard_patience_admission_us(&patience, 60 * SECOND), 60 * SECOND);
-    expect_eq(guard_patience_promise_us(&patience, 3 * SECOND), 3 * SECOND, "at most a lease without promises");
+    struct guard_timeouts patience = {.given_up = UINT32_MAX, .took_us = 100 * SECOND};
+    expect_eq(guard_admission_timeout_us(&patience, SECOND), GUARD_TIMEOUT_US_MAX);
+    expect_eq(guard_admission_timeout_us(&patience, 60 * SECOND), 60 * SECOND);
+    expect_eq(guard_renewal_timeout_us(&patience, 3 * SECOND), 3 * SECOND, "at most a lease without promises");
 }
 
-Test(guard_patience, where_admissions_are_quick_a_third_of_the_lease_is_left_for_a_better_node)
+Test(guard_timeouts, where_admissions_are_quick_a_third_of_the_lease_is_left_for_a_better_node)
 {
-    struct guard_patience patience = {.took_us = SECOND / 100};
-    expect_eq(guard_patience_promise_us(&patience, 3 * SECOND), 2 * SECOND);
+    struct guard_timeouts patience = {.took_us = SECOND / 100};
+    expect_eq(guard_renewal_timeout_us(&patience, 3 * SECOND), 2 * SECOND);
 }
 
 /* 6,700 points with leases of 15 s, whose pings are spread evenly. */
-Test(guard_patience, the_points_of_a_failed_node_return_at_a_limited_rate_and_the_most_urgent_first)
+Test(guard_timeouts, the_points_of_a_failed_node_return_at_a_limited_rate_and_the_most_urgent_first)
 {
     enum { N = 6700, LEASE_S = 15 };
-    const struct guard_patience patience = {.took_us = SECOND / 100};
+    const struct guard_timeouts patience = {.took_us = SECOND / 100};
     unsigned in_second[LEASE_S] = {0};
     int64_t urgent_until_us = 0, relaxed_from_us = INT64_MAX;
     for (int64_t i = 0; i < N; i++) {
         int64_t left_us = 10 * SECOND + 5 * SECOND * i / N;
-        int64_t wait_us = guard_patience_return_us(&patience, LEASE_S * SECOND, left_us, N * 1000, (uint8_t)(i * 151));
+        int64_t wait_us = guard_reconnect_delay_us(&patience, LEASE_S * SECOND, left_us, N * 1000, (uint8_t)(i * 151));
         in_second[wait_us / SECOND]++;
         urgent_until_us = i < N / 4 ? max_i64(urgent_until_us, wait_us) : urgent_until_us;
         relaxed_from_us = i >= 3 * N / 4 ? min_i64(relaxed_from_us, wait_us) : relaxed_from_us;
@@ -358,14 +358,14 @@ Test(guard_patience, the_points_of_a_failed_node_return_at_a_limited_rate_and_th
     expect_lt(urgent_until_us, relaxed_from_us);
 }
 
-Test(guard_patience, no_node_makes_a_point_wait_for_the_last_third_of_its_lease_or_the_time_it_needs_to_get_in)
+Test(guard_timeouts, no_node_makes_a_point_wait_for_the_last_third_of_its_lease_or_the_time_it_needs_to_get_in)
 {
-    expect_eq(guard_patience_return_us(&(struct guard_patience){0}, 60 * SECOND, 60 * SECOND, 99 * SECOND, 255),
+    expect_eq(guard_reconnect_delay_us(&(struct guard_timeouts){0}, 60 * SECOND, 60 * SECOND, 99 * SECOND, 255),
               48 * SECOND, "of a long lease a fifth is enough");
     for (int64_t took_us = 0; took_us <= 4 * SECOND; took_us += SECOND / 4)
         for (int64_t left_us = -SECOND; left_us <= 3 * SECOND; left_us += SECOND / 10) {
-            const struct guard_patience patience = {.took_us = took_us};
-            int64_t wait_us = guard_patience_return_us(&patience, 3 * SECOND, left_us, UINT32_MAX * 1000ll, 255);
+            const struct guard_timeouts patience = {.took_us = took_us};
+            int64_t wait_us = guard_reconnect_delay_us(&patience, 3 * SECOND, left_us, UINT32_MAX * 1000ll, 255);
             expect(wait_us == 0 ||
                    (wait_us > 0 && left_us >= 2 * SECOND && left_us - wait_us >= max_i64(SECOND, 2 * took_us)));
         }

@@ -608,15 +608,15 @@ Test(policy_diff, a_live_grant_fares_as_the_policy_says)
     struct policy_file same = parse(P R("a", "")), other = parse(P R("b", "")),
                        end = parse("on_change: end\n" P R("b", "")), shorter = parse(P R("a", ", max_duration: 30m"));
     struct lapse_grant active = grant_like(LAPSE_STATE_ACTIVE), pending = grant_like(LAPSE_STATE_PENDING);
-    expect_eq(policy_fate_of(&same.policy, &active), POLICY_STAYS);
-    expect_eq(policy_fate_of(&other.policy, &active), POLICY_OUTLIVES);
-    expect_eq(policy_fate_of(&end.policy, &active), POLICY_ENDS);
-    expect_eq(policy_fate_of(&shorter.policy, &active), POLICY_OUTLIVES);
-    expect_eq(policy_fate_of(&shorter.policy, &pending), POLICY_OUTLIVES);
-    expect_eq(policy_fate_of(&end.policy, &pending), POLICY_ENDS);
-    expect_str_eq(policy_fate_words(POLICY_ENDS, &active), "no longer allowed; will be revoked");
-    expect_str_eq(policy_fate_words(POLICY_ENDS, &pending), "no longer allowed; will be cancelled");
-    expect_str_eq(policy_fate_words(POLICY_OUTLIVES, &pending), "no longer allowed; can still be approved");
+    expect_eq(policy_effect_of(&same.policy, &active), POLICY_STAYS);
+    expect_eq(policy_effect_of(&other.policy, &active), POLICY_OUTLIVES);
+    expect_eq(policy_effect_of(&end.policy, &active), POLICY_ENDS);
+    expect_eq(policy_effect_of(&shorter.policy, &active), POLICY_OUTLIVES);
+    expect_eq(policy_effect_of(&shorter.policy, &pending), POLICY_OUTLIVES);
+    expect_eq(policy_effect_of(&end.policy, &pending), POLICY_ENDS);
+    expect_str_eq(policy_effect_description(POLICY_ENDS, &active), "no longer allowed; will be revoked");
+    expect_str_eq(policy_effect_description(POLICY_ENDS, &pending), "no longer allowed; will be cancelled");
+    expect_str_eq(policy_effect_description(POLICY_OUTLIVES, &pending), "no longer allowed; can still be approved");
     policy_file_free(&same);
     policy_file_free(&other);
     policy_file_free(&end);

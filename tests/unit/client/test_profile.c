@@ -58,7 +58,7 @@ static lapse_result add(const char *name, const char *endpoints, struct lapse_er
     struct profiles profiles;
     const struct profile profile = {.name = name,
                                     .values = {[PROFILE_ENDPOINTS] = endpoints,
-                                               [PROFILE_AUTHORITIES] = "/pki/ca.pem",
+                                               [PROFILE_CA_FILE] = "/pki/ca.pem",
                                                [PROFILE_CERTIFICATE] = "/pki/dev1.pem",
                                                [PROFILE_KEY] = "/pki/dev1.key"}};
     lapse_result result = profiles_open(&profiles, true, error);

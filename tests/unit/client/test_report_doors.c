@@ -136,10 +136,10 @@ Test(report_doors, lets_nobody_speak_for_another_probe)
 Test(report_doors, says_when_a_door_is_not_tested_any_more)
 {
     report("user:probe", sound("orders-db"));
-    json_t *document = document_until(fixture.now_ms + REPORT_DOOR_SILENT_MS);
+    json_t *document = document_until(fixture.now_ms + REPORT_PROBE_STALE_MS);
     says(document, "probe_targets", 0, "tested 60 times, access ended within 9 ms");
     json_decref(document);
-    document = document_until(fixture.now_ms + REPORT_DOOR_SILENT_MS + 1);
+    document = document_until(fixture.now_ms + REPORT_PROBE_STALE_MS + 1);
     says(document, "probe_targets", 0,
          "NOT TESTED since 2026-01-01T00:00:00.000Z; tested 60 times, access ended within 9 ms");
     json_decref(document);
@@ -179,10 +179,10 @@ Test(report_doors, hides_no_access_behind_a_probe)
 Test(report_doors, hides_no_access_behind_a_probe_that_has_fallen_silent)
 {
     report("user:probe", sound("orders-db"));
-    fixture.now_ms += REPORT_DOOR_SILENT_MS + HOUR_MS;
+    fixture.now_ms += REPORT_PROBE_STALE_MS + HOUR_MS;
     for (uint64_t i = 1; i <= 5; i++)
         grant(i, "user:probe", "db/prod/orders", MINUTE_MS);
-    fixture.now_ms += REPORT_DOOR_SILENT_MS + HOUR_MS;
+    fixture.now_ms += REPORT_PROBE_STALE_MS + HOUR_MS;
     report("user:probe", sound("orders-db"));
     json_t *document = document_until(INT64_MAX);
     expect_eq(audit_number(document, "active.count"), 5);

@@ -219,7 +219,7 @@ Test(who, is_complete_without_beginnings_when_those_in_force_are_known)
     const struct record_range records = {
         .cluster = "test", .proof = "", .first = 9, .last = 12, .first_ms = T0 + 1000, .until_ms = T0 + 2000};
     who_add(who, NULL, live);
-    who_knows_live(who);
+    who_mark_live_complete(who);
     json_t *document = who_document(who, &records, T0);
     expect_eq(json_array_size(audit_member(document, "access")), 1u);
     expect_eq(json_array_size(audit_member(document, "missing")), 0u);

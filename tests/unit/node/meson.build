@@ -14,8 +14,8 @@ unit_programs += {
   'edge-reload': [files('test_edge_reload.c'), node_dep],
   'visibility': [files('test_visibility.c') + store_fixture, node_dep],
   'core-barrier': [files('test_core_barrier.c', '../../../node/core/core_barrier.c', '../../../node/core/core_barrier_answer.c',
-      '../../../node/core/core_question.c', '../../../node/shared/call_metrics.c', '../../../node/shared/mailbox.c', '../../../node/shared/metrics.c') + store_fixture,
+      '../../../node/core/core_call_memory.c', '../../../node/shared/call_metrics.c', '../../../node/shared/mailbox.c', '../../../node/shared/metrics.c') + store_fixture,
     [proto_dep, raft_room_dep, threads_dep], '-DLAPSE_VERSION="test"'],
-  'core-point': [files('test_core_point.c', '../../../node/core/core_point.c', '../../../node/shared/promise_gate.c', '../../../node/shared/call_metrics.c', '../../../node/shared/mailbox.c',
+  'core-point': [files('test_core_point.c', '../../../node/core/core_point.c', '../../../node/shared/renewal_gate.c', '../../../node/shared/call_metrics.c', '../../../node/shared/mailbox.c',
       '../../../node/shared/metrics.c'), [proto_dep, raft_room_dep, threads_dep], '-DLAPSE_VERSION="test"'],
 }

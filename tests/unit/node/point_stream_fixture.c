@@ -66,7 +66,7 @@ void edge_log_call(const struct core_call *call, const struct lapse_error *error
     (void)call, (void)error;
 }
 
-struct core_call *edge_ask_as(enum core_op op, struct grpc_call *call, int64_t timeout_ms)
+struct core_call *edge_new_call(enum core_op op, struct grpc_call *call, int64_t timeout_ms)
 {
     return core_call_new(op, grpc_connection_peer(grpc_call_connection(call))->principal, timeout_ms);
 }
@@ -89,7 +89,7 @@ int64_t core_time_ms(const struct core *core)
     return 1000000 + f.now_ms;
 }
 
-void core_refusals_tell(struct core *core, const struct refusal *refusal)
+void core_refusals_report(struct core *core, const struct refusal *refusal)
 {
     (void)core;
     f.n_refusals += refusal->count;
@@ -156,7 +156,7 @@ static void take_write(struct core_call *call)
     f.quorum_revision = quorum;
 }
 
-bool core_ask(struct core *core, struct core_call *call)
+bool core_submit(struct core *core, struct core_call *call)
 {
     static const struct lapse_error ok;
     (void)core;
@@ -220,7 +220,7 @@ void audit_job_clear(struct audit_job *job)
     (void)job;
 }
 
-bool audit_ask(struct audit *audit, struct audit_job *job)
+bool audit_submit(struct audit *audit, struct audit_job *job)
 {
     (void)audit;
     if (f.audit_is_busy)
@@ -261,7 +261,7 @@ struct core_point *core_point_open(struct core *core, struct mailbox *reply_to, 
     return (struct core_point *)&f;
 }
 
-bool core_point_notify(struct core_point *point, const struct core_point_tell *tell)
+bool core_point_notify(struct core_point *point, const struct core_point_notice *tell)
 {
     expect_eq((void *)point, (void *)&f);
     CHECK(f.n_told < TOLD_MAX);
@@ -269,7 +269,7 @@ bool core_point_notify(struct core_point *point, const struct core_point_tell *t
     return !f.is_busy;
 }
 
-struct renewal core_point_promise(struct core_point *point)
+struct renewal core_point_renew(struct core_point *point)
 {
     expect_eq((void *)point, (void *)&f);
     return f.renewal;

@@ -66,7 +66,7 @@ struct fixture {
     const struct core_point_handler *point;
     void *owner;
     uint32_t n_opened, n_closed;
-    struct core_point_tell told[TOLD_MAX];
+    struct core_point_notice told[TOLD_MAX];
     uint32_t n_told;
     uint32_t n_woken, n_told_when_woken;
     struct renewal renewal; /* Lease renewal that the stream's gate returns. */

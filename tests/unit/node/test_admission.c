@@ -17,10 +17,10 @@ static uint32_t fill(struct admission *admission, const char *principal, enum pl
 {
     struct lapse_error error;
     for (uint32_t i = 0; i < n; i++) {
-        enum place place = PLACE_NONE;
+        enum place place = SLOT_NONE;
         struct admission_entry *entry = admission_enter(admission, principal);
-        if (!lapse_is_ok(admission_take_place(admission, entry, &place, kind, &error))) {
-            expect_eq(place, PLACE_NONE);
+        if (!lapse_is_ok(admission_take_slot(admission, entry, &place, kind, &error))) {
+            expect_eq(place, SLOT_NONE);
             return i;
         }
         expect_eq(place, kind);
@@ -32,18 +32,18 @@ Test(admission, G8_bounded_connections_of_each)
 {
     struct admission *admission = admission_new(&limits);
     struct lapse_error error;
-    enum place place = PLACE_OTHER;
-    expect_eq(fill(admission, "a", PLACE_OTHER, 1000), 334, "two thirds of what its kind may have");
+    enum place place = SLOT_OTHER;
+    expect_eq(fill(admission, "a", SLOT_OTHER, 1000), 334, "two thirds of what its kind may have");
     struct admission_entry *entry = admission_enter(admission, "a");
-    expect(lapse_is_ok(admission_take_place(admission, entry, &place, PLACE_NONE, &error)));
-    expect(lapse_is_ok(admission_take_place(admission, entry, &place, PLACE_OTHER, &error)),
+    expect(lapse_is_ok(admission_take_slot(admission, entry, &place, SLOT_NONE, &error)));
+    expect(lapse_is_ok(admission_take_slot(admission, entry, &place, SLOT_OTHER, &error)),
            "what was left can be taken again");
-    expect_eq(fill(admission, "b", PLACE_ENFORCER, 1000), 244, "and of what that one has left");
+    expect_eq(fill(admission, "b", SLOT_ENFORCER, 1000), 244, "and of what that one has left");
     admission_free(admission);
 
     admission = admission_new(&(struct admission_limits){.connections_max = 100000, .connections_per_principal = 5});
-    expect_eq(fill(admission, "a", PLACE_OTHER, 1000), 5);
-    expect_eq(fill(admission, "b", PLACE_OTHER, 1000), 5, "others are not concerned");
+    expect_eq(fill(admission, "a", SLOT_OTHER, 1000), 5);
+    expect_eq(fill(admission, "b", SLOT_OTHER, 1000), 5, "others are not concerned");
     admission_free(admission);
 }
 
@@ -54,16 +54,16 @@ Test(admission, G8_nobody_takes_the_places_of_operators_and_enforcement_points)
     uint32_t taken = 0;
     for (int i = 0; i < 1000; i++) {
         (void)snprintf(name, sizeof name, "requester%d", i);
-        taken += fill(admission, name, PLACE_OTHER, 1000);
+        taken += fill(admission, name, SLOT_OTHER, 1000);
     }
     expect_eq(taken, 500);
     for (int i = 0; i < 1000; i++) {
         (void)snprintf(name, sizeof name, "enforcer%d", i);
-        taken += fill(admission, name, PLACE_ENFORCER, 1000);
+        taken += fill(admission, name, SLOT_ENFORCER, 1000);
     }
     expect_eq(taken, 700);
-    expect_eq(fill(admission, "operator1", PLACE_OPERATOR, 1000), 67);
-    expect_gt(fill(admission, "operator2", PLACE_OPERATOR, 1000), 0, "not even another operator");
+    expect_eq(fill(admission, "operator1", SLOT_OPERATOR, 1000), 67);
+    expect_gt(fill(admission, "operator2", SLOT_OPERATOR, 1000), 0, "not even another operator");
     admission_free(admission);
 }
 
@@ -72,15 +72,15 @@ Test(admission, who_gets_another_role_goes_to_its_places_if_there_are_any)
     const struct admission_limits few = {.connections_max = 8, .connections_per_principal = 8};
     struct admission *admission = admission_new(&few);
     struct lapse_error error;
-    enum place first = PLACE_NONE, second = PLACE_NONE;
+    enum place first = SLOT_NONE, second = SLOT_NONE;
     struct admission_entry *a = admission_enter(admission, "a"), *b = admission_enter(admission, "b");
-    expect_eq(fill(admission, "c", PLACE_OTHER, 3) + fill(admission, "d", PLACE_OTHER, 1), 4);
-    expect(lapse_is_ok(admission_take_place(admission, a, &first, PLACE_OTHER, &error)));
-    expect_eq(admission_take_place(admission, b, &second, PLACE_OTHER, &error).code, LAPSE_RESOURCE_EXHAUSTED);
-    expect(lapse_is_ok(admission_take_place(admission, a, &first, PLACE_OPERATOR, &error)));
-    expect(lapse_is_ok(admission_take_place(admission, b, &second, PLACE_OTHER, &error)), "its place is free");
-    expect_eq(admission_take_place(admission, a, &first, PLACE_OTHER, &error).code, LAPSE_RESOURCE_EXHAUSTED);
-    expect_eq(first, PLACE_OPERATOR, "it keeps what it had");
+    expect_eq(fill(admission, "c", SLOT_OTHER, 3) + fill(admission, "d", SLOT_OTHER, 1), 4);
+    expect(lapse_is_ok(admission_take_slot(admission, a, &first, SLOT_OTHER, &error)));
+    expect_eq(admission_take_slot(admission, b, &second, SLOT_OTHER, &error).code, LAPSE_RESOURCE_EXHAUSTED);
+    expect(lapse_is_ok(admission_take_slot(admission, a, &first, SLOT_OPERATOR, &error)));
+    expect(lapse_is_ok(admission_take_slot(admission, b, &second, SLOT_OTHER, &error)), "its place is free");
+    expect_eq(admission_take_slot(admission, a, &first, SLOT_OTHER, &error).code, LAPSE_RESOURCE_EXHAUSTED);
+    expect_eq(first, SLOT_OPERATOR, "it keeps what it had");
     admission_free(admission);
 }
 
@@ -122,12 +122,12 @@ Test(admission, G8_bounded_writes_of_one_principal_wait_for_their_turn)
     struct admission *admission = admission_new(&limits);
     struct admission_entry *entry = admission_enter(admission, "p"), *other = admission_enter(admission, "q");
     for (int i = 0; i < 10; i++)
-        expect_eq(admission_turn_ms(admission, entry, 5000), 0, "a second's worth goes at once");
-    expect_eq(admission_turn_ms(admission, entry, 5000), 100);
-    expect_eq(admission_turn_ms(admission, entry, 5000), 200, "one behind the other");
-    expect_eq(admission_turn_ms(admission, entry, 5100), 200, "who comes later waits for as long");
-    expect_eq(admission_turn_ms(admission, other, 5100), 0, "others are not concerned");
-    expect_eq(admission_turn_ms(admission, entry, 60000), 0);
+        expect_eq(admission_write_delay_ms(admission, entry, 5000), 0, "a second's worth goes at once");
+    expect_eq(admission_write_delay_ms(admission, entry, 5000), 100);
+    expect_eq(admission_write_delay_ms(admission, entry, 5000), 200, "one behind the other");
+    expect_eq(admission_write_delay_ms(admission, entry, 5100), 200, "who comes later waits for as long");
+    expect_eq(admission_write_delay_ms(admission, other, 5100), 0, "others are not concerned");
+    expect_eq(admission_write_delay_ms(admission, entry, 60000), 0);
     admission_leave(admission, entry);
     admission_leave(admission, other);
     admission_free(admission);

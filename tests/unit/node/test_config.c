@@ -406,7 +406,7 @@ Test(config, only_live_settings_are_taken_over_and_the_others_are_named)
                                  &fresh, &error)));
     buf_init(&changed, 4096);
     buf_init(&held, 4096);
-    config_take_live(&config, &fresh, &changed, &held);
+    config_apply_live(&config, &fresh, &changed, &held);
     expect(slice_equal(slice_of(changed.data, changed.len), slice_str("tls.deny-list, audit.keep-bytes, log.level")));
     expect(slice_equal(slice_of(held.data, held.len), slice_str("listen.http, raft.heartbeat-ms")));
     expect_str_eq(config.deny_list, "");

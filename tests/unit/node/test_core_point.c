@@ -98,7 +98,7 @@ void lease_node_close(struct lease_node *node, struct lease_stream *stream, int6
     stream_owner = NULL;
 }
 
-uint32_t lease_node_promise(struct lease_node *node, struct lease_stream *stream, int64_t now)
+uint32_t lease_node_renew(struct lease_node *node, struct lease_stream *stream, int64_t now)
 {
     (void)node;
     (void)now;
@@ -216,7 +216,7 @@ static void closed(struct core_point *point)
 
 static bool ping(struct core_point *point, uint64_t sequence)
 {
-    return core_point_notify(point, &(struct core_point_tell){.type = POINT_PING, .sequence = sequence});
+    return core_point_notify(point, &(struct core_point_notice){.type = POINT_PING, .sequence = sequence});
 }
 
 /* --- tests -------------------------------------------------------------------------------------------------------- */
@@ -274,8 +274,8 @@ Test(core_point, nothing_is_promised_before_the_admissions_revision_is_applied)
 Test(core_point, what_a_point_says_arrives_in_order)
 {
     struct core_point *point = opened();
-    expect(core_point_notify(point, &(struct core_point_tell){.type = POINT_ACK, .received = 5, .enforced = 4}));
-    expect(core_point_notify(point, &(struct core_point_tell){.type = POINT_DEREGISTER}));
+    expect(core_point_notify(point, &(struct core_point_notice){.type = POINT_ACK, .received = 5, .enforced = 4}));
+    expect(core_point_notify(point, &(struct core_point_notice){.type = POINT_DEREGISTER}));
     core_point_close(point);
     deliver();
     said_is("received 5; enforced 4; goodbye 0; close 0; ");
@@ -285,18 +285,18 @@ Test(core_point, the_edge_promises_only_while_nothing_is_on_its_way_to_the_core)
 {
     struct core_point *point = opened();
     renewal_source_set(&core.points.renewals, now_us + 500000, 42000, now_us);
-    expect_eq(core_point_promise(point).ttl_ms, 0, "the gate is closed");
+    expect_eq(core_point_renew(point).ttl_ms, 0, "the gate is closed");
     renewal_gate_open(gate, 3000, 3100000);
-    expect_eq(core_point_promise(point).ttl_ms, 3000);
-    expect(core_point_notify(point, &(struct core_point_tell){.type = POINT_ACK, .received = 5, .enforced = 4}));
-    expect_eq(core_point_promise(point).ttl_ms, 0);
+    expect_eq(core_point_renew(point).ttl_ms, 3000);
+    expect(core_point_notify(point, &(struct core_point_notice){.type = POINT_ACK, .received = 5, .enforced = 4}));
+    expect_eq(core_point_renew(point).ttl_ms, 0);
     deliver();
-    expect_eq(core_point_promise(point).ttl_ms, 3000);
+    expect_eq(core_point_renew(point).ttl_ms, 3000);
     expect(ping(point, 1));
-    expect_eq(core_point_promise(point).ttl_ms, 0, "no pong overtakes another");
+    expect_eq(core_point_renew(point).ttl_ms, 0, "no pong overtakes another");
     deliver();
     heard_is("pong 1; ttl 3000; ");
-    expect_eq(core_point_promise(point).ttl_ms, 3000);
+    expect_eq(core_point_renew(point).ttl_ms, 3000);
     closed(point);
 }
 
@@ -319,7 +319,7 @@ Test(core_point, an_ended_stream_is_told_once_and_its_words_are_dropped)
     core_point_on_ended(point, LEASE_END_FENCED);
     expect_null(core.points.waiting);
     expect(ping(point, 1));
-    expect(core_point_notify(point, &(struct core_point_tell){.type = POINT_ACK, .received = 5, .enforced = 4}));
+    expect(core_point_notify(point, &(struct core_point_notice){.type = POINT_ACK, .received = 5, .enforced = 4}));
     applied = 99;
     core_points_applied(&core);
     deliver();

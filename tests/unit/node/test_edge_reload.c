@@ -33,24 +33,24 @@ uint64_t uv_hrtime(void)
     return now_ns += is_slow ? SUBSCRIPTION_TICK_MS * 1000000ull / 5 : 1;
 }
 
-/* These functions replace edge_places.c. */
-void edge_place_open(struct edge_connection *connection)
+/* These functions replace edge_slots.c. */
+void edge_slot_open(struct edge_connection *connection)
 {
     tls_stream_welcome(grpc_connection_stream(connection->grpc));
     opened++;
 }
 
-void edge_place_close(struct edge_connection *connection)
+void edge_slot_close(struct edge_connection *connection)
 {
     (void)connection;
 }
 
-void edge_places_look(struct edge *looked_at)
+void edge_slots_recheck(struct edge *looked_at)
 {
     (void)looked_at;
 }
 
-void edge_complain(struct edge_connection *connection, const struct lapse_error *why)
+void edge_log_refused_connection(struct edge_connection *connection, const struct lapse_error *why)
 {
     (void)connection, (void)why;
 }

@@ -28,10 +28,13 @@ Test(expiry, one_that_lives_for_an_hour_is_near_its_end_in_the_last_20_minutes)
 Test(expiry, the_client_whose_certificate_ends_first_is_known_and_none_is_0)
 {
     expect_eq(expiry_clients_left_s(), 0);
-    expiry_look(EXPIRY_CLIENT, "spiffe://example.org/a", (struct validity){.from_s = 0, .until_s = 40000000000});
+    expiry_warn_if_near(EXPIRY_CLIENT, "spiffe://example.org/a",
+                        (struct validity){.from_s = 0, .until_s = 40000000000});
     int64_t left_s = expiry_clients_left_s();
-    expiry_look(EXPIRY_CLIENT, "spiffe://example.org/b", (struct validity){.from_s = 0, .until_s = 30000000000});
-    expiry_look(EXPIRY_CLIENT, "spiffe://example.org/c", (struct validity){.from_s = 0, .until_s = 50000000000});
+    expiry_warn_if_near(EXPIRY_CLIENT, "spiffe://example.org/b",
+                        (struct validity){.from_s = 0, .until_s = 30000000000});
+    expiry_warn_if_near(EXPIRY_CLIENT, "spiffe://example.org/c",
+                        (struct validity){.from_s = 0, .until_s = 50000000000});
     expect(left_s - expiry_clients_left_s() >= 10000000000);
 }
 

@@ -105,7 +105,7 @@ static enum hook_body make_of(struct slice bytes)
 
 static bool make(void)
 {
-    return make_of(buf_slice(&event)) == HOOK_BODY_MADE;
+    return make_of(buf_slice(&event)) == HOOK_BODY_READY;
 }
 
 static struct grant some_grant(void)
@@ -286,7 +286,7 @@ Test(hooks, words_that_do_not_fit_are_impossible_not_fatal)
 Test(hooks, a_time_that_no_calendar_has_is_told_as_the_beginning)
 {
     read_config("[chat]\nurl = https://chat.example.org/hook\n");
-    expect_eq(make_of(slice_str("\x10\xFF\xFF\xFF\xFF\xFF\xFF\xFF\xFF\x7F\x18\x01")), HOOK_BODY_MADE);
+    expect_eq(make_of(slice_str("\x10\xFF\xFF\xFF\xFF\xFF\xFF\xFF\xFF\x7F\x18\x01")), HOOK_BODY_READY);
     json_t *value = parsed(buf_slice(&body));
     expect_str_eq(text_at(value, "time"), "1970-01-01T00:00:00.000Z");
     json_decref(value);

@@ -48,7 +48,7 @@ static struct memory_use look(uint64_t setting)
     struct memory memory;
     struct memory_use use;
     memory_open(&memory, root, setting);
-    memory_look(&memory, &use);
+    memory_measure(&memory, &use);
     return use;
 }
 

@@ -16,27 +16,27 @@ static void finish(void)
     oidc_line_free(&line);
 }
 
-static struct oidc_ask ask(enum oidc_op op, uint32_t owner)
+static struct oidc_request ask(enum oidc_op op, uint32_t owner)
 {
-    return (struct oidc_ask){.op = op, .owner = owner};
+    return (struct oidc_request){.op = op, .owner = owner};
 }
 
 /* A renewal of the login with this key. */
-static struct oidc_ask renewal(uint8_t key, const char *token)
+static struct oidc_request renewal(uint8_t key, const char *token)
 {
-    struct oidc_ask renewal = {.op = OIDC_REFRESH, .owner = key, .key = {key}, .refresh_token = slice_str(token)};
+    struct oidc_request renewal = {.op = OIDC_REFRESH, .owner = key, .key = {key}, .refresh_token = slice_str(token)};
     return renewal;
 }
 
-static void answer(struct oidc_ask *asked, const char *new_token)
+static void answer(struct oidc_request *asked, const char *new_token)
 {
     if (new_token != NULL)
         asked->new_refresh_token = arena_copy(&asked->arena, slice_str(new_token));
     oidc_line_done(&line, asked, 1);
-    oidc_ask_clear(asked);
+    oidc_request_clear(asked);
 }
 
-static void expect_shown(struct oidc_ask *expected, const char *token)
+static void expect_shown(struct oidc_request *expected, const char *token)
 {
     expect_eq(oidc_line_take(&line, 1), expected);
     expect(slice_equal(expected->refresh_token, slice_str(token)), "%.*s", (int)expected->refresh_token.len,
@@ -45,12 +45,12 @@ static void expect_shown(struct oidc_ask *expected, const char *token)
 
 Test(oidc_line, one_network_takes_turns_with_the_others_and_renewals_go_first, .init = begin, .fini = finish)
 {
-    static struct oidc_ask greedy[LIMIT_OIDC_QUEUE];
+    static struct oidc_request greedy[LIMIT_OIDC_QUEUE];
     uint32_t n = 0;
     for (greedy[0] = ask(OIDC_CODE, 1); oidc_line_put(&line, &greedy[n]); greedy[n] = ask(OIDC_CODE, 1))
         n++;
     expect_eq(n, LIMIT_OIDC_QUEUE / 2);
-    struct oidc_ask other = ask(OIDC_CODE, 2), renews = renewal(3, "a");
+    struct oidc_request other = ask(OIDC_CODE, 2), renews = renewal(3, "a");
     expect(oidc_line_put(&line, &other) && oidc_line_put(&line, &renews));
     expect_eq(oidc_line_take(&line, 1), &renews);
     expect_eq(oidc_line_take(&line, 1), &greedy[0]);
@@ -59,7 +59,7 @@ Test(oidc_line, one_network_takes_turns_with_the_others_and_renewals_go_first, .
 
 Test(oidc_line, whoever_keeps_the_provider_busy_leaves_threads_to_others, .init = begin, .fini = finish)
 {
-    struct oidc_ask greedy[LIMIT_OIDC_THREADS], other = ask(OIDC_CODE, 2), renews = renewal(3, "a");
+    struct oidc_request greedy[LIMIT_OIDC_THREADS], other = ask(OIDC_CODE, 2), renews = renewal(3, "a");
     for (uint32_t i = 0; i < LIMIT_OIDC_THREADS; i++) {
         greedy[i] = ask(OIDC_CODE, 1);
         expect(oidc_line_put(&line, &greedy[i]));
@@ -69,7 +69,7 @@ Test(oidc_line, whoever_keeps_the_provider_busy_leaves_threads_to_others, .init 
         n++;
     expect_eq(n, (LIMIT_OIDC_THREADS - LIMIT_OIDC_THREADS_KEPT) / 2);
     expect(oidc_line_put(&line, &other) && oidc_line_put(&line, &renews));
-    const struct oidc_ask *first = oidc_line_take(&line, 1), *second = oidc_line_take(&line, 1);
+    const struct oidc_request *first = oidc_line_take(&line, 1), *second = oidc_line_take(&line, 1);
     expect((first == &other && second == &renews) || (first == &renews && second == &other));
     expect_null(oidc_line_take(&line, 1));
     answer(&other, NULL);
@@ -80,7 +80,8 @@ Test(oidc_line, whoever_keeps_the_provider_busy_leaves_threads_to_others, .init 
 
 Test(oidc_line, a_client_that_never_got_the_answer_goes_on_with_its_old_token, .init = begin, .fini = finish)
 {
-    struct oidc_ask first = renewal(1, "a"), again = renewal(1, "a"), later = renewal(1, "c"), thief = renewal(2, "a");
+    struct oidc_request first = renewal(1, "a"), again = renewal(1, "a"), later = renewal(1, "c"),
+                        thief = renewal(2, "a");
     expect(oidc_line_put(&line, &first));
     expect_shown(&first, "a");
     expect(oidc_line_put(&line, &again));
@@ -88,7 +89,7 @@ Test(oidc_line, a_client_that_never_got_the_answer_goes_on_with_its_old_token, .
     answer(&first, "b");
     expect_shown(&again, "b");
     answer(&again, "c");
-    struct oidc_ask stale = renewal(1, "b");
+    struct oidc_request stale = renewal(1, "b");
     expect(oidc_line_put(&line, &stale));
     expect_shown(&stale, "c");
     answer(&stale, "c");

@@ -38,8 +38,8 @@ static void flood(struct refusals *refusals, const char *caller, uint32_t n, int
 static uint32_t find(const struct refusals *refusals, const char *subject, const char *resource, int64_t at_ms,
                      struct refusal found[LIMIT_REFUSALS_FOUND])
 {
-    const struct refusals_question question = {slice_str(subject), slice_str(resource),
-                                               slice_str(*resource == '\0' ? "" : "read"), at_ms};
+    const struct refusals_query question = {slice_str(subject), slice_str(resource),
+                                            slice_str(*resource == '\0' ? "" : "read"), at_ms};
     return refusals_find(refusals, &question, found);
 }
 

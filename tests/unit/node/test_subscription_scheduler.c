@@ -55,7 +55,7 @@ void edge_log_call(const struct core_call *call, const struct lapse_error *error
     (void)call, (void)error;
 }
 
-struct core_call *edge_ask_as(enum core_op op, struct grpc_call *call, int64_t timeout_ms)
+struct core_call *edge_new_call(enum core_op op, struct grpc_call *call, int64_t timeout_ms)
 {
     return core_call_new(op, grpc_connection_peer(grpc_call_connection(call))->principal, timeout_ms);
 }
@@ -90,7 +90,7 @@ static uint64_t newest(void)
     return revision;
 }
 
-bool core_ask(struct core *core, struct core_call *call)
+bool core_submit(struct core *core, struct core_call *call)
 {
     (void)core;
     CHECK(call->op == CORE_WATCH_OPEN);

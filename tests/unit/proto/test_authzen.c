@@ -10,7 +10,7 @@
 #define REST "\"resource\":{\"type\":\"t\",\"id\":\"db/orders\"},\"action\":{\"name\":\"read\"}"
 #define SUBJECT(type, id) "\"subject\":{\"type\":\"" type "\",\"id\":\"" id "\"}"
 
-static struct authzen_question question;
+static struct authzen_request question;
 static struct lapse_error error;
 
 static void parse(const char *json)
@@ -20,7 +20,7 @@ static void parse(const char *json)
 
 static void refuse(const char *json, const char *word)
 {
-    const struct authzen_question before = question;
+    const struct authzen_request before = question;
     expect_eq(authzen_parse(slice_str(json), &question, &error).code, LAPSE_INVALID_ARGUMENT, "%s", json);
     expect_not_null(strstr(error.message, word), "\"%s\" has no \"%s\"", error.message, word);
     expect_arr_eq(&before, &question, sizeof before, "nothing is filled");
@@ -110,12 +110,12 @@ Test(authzen, what_is_missing_or_of_another_type_is_named)
 
 Test(authzen, an_answer_has_a_decision_and_why)
 {
-    char *text = authzen_render(&(struct authzen_answer){
+    char *text = authzen_render(&(struct authzen_response){
         .decision = true, .reason = "ALLOWS", .detail = "", .subject = "user:dev1", .revision = 7, .valid_for_ms = 9});
     expect_str_eq(text, "{\"decision\":true,\"context\":{\"reason\":\"ALLOWS\",\"subject\":\"user:dev1\","
                         "\"revision\":7,\"valid_for_ms\":9}}");
     free(text);
-    text = authzen_render(&(struct authzen_answer){.reason = "NO_GRANT", .detail = "\xff"});
+    text = authzen_render(&(struct authzen_response){.reason = "NO_GRANT", .detail = "\xff"});
     expect_str_eq(text, "{\"decision\":false,\"context\":{\"reason\":\"NO_GRANT\",\"revision\":0}}");
     free(text);
 }

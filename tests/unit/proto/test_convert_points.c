@@ -69,7 +69,8 @@ Test(convert_points, what_is_said_about_a_barrier_is_encoded_as_the_schema_says)
         expect_same_bytes(
             PROTO_ENCODE(&by_hand, revoke_progress, .committed = progress.committed, .last = progress.last));
 
-        expect(lapse_is_ok(PROTO_ENCODE(&by_hand, get_barrier_response, PROTO_PLACE(position), .barrier = &barrier)));
+        expect(
+            lapse_is_ok(PROTO_ENCODE(&by_hand, get_barrier_response, PROTO_POSITION(position), .barrier = &barrier)));
         for (size_t k = 0; k < 3; k++)
             expect(
                 lapse_is_ok(PROTO_ENCODE_ITEM(&by_hand, receipt, ANSWER_GET_BARRIER_RESPONSE_RECEIPTS, &receipts[k])));
@@ -101,7 +102,7 @@ Test(convert_points, points_are_encoded_as_the_schema_says)
         if (any(2))
             (void)snprintf(list.next_page_token, sizeof list.next_page_token, "%016" PRIx64 "%s", any(1000),
                            message.id);
-        expect(lapse_is_ok(PROTO_ENCODE(&by_hand, list_points_response, PROTO_PLACE(position))));
+        expect(lapse_is_ok(PROTO_ENCODE(&by_hand, list_points_response, PROTO_POSITION(position))));
         expect(lapse_is_ok(PROTO_ENCODE_ITEM(&by_hand, point, ANSWER_LIST_POINTS_RESPONSE_POINTS, &point)));
         encode(lapse_v1_ListPointsResponse_fields, &list);
         expect_same_bytes(

@@ -226,7 +226,7 @@ Test(policy_codec, a_policy_that_is_too_large_is_refused)
 
 static void expect_refused(const struct policy *policy, int rule, const char *member, int item, const char *says)
 {
-    struct policy_place place = {.rule = -7, .item = -7};
+    struct policy_position place = {.rule = -7, .item = -7};
     struct lapse_error error = {0};
     lapse_result result = policy_validate(policy, &place, &error);
     expect_eq(result.code, LAPSE_INVALID_ARGUMENT, "%s", says);

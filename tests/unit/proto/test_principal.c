@@ -189,11 +189,11 @@ Test(principal, a_list_of_domains_comes_back_only_as_it_was_written)
 {
     static const char *const bad[] = {"b.example a.example", "a.example a.example", "A.example", " a.example",
                                       "a.example ",          "a..example",          "-a.example"};
-    struct own_domains domains = {0};
-    expect(own_domains_restore(&domains, text("a.example b.example"), 7));
-    expect(slice_equal(own_domains_list(&domains), text("a.example b.example")));
+    struct local_domain_set domains = {0};
+    expect(local_domains_restore(&domains, text("a.example b.example"), 7));
+    expect(slice_equal(local_domains_list(&domains), text("a.example b.example")));
     expect_eq(domains.revision, 7);
-    expect_not(own_domains_restore(&domains, text("a.example"), 0));
+    expect_not(local_domains_restore(&domains, text("a.example"), 0));
     for (size_t i = 0; i < ARRAY_LEN(bad); i++)
-        expect_not(own_domains_restore(&domains, text(bad[i]), 7), "%s", bad[i]);
+        expect_not(local_domains_restore(&domains, text(bad[i]), 7), "%s", bad[i]);
 }

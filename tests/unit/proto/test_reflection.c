@@ -76,7 +76,7 @@ static void ask(uint32_t field, const char *argument)
     CHECK(lapse_is_ok(buf_append(&request, argument, strlen(argument))));
     wire_end(&writer, mark);
     buf_clear(&answer);
-    expect(lapse_is_ok(reflection_answer(buf_slice(&request), &answer, &error)), "%s", error.message);
+    expect(lapse_is_ok(reflection_respond(buf_slice(&request), &answer, &error)), "%s", error.message);
     buf_free(&request);
 }
 
@@ -176,9 +176,9 @@ Test(reflection, what_is_not_there_is_an_error_in_the_answer)
     ask(6, "lapse.v1.Grant");
     expect_error(LAPSE_NOT_FOUND);
     buf_clear(&answer);
-    expect(lapse_is_ok(reflection_answer(slice_of(NULL, 0), &answer, NULL)));
+    expect(lapse_is_ok(reflection_respond(slice_of(NULL, 0), &answer, NULL)));
     expect_error(LAPSE_UNIMPLEMENTED);
-    expect_eq(reflection_answer(slice_str("\x1A\x7F"), &answer, NULL).code, LAPSE_INVALID_ARGUMENT);
+    expect_eq(reflection_respond(slice_str("\x1A\x7F"), &answer, NULL).code, LAPSE_INVALID_ARGUMENT);
 }
 
 /* --- over gRPC ---------------------------------------------------------------------------------------------------- */

@@ -43,7 +43,7 @@ Test(pg_message, a_packet_that_is_not_complete_waits_for_the_rest)
         expect_eq(used, 0);
     }
     opening = read_all(&packet);
-    expect_eq(opening.kind, PG_ASKS_CANCEL);
+    expect_eq(opening.kind, PG_REQUEST_CANCEL);
     expect_eq(opening.pid, 4711);
     expect_eq(opening.secret, 0xfeedbeef);
     buf_free(&packet);
@@ -74,8 +74,8 @@ Test(pg_message, a_complaint_has_its_fields)
     static const char expected[] = "E\0\0\0\x2bSFATAL\0VFATAL\0C57P01\0Mends\0Hask again\0";
     struct buf out;
     buf_init(&out, 1000);
-    const struct pg_complaint complaint = {"FATAL", "57P01", "ends", "ask again"};
-    expect(lapse_is_ok(pg_write_complaint(&out, &complaint)));
+    const struct pg_error_report complaint = {"FATAL", "57P01", "ends", "ask again"};
+    expect(lapse_is_ok(pg_write_error_report(&out, &complaint)));
     expect(slice_equal(buf_slice(&out), slice_of(expected, sizeof expected)));
     buf_free(&out);
 }

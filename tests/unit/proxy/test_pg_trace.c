@@ -73,7 +73,7 @@ static bool client_tries(struct fixture *fixture, size_t piece)
     bool good = true;
     for (size_t at = 0; at < fixture->sent.len; at += piece) {
         size_t left = fixture->sent.len - at;
-        (void)pg_frames_take(&fixture->client, slice_of(fixture->sent.data + at, left < piece ? left : piece),
+        (void)pg_frames_feed(&fixture->client, slice_of(fixture->sent.data + at, left < piece ? left : piece),
                              on_client_frame, fixture);
         good = good && !fixture->client.broken && pg_trace_can_follow(fixture->trace);
     }
@@ -90,7 +90,7 @@ static void server_sends(struct fixture *fixture, size_t piece)
 {
     for (size_t at = 0; at < fixture->sent.len; at += piece) {
         size_t left = fixture->sent.len - at;
-        (void)pg_frames_take(&fixture->server, slice_of(fixture->sent.data + at, left < piece ? left : piece), on_frame,
+        (void)pg_frames_feed(&fixture->server, slice_of(fixture->sent.data + at, left < piece ? left : piece), on_frame,
                              fixture);
     }
     buf_clear(&fixture->sent);

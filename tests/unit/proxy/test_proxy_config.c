@@ -22,7 +22,7 @@ Test(proxy_config, the_example_is_right)
     expect_eq(config.n_databases, 1);
     expect_str_eq(config.databases[0].roles[0].name, "orders_read");
     expect_str_eq(config.databases[0].control, "lapse_proxy");
-    expect(proxy_database_is_beside(&config.databases[0]));
+    expect(proxy_database_is_local(&config.databases[0]));
 }
 
 Test(proxy_config, what_is_missing_or_unknown_is_named)
@@ -61,7 +61,7 @@ Test(proxy_config, a_running_proxy_takes_over_roles_and_settings_but_no_other_se
            "%s", error.message);
     buf_init(&changed, 4096);
     buf_init(&held, 4096);
-    proxy_config_take_live(running, registered, &config, &changed, &held);
+    proxy_config_apply_live(running, registered, &config, &changed, &held);
     assert_names(&changed, "proxy.connections-max, database orders.role, database orders.set");
     assert_names(&held, "database orders.server, database bills.*");
     expect_eq(running->connections_max, 7);
@@ -73,7 +73,7 @@ Test(proxy_config, a_running_proxy_takes_over_roles_and_settings_but_no_other_se
     /* A role that the proxy has not registered requires a restart. */
     expect(lapse_is_ok(load(HEAD ORDERS "role.write = orders_admin\n", &error)), "%s", error.message);
     buf_clear(&held);
-    proxy_config_take_live(running, registered, &config, &changed, &held);
+    proxy_config_apply_live(running, registered, &config, &changed, &held);
     assert_names(&held, "database orders.role");
     expect_str_eq(running->databases[0].roles[1].name, "orders_write");
     free(registered);

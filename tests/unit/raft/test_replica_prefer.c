@@ -41,7 +41,7 @@ static void prefer(struct fixture *fixture, const struct fixture_node *best, con
         i++;
     const struct command command = {.type = COMMAND_PREFER_LEADER,
                                     .principal = operator.member,
-                                    .domains_revision = store_own_domains(replica_store(leader->replica))->revision,
+                                    .domains_revision = store_local_domains(replica_store(leader->replica))->revision,
                                     .prefer_leader.preference = buf_slice(&value)};
     fixture_command(leader, &write, &command, 1000);
     fixture_run(fixture, 10);

@@ -399,7 +399,7 @@ struct command fixture_changes(const struct store *store, const struct command *
     const struct command command = {.type = COMMAND_APPLY_CHANGES,
                                     .principal = commands[0].principal,
                                     .login = commands[0].login,
-                                    .domains_revision = store_own_domains(store)->revision,
+                                    .domains_revision = store_local_domains(store)->revision,
                                     .apply_changes.changes = slice_of(memcpy(kept, bytes.data, bytes.len), bytes.len)};
     buf_free(&bytes);
     return command;

@@ -368,7 +368,7 @@ Test(store_bulk_revocations, only_so_many_are_at_work)
     struct store *store = fixture_store(NULL);
     struct telling telling = {0};
     activate(store, 1, MANY);
-    for (uint32_t i = 0; i < LIMIT_BULK_REVOCATIONS - LIMIT_BULK_REVOCATIONS_KEPT; i++)
+    for (uint32_t i = 0; i < LIMIT_BULK_REVOCATIONS - LIMIT_BULK_REVOCATIONS_RESERVED; i++)
         expect_eq(tell(store, by_resource("db/*"), T0, &telling).error.code, LAPSE_OK);
     expect_eq(tell(store, by_resource("db/*"), T0, &telling).error.code, LAPSE_RESOURCE_EXHAUSTED);
     struct store *copy = copy_of(store);
@@ -393,9 +393,9 @@ Test(store_bulk_revocations, offboardings_go_through_when_others_have_reached_th
     struct store *store = fixture_store(NULL);
     struct telling telling = {0};
     activate(store, 1, MANY);
-    for (uint32_t i = 0; i < LIMIT_BULK_REVOCATIONS - LIMIT_BULK_REVOCATIONS_KEPT; i++)
+    for (uint32_t i = 0; i < LIMIT_BULK_REVOCATIONS - LIMIT_BULK_REVOCATIONS_RESERVED; i++)
         (void)tell(store, by_resource("db/*"), T0, &telling);
-    for (uint32_t i = 0; i < LIMIT_BULK_REVOCATIONS_KEPT - 1; i++)
+    for (uint32_t i = 0; i < LIMIT_BULK_REVOCATIONS_RESERVED - 1; i++)
         fixture_must(store, offboard("user:dev1"), T0);
     struct store_outcome outcome = fixture_apply(store, offboard("user:dev1"), T0);
     expect_eq(outcome.error.code, LAPSE_RESOURCE_EXHAUSTED);
@@ -478,7 +478,7 @@ Test(store_bulk_revocations, restored_in_the_middle_of_a_walk_that_finds_little)
 {
     struct command bulk_revocation = by_subject("user:dev1");
     bulk_revocation.revoke_matching.filter.requester = slice_str("user:req2");
-    restored_goes_on_equally(bulk_revocation, 3 * LIMIT_BULK_REVOCATION_LOOKS + 100);
+    restored_goes_on_equally(bulk_revocation, 3 * LIMIT_BULK_REVOCATION_INDEX_SCAN + 100);
 }
 
 Test(store_bulk_revocations, restored_in_the_middle_of_a_walk_along_children)

@@ -138,10 +138,10 @@ Test(store_levels, that_nodes_are_far_from_each_other_is_known_for_good)
     struct lapse_error error;
     by_somebody.principal = slice_str("user:ops");
     expect_eq(fixture_apply(store, by_somebody, T0).error.code, LAPSE_PERMISSION_DENIED);
-    expect(!store_has_far_nodes(store));
+    expect(!store_has_distant_nodes(store));
     struct store_digest before = store_digest(store);
     fixture_must(store, far, T0);
-    expect(store_has_far_nodes(store));
+    expect(store_has_distant_nodes(store));
     struct store_digest after = store_digest(store);
     expect_neq(memcmp(&before, &after, sizeof before), 0);
     fixture_must(store, far, T0); /* A retry by a leader that did not learn the first result. */
@@ -149,7 +149,7 @@ Test(store_levels, that_nodes_are_far_from_each_other_is_known_for_good)
     expect_eq(memcmp(&again, &after, sizeof again), 0);
     struct buf bytes = fixture_snapshot(store, 100);
     struct store *restored = fixture_restore(buf_slice(&bytes), 100, NULL, &error);
-    expect(restored != NULL && store_has_far_nodes(restored));
+    expect(restored != NULL && store_has_distant_nodes(restored));
     store_free(restored);
     buf_free(&bytes);
     store_free(store);

@@ -23,7 +23,7 @@ Test(many_points, an_order_is_a_sorted_array_while_it_grows_and_shrinks)
         uint32_t n = order.n;
         if (n == 0 || (n < ARRAY_LEN(plain) && fixture_pick(&random, 10) < (step < 4000 ? 8u : 2u))) {
             uint64_t value = fixture_pick(&random, 5000);
-            uint32_t at = order_place(&order, is_less, &value);
+            uint32_t at = order_lower_bound(&order, is_less, &value);
             expect((at == 0 || plain[at - 1] < value) && (at == n || plain[at] >= value));
             memmove(plain + at + 1, plain + at, (n - at) * sizeof plain[0]);
             plain[at] = value;
@@ -100,7 +100,7 @@ Test(many_points, G5_the_barrier_has_the_points_that_a_walk_through_all_would_fi
     for (size_t i = 0; i < ARRAY_LEN(resources); i++) {
         struct walk walk = {store, slice_str(resources[i])};
         struct point point;
-        expect(store_points_over(store, walk.resource, is_next, &walk));
+        expect(store_visit_overlapping_points(store, walk.resource, is_next, &walk));
         expect_not(next_in_scope(&walk, &point), "%s: a point is overlooked", resources[i]);
         if (i == 0) /* No grant covers all resources. */
             continue;

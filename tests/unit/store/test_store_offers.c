@@ -77,9 +77,9 @@ static const char *find_as(const struct store *store, const char *caller, const 
                            bool connects)
 {
     static char text[2048];
-    struct offer_answer answer;
+    struct offer_result answer;
     store_find_offer(store, &(struct store_previewer){slice_str(caller)}, store_time_ms(store),
-                     &(struct offer_question){slice_str(resource), slice_str(actions), connects}, &answer);
+                     &(struct offer_query){slice_str(resource), slice_str(actions), connects}, &answer);
     snprintf(text, sizeof text, "%s%s", answer.missing ? "missing: " : "", answer.message);
     return text;
 }

@@ -66,11 +66,11 @@ Test(store_points, points_are_listed_by_id_and_then_by_age)
     expect_eq(store_points(store), 4);
     for (uint32_t i = 0; i < 4; i++) {
         expect(store_point_at(store, i, &point));
-        expect_eq(store_point_behind(store, point.id, point.revision), i + 1);
-        expect_eq(store_point_behind(store, point.id, point.revision - 1), i);
+        expect_eq(store_point_upper_bound(store, point.id, point.revision), i + 1);
+        expect_eq(store_point_upper_bound(store, point.id, point.revision - 1), i);
     }
-    expect_eq(store_point_behind(store, slice_str("0"), 99), 0, "one that is gone, or never existed");
-    expect_eq(store_point_behind(store, slice_str("d"), 0), 4);
+    expect_eq(store_point_upper_bound(store, slice_str("0"), 99), 0, "one that is gone, or never existed");
+    expect_eq(store_point_upper_bound(store, slice_str("d"), 0), 4);
     points_finish(store);
 }
 
@@ -271,7 +271,7 @@ static bool count_session(void *arg, const struct session *session)
 Test(store_points, sessions_are_listed_in_the_same_order_wherever_one_goes_on)
 {
     struct store *store = fixture_store(NULL);
-    struct session_place place = {0};
+    struct session_cursor place = {0};
     uint32_t n = 0;
     points_activate(store, 1);
     for (uint64_t point = 1; point <= 3; point++)

@@ -244,7 +244,7 @@ static void move_many(struct world *world)
 {
     struct command roles = {.type = COMMAND_SET_ROLES,
                             .principal = slice_str("user:ops"),
-                            .domains_revision = store_own_domains(world->store)->revision,
+                            .domains_revision = store_local_domains(world->store)->revision,
                             .set_roles = {.member = slice_str("spiffe://m/*"), .roles = ROLE_REQUESTER}};
     (void)apply(world, &roles);
     for (uint32_t i = 0; i <= LIMIT_MOVERS_DEFAULT; i++) {
@@ -262,7 +262,7 @@ static void move_many(struct world *world)
 static void step(struct world *world)
 {
     struct command command = random_command(&world->commands);
-    command.domains_revision = store_own_domains(world->store)->revision - random_chance(&world->commands, 1);
+    command.domains_revision = store_local_domains(world->store)->revision - random_chance(&world->commands, 1);
     world->commands.now_ms += random_chance(&world->commands, 30) ? random_pick(&world->commands, 4) : 0;
     (void)apply(world, &command);
     if (random_pick(&world->commands, 700) == 0 && world->view == NULL)

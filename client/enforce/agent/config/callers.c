@@ -7,7 +7,7 @@
 /* The first user ID of human accounts: UID_MIN in login.defs(5) on Debian, Ubuntu and Red Hat. */
 #define FIRST_PERSON 1000
 
-bool agent_callers_have(const struct agent_callers *callers, uid_t uid)
+bool agent_callers_contain(const struct agent_callers *callers, uid_t uid)
 {
     for (uint32_t i = 0; i < callers->n; i++)
         if (callers->uids[i] == uid)
@@ -22,7 +22,7 @@ lapse_result agent_callers_check(const struct agent_callers *callers, int fd, st
         return lapse_fail(
             error, LAPSE_PERMISSION_DENIED,
             "cannot identify the calling user on this TCP port; configure the proxy to use a Unix socket");
-    if (uid == 0 || uid == geteuid() || agent_callers_have(callers, uid))
+    if (uid == 0 || uid == geteuid() || agent_callers_contain(callers, uid))
         return lapse_ok();
     return lapse_fail(error, LAPSE_PERMISSION_DENIED,
                       "permission denied for uid %u; if that is your proxy or program, add %u to the `uids` setting, "

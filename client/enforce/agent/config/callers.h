@@ -16,7 +16,7 @@ struct agent_callers {
     bool system; /* Also allow all system accounts, which services use and people do not. */
 };
 
-bool agent_callers_have(const struct agent_callers *callers, uid_t uid);
+bool agent_callers_contain(const struct agent_callers *callers, uid_t uid);
 /* Checks the user at the other end of the TCP connection `fd`. Root and this process's own user are always allowed,
  * because they control this process anyway. Returns PERMISSION_DENIED with the user ID and the next step. */
 lapse_result agent_callers_check(const struct agent_callers *callers, int fd, struct lapse_error *error) LAPSE_MUST_USE;

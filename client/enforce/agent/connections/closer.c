@@ -47,7 +47,7 @@ static bool keep_capabilities(uint64_t kept)
     return !has_others || syscall(SYS_capset, &header, sets) == 0;
 }
 
-lapse_result closer_renounce(struct lapse_error *error)
+lapse_result closer_drop_capability(struct lapse_error *error)
 {
     if (keep_capabilities(~(1ULL << CAP_NET_ADMIN)))
         return lapse_ok();
@@ -104,7 +104,7 @@ static int execute_order(struct sockets *sockets, const struct closer_ports *por
         return EACCES;
     if (sockets_is_gone(sockets, connection, order->cookie))
         return 0;
-    if (sockets_look(sockets, connection, &found) != SOCKET_OPEN)
+    if (sockets_lookup(sockets, connection, &found) != SOCKET_OPEN)
         return EBUSY;
     int failed = sockets_destroy(sockets, connection, order->cookie);
     if (failed != 0 && failed != ENOENT)
@@ -198,8 +198,8 @@ bool closer_is_running(const struct closer *closer)
     return waitpid(closer->pid, NULL, WNOHANG) == 0;
 }
 
-lapse_result closer_end(struct closer *closer, const struct agent_connection *connection, uint64_t cookie,
-                        struct lapse_error *error)
+lapse_result closer_close_connection(struct closer *closer, const struct agent_connection *connection, uint64_t cookie,
+                                     struct lapse_error *error)
 {
     const struct order order = {*connection, cookie};
     int fault = send(closer->fd, &order, sizeof order, MSG_NOSIGNAL) < 0 ? errno : read_status(closer);

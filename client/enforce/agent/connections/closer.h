@@ -28,11 +28,11 @@ lapse_result closer_start(const struct closer_ports *ports, struct closer **clos
 void closer_stop(struct closer *closer); /* accepts NULL */
 bool closer_is_running(const struct closer *closer);
 /* Drops CAP_NET_ADMIN in the calling process, which must still be single-threaded. Fails with FAILED_PRECONDITION. */
-lapse_result closer_renounce(struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result closer_drop_capability(struct lapse_error *error) LAPSE_MUST_USE;
 
 /* Closes a connection, and blocks for some tens of microseconds. Returns OK if the connection is gone, and UNAVAILABLE
  * with the cause if it may still be open. Use it from one thread. */
-lapse_result closer_end(struct closer *closer, const struct agent_connection *connection, uint64_t cookie,
-                        struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result closer_close_connection(struct closer *closer, const struct agent_connection *connection, uint64_t cookie,
+                                     struct lapse_error *error) LAPSE_MUST_USE;
 
 #endif

@@ -210,7 +210,7 @@ static struct connection *find_connection(struct connections *connections, const
 {
     struct socket_found found;
     *others_over = false;
-    switch (told->family == 0 ? SOCKET_ELSEWHERE : sockets_look(&connections->sockets, told, &found)) {
+    switch (told->family == 0 ? SOCKET_ELSEWHERE : sockets_lookup(&connections->sockets, told, &found)) {
     case SOCKET_GONE:
         return NULL;
     case SOCKET_OPEN:
@@ -274,11 +274,11 @@ static bool tie_up(struct connections *connections, struct connection *connectio
     return permit;
 }
 
-static bool admit_request(struct connections *connections, const struct agent_question *question,
+static bool admit_request(struct connections *connections, const struct agent_check_request *question,
                           const struct lapse_guard_query *query, bool counted, struct lapse_guard_decision *decision)
 {
     bool others_over;
-    uint64_t asked = hash_chain(0, question, offsetof(struct agent_question, connection));
+    uint64_t asked = hash_chain(0, question, offsetof(struct agent_check_request, connection));
     struct connection *connection = find_connection(connections, &question->connection, decision->grant, &others_over);
     if (connection == NULL) {
         decision->permit = false;
@@ -298,8 +298,8 @@ static bool admit_request(struct connections *connections, const struct agent_qu
     return permit;
 }
 
-bool connections_let_in(struct connections *connections, const struct agent_question *question,
-                        const struct lapse_guard_query *query, bool counted, struct lapse_guard_decision *decision)
+bool connections_admit(struct connections *connections, const struct agent_check_request *question,
+                       const struct lapse_guard_query *query, bool counted, struct lapse_guard_decision *decision)
 {
     pthread_mutex_lock(&connections->lock);
     bool permit = admit_request(connections, question, query, counted, decision);
@@ -369,7 +369,7 @@ struct target {
 static void close_target(struct connections *connections, const struct target *target)
 {
     struct lapse_error error;
-    bool closed = lapse_is_ok(closer_end(connections->closer, &target->where, target->cookie, &error));
+    bool closed = lapse_is_ok(closer_close_connection(connections->closer, &target->where, target->cookie, &error));
     pthread_mutex_lock(&connections->lock);
     struct connection *connection = *find_slot(connections, target->where.family, target->cookie);
     struct tie *tie = connection == NULL ? NULL : find_tie(connection, target->grant);
@@ -435,7 +435,7 @@ static lapse_result close_left_behind(struct connections *connections, const str
     if (failed != 0)
         result = lapse_fail(error, LAPSE_UNAVAILABLE, "cannot list open connections: %s", strerror(failed));
     for (size_t i = 0; i < left.n && lapse_is_ok(result); i++)
-        result = closer_end(connections->closer, &left.targets[i].where, left.targets[i].cookie, error);
+        result = closer_close_connection(connections->closer, &left.targets[i].where, left.targets[i].cookie, error);
     if (left.n > 0 && lapse_is_ok(result))
         log_info("closed client connections that were opened before the agent started", LOG_U64("connections", left.n));
     free(left.targets);
@@ -486,7 +486,7 @@ void connections_stop(struct connections *connections)
          connection = next) {
         struct lapse_error error;
         next = TAILQ_NEXT(connection, by_age);
-        if (lapse_is_ok(closer_end(connections->closer, &connection->where, connection->cookie, &error)))
+        if (lapse_is_ok(closer_close_connection(connections->closer, &connection->where, connection->cookie, &error)))
             drop_all(connections, connection);
     }
 }

@@ -43,8 +43,8 @@ void connections_free(struct connections *connections);
  *
  * Set `counted` if the grant counts uses. In that case, also call this before spending the use, so that no termination
  * in between is missed. */
-bool connections_let_in(struct connections *connections, const struct agent_question *question,
-                        const struct lapse_guard_query *query, bool counted, struct lapse_guard_decision *decision);
+bool connections_admit(struct connections *connections, const struct agent_check_request *question,
+                       const struct lapse_guard_query *query, bool counted, struct lapse_guard_decision *decision);
 
 /* The guard's termination callback for sessions of this module. */
 void connections_on_end_session(struct lapse_guard_session *session, const struct lapse_guard_termination *ending);

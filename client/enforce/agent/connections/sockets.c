@@ -95,8 +95,8 @@ static uint64_t cookie_of(const struct inet_diag_msg *message)
 
 #define ANY_COOKIE UINT64_MAX
 
-enum socket_presence sockets_look(struct sockets *sockets, const struct agent_connection *connection,
-                                  struct socket_found *found)
+enum socket_presence sockets_lookup(struct sockets *sockets, const struct agent_connection *connection,
+                                    struct socket_found *found)
 {
     struct inet_diag_msg message;
     struct question question = build_request(sockets, SOCK_DIAG_BY_FAMILY, 0, connection, ANY_COOKIE);
@@ -112,7 +112,7 @@ enum socket_presence sockets_look(struct sockets *sockets, const struct agent_co
 bool sockets_is_gone(struct sockets *sockets, const struct agent_connection *connection, uint64_t cookie)
 {
     struct socket_found found;
-    enum socket_presence presence = sockets_look(sockets, connection, &found);
+    enum socket_presence presence = sockets_lookup(sockets, connection, &found);
     return presence == SOCKET_OPEN ? found.cookie != cookie : presence != SOCKET_LOOKUP_FAILED;
 }
 

@@ -30,8 +30,8 @@ struct socket_found {
 bool sockets_open(struct sockets *sockets);
 void sockets_close(struct sockets *sockets); /* Accepts a closed handle. */
 /* Looks up a connection. Fills `found` if the result is SOCKET_OPEN. */
-enum socket_presence sockets_look(struct sockets *sockets, const struct agent_connection *connection,
-                                  struct socket_found *found);
+enum socket_presence sockets_lookup(struct sockets *sockets, const struct agent_connection *connection,
+                                    struct socket_found *found);
 /* Returns true only if a connection that once existed is certainly gone. */
 bool sockets_is_gone(struct sockets *sockets, const struct agent_connection *connection, uint64_t cookie);
 /* Destroys a socket, which requires CAP_NET_ADMIN. Both ends get an error, and queued data is discarded. Returns 0 or

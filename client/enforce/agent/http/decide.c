@@ -72,7 +72,7 @@ struct lapse_guard *agent_decider_guard(const struct agent_decider *decider)
 
 /* Returns the challenge for a client that must present another credential (RFC 6750 for tokens), or NULL if only
  * another grant would help. */
-static const char *challenge_of(const struct agent_question *question, const char *reason)
+static const char *challenge_of(const struct agent_check_request *question, const char *reason)
 {
     bool bad = strcmp(reason, "BAD_TOKEN") == 0 || strcmp(reason, "UNKNOWN_TOKEN") == 0 ||
                (question->has_token && strcmp(reason, "PAST_DEADLINE") == 0);
@@ -84,7 +84,7 @@ static const char *challenge_of(const struct agent_question *question, const cha
 }
 
 /* Finalizes, counts and logs a response. Every decision passes through this function. */
-static void finalize_response(struct agent_decider *decider, const struct agent_question *question,
+static void finalize_response(struct agent_decider *decider, const struct agent_check_request *question,
                               struct agent_response *answer, bool permit, const char *reason)
 {
     int64_t now_us = clock_boot_us();
@@ -122,11 +122,11 @@ static const char *refusal_name(enum agent_refusal refusal)
     static const char *const names[] = {"",         "BAD_REQUEST",     "NO_MAP",    "NO_SUBJECT",
                                         "NO_VALUE", "AMBIGUOUS_VALUE", "BAD_VALUE", "NO_ACTION",
                                         "PUBLIC",   "BAD_TOKEN"};
-    CHECK(refusal != AGENT_ASKS && (size_t)refusal < ARRAY_LEN(names));
+    CHECK(refusal != AGENT_MAPPED && (size_t)refusal < ARRAY_LEN(names));
     return names[refusal];
 }
 
-struct lapse_guard_query agent_query_of(const struct agent_question *question)
+struct lapse_guard_query agent_query_of(const struct agent_check_request *question)
 {
     struct lapse_guard_query query = {.subject = question->subject,
                                       .resource = question->resource,
@@ -146,13 +146,13 @@ struct lapse_guard_query agent_query_of(const struct agent_question *question)
 }
 
 /* Ties the request's connection to the grant. No permit is sent before this has succeeded. */
-static bool admit_request(struct agent_decider *decider, const struct agent_question *question,
+static bool admit_request(struct agent_decider *decider, const struct agent_check_request *question,
                           const struct lapse_guard_query *query, bool counted, struct agent_response *answer)
 {
     if (decider->programs != NULL || question->program[0] != '\0')
         return programs_admit(decider->programs, question, query, &answer->decision, answer->detail);
     if (decider->connections == NULL ||
-        connections_let_in(decider->connections, question, query, counted, &answer->decision))
+        connections_admit(decider->connections, question, query, counted, &answer->decision))
         return true;
     if (strcmp(answer->decision.verdict, "NO_CONNECTION") == 0)
         (void)snprintf(answer->detail, sizeof answer->detail,
@@ -162,7 +162,7 @@ static bool admit_request(struct agent_decider *decider, const struct agent_ques
 }
 
 /* Decides a request that has already been validated. */
-static void check_with_guard(struct agent_decider *decider, const struct agent_question *question,
+static void check_with_guard(struct agent_decider *decider, const struct agent_check_request *question,
                              struct agent_response *answer)
 {
     struct lapse_guard_query query = agent_query_of(question);
@@ -187,31 +187,31 @@ static void check_with_guard(struct agent_decider *decider, const struct agent_q
     finalize_response(decider, question, answer, permit, answer->decision.verdict);
 }
 
-void agent_decide(struct agent_decider *decider, const struct agent_request *request, struct agent_question *question,
-                  struct agent_response *answer)
+void agent_decide(struct agent_decider *decider, const struct agent_request *request,
+                  struct agent_check_request *question, struct agent_response *answer)
 {
     init_response(answer);
     CHECK(pthread_rwlock_rdlock(&decider->lock) == 0);
-    enum agent_refusal refusal = agent_maps_ask(&decider->maps, request, question, answer->detail);
+    enum agent_refusal refusal = agent_maps_apply(&decider->maps, request, question, answer->detail);
     CHECK(pthread_rwlock_unlock(&decider->lock) == 0);
-    if (refusal == AGENT_ASKS)
+    if (refusal == AGENT_MAPPED)
         check_with_guard(decider, question, answer);
     else
         finalize_response(decider, question, answer, refusal == AGENT_PUBLIC, refusal_name(refusal));
 }
 
-void agent_decide_check(struct agent_decider *decider, const struct agent_question *question,
+void agent_decide_check(struct agent_decider *decider, const struct agent_check_request *question,
                         struct agent_response *answer)
 {
     init_response(answer);
     enum agent_refusal refusal = agent_check_request_validate(question, answer->detail);
-    if (refusal == AGENT_ASKS)
+    if (refusal == AGENT_MAPPED)
         check_with_guard(decider, question, answer);
     else
         finalize_response(decider, question, answer, false, refusal_name(refusal));
 }
 
-static void deny_request(struct agent_decider *decider, const struct agent_question *question,
+static void deny_request(struct agent_decider *decider, const struct agent_check_request *question,
                          struct agent_response *answer, const char *reason, const struct lapse_error *why)
 {
     (void)snprintf(answer->detail, sizeof answer->detail, "%.*s", AGENT_DETAIL_SIZE - 1, why->message);
@@ -219,7 +219,7 @@ static void deny_request(struct agent_decider *decider, const struct agent_quest
 }
 
 /* Spends a use only after the connection has been tied, because a use cannot be refunded. */
-static lapse_result spend_use(struct agent_decider *decider, const struct agent_question *question,
+static lapse_result spend_use(struct agent_decider *decider, const struct agent_check_request *question,
                               struct agent_response *answer, struct lapse_error *error)
 {
     struct lapse_guard_query query = agent_query_of(question);
@@ -239,7 +239,7 @@ static lapse_result spend_use(struct agent_decider *decider, const struct agent_
     return result;
 }
 
-void agent_decide_waiting(struct agent_decider *decider, const struct agent_question *question,
+void agent_decide_waiting(struct agent_decider *decider, const struct agent_check_request *question,
                           struct agent_response *answer)
 {
     struct lapse_error error;
@@ -254,7 +254,7 @@ void agent_decide_waiting(struct agent_decider *decider, const struct agent_ques
         deny_request(decider, question, answer, "CLUSTER_TIMEOUT", &error);
 }
 
-void agent_decide_busy(struct agent_decider *decider, const struct agent_question *question,
+void agent_decide_busy(struct agent_decider *decider, const struct agent_check_request *question,
                        struct agent_response *answer)
 {
     finalize_response(decider, question, answer, false, "BUSY");
@@ -262,7 +262,7 @@ void agent_decide_busy(struct agent_decider *decider, const struct agent_questio
 
 void agent_decide_foreign(struct agent_decider *decider, const struct lapse_error *why, struct agent_response *answer)
 {
-    const struct agent_question none = {.revision = 0};
+    const struct agent_check_request none = {.revision = 0};
     init_response(answer);
     deny_request(decider, &none, answer, "FOREIGN_CALLER", why);
 }

@@ -30,7 +30,7 @@ struct agent_response {
 struct agent_decider;
 
 /* Converts `question` to a guard query, which points into it. */
-struct lapse_guard_query agent_query_of(const struct agent_question *question);
+struct lapse_guard_query agent_query_of(const struct agent_check_request *question);
 
 /* Borrows `guard` and `counters`, and takes ownership of the maps. */
 struct agent_decider *agent_decider_new(struct lapse_guard *guard, struct counters *counters, struct agent_maps *maps);
@@ -45,16 +45,16 @@ struct programs *agent_decider_programs(const struct agent_decider *decider); /*
 struct lapse_guard *agent_decider_guard(const struct agent_decider *decider);
 
 /* Maps and decides a request without blocking. Fills `question` for agent_decide_waiting. */
-void agent_decide(struct agent_decider *decider, const struct agent_request *request, struct agent_question *question,
-                  struct agent_response *answer);
+void agent_decide(struct agent_decider *decider, const struct agent_request *request,
+                  struct agent_check_request *question, struct agent_response *answer);
 /* Like agent_decide, for a program that supplies the query directly. */
-void agent_decide_check(struct agent_decider *decider, const struct agent_question *question,
+void agent_decide_check(struct agent_decider *decider, const struct agent_check_request *question,
                         struct agent_response *answer);
 /* Completes a decision that must wait. Blocks for at most LIMIT_AGENT_WAIT_MS each for the revision and for the use. */
-void agent_decide_waiting(struct agent_decider *decider, const struct agent_question *question,
+void agent_decide_waiting(struct agent_decider *decider, const struct agent_check_request *question,
                           struct agent_response *answer);
 /* Denies a request because too many checks are already waiting. */
-void agent_decide_busy(struct agent_decider *decider, const struct agent_question *question,
+void agent_decide_busy(struct agent_decider *decider, const struct agent_check_request *question,
                        struct agent_response *answer);
 
 /* Denies a request with FOREIGN_CALLER, without examining it. */

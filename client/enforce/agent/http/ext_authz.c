@@ -27,7 +27,7 @@ struct waiting {
     struct worker_job job;
     struct ext_authz *owner;
     struct grpc_call *call; /* NULL if the call has been closed. */
-    struct agent_question question;
+    struct agent_check_request question;
     struct agent_response answer;
     struct waiting *next; /* Next in the done list. */
 };
@@ -93,7 +93,7 @@ static void on_message(struct grpc_call *call, struct slice message)
 {
     struct ext_authz *owner = grpc_call_method(call)->data;
     struct agent_request request;
-    struct agent_question question;
+    struct agent_check_request question;
     struct agent_response answer;
     if (!ext_authz_decode(message, &request)) {
         grpc_call_finish(call, LAPSE_INVALID_ARGUMENT, "the message is not a valid CheckRequest");

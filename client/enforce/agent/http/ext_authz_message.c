@@ -136,7 +136,7 @@ bool ext_authz_decode(struct slice message, struct agent_request *request)
     request->n_headers = 0;
     request->method = request->target = request->host = none;
     request->principal = request->certificate = none;
-    request->connection = (struct agent_told_connection){.client.port = 0};
+    request->connection = (struct agent_reported_connection){.client.port = 0};
     bool good = each_field(message, on_check, request);
     request->address = request->connection.client.address;
     return good;

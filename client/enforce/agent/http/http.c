@@ -32,7 +32,7 @@ struct exchange {
     struct worker_job job;
     struct agent_http *http;
     struct MHD_Connection *connection;
-    struct agent_question question;
+    struct agent_check_request question;
     struct agent_response answer;
     struct buf body;
     enum http_question { QUESTION_AUTH, QUESTION_CHECK, QUESTION_EVALUATION, QUESTION_ENDED } kind;
@@ -128,7 +128,7 @@ static struct exchange *exchange_new(struct agent_http *http, struct MHD_Connect
 static enum MHD_Result serve_auth(struct agent_http *http, struct MHD_Connection *connection, void **state)
 {
     struct agent_request request;
-    struct agent_question question;
+    struct agent_check_request question;
     struct agent_response decided;
     enum MHD_Result refused = MHD_NO;
     if (!is_caller_allowed(http, connection, true, &refused))

@@ -113,7 +113,8 @@ static lapse_result parse_text(const json_t *value, const char *key, char *out, 
     return lapse_ok();
 }
 
-static lapse_result parse_thumbprint(const json_t *value, struct agent_question *question, struct lapse_error *error)
+static lapse_result parse_thumbprint(const json_t *value, struct agent_check_request *question,
+                                     struct lapse_error *error)
 {
     if (!json_is_string(value) ||
         !value_parse_hex(json_string_value(value), question->certificate_sha256, sizeof question->certificate_sha256))
@@ -123,7 +124,8 @@ static lapse_result parse_thumbprint(const json_t *value, struct agent_question 
 }
 
 /* Parses a PEM certificate. It supplies the client's identity and the hashes that grants and logins are bound to. */
-static lapse_result parse_certificate(const json_t *value, struct agent_question *question, struct lapse_error *error)
+static lapse_result parse_certificate(const json_t *value, struct agent_check_request *question,
+                                      struct lapse_error *error)
 {
     struct request_attributes shown = {.spiffe_id = ""};
     if (!json_is_string(value) || !agent_certificate_read(slice_str(json_string_value(value)), &shown))
@@ -136,7 +138,7 @@ static lapse_result parse_certificate(const json_t *value, struct agent_question
     return lapse_ok();
 }
 
-static lapse_result parse_key(const json_t *value, struct agent_question *question, struct lapse_error *error)
+static lapse_result parse_key(const json_t *value, struct agent_check_request *question, struct lapse_error *error)
 {
     if (!json_is_string(value) ||
         !value_parse_hex(json_string_value(value), question->key_sha256, sizeof question->key_sha256))
@@ -145,7 +147,7 @@ static lapse_result parse_key(const json_t *value, struct agent_question *questi
     return lapse_ok();
 }
 
-static lapse_result parse_revision(const json_t *value, struct agent_question *question, struct lapse_error *error)
+static lapse_result parse_revision(const json_t *value, struct agent_check_request *question, struct lapse_error *error)
 {
     if (!json_is_integer(value) || json_integer_value(value) < 0)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "revision must be a non-negative integer");
@@ -153,7 +155,7 @@ static lapse_result parse_revision(const json_t *value, struct agent_question *q
     return lapse_ok();
 }
 
-static lapse_result parse_address(const json_t *value, struct agent_question *question, struct lapse_error *error)
+static lapse_result parse_address(const json_t *value, struct agent_check_request *question, struct lapse_error *error)
 {
     struct network parsed;
     lapse_result result = parse_text(value, "address", question->address, sizeof question->address, error);
@@ -162,7 +164,7 @@ static lapse_result parse_address(const json_t *value, struct agent_question *qu
     return result;
 }
 
-static lapse_result parse_program(const json_t *value, struct agent_question *question, struct lapse_error *error)
+static lapse_result parse_program(const json_t *value, struct agent_check_request *question, struct lapse_error *error)
 {
     lapse_result result =
         value == NULL ? lapse_ok() : parse_text(value, "program", question->program, sizeof question->program, error);
@@ -171,9 +173,10 @@ static lapse_result parse_program(const json_t *value, struct agent_question *qu
     return result;
 }
 
-static lapse_result parse_connection(const json_t *value, struct agent_question *question, struct lapse_error *error)
+static lapse_result parse_connection(const json_t *value, struct agent_check_request *question,
+                                     struct lapse_error *error)
 {
-    struct agent_told_connection reported = {.protocol.len = 0};
+    struct agent_reported_connection reported = {.protocol.len = 0};
     if (question->program[0] != '\0') {
         char *name = question->program_connection;
         lapse_result result = parse_text(value, "connection", name, sizeof question->program_connection, error);
@@ -183,14 +186,14 @@ static lapse_result parse_connection(const json_t *value, struct agent_question 
     }
     if (json_is_string(value))
         agent_connection_split(slice_str(json_string_value(value)), &reported);
-    if (!json_is_string(value) || !agent_connection_take(&reported, &question->connection))
+    if (!json_is_string(value) || !agent_connection_parse(&reported, &question->connection))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "connection must be \"ADDRESS PORT ADDRESS PORT PROTOCOL\", with the client's address first "
                           "and the server's second");
     return lapse_ok();
 }
 
-static lapse_result parse_token(const json_t *value, struct agent_question *question, struct lapse_error *error)
+static lapse_result parse_token(const json_t *value, struct agent_check_request *question, struct lapse_error *error)
 {
     if (!json_is_string(value) || !token_hash(slice_str(json_string_value(value)), question->token_sha256))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "token must be " TOKEN_PREFIX " followed by 43 characters");
@@ -198,7 +201,7 @@ static lapse_result parse_token(const json_t *value, struct agent_question *ques
     return lapse_ok();
 }
 
-static lapse_result parse_member(const char *key, const json_t *value, struct agent_question *question,
+static lapse_result parse_member(const char *key, const json_t *value, struct agent_check_request *question,
                                  struct lapse_error *error)
 {
     if (strcmp(key, "subject") == 0)
@@ -231,11 +234,11 @@ static lapse_result parse_member(const char *key, const json_t *value, struct ag
                       key);
 }
 
-lapse_result http_check_from_json(json_t *object, struct agent_question *question, struct lapse_error *error)
+lapse_result http_check_from_json(json_t *object, struct agent_check_request *question, struct lapse_error *error)
 {
     const char *key;
     json_t *value;
-    struct agent_question taken = {.revision = 0};
+    struct agent_check_request taken = {.revision = 0};
     /* Parse "program" first, because it determines the format of "connection". */
     lapse_result result = parse_program(json_object_get(object, "program"), &taken, error);
     json_object_foreach (object, key, value)
@@ -252,7 +255,7 @@ lapse_result http_check_from_json(json_t *object, struct agent_question *questio
     return result;
 }
 
-lapse_result http_check_parse(struct slice json, struct agent_question *question, struct lapse_error *error)
+lapse_result http_check_parse(struct slice json, struct agent_check_request *question, struct lapse_error *error)
 {
     json_error_t where;
     lapse_result result;
@@ -268,13 +271,13 @@ lapse_result http_check_parse(struct slice json, struct agent_question *question
 
 /* --- AuthZEN: converts requests and responses of proto/api/authzen.h ---------------------------------------------- */
 
-lapse_result evaluation_parse(struct slice json, struct agent_question *question, struct lapse_error *error)
+lapse_result evaluation_parse(struct slice json, struct agent_check_request *question, struct lapse_error *error)
 {
-    struct authzen_question asked;
+    struct authzen_request asked;
     lapse_result result = authzen_parse(json, &asked, error);
     if (!lapse_is_ok(result))
         return result;
-    *question = (struct agent_question){.has_certificate = asked.has_certificate, .has_token = asked.has_token};
+    *question = (struct agent_check_request){.has_certificate = asked.has_certificate, .has_token = asked.has_token};
     memcpy(question->subject, asked.subject, sizeof question->subject);
     memcpy(question->resource, asked.resource, sizeof question->resource);
     memcpy(question->action, asked.action, sizeof question->action);
@@ -287,13 +290,13 @@ lapse_result evaluation_parse(struct slice json, struct agent_question *question
 
 enum MHD_Result evaluation_answer(struct MHD_Connection *connection, const struct agent_response *answer)
 {
-    const struct authzen_answer reported = {.decision = answer->permit,
-                                            .reason = answer->reason,
-                                            .detail = answer->detail,
-                                            .grant = answer->decision.grant,
-                                            .subject = answer->permit ? answer->decision.subject : NULL,
-                                            .revision = answer->decision.revision,
-                                            .valid_for_ms = answer->decision.valid_for_ms};
+    const struct authzen_response reported = {.decision = answer->permit,
+                                              .reason = answer->reason,
+                                              .detail = answer->detail,
+                                              .grant = answer->decision.grant,
+                                              .subject = answer->permit ? answer->decision.subject : NULL,
+                                              .revision = answer->decision.revision,
+                                              .valid_for_ms = answer->decision.valid_for_ms};
     char *body = authzen_render(&reported);
     enum MHD_Result sent = http_answer_evaluated(connection, body);
     free(body);

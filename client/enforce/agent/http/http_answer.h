@@ -32,17 +32,17 @@ enum MHD_Result http_answer_readiness(struct MHD_Connection *connection, struct 
  *
  * "subject" may be omitted if a certificate or a token identifies the client. Returns INVALID_ARGUMENT for an invalid
  * or unknown member. */
-lapse_result http_check_parse(struct slice json, struct agent_question *question,
+lapse_result http_check_parse(struct slice json, struct agent_check_request *question,
                               struct lapse_error *error) LAPSE_MUST_USE;
 
 /* Like http_check_parse, for a parsed object, which is not modified. */
-lapse_result http_check_from_json(json_t *object, struct agent_question *question,
+lapse_result http_check_from_json(json_t *object, struct agent_check_request *question,
                                   struct lapse_error *error) LAPSE_MUST_USE;
 
 /* ---- AuthZEN */
 
 /* Parses an AuthZEN evaluation request. Fails with INVALID_ARGUMENT. */
-lapse_result evaluation_parse(struct slice json, struct agent_question *question,
+lapse_result evaluation_parse(struct slice json, struct agent_check_request *question,
                               struct lapse_error *error) LAPSE_MUST_USE;
 /* Sends an AuthZEN response, with status 200 for both permits and denials. */
 enum MHD_Result evaluation_answer(struct MHD_Connection *connection, const struct agent_response *answer);

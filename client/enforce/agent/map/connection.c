@@ -31,7 +31,7 @@ static struct agent_reported_endpoint next_end(struct slice *text)
     return (struct agent_reported_endpoint){address, parse_port(next_word(text))};
 }
 
-void agent_connection_split(struct slice text, struct agent_told_connection *reported)
+void agent_connection_split(struct slice text, struct agent_reported_connection *reported)
 {
     reported->client = next_end(&text);
     reported->server = next_end(&text);
@@ -46,7 +46,7 @@ static bool begins_with(struct slice text, const char *begin)
     return text.len >= len && memcmp(text.data, begin, len) == 0;
 }
 
-bool agent_connection_take(const struct agent_told_connection *reported, struct agent_connection *connection)
+bool agent_connection_parse(const struct agent_reported_connection *reported, struct agent_connection *connection)
 {
     struct network client, server;
     *connection = (struct agent_connection){0};

@@ -15,7 +15,7 @@ struct agent_reported_endpoint {
     struct slice address;
     uint32_t port; /* 0 if it is missing or not a number. */
 };
-struct agent_told_connection {
+struct agent_reported_connection {
     struct agent_reported_endpoint client, server;
     struct slice protocol;
 };
@@ -27,10 +27,10 @@ struct agent_connection {
     bool in_turn; /* HTTP/1: a request starts only after the response to the previous one. */
 };
 
-void agent_connection_split(struct slice text, struct agent_told_connection *reported);
+void agent_connection_split(struct slice text, struct agent_reported_connection *reported);
 /* Validates a connection. Returns false if it is malformed. The connection is unknown for a client on a Unix socket
  * ("unix:" in nginx) or on HTTP/3, which has no TCP connection, and for a link-local address, which cannot be looked
  * up. */
-bool agent_connection_take(const struct agent_told_connection *reported, struct agent_connection *connection);
+bool agent_connection_parse(const struct agent_reported_connection *reported, struct agent_connection *connection);
 
 #endif

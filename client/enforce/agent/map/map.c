@@ -77,7 +77,7 @@ static enum agent_refusal expand_template(const char *part, const struct agent_t
         *out = '\0'; /* Keep a partial name out of the log. */
     switch (expansion) {
     case AGENT_EXPANDED:
-        return AGENT_ASKS;
+        return AGENT_MAPPED;
     case AGENT_MISSING:
         return refuse_value(AGENT_NO_VALUE, detail, part, what, "is missing");
     case AGENT_AMBIGUOUS:
@@ -88,7 +88,7 @@ static enum agent_refusal expand_template(const char *part, const struct agent_t
 }
 
 static enum agent_refusal expand_action(const struct agent_map *map, const struct request_attributes *attributes,
-                                        struct agent_question *question, char *detail)
+                                        struct agent_check_request *question, char *detail)
 {
     const struct agent_action *found = NULL;
     if (map->action.n_pieces > 0)
@@ -101,36 +101,36 @@ static enum agent_refusal expand_action(const struct agent_map *map, const struc
         return refuse_value(AGENT_NO_ACTION, detail, "action", slice_str(attributes->method),
                             "has no action in this map");
     memcpy(question->action, found->action, sizeof question->action);
-    return AGENT_ASKS;
+    return AGENT_MAPPED;
 }
 
 /* Hashes a bearer token. The string may be another kind of credential, which the subject's template handles. It is
  * never logged or echoed. */
-static enum agent_refusal parse_token(const struct agent_map *map, const char *text, struct agent_question *question,
-                                      char *detail)
+static enum agent_refusal parse_token(const struct agent_map *map, const char *text,
+                                      struct agent_check_request *question, char *detail)
 {
     static const char bearer[] = "Bearer ";
     size_t len = sizeof bearer - 1;
     struct slice token = slice_str(strncasecmp(text, bearer, len) == 0 ? text + len : text);
     question->has_token = token_hash(token, question->token_sha256);
     if (question->has_token || (!token_is_meant(token) && map->subject.n_pieces > 0))
-        return AGENT_ASKS;
+        return AGENT_MAPPED;
     return refuse_value(AGENT_BAD_TOKEN, detail, "token", slice_str("the presented value"), "is not a bearer token");
 }
 
 static enum agent_refusal expand_token(const struct agent_map *map, const struct request_attributes *attributes,
-                                       struct agent_question *question, char *detail)
+                                       struct agent_check_request *question, char *detail)
 {
     char text[LIMIT_AGENT_TEMPLATE];
     struct slice what = {NULL, 0};
     if (map->token.n_pieces == 0)
-        return AGENT_ASKS;
+        return AGENT_MAPPED;
     question->takes_token = true;
     enum agent_expansion expansion = agent_template_expand(&map->token, attributes, text, sizeof text, &what);
     if (expansion == AGENT_AMBIGUOUS)
         return refuse_value(AGENT_AMBIGUOUS_VALUE, detail, "token", what,
                             "appears more than once, or is not valid text");
-    enum agent_refusal refusal = AGENT_ASKS;
+    enum agent_refusal refusal = AGENT_MAPPED;
     if (expansion == AGENT_EXPANDED)
         refusal = parse_token(map, text, question, detail);
     OPENSSL_cleanse(text, sizeof text);
@@ -139,17 +139,18 @@ static enum agent_refusal expand_token(const struct agent_map *map, const struct
 
 /* Finds the subject that the grant must have: the token's, or the one that the template names. */
 static enum agent_refusal expand_subject(const struct agent_map *map, const struct request_attributes *attributes,
-                                         struct agent_question *question, char *detail)
+                                         struct agent_check_request *question, char *detail)
 {
     enum agent_refusal refusal = expand_token(map, attributes, question, detail);
-    if (refusal != AGENT_ASKS || question->has_token || map->subject.n_pieces == 0)
+    if (refusal != AGENT_MAPPED || question->has_token || map->subject.n_pieces == 0)
         return refusal;
     refusal =
         expand_template("subject", &map->subject, attributes, question->subject, sizeof question->subject, detail);
     return refusal == AGENT_NO_VALUE ? AGENT_NO_SUBJECT : refusal;
 }
 
-enum agent_refusal agent_check_request_validate(const struct agent_question *question, char detail[AGENT_DETAIL_SIZE])
+enum agent_refusal agent_check_request_validate(const struct agent_check_request *question,
+                                                char detail[AGENT_DETAIL_SIZE])
 {
     struct lapse_error error;
     bool has_no_subject = question->subject[0] == '\0';
@@ -158,17 +159,17 @@ enum agent_refusal agent_check_request_validate(const struct agent_question *que
     if ((has_no_subject || lapse_is_ok(principal_validate(slice_str(question->subject), "subject", &error))) &&
         lapse_is_ok(resource_validate(slice_str(question->resource), false, &error)) &&
         lapse_is_ok(action_validate(slice_str(question->action), &error)))
-        return AGENT_ASKS;
+        return AGENT_MAPPED;
     (void)snprintf(detail, AGENT_DETAIL_SIZE, "%.*s", AGENT_DETAIL_SIZE - 1, error.message);
     return AGENT_BAD_VALUE;
 }
 
-enum agent_refusal agent_maps_ask(const struct agent_maps *maps, const struct agent_request *request,
-                                  struct agent_question *question, char detail[AGENT_DETAIL_SIZE])
+enum agent_refusal agent_maps_apply(const struct agent_maps *maps, const struct agent_request *request,
+                                    struct agent_check_request *question, char detail[AGENT_DETAIL_SIZE])
 {
     struct request_attributes attributes;
     const char *fault = request_attributes_parse(request, &attributes);
-    *question = (struct agent_question){0};
+    *question = (struct agent_check_request){0};
     if (fault != NULL) {
         (void)snprintf(detail, AGENT_DETAIL_SIZE, "%s", fault);
         return AGENT_BAD_REQUEST;
@@ -179,10 +180,10 @@ enum agent_refusal agent_maps_ask(const struct agent_maps *maps, const struct ag
     if (map->is_public)
         return AGENT_PUBLIC;
     enum agent_refusal refusal = expand_subject(map, &attributes, question, detail);
-    if (refusal == AGENT_ASKS)
+    if (refusal == AGENT_MAPPED)
         refusal = expand_template("resource", &map->resource, &attributes, question->resource,
                                   sizeof question->resource, detail);
-    if (refusal == AGENT_ASKS)
+    if (refusal == AGENT_MAPPED)
         refusal = expand_action(map, &attributes, question, detail);
     /* Copy the presented credentials, because grants may be bound to them. The certificate takes precedence over a
      * separately reported principal. */
@@ -200,7 +201,7 @@ enum agent_refusal agent_maps_ask(const struct agent_maps *maps, const struct ag
     CHECK(slice_to_cstr(slice_str(attributes.spiffe_id), question->spiffe_id, sizeof question->spiffe_id));
     if (!question->has_certificate && is_spiffe && slice_is_text(principal, false))
         (void)slice_to_cstr(principal, question->spiffe_id, sizeof question->spiffe_id);
-    return refusal == AGENT_ASKS ? agent_check_request_validate(question, detail) : refusal;
+    return refusal == AGENT_MAPPED ? agent_check_request_validate(question, detail) : refusal;
 }
 
 /* ---- The list */

@@ -61,7 +61,7 @@ extern const struct setting agent_map_settings[];
 lapse_result agent_map_check(const struct agent_map *map, struct lapse_error *error) LAPSE_MUST_USE;
 
 /* A check request for the guard. It owns its strings. An empty member was not presented. */
-struct agent_question {
+struct agent_check_request {
     char subject[LIMIT_SUBJECT + 1];
     char resource[LIMIT_PATH + 1];
     char action[LIMIT_ACTION + 1];
@@ -85,7 +85,7 @@ struct agent_question {
 
 /* The reason why a request does not yield a guard query. */
 enum agent_refusal {
-    AGENT_ASKS = 0,
+    AGENT_MAPPED = 0,
     AGENT_BAD_REQUEST, /* Invalid target, method, host, address or certificate. */
     AGENT_NO_MAP,
     AGENT_NO_SUBJECT, /* No identity was presented (401). */
@@ -99,10 +99,11 @@ enum agent_refusal {
 
 #define AGENT_DETAIL_SIZE 160
 
-/* Maps a request. Returns AGENT_ASKS and fills `question`, or returns a refusal with a human-readable `detail`. */
-enum agent_refusal agent_maps_ask(const struct agent_maps *maps, const struct agent_request *request,
-                                  struct agent_question *question, char detail[AGENT_DETAIL_SIZE]);
-/* Validates the subject, resource and action. Returns AGENT_ASKS, AGENT_NO_SUBJECT or AGENT_BAD_VALUE. */
-enum agent_refusal agent_check_request_validate(const struct agent_question *question, char detail[AGENT_DETAIL_SIZE]);
+/* Maps a request. Returns AGENT_MAPPED and fills `question`, or returns a refusal with a human-readable `detail`. */
+enum agent_refusal agent_maps_apply(const struct agent_maps *maps, const struct agent_request *request,
+                                    struct agent_check_request *question, char detail[AGENT_DETAIL_SIZE]);
+/* Validates the subject, resource and action. Returns AGENT_MAPPED, AGENT_NO_SUBJECT or AGENT_BAD_VALUE. */
+enum agent_refusal agent_check_request_validate(const struct agent_check_request *question,
+                                                char detail[AGENT_DETAIL_SIZE]);
 
 #endif

@@ -20,7 +20,7 @@ struct agent_request {
     struct slice address;
     struct slice principal;   /* The peer's URI SAN, if the proxy supplies it. */
     struct slice certificate; /* the client's, PEM, percent-encoded (nginx, Envoy) */
-    struct agent_told_connection connection;
+    struct agent_reported_connection connection;
     struct agent_header headers[LIMIT_AGENT_HEADERS];
     size_t n_headers;
 };

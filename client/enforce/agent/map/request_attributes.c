@@ -105,7 +105,7 @@ const char *request_attributes_parse(const struct agent_request *request, struct
         return "the request opens a tunnel; only WebSocket upgrades are supported";
     if (!parse_address(request->address, attributes->address, sizeof attributes->address))
         return "the client's address is not an IP address";
-    if (!agent_connection_take(&request->connection, &attributes->connection))
+    if (!agent_connection_parse(&request->connection, &attributes->connection))
         return "invalid client connection: expected ADDRESS PORT ADDRESS PORT PROTOCOL";
     if (request->certificate.len > 0 && !agent_certificate_read(request->certificate, attributes))
         return "the client's certificate is not a percent-encoded PEM certificate";

@@ -354,7 +354,7 @@ static bool deny_request(struct lapse_guard_decision *decision, const char *verd
 }
 
 /* Registers a connection before its session begins. Returns NULL and sets `*why` on failure. */
-static struct connection *reserve_connection(struct programs *programs, const struct agent_question *question,
+static struct connection *reserve_connection(struct programs *programs, const struct agent_check_request *question,
                                              const char **why)
 {
     struct program *program = find_id(programs, question->program);
@@ -396,7 +396,7 @@ static bool keep_session(struct connection *connection, struct lapse_guard_sessi
     return kept;
 }
 
-bool programs_admit(struct programs *programs, const struct agent_question *question,
+bool programs_admit(struct programs *programs, const struct agent_check_request *question,
                     const struct lapse_guard_query *query, struct lapse_guard_decision *decision,
                     char detail[AGENT_DETAIL_SIZE])
 {

@@ -63,7 +63,7 @@ void programs_detach(struct programs *programs, struct program_stream *stream);
 
 /* Begins a session for the connection that `question` names. Call it before sending the permit. Returns false if the
  * request must be denied, with the reason in `decision` and `detail`. `programs` is NULL if this agent has none. */
-bool programs_admit(struct programs *programs, const struct agent_question *question,
+bool programs_admit(struct programs *programs, const struct agent_check_request *question,
                     const struct lapse_guard_query *query, struct lapse_guard_decision *decision,
                     char detail[AGENT_DETAIL_SIZE]);
 /* Records the program's confirmation that a connection is closed. It is idempotent. Returns NOT_FOUND if `id` is

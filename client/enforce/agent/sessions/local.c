@@ -259,7 +259,7 @@ static bool admit_client(struct local_client *client)
 {
     struct agent_local *local = client->local;
     struct lapse_error error;
-    if (!agent_callers_have(&local->options.config->local_callers, client->peer.uid))
+    if (!agent_callers_contain(&local->options.config->local_callers, client->peer.uid))
         (void)lapse_fail(&error, LAPSE_PERMISSION_DENIED,
                          "permission denied: uid %u is not listed in the agent's local.uids",
                          (unsigned)client->peer.uid);

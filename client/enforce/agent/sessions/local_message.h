@@ -22,7 +22,7 @@ enum local_op { LOCAL_CHECK, LOCAL_SESSION_BEGIN, LOCAL_SESSION_END };
 
 struct local_request {
     enum local_op op;
-    struct agent_question question;
+    struct agent_check_request question;
     char grant[LOCAL_GRANT_SIZE];                    /* "": none */
     char description[LIMIT_SESSION_DESCRIPTION + 1]; /* one line of UTF-8 */
     bool end_processes;

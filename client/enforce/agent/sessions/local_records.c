@@ -31,7 +31,7 @@ static void path_of(const char *directory, const char *id, const char *suffix, c
 /* ---- Writing */
 
 /* Uses the format that http_check_from_json parses. */
-static json_t *pack_question(const struct agent_question *question)
+static json_t *pack_question(const struct agent_check_request *question)
 {
     char certificate[2 * sizeof question->certificate_sha256 + 1];
     slice_to_hex(slice_of(question->certificate_sha256, sizeof question->certificate_sha256), certificate);

@@ -568,7 +568,7 @@ static void deliver_notices(struct local_sessions *sessions)
         read = read || lapse_is_ok(process_table_read(&sessions->table, &error));
         if (read) {
             local_session_mark(session, &sessions->table);
-            session_tell(&sessions->table, notice);
+            session_notify_terminals(&sessions->table, notice);
         }
         free(notice);
     }

@@ -55,7 +55,7 @@ struct local_target {
 /* The content of a session's file. */
 struct local_record {
     char id[LOCAL_SESSION_ID_SIZE];
-    struct agent_question question; /* The request that admitted it, without a token. */
+    struct agent_check_request question; /* The request that admitted it, without a token. */
     char grant[LOCAL_GRANT_SIZE];
     char description[LIMIT_SESSION_DESCRIPTION + 1];
     bool end_processes;

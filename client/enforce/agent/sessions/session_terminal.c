@@ -54,7 +54,7 @@ static lapse_result add_end(struct buf *out, const struct lapse_guard_terminatio
     return lapse_is_ok(result) ? buf_printf(out, ". This session is terminated now.") : result;
 }
 
-static lapse_result add_advice(struct buf *out, const struct agent_question *question,
+static lapse_result add_advice(struct buf *out, const struct agent_check_request *question,
                                const struct lapse_guard_termination *ending)
 {
     if (ending->left_ms > 0)
@@ -65,7 +65,7 @@ static lapse_result add_advice(struct buf *out, const struct agent_question *que
     return buf_printf(out, " %s", advice);
 }
 
-char *session_notice(const struct agent_question *question, const struct lapse_guard_termination *ending)
+char *session_notice(const struct agent_check_request *question, const struct lapse_guard_termination *ending)
 {
     struct buf out;
     buf_init(&out, LIMIT_LOCAL_MESSAGE);
@@ -138,7 +138,7 @@ static bool is_among(const uint32_t *terminals, uint32_t n, uint32_t terminal)
     return i < n;
 }
 
-void session_tell(const struct process_table *table, const char *notice)
+void session_notify_terminals(const struct process_table *table, const char *notice)
 {
     uint32_t told[TERMINALS_MAX], n = 0;
     for (size_t i = 0; i < table->n && n < TERMINALS_MAX; i++) {

@@ -47,7 +47,7 @@ static size_t consume_body(struct pg_frames *frames, struct slice bytes, struct 
     return n;
 }
 
-size_t pg_frames_take(struct pg_frames *frames, struct slice bytes, pg_frame_cb each, void *arg)
+size_t pg_frames_feed(struct pg_frames *frames, struct slice bytes, pg_frame_cb each, void *arg)
 {
     size_t at = 0, complete = 0;
     while (at < bytes.len && !frames->broken) {

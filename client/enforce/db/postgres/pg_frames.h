@@ -21,7 +21,7 @@ void pg_frames_init(struct pg_frames *frames, size_t keep);
 void pg_frames_free(struct pg_frames *frames);
 /* Calls `each`, which may be NULL, for every message whose last byte is in `bytes`. Returns the number of bytes that
  * belong to complete messages. The remaining bytes are part of the next message. */
-size_t pg_frames_take(struct pg_frames *frames, struct slice bytes, pg_frame_cb each, void *arg);
+size_t pg_frames_feed(struct pg_frames *frames, struct slice bytes, pg_frame_cb each, void *arg);
 /* Returns true at a message boundary. */
 static inline bool pg_frames_is_between(const struct pg_frames *frames)
 {

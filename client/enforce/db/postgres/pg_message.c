@@ -30,7 +30,7 @@ static lapse_result read_packet(struct slice packet, struct pg_opening *opening,
             return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "invalid cancel request: expected %u bytes, received %zu",
                               PG_CANCEL_BYTES, packet.len);
         *opening = (struct pg_opening){
-            .kind = PG_ASKS_CANCEL, .pid = pg_number(packet.data + 8), .secret = pg_number(packet.data + 12)};
+            .kind = PG_REQUEST_CANCEL, .pid = pg_number(packet.data + 8), .secret = pg_number(packet.data + 12)};
         return lapse_ok();
     }
     if (code != CODE_TLS && code != CODE_GSS) {
@@ -48,7 +48,7 @@ static lapse_result read_packet(struct slice packet, struct pg_opening *opening,
     if (packet.len != 8)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "invalid encryption request: expected 8 bytes, received %zu",
                           packet.len);
-    *opening = (struct pg_opening){.kind = code == CODE_TLS ? PG_ASKS_TLS : PG_ASKS_GSS};
+    *opening = (struct pg_opening){.kind = code == CODE_TLS ? PG_REQUEST_TLS : PG_REQUEST_GSS};
     return lapse_ok();
 }
 
@@ -161,7 +161,7 @@ lapse_result pg_write_number(struct buf *out, char type, uint32_t number)
     return pg_write(out, type, slice_of(body, sizeof body));
 }
 
-lapse_result pg_write_complaint(struct buf *out, const struct pg_complaint *complaint)
+lapse_result pg_write_error_report(struct buf *out, const struct pg_error_report *complaint)
 {
     struct buf body;
     bool is_error = strcmp(complaint->severity, "WARNING") != 0 && strcmp(complaint->severity, "NOTICE") != 0;

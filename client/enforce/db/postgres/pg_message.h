@@ -16,11 +16,11 @@
 /* Startup parameter that `lapse connect` sends to the proxy. It requires the database to belong to this resource. */
 #define PG_ONLY_RESOURCE "lapse.resource"
 
-enum pg_opening_kind { PG_ASKS_TLS, PG_ASKS_GSS, PG_ASKS_CANCEL, PG_STARTUP };
+enum pg_opening_kind { PG_REQUEST_TLS, PG_REQUEST_GSS, PG_REQUEST_CANCEL, PG_STARTUP };
 
 struct pg_opening {
     enum pg_opening_kind kind;
-    uint32_t pid, secret;    /* PG_ASKS_CANCEL */
+    uint32_t pid, secret;    /* PG_REQUEST_CANCEL */
     uint16_t minor;          /* PG_STARTUP: the minor version of protocol 3. */
     struct slice parameters; /* PG_STARTUP: name NUL value NUL ..., borrowed from the packet. */
 };
@@ -45,14 +45,14 @@ lapse_result pg_write(struct buf *out, char type, struct slice body) LAPSE_MUST_
 /* Appends a message whose body is one number. AuthenticationOk, for example, is 'R' with 0. */
 lapse_result pg_write_number(struct buf *out, char type, uint32_t number) LAPSE_MUST_USE;
 
-struct pg_complaint {
+struct pg_error_report {
     const char *severity; /* "FATAL" (the connection is closed), "WARNING" or "NOTICE". */
     const char *sqlstate; /* five characters: "28000" */
     const char *message;
     const char *hint; /* NULL: none */
 };
 /* Appends an ErrorResponse, or a NoticeResponse for "WARNING" and "NOTICE". */
-lapse_result pg_write_complaint(struct buf *out, const struct pg_complaint *complaint) LAPSE_MUST_USE;
+lapse_result pg_write_error_report(struct buf *out, const struct pg_error_report *complaint) LAPSE_MUST_USE;
 
 /* Converts libpq's multi-line, newline-terminated error message to one line, truncated to `size`. */
 void pg_one_line(const char *said, char *out, size_t size);

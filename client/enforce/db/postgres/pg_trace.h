@@ -52,7 +52,7 @@ struct pg_trace *pg_trace_new(pg_statement_cb each, void *arg);
 void pg_trace_keep_values(struct pg_trace *trace);
 /* Reports pending statements as failed with the result "", and frees the trace. Accepts NULL. */
 void pg_trace_free(struct pg_trace *trace, int64_t now_us);
-/* Pass the messages of both sides in order, as pg_frames_take delivers them. Keep at least PG_TRACE_FRONT_MAX bytes of
+/* Pass the messages of both sides in order, as pg_frames_feed delivers them. Keep at least PG_TRACE_FRONT_MAX bytes of
  * each client message. `now_us` may come from any monotonic clock. */
 void pg_trace_client(struct pg_trace *trace, char type, struct slice front, uint32_t len, int64_t now_us);
 /* Returns false if the client has sent a message that cannot be traced, such as a name longer than PG_TRACE_NAME_MAX.

@@ -166,7 +166,7 @@ static bool is_over_network(struct checking *checking, PGconn *server)
 {
     static const char sql[] = "select host(inet_server_addr()) where inet_client_addr() is not null";
     char address[64];
-    if (!proxy_database_is_beside(checking->database) ||
+    if (!proxy_database_is_local(checking->database) ||
         !query_joined(checking, server, sql, NULL, address, sizeof address))
         return false;
     report_fault(checking,

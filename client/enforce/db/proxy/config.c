@@ -107,7 +107,7 @@ static lapse_result get_database(void *config, const char *name, uint32_t line, 
 
 /* ---- The file */
 
-bool proxy_database_is_beside(const struct proxy_database *database)
+bool proxy_database_is_local(const struct proxy_database *database)
 {
     return strncmp(database->server, "unix:/", 6) == 0;
 }
@@ -118,11 +118,11 @@ static const char *missing_in(const struct proxy_database *database)
         return "resource must be set to the name of the Lapse resource for this database";
     if (*database->server == '\0')
         return "server must be set: unix:/run/postgresql/.s.PGSQL.5432, or HOST:PORT";
-    if (proxy_database_is_beside(database) && strstr(database->server, "/.s.PGSQL.") == NULL)
+    if (proxy_database_is_local(database) && strstr(database->server, "/.s.PGSQL.") == NULL)
         return "server: the socket's file name must be .s.PGSQL.PORT, as in unix:/run/postgresql/.s.PGSQL.5432";
-    if (!proxy_database_is_beside(database) && strchr(database->server, ':') == NULL)
+    if (!proxy_database_is_local(database) && strchr(database->server, ':') == NULL)
         return "server: the port is missing; use HOST:PORT";
-    if (!proxy_database_is_beside(database) && *database->authorities == '\0')
+    if (!proxy_database_is_local(database) && *database->authorities == '\0')
         return "ca-file must be set to the CA certificate that signed the database server's certificate";
     return database->n_roles == 0 ? "role.ACTION must be set to map at least one action to a database role" : NULL;
 }
@@ -194,8 +194,8 @@ static void hold_unregistered_roles(const struct proxy_database *running, const 
     }
 }
 
-void proxy_config_take_live(struct proxy_config *config, const struct proxy_config *registered,
-                            struct proxy_config *fresh, struct buf *changed, struct buf *held)
+void proxy_config_apply_live(struct proxy_config *config, const struct proxy_config *registered,
+                             struct proxy_config *fresh, struct buf *changed, struct buf *held)
 {
     for (uint32_t i = 0; i < config->n_databases; i++)
         hold_unregistered_roles(&config->databases[i], &registered->databases[i], fresh, held);

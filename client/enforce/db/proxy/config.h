@@ -50,13 +50,13 @@ struct proxy_config {
 lapse_result proxy_config_load(const char *file, struct proxy_config *config, struct lapse_error *error) LAPSE_MUST_USE;
 /* Like settings_take_live. Roles, settings, limits and the proxy's server credentials can change. A database keeps its
  * roles if `fresh` names a role that is not in `registered`, the configuration with which the proxy started. */
-void proxy_config_take_live(struct proxy_config *config, const struct proxy_config *registered,
-                            struct proxy_config *fresh, struct buf *changed, struct buf *held);
+void proxy_config_apply_live(struct proxy_config *config, const struct proxy_config *registered,
+                             struct proxy_config *fresh, struct buf *changed, struct buf *held);
 /* Returns true if `name` has the syntax of a PostgreSQL setting, so that it cannot inject anything else into
  * `options`. */
 bool proxy_setting_is_name(const char *name);
 /* Returns true if the server is on this machine and is reached through a Unix socket. */
-bool proxy_database_is_beside(const struct proxy_database *database);
+bool proxy_database_is_local(const struct proxy_database *database);
 /* An example configuration. */
 extern const char proxy_config_example[];
 

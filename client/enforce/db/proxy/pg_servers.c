@@ -109,7 +109,7 @@ static bool find_problem(struct pg_server *pg_server, const struct proxy_databas
                          fault);
         return true;
     }
-    if (!proxy_database_is_beside(database))
+    if (!proxy_database_is_local(database))
         return false;
     if (pg_server_query(pg_server, over_network, NULL, 0, fault, sizeof fault, error) && fault[0] != '\0')
         (void)lapse_fail(error, LAPSE_UNAVAILABLE, "%s", fault);

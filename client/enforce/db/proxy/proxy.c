@@ -225,7 +225,7 @@ static lapse_result reload_config(struct point *point, struct buf *changed, stru
     if (lapse_is_ok(result)) {
         proxy->host.settings = fresh = mem_calloc(1, sizeof *fresh);
         *fresh = (struct proxy_settings){.config = old->config, .refs = 1};
-        proxy_config_take_live(&fresh->config, proxy->registered, loaded, changed, held);
+        proxy_config_apply_live(&fresh->config, proxy->registered, loaded, changed, held);
         proxy_settings_unref(old);
         log_setup(fresh->config.point.log_level, fresh->config.point.log_format, STDERR_FILENO);
         proxy_check_async(&fresh->config, proxy->host.upstreams[0].logins);

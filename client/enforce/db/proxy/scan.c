@@ -49,7 +49,7 @@ struct scan {
 /* Copies the next address of a comma-separated list. Returns false at the end of the list. */
 static bool next_address(const struct proxy_database *database, const char **rest, char address[AGENT_PATH_SIZE])
 {
-    const size_t len = strcspn(*rest, proxy_database_is_beside(database) ? "" : ",");
+    const size_t len = strcspn(*rest, proxy_database_is_local(database) ? "" : ",");
     (void)snprintf(address, AGENT_PATH_SIZE, "%.*s", (int)len, *rest);
     *rest += len + ((*rest)[len] == ',');
     return len > 0;
@@ -59,7 +59,7 @@ void scan_add_locations(const struct proxy_database *database, struct server_loc
 {
     char address[AGENT_PATH_SIZE], server[2 * AGENT_PATH_SIZE];
     for (const char *rest = database->server; next_address(database, &rest, address);) {
-        const bool is_local = proxy_database_is_beside(database) || server_host_is_local(address);
+        const bool is_local = proxy_database_is_local(database) || server_host_is_local(address);
         (void)snprintf(server, sizeof server, "postgresql:%s/%s", address, database->database);
         for (uint32_t i = 0; i < database->n_roles; i++)
             server_locations_add(locations, database->resource, server, is_local, "login", database->roles[i].name);

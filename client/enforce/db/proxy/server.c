@@ -95,7 +95,7 @@ static void add_list(struct parameters *parameters, const char *name, struct buf
 static void add_address(struct parameters *parameters, const struct proxy_database *database, const char *at,
                         struct address *pg_server)
 {
-    bool beside = proxy_database_is_beside(database);
+    bool beside = proxy_database_is_local(database);
     const char *server = at == NULL || *at == '\0' ? database->server : at;
     (beside ? split_socket : split_hosts)(server, pg_server);
     add_list(parameters, "host", &pg_server->hosts);

@@ -56,18 +56,18 @@ void session_send(struct stream *stream, const struct buf *bytes)
     (void)sent;
 }
 
-void session_send_report(struct session *session, const struct pg_complaint *complaint)
+void session_send_report(struct session *session, const struct pg_error_report *complaint)
 {
     struct buf out;
     buf_init(&out, PG_OPENING_MAX);
-    if (lapse_is_ok(pg_write_complaint(&out, complaint)))
+    if (lapse_is_ok(pg_write_error_report(&out, complaint)))
         session_send(session->client, &out);
     buf_free(&out);
 }
 
 void session_refuse(struct session *session, const char *sqlstate, const char *message, const char *hint)
 {
-    session_send_report(session, &(struct pg_complaint){"FATAL", sqlstate, message, hint});
+    session_send_report(session, &(struct pg_error_report){"FATAL", sqlstate, message, hint});
     session->state = SESSION_FINISHED;
     if (session->client != NULL)
         stream_close(session->client, NULL);
@@ -219,7 +219,8 @@ static void on_notified(struct async_notify *notify)
             if (session->state == SESSION_OPEN && !session->halfway) {
                 (void)snprintf(hint, sizeof hint,
                                "To request more time, run: lapse extend %s --duration 1h --reason WHY", session->grant);
-                session_send_report(session, &(struct pg_complaint){"WARNING", "01000", notifications.warning, hint});
+                session_send_report(session,
+                                    &(struct pg_error_report){"WARNING", "01000", notifications.warning, hint});
             }
         }
         if (notifications.must_end) {

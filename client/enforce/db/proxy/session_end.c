@@ -91,7 +91,7 @@ static void send_termination_error(struct session *session)
         (void)reason_advice(code, &about, hint);
     else
         (void)reason_explain(code, &about, hint);
-    session_send_report(session, &(struct pg_complaint){"FATAL", "57P01", message, is_code ? hint : NULL});
+    session_send_report(session, &(struct pg_error_report){"FATAL", "57P01", message, is_code ? hint : NULL});
 }
 
 /* Notifies the client immediately. The guard is notified after the watchdog has checked the server for remnants. */

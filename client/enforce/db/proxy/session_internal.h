@@ -110,7 +110,7 @@ struct session {
 void session_free_if_unused(struct session *session);
 /* Send data to the client, at a message boundary. A client that does not read misses it. `stream` may be NULL. */
 void session_send(struct stream *stream, const struct buf *bytes);
-void session_send_report(struct session *session, const struct pg_complaint *complaint);
+void session_send_report(struct session *session, const struct pg_error_report *complaint);
 /* Sends a fatal error and closes a client that has nothing open on the server. */
 void session_refuse(struct session *session, const char *sqlstate, const char *message, const char *hint);
 /* Closes the guard session. `record` and `failure` may be NULL. */

@@ -68,7 +68,7 @@ void session_receive(struct session *session, struct slice bytes)
     if (!lapse_guard_session_is_valid(session->access))
         return; /* on_terminate_session will deliver the reason. */
     session->received_us = clock_boot_us();
-    (void)pg_frames_take(&session->from_client, bytes, on_client_message, session);
+    (void)pg_frames_feed(&session->from_client, bytes, on_client_message, session);
     if (session->trace != NULL && (session->from_client.broken || !pg_trace_can_follow(session->trace)))
         session_end_for(session, "the client sent a message that cannot be recorded in the statement log");
     if (session->state != SESSION_OPEN)
@@ -106,7 +106,7 @@ static void on_server_data(struct stream *server, struct slice bytes)
     struct session *session = server->owner;
     bool was_full = session->trace != NULL && pg_trace_is_full(session->trace);
     session->received_us = clock_boot_us();
-    size_t complete = pg_frames_take(&session->from_server, bytes, on_server_message, session);
+    size_t complete = pg_frames_feed(&session->from_server, bytes, on_server_message, session);
     if (session->state != SESSION_OPEN || !lapse_guard_session_is_valid(session->access))
         return;
     if (complete > 0) {

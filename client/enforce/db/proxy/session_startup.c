@@ -211,7 +211,7 @@ static size_t parse_startup(struct session *session)
     } else if (used > 0 && opening.kind == PG_STARTUP) {
         on_startup(session, &opening);
     } else if (used > 0) {
-        if (opening.kind == PG_ASKS_CANCEL)
+        if (opening.kind == PG_REQUEST_CANCEL)
             on_cancel(session->host, &opening);
         session->state = SESSION_FINISHED;
         stream_close(session->client, NULL);
@@ -257,16 +257,16 @@ void session_receive_startup(struct session *session, struct slice bytes)
 static enum tls_opening on_first_packet(struct session *session, const struct pg_opening *opening, struct buf *answer)
 {
     switch (opening->kind) {
-    case PG_ASKS_GSS:
+    case PG_REQUEST_GSS:
         CHECK(lapse_is_ok(buf_append(answer, "N", 1)));
         return TLS_OPENING_CONTINUES;
-    case PG_ASKS_CANCEL:
+    case PG_REQUEST_CANCEL:
         on_cancel(session->host, opening);
         return TLS_OPENING_REFUSED;
     case PG_STARTUP: {
         lapse_result written =
-            pg_write_complaint(answer, &(struct pg_complaint){"FATAL", "28000", "the proxy requires TLS",
-                                                              "Connect with sslmode=verify-ca."});
+            pg_write_error_report(answer, &(struct pg_error_report){"FATAL", "28000", "the proxy requires TLS",
+                                                                    "Connect with sslmode=verify-ca."});
         (void)written; /* The connection is closed even if the error does not fit. */
         return TLS_OPENING_REFUSED;
     }

@@ -204,7 +204,7 @@ static void find_new_on(struct state *state, int pg_server)
                 backend->role = seen.role;
                 backend->pg_server = pg_server;
                 memcpy(backend->since, seen.since, sizeof seen.since);
-                backend->in_table = proxy_database_is_beside(state->database) && is_in_table(seen.pid);
+                backend->in_table = proxy_database_is_local(state->database) && is_in_table(seen.pid);
                 state->pg_servers.items[pg_server].n++;
                 queue_report(state, WATCHDOG_SEEN, backend->session, "");
             }

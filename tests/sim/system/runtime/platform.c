@@ -171,7 +171,7 @@ WRAP(int, sqlite3_open_v2, (const char *path, sqlite3 **connection, int flags, c
 
 /* --- The real machine must not influence a run, and a run must not change the real process --- */
 
-WRAP(void, memory_look, (const struct memory *memory, struct memory_use *use))
+WRAP(void, memory_measure, (const struct memory *memory, struct memory_use *use))
 {
     *use = (struct memory_use){.max = UINT64_C(16) << 30, .bound = "simulation"};
 }

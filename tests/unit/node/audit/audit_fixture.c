@@ -28,12 +28,12 @@ void chain_add(struct made_chain *chain, struct event_message *words)
         chain->places = mem_realloc(chain->places, chain->capacity * sizeof *chain->places);
     }
     if (chain->n == 0)
-        chain->places[0] = (struct audit_place){.epoch = AUDIT_EPOCH};
+        chain->places[0] = (struct audit_position){.epoch = AUDIT_EPOCH};
     words->revision = ++chain->n;
     words->time_ms = AUDIT_TIME_MS + 1000 * (int64_t)chain->n;
     buf_init(&bytes, LIMIT_MESSAGE_OUT);
     CHECK(lapse_is_ok(event_encode(words, &bytes)));
-    struct audit_place place = chain->places[chain->n - 1];
+    struct audit_position place = chain->places[chain->n - 1];
     place.revision = chain->n;
     chain_extend(&place.head, AUDIT_EPOCH, buf_slice(&bytes));
     chain->places[chain->n] = place;
@@ -220,7 +220,7 @@ void audit_node_ask(struct audit_node *node, struct audit_job *job)
     if (job->deadline_us == 0)
         job->deadline_us = clock_boot_us() + 60ll * 1000 * 1000;
     buf_clear(&job->response);
-    CHECK(audit_ask(node->audit, job));
+    CHECK(audit_submit(node->audit, job));
     CHECK(uv_run(&loop, UV_RUN_DEFAULT) == 0);
     CHECK(uv_loop_close(&loop) == 0);
 }

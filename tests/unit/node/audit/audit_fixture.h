@@ -16,8 +16,8 @@
 /* Events 1 to n. Event r has the time AUDIT_TIME_MS + 1000 * r. */
 struct made_chain {
     uint32_t n, capacity;
-    struct blob **events;       /* Index 0 holds revision 1. */
-    struct audit_place *places; /* Index 0 is the start of the chain. */
+    struct blob **events;          /* Index 0 holds revision 1. */
+    struct audit_position *places; /* Index 0 is the start of the chain. */
 };
 /* Appends events that cycle through ten grants: grant i % 10 of "user:dev(i % 10)" on "db/prod/(i % 10)", by
  * "user:oncall". */

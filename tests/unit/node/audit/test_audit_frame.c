@@ -242,8 +242,8 @@ Test(audit_frame, a_revocation_of_many_is_hidden_where_it_names_somebody_else)
     static const struct {
         const char *subject, *person, *resource;
         enum audit_owner owner;
-    } cases[] = {{"user:dev1", "", "", AUDIT_NOBODYS},
-                 {"", "", "db/prod/*", AUDIT_NOBODYS},
+    } cases[] = {{"user:dev1", "", "", AUDIT_NO_OWNER},
+                 {"", "", "db/prod/*", AUDIT_NO_OWNER},
                  {"user:dev2", "", "db/prod/*", AUDIT_OTHERS},
                  {"", "user:dev2", "", AUDIT_OTHERS}};
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {

@@ -123,13 +123,13 @@ static void violate(struct world *world, const struct world_point *point, const 
     if (world->broken == LEASE_BROKEN_NOTHING)
         fprintf(stderr, "at %lld ms: point %llu %s; its promise ends at %lld ms\n", (long long)world->now_us / 1000,
                 (unsigned long long)(point != NULL ? point->number : 0), what,
-                (long long)(point != NULL ? point->promise_until_us / 1000 : 0));
+                (long long)(point != NULL ? point->renewed_until_us / 1000 : 0));
 }
 
 static void check_over(struct world *world, const struct random_id *instance)
 {
     const struct world_point *point = point_of(world, instance);
-    if (point != NULL && point->promise_until_us > world->now_us) /* NULL for instances that a restore registers. */
+    if (point != NULL && point->renewed_until_us > world->now_us) /* NULL for instances that a restore registers. */
         violate(world, point, "is declared over");
 }
 
@@ -446,12 +446,12 @@ static void flush_node(struct world *world, struct world_node *node)
 static void ping(struct world *world, struct world_point *point)
 {
     struct world_node *node = &world->nodes[point->node];
-    uint32_t ttl_ms = lease_node_promise(node->node, point->stream, world_clock(node));
+    uint32_t ttl_ms = lease_node_renew(node->node, point->stream, world_clock(node));
     point->ping_due_us = world->now_us + PING_US;
     /* The point counts the lease on its own clock from the ping, which it has just sent. */
     int64_t until_us = world->now_us + ttl_ms * MS * 1000 / (1000 + point->drift);
-    if (ttl_ms > 0 && until_us > point->promise_until_us)
-        point->promise_until_us = until_us;
+    if (ttl_ms > 0 && until_us > point->renewed_until_us)
+        point->renewed_until_us = until_us;
 }
 
 static void flush_points(struct world *world)
@@ -496,7 +496,7 @@ struct world_point *world_point(struct world *world, uint32_t index)
     world_commit(world, &command);
     world_run(world, 5);
     world_connect(world, point, index);
-    for (int i = 0; i < 3000 && point->promise_until_us == 0; i++)
+    for (int i = 0; i < 3000 && point->renewed_until_us == 0; i++)
         world_run(world, 1);
     return point;
 }

@@ -47,7 +47,7 @@ struct world_point {
     struct lease_stream *stream;
     int drift;
     int64_t ping_due_us;
-    int64_t promise_until_us; /* Lease expiry, in true time. */
+    int64_t renewed_until_us; /* Lease expiry, in true time. */
     uint64_t received, enforced;
     bool deaf;   /* Sends pings but no acknowledgements. */
     bool busy;   /* Receives events but does not confirm them. */

@@ -37,7 +37,7 @@ Test(lease, a_revocation_is_enforced_within_a_millisecond_when_all_points_confir
 {
     struct world *world = quiet(LEASE_BROKEN_NOTHING);
     for (uint32_t i = 0; i < WORLD_POINTS; i++)
-        expect_gt(world_point(world, i % WORLD_NODES)->promise_until_us, world->now_us);
+        expect_gt(world_point(world, i % WORLD_NODES)->renewed_until_us, world->now_us);
     uint32_t proposals = world->proposals;
     uint64_t barrier = world_revoke(world);
     expect_leq(world_wait(world, barrier, 1000), 1);
@@ -71,7 +71,7 @@ Test(lease, a_point_goes_on_getting_promises_through_many_revocations)
         (void)world_revoke(world);
         world_run(world, 50);
     }
-    expect_gt(point->promise_until_us, world->now_us + 2000 * MS);
+    expect_gt(point->renewed_until_us, world->now_us + 2000 * MS);
     expect(!point->over);
     finish(world);
 }
@@ -131,7 +131,7 @@ static void a_silent_node(enum lease_broken broken)
     world->nodes[1].cut_off = true;
     int64_t waited = world_wait(world, world_revoke(world), 10000);
     expect(waited >= 0 && waited <= NODE_MS_MAX, "%lld", (long long)waited);
-    uint32_t ttl_ms = lease_node_promise(world->nodes[1].node, point->stream, world_clock(&world->nodes[1]));
+    uint32_t ttl_ms = lease_node_renew(world->nodes[1].node, point->stream, world_clock(&world->nodes[1]));
     expect(ttl_ms == 0 || broken != LEASE_BROKEN_NOTHING);
     finish(world);
 }
@@ -155,7 +155,7 @@ static void a_new_leader(enum lease_broken broken, int64_t evidence_age_us)
 {
     struct world *world = quiet(broken);
     world->evidence_age_us = evidence_age_us;
-    expect_gt(world_point(world, 1)->promise_until_us, world->now_us);
+    expect_gt(world_point(world, 1)->renewed_until_us, world->now_us);
     world_run(world, 1500);
     world->nodes[1].cut_off = true;
     world->evidence_age_us = 0; /* otherwise the new leader commits ALLOW_DISTANT_NODES while it waits */
@@ -205,12 +205,12 @@ Test(lease, nodes_that_are_far_from_each_other_promise_once_all_know_it)
 {
     struct world *world = apart(LEASE_BROKEN_NOTHING, 650 * MS);
     world->refuse = true;
-    expect_eq(world_point(world, 1)->promise_until_us, 0, "the leader alone must not decide that");
-    expect(!store_has_far_nodes(world_leader(world)->store));
+    expect_eq(world_point(world, 1)->renewed_until_us, 0, "the leader alone must not decide that");
+    expect(!store_has_distant_nodes(world_leader(world)->store));
     world->refuse = false;
     world_run(world, LEASE_FAR_AFTER_US / MS + 100);
-    expect(store_has_far_nodes(world_leader(world)->store));
-    expect_gt(world->points[0].promise_until_us, world->now_us);
+    expect(store_has_distant_nodes(world_leader(world)->store));
+    expect_gt(world->points[0].renewed_until_us, world->now_us);
     uint32_t proposals = world->proposals;
     world_run(world, 2 * LEASE_FAR_AFTER_US / MS);
     expect_eq(world->proposals, proposals, "it is said once");
@@ -226,7 +226,7 @@ Test(lease, a_pause_of_the_others_does_not_make_them_far)
         world->nodes[1].paused = world->nodes[2].paused = false;
         world_run(world, 300);
     }
-    expect(!store_has_far_nodes(world_leader(world)->store));
+    expect(!store_has_distant_nodes(world_leader(world)->store));
     finish(world);
 }
 
@@ -269,8 +269,8 @@ static void a_new_leader_far_away(enum lease_broken broken)
 {
     struct world *world = apart(broken, 250 * MS);
     world_run(world, LEASE_FAR_AFTER_US / MS);
-    expect(store_has_far_nodes(world_leader(world)->store));
-    expect_gt(world_point(world, 0)->promise_until_us, world->now_us);
+    expect(store_has_distant_nodes(world_leader(world)->store));
+    expect_gt(world_point(world, 0)->renewed_until_us, world->now_us);
     world_run(world, 1700); /* Makes the point ping shortly before that. */
     world->nodes[0].cut_off = true;
     world_elect(world, 2);
@@ -396,7 +396,7 @@ Test(lease, a_cut_point_that_answers_late_is_promised_to_again_only_after_anothe
     world->nodes[1].cut_off = true;
     point->received = point->enforced = store_revision(world->nodes[1].store);
     lease_node_ack(world->nodes[1].node, point->stream, point->received, point->enforced);
-    expect_eq(lease_node_promise(world->nodes[1].node, point->stream, world_clock(&world->nodes[1])), 0);
+    expect_eq(lease_node_renew(world->nodes[1].node, point->stream, world_clock(&world->nodes[1])), 0);
     world_run(world, 10);
     expect_geq(world_wait(world, first, 10000), 0);
     finish(world);
@@ -414,7 +414,7 @@ Test(lease, a_report_that_comes_twice_counts_once)
     point->silent = false;
     world_connect(world, point, 1);
     world_run(world, 1000);
-    expect_gt(point->promise_until_us, world->now_us);
+    expect_gt(point->renewed_until_us, world->now_us);
     /* Replay the report that the stream is gone, which was true earlier. */
     expect_gt(from->gone.len, 0);
     lease_leader_receive(to->leader, from->id, from->life, from->term, buf_slice(&from->gone), world_clock(to));
@@ -439,7 +439,7 @@ Test(lease, a_late_answer_before_the_end_of_the_lease_counts)
     expect(waited >= 0 && waited <= 25, "%lld", (long long)waited);
     expect_eq(world_barrier(world, barrier).enforced, 1);
     world_run(world, 1000);
-    expect_gt(point->promise_until_us, world->now_us + 2000 * MS, "and it is promised to again");
+    expect_gt(point->renewed_until_us, world->now_us + 2000 * MS, "and it is promised to again");
     finish(world);
 }
 
@@ -463,7 +463,7 @@ Test(lease, a_node_that_lags_behind_an_old_barrier_gets_no_lease)
     world->nodes[1].stuck = true;
     int64_t waited = world_wait(world, world_revoke(world), 10000);
     expect(waited >= 0 && waited <= 2 * 500 + LEASE_MS_MAX + 100, "%lld", (long long)waited);
-    expect_leq(point->promise_until_us, world->now_us);
+    expect_leq(point->renewed_until_us, world->now_us);
     finish(world);
 }
 
@@ -472,11 +472,11 @@ Test(lease, a_point_gets_no_promise_from_the_moment_its_node_has_applied_a_barri
     struct world *world = quiet(LEASE_BROKEN_NOTHING);
     struct world_point *point = world_point(world, 0);
     struct world_node *node = &world->nodes[0];
-    expect_gt(lease_node_promise(node->node, point->stream, world_clock(node)), 0);
+    expect_gt(lease_node_renew(node->node, point->stream, world_clock(node)), 0);
     point->deaf = true;
     (void)world_revoke(world);
-    expect_eq(lease_node_promise(node->node, point->stream, world_clock(node)), 0);
-    point->promise_until_us = world->now_us + 3100 * MS; /* Accounts for the manual lease renewal above. */
+    expect_eq(lease_node_renew(node->node, point->stream, world_clock(node)), 0);
+    point->renewed_until_us = world->now_us + 3100 * MS; /* Accounts for the manual lease renewal above. */
     finish(world);
 }
 
@@ -490,7 +490,7 @@ Test(lease, a_point_gets_no_promise_from_the_moment_its_node_has_applied_its_end
     struct store_outcome outcome;
     store_apply(node->store, &end, T0, NULL, NULL, &outcome);
     expect_eq(outcome.error.code, LAPSE_OK);
-    expect_eq(lease_node_promise(node->node, point->stream, world_clock(node)), 0);
+    expect_eq(lease_node_renew(node->node, point->stream, world_clock(node)), 0);
     finish(world);
 }
 
@@ -519,7 +519,7 @@ Test(lease, sessions_that_do_not_end_are_a_failure_a_lease_later_and_the_point_s
     int64_t waited = world_wait(world, barrier, 10000);
     expect(waited >= LEASE_MS - 50 && waited <= LEASE_MS_MAX, "%lld", (long long)waited);
     expect_eq(world_barrier(world, barrier).failed, 1);
-    expect(!point->over && point->promise_until_us > world->now_us);
+    expect(!point->over && point->renewed_until_us > world->now_us);
     finish(world);
 }
 
@@ -723,7 +723,7 @@ Test(lease, a_newer_stream_of_an_instance_replaces_the_older_one)
     expect_eq(node->ended, 0, "not on the caller's stack");
     world_run(world, 1000);
     expect(node->ended == 1 && node->why == LEASE_END_REPLACED);
-    expect_gt(point->promise_until_us, world->now_us);
+    expect_gt(point->renewed_until_us, world->now_us);
     finish(world);
 }
 

@@ -134,7 +134,7 @@ static struct desk *in_session(void)
 
 static uint32_t renewal(struct desk *desk, int64_t now_us)
 {
-    return lease_node_promise(desk->node, desk->stream, now_us);
+    return lease_node_renew(desk->node, desk->stream, now_us);
 }
 
 Test(lease_node, a_promise_needs_a_lease_and_an_admission)

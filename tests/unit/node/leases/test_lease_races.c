@@ -316,7 +316,7 @@ Test(lease_races, a_leader_learns_of_promises_to_points_whose_registration_it_ha
     struct world_node *heir = &world->nodes[2];
     heir->stuck = true;
     struct world_point *point = world_point(world, 1);
-    expect_gt(point->promise_until_us, world->now_us);
+    expect_gt(point->renewed_until_us, world->now_us);
     world_elect(world, 2);
     /* The entries are in the new leader's log, but it learns that they are committed only through an entry of its own
      * term. */
@@ -380,7 +380,7 @@ Test(lease_races, of_a_bulk_revocation_and_a_revocation_within_it_the_later_end_
     world_run(world, 5);
     /* The point has received the revocation, but not the completion of the bulk revocation. */
     lease_node_ack(node->node, point->stream, within.revision, within.revision);
-    expect_eq(lease_node_promise(node->node, point->stream, world_clock(node)), 0);
+    expect_eq(lease_node_renew(node->node, point->stream, world_clock(node)), 0);
     world_free(world);
 }
 

@@ -21,8 +21,8 @@ struct command ask_for_role(uint64_t number, const char *principal, uint32_t rol
 {
     struct command command = sent_by(principal, fixture_request(number));
     command.request.terms.subject = command.principal;
-    command.request.terms.resource = power_resource_of(role);
-    command.request.terms.actions[0] = slice_str(POWER_ACTION);
+    command.request.terms.resource = admin_role_resource(role);
+    command.request.terms.actions[0] = slice_str(ADMIN_ROLE_ACTION);
     command.request.terms.duration_ms = HOUR_MS;
     return command;
 }
@@ -86,7 +86,7 @@ void catch_up_to(struct store *store, int64_t now_ms)
 uint32_t power_at(const struct store *store, const char *principal, int64_t now_ms)
 {
     int64_t until_ms;
-    return store_roles_at(store, slice_str(principal), (struct slice){0}, now_ms, &until_ms) & POWER_ROLES;
+    return store_roles_at(store, slice_str(principal), (struct slice){0}, now_ms, &until_ms) & ADMIN_ROLE_MASK;
 }
 
 struct role_expiry term_for(const struct store *store, const char *member)

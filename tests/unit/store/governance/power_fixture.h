@@ -3,7 +3,7 @@
 #define LAPSE_TESTS_UNIT_STORE_GOVERNANCE_POWER_FIXTURE_H
 
 #include "proto/grant/lock.h"
-#include "proto/policy/power.h"
+#include "proto/policy/admin_roles.h"
 #include "tests/unit/store/governance/governed_fixture.h"
 #include "tests/unit/store/governance/logins_fixture.h"
 
@@ -26,7 +26,7 @@ struct command offboard_one(const char *member);
 struct command start_campaign_on(const char *name, const char *resource, int64_t due_ms);
 /* Runs all timers that are due at `now_ms`. */
 void catch_up_to(struct store *store, int64_t now_ms);
-/* Returns the principal's admin roles (POWER_ROLES) when it uses a certificate that is not from a login. */
+/* Returns the principal's admin roles (ADMIN_ROLE_MASK) when it uses a certificate that is not from a login. */
 uint32_t power_at(const struct store *store, const char *principal, int64_t now_ms);
 /* Returns the member's role expiry. Its `member` field is empty if there is none. */
 struct role_expiry term_for(const struct store *store, const char *member);

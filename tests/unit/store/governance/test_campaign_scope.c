@@ -9,7 +9,7 @@ static bool takes(const char *members, const char *member)
 {
     struct eligibility eligibility = {.member = slice_str(member), .resources = {slice_str("db/*")}, .n_resources = 1};
     struct campaign campaign = {.members = {slice_str(members)}, .n_members = 1};
-    return campaign_takes(&campaign, &eligibility);
+    return campaign_covers(&campaign, &eligibility);
 }
 
 Test(store_campaigns, a_prefix_is_taken_by_what_takes_all_it_may_mean)

@@ -46,7 +46,7 @@ static struct command remove_account(const char *name)
 
 static void expect_lives(struct store *store, const char *person, uint8_t number)
 {
-    expect(store_login_lives(store, slice_str(person), key(number)), "%s has key %d", person, number);
+    expect(store_login_is_live(store, slice_str(person), key(number)), "%s has key %d", person, number);
 }
 
 Test(accounts, who_is_called_otherwise_at_the_provider_is_the_same_person_here)
@@ -59,7 +59,7 @@ Test(accounts, who_is_called_otherwise_at_the_provider_is_the_same_person_here)
     fixture_must(store, log_in_as("00u1", "user:chief", 2), T0);
     expect_lives(store, "user:dev1", 2);
     expect_eq(store_roles_of_login(store, slice_str("user:dev1"), key(2)), ROLE_APPROVER);
-    expect_not(store_login_lives(store, slice_str("user:chief"), key(2)));
+    expect_not(store_login_is_live(store, slice_str("user:chief"), key(2)));
     fixture_must(store, log_in_as("00u2", "user:chief", 3), T0);
     expect_refused(store, log_in_as("00u3", "user:dev1", 4), LAPSE_PERMISSION_DENIED, "lapse account add");
     points_finish(store);
@@ -283,7 +283,7 @@ Test(accounts, that_are_removed_are_logged_out_and_nobodys)
     fixture_must(store, add_account("user:ops", "user:dev1", "00u2"), T0);
     fixture_must(store, log_in_as("00u2", "user:dev1", 2), T0);
     fixture_must(store, remove_account("corp 00u1"), T0);
-    expect_not(store_login_lives(store, slice_str("user:dev1"), key(1)));
+    expect_not(store_login_is_live(store, slice_str("user:dev1"), key(1)));
     expect_lives(store, "user:dev1", 2);
     expect_refused(store, remove_account("corp 00u1"), LAPSE_NOT_FOUND, "lapse account list");
     expect_refused(store, log_in_as("00u1", "user:dev1", 3), LAPSE_PERMISSION_DENIED, "already in use");
@@ -308,8 +308,8 @@ Test(accounts, whoever_is_offboarded_logs_in_with_none_of_them)
                                   .principal = slice_str("user:ops"),
                                   .offboard = {.subject = slice_str("user:dev1"), .reason = slice_str("has left")}},
                  T0);
-    expect_not(store_login_lives(store, slice_str("user:dev1"), key(1)));
-    expect_not(store_login_lives(store, slice_str("user:dev1"), key(2)));
+    expect_not(store_login_is_live(store, slice_str("user:dev1"), key(1)));
+    expect_not(store_login_is_live(store, slice_str("user:dev1"), key(2)));
     expect_refused(store, log_in_as("00u1", "user:newname", 3), LAPSE_FAILED_PRECONDITION, "has left");
     expect_refused(store, log_in_as("00u2", "user:dev1", 4), LAPSE_FAILED_PRECONDITION, "has left");
     points_finish(store);
@@ -497,6 +497,6 @@ Test(accounts, all_logins_are_the_accounts_when_the_issuers_document_names_anoth
     fixture_must(store, known_by(COMMAND_RENEW_LOGIN, "oid-1", "00u1", 2), T0);
     fixture_must(store, remove_account("corp oid-1"), T0);
     for (uint8_t number = 1; number <= 3; number++)
-        expect_not(store_login_lives(store, slice_str("user:dev1"), key(number)), "%d", number);
+        expect_not(store_login_is_live(store, slice_str("user:dev1"), key(number)), "%d", number);
     points_finish(store);
 }

@@ -107,7 +107,7 @@ Test(store_change_sets, a_refused_item_takes_those_before_it_back)
                            give_roles("user:app1", 0), company_named(COMMAND_REMOVE_ELIGIBILITY, "old"),
                            eligible("mine", "user:ops")),
                    LAPSE_PERMISSION_DENIED, "eligibility mine: you cannot make yourself eligible");
-    expect_eq(store_own_domains(store)->len, 0);
+    expect_eq(store_local_domains(store)->len, 0);
     struct command request = fixture_request(1);
     request.request.terms.resource = slice_str("web/shop");
     fixture_must(store, request, T0); /* The old policy still applies. */
@@ -156,7 +156,7 @@ Test(store_change_sets, it_is_refused_when_somebody_changed_the_same_and_only_th
             give_roles("user:app1", ROLE_AUDITOR), give_term("user:aud", 0, T0 + 2 * DAY_MS),
             eligible("other", "user:dev2"),        give_roles("user:app2", ROLE_AUDITOR)};
         fixture_must(store, meanwhile[same], T0);
-        command.domains_revision = store_own_domains(store)->revision;
+        command.domains_revision = store_local_domains(store)->revision;
         if (same < 6)
             expect_nothing(store, command, LAPSE_FAILED_PRECONDITION, "changed since it was read");
         else

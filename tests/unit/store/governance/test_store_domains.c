@@ -11,7 +11,7 @@ static struct command setting(const struct store *store, const char *domain, boo
 {
     return (struct command){.type = COMMAND_SET_LOCAL_DOMAIN,
                             .principal = slice_str("user:ops"),
-                            .domains_revision = store_own_domains(store)->revision,
+                            .domains_revision = store_local_domains(store)->revision,
                             .set_local_domain = {.domain = slice_str(domain), .add = own}};
 }
 
@@ -29,8 +29,8 @@ static void refused(struct store *store, const char *domain, bool own, enum laps
 
 static void lists(const struct store *store, const char *domains)
 {
-    expect(slice_equal(own_domains_list(store_own_domains(store)), slice_str(domains)), "%s instead of %s",
-           store_own_domains(store)->text, domains);
+    expect(slice_equal(local_domains_list(store_local_domains(store)), slice_str(domains)), "%s instead of %s",
+           store_local_domains(store)->text, domains);
 }
 
 Test(store_domains, they_are_kept_sorted_and_each_once)
@@ -73,7 +73,7 @@ Test(store_domains, a_command_whose_names_were_made_by_another_list_is_refused_a
     expect_eq(outcome.error.code, LAPSE_UNAVAILABLE);
     expect_not_null(strstr(outcome.error.message, "retry the request"));
     expect_eq(fixture_state(store, 1), 0);
-    old.domains_revision = store_own_domains(store)->revision;
+    old.domains_revision = store_local_domains(store)->revision;
     fixture_must(store, old, T0);
     store_free(store);
 }
@@ -83,7 +83,7 @@ static void bind(struct store *store, const char *member, uint32_t roles)
     fixture_must(store,
                  (struct command){.type = COMMAND_SET_ROLES,
                                   .principal = slice_str("user:ops"),
-                                  .domains_revision = store_own_domains(store)->revision,
+                                  .domains_revision = store_local_domains(store)->revision,
                                   .set_roles = {.member = slice_str(member), .roles = roles}},
                  T0);
 }
@@ -103,14 +103,14 @@ Test(store_domains, one_under_which_somebody_is_named_is_refused)
     expect(lapse_is_ok(lock_encode(&lock, &bytes)));
     struct command locking = {.type = COMMAND_LOCK,
                               .principal = slice_str("user:ops"),
-                              .domains_revision = store_own_domains(store)->revision,
+                              .domains_revision = store_local_domains(store)->revision,
                               .lock.lock = buf_slice(&bytes)};
     fixture_must(store, locking, T0);
     refused(store, "locks.example", true, LAPSE_FAILED_PRECONDITION, "spiffe://locks.example/user/x");
     buf_free(&bytes);
 
     struct command request = fixture_request(1);
-    request.domains_revision = store_own_domains(store)->revision;
+    request.domains_revision = store_local_domains(store)->revision;
     request.request.terms.subject = slice_str("user:dev1@grants.example");
     fixture_must(store, request, T0);
     refused(store, "grants.example", true, LAPSE_FAILED_PRECONDITION, "user:dev1@grants.example");
@@ -129,7 +129,7 @@ Test(store_domains, a_snapshot_has_them)
     struct store *restored = fixture_restore(buf_slice(&bytes), 100, NULL, &error);
     expect_not_null(restored, "%s", error.message);
     lists(restored, "corp.example dev.lapse");
-    expect_eq(store_own_domains(restored)->revision, store_own_domains(store)->revision);
+    expect_eq(store_local_domains(restored)->revision, store_local_domains(store)->revision);
     expect(fixture_same_digest(store, restored));
     buf_free(&bytes);
     store_free(restored);

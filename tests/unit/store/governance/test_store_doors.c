@@ -120,16 +120,16 @@ Test(store_doors, one_prober_leaves_room_for_the_others)
 {
     struct store *store = store_with_probers();
     char door[16];
-    for (uint32_t i = 0; i < LIMIT_DOORS_PER_PROBER; i++) {
+    for (uint32_t i = 0; i < LIMIT_REPORTED_TARGETS_PER_PROBER; i++) {
         snprintf(door, sizeof door, "door-%u", i);
         fixture_must(store, report("user:probe1", door), T0);
     }
     refused(store, report("user:probe1", "one-more"), T0, LAPSE_RESOURCE_EXHAUSTED, "the limit");
     fixture_must(store, report("user:probe2", "one-more"), T0);
     /* The reports are discarded after a day. */
-    fixture_must(store, fixture_advance(LIMIT_DOORS), T0 + LIMIT_DOOR_KEPT_MS);
+    fixture_must(store, fixture_advance(LIMIT_REPORTED_TARGETS), T0 + LIMIT_REPORTED_TARGET_RETENTION_MS);
     expect_null(store_object_at(store, OBJECT_PROBE_REPORT, 0));
-    fixture_must(store, report("user:probe1", "one-more"), T0 + LIMIT_DOOR_KEPT_MS);
+    fixture_must(store, report("user:probe1", "one-more"), T0 + LIMIT_REPORTED_TARGET_RETENTION_MS);
     store_free(store);
 }
 

@@ -184,7 +184,7 @@ Test(store_leavers, who_is_disabled_gets_in_nowhere_under_any_name)
     by_dev1.principal = slice_str(DEV1);
     fixture_must(store, for_dev2, T0);
     say(store, 1, DEV1, false);
-    expect(!store_login_lives(store, slice_str(DEV1), key(1)));
+    expect(!store_login_is_live(store, slice_str(DEV1), key(1)));
     expect_eq(store_roles_of(store, slice_str(DEV1)) | store_roles_of(store, slice_str("user:spare")), 0);
     expect_refused(store, log_in(DEV1, 3, NULL), LAPSE_PERMISSION_DENIED, "is disabled");
     expect_refused(store, word_of_issuer(COMMAND_RENEW_LOGIN, login_of(DEV1, 1, NULL)), LAPSE_UNAUTHENTICATED, "ended");
@@ -193,7 +193,7 @@ Test(store_leavers, who_is_disabled_gets_in_nowhere_under_any_name)
     expect_refused(store, fixture_about(COMMAND_APPROVE, 1, DEV1), LAPSE_PERMISSION_DENIED, "is disabled");
     expect(store_locked(store, &(struct grant_query){.subject = slice_str("user:spare")}, T0));
     expect_eq(store->locked_subjects, 0, "it is a state, not a lock");
-    expect(store_login_lives(store, slice_str("user:dev2"), key(2)));
+    expect(store_login_is_live(store, slice_str("user:dev2"), key(2)));
     points_finish(store);
 }
 

@@ -568,7 +568,7 @@ static struct command lock_subject(const char *target)
 Test(locks, their_number_is_bounded_and_replacing_one_needs_no_room)
 {
     struct store *store = fixture_store(NULL);
-    fill_locks(store, lock_subject, 0, LIMIT_LOCKS - LIMIT_LOCKS_KEPT);
+    fill_locks(store, lock_subject, 0, LIMIT_LOCKS - LIMIT_LOCKS_RESERVED);
     expect_refused(store, lock_subject("user:one-more"), LAPSE_RESOURCE_EXHAUSTED, "3584 locks");
     fixture_must(store, lock_subject("user:locked17"), T0);
     fixture_must(store, offboard_of("user:locked18"), T0);
@@ -578,8 +578,8 @@ Test(locks, their_number_is_bounded_and_replacing_one_needs_no_room)
 Test(offboarding, goes_through_when_locks_have_reached_their_limit)
 {
     struct store *store = fixture_store(NULL);
-    fill_locks(store, lock_subject, 0, LIMIT_LOCKS - LIMIT_LOCKS_KEPT);
-    fill_locks(store, offboard_of, LIMIT_LOCKS - LIMIT_LOCKS_KEPT, LIMIT_LOCKS);
+    fill_locks(store, lock_subject, 0, LIMIT_LOCKS - LIMIT_LOCKS_RESERVED);
+    fill_locks(store, offboard_of, LIMIT_LOCKS - LIMIT_LOCKS_RESERVED, LIMIT_LOCKS);
     expect_refused(store, offboard_of("user:one-more"), LAPSE_RESOURCE_EXHAUSTED, "4096 locks");
     fixture_must(store, offboard_of("user:locked18"), T0);
     points_finish(store);

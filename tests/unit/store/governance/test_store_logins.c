@@ -71,7 +71,7 @@ Test(logins, ending_a_login_ends_its_key_at_once_and_not_the_person)
     expect_refused(store, log_out("user:dev1", "user:dev1"), LAPSE_NOT_FOUND, "not logged in");
     expect_refused(store, log_in("user:dev1", 1, NULL), LAPSE_ALREADY_EXISTS, "new key");
     fixture_must(store, log_in("user:dev1", 3, NULL), T0);
-    expect(store_login_lives(store, slice_str("user:dev1"), key(3)));
+    expect(store_login_is_live(store, slice_str("user:dev1"), key(3)));
     points_finish(store);
 }
 
@@ -113,12 +113,12 @@ Test(logins, a_login_and_the_lock_on_its_key_end_together)
     fixture_must(store, log_in("user:dev1", 1, NULL), T0);
     fixture_must(store, log_in("user:dev2", 2, NULL), T0);
     fixture_must(store, log_out("user:ops", "user:dev1"), T0);
-    expect(store_login_lives(store, slice_str("user:dev2"), key(2)));
+    expect(store_login_is_live(store, slice_str("user:dev2"), key(2)));
     int64_t until_ms = T0 + 10 * HOUR_MS;
     fixture_apply(store, fixture_advance(100), until_ms);
     expect_null(store_object_at(store, OBJECT_LOGIN, 0));
     expect_null(store_object_at(store, OBJECT_LOCK, 0));
-    expect_not(store_login_lives(store, slice_str("user:dev2"), key(2)));
+    expect_not(store_login_is_live(store, slice_str("user:dev2"), key(2)));
     points_finish(store);
 }
 
@@ -183,7 +183,7 @@ static struct command show_token(uint8_t number, bool new_key)
 
 static bool lives(const struct store *store, uint8_t number)
 {
-    return store_login_lives(store, slice_str("spiffe://example.org/ci/build"), key(number));
+    return store_login_is_live(store, slice_str("spiffe://example.org/ci/build"), key(number));
 }
 
 Test(logins, a_token_belongs_to_its_key_for_as_long_as_it_can_be_shown)
@@ -235,7 +235,7 @@ Test(logins, an_offboarding_ends_them_and_nobody_who_is_locked_logs_in)
                                      .principal = slice_str("user:ops"),
                                      .offboard = {.subject = slice_str("user:dev1"), .reason = slice_str("left")}};
     fixture_must(store, offboard, T0);
-    expect_not(store_login_lives(store, slice_str("user:dev1"), key(1)));
+    expect_not(store_login_is_live(store, slice_str("user:dev1"), key(1)));
     expect_refused(store, log_in("user:dev1", 2, NULL), LAPSE_FAILED_PRECONDITION, "offboarded");
     points_finish(store);
 }
@@ -387,8 +387,8 @@ Test(logins, a_snapshot_has_all_of_it)
     struct store *copy = fixture_restore(buf_slice(&bytes), 77, NULL, &error);
     expect_not_null(copy, "%s", error.message);
     expect(fixture_same_digest(store, copy));
-    expect(store_login_lives(copy, slice_str("user:dev1"), key(1)));
-    expect_not(store_login_lives(copy, slice_str("user:dev2"), key(2)));
+    expect(store_login_is_live(copy, slice_str("user:dev1"), key(1)));
+    expect_not(store_login_is_live(copy, slice_str("user:dev2"), key(2)));
     buf_free(&bytes);
     store_free(copy);
     points_finish(store);

@@ -171,12 +171,13 @@ Test(store_policy_limits, a_subject_with_too_many_grants_in_memory_is_past_every
     struct policy policy = fixture_open_policy(&rule);
     rule.automatic = true; /* one requester cannot have so many pending requests */
     fixture_must(store, fixture_applying(&policy), T0);
-    for (uint32_t i = 1; i <= LIMIT_POLICY_LOOKS + 1; i++) /* With a limit, each request would scan all earlier ones. */
+    for (uint32_t i = 1; i <= LIMIT_POLICY_GRANT_SCAN + 1;
+         i++) /* With a limit, each request would scan all earlier ones. */
         expect_taken(request_for(store, i, "user:dev1", "a", T0));
     rule.limits.concurrent = UINT32_MAX;
     fixture_must(store, fixture_applying(&policy), T0);
-    expect_past_limit(request_for(store, LIMIT_POLICY_LOOKS + 2, "user:dev1", "a", T0), "at most");
-    expect_taken(request_for(store, LIMIT_POLICY_LOOKS + 2, "user:dev2", "a", T0));
+    expect_past_limit(request_for(store, LIMIT_POLICY_GRANT_SCAN + 2, "user:dev1", "a", T0), "at most");
+    expect_taken(request_for(store, LIMIT_POLICY_GRANT_SCAN + 2, "user:dev2", "a", T0));
     store_free(store);
 }
 

@@ -30,7 +30,7 @@ struct world {
 
 static uint32_t standing_of(const struct world *world, const char *person)
 {
-    return store_standing_roles(world->store, slice_str(person), (struct slice){0}, world->now_ms) & POWER_ROLES;
+    return store_standing_roles(world->store, slice_str(person), (struct slice){0}, world->now_ms) & ADMIN_ROLE_MASK;
 }
 
 static struct command some_command(struct world *world)
@@ -85,7 +85,7 @@ static uint32_t power_allowed(const struct world *world, const char *person)
     for (uint32_t i = 0; store_role_at(world->store, i, &binding); i++) {
         expect(slice_to_cstr(binding.member, member, sizeof member));
         const struct role_expiry term = term_for(world->store, member);
-        expect_eq((binding.roles & POWER_ROLES) != 0, term.owner.len > 0 && term.expires_ms > 0, "%s", member);
+        expect_eq((binding.roles & ADMIN_ROLE_MASK) != 0, term.owner.len > 0 && term.expires_ms > 0, "%s", member);
         bool may_be_last = (binding.roles & ROLE_OPERATOR) != 0 && !term.short_lived && strchr(member, '*') == NULL;
         if (principal_matches(binding.member, slice_str(person)) && (world->now_ms < term.expires_ms || may_be_last))
             roles |= binding.roles;
@@ -93,7 +93,7 @@ static uint32_t power_allowed(const struct world *world, const char *person)
     for (uint64_t i = world->n_grants; i > 0 && i + 40 > world->n_grants; i--)
         if (store_get(world->store, fixture_id(i), &grant) && grant.state == GRANT_ACTIVE &&
             world->now_ms < grant.deadline_ms && slice_equal(grant.subject, slice_str(person)))
-            roles |= power_role_of(grant.resource);
+            roles |= admin_role_of_resource(grant.resource);
     return roles;
 }
 

@@ -84,7 +84,7 @@ Test(role_grants, G3_each_role_holds_from_its_approval_to_its_deadline_also_afte
     struct store *was = store;
     store = restored_from(was);
     store_free(was);
-    expect_eq(power_at(store, TEMP, T0 + HOUR_MS - 1), POWER_ROLES);
+    expect_eq(power_at(store, TEMP, T0 + HOUR_MS - 1), ADMIN_ROLE_MASK);
     expect_eq(power_at(store, TEMP, T0 + HOUR_MS), 0);
     expect_eq(power_at(store, "user:req2", T0), 0);
     const struct command lock = sent_by(TEMP, lock_on(LOCK_SUBJECT, "user:dev1", 0));

@@ -31,10 +31,10 @@ static void must(struct command command)
     must_at(command, T0);
 }
 
-static struct store_power_counts counts_at(int64_t now_ms)
+static struct store_admin_counts counts_at(int64_t now_ms)
 {
-    struct store_power_counts counts;
-    store_power_counts(store, now_ms, &counts);
+    struct store_admin_counts counts;
+    store_admin_counts(store, now_ms, &counts);
     return counts;
 }
 

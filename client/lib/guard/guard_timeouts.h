@@ -13,27 +13,27 @@
 
 /* Maximum admission timeout, unless the lease is longer. It equals the default lease, because the node may be
  * unusable. */
-#define GUARD_PATIENCE_US_MAX (3 * 1000000ll)
+#define GUARD_TIMEOUT_US_MAX (3 * 1000000ll)
 
 /* Initialize it with zeros. */
-struct guard_patience {
+struct guard_timeouts {
     uint32_t given_up; /* Number of consecutive admissions that timed out. */
     int64_t took_us;   /* Duration of the last admission. */
 };
 
 /* Returns the admission timeout, measured from the opening of the stream. */
-static inline int64_t guard_patience_admission_us(const struct guard_patience *timeouts, int64_t lease_us)
+static inline int64_t guard_admission_timeout_us(const struct guard_timeouts *timeouts, int64_t lease_us)
 {
     int64_t wait_us = lease_us > 2 * timeouts->took_us ? lease_us : 2 * timeouts->took_us;
-    for (uint32_t i = 0; i < timeouts->given_up && wait_us < GUARD_PATIENCE_US_MAX; i++)
+    for (uint32_t i = 0; i < timeouts->given_up && wait_us < GUARD_TIMEOUT_US_MAX; i++)
         wait_us *= 2;
-    wait_us = wait_us < GUARD_PATIENCE_US_MAX ? wait_us : GUARD_PATIENCE_US_MAX;
+    wait_us = wait_us < GUARD_TIMEOUT_US_MAX ? wait_us : GUARD_TIMEOUT_US_MAX;
     return wait_us > lease_us ? wait_us : lease_us;
 }
 
 /* Returns the renewal timeout, measured from the admission or from the latest ping that renewed the lease. It is capped
  * at the lease, because the last admission may have waited for a leader election. */
-static inline int64_t guard_patience_promise_us(const struct guard_patience *timeouts, int64_t lease_us)
+static inline int64_t guard_renewal_timeout_us(const struct guard_timeouts *timeouts, int64_t lease_us)
 {
     int64_t wait_us = timeouts->took_us < lease_us ? timeouts->took_us : lease_us;
     return wait_us > lease_us * 2 / 3 ? wait_us : lease_us * 2 / 3;
@@ -48,10 +48,10 @@ static inline int64_t guard_patience_promise_us(const struct guard_patience *tim
  * reserves time for its admission: a third of a short lease, a fifth of a long lease, or twice the duration of the last
  * admission. If less than two thirds remain, the point has detected the failure late and independently of the others,
  * so it does not wait. */
-static inline int64_t guard_patience_return_us(const struct guard_patience *timeouts, int64_t lease_us, int64_t left_us,
+static inline int64_t guard_reconnect_delay_us(const struct guard_timeouts *timeouts, int64_t lease_us, int64_t left_us,
                                                int64_t window_us, uint8_t random)
 {
-    int64_t third_us = lease_us / 3, part_us = max_i64(min_i64(third_us, GUARD_PATIENCE_US_MAX), lease_us / 5);
+    int64_t third_us = lease_us / 3, part_us = max_i64(min_i64(third_us, GUARD_TIMEOUT_US_MAX), lease_us / 5);
     int64_t kept_us = max_i64(part_us, 2 * timeouts->took_us);
     if (left_us < 2 * third_us || left_us < kept_us)
         return 0;

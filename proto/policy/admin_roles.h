@@ -8,24 +8,24 @@
 
 #include "proto/command/command.h"
 
-#define POWER_ROLES ((uint32_t)(ROLE_APPROVER | ROLE_OPERATOR | ROLE_AUDITOR))
-#define POWER_N_ROLES 3
+#define ADMIN_ROLE_MASK ((uint32_t)(ROLE_APPROVER | ROLE_OPERATOR | ROLE_AUDITOR))
+#define ADMIN_ROLE_COUNT 3
 /* A role's resource is this prefix followed by the role's name. */
 #define ADMIN_ROLE_RESOURCES "lapse/roles/"
 /* The only action of a role grant. */
-#define POWER_ACTION "use"
+#define ADMIN_ROLE_ACTION "use"
 
 /* Returns the role whose resource is exactly `resource`. Returns 0 for any other resource, and for all patterns. */
-uint32_t power_role_of(struct slice resource);
-/* Returns the resource of one of POWER_ROLES as a static string. */
-struct slice power_resource_of(uint32_t role);
+uint32_t admin_role_of_resource(struct slice resource);
+/* Returns the resource of one of ADMIN_ROLE_MASK as a static string. */
+struct slice admin_role_resource(uint32_t role);
 /* Returns true if a path or pattern overlaps the resource of a role. */
-bool power_overlaps(struct slice pattern);
+bool admin_roles_overlap(struct slice pattern);
 
 /* lapse.v1.RoleExpiry documents the members. Slices are borrowed. */
 struct role_expiry {
     struct slice member;
-    struct slice roles[POWER_N_ROLES];
+    struct slice roles[ADMIN_ROLE_COUNT];
     uint32_t n_roles;
     struct slice owner;
     int64_t expires_ms;

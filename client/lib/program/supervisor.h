@@ -9,33 +9,33 @@
  * The program stays in the front's process group, so that it receives the terminal's signals. It is killed if the
  * supervisor dies, and the front process then cleans up. Access stays open until its deadline only if both processes
  * are killed at once. */
-#ifndef LAPSE_CLIENT_LIB_PROGRAM_KEEPER_H
-#define LAPSE_CLIENT_LIB_PROGRAM_KEEPER_H
+#ifndef LAPSE_CLIENT_LIB_PROGRAM_SUPERVISOR_H
+#define LAPSE_CLIENT_LIB_PROGRAM_SUPERVISOR_H
 
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
-struct keeper_job {
+struct supervisor_job {
     int (*work)(void *arg);        /* Runs in the supervisor, and returns the exit code. */
     void (*was_killed)(void *arg); /* Runs in the front process to clean up if the supervisor was killed. */
     size_t arg_size;
 };
 /* Runs the job, and returns its exit code in the front process. `arg` is copied to memory that both processes share.
  * Call it before starting any thread. */
-int keeper_run(const struct keeper_job *job, const void *arg);
+int supervisor_run(const struct supervisor_job *job, const void *arg);
 
 /* --- In the supervisor -------------------------------------------------------------------------------------------- */
 
-struct keeper_news {
-    int signal;  /* 0 after a timeout or keeper_wake. The death of the front process is reported as SIGTERM. */
+struct supervisor_event {
+    int signal;  /* 0 after a timeout or supervisor_wake. The death of the front process is reported as SIGTERM. */
     bool by_key; /* The terminal sent the signal, so the program has received it too. */
 };
-/* Waits at most `at_most_ms` for a signal or for keeper_wake. */
-struct keeper_news keeper_wait(int64_t at_most_ms);
-/* Interrupts keeper_wait. Any thread may call it. */
-void keeper_wake(void);
+/* Waits at most `at_most_ms` for a signal or for supervisor_wake. */
+struct supervisor_event supervisor_wait(int64_t at_most_ms);
+/* Interrupts supervisor_wait. Any thread may call it. */
+void supervisor_wake(void);
 /* Returns 128 plus the number of a signal that has arrived since the last wait, or 0 if there is none. */
-int keeper_was_stopped(void);
+int supervisor_was_stopped(void);
 
 #endif

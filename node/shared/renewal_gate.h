@@ -12,8 +12,8 @@
  *
  * Times are microseconds on the boot clock. All functions are thread-safe. A gate's lock is acquired before the
  * source's. */
-#ifndef LAPSE_NODE_SHARED_PROMISE_GATE_H
-#define LAPSE_NODE_SHARED_PROMISE_GATE_H
+#ifndef LAPSE_NODE_SHARED_RENEWAL_GATE_H
+#define LAPSE_NODE_SHARED_RENEWAL_GATE_H
 
 #include <pthread.h>
 #include <stdbool.h>

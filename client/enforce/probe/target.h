@@ -1,24 +1,24 @@
 /* A probe target, as seen by a client. Each kind uses a real client: http.c, postgresql.c, mariadb.c and exec.c.
  *
  * A call blocks for at most the target's timeout. */
-#ifndef LAPSE_CLIENT_ENFORCE_PROBE_DOOR_H
-#define LAPSE_CLIENT_ENFORCE_PROBE_DOOR_H
+#ifndef LAPSE_CLIENT_ENFORCE_PROBE_TARGET_H
+#define LAPSE_CLIENT_ENFORCE_PROBE_TARGET_H
 
 #include "client/enforce/probe/config.h"
 
-/* DOOR_REFUSED requires evidence in the response that Lapse denied the access. Otherwise a banned address, a failed
+/* PROBE_DENIED requires evidence in the response that Lapse denied the access. Otherwise a banned address, a failed
  * application or a network outage would look like a successful revocation. */
-enum probe_outcome { DOOR_OPEN, DOOR_REFUSED, DOOR_UNKNOWN };
+enum probe_outcome { PROBE_ALLOWED, PROBE_DENIED, PROBE_UNKNOWN };
 
 #define PROBE_MESSAGE_SIZE 320
 
-struct door_answer {
+struct probe_response {
     enum probe_outcome outcome;
     char message[PROBE_MESSAGE_SIZE]; /* The target's response, for display. */
 };
 
 /* The prober's identity, and the certificate that it presents when a target requests one. */
-struct door_identity {
+struct probe_identity {
     const char *certificate, *key, *authorities;
     char principal[LIMIT_PRINCIPAL + 1]; /* From the certificate. */
 };
@@ -27,26 +27,28 @@ struct visit; /* An admitted connection. */
 
 struct probe_driver {
     /* Connects as a new client and sends one request. `address` is the target's own address or one of its `bypasses`
-     * entries. Returns NULL unless the result is DOOR_OPEN. */
-    struct visit *(*attempt)(const struct probe_door *target, const char *address, const struct door_identity *identity,
-                             struct door_answer *answer);
+     * entries. Returns NULL unless the result is PROBE_ALLOWED. */
+    struct visit *(*attempt)(const struct probe_target *target, const char *address,
+                             const struct probe_identity *identity, struct probe_response *answer);
     /* Sends another request on the same connection. */
-    void (*ask)(struct visit *visit, struct door_answer *answer);
+    void (*ask)(struct visit *visit, struct probe_response *answer);
     void (*leave)(struct visit *visit); /* accepts NULL */
     /* Set only for databases. `begin_statement` starts a statement without waiting for it. The statement holds a lock
      * named after the target and the prober, and runs for `for_s` seconds unless it is terminated. `find_statement`
-     * reports DOOR_OPEN if such a statement still holds the lock. */
+     * reports PROBE_ALLOWED if such a statement still holds the lock. */
     void (*begin_statement)(struct visit *visit, uint32_t for_s);
-    void (*find_statement)(struct visit *visit, struct door_answer *answer);
+    void (*find_statement)(struct visit *visit, struct probe_response *answer);
 };
 
-extern const struct probe_driver probe_driver_http, probe_driver_postgresql, probe_driver_mariadb, door_exec;
+extern const struct probe_driver probe_driver_http, probe_driver_postgresql, probe_driver_mariadb, probe_driver_exec;
 const struct probe_driver *probe_driver_of(enum probe_kind kind);
 
 /* Fills `answer` with the result and the message, reduced to one line. The kinds use this. */
-void door_answer(struct door_answer *answer, enum probe_outcome outcome, const char *format, ...) LAPSE_PRINTF(3, 4);
-/* Returns DOOR_REFUSED if `message` contains the target's configured denial string or, if there is none, one of the
- * NULL-terminated `usual` strings. Otherwise returns DOOR_UNKNOWN. */
-enum probe_outcome probe_classify_error(const struct probe_door *target, const char *message, const char *const *usual);
+void probe_response(struct probe_response *answer, enum probe_outcome outcome, const char *format, ...)
+    LAPSE_PRINTF(3, 4);
+/* Returns PROBE_DENIED if `message` contains the target's configured denial string or, if there is none, one of the
+ * NULL-terminated `usual` strings. Otherwise returns PROBE_UNKNOWN. */
+enum probe_outcome probe_classify_error(const struct probe_target *target, const char *message,
+                                        const char *const *usual);
 
 #endif

@@ -1,4 +1,4 @@
-#include "node/shared/promise_gate.h"
+#include "node/shared/renewal_gate.h"
 
 #include "base/check.h"
 #include "base/drift.h"

@@ -1,4 +1,4 @@
-#include "client/enforce/probe/door.h"
+#include "client/enforce/probe/target.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -6,14 +6,12 @@
 const struct probe_driver *probe_driver_of(enum probe_kind kind)
 {
     static const struct probe_driver *const kinds[] = {
-        [PROBE_HTTP] = &probe_driver_http,
-        [PROBE_POSTGRESQL] = &probe_driver_postgresql,
+        [PROBE_HTTP] = &probe_driver_http,       [PROBE_POSTGRESQL] = &probe_driver_postgresql,
 #ifdef LAPSE_MARIADB
         [PROBE_MARIADB] = &probe_driver_mariadb,
 #endif
-        [PROBE_EXEC] = &door_exec,
-        [PROBE_SSH] = &door_exec,
-        [PROBE_SUDO] = &door_exec,
+        [PROBE_EXEC] = &probe_driver_exec,       [PROBE_SSH] = &probe_driver_exec,
+        [PROBE_SUDO] = &probe_driver_exec,
     };
     return kinds[kind];
 }
@@ -38,7 +36,7 @@ static void copy_line(const char *text, char *out, size_t size)
     out[len] = '\0';
 }
 
-void door_answer(struct door_answer *answer, enum probe_outcome outcome, const char *format, ...)
+void probe_response(struct probe_response *answer, enum probe_outcome outcome, const char *format, ...)
 {
     char text[1024];
     va_list args;
@@ -49,11 +47,12 @@ void door_answer(struct door_answer *answer, enum probe_outcome outcome, const c
     copy_line(text, answer->message, sizeof answer->message);
 }
 
-enum probe_outcome probe_classify_error(const struct probe_door *target, const char *message, const char *const *usual)
+enum probe_outcome probe_classify_error(const struct probe_target *target, const char *message,
+                                        const char *const *usual)
 {
     const char *const own[] = {target->refused, NULL};
     for (const char *const *words = *target->refused == '\0' ? usual : own; *words != NULL; words++)
         if (strstr(message, *words) != NULL)
-            return DOOR_REFUSED;
-    return DOOR_UNKNOWN;
+            return PROBE_DENIED;
+    return PROBE_UNKNOWN;
 }

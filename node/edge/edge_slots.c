@@ -19,7 +19,7 @@
 /* At this rate, a full node with 16,000 connections is checked in thirteen seconds. */
 #define CHECKS_PER_TICK 64u
 
-void edge_complain(struct edge_connection *connection, const struct lapse_error *why)
+void edge_log_refused_connection(struct edge_connection *connection, const struct lapse_error *why)
 {
     const struct stream_peer *peer = grpc_connection_peer(connection->grpc);
     struct edge *edge = connection->edge;
@@ -33,13 +33,13 @@ void edge_complain(struct edge_connection *connection, const struct lapse_error 
 
 static void dequeue_connection(struct edge_connection *connection)
 {
-    if (connection->place != PLACE_NONE)
+    if (connection->place != SLOT_NONE)
         TAILQ_REMOVE(&connection->edge->placed, connection, placed);
 }
 
 static void enqueue_connection(struct edge_connection *connection)
 {
-    if (connection->place != PLACE_NONE)
+    if (connection->place != SLOT_NONE)
         TAILQ_INSERT_TAIL(&connection->edge->placed, connection, placed);
 }
 
@@ -54,21 +54,21 @@ static bool are_points_reconnecting(const struct edge *edge)
 static void assign_slot(struct edge_connection *connection, enum place wanted)
 {
     struct lapse_error error;
-    bool had = connection->place != PLACE_NONE;
+    bool had = connection->place != SLOT_NONE;
     dequeue_connection(connection);
     lapse_result result =
-        admission_take_place(connection->edge->admission, connection->entry, &connection->place, wanted, &error);
+        admission_take_slot(connection->edge->admission, connection->entry, &connection->place, wanted, &error);
     enqueue_connection(connection);
-    if (connection->place != PLACE_NONE) {
+    if (connection->place != SLOT_NONE) {
         const struct stream_peer *peer = grpc_connection_peer(connection->grpc);
         tls_stream_welcome(grpc_connection_stream(connection->grpc));
-        if (!had && connection->place == PLACE_ENFORCER && are_points_reconnecting(connection->edge))
+        if (!had && connection->place == SLOT_ENFORCER && are_points_reconnecting(connection->edge))
             tls_listener_extend_burst(connection->edge->listener);
         if (!peer->login) /* Login certificates expire daily, and users log in again. */
-            expiry_look(EXPIRY_CLIENT, peer->principal, peer->validity);
+            expiry_warn_if_near(EXPIRY_CLIENT, peer->principal, peer->validity);
     } else if (!lapse_is_ok(result)) {
         metric_add(METRIC_CONNECTIONS_REFUSED, 1);
-        edge_complain(connection, &error);
+        edge_log_refused_connection(connection, &error);
         grpc_connection_shutdown(connection->grpc, 0);
     } else if (had) {
         grpc_connection_shutdown(connection->grpc, 0);
@@ -82,9 +82,9 @@ static void on_roles(struct edge_connection *connection, const struct core_call 
     if (call->error.code == LAPSE_OK)
         assign_slot(connection, slot_of_roles(call->roles));
     else if (call->error.code == LAPSE_PERMISSION_DENIED)
-        assign_slot(connection, PLACE_NONE);
-    else if (connection->place == PLACE_NONE)
-        assign_slot(connection, PLACE_OTHER);
+        assign_slot(connection, SLOT_NONE);
+    else if (connection->place == SLOT_NONE)
+        assign_slot(connection, SLOT_OTHER);
 }
 
 static void on_answer_mail(struct mail *mail)
@@ -112,7 +112,7 @@ static void look_up_roles(struct edge_connection *connection)
     call->answered = on_answered;
     connection->asked = call;
     connection->asked_ms = clock_boot_ms();
-    if (core_ask(connection->edge->core, call))
+    if (core_submit(connection->edge->core, call))
         return;
     connection->asked = NULL;
     (void)lapse_fail(&call->error, LAPSE_RESOURCE_EXHAUSTED, "this node is overloaded: the core queue is full");
@@ -120,23 +120,23 @@ static void look_up_roles(struct edge_connection *connection)
     core_call_free(call);
 }
 
-void edge_place_open(struct edge_connection *connection)
+void edge_slot_open(struct edge_connection *connection)
 {
     look_up_roles(connection);
 }
 
-void edge_place_close(struct edge_connection *connection)
+void edge_slot_close(struct edge_connection *connection)
 {
     struct lapse_error error;
     if (connection->asked != NULL)
         connection->asked->owner = NULL; /* Safe, because the core never reads `owner`. */
     dequeue_connection(connection);
     lapse_result left =
-        admission_take_place(connection->edge->admission, connection->entry, &connection->place, PLACE_NONE, &error);
+        admission_take_slot(connection->edge->admission, connection->entry, &connection->place, SLOT_NONE, &error);
     CHECK(lapse_is_ok(left));
 }
 
-void edge_places_look(struct edge *edge)
+void edge_slots_recheck(struct edge *edge)
 {
     int64_t now_ms = clock_boot_ms();
     for (unsigned checks = 0; checks < CHECKS_PER_TICK && !edge->draining; checks++) {

@@ -1,8 +1,8 @@
-#include "proto/policy/power.h"
+#include "proto/policy/admin_roles.h"
 
 #include "base/check.h"
 
-struct slice power_resource_of(uint32_t role)
+struct slice admin_role_resource(uint32_t role)
 {
     CHECK(role == ROLE_APPROVER || role == ROLE_OPERATOR || role == ROLE_AUDITOR);
     return slice_str(role == ROLE_APPROVER   ? ADMIN_ROLE_RESOURCES "approver"
@@ -10,19 +10,19 @@ struct slice power_resource_of(uint32_t role)
                                              : ADMIN_ROLE_RESOURCES "auditor");
 }
 
-uint32_t power_role_of(struct slice resource)
+uint32_t admin_role_of_resource(struct slice resource)
 {
     /* This runs for every request and event, so reject other resources quickly. */
     if (resource.len < sizeof ADMIN_ROLE_RESOURCES ||
         memcmp(resource.data, ADMIN_ROLE_RESOURCES, strlen(ADMIN_ROLE_RESOURCES)) != 0)
         return 0;
     for (uint32_t role = ROLE_APPROVER; role <= ROLE_AUDITOR; role <<= 1)
-        if (slice_equal(resource, power_resource_of(role)))
+        if (slice_equal(resource, admin_role_resource(role)))
             return role;
     return 0;
 }
 
-bool power_overlaps(struct slice pattern)
+bool admin_roles_overlap(struct slice pattern)
 {
-    return power_role_of(pattern) != 0 || resource_covers(pattern, power_resource_of(ROLE_OPERATOR));
+    return admin_role_of_resource(pattern) != 0 || resource_covers(pattern, admin_role_resource(ROLE_OPERATOR));
 }

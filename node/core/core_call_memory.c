@@ -12,7 +12,7 @@ struct core_string {
 
 struct core_call *core_call_new(enum core_op op, const char *principal, int64_t timeout_ms)
 {
-    static const struct own_domains none;
+    static const struct local_domain_set none;
     struct core_call *call = mem_calloc(1, sizeof *call);
     call->own = &none;
     call->op = op;

@@ -1,4 +1,4 @@
-#include "client/lib/program/keeper.h"
+#include "client/lib/program/supervisor.h"
 
 #include <pthread.h>
 #include <signal.h>
@@ -36,12 +36,12 @@ static int wait_for_supervisor(pid_t supervisor, const sigset_t *signals)
 }
 
 /* Runs the front process. If the supervisor is killed, this process adopts its children and cleans up. */
-static int front_run(pid_t supervisor, const sigset_t *signals, const struct keeper_job *job, void *arg)
+static int front_run(pid_t supervisor, const sigset_t *signals, const struct supervisor_job *job, void *arg)
 {
     int status = wait_for_supervisor(supervisor, signals);
     if (WIFEXITED(status))
         return WEXITSTATUS(status);
-    (void)program_end_all(0);
+    (void)program_terminate_all(0);
     job->was_killed(arg);
     return 128 + WTERMSIG(status);
 }
@@ -64,7 +64,7 @@ static void init_supervisor(pid_t front)
         (void)raise(FRONT_GONE);
 }
 
-int keeper_run(const struct keeper_job *job, const void *arg)
+int supervisor_run(const struct supervisor_job *job, const void *arg)
 {
     sigset_t signals;
     pid_t front = getpid();
@@ -95,7 +95,7 @@ int keeper_run(const struct keeper_job *job, const void *arg)
     _exit(code);
 }
 
-struct keeper_news keeper_wait(int64_t at_most_ms)
+struct supervisor_event supervisor_wait(int64_t at_most_ms)
 {
     siginfo_t info = {0};
     sigset_t signals;
@@ -103,24 +103,25 @@ struct keeper_news keeper_wait(int64_t at_most_ms)
     (void)sigprocmask(SIG_BLOCK, NULL, &signals);
     int signal = sigtimedwait(&signals, &info, &time);
     if (signal == FRONT_GONE)
-        return (struct keeper_news){.signal = SIGTERM};
+        return (struct supervisor_event){.signal = SIGTERM};
     if (signal < 0 || signal == WAKE)
-        return (struct keeper_news){0};
-    return (struct keeper_news){.signal = signal, .by_key = info.si_code == SI_QUEUE && info.si_value.sival_int != 0};
+        return (struct supervisor_event){0};
+    return (struct supervisor_event){.signal = signal,
+                                     .by_key = info.si_code == SI_QUEUE && info.si_value.sival_int != 0};
 }
 
-int keeper_was_stopped(void)
+int supervisor_was_stopped(void)
 {
     /* Poll twice, because a wakeup may be queued before the signal. */
     for (int i = 0; i < 2; i++) {
-        struct keeper_news news = keeper_wait(0);
+        struct supervisor_event news = supervisor_wait(0);
         if (news.signal != 0)
             return 128 + news.signal;
     }
     return 0;
 }
 
-void keeper_wake(void)
+void supervisor_wake(void)
 {
     (void)pthread_kill(main_thread, WAKE);
 }
