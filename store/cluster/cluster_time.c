@@ -98,7 +98,7 @@ static lapse_result check_running(struct apply *apply, int64_t ahead_ms)
 }
 
 static const struct bulk_revocation all_grants = {.filter = {.resource = {(const uint8_t *)"*", 1}},
-                                                  .reason = slice_str("cluster time was ahead")};
+                                                  .reason = {(const uint8_t *)"cluster time was ahead", 22}};
 
 /* An operator who slows the clock must choose whether current grants are kept or revoked, so that no access is
  * prolonged without a decision. */

@@ -10,14 +10,14 @@ import traceback
 
 from deployment import Deployment
 from faults import Faults
-from harness import PATIENCE_S, eventually
+from harness import WAIT_TIMEOUT_S, eventually
 from oracles import CRASH, RECOVERY, Oracles, find_audit_gaps
 from timeline import Timeline
 from watcher import Watcher
 from workload import Visit
 
 AUDIT_WAIT_S = 5
-JOIN_TIMEOUT_S = 3 * PATIENCE_S  # Longer than the harness's timeouts, whose errors are more specific.
+JOIN_TIMEOUT_S = 3 * WAIT_TIMEOUT_S  # Longer than the harness's timeouts, whose errors are more specific.
 LOG_TAIL_BYTES = 1500
 
 

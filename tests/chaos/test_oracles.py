@@ -78,14 +78,14 @@ class AtTheResource(Planted):
         access = self.visit.connect(self.visit.grant(point))
         with run.faults.kill(point):
             self.visit.revoke(access)
-            with mock.patch.object(harness, "PATIENCE_S", 1):
+            with mock.patch.object(harness, "WAIT_TIMEOUT_S", 1):
                 run.wait_resolved()
         self.assert_reported(oracles.RECOVERY, "EXPOSURE_ABSENT")
 
     def test_a_point_that_does_not_recover(self):
         point = deployment.agents[1]
         access = self.visit.grant(point)
-        with run.faults.kill(point), mock.patch.object(harness, "PATIENCE_S", 1), self.assertRaises(Aborted):
+        with run.faults.kill(point), mock.patch.object(harness, "WAIT_TIMEOUT_S", 1), self.assertRaises(Aborted):
             run.join([run.spawn(self.visit.connect, access)])
         self.assert_reported(oracles.RECOVERY, "never happened")
 

@@ -6,7 +6,7 @@ import subprocess
 import urllib.error
 import urllib.request
 
-from harness import LAPSE, PATIENCE_S, eventually, free_ports
+from harness import LAPSE, WAIT_TIMEOUT_S, eventually, free_ports
 
 
 class Answer:
@@ -43,7 +43,7 @@ class Console:
     def end(self):
         """Its exit code."""
         self.process.terminate()
-        return self.process.wait(PATIENCE_S)
+        return self.process.wait(WAIT_TIMEOUT_S)
 
     def log(self):
         return self.log_path.read_text()
@@ -60,7 +60,7 @@ class Console:
 
     # --- as a browser
 
-    def open(self, path, body=None, headers=None, method=None, timeout=PATIENCE_S):
+    def open(self, path, body=None, headers=None, method=None, timeout=WAIT_TIMEOUT_S):
         """The answer while it comes."""
         data = None if body is None else body if isinstance(body, bytes) else json.dumps(body).encode()
         headers = {"Content-Type": "application/json", **({"Lapse-Token": self.token} if self.token else {}), **(headers or {})}

@@ -41,7 +41,7 @@ DOMAIN = "example.org"
 FAKETIME = next((f"{path}:libc.so.6" for path in glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")), None)
 # Otherwise clang's address sanitizer reads the clock within malloc, faketime calls malloc for that, and the program never starts.
 os.environ["ASAN_OPTIONS"] = os.environ.get("ASAN_OPTIONS", "") + ":allocator_release_to_os_interval_ms=-1"
-PATIENCE_S = 180
+WAIT_TIMEOUT_S = 180
 # `scripts/test --all`. "1": every case, with as many rounds as a fault that is seldom seen may take; "cases": with the usual rounds.
 IS_LONG = os.environ.get("LAPSE_LONG") in ("1", "cases")
 
@@ -112,7 +112,7 @@ def eventually(what, attempt, pause_s=0.02):
         value = attempt()
         if value:
             return value
-        if time.monotonic() > first + PATIENCE_S:
+        if time.monotonic() > first + WAIT_TIMEOUT_S:
             raise AssertionError(f"never happened: {what}")
         time.sleep(max(pause_s, time.monotonic() - begun, min((begun - first) / 10, 10 * pause_s)))
 
@@ -252,12 +252,12 @@ class Node:
         """Ends the process and returns its exit code."""
         self.process.send_signal(signal.SIGCONT)
         self.process.send_signal(sig)
-        code = self.process.wait(PATIENCE_S)
+        code = self.process.wait(WAIT_TIMEOUT_S)
         self.process = None
         return code
 
     def wait_exit(self):
-        code = self.process.wait(PATIENCE_S)
+        code = self.process.wait(WAIT_TIMEOUT_S)
         self.process = None
         return code
 
@@ -394,7 +394,7 @@ class Cluster:
         """In which `lapse` is this user, against all nodes."""
         certificate, key, ca = self.pki.files(user)
         return {**os.environ, "LAPSE_ENDPOINTS": ",".join(node.endpoint for node in self.nodes), "LAPSE_CERTIFICATE": str(certificate),
-                "LAPSE_KEY": str(key), "LAPSE_CA_FILE": str(ca), "LAPSE_TIMEOUT": f"{PATIENCE_S}s", "TZ": "UTC",
+                "LAPSE_KEY": str(key), "LAPSE_CA_FILE": str(ca), "LAPSE_TIMEOUT": f"{WAIT_TIMEOUT_S}s", "TZ": "UTC",
                 "XDG_CONFIG_HOME": str(self.dir / "config"), "XDG_CACHE_HOME": str(self.dir / "cache"),
                 "PATH": f"{LAPSE.parent}:{os.environ['PATH']}"}
 
@@ -439,7 +439,7 @@ class Cluster:
             cache[user, node.id] = self.channel(user, node)
         return cache[user, node.id]
 
-    def call(self, user, service, method, node=None, timeout=PATIENCE_S, **fields):
+    def call(self, user, service, method, node=None, timeout=WAIT_TIMEOUT_S, **fields):
         """One call to one node. Mutating calls are repeated with their request_id while their outcome is unknown."""
         request = message(service, method)(**fields)
         if "request_id" in request.DESCRIPTOR.fields_by_name and not request.request_id:
@@ -450,7 +450,7 @@ class Cluster:
                 return getattr(self.stub(user, service, node), method)(request, timeout=min(10, timeout))
             except grpc.RpcError as error:
                 unknown = error.code() in (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.UNKNOWN, grpc.StatusCode.DEADLINE_EXCEEDED)
-                if not unknown or time.monotonic() > until or timeout < PATIENCE_S:
+                if not unknown or time.monotonic() > until or timeout < WAIT_TIMEOUT_S:
                     raise
                 self.renew(user, node or self.nodes[0])
                 time.sleep(0.02)

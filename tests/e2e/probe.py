@@ -17,7 +17,7 @@ import time
 import unittest
 import uuid
 
-from harness import BUILD, LAPSE, LONG_LEASES, PATIENCE_S, Cluster, eventually, grpc, messages
+from harness import BUILD, LAPSE, LONG_LEASES, WAIT_TIMEOUT_S, Cluster, eventually, grpc, messages
 
 GUARD_PROBE = BUILD / "tests" / "e2e" / "guard-probe"
 SLOT = struct.Struct("=qqqqQQ16x")
@@ -116,11 +116,11 @@ class Probe:
     def quit(self):
         """With a goodbye; returns the exit code."""
         self.process.stdin.write("quit\n")
-        self.process.wait(PATIENCE_S)
+        self.process.wait(WAIT_TIMEOUT_S)
         return self._gone()
 
     def _gone(self):
-        code = self.process.wait(PATIENCE_S)
+        code = self.process.wait(WAIT_TIMEOUT_S)
         self.reader.join()
         self.process.stdin.close()
         self.process.stdout.close()
@@ -142,7 +142,7 @@ class Probe:
 
     def _next(self, wanted, n):
         """The first thing said from number n on that is wanted. Under `news`."""
-        until = time.monotonic() + PATIENCE_S
+        until = time.monotonic() + WAIT_TIMEOUT_S
         while True:
             for said in self.said[n:]:
                 if wanted(said):

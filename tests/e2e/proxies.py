@@ -33,7 +33,7 @@ class Process:
         if self.process.poll() is None:
             self.process.send_signal(signal.SIGCONT)
             self.process.send_signal(sig)
-        code = self.process.wait(harness.PATIENCE_S)
+        code = self.process.wait(harness.WAIT_TIMEOUT_S)
         self.process = None
         return code
 

@@ -47,7 +47,7 @@ class Point:
     def stop(self):
         if self.process is not None:
             self.process.kill()
-            self.process.wait(harness.PATIENCE_S)
+            self.process.wait(harness.WAIT_TIMEOUT_S)
             self.process = None
 
     def ask(self, method, path, body=None):
@@ -82,7 +82,7 @@ class Reader:
         self.work = self.dir / "work"
         self.work.mkdir()
         port = port or ports_in_a_row()
-        self.env = {**os.environ, "LAPSE_BUILD": str(BUILD), "LAPSE_PORT": str(port), "LAPSE_TIMEOUT": f"{harness.PATIENCE_S}s", "TZ": "UTC",
+        self.env = {**os.environ, "LAPSE_BUILD": str(BUILD), "LAPSE_PORT": str(port), "LAPSE_TIMEOUT": f"{harness.WAIT_TIMEOUT_S}s", "TZ": "UTC",
                     "XDG_CONFIG_HOME": str(self.dir / "config"), "PATH": f"{LAPSE.parent}:{os.environ['PATH']}"}
         self.endpoints = ",".join(f"127.0.0.1:{port + 10 * i}" for i in range(nodes))
         test.addCleanup(self.stop)

@@ -84,7 +84,7 @@ class Client:
     def __init__(self, port, name="dev1"):
         self.name = name
         self.socket = socket.create_connection(("127.0.0.1", port))
-        self.socket.settimeout(harness.PATIENCE_S)
+        self.socket.settimeout(harness.WAIT_TIMEOUT_S)
         self.last = None  # when the last byte came
         self.ended = threading.Event()
 
@@ -254,7 +254,7 @@ action = read
         self.assertFalse(client.ended.is_set())
         began, returned = self.revoke(grant)
         taken = self.application.taken
-        self.assertTrue(client.ended.wait(harness.PATIENCE_S), "it goes on after the revocation")
+        self.assertTrue(client.ended.wait(harness.WAIT_TIMEOUT_S), "it goes on after the revocation")
         print(f"{name}: {'upload' if send else 'download'}: last byte {(client.last - began) * 1000:.1f} ms after Revoke was called, which took "
               f"{(returned - began) * 1000:.1f} ms", flush=True)
         self.assertLess(client.last, returned + 0.05, "G5: bytes flowed after an enforced revocation")

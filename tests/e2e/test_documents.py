@@ -35,7 +35,7 @@ class DocumentsTest(unittest.TestCase):
     def test_the_quickstart_closes_an_open_connection_and_its_evidence_says_enforced(self):
         work = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="lapse-e2e-")))
         work.chmod(0o755)
-        env = {**os.environ, "LAPSE_BUILD": str(harness.BUILD), "LAPSE_PORT": str(ports_in_a_row()), "LAPSE_TIMEOUT": f"{harness.PATIENCE_S}s", "XDG_CONFIG_HOME": str(work)}
+        env = {**os.environ, "LAPSE_BUILD": str(harness.BUILD), "LAPSE_PORT": str(ports_in_a_row()), "LAPSE_TIMEOUT": f"{harness.WAIT_TIMEOUT_S}s", "XDG_CONFIG_HOME": str(work)}
         self.addCleanup(harness.run, DEV_CLUSTER, "stop", work / "cluster", env=env, check=False)
         said = harness.run(ROOT / "scripts/quickstart", "--dir", work / "cluster", env=env).stdout
         self.assertRegex(said, r"(?s)connections at the service: 1\n.*lapse revoke, which returns after.*connections at the service: 0\n")
@@ -448,7 +448,7 @@ class DocumentsTest(unittest.TestCase):
             self.addCleanup(process.kill)
         certificate, key, ca = pki.files("operator")
         operator = {**os.environ, "PATH": f"{LAPSE.parent}:{os.environ['PATH']}", "LAPSE_ENDPOINTS": ",".join(f"127.0.0.1:{ports[0]}" for ports in nodes.values()),
-                    "LAPSE_CERTIFICATE": str(certificate), "LAPSE_KEY": str(key), "LAPSE_CA_FILE": str(ca), "LAPSE_TIMEOUT": f"{harness.PATIENCE_S}s"}
+                    "LAPSE_CERTIFICATE": str(certificate), "LAPSE_KEY": str(key), "LAPSE_CA_FILE": str(ca), "LAPSE_TIMEOUT": f"{harness.WAIT_TIMEOUT_S}s"}
         harness.run(LAPSE, "cluster", "roles", "set", "user:oncall", "approver", env=operator)
         self.assertIn("user:oncall", harness.run(LAPSE, "cluster", "roles", "list", env=operator).stdout)
         status = harness.run(LAPSE, "cluster", "status", env=operator).stdout

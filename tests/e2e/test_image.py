@@ -19,7 +19,7 @@ import unittest
 sys.path.append(str(pathlib.Path(__file__).resolve().parent / "servers"))
 
 import postgres
-from harness import LAPSE, LONG_LEASES, PATIENCE_S, ROOT, Cluster, eventually, free_ports, run
+from harness import LAPSE, LONG_LEASES, WAIT_TIMEOUT_S, ROOT, Cluster, eventually, free_ports, run
 from proxies import Application, Process, fetch, shipped, user, write_nginx
 
 USER = 65532
@@ -85,7 +85,7 @@ class Image(unittest.TestCase):
 
     def stop(self, name):
         """It ends by itself, and not by the SIGKILL that would follow."""
-        run("podman", "stop", "--time", PATIENCE_S, name)
+        run("podman", "stop", "--time", WAIT_TIMEOUT_S, name)
         self.assertEqual(self.inspect(name, "ExitCode"), "0")
         run("podman", "rm", name)
 
@@ -149,7 +149,7 @@ class Image(unittest.TestCase):
                 self.sidecar("agent", {"#ports = 443": f"ports = {port}", ":7482": f":{metrics}"}, {"/run/lapse-agent": sockets}, options, owner)
                 grant = self.cluster.request_active(resource="web/reports/*", actions=["read"])
                 eventually("dev1 is let in", lambda: fetch(port, "/reports/q1", user("dev1"))[0] == 200)
-                with socket.create_connection(("127.0.0.1", port), timeout=PATIENCE_S) as held:
+                with socket.create_connection(("127.0.0.1", port), timeout=WAIT_TIMEOUT_S) as held:
                     held.sendall(f"GET /reports/q1 HTTP/1.1\r\nHost: localhost\r\nAuthorization: {user('dev1')['Authorization']}\r\n\r\n".encode())
                     self.assertIn(b" 200 ", held.recv(4096))
                     self.cluster.lapse("operator", "revoke", grant.id, "--reason", "read", code=0 if closes else NOT_ENDED)

@@ -11,7 +11,7 @@ import urllib.parse
 import httpx
 import jsonschema
 
-from harness import Cluster, PATIENCE_S, eventually, generated, principal
+from harness import Cluster, WAIT_TIMEOUT_S, eventually, generated, principal
 
 
 class Api:
@@ -19,7 +19,7 @@ class Api:
 
     def __init__(self, cluster, user, node=None):
         certificate, key, ca = map(str, cluster.pki.files(user))
-        self.options = dict(http1=False, http2=True, verify=ca, cert=(certificate, key), timeout=PATIENCE_S, trust_env=False,
+        self.options = dict(http1=False, http2=True, verify=ca, cert=(certificate, key), timeout=WAIT_TIMEOUT_S, trust_env=False,
                             base_url=f"https://{(node or cluster.nodes[0]).endpoint}")
 
     def send(self, verb, path, **more):

@@ -135,7 +135,7 @@ action = ${{method}}
     @staticmethod
     def exchange(port, request, is_answered):
         """The application has what it gets before it answers."""
-        with socket.create_connection(("127.0.0.1", port), timeout=harness.PATIENCE_S) as connection, connection.makefile("rb") as file:
+        with socket.create_connection(("127.0.0.1", port), timeout=harness.WAIT_TIMEOUT_S) as connection, connection.makefile("rb") as file:
             connection.sendall(request)
             try:
                 while not is_answered(file):

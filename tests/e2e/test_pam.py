@@ -130,7 +130,7 @@ state = {self.state}
         if self.process.poll() is None:
             self.process.send_signal(signal.SIGCONT)
             self.process.send_signal(sig)
-        code = self.process.wait(harness.PATIENCE_S)
+        code = self.process.wait(harness.WAIT_TIMEOUT_S)
         self.process = None
         assert sig != signal.SIGTERM or code == 0, f"the agent exited {code}:\n{self.log()[-4000:]}"
 
@@ -173,7 +173,7 @@ class Session:
         for pid in self.alive():
             os.kill(pid, signal.SIGKILL)
         self.process.stdout.close()
-        self.process.wait(harness.PATIENCE_S)
+        self.process.wait(harness.WAIT_TIMEOUT_S)
 
 
 class PamTest(unittest.TestCase):
@@ -255,12 +255,12 @@ Defaults:sys pam_service=lapse-test-account
 
     def pamtester(self, service, user, *operations):
         done = subprocess.run(["pamtester", service, user, *operations], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
-                              timeout=harness.PATIENCE_S)
+                              timeout=harness.WAIT_TIMEOUT_S)
         return done.returncode, done.stdout
 
     def sudo(self, *command, user=USER):
         done = subprocess.run(["sudo", "-n", *command], user=user, group="nogroup", extra_groups=[], cwd="/", stdin=subprocess.DEVNULL,
-                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=harness.PATIENCE_S)
+                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=harness.WAIT_TIMEOUT_S)
         return done.returncode, done.stdout
 
     def sudo_session(self, name, user=USER, target="root"):
@@ -311,7 +311,7 @@ Defaults:sys pam_service=lapse-test-account
             script = ('mount --rbind /dev "$0/dev" && mount -t tmpfs -o mode=755 lapse-test /dev && ln -s "$0"/dev/* /dev/ && ln -sf "$0/log" /dev/log && '
                       'exec "$@"')
             done = subprocess.run(["unshare", "--mount", "--propagation", "private", "sh", "-c", script, str(directory), *command], stdin=subprocess.DEVNULL,
-                                  stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=harness.PATIENCE_S)
+                                  stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=harness.WAIT_TIMEOUT_S)
             log.setblocking(False)
             lines = []
             with contextlib.suppress(BlockingIOError):
@@ -364,7 +364,7 @@ Defaults:sys pam_service=lapse-test-account
         mine, theirs = self.grant("dev1", host, "login"), self.grant("dev2", host, "login")
         token = {grant.id: self.cluster.said(user, "token", grant.id, "--output", "id").strip() for user, grant in (("dev1", mine), ("dev2", theirs))}
         lets_in = lambda user, password: subprocess.run(["pamtester", "lapse-test-token", user, "authenticate"], input=password + "\n", text=True,
-                                                        stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=harness.PATIENCE_S).returncode == 0
+                                                        stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=harness.WAIT_TIMEOUT_S).returncode == 0
         eventually("dev1 gets in", lambda: lets_in("dev1", token[mine.id]))
         for user, password in (("dev1", token[theirs.id]), ("dev2", token[mine.id]), ("dev1", token[mine.id][:-1]), ("dev1", "secret"), ("dev1", "")):
             self.assertFalse(lets_in(user, password), (user, password))
@@ -411,7 +411,7 @@ Defaults:sys pam_service=lapse-test-account
         def lead_to_root():
             for name, command in ways.items():
                 done = subprocess.run(command, user="bin", group="nogroup", extra_groups=[], cwd="/", stdin=subprocess.DEVNULL, capture_output=True, text=True,
-                                      timeout=harness.PATIENCE_S)
+                                      timeout=harness.WAIT_TIMEOUT_S)
                 if done.stdout.endswith("0\n") or (name == "polkit-1" and self.pamtester(name, "bin", "authenticate", "acct_mgmt")[0] == 0):
                     yield name
 
@@ -478,7 +478,7 @@ Defaults:sys pam_service=lapse-test-account
         self.assertEqual(left, [], "the revocation was enforced, and processes of the session live")
         self.assertEqual((barrier.enforced, barrier.failed), (barrier.points, 0))
         self.assertEqual(set(self.receipts(grant)), {("host1", ENFORCED)})
-        session.process.wait(harness.PATIENCE_S)
+        session.process.wait(harness.WAIT_TIMEOUT_S)
         self.assertNotEqual(self.sudo("id", "-u")[0], 0)
         print(f"revoked; a session with a process that ignores signals was gone after {took:.2f} s", flush=True)
 
@@ -494,7 +494,7 @@ Defaults:sys pam_service=lapse-test-account
         began = time.monotonic()
         self.revoke(grant)
         print(f"revoked; a session of sleep was gone after {(time.monotonic() - began) * 1000:.0f} ms", flush=True)
-        self.assertIsNotNone(process.wait(harness.PATIENCE_S))
+        self.assertIsNotNone(process.wait(harness.WAIT_TIMEOUT_S))
 
     def test_one_session_is_ended_and_its_neighbour_under_the_same_grant_goes_on(self):
         self.grant(USER, "host/web1", "sudo")
@@ -710,7 +710,7 @@ time.sleep(1000)
                 if missed:
                     self.agent.stop(signal.SIGKILL)
                 session.process.send_signal(signal.SIGKILL)
-                session.process.wait(harness.PATIENCE_S)
+                session.process.wait(harness.WAIT_TIMEOUT_S)
                 if missed:
                     self.agent.start()
                     self.wait_resolved(grant)
@@ -722,7 +722,7 @@ time.sleep(1000)
             grant = self.grant(USER, "host/web1", "sudo")
             session = self.sudo_session("unseen")
             session.process.send_signal(signal.SIGKILL)
-            session.process.wait(harness.PATIENCE_S)
+            session.process.wait(harness.WAIT_TIMEOUT_S)
             with self.assertRaises(grpc.RpcError):
                 self.revoke(grant)
             self.assertIn("left running, because it had no cgroup of its own", self.receipts(grant)["host1", FAILED])
@@ -911,7 +911,7 @@ UseDNS no
         self.assertEqual(session.alive(), [], "the revocation was enforced, and processes of the session live")
         self.assertEqual(barrier.failed, 0)
         print(f"revoked; an ssh session was gone after {time.monotonic() - began:.2f} s", flush=True)
-        session.process.wait(harness.PATIENCE_S)
+        session.process.wait(harness.WAIT_TIMEOUT_S)
         self.assertNotEqual(harness.run(*ssh, "id -u", check=False).returncode, 0)
 
     def test_who_has_to_go_reads_why_over_ssh(self):
@@ -921,7 +921,7 @@ UseDNS no
         self.addCleanup(process.kill)
         self.assertIn("inside", process.stdout.readline())
         self.assertEqual(self.revoke(grant).failed, 0)
-        said = process.communicate(timeout=harness.PATIENCE_S)[0]
+        said = process.communicate(timeout=harness.WAIT_TIMEOUT_S)[0]
         self.assertIn("your access to host/ssh (ssh) has ended: it was revoked: no longer needed", said)
 
     # --- lapse probe

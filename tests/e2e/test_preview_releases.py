@@ -8,7 +8,7 @@ import pathlib
 import tarfile
 import unittest
 
-from harness import LAPSE, LAPSED, LONG_LEASES, PATIENCE_S, Cluster, eventually, free_ports, grpc, messages, refused, run
+from harness import LAPSE, LAPSED, LONG_LEASES, WAIT_TIMEOUT_S, Cluster, eventually, free_ports, grpc, messages, refused, run
 from proxies import Process, fetch
 
 ARCHIVE = pathlib.Path(__file__).with_name("release-0.4.tar.xz")
@@ -51,7 +51,7 @@ class PreviewReleases(unittest.TestCase):
 
     def assert_rejected(self, *args):
         with self.subTest(command=args[0]):
-            done = run(LAPSED, *args, check=False, timeout=PATIENCE_S)
+            done = run(LAPSED, *args, check=False, timeout=WAIT_TIMEOUT_S)
             self.assertEqual(done.returncode, EX_CONFIG, done.stderr)
             for words in (CAUSE, "`lapse export` with the 0.4 binary", "`lapse apply`", "(see CHANGELOG.md)"):
                 self.assertIn(words, done.stderr)
@@ -79,14 +79,14 @@ class PreviewReleases(unittest.TestCase):
         as_field_1 = bytes([1 << 3 | 2, len(registration)]) + registration
         subscribe = self.cluster.channel("proxy1", self.node).stream_stream("/lapse.v1.Enforcement/Subscribe")
         with refused(self, grpc.StatusCode.PERMISSION_DENIED, CAUSE, "upgrade it"):
-            next(subscribe(iter([as_field_1]), timeout=PATIENCE_S))
+            next(subscribe(iter([as_field_1]), timeout=WAIT_TIMEOUT_S))
         self.assertEqual(list(self.cluster.call("operator", "Enforcement", "ListPoints").points), [])
 
     def test_a_state_directory_is_rejected_until_the_operator_accepts_a_new_history(self):
         certificate, key, authorities = self.cluster.pki.files("proxy1")
         (port,), state, config = free_ports(1), self.old / "state", self.cluster.dir / "agent.conf"
         config.write_text(AGENT_CONFIG.format(endpoint=self.node.endpoint, certificate=certificate, key=key, authorities=authorities, state=state, port=port))
-        done = run(LAPSE, "agent", "--config", config, check=False, timeout=PATIENCE_S)
+        done = run(LAPSE, "agent", "--config", config, check=False, timeout=WAIT_TIMEOUT_S)
         self.assertNotEqual(done.returncode, 0)
         self.assertRegex(done.stderr, f"history.json was written by {CAUSE}.*--accept-new-history")
         self.assertEqual(read_tree(self.old), self.before)

@@ -86,7 +86,7 @@ listen = 127.0.0.1:{cls.agent_port}
         context = ssl.create_default_context(cafile=ca)
         context.load_cert_chain(certificate, key)
         try:
-            client = context.wrap_socket(socket.create_connection(("127.0.0.1", self.port), harness.PATIENCE_S), server_hostname="localhost")
+            client = context.wrap_socket(socket.create_connection(("127.0.0.1", self.port), harness.WAIT_TIMEOUT_S), server_hostname="localhost")
         except OSError:
             return None
         self.addCleanup(client.close)

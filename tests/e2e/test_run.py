@@ -7,7 +7,7 @@ import signal
 import subprocess
 import unittest
 
-from harness import LAPSE, LONG_LEASES, PATIENCE_S, Cluster, eventually, principal
+from harness import LAPSE, LONG_LEASES, WAIT_TIMEOUT_S, Cluster, eventually, principal
 
 DENIED = 2
 # Says where it is, and goes on until somebody ends it.
@@ -99,7 +99,7 @@ class Run(unittest.TestCase):
         finally:
             self.cluster.nodes[0].resume()
         self.cluster.grants("oncall", "Approve", grant_id=grant)
-        self.assertEqual(run.wait(PATIENCE_S), 0)
+        self.assertEqual(run.wait(WAIT_TIMEOUT_S), 0)
 
     def test_the_program_ends_when_access_does_and_hears_why(self):
         run, grant = self.approved(WAITS)
@@ -150,7 +150,7 @@ class Run(unittest.TestCase):
                 run, grant = self.approved("(setsid sh -c 'echo $$ >child.new; mv child.new child; exec sleep 1000' &); " + WAITS)
                 pid, child = self.pid(), self.pid("child")
                 os.kill(int(pathlib.Path(f"/proc/{run.pid}/task/{run.pid}/children").read_text()) if keeper else run.pid, sig)
-                run.wait(PATIENCE_S)
+                run.wait(WAIT_TIMEOUT_S)
                 self.ends_as(grant, "COMPLETED")
                 self.assertFalse(runs(pid) or runs(child))
 
@@ -168,13 +168,13 @@ class Run(unittest.TestCase):
             with self.subTest(sig.name):
                 run, grant = self.start("touch ran")
                 run.send_signal(sig)
-                run.wait(PATIENCE_S)
+                run.wait(WAIT_TIMEOUT_S)
                 self.ends_as(grant, "CANCELLED")
                 self.assertFalse((self.dir / "ran").exists())
 
     def test_what_the_program_leaves_running_ends_with_it(self):
         run, _ = self.approved("setsid sleep 1000 & echo $! >pid; exit 0")
-        self.assertEqual(run.wait(PATIENCE_S), 0)
+        self.assertEqual(run.wait(WAIT_TIMEOUT_S), 0)
         self.assertFalse(runs(self.pid()))
 
 

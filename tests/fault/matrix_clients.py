@@ -10,7 +10,7 @@ import threading
 
 from clients import ACCESS_BY_KIND
 from console import Console
-from harness import LAPSE, PATIENCE_S, eventually
+from harness import LAPSE, WAIT_TIMEOUT_S, eventually
 from matrix_deployment import RECEIVER_NAME, Machine
 from prober import Prober
 from senders import Okta, Person
@@ -156,7 +156,7 @@ class Login(Client):
         self.person.machine = empty_cache()
         with self.machine.place.entered():
             self.obtain_certificate(fault)
-            assert self.person.lapse("whoami", "--output", "id", "--timeout", f"{PATIENCE_S}s").strip() == f"user:{self.person.name}"
+            assert self.person.lapse("whoami", "--output", "id", "--timeout", f"{WAIT_TIMEOUT_S}s").strip() == f"user:{self.person.name}"
         return "continues"
 
 

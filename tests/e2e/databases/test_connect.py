@@ -21,7 +21,7 @@ E2E = pathlib.Path(__file__).resolve().parents[1]
 sys.path[:0] = [str(E2E), str(E2E / "servers")]
 
 import postgres
-from harness import LAPSE, LONG_LEASES, PATIENCE_S, Cluster, eventually, free_ports
+from harness import LAPSE, LONG_LEASES, WAIT_TIMEOUT_S, Cluster, eventually, free_ports
 from point import Point
 from proxies import Process
 
@@ -234,7 +234,7 @@ class Connect(unittest.TestCase):
             terminal.shows("lapse connect db/real --action write")
             terminal.shows("in orders")
         process.send_signal(signal.SIGINT)
-        process.wait(PATIENCE_S)
+        process.wait(WAIT_TIMEOUT_S)
         self.cluster.grants("dev1", "Complete", grant_id=grant)
 
     def test_the_exit_code_is_psqls_and_much_passes_both_ways(self):
@@ -261,7 +261,7 @@ class Connect(unittest.TestCase):
             terminal.shows("canceling statement")
             terminal.types("SELECT 'goes' || ' on';\n\\q\n")
             terminal.shows("goes on")
-            self.assertEqual(terminal.process.wait(PATIENCE_S), 0)
+            self.assertEqual(terminal.process.wait(WAIT_TIMEOUT_S), 0)
 
     def listening(self, resource=RESOURCE):
         """`lapse connect --listen` under a grant that is there already, and what it has printed."""
@@ -271,7 +271,7 @@ class Connect(unittest.TestCase):
 
     def client(self, listening, password=None, host="localhost", place="user=read"):
         return subprocess.run(["psql", "-XAtwc", "SELECT current_user", f"host={host} port={listening['port']} {place}"],
-                              env={**os.environ, "PGPASSWORD": password or listening["password"]}, capture_output=True, text=True, timeout=PATIENCE_S)
+                              env={**os.environ, "PGPASSWORD": password or listening["password"]}, capture_output=True, text=True, timeout=WAIT_TIMEOUT_S)
 
     def test_other_clients_come_with_its_password_until_ctrl_c(self):
         process, told, grant = self.listening()
@@ -283,7 +283,7 @@ class Connect(unittest.TestCase):
             self.assertIn("not the password", self.client(told, wrong).stderr)
         self.assertEqual(len(self.proxy.callers), callers, "the proxy has heard of them")
         process.send_signal(signal.SIGINT)
-        self.assertEqual(process.wait(PATIENCE_S), 0)
+        self.assertEqual(process.wait(WAIT_TIMEOUT_S), 0)
         self.assertNotEqual(self.client(told).returncode, 0)
         self.assertEqual(self.state(grant), 3, "it was there before, and stays")
         self.cluster.grants("dev1", "Complete", grant_id=grant)

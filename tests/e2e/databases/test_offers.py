@@ -16,7 +16,7 @@ sys.path[:0] = [str(E2E), str(E2E / "servers"), str(E2E / "login")]
 
 import documents
 import postgres
-from harness import DOMAIN, LAPSE, LONG_LEASES, PATIENCE_S, eventually, free_ports, run
+from harness import DOMAIN, LAPSE, LONG_LEASES, WAIT_TIMEOUT_S, eventually, free_ports, run
 from login_cluster import Issuer, LoginCluster, Person
 from proxies import Process
 from test_connect import Terminal
@@ -86,7 +86,7 @@ class Offers(unittest.TestCase):
                 terminal.shows("4711 | hangs")
                 self.assertRegex(person.lapse(*listing), r"read +\d+m.* left +you have access")
                 terminal.types("\\q\n")
-                self.assertEqual(terminal.process.wait(PATIENCE_S), 0)
+                self.assertEqual(terminal.process.wait(WAIT_TIMEOUT_S), 0)
 
     def test_each_is_shown_their_own_with_who_approves(self):
         self.assertNotIn("secret", self.cluster.said("dev1", "connect"))
@@ -167,7 +167,7 @@ class Offers(unittest.TestCase):
         self.addCleanup(node.send_signal, signal.SIGCONT)
         process = subprocess.Popen([LAPSE, "completion", "bash", "--resources=lapse connect "], env=self.cluster.environment("dev1"),
                                    stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
-        self.assertEqual((process.communicate(timeout=PATIENCE_S)[0], process.returncode), (b"", 0))
+        self.assertEqual((process.communicate(timeout=WAIT_TIMEOUT_S)[0], process.returncode), (b"", 0))
 
 
 if __name__ == "__main__":

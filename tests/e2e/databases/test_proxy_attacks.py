@@ -16,7 +16,7 @@ import unittest
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
 
 from test_proxy import RESOURCE, Proxy, ProxyCase  # noqa: E402
-from harness import PATIENCE_S, eventually, principal  # noqa: E402
+from harness import WAIT_TIMEOUT_S, eventually, principal  # noqa: E402
 
 
 class Raw:
@@ -199,7 +199,7 @@ class AttackTest(ProxyCase):
         for sql in ("vacuum full pg_authid", "reindex table pg_auth_members", "vacuum full pg_database"):
             self.server.sql(sql)
         with self.server.session("postgres") as builder:  # it waits for the whole transaction of whoever has a snapshot
-            builder.ask(f"set lock_timeout = '{PATIENCE_S} s'; create table indexed (n int)")
+            builder.ask(f"set lock_timeout = '{WAIT_TIMEOUT_S} s'; create table indexed (n int)")
             self.assertEqual(builder.ask("create index concurrently on indexed (n); drop table indexed"), "")
         self.assertEqual(session.ask("select 1"), "1")
         eventually("the watchdog keeps its locks, and holds no vacuum back", lambda: self.server.sql(

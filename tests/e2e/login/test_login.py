@@ -18,7 +18,7 @@ from concurrent.futures import ThreadPoolExecutor
 from login_cluster import Issuer, LoginCluster, Person, alone  # first: it finds the others
 
 import documents
-from harness import DOMAIN, FAKETIME, LAPSE, LAPSED, PATIENCE_S, ROOT, eventually, free_ports, grpc, load_tests, message, messages, run, services  # noqa: F401
+from harness import DOMAIN, FAKETIME, LAPSE, LAPSED, WAIT_TIMEOUT_S, ROOT, eventually, free_ports, grpc, load_tests, message, messages, run, services  # noqa: F401
 
 # Another user of the machine, who opens whatever address a browser is started with, as soon as it can be read.
 THIEF = """
@@ -149,8 +149,8 @@ rules:
         dev = self.person("dev20")
         self.person("other-account")  # who the provider's page has before it, for now
         with ThreadPoolExecutor() as threads:
-            said = threads.submit(dev.log_in, "--issuer", "corp", timeout=PATIENCE_S)
-            opened = run("setpriv", "--reuid=65534", "--regid=65534", "--clear-groups", "/usr/bin/python3", "-c", THIEF, timeout=PATIENCE_S).stdout
+            said = threads.submit(dev.log_in, "--issuer", "corp", timeout=WAIT_TIMEOUT_S)
+            opened = run("setpriv", "--reuid=65534", "--regid=65534", "--clear-groups", "/usr/bin/python3", "-c", THIEF, timeout=WAIT_TIMEOUT_S).stdout
             self.issuer.person = "dev20"
             browser.with_name("patient-browser.goes-on").touch()
             self.assertIn("You are user:dev20", said.result())
@@ -187,7 +187,7 @@ rules:
         files = [next(dba.home.glob(f"lapse/login-*/{name}.pem")).read_bytes() for name in ("authorities", "key", "certificate")]
         channel = self.enterContext(grpc.secure_channel(self.cluster.nodes[0].endpoint, grpc.ssl_channel_credentials(*files)))
         grants, cluster = services("Grants").GrantsStub(channel), services("Cluster").ClusterStub(channel)
-        events = grants.Watch(messages("grants").WatchRequest(snapshot=True), timeout=PATIENCE_S)
+        events = grants.Watch(messages("grants").WatchRequest(snapshot=True), timeout=WAIT_TIMEOUT_S)
         self.assertTrue(any(each.HasField("snapshot_end") for each in events))
         self.issuer.people["dba11"]["groups"] = []
 
@@ -212,7 +212,7 @@ rules:
         program = f"for i in 1 2 3 4 5 6; do was=$(cat {certificate}); while [ \"$was\" = \"$(cat {certificate})\" ]; do sleep 0.1; done; done"
         with ThreadPoolExecutor() as threads:
             done = threads.submit(dev.lapse, "run", "--resource", "db/prod/long", "--action", "write", "--duration", "10m", "--reason", "release 4.2",
-                                  "--", "sh", "-c", program, timeout=PATIENCE_S)
+                                  "--", "sh", "-c", program, timeout=WAIT_TIMEOUT_S)
             pending = ("list", "--resource", "db/prod/long", "--state", "PENDING", "--output", "id")
             grant = eventually("it is asked for", lambda: self.cluster.said("oncall", *pending).strip())
             self.cluster.said("oncall", "approve", grant)

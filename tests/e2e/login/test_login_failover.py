@@ -17,7 +17,7 @@ import grpc
 
 from login_cluster import Issuer, LoginCluster, Person  # First, because it sets the module path.
 
-from harness import DOMAIN, LAPSE, PATIENCE_S, eventually, free_ports
+from harness import DOMAIN, LAPSE, WAIT_TIMEOUT_S, eventually, free_ports
 from proxies import Process
 
 EXIT_UNAUTHENTICATED, EXIT_UNAVAILABLE = 2, 4
@@ -30,7 +30,7 @@ def login_file(person, name):
 def renew(person, code=0):
     """Runs a command that must renew the certificate first. A missing certificate counts as expired."""
     login_file(person, "certificate.pem").unlink(missing_ok=True)
-    return person.lapse("whoami", "--timeout", f"{PATIENCE_S}s", code=code)
+    return person.lapse("whoami", "--timeout", f"{WAIT_TIMEOUT_S}s", code=code)
 
 
 def open_files(node):
@@ -90,7 +90,7 @@ class Failover(unittest.TestCase):
         self.cluster.nodes.remove(signer)
         eventually("the removal is applied", lambda: all(
             len(self.cluster.call("operator", "Cluster", "ListMembers", node).members) == 2 for node in self.cluster.nodes))
-        self.assertIn("user:dev1", self.dev.lapse("whoami", "--timeout", f"{PATIENCE_S}s"))
+        self.assertIn("user:dev1", self.dev.lapse("whoami", "--timeout", f"{WAIT_TIMEOUT_S}s"))
         self.assertNotIn(self.cluster.signer(signer, "pem").read_text(), login_file(self.dev, "certificate.pem").read_text())
 
         address, requests = self.serve_as(f"node{signer.id}")
@@ -153,7 +153,7 @@ class Failover(unittest.TestCase):
             with self.subTest(fault):
                 begin()
                 self.wait_for_leader_among(self.cluster.nodes[1:])
-                with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, timeout=PATIENCE_S)) as browser:
+                with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, timeout=WAIT_TIMEOUT_S)) as browser:
                     browser.request("POST", "/console/login", "{}", {
                         "Host": "console.example.org", "Origin": "https://console.example.org", "Content-Type": "application/json"})
                     self.assertIn(self.issuer.url, browser.getresponse().read().decode())
@@ -189,7 +189,7 @@ class Failover(unittest.TestCase):
         self.victims.put(victim)
 
     def restart_victim(self):
-        self.victims.get(timeout=PATIENCE_S).start()
+        self.victims.get(timeout=WAIT_TIMEOUT_S).start()
         self.wait_connected()
 
     def test_a_node_dies_after_it_has_used_a_code_or_a_refresh_token(self):
@@ -214,12 +214,12 @@ class Failover(unittest.TestCase):
         certificate = login_file(self.dev, "certificate.pem").read_text()
         self.issuer.meanwhile = self.kill_calling_node
         self.assertIn("after a renewal was interrupted; log in again", renew(self.dev, code=EXIT_UNAUTHENTICATED))
-        self.victims.get(timeout=PATIENCE_S)
+        self.victims.get(timeout=WAIT_TIMEOUT_S)
         n_requests = len(self.issuer.requests)
         renew(self.dev, code=EXIT_UNAUTHENTICATED)
         self.assertEqual(len(self.issuer.requests), n_requests)
         login_file(self.dev, "certificate.pem").write_text(certificate)
-        self.assertIn("user:dev1", self.dev.lapse("logins", "--timeout", f"{PATIENCE_S}s"))
+        self.assertIn("user:dev1", self.dev.lapse("logins", "--timeout", f"{WAIT_TIMEOUT_S}s"))
 
     def test_a_learned_address_must_present_a_node_certificate_or_one_for_the_given_name(self):
         """The user gives the name localhost. Only the certificate that nodes 1 and 2 share is valid for it."""

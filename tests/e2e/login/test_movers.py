@@ -11,7 +11,7 @@ import unittest
 from login_cluster import Issuer, LoginCluster, Person  # first: it finds the others
 
 import documents
-from harness import LAPSE, LONG_LEASES, PATIENCE_S, ROOT, eventually, free_ports, run
+from harness import LAPSE, LONG_LEASES, WAIT_TIMEOUT_S, ROOT, eventually, free_ports, run
 from proxies import Process, fetch
 from test_programs import Programs, Target
 
@@ -78,7 +78,7 @@ class Movers(unittest.TestCase):
         context = ssl.create_default_context(cafile=self.cluster.pki.dir / "ca.pem")
         context.load_cert_chain(login / "certificate.pem", login / "key.pem")
         try:
-            client = context.wrap_socket(socket.create_connection(("127.0.0.1", self.port), PATIENCE_S), server_hostname="localhost")
+            client = context.wrap_socket(socket.create_connection(("127.0.0.1", self.port), WAIT_TIMEOUT_S), server_hostname="localhost")
         except OSError:
             return None
         self.addCleanup(client.close)

@@ -12,7 +12,7 @@ import urllib.request
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 
-from harness import LAPSE, PATIENCE_S, eventually, free_ports  # noqa: E402
+from harness import LAPSE, WAIT_TIMEOUT_S, eventually, free_ports  # noqa: E402
 
 NEW = "2026-07-28"
 META = {"io.modelcontextprotocol/protocolVersion": NEW, "io.modelcontextprotocol/clientCapabilities": {},
@@ -46,7 +46,7 @@ class Gateway:
     def __exit__(self, kind, *_):
         self.process.send_signal(signal.SIGINT)
         try:
-            code = self.process.wait(PATIENCE_S)
+            code = self.process.wait(WAIT_TIMEOUT_S)
         finally:
             self.process.kill()
         if kind is not None:
@@ -57,7 +57,7 @@ class Gateway:
         return self.log_path.read_text()
 
     def metrics(self):
-        with urllib.request.urlopen(f"http://127.0.0.1:{self.metrics_port}/metrics", timeout=PATIENCE_S) as page:
+        with urllib.request.urlopen(f"http://127.0.0.1:{self.metrics_port}/metrics", timeout=WAIT_TIMEOUT_S) as page:
             return page.read().decode()
 
     def metric(self, name):
@@ -88,7 +88,7 @@ class Raw:
         self.port, self.headers, self.ids = gateway.port, {"Authorization": f"Bearer {token}"} if token else {}, itertools.count()
 
     def begin(self, body=None, headers=None, method="POST", path="/mcp"):
-        connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=PATIENCE_S)
+        connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=WAIT_TIMEOUT_S)
         headers = {"Content-Type": "application/json", "Accept": "application/json, text/event-stream"} | self.headers | (headers or {})
         connection.request(method, path, json.dumps(body) if isinstance(body, (dict, list)) else body, {name: value for name, value in headers.items() if value is not None})
         return connection

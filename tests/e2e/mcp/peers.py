@@ -23,7 +23,7 @@ import threading
 
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent))
-from harness import BUILD, PATIENCE_S, ROOT, eventually, free_ports  # noqa: E402
+from harness import BUILD, WAIT_TIMEOUT_S, ROOT, eventually, free_ports  # noqa: E402
 
 PACKAGES = [f"@modelcontextprotocol/{name}" for name in ("client@2.6.0", "server@2.6.0", "node@2.1.2", "sdk@1.32.3")] + ["zod@4", "undici@6"]
 # Release 1; release 2 as it comes, which speaks the old version; release 2 with the version 2026-07-28.
@@ -127,7 +127,7 @@ class Agents:
 
     def __exit__(self, *_):
         self.process.stdin.close()
-        self.process.wait(PATIENCE_S)
+        self.process.wait(WAIT_TIMEOUT_S)
         self.reader.join()
         self.process.stdout.close()
 
@@ -155,7 +155,7 @@ class Agents:
         server over standard input, with `env`."""
         agent = Agent(self, f"agent{next(self.numbers)}")
         headers = (headers or {}) | ({"Authorization": f"Bearer {token}"} if token else {})
-        agent.connected = self.order("connect", agent=agent.name, version=version, url=url, headers=headers, tls=tls, command=command, env=env).result(PATIENCE_S)
+        agent.connected = self.order("connect", agent=agent.name, version=version, url=url, headers=headers, tls=tls, command=command, env=env).result(WAIT_TIMEOUT_S)
         return agent
 
 
@@ -165,7 +165,7 @@ class Agent:
     def __init__(self, agents, name):
         self.agents, self.name, self.heard = agents, name, agents.heard[name]
 
-    def invoke(self, method, params=None, timeout_s=PATIENCE_S):
+    def invoke(self, method, params=None, timeout_s=WAIT_TIMEOUT_S):
         """A method of the official Client ("listTools", "readResource", ...). Returns a Future."""
         return self.agents.order("invoke", agent=self.name, method=method, params=params or {}, timeout_ms=timeout_s * 1000)
 

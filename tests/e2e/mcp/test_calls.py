@@ -14,7 +14,7 @@ import unittest
 
 from peers import Agents, Server, is_alive, text_of
 from gateway import INITIALIZE, Gateway, Raw
-from harness import LAPSE, LONG_LEASES, PATIENCE_S, ROOT, Cluster, eventually
+from harness import LAPSE, LONG_LEASES, WAIT_TIMEOUT_S, ROOT, Cluster, eventually
 
 SOMEBODY_ELSE = 54321
 ASKED = "cancellation was requested"
@@ -291,7 +291,7 @@ class Command(unittest.TestCase):
         self.prepare("wrong")
         for token, command, words in ("", "cat", "LAPSE_TOKEN"), (self.token, "no-such-server", "no-such-server"), (self.token, "cat", "pipes"):
             done = subprocess.run([LAPSE, "mcp", "--config", self.file, "--", command], stdin=subprocess.DEVNULL, capture_output=True, text=True,
-                                  env=os.environ | {"LAPSE_TOKEN": token}, timeout=PATIENCE_S)
+                                  env=os.environ | {"LAPSE_TOKEN": token}, timeout=WAIT_TIMEOUT_S)
             self.assertEqual((done.returncode, done.stdout), (64, ""), done.stderr)
             self.assertIn(words, done.stderr)
 
@@ -314,7 +314,7 @@ class Command(unittest.TestCase):
         self.assertIn("result", json.loads(gateway.stdout.readline()))
         self.assertNotIn("Gateway", checks_of(self.grant))
         self.input.close()
-        self.assertEqual(gateway.wait(PATIENCE_S), 0)
+        self.assertEqual(gateway.wait(WAIT_TIMEOUT_S), 0)
         self.assertEqual(self.alive(), [])
 
     def test_over_http_each_session_has_its_own_process(self):

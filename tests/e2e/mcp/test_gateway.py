@@ -17,7 +17,7 @@ import unittest
 
 from peers import CLIENTS, Agents, McpError, Server, text_of
 from gateway import INITIALIZE, META, NEW, Gateway, Raw
-from harness import LAPSE, LONG_LEASES, PATIENCE_S, Cluster, assert_conventional, eventually, free_ports, grpc, principal, refused, run
+from harness import LAPSE, LONG_LEASES, WAIT_TIMEOUT_S, Cluster, assert_conventional, eventually, free_ports, grpc, principal, refused, run
 
 SECRET = "only-the-gateway-knows"
 NO_REQUESTS = "[access]\nrequests = no\n"
@@ -202,7 +202,7 @@ class Ending(unittest.TestCase):
             gateway.process.terminate()
             self.assertIn("shutting down", text_of(Raw.finish(second).result))
             server.wait("cancelled", tag="is-stopped")
-            gateway.process.wait(PATIENCE_S)
+            gateway.process.wait(WAIT_TIMEOUT_S)
 
     def test_G6_a_gateway_without_its_cluster_stops_calls_and_takes_none(self):
         with Gateway(cluster, "stale", server.url("new"), more=NO_REQUESTS, lease_ms=3000) as gateway:
@@ -295,7 +295,7 @@ class Refusing(unittest.TestCase):
         chunked = b"Transfer-Encoding: chunked\r\n\r\n%x\r\n%s\r\n0\r\n" % (len(ping), ping)
         for sent in (b"\x16\x03\x01 hello", b"GET /mcp HTTP/1.0\r\n\r\n", head + b"X: " + b"x" * 17000, head + b"Content-Length: 3\r\n" + chunked + b"\r\n",
                      head + chunked + b"Origin: late\r\n\r\n"):
-            with socket.create_connection(("127.0.0.1", gateways["old"].port), PATIENCE_S) as connection, contextlib.suppress(ConnectionResetError):
+            with socket.create_connection(("127.0.0.1", gateways["old"].port), WAIT_TIMEOUT_S) as connection, contextlib.suppress(ConnectionResetError):
                 connection.sendall(sent)
                 self.assertIn(b"invalid HTTP", b"".join(iter(lambda: connection.recv(4096), b"")))
         self.assertEqual(self.old.post(iter([ping[:9], ping[9:]]), {"Connection": "Upgrade", "Upgrade": "h2c"}).result, {})
@@ -326,7 +326,7 @@ class Limits(unittest.TestCase):
         gateway = gateways["plain"]
         raw = Raw(gateway, gateway.token()[1])
         with contextlib.closing(raw.begin(call_of(raw, "large", bytes=12_000_000))) as connection:
-            select.select([connection.sock], [], [], PATIENCE_S)
+            select.select([connection.sock], [], [], WAIT_TIMEOUT_S)
             connection.sock.sendall(b"GET /other HTTP/1.1\r\n\r\n")
             heard = b"".join(iter(lambda: connection.sock.recv(1 << 20), b""))
         self.assertNotIn(b"path is /mcp", heard[-200:])
@@ -401,7 +401,7 @@ class Played(http.server.BaseHTTPRequestHandler):
             self.say(401)
         elif "id" in self.message and "method" in self.message:
             self.server.requests.put(self)
-            self.over.wait(PATIENCE_S)
+            self.over.wait(WAIT_TIMEOUT_S)
         else:
             self.server.notes.append(self.message)
             self.say(202)
@@ -442,7 +442,7 @@ class OddServers(unittest.TestCase):
 
     def send(self, message, headers=None):
         connection = self.raw.begin(message, headers)
-        request = self.played.requests.get(timeout=PATIENCE_S)
+        request = self.played.requests.get(timeout=WAIT_TIMEOUT_S)
         self.addCleanup(request.over.set)
         return connection, request
 
@@ -631,7 +631,7 @@ class ServersWithTls(unittest.TestCase):
     def test_the_certificate_of_the_server_is_verified_and_a_call_that_has_not_left_is_withheld(self):
         with socket.create_server(("127.0.0.1", 0)) as port, Gateway(cluster, "far", f"https://127.0.0.1:{port.getsockname()[1]}/",
                                                                       more=f"{NO_REQUESTS}[server]\nca-file = {cluster.pki.files('dev1')[2]}\n") as gateway:
-            port.settimeout(PATIENCE_S)
+            port.settimeout(WAIT_TIMEOUT_S)
             grant, token = gateway.token()
             raw = Raw(gateway, token)
 

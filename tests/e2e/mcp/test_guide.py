@@ -13,7 +13,7 @@ import unittest
 
 import peers
 import documents
-from harness import BUILD, IS_LONG, PATIENCE_S, ROOT, eventually, free_ports
+from harness import BUILD, IS_LONG, WAIT_TIMEOUT_S, ROOT, eventually, free_ports
 from reader import ports_in_a_row
 
 GUIDE, HEADING = "docs/guides/ai-agents.md", "## Quick start"
@@ -30,7 +30,7 @@ class Guide(unittest.TestCase):
         (source / "build").symlink_to(BUILD)
         (source / "scripts").symlink_to(ROOT / "scripts")
         self.commands = [command.replace("/tmp/agents", str(self.work)).replace(":7490", f":{port}") for command in COMMANDS]
-        env = os.environ | {"LAPSE_PORT": str(ports_in_a_row()), "LAPSE_TIMEOUT": f"{PATIENCE_S}s", "XDG_CONFIG_HOME": str(top / "config")}
+        env = os.environ | {"LAPSE_PORT": str(ports_in_a_row()), "LAPSE_TIMEOUT": f"{WAIT_TIMEOUT_S}s", "XDG_CONFIG_HOME": str(top / "config")}
         self.shell = self.enterContext(subprocess.Popen(["bash"], stdin=subprocess.PIPE, stdout=self.enterContext(open(self.output, "a")), stderr=subprocess.STDOUT,
                                                         cwd=source, env=env, text=True, bufsize=1, start_new_session=True))
         self.addCleanup(self.stop)

@@ -12,7 +12,7 @@ from selenium.webdriver.common.keys import Keys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
 from console import Console  # noqa: E402
-from harness import PATIENCE_S, eventually  # noqa: E402
+from harness import WAIT_TIMEOUT_S, eventually  # noqa: E402
 
 FLAGS = ("--headless=new", "--disable-dev-shm-usage", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking",
          "--disable-component-update", "--disable-sync", "--ignore-certificate-errors")
@@ -25,8 +25,8 @@ def chromium():
         options.add_argument(flag)
     options.binary_location = "/usr/bin/chromium"
     browser = webdriver.Chrome(service=Service("/usr/bin/chromedriver"), options=options)
-    browser.set_page_load_timeout(PATIENCE_S)
-    browser.set_script_timeout(PATIENCE_S)
+    browser.set_page_load_timeout(WAIT_TIMEOUT_S)
+    browser.set_script_timeout(WAIT_TIMEOUT_S)
     return browser
 
 

@@ -12,7 +12,7 @@ import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 
-from harness import LAPSED, PATIENCE_S, Cluster, Node, eventually, free_ports, generated, grpc, load_tests, messages, principal, refused, run  # noqa: F401
+from harness import LAPSED, WAIT_TIMEOUT_S, Cluster, Node, eventually, free_ports, generated, grpc, load_tests, messages, principal, refused, run  # noqa: F401
 
 LOG_KEEPS = 8192  # entries behind a snapshot, for those that are behind
 QUERY = "SELECT revision, epoch, time_ms, type, actor, grant_id, subject, resource, event, hash FROM records ORDER BY revision"
@@ -116,7 +116,7 @@ class Audit(unittest.TestCase):
         for i in range(first, first + n):
             request = dict(request_id=f"fill-{i}", subject=principal(user), resource=f"fill/{i}", actions=["read"], justification="j" * 900,
                            duration_ms=60_000)
-            calls.append((request, stub.Request.future(messages("grants").RequestRequest(**request), timeout=PATIENCE_S)))
+            calls.append((request, stub.Request.future(messages("grants").RequestRequest(**request), timeout=WAIT_TIMEOUT_S)))
             if len(calls) == in_flight:
                 finish(*calls.pop(0))
         for call in calls:

@@ -11,7 +11,7 @@ import urllib.parse
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "login"))
 from login_cluster import Issuer, LoginCluster, Person  # noqa: E402, F401
-from harness import PATIENCE_S, free_ports  # noqa: E402
+from harness import WAIT_TIMEOUT_S, free_ports  # noqa: E402
 
 USER, GROUP = (f"urn:ietf:params:scim:schemas:core:2.0:{name}" for name in ("User", "Group"))
 ENTERPRISE = "urn:ietf:params:scim:schemas:extension:enterprise:2.0:User"
@@ -40,8 +40,8 @@ class Sender:
 
     def connect(self):
         if self.tls is None:
-            return http.client.HTTPConnection("127.0.0.1", self.port, timeout=PATIENCE_S)
-        return http.client.HTTPSConnection("localhost", self.port, timeout=PATIENCE_S, context=self.tls)
+            return http.client.HTTPConnection("127.0.0.1", self.port, timeout=WAIT_TIMEOUT_S)
+        return http.client.HTTPSConnection("localhost", self.port, timeout=WAIT_TIMEOUT_S, context=self.tls)
 
     def at(self, port=None, token=None):
         return type(self)(port or self.port, token or self.token, self.tls)

@@ -47,7 +47,7 @@ class Mariadb:
 
     def restart(self):
         self.process.terminate()
-        self.process.wait(harness.PATIENCE_S)
+        self.process.wait(harness.WAIT_TIMEOUT_S)
         self.__enter__()
 
     def _answers(self):
@@ -59,7 +59,7 @@ class Mariadb:
             print(f"--- MariaDB, end of its log\n{self.log_path.read_text()[-3000:]}", file=sys.stderr)
         if self.process is not None:
             self.process.send_signal(signal.SIGKILL)  # its data goes anyway
-            self.process.wait(harness.PATIENCE_S)
+            self.process.wait(harness.WAIT_TIMEOUT_S)
         shutil.rmtree(self.dir, ignore_errors=True)
 
     def client(self, user, sql, *options):

@@ -169,7 +169,7 @@ class Postgres:
         """SIGINT ends sessions and the server ("fast"); SIGQUIT ends it like a crash."""
         if self.process is not None:
             self.process.send_signal(sig)
-            self.process.wait(harness.PATIENCE_S)
+            self.process.wait(harness.WAIT_TIMEOUT_S)
             self.process = None
 
     def log(self):

@@ -8,7 +8,7 @@ from selenium import webdriver
 from selenium.common.exceptions import WebDriverException
 from selenium.webdriver.chrome.service import Service
 
-from harness import LAPSE, PATIENCE_S, eventually
+from harness import LAPSE, WAIT_TIMEOUT_S, eventually
 from login_cluster import Person, alone
 
 OPENER = """#!/bin/sh
@@ -29,7 +29,7 @@ class Desk(Person):
             options.add_argument(flag)
         options.binary_location = "/usr/bin/chromium"
         self.browser = webdriver.Chrome(service=Service("/usr/bin/chromedriver"), options=options)
-        self.browser.set_page_load_timeout(PATIENCE_S)
+        self.browser.set_page_load_timeout(WAIT_TIMEOUT_S)
 
     def __enter__(self):
         return self
@@ -60,7 +60,7 @@ class Desk(Person):
             self.browser.get(address)
             self.browser.find_element("css selector", "input[name=user_code]").send_keys(code)
             eventually("they are through the provider's pages", lambda: login.poll() is not None or self.goes_on(provider), pause_s=0.2)
-            return login.communicate(timeout=PATIENCE_S)[0]
+            return login.communicate(timeout=WAIT_TIMEOUT_S)[0]
         finally:
             login.kill()
             login.wait()
@@ -79,7 +79,7 @@ class Desk(Person):
             assert login.poll() is None, login.stdout.read()
             self.browser.get(address.read_text())
             eventually("they are through the provider's pages", lambda: login.poll() is not None or self.goes_on(provider), pause_s=0.2)
-            said = login.communicate(timeout=PATIENCE_S)[0]
+            said = login.communicate(timeout=WAIT_TIMEOUT_S)[0]
         finally:
             login.kill()
             login.wait()
