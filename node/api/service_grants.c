@@ -124,13 +124,21 @@ static lapse_result prepare_get(const struct unary_request *request, struct core
     return result;
 }
 
+static lapse_result parse_list_token(struct core_call *call, const char *token, struct lapse_error *error)
+{
+    char cursor[17] = "";
+    memcpy(cursor, token, strnlen(token, sizeof cursor - 1));
+    lapse_result result = parse_page_token(cursor, &call->scan.cursor, error);
+    return lapse_is_ok(result) ? parse_page_token(token + strlen(cursor), &call->scan.cursor_origin, error) : result;
+}
+
 static lapse_result prepare_list(const struct unary_request *request, struct core_call *call, struct lapse_error *error)
 {
     DECODE(lapse_v1_ListRequest, message, request->bytes, error);
     if (lapse_is_ok(result))
         result = parse_page_size(message->page_size, &call->scan.page, error);
     if (lapse_is_ok(result))
-        result = parse_page_token(message->page_token, &call->scan.cursor, error);
+        result = parse_list_token(call, message->page_token, error);
     if (lapse_is_ok(result) && message->has_filter)
         result = parse_filter(call, &message->filter, error);
     free(message);

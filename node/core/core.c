@@ -7,6 +7,7 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/notify.h"
+#include "base/random.h"
 #include "node/config/bootstrap.h"
 #include "node/config/host_port.h"
 #include "node/core/core_audit.h"
@@ -580,6 +581,7 @@ lapse_result core_open(uv_loop_t *loop, const struct config *config, struct tls_
     core->handler = *handler;
     core->handler_arg = arg;
     core->time_offset_ms = CLOCK_NONE;
+    random_bytes(&core->list_salt, sizeof core->list_salt);
     core_memory_open(core);
     lapse_result result = open_log(core, &state, error);
     if (lapse_is_ok(result))

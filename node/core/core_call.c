@@ -31,8 +31,8 @@
 /* Maximum size of a slice of a snapshot. The edge waits for its connection between slices. */
 #define SLICE_BYTES_MAX (64u * 1024)
 
-/* A page token is the store's cursor in hexadecimal. */
-#define PAGE_TOKEN_SIZE 17
+/* A page token consists of the store's cursor and its origin, in hexadecimal. */
+#define PAGE_TOKEN_SIZE 33
 
 const struct store *core_call_store(const struct core_call *call)
 {
@@ -110,9 +110,17 @@ static void run_list(struct core_call *call)
     struct core_page page = {.call = call};
     struct position position = core_call_position(call);
     char token[PAGE_TOKEN_SIZE] = "";
+    /* Each store object numbers its grants differently, so a cursor from another one would silently skip grants. */
+    const uint64_t origin = call->core->list_salt + replica_store_generation(call->core->replica);
+    if (call->scan.cursor != 0 && call->scan.cursor_origin != origin) {
+        core_call_refuse(call, LAPSE_OUT_OF_RANGE,
+                         "page_token has expired: another node issued it, or this node has restarted or installed a "
+                         "snapshot since; retry from the first page");
+        return;
+    }
     page.result = PROTO_ENCODE(&call->response, list_response, PROTO_POINT(position));
     if (store_list(core_call_store(call), &call->scan.filter, &call->scan.cursor, SCAN_MAX, add_to_page, &page))
-        (void)snprintf(token, sizeof token, "%016" PRIx64, call->scan.cursor);
+        (void)snprintf(token, sizeof token, "%016" PRIx64 "%016" PRIx64, call->scan.cursor, origin);
     if (lapse_is_ok(page.result))
         page.result = PROTO_ENCODE(&call->response, list_response, .next_page_token = slice_str(token));
     core_call_finish(call, page.result);

@@ -79,6 +79,7 @@ struct core_scan {
     /* SESSIONS: resume after this session of the point that registered at revision `cursor`. */
     struct random_id instance;
     uint64_t cursor;
+    uint64_t cursor_origin; /* LIST: identifies the store object for which a nonzero `cursor` is valid. */
     uint32_t page;
     /* POINTS: resume after this id and the revision `cursor`. OBJECTS, SCAN_LOCKS: resume after this name. Empty starts
      * at the first item. */

@@ -39,6 +39,7 @@ struct core {
     struct disk_thread *disk_thread;
     struct storage_job *jobs, **last_job; /* A leader's disk jobs, held until its frames are sent. */
     struct replica *replica;
+    uint64_t list_salt; /* Random. Distinguishes this process's page tokens from those of other nodes and runs. */
     struct peers *peers;
     struct validity login_signer, login_shown; /* core_set_login_certificates */
     struct validity scim_shown;

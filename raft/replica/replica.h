@@ -273,6 +273,8 @@ bool replica_told_members(struct replica *replica, uint64_t by, uint64_t index, 
 void replica_join(struct replica *replica, const struct members *members);
 
 const struct store *replica_store(const struct replica *replica);
+/* Returns how often a snapshot has replaced the store since the replica was created. */
+uint64_t replica_store_generation(const struct replica *replica);
 /* Reports whether this node's disk is low on space. Call it about every 100 ms. While no majority of the voters has
  * space, commands that create access, such as requests, approvals and added roles, fail with RESOURCE_EXHAUSTED.
  * Commands that end or deny access still work. A leader that is low on space transfers leadership to a node that is

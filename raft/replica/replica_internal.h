@@ -202,6 +202,7 @@ struct replica {
     void *arg;
     struct consensus *core;
     struct store *store;
+    uint64_t store_generation;
     struct cluster_clock clock;
     struct evidence evidence;
     struct sender sender;

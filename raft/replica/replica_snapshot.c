@@ -200,11 +200,17 @@ void replica_snapshot_committed(struct replica *replica, struct storage_job *job
         replica->snapshots_taken++;
 }
 
+uint64_t replica_store_generation(const struct replica *replica)
+{
+    return replica->store_generation;
+}
+
 void replica_swap_store(struct replica *replica, struct store *store, const struct snapshot_meta *meta)
 {
     CHECK(replica->view == NULL && meta->index > replica->applied);
     store_free(replica->store);
     replica->store = store;
+    replica->store_generation++;
     replica->applied = meta->index;
     replica_set_configuration(replica, meta->configuration, meta->configuration_index);
     cluster_clock_applied(&replica->clock, store_time_ms(store), replica->now.boot_us);

@@ -154,6 +154,16 @@ class MainJob(unittest.TestCase):
         self.assertEqual(len(seen), len(set(seen)))
         self.assertEqual(set(seen), wanted)
 
+    def test_list_rejects_the_page_token_of_another_node(self):
+        cluster, (issuer, other, _) = self.cluster, self.cluster.nodes
+        for i in range(3):
+            cluster.request_active(resource=f"token/r{i}")
+        fields = {"filter": {"resource": "token/*"}, "page_size": 1}
+        token = cluster.grants("auditor", "List", issuer, **fields).next_page_token
+        with refused(self, OK.OUT_OF_RANGE, "retry from the first page"):
+            cluster.grants("auditor", "List", other, page_token=token, **fields)
+        self.assertEqual(len(cluster.grants("auditor", "List", issuer, page_token=token, **fields).grants), 1)
+
     def test_whoever_has_no_role_that_sees_all_sees_their_own(self):
         cluster = self.cluster
         grant = cluster.request_active(resource="own/thing")
