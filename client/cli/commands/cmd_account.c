@@ -64,7 +64,7 @@ static const char *issuer_of(const char *typed)
 
 static int cmd_account_add(struct cli *cli)
 {
-    char person[CLI_TARGET_SIZE], name[ACCOUNT_SIZE], what[CLI_TARGET_SIZE + 3];
+    char person[CLI_TARGET_SIZE], name[ACCOUNT_SIZE], what[CLI_TARGET_SIZE + 16];
     const struct lapse_add_account_args args = {
         .request_id = cli_text(cli, "request-id"),
         .account = {.person = person, .issuer = issuer_of(cli->operands[1]), .id = cli->operands[2]}};

@@ -243,7 +243,7 @@ WRAP(void, guard_sessions_end_matching,
       const struct session_end *end, const struct session_time *now))
 {
     is_ending_sessions = true;
-    __real_guard_sessions_end_those(sessions, ends, arg, end, now);
+    __real_guard_sessions_end_matching(sessions, ends, arg, end, now);
     is_ending_sessions = false;
 }
 
