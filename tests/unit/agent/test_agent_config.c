@@ -211,7 +211,7 @@ Test(agent_config, maps_are_kept_in_their_order_and_checked)
     assert_refused(HEAD "[map b]\nsubject = a\nresource = b\n", ":12: map b: action is missing");
     assert_refused(HEAD "[map b]\nsubject = a\naction = b\n", "map b: resource is missing");
     assert_refused(HEAD "[map b]\nsubject = a\nresource = b\naction = c\naction.GET = d\n", "remove one of them");
-    assert_refused(HEAD "[map b]\nsubject = ${nobody}\n", ":12: map b: subject: there is no ${nobody}");
+    assert_refused(HEAD "[map b]\nsubject = ${nobody}\n", ":12: map b: subject: unknown variable ${nobody}");
     assert_refused(HEAD "[map b]\nmatch.path = reports\n", ":12: map b: match.path:");
     assert_refused(HEAD "[map b]\nmatch.path = /reports*\n", "match.path");
     assert_refused(HEAD "[map b]\naction.get = read\n", "upper-case");

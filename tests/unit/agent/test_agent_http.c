@@ -310,7 +310,7 @@ Test(agent_http, wrong_questions_are_told_what_is_wrong)
     assert_says(check("{\"subject\":1}"), "subject must be a string");
     assert_says(check("{\"subject\":\"a\\u0000b\"}"), "HTTP/1.1 400 ");
     assert_says(check("{\"address\":\"nowhere\"}"), "address must be an IP address");
-    assert_says(check("{\"certificate_sha256\":\"00\"}"), "32 bytes");
+    assert_says(check("{\"certificate_sha256\":\"00\"}"), "64 hexadecimal digits");
     assert_says(check("{\"certificate\":\"00\"}"), "certificate must be a PEM-encoded certificate");
     assert_says(check("{\"revision\":-1}"), "revision must be");
     assert_says(check("{\"who\":\"a\"}"), "accepted: subject, resource");

@@ -251,7 +251,7 @@ Test(agent_programs, nobody_gets_in_without_a_connection_that_can_be_ended)
     check("HTTP/1.1 400 ", id, "a\\nb");
     check("HTTP/1.1 400 ", "", "c2");
     confirm("HTTP/1.1 410 ", "", "c2");
-    post("/v1/connections", "accepted: {", "{\"program\":\"%s%s\"}", id, "");
+    post("/v1/connections", "expected {", "{\"program\":\"%s%s\"}", id, "");
     guard.locked = true;
     check("\"reason\":\"LOCKED\"", id, "c2");
     expect_eq(guard.n_open, 1);

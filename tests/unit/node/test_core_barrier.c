@@ -379,7 +379,7 @@ Test(core_barrier, when_its_time_is_over_a_wait_names_who_is_waited_for)
     expect(answered);
     says(call, LAPSE_DEADLINE_EXCEEDED, "PENDING: revoked at revision ");
     says(call, LAPSE_DEADLINE_EXCEEDED,
-         "not confirmed by edge-1 (until 2.0 s from now at the latest), edge-2 (denies;");
+         "not confirmed by edge-1 (until 2.0 s from now at the latest), edge-2 (denies new access;");
     says(call, LAPSE_DEADLINE_EXCEEDED, ": see `lapse barrier 0");
     core_call_free(call);
 }

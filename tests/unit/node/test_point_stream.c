@@ -135,8 +135,8 @@ static const struct bad_registration {
     bool zero;
     enum lapse_code code;
 } bad_registrations[] = {
-    {"no id", "", "a/*", "id", 0, 16, false, LAPSE_INVALID_ARGUMENT},
-    {"an id with a space", "edge 1", "a/*", "id", 0, 16, false, LAPSE_INVALID_ARGUMENT},
+    {"no id", "", "a/*", "point ID", 0, 16, false, LAPSE_INVALID_ARGUMENT},
+    {"an id with a space", "edge 1", "a/*", "point ID", 0, 16, false, LAPSE_INVALID_ARGUMENT},
     {"no scope", "edge-1", "", "scope", 0, 16, false, LAPSE_INVALID_ARGUMENT},
     {"a scope with an asterisk inside", "edge-1", "a/*/b", "resource", 0, 16, false, LAPSE_INVALID_ARGUMENT},
     {"two patterns in one", "edge-1", "a/* b/*", "resource", 0, 16, false, LAPSE_INVALID_ARGUMENT},

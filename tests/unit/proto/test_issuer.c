@@ -154,7 +154,7 @@ Test(issuer, an_address_is_https_or_this_machine)
         if (i < ARRAY_LEN(good))
             issuer_free(issuer_of(members));
         else
-            expect_refused(members, "url: https://");
+            expect_refused(members, "url must have the form https://");
     }
 }
 

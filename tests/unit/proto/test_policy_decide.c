@@ -209,7 +209,7 @@ Test(policy_decide, a_deny_rule_refuses_wherever_it_stands_and_says_why)
                                    .resources = LIST(S("db/prod/*"))})};
     struct grant grant = terms();
     expect_refusal(decide_one(&policy, &grant), LAPSE_PERMISSION_DENIED,
-                   "policy db, rule freeze denies this: the quarter is being closed");
+                   "policy db, rule freeze denies this request: the quarter is being closed");
     grant.resource = S("db/test/orders");
     expect_rule(decide_one(&policy, &grant), "any");
 }

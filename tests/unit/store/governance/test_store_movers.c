@@ -88,7 +88,7 @@ Test(movers, a_grant_remembers_its_group_eligibility_and_role)
     expect_text(second.eligibility, "shop");
     struct command forged = company_request(3, 0, "db/x");
     forged.request.terms.basis.outlives = true;
-    expect_refused(store, forged, LAPSE_INVALID_ARGUMENT, "omit set_by and revision");
+    expect_refused(store, forged, LAPSE_INVALID_ARGUMENT, "omit them from the request");
 }
 
 Test(movers, who_leaves_a_group_loses_what_it_gave_with_a_barrier)
@@ -165,7 +165,7 @@ Test(movers, an_eligibility_that_is_removed_narrowed_expired_or_not_certified_en
     does(company_named(COMMAND_REMOVE_ELIGIBILITY, "removed"));
     expect_revoked(1, "eligibility removed of user:p0 has ended");
     does(company_eligibility("narrowed", "user:p1", "web/blog", DAY_END));
-    expect_revoked(2, "eligibility narrowed of user:p1 no longer covers this");
+    expect_revoked(2, "eligibility narrowed of user:p1 no longer covers this grant");
     const struct campaign campaign = {
         .name = S("q1"), .members = {S("user:p3")}, .n_members = 1, .due_ms = T0 + 2000, .reason = S("quarter")};
     buf_init(&value, LIMIT_OBJECT_BYTES);

@@ -262,12 +262,12 @@ Test(store_policies, an_object_that_was_never_applied_is_refused_by_a_restore)
     expect_str_eq(policy_module.check(store, &object), "invalid policy");
     object = good;
     object.value = fixture_applying(&policy).apply_policy.policy;
-    expect_str_eq(policy_module.check(store, &object), "a policy has an invalid version");
+    expect_str_eq(policy_module.check(store, &object), "a policy has an invalid version, author or time");
     policy.version = policy.revision = store_revision(store) + 1;
     policy.applied_by = S("user:ops");
     policy.applied_ms = T0;
     object.value = fixture_applying(&policy).apply_policy.policy;
-    expect_str_eq(policy_module.check(store, &object), "a policy has an invalid version");
+    expect_str_eq(policy_module.check(store, &object), "a policy has an invalid version, author or time");
     policy.version = policy.revision = 1;
     object.value = fixture_applying(&policy).apply_policy.policy;
     expect_null(policy_module.check(store, &object));

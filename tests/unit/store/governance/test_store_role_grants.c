@@ -176,7 +176,7 @@ Test(role_grants, it_lasts_two_hours_with_its_extensions_and_a_day_whatever_the_
     more.request.terms = (struct grant){.extends = fixture_id(1), .justification = slice_str("not done yet")};
     get(ask_for_role(1, TEMP, ROLE_OPERATOR));
     more.request.terms.duration_ms = HOUR_MS + 1;
-    expect_refused(store, more, LAPSE_FAILED_PRECONDITION, "at most 2h");
+    expect_refused(store, more, LAPSE_FAILED_PRECONDITION, "the limit is 2h");
     more.request.terms.duration_ms = HOUR_MS;
     get(more);
     expect_eq(power_at(store, TEMP, T0 + 2 * HOUR_MS - 1), ROLE_OPERATOR);

@@ -44,7 +44,7 @@ Test(store_task_refusals, a_refusal_enters_the_log_once_and_only_within_a_task)
     expect_eq(events_of_refused(store, task_ask(3, HELPER, NULL, "mcp/db/drop")), 1);
     const struct task task = task_numbered(store, 1);
     expect(task.refused == 2 && task.requests == 1 && slice_equal(task.refusals[1].subject, S(HELPER)));
-    expect(slice_equal(task.refusals[0].reason, S("policy p, rule drop denies this")));
+    expect(slice_equal(task.refusals[0].reason, S("policy p, rule drop denies this request")));
     points_finish(store);
 }
 
