@@ -1,4 +1,4 @@
-"""`lapse console` as a user of a cluster, and a browser's part of it: the link, the token, calls and events."""
+"""Runs `lapse console` as a user of a cluster, and acts as its browser: logs in with the link, sends calls and reads events."""
 
 import json
 import re
@@ -19,7 +19,7 @@ class Answer:
 
 
 class Console:
-    """`environment`: in which `lapse` is the person. `flags`: more of them."""
+    """`environment` selects the user, as it does for `lapse`. `flags` are additional command-line flags."""
 
     def __init__(self, directory, environment, *flags, name="console"):
         self.port = free_ports(1)[0]
@@ -31,7 +31,7 @@ class Console:
     def __enter__(self):
         with open(self.log_path, "wb") as log:
             self.process = subprocess.Popen(self.command, env=self.environment, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
-        eventually("the console says its link", lambda: self.process.poll() is not None or "#login=" in self.log())
+        eventually("the console prints its link", lambda: self.process.poll() is not None or "#login=" in self.log())
         assert self.process.poll() is None, self.log()
         return self
 
@@ -41,7 +41,7 @@ class Console:
         self.end()
 
     def end(self):
-        """Its exit code."""
+        """Terminates the console and returns its exit code."""
         self.process.terminate()
         return self.process.wait(WAIT_TIMEOUT_S)
 
@@ -50,18 +50,18 @@ class Console:
 
     @property
     def file(self):
-        """By which browsers get in."""
+        """The path of the HTML file that a browser opens to log in."""
         return re.search(r"^ +(/.*\.html)$", self.log(), re.M)[1]
 
     def code(self):
-        """For one login, as the file has it now."""
+        """Returns the single-use login code that the file currently contains."""
         with open(self.file, encoding="utf-8") as page:
             return re.search(r"#login=([0-9a-f]+)", page.read())[1]
 
-    # --- as a browser
+    # --- Browser requests
 
     def open(self, path, body=None, headers=None, method=None, timeout=WAIT_TIMEOUT_S):
-        """The answer while it comes."""
+        """Sends a request and returns the response without reading its body."""
         data = None if body is None else body if isinstance(body, bytes) else json.dumps(body).encode()
         headers = {"Content-Type": "application/json", **({"Lapse-Token": self.token} if self.token else {}), **(headers or {})}
         request = urllib.request.Request(f"http://{self.host}{path}", data, {k: v for k, v in headers.items() if v is not None}, method=method)
@@ -69,8 +69,8 @@ class Console:
 
     def ask(self, path, body=None, headers=None, method=None):
         try:
-            with self.open(path, body, headers, method) as answer:
-                return Answer(answer.status, answer.headers, answer.read().decode())
+            with self.open(path, body, headers, method) as response:
+                return Answer(response.status, response.headers, response.read().decode())
         except urllib.error.HTTPError as error:
             with error:
                 return Answer(error.code, error.headers, error.read().decode())
@@ -80,17 +80,17 @@ class Console:
         return self
 
     def info(self):
-        """Who this is, once the cluster has said so: a page doesn't wait for it as long as a busy machine may take."""
-        return eventually("the cluster answers", lambda: "time_ms" in (told := self.ask("/console/info").json) and told)
+        """Returns the user's details once the cluster has supplied them. Retries, because the console's own timeout can expire on a busy machine."""
+        return eventually("the cluster answers", lambda: "time_ms" in (reported := self.ask("/console/info").json) and reported)
 
     def call(self, method, status=200, **message):
-        """`method`: "Grants/Get"."""
-        answer = self.ask(f"/lapse.v1.{method}", message)
-        assert answer.status == status, f"{method}: {answer.status} {answer.body}"
-        return answer.json
+        """Calls `method`, for example "Grants/Get", asserts the HTTP status and returns the JSON response."""
+        response = self.ask(f"/lapse.v1.{method}", message)
+        assert response.status == status, f"{method}: {response.status} {response.body}"
+        return response.json
 
     def events(self, method, message=None, last=None):
-        """(id, type, data) of each event, as they come. Close it to leave."""
+        """Yields (id, type, data) for each server-sent event. Closing the generator closes the stream."""
         headers = {"Accept": "text/event-stream", **({"Last-Event-ID": last} if last else {})}
         with self.open(f"/lapse.v1.{method}", message or {}, headers) as stream:
             event = {}

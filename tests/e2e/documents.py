@@ -1,4 +1,4 @@
-"""The examples in the documents, so that tests run what people read: code blocks of Markdown and of manual pages, and their commands."""
+"""Extracts code blocks and commands from Markdown documents and manual pages, so that tests run the documented examples."""
 
 import re
 import shlex
@@ -7,13 +7,15 @@ from harness import ROOT
 
 
 def section(text, heading):
-    """What stands below a heading, up to the next one of its level or above."""
+    """Returns the section with this heading, up to the next heading of the same or a higher level."""
     level = len(heading.split()[0])
     return re.search(rf"^{re.escape(heading)}$.*?(?=^#{{1,{level}}} |\Z)", text, flags=re.M | re.S)[0]
 
 
 def blocks(path, language=None, heading=None):
-    """The text of each code block: of those in ```language, if one is named. Those within steps only where a heading is named, and below it."""
+    """Returns the content of each code block, optionally only of the blocks tagged with `language`.
+
+    With `heading`, only that section is searched, and indented blocks in lists are included."""
     text = (ROOT / path).read_text()
     if path.endswith(".md"):
         text, indents = (section(text, heading), " *") if heading else (text, "")
@@ -24,24 +26,24 @@ def blocks(path, language=None, heading=None):
 
 
 def block(path, *words, heading=None):
-    """The one code block that has all these words."""
+    """Returns the only code block that contains all of `words`."""
     found = [text for text in blocks(path, heading=heading) if all(word in text for word in words)]
     assert len(found) == 1, f"{path}: {len(found)} code blocks have {words}"
     return found[0]
 
 
 def commands(text):
-    """Each as a shell takes it: one that goes on in the next line is whole."""
+    """Yields each complete shell command, including its continuation lines."""
     whole = ""
     for line in text.splitlines():
         whole += line
-        here = re.match(r"[^\n]*<<'?(\w+)'?(\n|$)", whole)  # goes on until a line that is this word alone
+        here = re.match(r"[^\n]*<<'?(\w+)'?(\n|$)", whole)  # A here-document continues until its delimiter line.
         if here and line != here[1]:
             whole += "\n"
             continue
         try:
             words = shlex.split(whole, comments=True) if not whole.endswith("\\") else None
-        except ValueError:  # within quotes
+        except ValueError:  # A quoted string is still open.
             words = None
         if words:
             yield whole

@@ -1,9 +1,8 @@
-"""Real `lapsed` processes on loopback, and a gRPC client that Lapse did not write (Debian's grpcio).
+"""Runs real `lapsed` processes on loopback, and calls them with a third-party gRPC client (Debian's grpcio).
 
-A Cluster lives in one temporary directory: keys under pki/, a data directory, configuration and log per node. Every process is
-started by this file and ended by its pid; `with Cluster() as cluster:` leaves nothing behind, not even after a failure.
-Waiting has no time limits that a busy machine could miss: `eventually` gives up only after minutes.
-"""
+A Cluster uses one temporary directory, with keys under pki/ and a data directory, configuration and log for each node. This module starts every
+process and terminates it by its pid. `with Cluster() as cluster:` cleans up completely, even after a failure. Timeouts are long enough for a
+busy machine: `eventually` fails only after several minutes."""
 
 import atexit
 import contextlib
@@ -26,7 +25,8 @@ import unittest
 import urllib.request
 import uuid
 
-# Before anything imports it: we start processes while calls are under way; grpcio's own handling of forks can leave its connections waiting for ever.
+# Must be set before grpc is imported. Tests start processes while calls are in flight, and grpcio's fork support can then block its connections
+# forever.
 os.environ.setdefault("GRPC_ENABLE_FORK_SUPPORT", "0")
 
 import grpc
@@ -36,13 +36,13 @@ BUILD = pathlib.Path(os.environ.get("LAPSE_BUILD", ROOT / "build"))
 LAPSED = BUILD / "node" / "lapsed"
 LAPSE = BUILD / "client" / "lapse"
 DOMAIN = "example.org"
-# To preload, for a wrong clock; None: not installed. libc's malloc goes before lapsed's own, which asks for the time before
-# faketime can answer.
+# The LD_PRELOAD value that simulates a wrong clock, or None if faketime is not installed. It preloads libc's malloc, because lapsed's allocator reads
+# the clock before faketime is initialised.
 FAKETIME = next((f"{path}:libc.so.6" for path in glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")), None)
 # Otherwise clang's address sanitizer reads the clock within malloc, faketime calls malloc for that, and the program never starts.
 os.environ["ASAN_OPTIONS"] = os.environ.get("ASAN_OPTIONS", "") + ":allocator_release_to_os_interval_ms=-1"
 WAIT_TIMEOUT_S = 180
-# `scripts/test --all`. "1": every case, with as many rounds as a fault that is seldom seen may take; "cases": with the usual rounds.
+# Set by `scripts/test --all`. "1" runs every case with enough rounds to expose rare faults. "cases" runs every case with the usual number of rounds.
 IS_LONG = os.environ.get("LAPSE_LONG") in ("1", "cases")
 
 USERS = {
@@ -58,17 +58,17 @@ ROLES = {"dev1": ["requester"], "dev2": ["requester"], "oncall": ["approver"], "
 
 
 def spiffe_id(user):
-    """As the certificate has it."""
+    """Returns the SPIFFE ID in the user's certificate."""
     return f"spiffe://{DOMAIN}/{USERS[user]}"
 
 
 def principal(user):
-    """As the cluster calls them: people by their names, workloads by their SPIFFE IDs."""
+    """Returns the user's principal in the cluster: user:NAME for a person, or the SPIFFE ID for a workload."""
     return USERS[user].replace("user/", "user:") if USERS[user].startswith("user/") else spiffe_id(user)
 
 
 def rounds(short, long):
-    """How often: `short` has every kind of case."""
+    """Returns the number of rounds for this run. `short` must be enough to cover every kind of case."""
     return long if os.environ.get("LAPSE_LONG") == "1" else short
 
 
@@ -78,7 +78,7 @@ def long_run_only(test):
 
 
 def short_run_has(*names):
-    """For a class that repeats another one's cases in a second set-up: the other cases are left to the long run."""
+    """Decorates a class that repeats another class's cases in a second setup. Only the long run includes the cases that are not named."""
     def choose(cls):
         assert all(hasattr(cls, name) for name in names)
         for name in dir(cls):
@@ -89,8 +89,9 @@ def short_run_has(*names):
 
 
 def load_tests(loader, tests, pattern):
-    """unittest asks a file that has this name what to run: with LAPSE_PART=2/3 every third case, from the second on. So meson runs the parts of a long
-    file side by side, and each case in one of them."""
+    """The hook by which unittest selects the cases of a module. With LAPSE_PART=2/3, it selects every third case, starting at the second.
+
+    This lets meson run the parts of a long file in parallel, with each case in exactly one part."""
     def cases(suite):
         for test in suite:
             yield from cases(test) if isinstance(test, unittest.TestSuite) else [test]
@@ -104,8 +105,9 @@ def is_sanitized():
 
 
 def eventually(what, attempt, pause_s=0.02):
-    """Calls `attempt` until it returns something true, and returns that. Half of the time at least is left to those that it waits for, and
-    more the longer it takes."""
+    """Calls `attempt` until it returns a true value, and returns that value.
+
+    It sleeps for at least half of the time, and longer as the wait grows, to leave CPU time for the processes under test."""
     first = time.monotonic()
     while True:
         begun = time.monotonic()
@@ -118,7 +120,7 @@ def eventually(what, attempt, pause_s=0.02):
 
 
 def assert_conventional(test, page):
-    """Metrics are named as Prometheus' users expect. The last step of a test, which is skipped without promtool."""
+    """Asserts that the metrics follow the naming conventions of Prometheus. Call it last, because it skips the test if promtool is missing."""
     test.assertIn("process_cpu_seconds_total", page)
     if shutil.which("promtool") is None:
         test.skipTest("there is no promtool: install prometheus")
@@ -127,13 +129,13 @@ def assert_conventional(test, page):
 
 
 PORTS_FIRST, PORTS_LAST, PORTS_BLOCK = 20000, 32000, 100
-_ports = None  # the lock, the first port of our block, and how many were tried
+_ports = None  # The lock file, the first port of this process's block, and the number of ports tried.
 
 
 def _lock_block():
-    """A block of ports for this process alone: other tests and benchmarks (bench/harness/process.c) on this machine take other ones."""
+    """Reserves a block of ports for this process. Other tests and benchmarks (bench/harness/process.c) on this machine reserve other blocks."""
     blocks = range(PORTS_FIRST, PORTS_LAST, PORTS_BLOCK)
-    # At random: a container with a /tmp of its own may share our network.
+    # Choose at random, because a container with a separate /tmp may share this network.
     for first in random.sample(blocks, len(blocks)):
         lock = open(f"/tmp/lapse-e2e-ports-{first}.lock", "w")
         try:
@@ -155,7 +157,7 @@ def _is_free(port):
 
 
 def free_ports(n):
-    """Ports below the ephemeral range, so that no outgoing connection takes one between a node's death and its restart."""
+    """Returns `n` free ports below the ephemeral range, so that no outgoing connection can occupy a node's port while the node restarts."""
     global _ports
     lock, first, tried = _ports or _lock_block()
     ports = []
@@ -177,7 +179,7 @@ def run(*args, check=True, input="", **kwargs):
 
 
 class Pki:
-    """Certificates by `lapse pki`."""
+    """A CA and its certificates, created by `lapse pki`."""
 
     def __init__(self, directory):
         self.dir = pathlib.Path(directory)
@@ -204,14 +206,14 @@ class Pki:
 
 
 class Node:
-    """`host`, `place`: where it lives, as an address and as a command in front of it (a network namespace)."""
+    """One lapsed process. `host` is its address, and `place` is a command prefix that runs it in a network namespace."""
 
     def __init__(self, cluster, node_id, ports, host="127.0.0.1", place=()):
         self.cluster, self.id, self.host, self.place = cluster, node_id, host, list(place)
         self.client_port, self.peer_port, self.http_port = ports
         self.dir = cluster.dir / f"node{node_id}"
         self.process = None
-        self.program = LAPSED  # of another release, perhaps
+        self.program = LAPSED  # A test may substitute another release.
         self.starts = 0
 
     @property
@@ -243,13 +245,14 @@ class Node:
         return self
 
     def put_back(self, copy):
-        """Its data directory is an earlier copy, and says that it was moved: nobody on this machine can know it, as with a machine's snapshot."""
+        """Replaces the data directory with an earlier copy and confirms the move. As with a VM snapshot, the node cannot detect the rollback
+        locally."""
         shutil.rmtree(self.dir)
         shutil.copytree(copy, self.dir)
         run(LAPSED, "confirm-move", "--data-dir", self.dir)
 
     def kill(self, sig=signal.SIGKILL):
-        """Ends the process and returns its exit code."""
+        """Terminates the process and returns its exit code."""
         self.process.send_signal(signal.SIGCONT)
         self.process.send_signal(sig)
         code = self.process.wait(WAIT_TIMEOUT_S)
@@ -271,17 +274,17 @@ class Node:
         self.process.send_signal(signal.SIGCONT)
 
     def http(self, path):
-        """(status, body); (0, "") when nobody answers."""
+        """Returns (status, body), or (0, "") if the node does not respond."""
         try:
-            with urllib.request.urlopen(f"http://{self.host}:{self.http_port}{path}", timeout=30) as answer:
-                return answer.status, answer.read().decode()
+            with urllib.request.urlopen(f"http://{self.host}:{self.http_port}{path}", timeout=30) as response:
+                return response.status, response.read().decode()
         except urllib.error.HTTPError as error:
             return error.code, error.read().decode()
         except OSError:
             return 0, ""
 
     def metric(self, name):
-        """`name`: with its labels, as on the page."""
+        """Returns the value of a metric, or None. `name` includes the labels, as on the metrics page."""
         for line in self.http("/metrics")[1].splitlines():
             if line.startswith(name + " "):
                 return float(line.split()[1])
@@ -293,7 +296,7 @@ class Node:
         return self.http("/readyz")[0] == 200
 
 
-# Points whose lease a busy machine can't let run out before the test is done.
+# Allows leases that are too long to expire during a test, even on a busy machine.
 LONG_LEASES = {"limits-lease-ms-max": 60000}
 
 
@@ -301,13 +304,16 @@ _issued = {}
 
 
 class Cluster:
-    # A busy machine, or one that stands still for a moment, doesn't change the leader in the middle of a test, and an idle cluster needs half of the
-    # processor time. Where elections are the subject, a file says `Cluster.timing = {}`, and gets lapsed's own.
+    # With these timeouts, a busy or briefly paused machine causes no leader change during a test, and an idle cluster uses half of the CPU time. A
+    # file that tests elections sets `Cluster.timing = {}` to use lapsed's defaults.
     timing = {"raft-election-timeout-ms": 1000, "raft-heartbeat-ms": 100}
 
     def __init__(self, nodes=3, name="test", settings=None, roles=True, places=None, recovery_key=False, starter=False):
-        """`settings`: flags of lapsed; a function gets the node. `places`: (address, command) of each node. `recovery_key`: with pki/recovery.key a restore can be signed.
-        `starter`: it begins with the starter policy, as outside the tests; otherwise with the built-in rule."""
+        """Prepares a cluster, which starts when the `with` block is entered.
+
+        `settings` has lapsed's flags; a value may be a function of the node. `places` has the (address, command prefix) of each node.
+        `recovery_key` creates pki/recovery.key, which can sign a restore. `starter` installs the starter policy, as in production; otherwise
+        the built-in rule applies."""
         self.dir = pathlib.Path(tempfile.mkdtemp(prefix="lapse-e2e-"))
         self.settings = {**self.timing, **(settings or {})}
         self.name, self.with_roles, self.starter = name, roles, starter
@@ -333,7 +339,7 @@ class Cluster:
             self.init(node)
 
     def issued(self):
-        """Keys and certificates for nodes and users like these. They are made once a process, and by its clock."""
+        """Returns keys and certificates for these nodes and users. They are generated once per process and FAKETIME setting."""
         wanted = (*(node.host for node in self.nodes), *USERS.items(), os.environ.get("FAKETIME"))
         if wanted not in _issued:
             directory = tempfile.mkdtemp(prefix="lapse-pki-")
@@ -371,11 +377,11 @@ class Cluster:
     def __exit__(self, kind, value, trace):
         for channel in self.channels:
             channel.close()
-        looks_for_leaks = kind is None and is_sanitized()
+        checks_leaks = kind is None and is_sanitized()
         for node in self.nodes:
             if node.process is not None and node.process.poll() is None:
-                node.kill(signal.SIGTERM if looks_for_leaks else signal.SIGKILL)  # only who ends by itself tells what has leaked
-            elif node.process is not None:  # by itself: tests/run.py looks for crashes
+                node.kill(signal.SIGTERM if checks_leaks else signal.SIGKILL)  # Only a clean exit reports leaks.
+            elif node.process is not None:  # The node exited by itself. tests/run.py searches this line for crashes.
                 print(f"node {node.id} exited {node.process.returncode}", file=sys.stderr)
         if kind is not None and os.environ.get("LAPSE_KEEP"):
             print(f"kept: {self.dir}", file=sys.stderr)
@@ -383,15 +389,15 @@ class Cluster:
         if kind is not None:
             for node in self.nodes:
                 print(f"--- node {node.id}, end of its log\n{node.log()[-3000:]}", file=sys.stderr)
-        logs = [node.log() for node in self.nodes if looks_for_leaks]  # also of its last moments
+        logs = [node.log() for node in self.nodes if checks_leaks]  # Includes the output at exit.
         reports = [log[max(0, log.index("Sanitizer") - 100):][:8000] for log in logs if "Sanitizer" in log]
         shutil.rmtree(self.dir, ignore_errors=True)
         assert not reports, "\n".join(reports)
 
-    # --- the command
+    # --- The lapse command
 
     def environment(self, user):
-        """In which `lapse` is this user, against all nodes."""
+        """Returns the environment in which `lapse` runs as this user against all nodes."""
         certificate, key, ca = self.pki.files(user)
         return {**os.environ, "LAPSE_ENDPOINTS": ",".join(node.endpoint for node in self.nodes), "LAPSE_CERTIFICATE": str(certificate),
                 "LAPSE_KEY": str(key), "LAPSE_CA_FILE": str(ca), "LAPSE_TIMEOUT": f"{WAIT_TIMEOUT_S}s", "TZ": "UTC",
@@ -399,13 +405,13 @@ class Cluster:
                 "PATH": f"{LAPSE.parent}:{os.environ['PATH']}"}
 
     def lapse(self, user, *args, code=0, **kwargs):
-        """`lapse` as this user, against all nodes; its exit code must be `code` (None: any). Returns what it did (stdout, stderr)."""
+        """Runs `lapse` as this user against all nodes, and returns the completed process. The exit code must be `code`, unless that is None."""
         done = run(LAPSE, *args, check=False, env=self.environment(user), **kwargs)
         assert code is None or done.returncode == code, f"lapse {' '.join(map(str, args))} exited {done.returncode}, not {code}:\n{done.stdout}{done.stderr}"
         return done
 
     def said(self, user, *args, code=0, node=None):
-        """What `lapse` printed, or, when it has to fail, what it said; against `node` alone if one is named."""
+        """Runs `lapse` and returns its stdout, or its stderr if `code` is not 0. With `node`, only that node is contacted."""
         done = self.lapse(user, *args, *(["--endpoints", node.endpoint] if node else []), code=code)
         return done.stdout if code == 0 else done.stderr
 
@@ -416,7 +422,7 @@ class Cluster:
                                       options=[("grpc.enable_retries", 0), ("grpc.use_local_subchannel_pool", 1),
                                                ("grpc.max_receive_message_length", 8 << 20),
                                                ("grpc.initial_reconnect_backoff_ms", 100),
-                                               # Despite its name: how long one attempt to connect may take.
+                                               # Despite its name, this is the timeout of one connection attempt.
                                                ("grpc.min_reconnect_backoff_ms", 20000),
                                                ("grpc.max_reconnect_backoff_ms", 500)])
         self.channels.append(channel)
@@ -426,8 +432,10 @@ class Cluster:
         return getattr(services(service), f"{service}Stub")(self._cached(user, node or self.nodes[0]))
 
     def renew(self, user, node):
-        """A new channel after a failure. When all nodes die at once, Debian's grpcio now and then doesn't read that its connections were closed (ss
-        shows them in CLOSE-WAIT): calls hang, or fail with "Socket closed", for minutes, while a new channel is served within milliseconds."""
+        """Discards the cached channel after a failure.
+
+        When all nodes die at once, Debian's grpcio sometimes misses that its connections were closed (ss shows them in CLOSE-WAIT). Its calls
+        then hang or fail with "Socket closed" for minutes, while a new channel works within milliseconds."""
         channel = self.__dict__.setdefault("_channels", {}).pop((user, node.id), None)
         if channel is not None:
             self.channels.remove(channel)
@@ -440,7 +448,7 @@ class Cluster:
         return cache[user, node.id]
 
     def call(self, user, service, method, node=None, timeout=WAIT_TIMEOUT_S, **fields):
-        """One call to one node. Mutating calls are repeated with their request_id while their outcome is unknown."""
+        """Sends one call to one node. A mutating call is retried with the same request_id while its outcome is unknown."""
         request = message(service, method)(**fields)
         if "request_id" in request.DESCRIPTOR.fields_by_name and not request.request_id:
             request.request_id = str(uuid.uuid4())
@@ -456,7 +464,7 @@ class Cluster:
                 time.sleep(0.02)
 
     def exposures(self, point):
-        """The open exposures of one enforcement point."""
+        """Returns the open exposures of one enforcement point."""
         return [each for each in self.call("operator", "Enforcement", "ListExposures", page_size=1000).exposures if each.point == point]
 
     def wait_replaced(self, point):
@@ -469,7 +477,7 @@ class Cluster:
         return self.call(user, "Grants", method, node, **fields)
 
     def request_active(self, node=None, duration_ms=600_000, resource="db/prod/orders", subject=None, actions=("connect", "read"), **fields):
-        """A grant for dev1 that oncall has approved."""
+        """Returns a new grant that dev1 has requested and oncall has approved."""
         asked = self.grants("dev1", "Request", node, subject=subject or principal("dev1"), resource=resource,
                             actions=actions, justification="look at order 4711", duration_ms=duration_ms, **fields)
         return self.grants("oncall", "Approve", node, grant_id=asked.grant.id, comment="go ahead").grant
@@ -477,7 +485,7 @@ class Cluster:
     def watch(self, user, node=None, **fields):
         return self.stub(user, "Grants", node).Watch(messages("grants").WatchRequest(**fields))
 
-    # --- state
+    # --- Cluster state
 
     def status(self, node, timeout=10):
         return self.stub("operator", "Cluster", node).Status(messages("cluster").StatusRequest(), timeout=timeout)
@@ -489,7 +497,7 @@ class Cluster:
             return None
 
     def leader(self):
-        """The node that a majority of the living ones call leader, once there is one."""
+        """Waits until a majority of the nodes report the same running node as the leader, and returns that node."""
         def attempt():
             votes = {}
             for node in self.alive():
@@ -511,7 +519,7 @@ class Cluster:
         return [node for node in self.alive() if node is not leader]
 
     def assert_one_history(self):
-        """G2: equal digests at equal revision on all living nodes."""
+        """Asserts G2: all running nodes have the same digest at the same revision."""
         def attempt():
             states = [self.try_status(node) for node in self.alive()]
             if None in states or len({(s.revision, s.applied_index) for s in states}) != 1:
@@ -526,14 +534,14 @@ class Cluster:
 # --- generated code -----------------------------------------------------------------------------------------------------
 
 def made_once(name, make):
-    """A directory that all tests of this build share: `make(directory)` fills it for whoever needs it first. Nobody may change it."""
+    """Returns a directory that all tests of this build share and must not modify. The first caller fills it with `make(directory)`."""
     made = BUILD / "tests" / name
     if not made.exists():
         directory = pathlib.Path(tempfile.mkdtemp(prefix=f"{name}-", dir=made.parent))
         make(directory)
         try:
             directory.rename(made)
-        except OSError:  # another test was faster
+        except OSError:  # Another test created it first.
             shutil.rmtree(directory)
     return made
 
@@ -545,11 +553,11 @@ def run_protoc(root, out, *files):
 
 @functools.cache
 def generated():
-    """Stubs made from our .proto files by Debian's grpc tools."""
-    # Not those below "grpc": that is the library's own package.
+    """Generates stubs from Lapse's .proto files with Debian's gRPC tools, and makes them importable."""
+    # Omit the files under proto/grpc, because "grpc" is the library's own package.
     protos = sorted((ROOT / "proto/lapse").rglob("*.proto"))
-    texts = hashlib.sha256(b"".join(path.read_bytes() for path in protos)).hexdigest()
-    made = made_once(f"stubs-{texts[:16]}", lambda directory: run_protoc(ROOT / "proto", directory, *protos))
+    proto_hash = hashlib.sha256(b"".join(path.read_bytes() for path in protos)).hexdigest()
+    made = made_once(f"stubs-{proto_hash[:16]}", lambda directory: run_protoc(ROOT / "proto", directory, *protos))
     sys.path.insert(0, str(made))
     return made
 
@@ -569,7 +577,7 @@ def services(service):
 
 
 def message(service, method):
-    """The request type of a method, from the descriptor."""
+    """Returns the request type of a method, from its descriptor."""
     file = messages(_files[service]).DESCRIPTOR
     name = file.services_by_name[service].methods_by_name[method].input_type.name
     return getattr(messages(_files[service]), name)
@@ -577,7 +585,7 @@ def message(service, method):
 
 @contextlib.contextmanager
 def refused(test, code, *words):
-    """The block's call fails with `code`, and its message has all `words`."""
+    """Asserts that the call in the block fails with `code`, and that its message contains all of `words`."""
     with test.assertRaises(grpc.RpcError) as caught:
         yield
     error = caught.exception

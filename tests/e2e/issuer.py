@@ -1,13 +1,12 @@
-"""A small OpenID provider of the tests' own: https://openid.net/specs/openid-connect-core-1_0.html
+"""A small OpenID provider for tests: https://openid.net/specs/openid-connect-core-1_0.html
 
     with Issuer() as issuer:
         issuer.people["dev1"] = {"email": "dev1@corp.example", "groups": ["dba"]}
-        issuer.person = "dev1"        # who sits at the browser: `authorize` is the login page, and asks nothing
-        issuer.url, issuer.client_id  # for the cluster's issuer document
+        issuer.person = "dev1"         # the user at the browser; `authorize` logs this user in without a prompt
+        issuer.url, issuer.client_id   # for the cluster's issuer document
 
-People get codes, refresh and device codes; `job_token` makes what a pipeline or a service account has. What goes wrong at
-providers can be switched on: see the members below `faults`.
-"""
+Users receive authorization codes, refresh tokens and device codes. `job_token` issues the token of a pipeline or a service account. The
+attributes under "Faults" simulate failures of a provider."""
 
 import base64
 import contextlib
@@ -24,31 +23,31 @@ from jwcrypto import jwk, jwt
 
 
 class Refused(Exception):
-    """An error as RFC 6749 has it."""
+    """An error response as defined in RFC 6749."""
 
 
 class Issuer:
     def __init__(self, client_id="lapse", client_secret=None, clock=time.time, address=("127.0.0.1", 0)):
         self.client_id, self.client_secret, self.clock = client_id, client_secret, clock
         self.address, self.people, self.person = address, {}, None
-        self.proved = {}  # when each proved who they are: the browser remembers them
-        self.redirects = None  # a set: only these, compared exactly
+        self.proved = {}  # The time of each user's last authentication, which the browser session remembers.
+        self.redirects = None  # If this is a set, only these exact redirect URIs are accepted.
         self.codes, self.refresh_tokens, self.access_tokens, self.devices = {}, {}, {}, {}
-        self.requests = []  # paths, in their order
+        self.requests = []  # The requested paths, in order.
         self.token_client_port = None  # The source port of the latest request to the token endpoint.
-        # faults
-        self.silent = False  # takes connections, and says nothing until the end
+        # Faults
+        self.silent = False  # Accepts connections, but never responds.
         self.slow_s = 0
-        self.crowd = None  # a threading.Barrier: the token endpoint answers when so many wait for it
-        self.huge = False  # answers everything with 10 MB
-        self.status = None  # answers everything with this one, and does nothing
-        self.foreign_keys = False  # signs with a key that it doesn't publish
-        self.short_tokens = False  # names and groups by userinfo only
+        self.token_barrier = None  # A threading.Barrier. The token endpoint responds only when that many requests are waiting.
+        self.huge = False  # Responds to every request with 10 MB.
+        self.status = None  # Responds to every request with this status, without processing it.
+        self.foreign_keys = False  # Signs with an unpublished key.
+        self.short_tokens = False  # Provides names and groups only through the userinfo endpoint.
         self.userinfo_refuses = False
         self.renews_without_token = False
-        self.refuses = None  # "invalid_grant": whatever is shown to the token endpoint
-        self.refuses_with = 400  # the status of that
-        self.meanwhile = None  # called once, when somebody shows a code or a refresh token that is good, before the answer
+        self.refuses = None  # An error, such as "invalid_grant", that the token endpoint returns for every request.
+        self.refuses_with = 400  # The HTTP status of that error.
+        self.meanwhile = None  # Called once, after a valid code or refresh token is presented and before the response.
         self.ended = threading.Event()
         self.rotate()
 
@@ -73,7 +72,7 @@ class Issuer:
         return self
 
     def at(self, host, certificate, key):
-        """By HTTPS from now on, and as `host`: who can't resolve that needs a proxy."""
+        """Switches to HTTPS under the name `host`. A client that cannot resolve that name needs a proxy."""
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         context.load_cert_chain(certificate, key)
         self.server.socket = context.wrap_socket(self.server.socket, server_side=True)
@@ -84,10 +83,10 @@ class Issuer:
         self.server.shutdown()
         self.server.server_close()
 
-    # --- keys and tokens
+    # --- Keys and tokens
 
     def rotate(self):
-        """Signs with a new key from now on, and publishes no other."""
+        """Signs with a new key from now on, and publishes only that key."""
         self.key = jwk.JWK.generate(kty="EC", crv="P-256", kid=secrets.token_hex(4), use="sig")
 
     def sign(self, claims):
@@ -104,7 +103,7 @@ class Issuer:
         return self.sign(self.claims(sub, **claims))
 
     def tokens_for(self, login):
-        """`login`: who, when, and the nonce that the client sent."""
+        """Issues tokens. `login` has the user, the time of authentication and the client's nonce."""
         if self.meanwhile:
             meanwhile, self.meanwhile = self.meanwhile, None
             meanwhile()
@@ -119,7 +118,7 @@ class Issuer:
             "id_token": self.sign(self.claims(f"sub-{login['who']}", auth_time=login["time"], acr=login.get("acr", "pwd"), **nonce, **person)),
         }
 
-    # --- questions
+    # --- Endpoints
 
     def answer(self, request, form):
         url = urllib.parse.urlsplit(request.path)
@@ -128,8 +127,8 @@ class Issuer:
             self.ended.wait()
             return
         self.ended.wait(self.slow_s)
-        if self.crowd and request.path == "/token":
-            self.crowd.wait()
+        if self.token_barrier and request.path == "/token":
+            self.token_barrier.wait()
         form |= dict(urllib.parse.parse_qsl(url.query))
         pages = {"/.well-known/openid-configuration": self.metadata, "/keys": self.keys, "/authorize": self.authorize,
                  "/token": self.token, "/userinfo": self.userinfo, "/device": self.device}
@@ -150,7 +149,7 @@ class Issuer:
         request.send_header("Content-Type", "application/json")
         request.send_header("Content-Length", str(len(text)))
         request.end_headers()
-        with contextlib.suppress(ConnectionError):  # who has had enough of it
+        with contextlib.suppress(ConnectionError):  # The client may have disconnected.
             request.wfile.write(text)
 
     def metadata(self, request, form):
@@ -200,7 +199,7 @@ class Issuer:
         return self.tokens_for(login)
 
     def renew(self, form):
-        """Each refresh token is good once."""
+        """Redeems a refresh token, which is valid only once."""
         login = self.refresh_tokens.pop(form["refresh_token"], None)
         if login is None:
             raise Refused("invalid_grant")
@@ -216,7 +215,7 @@ class Issuer:
         return {"device_code": code, "user_code": user_code, "verification_uri": f"{self.url}/activate", "expires_in": 60, "interval": 1}
 
     def type_code(self, user_code, who):
-        """Somebody types it in, logged in as `who`."""
+        """Simulates the user `who` entering the code of a device login."""
         for device in self.devices.values():
             if device["user_code"] == user_code:
                 device["who"] = who

@@ -1,7 +1,7 @@
-"""An enforcement point in Python, for tests: it registers over Enforcement.Subscribe, pings, and acknowledges what it has seen; and it can be told to
-do any of these badly. It decides nothing; what points may conclude is tested with liblapse's guard.
+"""An enforcement point in Python, for tests. It registers through Enforcement.Subscribe, sends pings and acknowledges revisions.
 
-Its lease outlasts a busy machine's pauses; a test that waits until it has run out takes a shorter one.
+A test can make it misbehave in each of these. It makes no access decisions; those are tested with liblapse's guard. Its default lease outlasts
+the pauses of a busy machine, so a test that waits for the lease to expire must request a shorter one.
 
 It reports exposures as docs/design/exposures.md requires. `fail` adds a session to its set of unverified sessions, and `terminate` removes it.
 A point with `locations` completes each scan at once and finds nothing, unless `scans` is false."""
@@ -14,7 +14,7 @@ import uuid
 from harness import eventually, grpc, messages
 
 PING_S = 0.2
-EVERY_LEVEL = 1000  # of features: it reads only what it needs
+EVERY_LEVEL = 1000  # It claims every feature level, because it reads only the fields that it needs.
 REPORT_ID = "exposure report"
 
 TERMINATION = {"NOTHING": "TERMINATION_NONE", "SESSIONS": "TERMINATION_WHILE_RUNNING", "ALWAYS": "TERMINATION_ALWAYS", "ASKS": "TERMINATION_CANCEL_ONLY"}
@@ -53,19 +53,19 @@ class Point:
         self.pinger.start()
 
     def __enter__(self):
-        eventually(f"{self.name} is registered and promised", lambda: self.error or (self.registered and self.promised_until))
+        eventually(f"{self.name} is registered and has a lease", lambda: self.error or (self.registered and self.promised_until))
         assert self.error is None, self.error
         return self
 
     def __exit__(self, kind, value, trace):
-        """It leaves in order, so that nobody has to wait for its lease."""
+        """Deregisters cleanly, so that no revocation has to wait for its lease to expire."""
         if kind is None and self.reader.is_alive():
             self.goodbye()
             eventually(f"{self.name} has left", lambda: self.ended is not None or not self.reader.is_alive())
         self.silence()
 
     def silence(self):
-        """The end of the process, as the cluster sees it."""
+        """Drops the stream without deregistering, which looks like a crash to the cluster."""
         self.pings = False
         self.to_send.put(None)
         self.stream.cancel()
@@ -129,7 +129,7 @@ class Point:
     def promised(self):
         return time.monotonic() < self.promised_until
 
-    # --- threads
+    # --- Threads
 
     def ping(self):
         self.sent = {}

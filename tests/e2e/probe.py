@@ -1,8 +1,7 @@
-"""Enforcement points that keep a record: tests/e2e/guard_probe.c, a real guard of liblapse that is asked without a pause.
+"""Runs tests/e2e/guard_probe.c, an enforcement point that checks access continuously with liblapse's guard and records the results.
 
-A Probe is a process like a node: it can be stopped, killed and started again. What it permitted, and when, lies in a mapped file, so it outlives the process.
-All times are time.monotonic_ns(), which is the probe's CLOCK_MONOTONIC.
-"""
+A Probe is a process that can be paused, killed and restarted, like a node. It records what it permitted, and when, in a memory-mapped file that
+outlives the process. All times are time.monotonic_ns(), which is the probe's CLOCK_MONOTONIC."""
 
 import json
 import mmap
@@ -29,21 +28,21 @@ def ms(ns):
 
 
 def figures(what, times_ns):
-    """One line with what was measured."""
+    """Prints one line with the percentiles of the measured times."""
     ordered = sorted(times_ns)
     p99 = ordered[min(len(ordered) - 1, len(ordered) * 99 // 100)]
     print(f"{what}: {len(ordered)} times, p50 {ms(statistics.median(ordered)):.2f} ms, p99 {ms(p99):.2f} ms, max {ms(ordered[-1]):.2f} ms", flush=True)
 
 
 class Slot:
-    """What a probe's record says of one question."""
+    """The recorded results of one continuous access check."""
 
     def __init__(self, raw):
         (self.permit_began_ns, self.permit_ended_ns, self.permit_began_boot_ns, self.asked_ns, self.permits, self.denials) = raw
 
 
 class Probe:
-    """`nodes`: those that it may connect to; `place`: a command in front of it (a network namespace)."""
+    """One guard-probe process. It may connect to `nodes`. `place` is a command prefix that runs it in a network namespace."""
 
     def __init__(self, cluster, name, nodes=None, scope=("db/*",), user="proxy1", place=(), **flags):
         self.cluster, self.name, self.user, self.place = cluster, name, user, list(place)
@@ -56,7 +55,7 @@ class Probe:
 
     def command(self):
         certificate, key, ca = self.cluster.pki.files(self.user)
-        # The lease is as long as the nodes allow, unless the test says how long.
+        # Request the longest lease that the nodes allow, unless the test specifies one.
         flags = {"endpoints": ",".join(node.endpoint for node in self.nodes), "certificate": certificate, "key": key,
                  "authorities": ca, "id": self.name, "slots": self.slots_path, "lease-ms": 60000,
                  **{k.replace("_", "-"): v for k, v in self.flags.items()}}
@@ -64,7 +63,7 @@ class Probe:
                 *[f"--{key}" if value is True else f"--{key}={value}" for key, value in flags.items()]]
 
     def start(self):
-        """A new process, with an empty record; it is asked what the one before was asked."""
+        """Starts a new process with an empty record. It checks the same grants as the previous process."""
         assert self.process is None
         self.lives += 1
         self.slots_path = self.cluster.dir / f"{self.name}-{id(self):x}-{self.lives}.slots"
@@ -94,7 +93,7 @@ class Probe:
         if self.process is not None:
             self.kill()
 
-    # --- its process
+    # --- Process control
 
     def pause(self):
         self.process.send_signal(signal.SIGSTOP)
@@ -114,7 +113,7 @@ class Probe:
         self._gone()
 
     def quit(self):
-        """With a goodbye; returns the exit code."""
+        """Makes the probe deregister and exit, and returns its exit code."""
         self.process.stdin.write("quit\n")
         self.process.wait(WAIT_TIMEOUT_S)
         return self._gone()
@@ -131,17 +130,17 @@ class Probe:
     def is_running(self):
         return self.process is not None and not self.is_paused
 
-    # --- what it says
+    # --- Output
 
     def ask(self, kind, *words):
-        """Sends a command and returns its answer."""
+        """Sends a command and returns the response."""
         with self.news:
             n = len(self.said)
             self.process.stdin.write(" ".join([kind, *map(str, words)]) + "\n")
             return self._next(lambda said: said["kind"] == kind, n)
 
     def _next(self, wanted, n):
-        """The first thing said from number n on that is wanted. Under `news`."""
+        """Waits for the first output message from index `n` on that satisfies `wanted`. The caller must hold `news`."""
         until = time.monotonic() + WAIT_TIMEOUT_S
         while True:
             for said in self.said[n:]:
@@ -149,7 +148,7 @@ class Probe:
                     return said
             n = len(self.said)
             if time.monotonic() > until or self.process.poll() is not None:
-                raise AssertionError(f"{self.name} never said it; the last it said: {self.said[-5:]}\n{self.log_path.read_text()}")
+                raise AssertionError(f"{self.name} never printed the expected message; its last messages: {self.said[-5:]}\n{self.log_path.read_text()}")
             self.news.wait(1)
 
     def heard(self, kind, since_ns=0, **members):
@@ -158,8 +157,8 @@ class Probe:
                     and all(said[key] == value for key, value in members.items())]
 
     def wait_for(self, kind, since_ns=0, **members):
-        """What it says, or has said since, with these members."""
-        return eventually(f"{self.name} says {kind} {members}", lambda: self.heard(kind, since_ns, **members))[0]
+        """Waits for an output message of this kind, not older than `since_ns`, that has these members."""
+        return eventually(f"{self.name} prints {kind} {members}", lambda: self.heard(kind, since_ns, **members))[0]
 
     def status(self):
         return self.ask("status")
@@ -168,17 +167,17 @@ class Probe:
         eventually(f"{self.name} decides", lambda: self.status()["state"] == "DECIDING")
         return self
 
-    # --- what it decides
+    # --- Decisions
 
     def check(self, grant):
         return self.ask("check", grant.subject, grant.resource, "read")
 
     def session(self, grant, description="psql"):
-        """The number of one that it begins for this grant's subject and resource; 0: refused."""
+        """Starts a session for the grant's subject and resource. Returns its number, or 0 if it was denied."""
         return self.ask("session", grant.subject, grant.resource, "read", description)["number"]
 
     def watch(self, grant):
-        """From now on it asks for this grant's subject and resource without a pause."""
+        """Makes the probe check the grant's subject and resource continuously."""
         slot = self.ask("watch", grant.id, grant.subject, grant.resource, "read")["slot"]
         self.watched[grant.id] = grant, slot
 
@@ -201,11 +200,11 @@ class Probe:
         eventually(f"{self.name} permits {grant.id}", lambda: self.permits_since(grant, since_ns), pause_s=0.001)
 
     def wait_asked(self, grant, since_ns):
-        eventually(f"{self.name} is asked for {grant.id}", lambda: self.is_asked_since(grant, since_ns), pause_s=0.001)
+        eventually(f"{self.name} checks {grant.id}", lambda: self.is_asked_since(grant, since_ns), pause_s=0.001)
 
 
 def watch(probes, *grants):
-    """All probes ask for the grants, and permit them."""
+    """Makes all probes check the grants continuously, and waits until they permit them."""
     for probe in probes:
         for grant in grants:
             probe.watch(grant)
@@ -215,13 +214,15 @@ def watch(probes, *grants):
 
 
 class Verdicts:
-    """G5: who was revoked when, and that no probe ever permitted it in a check that began afterwards. Probes that died are judged by what they left."""
+    """Records when each revocation returned, and asserts G5: no probe permitted the grant in a check that began later.
+
+    A probe that has died is verified from its record file."""
 
     def __init__(self, test):
         self.test, self.ends = test, []
 
     def revoked(self, grant, returned_ns, probes):
-        """The call has returned OK. Judges at once, and again in `judge_all`."""
+        """Records a revocation that has returned OK. It is verified now, and again in `judge_all`."""
         self.ends.append((grant, returned_ns, [(probe, probe.slots_path, probe.slot(grant), probe.slots, probe.watched[grant.id][1]) for probe in probes]))
         for probe in probes:
             if probe.is_running:
@@ -242,7 +243,7 @@ class Verdicts:
 
 
 def cli(cluster, user, *args, nodes=None):
-    """The `lapse` command; returns the finished process."""
+    """Runs the `lapse` command and returns the completed process."""
     certificate, key, ca = cluster.pki.files(user)
     endpoints = ",".join(node.endpoint for node in nodes or cluster.nodes)
     return subprocess.run([str(LAPSE), *map(str, args), "--endpoints", endpoints, "--cert", str(certificate), "--key", str(key), "--ca", str(ca)],
@@ -254,7 +255,7 @@ def end_request(grant, request_id=None, wait="ENFORCED", **fields):
 
 
 class WithProbes(unittest.TestCase):
-    """Each test has a cluster of its own, and probes that end with it."""
+    """Gives each test its own cluster, and terminates the test's probes afterwards."""
 
     def make_cluster(self):
         return Cluster(settings=LONG_LEASES)
@@ -284,36 +285,36 @@ class WithProbes(unittest.TestCase):
         return [probe.wait_deciding() for probe in probes]
 
     def grant(self, probes=(), **fields):
-        """A new active grant, for a resource of its own, that all probes permit."""
+        """Creates an active grant for a new resource, and waits until all of `probes` permit it."""
         self.n_grants += 1
         grant = self.cluster.request_active(resource=f"db/prod/orders-{self.n_grants}", **fields)
         watch(probes, grant)
         return grant
 
     def revoke(self, grant, node=None, request_id=None, timeout=60, **fields):
-        """One attempt; the answer and the moment at which the caller had it."""
-        answer = self.cluster.stub("operator", "Grants", node).Revoke(end_request(grant, request_id, **fields), timeout=timeout)
-        return answer, time.monotonic_ns()
+        """Makes one revocation attempt. Returns the response and the time at which it arrived."""
+        response = self.cluster.stub("operator", "Grants", node).Revoke(end_request(grant, request_id, **fields), timeout=timeout)
+        return response, time.monotonic_ns()
 
     def revoke_until_ok(self, grant, choose_node, request_id=None):
-        """As a caller does: the same request_id, perhaps on another node, until it is OK."""
+        """Retries a revocation with the same request_id, possibly on another node, until it succeeds."""
         request_id, ids = request_id or str(uuid.uuid4()), set()
         def attempt():
             node = choose_node()
             try:
-                answer, returned_ns = self.revoke(grant, node, request_id, timeout=2)
+                response, returned_ns = self.revoke(grant, node, request_id, timeout=2)
             except grpc.RpcError as error:
                 self.assertIn(error.code(), (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.UNKNOWN, grpc.StatusCode.DEADLINE_EXCEEDED), error.details())
                 ids.update(re.findall(r"revoked at revision (\d+)", error.details()))
                 self.cluster.renew("operator", node)
                 return None
-            self.assertTrue(answer.barrier.done)
-            self.assertLessEqual(ids, {str(answer.barrier.id)}, "another barrier than was told before")
-            return answer, returned_ns
+            self.assertTrue(response.barrier.done)
+            self.assertLessEqual(ids, {str(response.barrier.id)}, "the barrier differs from the one in an earlier error")
+            return response, returned_ns
         return eventually("the revocation is enforced", attempt)
 
     def denial(self, probe, grant):
-        """The change by which it began to deny what it had permitted."""
+        """Waits for the probe's first denial after its last permit of the grant, and returns that change."""
         def attempt():
             changes = probe.changes(grant)
             permits = [i for i, change in enumerate(changes) if change["permit"]]
@@ -321,5 +322,5 @@ class WithProbes(unittest.TestCase):
         return eventually(f"{probe.name} denies", attempt)
 
     def receipts(self, grant):
-        answer = self.cluster.call("operator", "Enforcement", "GetBarrier", grant_id=grant.id)
-        return {receipt.point: receipt.level for receipt in answer.receipts}
+        response = self.cluster.call("operator", "Enforcement", "GetBarrier", grant_id=grant.id)
+        return {receipt.point: receipt.level for receipt in response.receipts}

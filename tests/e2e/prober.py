@@ -1,4 +1,4 @@
-"""A real `lapse probe`, with an identity of its own and a policy that approves what it asks for."""
+"""Runs a real `lapse probe` with its own identity and a policy that approves its requests."""
 
 import itertools
 import json
@@ -8,8 +8,8 @@ import harness
 from harness import LAPSE, Node, eventually, free_ports
 from proxies import Application, Process, fetch, shipped, user, write_nginx
 
-RIGHT, NOT_KNOWN, FAULT = 0, 4, 7  # exit codes of --once
-# Only for this identity, only the harmless action, only for moments.
+RIGHT, NOT_KNOWN, FAULT = 0, 4, 7  # The exit codes of --once.
+# Automatic approval is limited to the prober's identities, harmless actions and short durations.
 POLICY = """
 policy: probe
 rules:
@@ -28,22 +28,22 @@ rules:
 
 
 class Prober(Process):
-    """`doors`: a dictionary of settings for each name; `bypass.NAME` and others as in the file. `identity`: of whom it has a certificate."""
+    """`targets` maps each target's name to its settings, with the keys of the configuration file. `identity` is the user in its certificate."""
 
-    def __init__(self, cluster, doors, name="probe", identity="probe", interval_s=0):
-        self.cluster, self.doors, self.metrics_port = cluster, list(doors), free_ports(1)[0]
+    def __init__(self, cluster, targets, name="probe", identity="probe", interval_s=0):
+        self.cluster, self.targets, self.metrics_port = cluster, list(targets), free_ports(1)[0]
         self.path = cluster.dir / f"{name}.conf"
         if not (cluster.pki.dir / f"{identity}.pem").exists():
             cluster.pki.issue(identity, f"user/{identity}")
             cluster.lapse("operator", "cluster", "roles", "set", f"user:{identity}", "requester", "prober")
         (cluster.dir / "probe.yaml").write_text(POLICY)
         cluster.lapse("operator", "policy", "apply", cluster.dir / "probe.yaml")
-        certificate, key, authorities = cluster.pki.files(identity)
+        certificate, key, ca_file = cluster.pki.files(identity)
         self.path.write_text(f"""[cluster]
 endpoints = {",".join(node.endpoint for node in cluster.nodes)}
 certificate = {certificate}
 key = {key}
-ca-file = {authorities}
+ca-file = {ca_file}
 [metrics]
 listen = 127.0.0.1:{self.metrics_port}
 [log]
@@ -51,53 +51,53 @@ format = json
 level = debug
 [probe]
 interval-s = {interval_s}
-""" + "".join(f"[target {door}]\n" + "".join(f"{key} = {value}\n" for key, value in {"access-ms": 2000, "pause-ms": 10, "max-delay-ms": 100, **settings}.items())
-              for door, settings in doors.items()))
+""" + "".join(f"[target {target}]\n" + "".join(f"{key} = {value}\n" for key, value in {"access-ms": 2000, "pause-ms": 10, "max-delay-ms": 100, **settings}.items())
+              for target, settings in targets.items()))
         super().__init__(name, cluster.dir, LAPSE, "probe", "--config", self.path)
 
     def once(self, **how):
-        """Its exit code, and what it says."""
+        """Runs one round, and returns the exit code and the output."""
         done = harness.run(LAPSE, "probe", "--config", self.path, "--once", check=False, **how)
         return done.returncode, done.stdout + done.stderr
 
-    def metric(self, name, door):
+    def metric(self, name, target):
         for line in fetch(self.metrics_port, "/metrics")[2].splitlines():
-            if line.startswith(f'{name}{{target="{door}"}} '):
+            if line.startswith(f'{name}{{target="{target}"}} '):
                 return float(line.split()[-1])
         return 0.0
 
-    def complete(self, door):
-        return self.metric("lapse_probe_rounds_total", door) - self.metric("lapse_probe_inconclusive_total", door)
+    def complete(self, target):
+        return self.metric("lapse_probe_rounds_total", target) - self.metric("lapse_probe_inconclusive_total", target)
 
     def raises_no_alarm(self, test, n):
-        """In so many rounds that found out all, while one node after the other is killed, or falls silent as if it were cut off."""
-        complete = lambda: sum(self.complete(door) for door in self.doors)
+        """Asserts that no error is logged in `n` conclusive rounds, while random nodes are killed or paused one at a time."""
+        complete = lambda: sum(self.complete(target) for target in self.targets)
         for begin, end in itertools.cycle(((Node.kill, Node.start), (Node.pause, Node.resume))):
             if complete() >= n:
                 break
             node, wanted = random.choice(self.cluster.nodes), complete() + 2
             begin(node)
             if len(self.cluster.nodes) > 1:
-                eventually("rounds are complete without it", lambda: complete() >= wanted)
+                eventually("rounds complete without the node", lambda: complete() >= wanted)
             end(node)
             eventually("the node is back", node.is_ready)
-            eventually("rounds are complete with it", lambda: complete() >= wanted)
+            eventually("rounds complete with the node", lambda: complete() >= wanted)
         test.assertEqual(self.lines("error"), [])
 
     def lines(self, *levels):
-        """What it has logged."""
+        """Returns the log entries with these levels."""
         lines = [json.loads(line) for line in self.log().splitlines() if line.startswith("{")]
         return [line for line in lines if line["level"] in levels]
 
 
 class Web:
-    """nginx with the agent, as Lapse ships them, before an application. `clean_up`: a test's addCleanup or addClassCleanup.
+    """An application protected by nginx and the agent, with the shipped configuration. `clean_up` is a test's addCleanup or addClassCleanup.
 
-    At `cache_port` is the planted fault: another server in front of it that keeps its pages."""
+    `cache_port` serves a planted fault: a second server in front of nginx that caches the pages."""
 
     def __init__(self, directory, endpoints, files, clean_up):
         self.dir, self.endpoints, self.files = directory, endpoints, files
-        directory.chmod(0o755)  # nginx' worker is another user
+        directory.chmod(0o755)  # The nginx worker runs as another user.
         self.application = Application()
         clean_up(self.application.server_close)
         clean_up(self.application.shutdown)
@@ -110,13 +110,13 @@ class Web:
         eventually("nginx listens", lambda: fetch(self.port, "/")[0] != 0)
 
     def write_agent(self):
-        certificate, key, authorities = self.files
+        certificate, key, ca_file = self.files
         path = self.dir / "agent.conf"
         path.write_text(f"""[cluster]
 endpoints = {self.endpoints}
 certificate = {certificate}
 key = {key}
-ca-file = {authorities}
+ca-file = {ca_file}
 [point]
 id = web1
 scope = web/*
@@ -146,6 +146,6 @@ server {{
 }}
 """)
 
-    def door(self, port=None, **more):
+    def target(self, port=None, **more):
         return {"kind": "http", "resource": "web/reports/probe", "action": "read", "url": f"http://127.0.0.1:{port or self.port}/reports/probe", "bound": "no",
                 "header": "Authorization: " + user("probe", "secret")["Authorization"], **more}

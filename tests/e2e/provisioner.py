@@ -1,4 +1,4 @@
-"""A real `lapse provisioner`, for the tests of databases."""
+"""Runs a real `lapse provisioner` for the database tests."""
 
 import signal
 
@@ -8,17 +8,17 @@ from proxies import Process
 
 
 class Provisioner(Process):
-    """`databases`: the sections of its file that say what it does."""
+    """`databases` has the database sections of its configuration file."""
 
     def __init__(self, cluster, name, databases, lease_ms=60000):
-        certificate, key, authorities = cluster.pki.files("proxy1")
+        certificate, key, ca_file = cluster.pki.files("proxy1")
         self.cluster, self.path = cluster, cluster.dir / f"{name}.conf"
         self.path.write_text(f"""
 [cluster]
 endpoints = {",".join(node.endpoint for node in cluster.nodes)}
 certificate = {certificate}
 key = {key}
-ca-file = {authorities}
+ca-file = {ca_file}
 [point]
 id = {name}
 lease-ms = {lease_ms}
@@ -26,11 +26,11 @@ lease-ms = {lease_ms}
         super().__init__(name, cluster.dir, harness.LAPSE, "provisioner", "--config", self.path)
 
     def wait_settled(self, times=1):
-        """It has compared the servers with the cluster, once for each time it was started."""
-        eventually("the provisioner has looked at the servers", lambda: self.log().count("left by earlier processes") >= times)
+        """Waits until the provisioner has reconciled the servers with the cluster `times` times. It does so once per start."""
+        eventually("the provisioner has scanned the servers", lambda: self.log().count("left by earlier processes") >= times)
         return self
 
     def check(self, standing=False):
-        """What `--check` says, and its exit code. `standing`: with the lines about standing access."""
+        """Returns the output and the exit code of `--check`. The lines about standing access are included only if `standing` is true."""
         done = harness.run(harness.LAPSE, "provisioner", "--check", "--config", self.path, check=False)
         return "".join(line for line in done.stdout.splitlines(True) if standing or ": standing access: " not in line) + done.stderr, done.returncode

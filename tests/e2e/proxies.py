@@ -1,4 +1,4 @@
-"""Real proxies with the configurations that Lapse ships, for the tests of `lapse agent`."""
+"""Runs real reverse proxies with the shipped configurations, for the tests of `lapse agent`."""
 
 import base64
 import http.client
@@ -13,7 +13,7 @@ import harness
 
 
 class Process:
-    """A program of the test's own, ended by its pid."""
+    """A program that the test starts, and terminates by its pid."""
 
     def __init__(self, name, directory, *args):
         self.name, self.log_path, self.args, self.process = name, directory / f"{name}.log", [str(a) for a in args], None
@@ -27,7 +27,7 @@ class Process:
         self.process.send_signal(sig)
 
     def stop(self, sig=signal.SIGTERM):
-        """Returns the exit code; None when it did not run."""
+        """Terminates the process and returns its exit code, or None if it was not started."""
         if self.process is None:
             return None
         if self.process.poll() is None:
@@ -42,7 +42,7 @@ class Process:
 
 
 class Application(http.server.ThreadingHTTPServer):
-    """Behind the proxies: says what reached it."""
+    """The upstream application. Its response describes the request that it received."""
 
     class Handler(http.server.BaseHTTPRequestHandler):
         protocol_version = "HTTP/1.1"
@@ -66,16 +66,16 @@ class Application(http.server.ThreadingHTTPServer):
         threading.Thread(target=self.serve_forever, daemon=True).start()
 
     def handle_error(self, *_):
-        """A proxy that closes its connection has an error of its own."""
+        """Ignores errors, which occur when a proxy closes its connection."""
 
 
 def fetch(port, path, headers=None, method="GET", body=None):
-    """(status, headers, body); (0, {}, "") when nobody answers."""
+    """Returns (status, headers, body), or (0, {}, "") if the server does not respond."""
     connection = http.client.HTTPConnection("127.0.0.1", port, timeout=60)
     try:
         connection.request(method, path, body=body, headers=headers or {})
-        answer = connection.getresponse()
-        return answer.status, answer.headers, answer.read().decode()
+        response = connection.getresponse()
+        return response.status, response.headers, response.read().decode()
     except OSError:
         return 0, {}, ""
     finally:
@@ -87,7 +87,7 @@ def user(name, password="pw"):
 
 
 def shipped(file, changes):
-    """What Lapse ships, at other addresses."""
+    """Returns the content of a shipped file with the replacements in `changes` applied."""
     text = (harness.ROOT / file).read_text()
     for there, here in changes.items():
         assert there in text, there

@@ -1,4 +1,4 @@
-"""A reader of the documents, for tests that do what these say."""
+"""Runs the commands of a document as its reader would."""
 
 import http.client
 import json
@@ -14,7 +14,7 @@ import harness
 from harness import BUILD, LAPSE, ROOT, eventually, free_ports
 
 DEV_CLUSTER = ROOT / "scripts" / "dev-cluster"
-PORTS = 24  # that dev-cluster takes for three nodes, without a gap, and quickstart-database one behind them
+PORTS = 24  # dev-cluster needs consecutive ports for three nodes, and quickstart-database needs the next one.
 
 
 def ports_in_a_row():
@@ -25,7 +25,7 @@ def ports_in_a_row():
 
 
 class Point:
-    """`lapse agent` with the cluster's user proxy1."""
+    """Runs `lapse agent`, by default as the user proxy1."""
 
     def __init__(self, reader, point_id="edge-eu-1", scope="db/*", user="proxy1"):
         self.reader, self.port, self.process = reader, free_ports(1)[0], None
@@ -54,8 +54,8 @@ class Point:
         connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=60)
         try:
             connection.request(method, path, body=body and json.dumps(body), headers={"Content-Type": "application/json"})
-            answer = connection.getresponse()
-            return answer.status, answer.read().decode()
+            response = connection.getresponse()
+            return response.status, response.read().decode()
         except OSError:
             return 0, ""
         finally:
@@ -72,7 +72,7 @@ class Point:
 
 
 class Reader:
-    """Who has started a cluster as CONTRIBUTING.md says, and does what a document says, one command after the other."""
+    """Starts a cluster as CONTRIBUTING.md describes, and runs a document's commands in order."""
 
     def __init__(self, test, path, nodes=1, port=None):
         self.test, self.path, self.values, self.n_outputs = test, path, {}, 0
@@ -105,25 +105,28 @@ class Reader:
         return {"args": ["bash", "-c", script], "cwd": self.work, "env": {**self.env, **self.values}}
 
     def shell(self, user, command, code=0):
-        """What the command prints. The tests' enforcement point only answers questions: where access ends it is named, with exit code 7."""
+        """Runs a command and returns its output.
+
+        Exit code 7 is accepted if the output names the test's enforcement point, because that point only checks access and cannot terminate
+        sessions."""
         how = self.arguments(user, command)
         done = harness.run(*how.pop("args"), check=False, **how)
-        said = done.stdout + done.stderr
-        named = done.returncode == 7 and "NOT ENDED" in said.replace("_", " ") and "edge-eu-1" in said
+        output = done.stdout + done.stderr
+        named = done.returncode == 7 and "NOT ENDED" in output.replace("_", " ") and "edge-eu-1" in output
         self.test.assertIn(done.returncode, (done.returncode if code is None or named else code,), f"{self.path}: {user}: {command}\n{done.stdout}{done.stderr}")
-        return said
+        return output
 
     def take(self, start):
-        self.test.assertTrue(self.commands, f"{self.path} has no command {start} any more")
+        self.test.assertTrue(self.commands, f"{self.path} has no command {start} left")
         self.test.assertTrue(self.commands[0].startswith(start), f"{self.path}: the next command is not {start}:\n{self.commands[0]}")
         return self.commands.pop(0)
 
     def does(self, start, user="operator", code=0):
-        """The document's next command, which begins so."""
+        """Runs the document's next command, which must begin with `start`."""
         return self.shell(user, self.take(start), code)
 
     def begins(self, start, user="operator", stdin=subprocess.DEVNULL):
-        """The same for one that goes on until it is ended: returns what reads all that it has printed."""
+        """Starts the document's next command in the background. Returns a function that reads its output so far."""
         self.n_outputs += 1
         path = self.work / f"output{self.n_outputs}"
         with open(path, "w") as output:
@@ -133,7 +136,7 @@ class Reader:
         return path.read_text
 
     def grant(self, user, resource, more="", action="connect"):
-        """An active one of theirs."""
+        """Returns the ID of a new active grant for `user`."""
         grant = self.shell(user, f"lapse request --resource {resource} --action {action} --duration 15m --reason 'order 4711 hangs' --output id {more}").strip()
         if self.state(grant) == "PENDING":
             self.shell("oncall", f"lapse approve {grant}")

@@ -1,7 +1,6 @@
-"""A generic client: knows no .proto of Lapse, only grpc.reflection.v1, whose few fields are written out below.
+"""A generic gRPC client that has none of Lapse's .proto files. It uses only grpc.reflection.v1, whose few fields are encoded by hand.
 
-Field numbers: https://github.com/grpc/grpc-proto/blob/master/grpc/reflection/v1/reflection.proto
-"""
+Field numbers: https://github.com/grpc/grpc-proto/blob/master/grpc/reflection/v1/reflection.proto"""
 
 from google.protobuf import descriptor_pb2, descriptor_pool, message_factory
 
@@ -22,7 +21,7 @@ def _varint(value):
 
 
 def _fields(data):
-    """(number, bytes) of the length-delimited fields; others are skipped."""
+    """Yields (number, bytes) for each length-delimited field, and skips the other fields."""
     at = 0
 
     def varint():
@@ -46,27 +45,27 @@ def _fields(data):
         at += length
 
 
-def _ask(channel, request):
+def _send_request(channel, request):
     stream = channel.stream_stream(_PATH)
-    answers = list(stream(iter([request]), timeout=60))
-    assert len(answers) == 1
-    return dict(_fields(answers[0]))
+    responses = list(stream(iter([request]), timeout=60))
+    assert len(responses) == 1
+    return dict(_fields(responses[0]))
 
 
 def list_services(channel):
-    answer = _ask(channel, _field(7, "*"))
-    return [dict(_fields(service))[1].decode() for number, service in _fields(answer[6]) if number == 1]
+    response = _send_request(channel, _field(7, "*"))
+    return [dict(_fields(service))[1].decode() for number, service in _fields(response[6]) if number == 1]
 
 
 class Api:
-    """The methods of one service, with messages built from what the server says of itself."""
+    """Calls the methods of one service, with messages built from the descriptors that the server returns."""
 
     def __init__(self, channel, service):
         self.channel = channel
-        answer = _ask(channel, _field(4, service))
+        response = _send_request(channel, _field(4, service))
         pool = descriptor_pool.DescriptorPool()
         files = {}
-        for number, data in _fields(answer[4]):
+        for number, data in _fields(response[4]):
             if number == 1:
                 file = descriptor_pb2.FileDescriptorProto.FromString(data)
                 files[file.name] = file
@@ -88,8 +87,8 @@ class Api:
     def call(self, name, fields):
         method = self.service.methods_by_name[name]
         request = self.factory.GetPrototype(method.input_type)(**fields)
-        answer = self.factory.GetPrototype(method.output_type)
+        response = self.factory.GetPrototype(method.output_type)
         call = self.channel.unary_unary(f"/{self.service.full_name}/{name}",
                                         request_serializer=lambda m: m.SerializeToString(),
-                                        response_deserializer=answer.FromString)
+                                        response_deserializer=response.FromString)
         return call(request, timeout=60)

@@ -1,6 +1,7 @@
 #!/usr/bin/python3
-"""`lapse agent` beside real proxies: Debian's nginx and HAProxy in front of an application, with the configurations that Lapse ships, and Envoy's
-protocol spoken by a client that Lapse did not write. What a revocation that waits for ENFORCED promises is asserted of the very next request."""
+"""Tests `lapse agent` with real proxies: Debian's nginx and HAProxy with the shipped configurations, and a third-party client of Envoy's protocol.
+
+After a revocation has waited for the agent, the tests assert that the very next request is denied."""
 
 import base64
 import hashlib
@@ -26,7 +27,7 @@ import grpc
 from grpc_tools import protoc
 
 JSON = {"Content-Type": "application/json"}
-WAITED = {"wait": 1}  # RECEIVED: this agent answers checks, and ends nothing
+WAITED = {"wait": 1}  # RECEIVED, because this agent only checks access and terminates no sessions.
 
 CHECK_PROTO = """
 syntax = "proto3";
@@ -55,7 +56,7 @@ class AgentTest(unittest.TestCase):
         cls.cluster = Cluster().__enter__()
         cls.addClassCleanup(cls.cluster.__exit__, None, None, None)
         cls.dir = cls.cluster.dir
-        cls.dir.chmod(0o755)  # nginx' worker is another user
+        cls.dir.chmod(0o755)  # The nginx worker runs as another user.
         cls.application = Application()
         cls.addClassCleanup(cls.application.shutdown)
         cls.http_port, cls.metrics_port, cls.authz_port, cls.nginx_port, cls.haproxy_port, cls.tls_port = free_ports(6)
@@ -65,13 +66,13 @@ class AgentTest(unittest.TestCase):
         cls.haproxy = Process("haproxy", cls.dir, "haproxy", "-db", "-f", cls.write_haproxy_config()).start()
         for process in (cls.nginx, cls.haproxy, cls.agent):
             cls.addClassCleanup(process.stop)
-        cls.addClassCleanup(cls.tell_logs)
+        cls.addClassCleanup(cls.print_logs)
         cls.wait_deciding()
         for port in (cls.nginx_port, cls.haproxy_port):
             eventually("the proxy listens", lambda: fetch(port, "/")[0] != 0)
 
     @classmethod
-    def tell_logs(cls):
+    def print_logs(cls):
         if os.environ.get("LAPSE_LOGS"):
             for process in (cls.nginx, cls.haproxy, cls.agent):
                 print(f"--- {process.name}\n{process.log()[-4000:]}", file=sys.stderr)
@@ -135,7 +136,7 @@ action.* = write
 
     @classmethod
     def tls_site(cls, site):
-        """The same for clients with certificates."""
+        """Returns a copy of the site for clients with certificates."""
         certificate, key, ca = cls.cluster.pki.files("node1")
         server = site[site.index("server {\n"):]
         server = server.replace(f"listen 127.0.0.1:{cls.nginx_port};", f"listen 127.0.0.1:{cls.tls_port} ssl;\nssl_certificate {certificate};\n"
@@ -168,14 +169,14 @@ action.* = write
         self.wait_deciding()
 
     def grant(self, resource, **fields):
-        """Active, and known to the agent."""
+        """Creates an active grant and waits until the agent has received it."""
         grant = self.cluster.request_active(resource=resource, **fields)
         self.check(resource, revision=grant.revision)
         return grant
 
     def check(self, resource, action="read", **more):
-        question = {"subject": principal("dev1"), "resource": resource, "action": action, **more}
-        status, _, body = fetch(self.http_port, "/v1/check", JSON, "POST", json.dumps(question))
+        check_request = {"subject": principal("dev1"), "resource": resource, "action": action, **more}
+        status, _, body = fetch(self.http_port, "/v1/check", JSON, "POST", json.dumps(check_request))
         self.assertEqual(status, 200, body)
         return json.loads(body)
 
@@ -235,32 +236,32 @@ action.* = write
         for i in range(5):
             self.pass_and_revoke(self.haproxy_port, f"reports/h{i}")
 
-    # --- One call, one id
+    # --- Request IDs
 
     def logged(self, request_id, code):
-        """The line about this call with this outcome. On a busy machine another node may have had to refuse it before."""
+        """Waits for the log entry of this call with this status. On a busy machine, another node may have rejected an earlier attempt."""
         def attempt():
             lines = (json.loads(line) for node in self.cluster.nodes for line in node.log().splitlines())
             return next((line for line in lines if (line.get("request_id"), line.get("code")) == (request_id, code)), None)
         return eventually(f"{request_id} is in a log", attempt)
 
-    def test_an_id_leads_from_the_command_to_the_node_and_from_there_to_the_agent(self):
+    def test_an_id_traces_a_request_from_the_command_through_the_node_to_the_agent(self):
         grant = self.grant("web/reports/found")
         revoke = ("revoke", grant.id, "--reason", "no longer needed", "--until", "received", "--output", "json")
-        answer = json.loads(self.cluster.said("oncall", *revoke, "--request-id", "INC-4711"))
+        response = json.loads(self.cluster.said("oncall", *revoke, "--request-id", "INC-4711"))
         line = self.logged("INC-4711", "OK")
-        self.assertEqual(answer["requestId"], "INC-4711")
+        self.assertEqual(response["requestId"], "INC-4711")
         self.assertEqual({key: line[key] for key in ("level", "principal", "method", "revision", "grant")},
-                         {"level": "info", "principal": principal("oncall"), "method": "Grants/Revoke", "revision": int(answer["revision"]), "grant": grant.id})
-        eventually("the agent names the revision", lambda: re.search(rf"grant ended grant={grant.id} .* revision={answer['revision']}\n", self.agent.log()))
+                         {"level": "info", "principal": principal("oncall"), "method": "Grants/Revoke", "revision": int(response["revision"]), "grant": grant.id})
+        eventually("the agent names the revision", lambda: re.search(rf"grant ended grant={grant.id} .* revision={response['revision']}\n", self.agent.log()))
 
-        said = self.cluster.said("oncall", *revoke, code=5)
-        refused = self.logged(re.search(r", request id ([0-9a-f-]{36})\)$", said)[1], "FAILED_PRECONDITION")
+        output = self.cluster.said("oncall", *revoke, code=5)
+        refused = self.logged(re.search(r", request id ([0-9a-f-]{36})\)$", output)[1], "FAILED_PRECONDITION")
         self.assertEqual((refused["message"], "revision" in refused), ("refused", False))
-        self.assertIn(refused["error"], said)
+        self.assertIn(refused["error"], output)
 
-    def test_another_programs_trace_names_its_call_and_its_refusals_are_not_logged_without_end(self):
-        cluster = self.enterContext(Cluster(nodes=1))  # the other tests' refusals would take a part of its minute
+    def test_another_programs_trace_id_becomes_the_request_id_and_denials_are_logged_at_a_limited_rate(self):
+        cluster = self.enterContext(Cluster(nodes=1))  # Denials in other tests would consume part of the per-minute log limit.
         stub = cluster.stub("stranger", "Cluster")
         traces = [f"{i:032x}" for i in range(1, 201)]
         for trace in traces:
@@ -269,10 +270,10 @@ action.* = write
             answered = dict([*refusal.exception.initial_metadata(), *refusal.exception.trailing_metadata()])
             self.assertEqual(answered["x-request-id"], trace)
         log = eventually("60 are logged", lambda: (log := cluster.nodes[0].log()).count('"request_id":"000000') >= 60 and log)
-        self.assertLess(log.count('"request_id":"000000'), len(traces), "60 a minute; one minute may have ended meanwhile")
+        self.assertLess(log.count('"request_id":"000000'), len(traces), "the limit is 60 entries per minute, and a new minute may have begun")
 
-    def test_the_examples_as_they_are_let_in_who_just_asks(self):
-        """`lapse agent --example` with dist/nginx: only addresses and files are others here."""
+    def test_the_example_configurations_admit_a_user_with_a_grant(self):
+        """Runs `lapse agent --example` with dist/nginx. Only addresses and paths are changed."""
         work, (port, metrics) = self.dir / "example", free_ports(2)
         work.mkdir(mode=0o755)
         config = self.cluster.said("dev1", "agent", "--example")
@@ -290,22 +291,22 @@ action.* = write
                         Process("example-nginx", self.dir, "nginx", "-p", self.dir, "-e", self.dir / "example-nginx-error.log", "-c", site)):
             process.start()
             self.addCleanup(process.stop)
-        eventually("no grant, and it says so", lambda: self.through(port, "/reports/q3")[1].get("X-Lapse-Reason") == "NO_GRANT")
+        eventually("the denial reports NO_GRANT", lambda: self.through(port, "/reports/q3")[1].get("X-Lapse-Reason") == "NO_GRANT")
         grant = self.cluster.said("dev1", "request", "--resource", "web/reports/q3", "--action", "read", "--duration", "15m", "--reason", "the numbers of q3",
                                   "--output", "id").strip()
         self.cluster.said("oncall", "approve", grant)
-        eventually("the person gets in", lambda: self.through(port, "/reports/q3")[0] == 200)
+        eventually("the user is admitted", lambda: self.through(port, "/reports/q3")[0] == 200)
         self.assertEqual(self.through(port, "/reports/q3", name="dev2")[0], 403)
         self.cluster.said("oncall", "revoke", grant, "--until", "received")
         self.assertEqual(self.through(port, "/reports/q3")[0], 403)
 
-    def test_a_link_can_put_neither_a_page_nor_a_command_into_a_refusal(self):
+    def test_a_link_cannot_inject_html_or_a_command_into_a_denial(self):
         for port in (self.nginx_port, self.haproxy_port):
             status, headers, body = self.through(port, "/reports/%3Cb%3E$(id)'.html")
             self.assertEqual((status, headers.get("Content-Type"), headers.get("X-Content-Type-Options")), (403, "text/plain; charset=utf-8", "nosniff"))
             self.assertIn("--resource web/reports/%3Cb%3E%24%28id%29%27.html --action", body)
 
-    def test_headers_of_the_clients_own_change_nothing(self):
+    def test_headers_forged_by_the_client_have_no_effect(self):
         self.grant("web/mine")
         forged = {"X-Original-URI": "/mine", "X-Forwarded-User": "dev1", "X-Original-Method": "GET", "X-Lapse-Decision": "permit"}
         for port in (self.nginx_port, self.haproxy_port):
@@ -313,7 +314,7 @@ action.* = write
             self.assertEqual(self.through(port, "/others", **forged)[0], 403)
         self.assertEqual(self.through(self.nginx_port, "/mine", name="dev2", **forged)[0], 403)
 
-    def test_a_host_that_ends_for_the_agent_and_goes_on_for_the_proxy_is_refused(self):
+    def test_a_host_header_with_a_nul_byte_is_rejected(self):
         self.grant("web/nul")
         for port in (self.nginx_port, self.haproxy_port):
             for host, passes in ((b"web.example.org", True), (b"web.example.org\0.secret", False)):
@@ -323,8 +324,8 @@ action.* = write
                     status = int(connection.makefile("rb").readline().split()[1])
                 self.assertEqual(status == 200, passes, f"{host} got {status}")
 
-    def test_a_name_without_its_password_is_not_even_asked_about(self):
-        grant = self.grant("web/once", max_uses=2)  # the first check was a use
+    def test_a_name_with_a_wrong_password_consumes_no_use_of_a_grant(self):
+        grant = self.grant("web/once", max_uses=2)  # The first check counted as a use.
         wrong = {"Authorization": "Basic " + base64.b64encode(b"dev1:guess").decode()}
         for port in (self.nginx_port, self.haproxy_port):
             self.assertEqual(fetch(port, "/once", wrong)[0], 401)
@@ -334,18 +335,18 @@ action.* = write
     def test_a_renewed_certificate_is_used_without_a_restart(self):
         certificate, key, _ = self.cluster.pki.files("proxy1")
         serial = lambda: ssl._ssl._test_decode_cert(str(certificate))["serialNumber"]
-        before, said = serial(), self.agent.log().count("certificate reloaded")
+        before, output = serial(), self.agent.log().count("certificate reloaded")
         for file in (certificate, key):
             file.rename(f"{file}.old")
         self.cluster.pki.issue("proxy1", harness.USERS["proxy1"])
         self.assertNotEqual(serial(), before)
-        eventually("it is read anew", lambda: self.agent.log().count("certificate reloaded") > said)
+        eventually("the certificate is reloaded", lambda: self.agent.log().count("certificate reloaded") > output)
         grant = self.grant("web/renewed")
         self.assertEqual(self.through(self.nginx_port, "/renewed")[0], 200)
         self.revoke(grant, **WAITED)
         self.assertEqual(self.through(self.nginx_port, "/renewed")[0], 403)
 
-    def test_another_resource_is_not_reached_by_spelling(self):
+    def test_another_resource_cannot_be_reached_by_path_traversal(self):
         grant = self.cluster.request_active(resource="web/public/*")
         self.check("web/public/page", revision=grant.revision)
         for port in (self.nginx_port, self.haproxy_port):
@@ -355,11 +356,11 @@ action.* = write
                          "/public/..%5csecret", "/public/%C0%AE%C0%AE/secret"):
                 self.assertIn(self.through(port, path)[0], (400, 403), f"{path} passed")
 
-    def test_ordinary_names_of_files_pass_as_they_are(self):
+    def test_ordinary_file_names_pass_unchanged(self):
         self.check("web/files/x", revision=self.cluster.request_active(resource="web/files/*").revision)
         exact = self.cluster.request_active(resource="web/exact/My%20report%20%281%29.pdf")
         self.check("web/exact/x", revision=exact.revision)
-        name = "%E5%A0%B1%E5%91%8A" * 20 + ".pdf"  # longer than what a grant may name
+        name = "%E5%A0%B1%E5%91%8A" * 20 + ".pdf"  # Longer than the maximum resource name of a grant.
         for port in (self.nginx_port, self.haproxy_port):
             for path in ("/files/My%20report%20(1).pdf", "/files/%C3%BC%c3%bc", "/files/a+b,c'd!.txt", "/files/100%25.pdf", "/files/" + name,
                          "/exact/My%20report%20(1).pdf", "/exact/My%20report%20%281%29.pdf"):
@@ -368,7 +369,7 @@ action.* = write
                 self.assertEqual(json.loads(body)["path"], path)
             self.assertEqual(self.through(port, "/exact/My%20report%20(2).pdf")[0], 403)
 
-    def test_uploads_are_as_long_as_the_application_takes_them(self):
+    def test_uploads_are_not_limited_in_size_by_the_access_check(self):
         self.grant("web/upload")
         grant = self.cluster.request_active(resource="web/upload", actions=["write"])
         self.check("web/upload", "write", revision=grant.revision)
@@ -377,13 +378,13 @@ action.* = write
             self.assertEqual(status, 200, body)
             self.assertEqual(json.loads(body)["taken"], 3_000_000)
 
-    def test_CORS_preflights_pass_where_a_map_says_so_and_carry_nobodys_name(self):
+    def test_CORS_preflights_pass_without_authentication_only_where_a_map_allows_them(self):
         self.grant("web/page", actions=["read", "write"])
         origin = {"Origin": "https://app.example.org", "Access-Control-Request-Method": "POST"}
         for port in (self.nginx_port, self.haproxy_port):
             self.assertEqual(fetch(port, "/api/x", origin, "OPTIONS")[0], 200)
-            self.assertEqual(fetch(port, "/api/x", origin)[0], 401, "only preflights")
-            self.assertIn(fetch(port, "/page", origin, "OPTIONS")[0], (401, 403), "only where the map says so")
+            self.assertEqual(fetch(port, "/api/x", origin)[0], 401, "only preflight requests are public")
+            self.assertIn(fetch(port, "/page", origin, "OPTIONS")[0], (401, 403), "only where the map allows it")
             wrong = {"Authorization": "Basic " + base64.b64encode(b"dev1:guess").decode()}
             self.assertIn(fetch(port, "/page", wrong, "OPTIONS")[0], (401, 403), "a name without its password")
 
@@ -401,7 +402,7 @@ action.* = write
         eventually(f"{name} decides", lambda: fetch(port, "/readyz")[0] == 200)
         return agent, port
 
-    def test_an_agent_whose_id_another_one_takes_ends_and_says_what_to_set(self):
+    def test_an_agent_whose_id_is_taken_over_exits_and_names_the_setting(self):
         first, _ = self.second_agent("twin1", "twin")
         _, port = self.second_agent("twin2", "twin")
         eventually("the first one ends", lambda: first.process.poll() is not None)
@@ -410,31 +411,31 @@ action.* = write
         self.assertIn("twin-${hostname}", first.log())
         self.assertEqual(fetch(port, "/readyz")[0], 200)
 
-    def test_one_that_minds_sessions_stays_when_another_takes_its_id(self):
+    def test_one_agent_that_tracks_sessions_keeps_running_when_its_id_is_taken_over(self):
         local = f"[local]\nlisten = unix:{self.dir}/minds.sock\nstate = {self.dir}/minds\n"
         first, port = self.second_agent("minds1", "minds", more=local)
         self.second_agent("minds2", "minds")
-        eventually("it says so", lambda: fetch(port, "/readyz")[0] == 503)
-        time.sleep(2)  # longer than another agent takes to end
+        eventually("the first agent is not ready", lambda: fetch(port, "/readyz")[0] == 503)
+        time.sleep(2)  # Longer than an agent without sessions needs to exit.
         self.assertIsNone(first.process.poll())
         self.assertIn("another process has registered with the same ID", fetch(port, "/readyz")[2])
         self.assertEqual(first.stop(), 5)
 
     @unittest.skipUnless(os.geteuid() == 0, "machines with names of their own need root")
-    def test_machines_that_share_a_file_have_points_of_their_own(self):
+    def test_machines_that_share_a_configuration_register_separate_points(self):
         agents = [self.second_agent(f"pod{i}", "pods-${hostname}", "unshare", "--uts", "sh", "-c", f'hostname pod{i}; exec "$@"', "sh") for i in range(2)]
-        time.sleep(2)  # longer than an agent takes to notice that it was put out
+        time.sleep(2)  # Longer than an agent needs to detect that it was fenced.
         for agent, port in agents:
             self.assertIsNone(agent.process.poll(), agent.log()[-2000:])
-            eventually("it decides: whoever was put out never does again", lambda port=port: fetch(port, "/readyz")[0] == 200)
+            eventually("the agent is ready, so it was not fenced", lambda port=port: fetch(port, "/readyz")[0] == 200)
 
-    def test_a_resource_that_it_does_not_guard_is_called_that(self):
+    def test_a_resource_outside_the_scope_is_reported_as_out_of_scope(self):
         elsewhere = self.cluster.request_active(resource="db/prod/orders")
-        answer = self.check("db/prod/orders", revision=elsewhere.revision)
-        self.assertEqual((answer["permit"], answer["reason"]), (False, "OUT_OF_SCOPE"), "there is a grant, but the agent guards web/*")
-        self.assertIn("add it to point.scope", answer["detail"])
+        response = self.check("db/prod/orders", revision=elsewhere.revision)
+        self.assertEqual((response["permit"], response["reason"]), (False, "OUT_OF_SCOPE"), "there is a grant, but the agent guards web/*")
+        self.assertIn("add it to point.scope", response["detail"])
 
-    def test_a_client_is_known_by_its_certificate(self):
+    def test_a_client_is_identified_by_its_certificate(self):
         def fetch_as(name, path):
             certificate, key, ca = self.cluster.pki.files(name)
             context = ssl.create_default_context(cafile=str(ca))
@@ -449,13 +450,13 @@ action.* = write
         der = ssl.PEM_cert_to_DER_cert(self.cluster.pki.files("dev1")[0].read_text())
         thumbprint = hashlib.sha256(der).digest()
         bound = self.cluster.request_active(resource="web/bound", binding={"certificate_sha256": thumbprint})
-        answer = self.check("web/bound", revision=bound.revision)
-        self.assertEqual((answer["permit"], answer["reason"]), (False, "BINDING_MISSING"))
+        response = self.check("web/bound", revision=bound.revision)
+        self.assertEqual((response["permit"], response["reason"]), (False, "BINDING_MISSING"))
         self.assertEqual(fetch_as("dev1", "/bound"), 200)
         self.assertEqual(fetch_as("dev2", "/bound"), 403)
         self.assertEqual(self.through(self.nginx_port, "/bound")[0], 403, "a password is not the certificate")
 
-    def test_a_reload_of_nginx_lets_nothing_through(self):
+    def test_a_reload_of_nginx_admits_no_revoked_user(self):
         grant = self.grant("web/reload")
         self.assertEqual(self.through(self.nginx_port, "/reload")[0], 200)
         self.revoke(grant, **WAITED)
@@ -463,7 +464,7 @@ action.* = write
         for _ in range(100):
             self.assertEqual(self.through(self.nginx_port, "/reload")[0], 403)
 
-    def test_without_the_agent_nothing_passes_and_then_it_does_again(self):
+    def test_without_the_agent_all_requests_are_denied_until_it_restarts(self):
         grant = self.grant("web/killed")
         for port in (self.nginx_port, self.haproxy_port):
             self.assertEqual(self.through(port, "/killed")[0], 200)
@@ -479,7 +480,7 @@ action.* = write
         self.assertEqual(self.through(self.nginx_port, "/killed")[0], 403)
 
     def test_a_revocation_waits_for_an_agent_that_was_killed(self):
-        """Nobody knows that it is dead: OK comes when its promise has surely run out, and not before it denies."""
+        """The cluster cannot know that the agent is dead, so the revocation returns OK only when the agent's lease has certainly expired."""
         grant = self.grant("web/lapsed")
         self.agent.stop(signal.SIGKILL)
         began = time.monotonic()
@@ -489,22 +490,22 @@ action.* = write
         self.restart_agent()
         self.assertEqual(self.through(self.nginx_port, "/lapsed")[0], 403)
 
-    def test_an_agent_that_stops_says_goodbye(self):
+    def test_an_agent_that_stops_cleanly_deregisters(self):
         grant = self.grant("web/goodbye")
         self.assertEqual(self.agent.stop(signal.SIGTERM), 0, self.agent.log()[-2000:])
         began = time.monotonic()
         barrier = self.revoke(grant, **WAITED).barrier
-        print(f"an agent that said goodbye: enforced after {(time.monotonic() - began) * 1000:.1f} ms", flush=True)
-        self.assertEqual(barrier.lease_expired, 0, "the goodbye was not heard")
+        print(f"an agent that deregistered: enforced after {(time.monotonic() - began) * 1000:.1f} ms", flush=True)
+        self.assertEqual(barrier.lease_expired, 0, "the cluster did not receive the deregistration")
         self.restart_agent()
 
-    def test_a_cluster_that_is_gone_makes_it_deny(self):
+    def test_a_cluster_outage_makes_the_agent_deny(self):
         self.grant("web/partition")
         self.assertEqual(self.through(self.nginx_port, "/partition")[0], 200)
         for node in self.cluster.nodes:
             node.pause()
         try:
-            eventually("it denies", lambda: self.through(self.nginx_port, "/partition")[0] == 403)
+            eventually("the agent denies access", lambda: self.through(self.nginx_port, "/partition")[0] == 403)
             status, headers, _ = self.through(self.nginx_port, "/partition")
             self.assertEqual((status, headers["X-Lapse-Reason"]), (403, "STALE"))
             self.assertEqual(fetch(self.http_port, "/readyz")[0], 503)
@@ -516,32 +517,32 @@ action.* = write
 
     # --- Programs
 
-    def test_a_new_grant_works_on_first_use_when_its_revision_is_asked_for(self):
+    def test_a_new_grant_works_on_first_use_when_the_check_names_its_revision(self):
         for i in range(20):
             grant = self.cluster.request_active(resource=f"web/first/{i}")
-            answer = self.check(f"web/first/{i}", revision=grant.revision)
-            self.assertTrue(answer["permit"], answer)
-            self.assertEqual(answer["grant"], grant.id)
+            response = self.check(f"web/first/{i}", revision=grant.revision)
+            self.assertTrue(response["permit"], response)
+            self.assertEqual(response["grant"], grant.id)
             self.assertFalse(self.check(f"web/first/{i}", action="write")["permit"])
 
     def test_uses_are_counted(self):
-        self.grant("web/counted-by-grant", max_uses=5)  # the first check was a use
+        self.grant("web/counted-by-grant", max_uses=5)  # The first check counted as a use.
         for _ in range(4):
             self.assertTrue(self.check("web/counted-by-grant")["permit"])
         self.assertFalse(self.check("web/counted-by-grant")["permit"])
 
-    def test_a_web_page_in_a_browser_on_this_machine_spends_no_uses(self):
-        grant = self.grant("web/counted-page", max_uses=3)  # the first check was a use
-        question = json.dumps({"subject": principal("dev1"), "resource": "web/counted-page", "action": "read"})
+    def test_a_web_page_in_a_local_browser_cannot_consume_uses(self):
+        grant = self.grant("web/counted-page", max_uses=3)  # The first check counted as a use.
+        check_request = json.dumps({"subject": principal("dev1"), "resource": "web/counted-page", "action": "read"})
         for headers in ({"Origin": "https://evil.example", "Sec-Fetch-Site": "cross-site", "Content-Type": "text/plain;charset=UTF-8"},
                         {"Content-Type": "text/plain"}, {**JSON, "Host": "evil.example", "Origin": "http://evil.example"}):
-            self.assertIn(fetch(self.http_port, "/v1/check", headers, "POST", question)[0], (403, 415), headers)
+            self.assertIn(fetch(self.http_port, "/v1/check", headers, "POST", check_request)[0], (403, 415), headers)
         self.assertEqual(self.cluster.grants("dev1", "Get", grant_id=grant.id).grant.uses, 1)
 
-    def test_maps_are_read_anew(self):
-        self.grant("web/anew/x")
+    def test_maps_are_reloaded(self):
+        self.grant("web/reloaded/x")
         self.assertEqual(self.through(self.nginx_port, "/x")[0], 403)
-        self.write_agent_config(resource="web/anew/${path}")
+        self.write_agent_config(resource="web/reloaded/${path}")
         try:
             self.agent.send(signal.SIGHUP)
             eventually("the new map is used", lambda: self.through(self.nginx_port, "/x")[0] == 200)
@@ -549,15 +550,15 @@ action.* = write
             self.agent.send(signal.SIGHUP)
             eventually("the error is logged", lambda: "agent.conf:2:" in self.agent.log())
             self.assertEqual(self.through(self.nginx_port, "/x")[0], 200)
-            self.write_agent_config(resource="web/anew/${path}", lease_ms=4000)
+            self.write_agent_config(resource="web/reloaded/${path}", lease_ms=4000)
             self.agent.send(signal.SIGHUP)
-            eventually("what takes a restart is named", lambda: "settings=point.lease-ms" in self.agent.log())
+            eventually("the log names the setting that requires a restart", lambda: "settings=point.lease-ms" in self.agent.log())
         finally:
             self.write_agent_config()
             self.agent.send(signal.SIGHUP)
         eventually("the old map is back", lambda: self.through(self.nginx_port, "/x")[0] == 403)
 
-    def test_metrics_tell_what_was_decided(self):
+    def test_metrics_count_decisions(self):
         def value(line):
             for row in fetch(self.metrics_port, "/metrics")[2].splitlines():
                 if row.startswith(line + " "):
@@ -570,8 +571,8 @@ action.* = write
         self.assertGreater(value("lapse_guard_certificate_remaining_seconds"), 0)
         assert_conventional(self, fetch(self.metrics_port, "/metrics")[2])
 
-    def test_metrics_are_read_from_elsewhere_by_those_who_are_named(self):
-        """In a network of its own, with an address for the point, for Prometheus and for somebody else."""
+    def test_metrics_are_served_only_to_allowed_addresses(self):
+        """Runs in a private network namespace with three addresses: the enforcement point, Prometheus and another host."""
         point, prometheus, other = "192.0.2.1", "192.0.2.10", "192.0.2.11"
         begin = f"ip link set lo up && for a in {point} {prometheus} {other}; do ip addr add $a/32 dev lo; done && exec \"$@\""
         inside = ["unshare", "--net", "sh", "-c", begin, "sh"]
@@ -593,7 +594,7 @@ action.* = write
 
     @classmethod
     def authorization(cls):
-        """Stubs by the published field numbers."""
+        """Returns stubs generated from Envoy's published field numbers."""
         stubs = pathlib.Path(cls.dir) / "envoy"
         if not stubs.exists():
             stubs.mkdir()

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""G10, its first half: `lapse cluster backup` while everybody works, and what becomes of it when something is in its way."""
+"""Tests the first half of G10: `lapse cluster backup` under load, and its behaviour when it fails."""
 
 import os
 import resource
@@ -12,14 +12,14 @@ import unittest
 
 from harness import LAPSE, LAPSED, Cluster, eventually, grpc, messages, principal, run
 
-# Together far more than a pipe holds.
+# Together, these grants are far larger than a pipe's buffer.
 GRANTS_MIN = 300
 LABELS = [{"key": f"label-{i}", "value": "x" * 250} for i in range(16)]
 METRIC = "lapse_last_backup_timestamp_seconds"
 
 
 def id_bytes(grant):
-    """As a snapshot has it."""
+    """Returns the grant ID as a snapshot encodes it."""
     value = 0
     for digit in grant:
         value = value << 5 | "0123456789ABCDEFGHJKMNPQRSTVWXYZ".index(digit)
@@ -31,7 +31,7 @@ def inspect(path):
 
 
 class Writers:
-    """People who ask for access all the time; `acknowledged` are their requests."""
+    """Threads that request access continuously. `acknowledged` has the IDs of their acknowledged requests."""
 
     def __init__(self, cluster, n=4):
         self.cluster, self.acknowledged, self.stop = cluster, [], threading.Event()
@@ -68,27 +68,27 @@ class Backup(unittest.TestCase):
         cls.before = list(writers.acknowledged)
         cls.loaded = cls.cluster.dir / "loaded.backup"
         cls.cluster.said("operator", "cluster", "backup", cls.loaded, node=cls.cluster.followers()[0])
-        eventually("writing goes on", lambda: len(writers.acknowledged) > len(cls.before) + 10)
+        eventually("writes continue", lambda: len(writers.acknowledged) > len(cls.before) + 10)
 
     def backup(self, *args, node=None, code=0, **kwargs):
         node = node or self.cluster.nodes[0]
         done = self.cluster.lapse("operator", "cluster", "backup", *args, "--endpoints", node.endpoint, code=code, **kwargs)
         return done.stdout + done.stderr
 
-    def test_what_was_acknowledged_before_is_in_a_backup_taken_under_load_from_a_follower(self):
+    def test_writes_acknowledged_earlier_are_in_a_backup_taken_under_load_from_a_follower(self):
         content = self.loaded.read_bytes()
         missing = [grant for grant in self.before if id_bytes(grant) not in content]
         self.assertEqual(missing, [])
-        said = inspect(self.loaded)
-        self.assertGreaterEqual(int(said["grants"].split()[3]), len(self.before))  # 0 in force, N pending, ...
+        output = inspect(self.loaded)
+        self.assertGreaterEqual(int(output["grants"].split()[3]), len(self.before))  # The line reads "0 in force, N pending, ...".
         self.assertEqual(stat.S_IMODE(self.loaded.stat().st_mode), 0o600)
 
-    def test_it_is_the_state_that_the_cluster_has(self):
+    def test_its_content_matches_the_state_of_the_cluster(self):
         path = self.cluster.dir / "quiet.backup"
         state = self.cluster.assert_one_history()
         self.backup(path)
-        said = inspect(path)
-        self.assertEqual((int(said["revision"]), said["digest"], said["cluster"]), (state.revision, state.digest, state.cluster))
+        output = inspect(path)
+        self.assertEqual((int(output["revision"]), output["digest"], output["cluster"]), (state.revision, state.digest, state.cluster))
         content = bytearray(path.read_bytes())
         content[len(content) // 2] ^= 1
         path.write_bytes(content)
@@ -97,24 +97,24 @@ class Backup(unittest.TestCase):
         self.assertIn("quiet.backup at byte ", damaged.stderr)
 
     def stuck(self, node):
-        """A client that has taken a piece, but can't write it down."""
+        """Starts a client that has received part of a backup and is blocked writing it."""
         environment = {**self.cluster.environment("operator"), "LAPSE_ENDPOINTS": node.endpoint}
         client = subprocess.Popen([LAPSE, "cluster", "backup", "-"], env=environment, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
         self.addCleanup(client.stdout.close)
         self.assertTrue(client.stdout.read(1))
         return client
 
-    def test_one_at_a_time_and_a_killed_client_leaves_the_next_its_turn(self):
+    def test_one_backup_runs_at_a_time_and_a_killed_client_does_not_block_the_next(self):
         node = self.cluster.nodes[1]
 
-        def is_refused():  # unless this machine was so busy that the one before counts as silent
+        def is_refused():  # It is not refused if the machine was so busy that the first backup timed out.
             try:
                 self.cluster.stub("operator", "Cluster", node).Backup(messages("cluster").BackupRequest(), timeout=60)
             except grpc.RpcError as error:
                 return "already writing another backup" in error.details()
         client = self.stuck(node)
         eventually("a second one is refused", is_refused)
-        # Another node has no part in it; and this one does all else.
+        # Another node can write a backup meanwhile, and this node serves all other calls.
         self.backup(self.cluster.dir / "other.backup", node=self.cluster.nodes[2])
         self.cluster.request_active(node=node)
         client.kill()
@@ -122,19 +122,19 @@ class Backup(unittest.TestCase):
         self.backup(self.cluster.dir / "next.backup", node=node)
         inspect(self.cluster.dir / "next.backup")
 
-    def test_a_full_disk_leaves_no_file_and_no_word_of_success(self):
+    def test_a_full_disk_leaves_no_file_and_reports_no_success(self):
         def small_files():
             signal.signal(signal.SIGXFSZ, signal.SIG_IGN)
             resource.setrlimit(resource.RLIMIT_FSIZE, (300_000, 300_000))
         node = self.cluster.nodes[2]
         known = node.metric(METRIC)
-        said = self.backup(self.cluster.dir / "full.backup", node=node, code=1, preexec_fn=small_files)
-        self.assertIn("cannot write", said)
+        output = self.backup(self.cluster.dir / "full.backup", node=node, code=1, preexec_fn=small_files)
+        self.assertIn("cannot write", output)
         self.assertEqual(list(self.cluster.dir.glob("full.backup*")), [])
         self.assertEqual(node.metric(METRIC), known)
         self.backup(self.cluster.dir / "full.backup", node=node)
 
-    def test_a_file_that_is_there_stays_and_in_a_directory_the_newest_do(self):
+    def test_a_backup_overwrites_no_file_and_a_directory_keeps_the_newest_backups(self):
         path = self.cluster.dir / "kept"
         path.write_text("mine")
         self.assertIn("--force", self.backup(path, code=5))
@@ -150,19 +150,19 @@ class Backup(unittest.TestCase):
         self.assertEqual((left[0], left[2]), ("lapse-20250102T000000Z.backup", "notes"))
         inspect(nightly / left[1])
 
-    def test_its_age_is_known_also_after_a_restart(self):
+    def test_its_timestamp_survives_a_restart(self):
         node = self.cluster.nodes[0]
         began = time.time()
         self.backup(self.cluster.dir / "aged.backup", node=node)
         self.assertLess(abs(node.metric(METRIC) - began), 60)
         known = node.metric(METRIC)
-        eventually("it is written down", lambda: (node.dir / "backup").exists())
+        eventually("the timestamp is stored", lambda: (node.dir / "backup").exists())
         node.kill(signal.SIGTERM)
         node.start()
-        eventually("ready", node.is_ready)
+        eventually("the node is ready", node.is_ready)
         self.assertEqual(node.metric(METRIC), known)
 
-    def test_only_operators_get_one(self):
+    def test_only_operators_can_take_a_backup(self):
         path = self.cluster.dir / "stolen"
         self.assertIn("only operators", self.cluster.said("auditor", "cluster", "backup", path, code=2))
         self.assertFalse(os.path.exists(path))

@@ -1,6 +1,7 @@
 #!/usr/bin/python3
-"""Malformed, oversized, unauthenticated, unauthorised, conflicting and late calls; wrong set-ups. Each gets the documented code and a message that says what to do, and the
-node keeps serving."""
+"""Tests malformed, oversized, unauthenticated, unauthorised, conflicting and late calls, and invalid setups.
+
+Each must return the documented code and a message with the next step, and the node must keep serving."""
 
 import os
 import shutil
@@ -26,7 +27,7 @@ class BadCalls(unittest.TestCase):
         cls.cluster.__exit__(None, None, None)
 
     def tearDown(self):
-        """Whatever was tried: every node still serves."""
+        """Asserts that every node still serves requests."""
         for node in self.cluster.nodes:
             self.cluster.grants("auditor", "List", node, page_size=1)
 
@@ -55,7 +56,7 @@ class BadCalls(unittest.TestCase):
                 if word:
                     self.assertIn(word, caught.exception.details())
 
-    def test_who_may_not_is_told_so(self):
+    def test_users_without_the_required_role_get_permission_denied(self):
         pending = self.ask().grant.id
         active = self.cluster.request_active().id
         for user, method, fields in [
@@ -75,7 +76,7 @@ class BadCalls(unittest.TestCase):
         with refused(self, C.FAILED_PRECONDITION):
             self.cluster.call("operator", "Cluster", "SetRoles", binding={"member": principal("operator"), "roles": []})
 
-    def test_nobody_approves_for_themselves_under_any_name(self):
+    def test_no_user_approves_their_own_access_under_any_name(self):
         self.cluster.call("operator", "Cluster", "SetRoles", binding={"member": principal("dev2"), "roles": ["requester", "approver"]})
         own = self.ask("dev2", subject=principal("dev2")).grant.id
         with refused(self, C.PERMISSION_DENIED):
@@ -112,7 +113,7 @@ class BadCalls(unittest.TestCase):
         with refused(self, C.INVALID_ARGUMENT, "grant_id"):
             self.cluster.grants("auditor", "Get", grant_id="short")
 
-    def test_without_a_certificate_of_this_authority_there_is_no_connection(self):
+    def test_without_a_certificate_from_the_cluster_ca_the_connection_is_rejected(self):
         other = Pki(self.cluster.dir / "other-pki")
         other.issue("dev1", "user/dev1")
         port = self.cluster.nodes[0].client_port
@@ -130,7 +131,7 @@ class BadCalls(unittest.TestCase):
                         pass
                     raise ConnectionError("closed without data")
 
-    def test_a_stolen_login_signer_names_nobody_and_hurts_no_node(self):
+    def test_a_stolen_login_signer_cannot_issue_a_wildcard_name_or_crash_a_node(self):
         node, pki = self.cluster.nodes[0], self.cluster.pki.dir
         run(LAPSE, "pki", "login-authority", "--domain", DOMAIN, "--dir", pki)
         run(LAPSE, "pki", "login-signer", "1", "--dir", pki)
@@ -141,15 +142,15 @@ class BadCalls(unittest.TestCase):
         run("openssl", "x509", "-req", "-in", pki / "stolen.csr", "-CA", pki / "login-signer-1.pem", "-CAkey", pki / "login-signer-1.key",
             "-CAcreateserial", "-extfile", pki / "extensions", "-out", pki / "stolen.pem")
         (pki / "stolen.pem").write_text((pki / "stolen.pem").read_text() + (pki / "login-signer-1.pem").read_text())
-        with open(pki / "ca.pem", "a") as authorities:
-            authorities.write((pki / "login-ca.pem").read_text())
+        with open(pki / "ca.pem", "a") as ca_file:
+            ca_file.write((pki / "login-ca.pem").read_text())
 
-        eventually("the node knows the authority", lambda: "certificates and deny list reloaded" in node.log())
+        eventually("the node has loaded the login CA", lambda: "certificates and deny list reloaded" in node.log())
         with self.assertRaises(grpc.RpcError):
             self.cluster.call("stolen", "Grants", "List", node, timeout=20)
-        eventually("the node says whom it refused", lambda: '"principal":"lapse:user:%2A"' in node.log())
+        eventually("the node logs the rejected principal", lambda: '"principal":"lapse:user:%2A"' in node.log())
 
-    def test_plain_text_garbage_does_not_hurt(self):
+    def test_plain_text_garbage_does_not_crash_a_node(self):
         for port in [self.cluster.nodes[0].client_port, self.cluster.nodes[0].peer_port, self.cluster.nodes[0].http_port]:
             with socket.create_connection(("127.0.0.1", port)) as s:
                 s.sendall(os.urandom(2000))
@@ -162,7 +163,7 @@ class BadCalls(unittest.TestCase):
 
 
 class BadSetups(unittest.TestCase):
-    def test_two_nodes_with_one_identity_the_second_is_refused(self):
+    def test_two_nodes_cannot_share_one_identity(self):
         with Cluster() as cluster:
             twin_dir = cluster.dir / "twin"
             shutil.copytree(cluster.nodes[0].dir, twin_dir)
@@ -181,7 +182,7 @@ class BadSetups(unittest.TestCase):
                 twin.wait()
             cluster.assert_one_history()
 
-    def test_a_running_data_directory_can_t_be_opened_twice(self):
+    def test_a_data_directory_cannot_be_opened_twice(self):
         with Cluster(nodes=1) as cluster:
             second = run(LAPSED, *[f for f in cluster.nodes[0].flags() if not f.startswith("--listen")],
                          "--listen-client=127.0.0.1:0", "--listen-peer=127.0.0.1:0", "--listen-http=off", check=False)
@@ -219,14 +220,14 @@ class BadSetups(unittest.TestCase):
             segment = max(node.dir.glob("*.segment"), key=lambda path: len(path.read_bytes().rstrip(b"\0")))
             good = segment.read_bytes()
             bad = bytearray(good)
-            bad[len(good.rstrip(b"\0")) // 2] ^= 1  # acknowledged entries stand on both sides of it
+            bad[len(good.rstrip(b"\0")) // 2] ^= 1  # There are acknowledged entries before and after this byte.
             segment.write_bytes(bad)
             node.start()
             self.assertNotEqual(node.wait_exit(), 0)
             end = node.log()[-2000:]
             self.assertIn(segment.name, end)
             self.assertRegex(end, "offset|byte")
-            self.assertIn("lapsed", end, "it names the way out")
+            self.assertIn("lapsed", end, "the error names the recovery command")
             verify = run(LAPSED, "verify", "--data-dir", node.dir, check=False)
             self.assertNotEqual(verify.returncode, 0)
             self.assertIn(segment.name, verify.stderr)
@@ -247,7 +248,7 @@ class BadSetups(unittest.TestCase):
                     for word in words:
                         self.assertIn(word, done.stderr)
 
-    def test_a_clean_stop_hands_leadership_over_first(self):
+    def test_a_clean_stop_transfers_leadership_first(self):
         with Cluster() as cluster:
             leader = cluster.leader()
             term = cluster.status(leader).term
@@ -268,7 +269,7 @@ class BadSetups(unittest.TestCase):
             cluster.wait_ready()
             stream = cluster.watch("proxy1", node)
             next(stream)
-            # Newer ones are verified first: more of them than one slice takes.
+            # Newer connections are verified first. Open more of them than the node verifies in one time slice.
             certificate, key, ca = cluster.pki.files("operator")
             context = ssl.create_default_context(cafile=ca)
             context.load_cert_chain(certificate, key)

@@ -1,5 +1,7 @@
 #!/usr/bin/python3
-"""G5 with real processes: a revocation that waits says OK when every enforcement point in its scope denies, and otherwise who does not."""
+"""Tests G5 with real processes. A waiting revocation returns OK when every enforcement point in its scope denies access.
+
+Otherwise, it names the points that have not confirmed."""
 
 import signal
 import unittest
@@ -23,16 +25,16 @@ class Barrier(unittest.TestCase):
         cls.cluster.__exit__(None, None, None)
 
     def tearDown(self):
-        """The next test has points of its own."""
+        """Removes the enforcement points, because the next test registers its own."""
         points = lambda: [p for p in self.points("operator") if p.absent_since_ms == 0]
-        eventually("all points have been ended", lambda: not [p for p in points() if not self.waited_out(p)])
+        eventually("all points have been ended", lambda: not [p for p in points() if not self.expire_lease(p)])
         self.assertEqual(self.exposures(), [], "an exposure would affect the next test")
 
     def exposures(self):
         return list(self.cluster.call("operator", "Enforcement", "ListExposures").exposures)
 
-    def waited_out(self, point):
-        """A barrier over everything waits a point out that is gone."""
+    def expire_lease(self, point):
+        """Revokes a grant in the scope of a disconnected point, so that its lease expires. Returns whether the point was removed."""
         grant = self.cluster.request_active(resource=point.scope[0].replace("*", "x"))
         self.revoke(grant, timeout=30)
         return point.instance not in [p.instance for p in self.points("operator")]
@@ -44,14 +46,14 @@ class Barrier(unittest.TestCase):
         return self.cluster.call(user, "Enforcement", "GetBarrier", **what)
 
     def revoke(self, grant, wait="ENFORCED", node=None, timeout=30, request_id=None, user="operator", **fields):
-        """One attempt, whatever comes of it."""
+        """Makes one revocation attempt, without retries."""
         request = messages("grants").EndRequest(request_id=request_id or str(uuid.uuid4()), grant_id=grant.id, reason="over", wait=WAIT[wait], **fields)
         return self.cluster.stub(user, "Grants", node).Revoke(request, timeout=timeout)
 
     def test_without_points_a_revocation_is_enforced_when_it_is_committed(self):
-        answer = self.revoke(self.cluster.request_active(resource="nobody/guards"))
-        self.assertTrue(answer.barrier.done)
-        self.assertEqual((answer.barrier.id, answer.barrier.points, answer.barrier.grants), (answer.revision, 0, 1))
+        response = self.revoke(self.cluster.request_active(resource="nobody/guards"))
+        self.assertTrue(response.barrier.done)
+        self.assertEqual((response.barrier.id, response.barrier.points, response.barrier.grants), (response.revision, 0, 1))
 
     def test_operators_and_auditors_list_exposures_in_pages(self):
         cluster = self.cluster
@@ -89,21 +91,21 @@ class Barrier(unittest.TestCase):
             for wait in ("ENFORCED", "RECEIVED"):
                 for node in cluster.nodes:
                     again = cluster.request_active()
-                    answer = self.revoke(again, wait, node)
-                    self.assertEqual((answer.barrier.points, answer.grant.state), (2, messages("grant").REVOKED))
+                    response = self.revoke(again, wait, node)
+                    self.assertEqual((response.barrier.points, response.grant.state), (2, messages("grant").REVOKED))
                     if wait == "ENFORCED":
-                        self.assertTrue(answer.barrier.done)
-                        self.assertEqual(answer.barrier.enforced, 2)
-            answer = self.revoke(grant)
+                        self.assertTrue(response.barrier.done)
+                        self.assertEqual(response.barrier.enforced, 2)
+            response = self.revoke(grant)
             for point in (one, two):
                 self.assertNotIn(grant.id, point.grants)
             view = self.barrier_of(grant_id=grant.id)
-            self.assertEqual(view.barrier.id, answer.revision)
+            self.assertEqual(view.barrier.id, response.revision)
             self.assertEqual({(r.point, r.level) for r in view.receipts}, {("edge-1", ENFORCED), ("edge-2", ENFORCED)})
-            self.assertEqual(self.barrier_of(barrier=answer.revision).barrier, view.barrier)
+            self.assertEqual(self.barrier_of(barrier=response.revision).barrier, view.barrier)
             self.assertEqual(cluster.assert_one_history().revision, cluster.status(cluster.nodes[0]).revision)
 
-    def test_silence_is_named_and_then_waited_out(self):
+    def test_silent_point_is_named_until_its_lease_expires(self):
         cluster = self.cluster
         with Point(cluster, "edge-1") as one, Point(cluster, "mute", lease_ms=3000) as mute:
             mute.acknowledges = False
@@ -115,14 +117,14 @@ class Barrier(unittest.TestCase):
             view = self.barrier_of(grant_id=grant.id)
             self.assertFalse(view.barrier.done)
             self.assertIn(("mute", WAITING), {(r.point, r.level) for r in view.receipts})
-            answer = self.revoke(grant, request_id=request_id)
-            self.assertTrue(answer.replayed and answer.barrier.done)
-            self.assertEqual((answer.barrier.enforced, answer.barrier.lease_expired), (1, 1))
-            self.assertFalse(mute.promised(), "LEASE_EXPIRED while a promise ran")
-            eventually("the mute point is told", lambda: mute.ended is not None)
+            response = self.revoke(grant, request_id=request_id)
+            self.assertTrue(response.replayed and response.barrier.done)
+            self.assertEqual((response.barrier.enforced, response.barrier.lease_expired), (1, 1))
+            self.assertFalse(mute.promised(), "LEASE_EXPIRED was reported while the lease was valid")
+            eventually("the silent point is notified", lambda: mute.ended is not None)
             self.assertNotIn("mute", [p.id for p in self.points("operator")])
 
-    def test_an_approver_is_told_how_long_a_silent_point_is_waited_for_at_most(self):
+    def test_an_approver_sees_the_maximum_wait_for_a_silent_point(self):
         with Point(self.cluster, "quiet", lease_ms=60000) as quiet:
             quiet.acknowledges = False
             grant = self.cluster.request_active()
@@ -133,7 +135,7 @@ class Barrier(unittest.TestCase):
             self.assertTrue(0 < receipt.left_ms < 62000, receipt.left_ms)
             quiet.goodbye()
 
-    def test_the_answer_comes_before_the_callers_own_deadline(self):
+    def test_the_response_arrives_before_the_callers_deadline(self):
         with Point(self.cluster, "quiet", lease_ms=60000) as quiet:
             quiet.acknowledges = False
             grant, request_id = self.cluster.request_active(), str(uuid.uuid4())
@@ -143,38 +145,38 @@ class Barrier(unittest.TestCase):
                 with self.assertRaises(grpc.RpcError) as caught:
                     self.revoke(grant, request_id=request_id, timeout=0.4)
                 return "PENDING" in caught.exception.details()
-            eventually("it is in time: by 20 ms, which a busy machine may miss", is_pending)
+            eventually("the response beats the deadline; the margin is 20 ms, which a busy machine may miss", is_pending)
 
             def command_names_it():
-                said = self.cluster.said("operator", "revoke", grant.id, "--reason", "over", "--request-id", request_id, "--timeout", "1s", code=4)
-                return "PENDING" in said and "quiet" in said
-            eventually("and so it is for the command", command_names_it)
+                output = self.cluster.said("operator", "revoke", grant.id, "--reason", "over", "--request-id", request_id, "--timeout", "1s", code=4)
+                return "PENDING" in output and "quiet" in output
+            eventually("the command also reports PENDING in time", command_names_it)
             quiet.goodbye()
 
-    def test_goodbye_leaves_at_once(self):
+    def test_goodbye_deregisters_a_point_at_once(self):
         cluster = self.cluster
         with Point(cluster, "leaver", lease_ms=60000) as leaver:
             grant = cluster.request_active()
             eventually("the point has the grant", lambda: grant.id in leaver.grants)
             leaver.acknowledges = False
             leaver.goodbye()
-            answer = self.revoke(grant, timeout=30)
-            self.assertTrue(answer.barrier.done)
-            self.assertIn((answer.barrier.points, answer.barrier.left), [(1, 1), (0, 0)])
+            response = self.revoke(grant, timeout=30)
+            self.assertTrue(response.barrier.done)
+            self.assertIn((response.barrier.points, response.barrier.left), [(1, 1), (0, 0)])
 
     def revoked(self, grant):
-        """What an operator reads: exit code and words."""
+        """Revokes the grant with the CLI as an operator, and returns the exit code and stderr."""
         done = self.cluster.lapse("operator", "revoke", grant.id, "--reason", "stolen", "--timeout", "30s", code=None)
         return done.returncode, done.stderr
 
-    def test_G5_a_point_that_ends_nothing_is_named_and_that_is_no_success(self):
+    def test_G5_a_point_that_cannot_terminate_sessions_is_named_and_prevents_success(self):
         """The test has its own scope, because a check-only point affects the grants in its scope for an hour after it has left."""
         with Point(self.cluster, "checks", ["checked/*"], ends="NOTHING") as checks, Point(self.cluster, "ends", ["checked/*"], ends="SESSIONS"):
             grant = self.cluster.request_active(resource="checked/x")
             eventually("the point has the grant", lambda: grant.id in checks.grants)
-            code, said = self.revoked(grant)
-            self.assertEqual(code, 7, said)
-            self.assertIn("NOT ENDED: checks: the point only checks access and cannot terminate sessions", said)
+            code, output = self.revoked(grant)
+            self.assertEqual(code, 7, output)
+            self.assertIn("NOT ENDED: checks: the point only checks access and cannot terminate sessions", output)
             barrier = self.cluster.lapse("operator", "barrier", grant.id, code=7).stdout
             self.assertRegex(barrier, r"checks +RECEIVED .*existing sessions may be open")
             self.assertRegex(barrier, r"1 confirmed, 1 only deny")
@@ -184,9 +186,9 @@ class Barrier(unittest.TestCase):
         with Point(self.cluster, "host", ends="SESSIONS", lease_ms=1000, locations=["host-a"]) as dead:
             eventually("the point has the grants", lambda: later.id in dead.grants)
             dead.silence()
-        code, said = self.revoked(before)
-        self.assertEqual(code, 7, said)
-        self.assertRegex(said, "NOT ENDED.*host")
+        code, output = self.revoked(before)
+        self.assertEqual(code, 7, output)
+        self.assertRegex(output, "NOT ENDED.*host")
         self.assertEqual([(p.id, p.absent_since_ms > 0) for p in self.points("operator")], [("host", True)])
         self.assertEqual(self.revoked(self.cluster.request_active())[0], 0, "the dead point never had this grant")
         with Point(self.cluster, "host", ends="SESSIONS", locations=["host-b"]) as elsewhere:
@@ -200,7 +202,7 @@ class Barrier(unittest.TestCase):
             for grant in (before, later):
                 self.cluster.lapse("operator", "barrier", grant.id, code=0)
 
-    def test_only_revocations_wait_and_only_for_what_there_is(self):
+    def test_only_revocations_can_wait_and_invalid_barrier_requests_are_rejected(self):
         cluster = self.cluster
         grant = cluster.request_active()
         for method in ("Cancel", "Complete"):
@@ -219,7 +221,7 @@ class Barrier(unittest.TestCase):
         with refused(self, grpc.StatusCode.PERMISSION_DENIED, "operators and auditors"):
             self.points("dev1")
         self.revoke(grant)
-        self.assertTrue(self.barrier_of("dev1", grant_id=grant.id).barrier.done, "one's own")
+        self.assertTrue(self.barrier_of("dev1", grant_id=grant.id).barrier.done, "a requester can read the barrier of their own grant")
         with refused(self, grpc.StatusCode.NOT_FOUND):
             self.barrier_of("dev2", grant_id=grant.id)
         with refused(self, grpc.StatusCode.FAILED_PRECONDITION):
@@ -235,17 +237,17 @@ class Barrier(unittest.TestCase):
                 cluster.grants("operator", "BulkRevoke", reason="all of them?")
             with refused(self, grpc.StatusCode.PERMISSION_DENIED):
                 cluster.grants("dev1", "BulkRevoke", filter={"ticket": "T-1"}, reason="no")
-            answer = cluster.grants("operator", "BulkRevoke", filter={"ticket": "T-1"}, reason="closed", wait=2)
-            self.assertEqual((answer.barrier.grants, answer.barrier.done, answer.barrier.enforced), (5, True, 1))
+            response = cluster.grants("operator", "BulkRevoke", filter={"ticket": "T-1"}, reason="closed", wait=2)
+            self.assertEqual((response.barrier.grants, response.barrier.done, response.barrier.enforced), (5, True, 1))
             self.assertEqual(set(one.grants), {other.id})
-            self.assertTrue(self.barrier_of(barrier=answer.revision).barrier.done)
+            self.assertTrue(self.barrier_of(barrier=response.revision).barrier.done)
             self.revoke(other)
 
     def follow(self, node=None, timeout=30, **what):
         request = messages("grants").RevokeAndFollowRequest(**what)
         return self.cluster.stub("operator", "Grants", node).RevokeAndFollow(request, timeout=timeout)
 
-    def test_revoke_and_follow_tells_how_it_goes(self):
+    def test_revoke_and_follow_streams_its_progress(self):
         cluster = self.cluster
         with Point(cluster, "edge-1") as one, Point(cluster, "slow", node=cluster.nodes[1]) as slow:
             for node in cluster.nodes:
@@ -256,15 +258,15 @@ class Barrier(unittest.TestCase):
                 stream = self.follow(node, revoke=end)
                 first = next(stream)
                 self.assertTrue(first.committed and not first.last and first.barrier.points == 2)
-                told = []
+                updates = []
                 for message in stream:
-                    told.append(message)
+                    updates.append(message)
                     if not message.last and [(r.point, r.level) for r in message.receipts] == [("slow", RECEIVED)]:
                         slow.enforces = True
                         slow.acknowledge()
-                self.assertTrue(told[-1].last and told[-1].barrier.done)
-                self.assertEqual((told[-1].barrier.enforced, len(told[-1].receipts)), (2, 0))
-                self.assertTrue([m for m in told if not m.last], "some progress was told")
+                self.assertTrue(updates[-1].last and updates[-1].barrier.done)
+                self.assertEqual((updates[-1].barrier.enforced, len(updates[-1].receipts)), (2, 0))
+                self.assertTrue([m for m in updates if not m.last], "no progress was reported")
 
     def test_revoke_and_follow_ends_with_the_status_of_revoke(self):
         cluster = self.cluster
@@ -299,8 +301,8 @@ class Barrier(unittest.TestCase):
         with refused(self, grpc.StatusCode.INVALID_ARGUMENT, "either revoke or bulk_revoke"):
             list(self.follow())
 
-    def test_a_wait_survives_its_node_and_its_leader(self):
-        """The same request_id on another node finds the same barrier."""
+    def test_a_wait_survives_the_death_of_the_leader(self):
+        """A retry with the same request_id on another node finds the same barrier."""
         cluster = self.cluster
         with Point(cluster, "mute", node=cluster.nodes[2], lease_ms=2000) as mute:
             grant = cluster.request_active()
@@ -313,8 +315,8 @@ class Barrier(unittest.TestCase):
             leader.kill()
             try:
                 node = next(n for n in cluster.alive())
-                answer = eventually("it is enforced", lambda: self.attempt(grant, request_id, node))
-                self.assertTrue(answer.barrier.done and answer.barrier.lease_expired == 1)
+                response = eventually("the revocation is enforced", lambda: self.attempt(grant, request_id, node))
+                self.assertTrue(response.barrier.done and response.barrier.lease_expired == 1)
                 self.assertFalse(mute.promised())
             finally:
                 leader.start()
@@ -327,7 +329,7 @@ class Barrier(unittest.TestCase):
         end = messages("grants").EndRequest(request_id=request_id, grant_id=grant.id, reason="over", wait=WAIT["ENFORCED"])
         return self.cluster.stub("operator", "Grants", node).Revoke.future(end, timeout=60)
 
-    def test_who_goes_away_frees_the_wait_and_a_node_that_stops_sends_the_others_to_another(self):
+    def test_waits_are_released_on_cancellation_and_resume_elsewhere_when_a_node_stops(self):
         cluster = self.cluster
         node, other = cluster.nodes[1], cluster.nodes[2]
         with Point(cluster, "mute", node=cluster.nodes[0], lease_ms=20000) as mute:
@@ -342,7 +344,7 @@ class Barrier(unittest.TestCase):
             self.waits(node, 3)
             gone.cancel()
             self.waits(node, 2)
-            eventually("its metrics tell", lambda: node.metric("lapse_barriers_open") == 1 and node.metric("lapse_barrier_oldest_seconds") > 0)
+            eventually("the metrics show the open barrier", lambda: node.metric("lapse_barriers_open") == 1 and node.metric("lapse_barrier_oldest_seconds") > 0)
             self.assertEqual(node.kill(signal.SIGTERM), 0, node.log()[-3000:])
             with refused(self, grpc.StatusCode.UNAVAILABLE, "lapse barrier"):
                 stays.result()
@@ -356,9 +358,9 @@ class Barrier(unittest.TestCase):
             mute.acknowledges = True
             mute.acknowledge()
             self.assertEqual(again.result().barrier.enforced, 1)
-            self.assertGreater(other.metric("lapse_enforcement_seconds_sum"), 0, "the point kept it waiting")
+            self.assertGreater(other.metric("lapse_enforcement_seconds_sum"), 0, "the metric must include the wait for the point")
             mute.goodbye()
-            eventually("it has left", lambda: "mute" not in [p.id for p in self.points("operator")])
+            eventually("the point has deregistered", lambda: "mute" not in [p.id for p in self.points("operator")])
 
     def attempt(self, grant, request_id, node):
         try:
@@ -380,8 +382,8 @@ class Barrier(unittest.TestCase):
         cluster.call("operator", "Cluster", "SetRoles", binding={"member": principal("stranger")})
 
 
-class Alone(unittest.TestCase):
-    def test_G5_a_sole_node_leads_promises_and_confirms_also_after_its_restart(self):
+class SingleNode(unittest.TestCase):
+    def test_G5_a_single_node_renews_leases_and_confirms_revocations_also_after_a_restart(self):
         with Cluster(nodes=1) as cluster:
             node = cluster.nodes[0]
             for restart in (False, True):
@@ -394,12 +396,12 @@ class Alone(unittest.TestCase):
                 with Point(cluster, f"edge-{restart}", lease_ms=1000) as edge:
                     grant = cluster.request_active()
                     eventually("the point has the grant", lambda: grant.id in edge.grants)
-                    answer = cluster.grants("operator", "Revoke", grant_id=grant.id, wait=2)
-                    self.assertEqual((answer.barrier.enforced, answer.barrier.done), (1, True))
+                    response = cluster.grants("operator", "Revoke", grant_id=grant.id, wait=2)
+                    self.assertEqual((response.barrier.enforced, response.barrier.done), (1, True))
                     edge.acknowledges = False
                     mute = cluster.request_active()
-                    answer = cluster.grants("operator", "Revoke", grant_id=mute.id, wait=2)
-                    self.assertEqual((answer.barrier.lease_expired, answer.barrier.done), (1, True))
+                    response = cluster.grants("operator", "Revoke", grant_id=mute.id, wait=2)
+                    self.assertEqual((response.barrier.lease_expired, response.barrier.done), (1, True))
                     self.assertFalse(edge.promised())
 
 

@@ -1,6 +1,7 @@
 #!/usr/bin/python3
-"""lapse-bench as SREs use it: the short form of every scenario on real nodes, what it writes, and what it says when it is used wrongly, when a
-node dies in the middle, or when it is interrupted. Its figures are not looked at: this machine may be busy."""
+"""Tests lapse-bench on real nodes: the brief form of every scenario, the reports, usage errors, node failures and interruptions.
+
+The measured figures are not checked, because the machine may be busy."""
 
 import contextlib
 import html
@@ -29,7 +30,7 @@ BENCH = BUILD / "bench" / "lapse-bench"
 USAGE = 64
 STAGES = ["committed", "subscriber", "permit", "enforced"]
 
-# What each scenario must have measured: names of samples and of values.
+# The samples and the values that each scenario must report.
 SCENARIOS = {
     "revocation": (["first", "median", "last"], []),
     "fanout": (["last"], ["connection_bytes"]),
@@ -50,9 +51,9 @@ PERCENTILES = ["min", "p50", "p90", "p95", "p99", "p999", "max"]
 
 
 def known_scenarios():
-    """Of this build."""
-    said = subprocess.run([BENCH, "--help"], capture_output=True, text=True, check=True).stdout
-    listed = said[said.index("Scenarios:"):said.index("Flags of scenarios:")].splitlines()[1:]
+    """Returns the scenarios that this build supports."""
+    output = subprocess.run([BENCH, "--help"], capture_output=True, text=True, check=True).stdout
+    listed = output[output.index("Scenarios:"):output.index("Flags of scenarios:")].splitlines()[1:]
     return [line.split()[0] for line in listed if line.startswith("  ") and line[2] != " "]
 
 
@@ -75,19 +76,19 @@ class BenchTest(unittest.TestCase):
     def setUp(self):
         self.dir = tempfile.TemporaryDirectory(prefix="lapse-bench-test-")
         self.addCleanup(self.dir.cleanup)
-        os.chmod(self.dir.name, 0o711)  # PostgreSQL is not root's
+        os.chmod(self.dir.name, 0o711)  # PostgreSQL does not run as root.
         self.env = {**os.environ, "TMPDIR": self.dir.name}
         self.report_path = pathlib.Path(self.dir.name) / "report.json"
 
     def bench(self, *args, code=0, env=None):
-        """Runs it to its end; its exit code must be `code`."""
+        """Runs lapse-bench to completion. Its exit code must be `code`."""
         done = subprocess.run([BENCH, *map(str, args)], capture_output=True, text=True, stdin=subprocess.DEVNULL, env=env or self.env)
         self.assertEqual(done.returncode, code, f"lapse-bench {args}:\n{done.stdout}{done.stderr}")
-        self.assertEqual([path.name for path in pathlib.Path(self.dir.name).iterdir() if path != self.report_path], [], "it left something behind")
+        self.assertEqual([path.name for path in pathlib.Path(self.dir.name).iterdir() if path != self.report_path], [], "the benchmark left files behind")
         return done
 
     def report(self):
-        """What it wrote, by the schema of docs/reference/benchmark-reports.md."""
+        """Returns the JSON report, after validating it against docs/reference/benchmark-reports.md."""
         report = json.loads(self.report_path.read_text())
         self.assertEqual(report["schema"], "lapse-bench/1")
         self.assertEqual(set(report), {"schema", "scenario", "time", "benchmark", "system", "machine", "settings", "partial", "samples", "values",
@@ -125,12 +126,12 @@ class BenchTest(unittest.TestCase):
         self.assertIn(scenario, done.stdout)
         return report
 
-    # --- every scenario
+    # --- Scenarios
 
     def test_every_scenario_has_a_test(self):
         self.assertEqual(set(known_scenarios()) - set(SCENARIOS), set())
 
-    def measures_what_it_says(self, scenario):
+    def check_scenario(self, scenario):
         self.assertIn(scenario, known_scenarios())
         if scenario == "database" and not (postgres.programs() and shutil.which("pgbouncer", path=f"{os.environ['PATH']}:/usr/sbin")):
             self.skipTest("install postgresql and pgbouncer")
@@ -141,27 +142,28 @@ class BenchTest(unittest.TestCase):
         for name in values:
             self.assertIn(name, report["values"])
         {"overrun": self.no_permit_outlives_its_deadline_when_the_leader_dies, "memory": self.the_schema_is_documented,
-         "revocation": self.the_time_is_split_and_only_this_run_counts,
+         "revocation": self.check_latency_breakdown,
          "failover": self.check_leader_killed}.get(scenario, lambda report: None)(report)
 
     def no_permit_outlives_its_deadline_when_the_leader_dies(self, report):
         self.assertEqual(report["values"]["permits_after_deadline"]["value"], 0)
         self.assertLessEqual(report["samples"]["last_permit"]["max"], 0)
         self.assertGreater(report["values"]["permit_checks"]["value"], 0)
-        # Cluster time counts whole milliseconds, and a new leader that is unsure takes the later time (docs/design/time.md#leader-changes): early, never late.
-        self.assertGreaterEqual(report["samples"]["outlived"]["min"], -1000, "an event long before its deadline")
+        # Cluster time counts whole milliseconds, and a new leader chooses the later time if it is uncertain (docs/design/time.md#leader-changes).
+        # Expiry can therefore be early, but never late.
+        self.assertGreaterEqual(report["samples"]["outlived"]["min"], -1000, "a grant expired long before its deadline")
 
-    def the_time_is_split_and_only_this_run_counts(self, report):
+    def check_latency_breakdown(self, report):
         self.assertEqual(set(report["parts"]), {"network", "disk", "consensus", "fan_out"})
         self.assertEqual(report["parts"]["consensus"]["n"], report["settings"]["writes"] + report["settings"]["warmup"])
         self.assertLess(report["parts"]["consensus"]["p50"], 3 * report["samples"]["ack"]["max"])
 
-    def test_an_enforcement_points_own_part_is_counted(self):
+    def test_an_enforcement_points_share_of_the_latency_is_reported(self):
         report = self.measure("revocation", "--until", "enforced", "--writes", 21, "--warmup", 0)
         self.assertEqual(report["parts"]["point"]["n"], 3 * 21)
 
     def check_failover(self, report, fault):
-        """Every revocation of one round reached every stage, also at the clients of the node that stayed down."""
+        """Asserts that every revocation of one round reached every stage, also at the clients of the node that stayed down."""
         samples, settings = report["samples"], report["settings"]
         values = {name: value["value"] for name, value in report["values"].items()}
         for stage in STAGES:
@@ -215,12 +217,12 @@ class BenchTest(unittest.TestCase):
         self.assertEqual(done.stdout, "")
 
     @long_run_only
-    def test_the_points_of_a_leader_that_stops_or_hangs_come_to_the_others(self):
+    def test_the_points_of_a_stopped_or_frozen_leader_move_to_other_nodes(self):
         for fault in "stop", "freeze":
             report = self.measure("points", "--victim", "leader", "--fault", fault)
             self.assertEqual(report["settings"]["fault"], fault)
 
-    def test_points_that_get_a_shorter_lease_than_was_asked_for_are_not_measured(self):
+    def test_points_with_a_shorter_lease_than_requested_are_not_measured(self):
         done = self.bench("points", "--brief", "--points", 2, "--lease", "20s", code=1)
         self.assertIn("leases of 14999 ms, not 20000: start them with --limits-lease-ms-max=20000", done.stderr)
 
@@ -230,7 +232,7 @@ class BenchTest(unittest.TestCase):
         self.assertEqual(done.returncode, USAGE, done.stderr)
         self.assertIn("--fault freeze", done.stderr)
 
-    def test_each_peer_that_is_here_is_measured_by_the_same_scenario(self):
+    def test_each_installed_peer_is_measured_by_the_same_scenario(self):
         here = [line.split()[0] for line in self.bench("--list").stdout.splitlines() if line.split()[1].startswith("installed")]
         self.assertIn("lapse", here)
         for system in [name for name in here[1:] if name != "vault"]:
@@ -248,11 +250,11 @@ class BenchTest(unittest.TestCase):
             self.assertIn("new logins failed", " ".join(report["notes"]))
 
     def live(self, cluster):
-        """Requests and grants that could still let somebody in, or could soon."""
+        """Returns the grants that are pending, approved or active."""
         grant = messages("grant")
         return cluster.grants("operator", "List", filter={"states": [grant.PENDING, grant.APPROVED, grant.ACTIVE]}).grants
 
-    def test_a_running_cluster_is_measured_where_it_is_given_no_real_access_and_nothing_stays(self):
+    def test_a_running_cluster_is_measured_without_real_access_and_is_cleaned_up(self):
         with Cluster() as cluster:
             place = ["--endpoints", ",".join(node.endpoint for node in cluster.nodes), "--credentials", cluster.pki.dir]
             for scenario in ["revocation", "expiry", "agent", "fanout", "throughput", "points"][:rounds(3, 6)]:
@@ -265,21 +267,21 @@ class BenchTest(unittest.TestCase):
             for sent in signal.SIGINT, signal.SIGHUP, signal.SIGKILL:
                 process = subprocess.Popen([BENCH, "revocation", "--writes", "1000", "--rate", "20", *map(str, place)], env=self.env, stdin=subprocess.DEVNULL,
                                            stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True)
-                grants = eventually("it makes grants", lambda: self.live(cluster))
+                grants = eventually("the benchmark creates grants", lambda: self.live(cluster))
                 for grant in grants:
                     self.assertTrue(grant.resource.startswith("lapse-bench/"), grant.resource)
                     self.assertTrue(grant.subject.startswith("user:lapse-bench-"), grant.subject)
                     self.assertLess(grant.duration_ms, 300_000)
                 process.send_signal(sent)
-                said = process.communicate()[1]
+                output = process.communicate()[1]
                 if sent == signal.SIGKILL:
                     self.assertNotEqual(len(self.live(cluster)), 0)
-                    command = re.search("lapse (revoke --label .*)", said)[1]
+                    command = re.search("lapse (revoke --label .*)", output)[1]
                     cluster.said("operator", *shlex.split(command))
                 self.assertEqual(len(self.live(cluster)), 0, sent)
 
     @staticmethod
-    def place_of(cluster, nodes):
+    def connection_flags(cluster, nodes):
         return ["--endpoints", ",".join(node.endpoint for node in nodes), "--credentials", cluster.pki.dir]
 
     @staticmethod
@@ -287,17 +289,17 @@ class BenchTest(unittest.TestCase):
         return ["--metrics", ",".join(f"{node.host}:{node.http_port}" for node in cluster.nodes)]
 
     def begin_on(self, cluster, *args):
-        """A run that has begun to measure."""
-        process = subprocess.Popen([BENCH, *map(str, args), "--json", self.report_path, *map(str, self.place_of(cluster, cluster.nodes))], env=self.env,
+        """Starts a run against the cluster, and returns the process once it is measuring."""
+        process = subprocess.Popen([BENCH, *map(str, args), "--json", self.report_path, *map(str, self.connection_flags(cluster, cluster.nodes))], env=self.env,
                                    stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
         self.addCleanup(lambda: process.poll() is None and process.kill())
         begun = "revoking items" if args[0] == "revocation" else "from now on"
         while begun not in (line := process.stderr.readline()):
-            self.assertNotEqual(line, "", "it ended before it measured")
+            self.assertNotEqual(line, "", "the benchmark exited before it measured")
         return process
 
     def while_the_leader_dies(self, cluster, *args):
-        """The report of a run during which the leader was killed, and later started again."""
+        """Returns the report of a run during which the leader was killed and restarted."""
         process = self.begin_on(cluster, *args)
         time.sleep(1)
         leader = cluster.leader()
@@ -312,7 +314,7 @@ class BenchTest(unittest.TestCase):
         self.assertIsNone(report["partial"])
         return report
 
-    def test_what_the_document_says_is_enough_to_measure_a_running_cluster(self):
+    def test_the_documented_commands_measure_a_running_cluster(self):
         setup, teardown = (documents.block("docs/guides/benchmark.md", f"lapse-bench {step}", heading="## Measure a running cluster") for step in ("setup", "teardown"))
         with Cluster(starter=True) as cluster:
             endpoints = ",".join(node.endpoint for node in cluster.nodes)
@@ -324,9 +326,9 @@ class BenchTest(unittest.TestCase):
                 return cluster.said("operator", "cluster", "roles", "list"), cluster.said("operator", "policy", "list", "--output", "id"), sorted(os.listdir(cluster.pki.dir))
 
             before = state()
-            said = run("bash", "-euc", setup, cwd=directory, env=env).stdout
-            self.assertIn("received by the last watcher", said)
-            self.assertNotIn("PARTIAL", said)
+            output = run("bash", "-euc", setup, cwd=directory, env=env).stdout
+            self.assertIn("received by the last watcher", output)
+            self.assertNotIn("PARTIAL", output)
             run("bash", "-euc", setup.splitlines()[0], cwd=directory, env=env)
             run(BENCH, "report", "--brief", "--endpoints", endpoints, "--credentials", "bench", cwd=directory, env=env)
             result, _ = self.read_page(directory)
@@ -349,7 +351,7 @@ class BenchTest(unittest.TestCase):
                 self.assertEqual(sorted(os.listdir(directory)), files)
             self.assertEqual(cluster.said("operator", "cluster", "roles", "list"), roles)
 
-    def test_in_a_running_cluster_a_leader_that_dies_is_a_result(self):
+    def test_in_a_running_cluster_the_death_of_the_leader_is_measured(self):
         with Cluster() as cluster:
             report = self.while_the_leader_dies(cluster, "failover", "--rate", "20", "--duration", "6s", *self.metrics_of(cluster))
             for stage in STAGES:
@@ -359,18 +361,18 @@ class BenchTest(unittest.TestCase):
             self.assertEqual(cluster.said("operator", "exposures", "--output", "id"), "")
             cluster.assert_one_history()
 
-    def test_in_a_running_cluster_revocations_go_on_when_the_leader_dies(self):
+    def test_in_a_running_cluster_revocations_continue_when_the_leader_dies(self):
         with Cluster() as cluster:
             for flags in [["--rate", "50", "--writes", "300"], ["--writes", "700"]][:rounds(1, 2)]:
                 with self.subTest(flags):
                     report = self.while_the_leader_dies(cluster, "revocation", *flags, *self.metrics_of(cluster))
                     self.assertEqual(report["samples"]["ack"]["n"], int(flags[-1]))
-                    self.assertEqual(report["samples"]["last"]["n"], int(flags[-1]), "watchers of the dead node go on at another one")
+                    self.assertEqual(report["samples"]["last"]["n"], int(flags[-1]), "watchers of the dead node must resume at another node")
                     self.assertIn("was restarted", " ".join(report["notes"]))
-                    self.assertLess(report["parts"]["consensus"]["n"], 2 * int(flags[-1]), "what was before this run counts")
+                    self.assertLess(report["parts"]["consensus"]["n"], 2 * int(flags[-1]), "writes from before this run were counted")
             cluster.assert_one_history()
 
-    def test_what_it_made_ends_also_when_the_leader_dies_as_it_is_interrupted(self):
+    def test_its_grants_are_revoked_even_if_the_leader_dies_during_an_interrupt(self):
         with Cluster() as cluster:
             process = self.begin_on(cluster, "revocation", "--rate", "20", "--writes", "1000")
             leader = cluster.leader()
@@ -383,20 +385,20 @@ class BenchTest(unittest.TestCase):
             cluster.wait_ready()
             self.assertEqual(len(self.live(cluster)), 0)
 
-    def test_of_clusters_that_it_starts_itself_it_lifts_the_limits(self):
+    def test_rate_limits_are_lifted_in_clusters_that_it_starts(self):
         process, nodes = self.start("throughput", "--duration", "2s")
         for node in nodes:
             self.assertIn(b"--limits-requests-per-second=10000000", command_of(node))
         self.end(process, nodes, 0)
         self.assertEqual(self.report()["notes"], [])
 
-    def test_a_limit_that_was_measured_is_named(self):
+    def test_a_rate_limit_that_affected_the_result_is_named(self):
         with Cluster(settings={"limits-writes-per-second": 100}) as cluster:
-            place = self.place_of(cluster, cluster.nodes)
+            place = self.connection_flags(cluster, cluster.nodes)
             self.assertIn("limits.writes-per-second", " ".join(self.measure("throughput", *place)["notes"]))
-            self.assertEqual(self.measure("revocation", *place)["notes"], [], "what ends access waits for no turn")
+            self.assertEqual(self.measure("revocation", *place)["notes"], [], "revocations must not be rate-limited")
         with Cluster(settings={"limits-requests-per-second": 100}) as cluster:
-            done = self.bench("throughput", "--brief", *self.place_of(cluster, cluster.nodes), code=1)
+            done = self.bench("throughput", "--brief", *self.connection_flags(cluster, cluster.nodes), code=1)
             self.assertIn("limits.requests-per-second is 100", done.stdout)
 
     def test_a_leader_is_found_whatever_its_id_is(self):
@@ -407,11 +409,11 @@ class BenchTest(unittest.TestCase):
                 return cluster.leader() is cluster.nodes[2]
 
             eventually("node 3 leads", leads)
-            self.measure("revocation", *self.place_of(cluster, cluster.nodes[1:]))
+            self.measure("revocation", *self.connection_flags(cluster, cluster.nodes[1:]))
 
-    # --- wrong uses
+    # --- Usage errors
 
-    def test_wrong_uses_are_refused_before_anything_starts(self):
+    def test_usage_errors_are_rejected_before_anything_starts(self):
         for args, words in {
             (): ["scenario"],
             ("flight",): ["flight"],
@@ -470,7 +472,7 @@ class BenchTest(unittest.TestCase):
                 for word in words:
                     self.assertIn(word, done.stderr)
 
-    def test_what_is_missing_is_named(self):
+    def test_missing_programs_are_named(self):
         done = self.bench("memory", "--brief", "--program", "/nowhere/lapsed", code=1)
         self.assertIn("/nowhere/lapsed", done.stderr)
         listed = {line.split()[0]: line for line in self.bench("--list", env={**self.env, "PATH": ""}).stdout.splitlines()}
@@ -484,10 +486,10 @@ class BenchTest(unittest.TestCase):
         self.assertIn("/nowhere/report.json", done.stderr)
         self.assertIn("memory", done.stdout)
 
-    # --- what goes wrong in the middle
+    # --- Failures during a run
 
     def start(self, *args, stderr=subprocess.PIPE):
-        """Returns the process and its nodes, once it measures."""
+        """Starts a run, and returns the process and the pids of its nodes once it is measuring."""
         process = subprocess.Popen([BENCH, *map(str, args), "--json", self.report_path], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
                                    stderr=stderr, text=True, env=self.env)
         self.addCleanup(lambda: process.poll() is None and process.kill())
@@ -502,10 +504,10 @@ class BenchTest(unittest.TestCase):
 
     @staticmethod
     def is_connected(pid, node):
-        """Whether the benchmark's threads have begun: its loops start when the cluster is ready."""
+        """Returns whether the benchmark's threads are running. They start when the cluster is ready."""
         names = []
         for task in pathlib.Path(f"/proc/{pid}/task").iterdir():
-            with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # one that has ended meanwhile
+            with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # The thread may have exited.
                 names.append(pathlib.Path(task, "comm").read_text().strip())
         return "watchers" in names and is_alive(node)
 
@@ -517,22 +519,22 @@ class BenchTest(unittest.TestCase):
         return out, err
 
     def until_it_measures(self, terminal, what, least):
-        """What it shows on its terminal until it has counted so many of them."""
+        """Reads the terminal until the progress counter `what` reaches `least`, and returns the output."""
         text = ""
         while not any(int(n) >= least for n in re.findall(what + r" (\d+) of \d", text)):
             text += os.read(terminal, 4096).decode()
         return text
 
     def rest_of(self, terminal):
-        """All that was written to it; it comes in pieces."""
+        """Reads and returns the remaining output of the terminal, and closes it."""
         text = b""
-        with contextlib.suppress(OSError):  # nobody has the other end any more
+        with contextlib.suppress(OSError):  # Raised when the other side of the terminal is closed.
             while piece := os.read(terminal, 4096):
                 text += piece
         os.close(terminal)
         return text.decode()
 
-    def a_node_that_dies_in_the_middle_ends_the_run_with_what_was_measured(self, what, least, *args):
+    def check_partial_report_after_node_failure(self, what, least, *args):
         terminal, stderr = pty.openpty()
         process, nodes = self.start(*args, stderr=stderr)
         os.close(stderr)
@@ -544,18 +546,18 @@ class BenchTest(unittest.TestCase):
         self.assertIn("PARTIAL", out)
         report = self.report()
         self.assertRegex(report["partial"], r"lapsed \d exited with signal 9")
-        self.assertTrue(report["samples"], "what was measured until then")
+        self.assertTrue(report["samples"], "the samples from before the failure are missing")
 
-    def test_a_node_that_dies_in_the_middle_of_writes_ends_the_run_with_what_was_measured(self):
-        self.a_node_that_dies_in_the_middle_ends_the_run_with_what_was_measured("seconds", 2, "throughput", "--duration", "60s")
+    def test_a_node_failure_during_writes_produces_a_partial_report(self):
+        self.check_partial_report_after_node_failure("seconds", 2, "throughput", "--duration", "60s")
 
-    def test_a_node_that_dies_in_the_middle_of_revocations_ends_the_run_with_what_was_measured(self):
-        self.a_node_that_dies_in_the_middle_ends_the_run_with_what_was_measured("revoking items", 20, "revocation", "--writes", "10000")
+    def test_a_node_failure_during_revocations_produces_a_partial_report(self):
+        self.check_partial_report_after_node_failure("revoking items", 20, "revocation", "--writes", "10000")
 
-    def test_a_node_that_dies_in_the_middle_of_deadlines_ends_the_run_with_what_was_measured(self):
-        self.a_node_that_dies_in_the_middle_ends_the_run_with_what_was_measured("single deadlines", 2, "expiry", "--rounds", "1000")
+    def test_a_node_failure_during_expiries_produces_a_partial_report(self):
+        self.check_partial_report_after_node_failure("single deadlines", 2, "expiry", "--rounds", "1000")
 
-    def test_an_interrupted_run_reports_what_it_has(self):
+    def test_an_interrupted_run_produces_a_partial_report(self):
         terminal, stderr = pty.openpty()
         process, nodes = self.start("expiry", "--rounds", "1000", stderr=stderr)
         os.close(stderr)
@@ -575,7 +577,7 @@ class BenchTest(unittest.TestCase):
             eventually("the node is gone", lambda: not is_alive(node))
         self.dir.cleanup()
 
-    # --- the documentation
+    # --- Documentation
 
     def the_schema_is_documented(self, report):
         page, guide = ((ROOT / name).read_text() for name in ("docs/reference/benchmark-reports.md", "docs/guides/benchmark.md"))
@@ -586,9 +588,9 @@ class BenchTest(unittest.TestCase):
             self.assertIn(scenario, guide)
 
 
-# One case each, so that they can run side by side.
+# Each scenario is a separate case, so that the scenarios can run in parallel.
 for each in SCENARIOS:
-    setattr(BenchTest, f"test_{each}_measures_what_it_says", lambda self, each=each: self.measures_what_it_says(each))
+    setattr(BenchTest, f"test_{each}_reports_its_measurements", lambda self, each=each: self.check_scenario(each))
 
 
 if __name__ == "__main__":

@@ -1,6 +1,5 @@
 #!/usr/bin/python3
-"""lapse-bench with real NATS servers, through its own client of their protocol: what it measures, a node that
-dies in the middle, a cluster that was there before."""
+"""Tests lapse-bench's NATS client with real NATS servers: the measurements, a node failure during a run, and an existing server."""
 
 import json
 import os
@@ -19,7 +18,7 @@ BUILD = pathlib.Path(os.environ.get("LAPSE_BUILD", pathlib.Path(__file__).resolv
 BENCH = BUILD / "bench/lapse-bench"
 
 
-def is_here(system):
+def is_installed(system):
     listed = subprocess.run([BENCH, "--list"], capture_output=True, text=True, check=True).stdout
     return any(line.split()[:2] == [system, "installed;"] for line in listed.splitlines())
 
@@ -32,7 +31,7 @@ class Nats(unittest.TestCase):
     system = "nats"
 
     def setUp(self):
-        if not is_here(self.system):
+        if not is_installed(self.system):
             self.skipTest(f"no {self.system} here")
         self.dir = pathlib.Path(tempfile.mkdtemp())
         self.addCleanup(shutil.rmtree, self.dir)
@@ -51,23 +50,23 @@ class Nats(unittest.TestCase):
         self.assertIsNone(report["partial"])
         return report
 
-    def test_every_watcher_is_told_of_every_end(self):
+    def test_every_watcher_receives_every_revocation(self):
         report = self.measure("fanout", "--subscribers", "60")
         samples = report["samples"]
         self.assertEqual(samples["last"]["n"], report["settings"]["writes"])
         self.assertLessEqual(samples["first"]["p50"], samples["last"]["p50"])
         self.assertEqual(report["notes"], [])
 
-    def test_writes_go_on_when_the_leader_dies(self):
+    def test_writes_continue_when_the_leader_dies(self):
         report = self.measure("failover")
         self.assertGreater(report["samples"]["gap"]["n"], 0)
         self.assertEqual(report["values"]["incomplete"]["value"], 0, "the dead node's subscriber resumes at another node")
 
-    def test_a_node_that_dies_ends_the_run_with_what_was_measured(self):
+    def test_a_node_failure_produces_a_partial_report(self):
         process = self.start("revocation", "--writes", "1000", "--rate", "50")
         deadline = time.monotonic() + 120
         while time.monotonic() < deadline and "revoking items" not in (line := process.stderr.readline()):
-            self.assertNotEqual(line, "", "it ended early")
+            self.assertNotEqual(line, "", "the benchmark exited early")
         time.sleep(1)
         os.kill(children(process.pid)[-1], signal.SIGKILL)
         out, err = process.communicate()
@@ -75,13 +74,13 @@ class Nats(unittest.TestCase):
         self.assertRegex(err, self.system + " [123] exited with signal 9")
         self.assertIsNotNone(json.loads(self.json.read_text())["partial"])
 
-    def test_it_can_not_do_deadlines_and_says_so(self):
+    def test_the_expiry_scenario_is_rejected_as_unsupported(self):
         process = self.start("expiry", "--brief")
         out, err = process.communicate()
         self.assertNotEqual(process.returncode, 0)
         self.assertIn("nats", err)
 
-    def test_a_server_that_was_there_before(self):
+    def test_an_existing_server_is_measured_and_left_running(self):
         with socket.socket() as probe:
             probe.bind(("127.0.0.1", 0))
             port = probe.getsockname()[1]
@@ -92,7 +91,7 @@ class Nats(unittest.TestCase):
         self.addCleanup(server.kill)
         report = self.measure("revocation", "--endpoints", f"127.0.0.1:{port}")
         self.assertEqual(report["system"]["nodes"], 1)
-        self.assertIsNone(server.poll(), "it is not ours to end")
+        self.assertIsNone(server.poll(), "the benchmark terminated a server that it did not start")
 
 
 if __name__ == "__main__":

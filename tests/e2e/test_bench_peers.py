@@ -1,5 +1,7 @@
 #!/usr/bin/python3
-"""`scripts/bench-peers` puts Lapse beside its peers: one report, with ratios within rounds, what was skipped and why, and what failed, marked."""
+"""Tests `scripts/bench-peers`, which compares Lapse with other systems in one report.
+
+The report computes ratios within each round, explains skipped runs and marks failed runs."""
 
 import json
 import os
@@ -19,7 +21,7 @@ BENCH_PEERS = ROOT / "scripts/bench-peers"
 sys.path.insert(0, str(ROOT / "bench"))
 import compare  # noqa: E402
 
-# In place of lapse-bench: what each run does is in a file beside it, by "SCENARIO SYSTEM TUNING".
+# A fake lapse-bench. script.json in its directory defines each run's behaviour, keyed by "SCENARIO SYSTEM TUNING".
 FAKE = r"""#!/usr/bin/python3
 import json, pathlib, sys, time
 here = pathlib.Path(__file__).parent
@@ -44,7 +46,7 @@ sys.exit(does.get("code", 0))
 
 
 def report_of(scenario, system=None, tuning="default", partial=None, values=None, **samples):
-    """A report as lapse-bench writes it; samples by name: milliseconds."""
+    """Returns a report in lapse-bench's format. `samples` maps names to milliseconds."""
     return {"schema": "lapse-bench/1", "scenario": scenario, "partial": partial, "machine": {"cores": 2}, "notes": [],
             "system": system and {"name": system, "version": "1.0", "tuning": tuning, "flags": "--well", "nodes": 3},
             "values": {name: {"value": value} for name, value in (values or {}).items()}, "series": {},
@@ -53,7 +55,7 @@ def report_of(scenario, system=None, tuning="default", partial=None, values=None
 
 
 class Session:
-    """A directory as scripts/bench-peers leaves it."""
+    """Builds an output directory like that of scripts/bench-peers."""
 
     def __init__(self, directory, rounds=1):
         self.dir = pathlib.Path(directory)
@@ -96,11 +98,11 @@ class Comparison(unittest.TestCase):
         report, text = session.compare()
         row = row_of(report, "last of 3 watchers, p50")
         self.assertEqual(row["figures"]["lapse"]["median"], 10)
-        self.assertEqual(row["ratio_to_best_peer"], 0.25)  # of 1/4 and 10/40; the medians would say 10 to 22
+        self.assertEqual(row["ratio_to_best_peer"], 0.25)  # The ratios are 1/4 and 10/40. Comparing medians would give 10/22.
         self.assertFalse(row["peer_wins"])
         self.assertIn("10.0 [1.00..10.0]", text)
 
-    def test_where_a_peer_wins_is_said_both_ways_round(self):
+    def test_a_peer_wins_with_lower_latency_or_higher_throughput(self):
         session = Session(self.temporary.name)
         session.revocation("lapse", 2)
         session.revocation("redis", 1)
@@ -113,7 +115,7 @@ class Comparison(unittest.TestCase):
         self.assertIn("**2.00 (redis)**", text)
         self.assertIn("- revoked → last of 3 watchers: p99: Lapse's figure is 2.00 times that of redis", text)
 
-    def test_what_promises_less_is_shown_and_not_compared(self):
+    def test_a_tuning_with_weaker_guarantees_is_shown_but_not_compared(self):
         session = Session(self.temporary.name)
         for system, tuning, per_s in (("lapse", "default", 1000), ("redis", "default", 500), ("redis", "nowait", 9000)):
             report = report_of("throughput", system, tuning, values={"acknowledged_per_s": per_s})
@@ -132,7 +134,7 @@ class Comparison(unittest.TestCase):
         self.assertEqual((aims["≤ 1 × best"]["found"], aims["≤ 1 × best"]["met"]), (2, False))
         self.assertEqual((aims["≤ 3 × floor"]["found"], aims["≤ 3 × floor"]["met"]), (2.5, True))
 
-    def test_what_is_missing_gives_no_verdict(self):
+    def test_missing_measurements_give_no_verdict(self):
         session = Session(self.temporary.name)
         session.revocation("lapse", 1)
         row = row_of(session.compare()[0], "last of 3 watchers, p50")
@@ -149,11 +151,11 @@ class Comparison(unittest.TestCase):
         self.assertTrue(row_of(report, "last of 3 watchers, p50")["figures"]["etcd"]["partial"])
         self.assertIn("2.00*", text)
         whys = " ".join(problem["why"] for problem in report["problems"])
-        for said in ("signal 9", "is not a lapse-bench/1", "No such file"):
-            self.assertIn(said, whys)
+        for output in ("signal 9", "is not a lapse-bench/1", "No such file"):
+            self.assertIn(output, whys)
 
     @unittest.skipUnless(shutil.which("gnuplot"), "gnuplot is not here")
-    def test_plots_have_a_curve_a_system(self):
+    def test_plots_have_one_curve_per_system(self):
         session = Session(self.temporary.name)
         session.revocation("lapse", 1)
         session.revocation("etcd", 2)
@@ -171,7 +173,7 @@ def bench_peers(*args, code=0, env=None):
 
 
 class Runs(unittest.TestCase):
-    """The session itself, with a program that does as told in place of lapse-bench."""
+    """Tests how a session executes its runs, with a fake lapse-bench."""
 
     LIST = "\n".join(("lapse      installed; tunings: default", "etcd       installed; tunings: default tuned",
                       "nats       not installed, install nats-server; tunings: default"))
@@ -196,13 +198,13 @@ class Runs(unittest.TestCase):
         path = self.bench / "calls"
         return path.read_text().splitlines() if path.exists() else []
 
-    def test_systems_take_turns_and_what_is_missing_is_named(self):
-        said = self.run_session("--runs", "revocation-3", "--rounds", "2")
+    def test_systems_alternate_and_missing_systems_are_named(self):
+        output = self.run_session("--runs", "revocation-3", "--rounds", "2")
         self.assertEqual(self.calls(), [f"revocation {system} default" for system in ("lapse", "etcd", "etcd", "lapse")])
-        self.assertIn("nats is skipped: it is not installed; install nats-server", said)
+        self.assertIn("nats is skipped: it is not installed; install nats-server", output)
         self.assertIn("nats is not installed: install nats-server", (self.out / "report.md").read_text())
 
-    def test_a_failing_run_is_marked_and_the_others_go_on(self):
+    def test_a_failing_run_is_marked_and_the_others_continue(self):
         self.script["revocation etcd default"].update(code=1, error="etcd 2 exited with signal 9: ...panic (UNAVAILABLE)")
         self.script["revocation etcd default"]["report"]["partial"] = "etcd 2 exited with signal 9: ...panic"
         self.script["failover etcd default"] = {"code": 1, "error": "etcd 1 exited with code 1: ...no space"}
@@ -220,7 +222,7 @@ class Runs(unittest.TestCase):
                      "failover-kill, etcd (tuned): skipped: etcd does not support the scenario failover"):
             self.assertIn(line, text)
 
-    def test_a_session_is_gone_on_with(self):
+    def test_a_session_is_resumed(self):
         self.script["revocation etcd default"].update(code=1, error="etcd 2 ended")
         self.run_session("--runs", "revocation-3", "--rounds", "1", code=1)
         del self.script["revocation etcd default"]["code"]
@@ -238,13 +240,13 @@ class Runs(unittest.TestCase):
         while len(self.calls()) < 2 and process.poll() is None:
             time.sleep(0.05)
         process.send_signal(signal.SIGINT)
-        said, _ = process.communicate()
-        self.assertEqual(process.returncode, 1, said)
-        self.assertIn("interrupted", said)
+        output, _ = process.communicate()
+        self.assertEqual(process.returncode, 1, output)
+        self.assertIn("interrupted", output)
         self.assertIn("revocation-3, etcd: partial: interrupted" if (self.out / "round-1/revocation-3-etcd-default.json").exists()
                       else "revocation-3, etcd: failed: interrupted", (self.out / "report.md").read_text())
 
-    def test_wrong_uses_are_refused(self):
+    def test_usage_errors_are_rejected(self):
         self.run_session("--runs", "revocation-3", "--rounds", "1")
         for args, why in ((("--runs", "nonsense"), 'unknown run "nonsense"'), (("--only", "lapse,oracle"), 'unknown system "oracle"'),
                           (("--rounds", "0"), "--rounds"), (("--rounds",), "requires a value"), (("--fast",), 'unknown argument "--fast"'),
@@ -257,37 +259,37 @@ class Runs(unittest.TestCase):
 
 
 class Manual(unittest.TestCase):
-    def test_it_has_every_scenario_and_flag(self):
-        said = subprocess.run([BUILD / "bench/lapse-bench", "--help"], stdout=subprocess.PIPE, text=True, check=True).stdout
+    def test_the_manual_lists_every_scenario_and_flag(self):
+        output = subprocess.run([BUILD / "bench/lapse-bench", "--help"], stdout=subprocess.PIPE, text=True, check=True).stdout
         manual = (ROOT / "docs/man/lapse-bench.1").read_text()
-        scenarios = re.findall(r"^  (\w+)  ", said.partition("Flags of scenarios")[0], re.M)
-        flags = set(re.findall(r"--([a-z][a-z-]*)", said)) - {"lapsed", "raft-election-timeout-ms", "log-level"}  # Examples for --node-flag.
+        scenarios = re.findall(r"^  (\w+)  ", output.partition("Flags of scenarios")[0], re.M)
+        flags = set(re.findall(r"--([a-z][a-z-]*)", output)) - {"lapsed", "raft-election-timeout-ms", "log-level"}  # Examples for --node-flag.
         self.assertIn("revocation", scenarios)
         self.assertIn("subscribers", flags)
         self.assertEqual([name for name in scenarios if f".It Cm {name}\n" not in manual], [])
         self.assertEqual([flag for flag in sorted(flags) if not re.search(rf"(Fl |, )-{flag}\b", manual)], [])
 
 
-class ForReal(unittest.TestCase):
-    def test_a_brief_comparison_with_the_peers_that_are_here(self):
+class RealBenchmark(unittest.TestCase):
+    def test_a_brief_comparison_with_the_installed_peers(self):
         with tempfile.TemporaryDirectory() as temporary:
             out = pathlib.Path(temporary) / "out"
-            said = bench_peers("--brief", "--build", BUILD, "--out", out, "--only", "lapse,etcd,redis", "--runs",
+            output = bench_peers("--brief", "--build", BUILD, "--out", out, "--only", "lapse,etcd,redis", "--runs",
                                "revocation-3,throughput")
             report, text = json.loads((out / "report.json").read_text()), (out / "report.md").read_text()
         self.assertIn("its figures are meaningless", text)
         missing = {system["system"] for system in report["missing"]}
         for system in ("etcd", "redis"):
             figures = row_of(report, "last of 3 watchers, p50")["figures"]
-            self.assertNotEqual(system in missing, system in figures, said)
+            self.assertNotEqual(system in missing, system in figures, output)
         self.assertEqual(report["problems"], [])
         self.assertGreater(row_of(report, "acknowledged writes per second")["figures"]["lapse"]["median"], 0)
 
-    def test_a_peer_that_is_not_here_is_named(self):
+    def test_a_peer_that_is_not_installed_is_named(self):
         with tempfile.TemporaryDirectory() as temporary:
-            said = bench_peers("--brief", "--build", BUILD, "--out", temporary, "--only", "etcd", "--runs", "revocation-3",
+            output = bench_peers("--brief", "--build", BUILD, "--out", temporary, "--only", "etcd", "--runs", "revocation-3",
                                env={**os.environ, "PATH": "/nonexistent"})
-            self.assertIn("etcd is skipped: it is not installed; install etcd-server", said)
+            self.assertIn("etcd is skipped: it is not installed; install etcd-server", output)
             self.assertIn("etcd is not installed: install etcd-server", pathlib.Path(temporary, "report.md").read_text())
 
 

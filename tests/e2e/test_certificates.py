@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Certificates end, and are renewed, while a cluster runs: nobody sends a signal, and nobody is surprised."""
+"""Tests the expiry and renewal of certificates in a running cluster. Renewal needs no signal, and nodes warn before expiry."""
 import json
 import os
 import shutil
@@ -14,7 +14,7 @@ from harness import FAKETIME, LAPSE, Cluster, eventually, generated, run
 
 
 def shown_certificate(cluster, node):
-    """The certificate that new connections get to see, as PEM."""
+    """Returns the certificate that the node presents to new connections, as PEM."""
     certificate, key, ca = cluster.pki.files("operator")
     context = ssl.create_default_context(cafile=ca)
     context.load_cert_chain(certificate, key)
@@ -26,7 +26,7 @@ def shown_certificate(cluster, node):
 
 
 def renew(cluster, node, *clock):
-    """A new certificate and key in the place of the old ones, as if made when `clock` says."""
+    """Replaces the node's certificate and key. `clock` is a command prefix that fakes the time of issue."""
     for path in cluster.pki.files(f"node{node.id}")[:2]:
         path.unlink()
     run(*clock, LAPSE, "pki", "issue", f"lapse/node/{node.id}", "--dir", cluster.pki.dir, "--name", f"node{node.id}",
@@ -37,15 +37,15 @@ def days_left(node, metric):
     return node.metric(metric) / 86400
 
 
-def days_to_end(cluster, asked, node):
-    """Until the certificate of `node` ends, as `asked` shows it in `lapse cluster status`."""
+def days_to_expiry(cluster, asked, node):
+    """Returns the days until the certificate of `node` expires, according to `lapse cluster status` at the node `asked`."""
     status = json.loads(cluster.said("operator", "cluster", "status", "--output", "json", node=asked))
     ends = next(of.get("certificate_expires_ms", 0) for of in status["nodes"] if int(of["id"]) == node.id)
     return (int(ends) - int(status["time_ms"])) / 86_400_000
 
 
 class Secrets:
-    """A node's files as Kubernetes mounts them: links into a directory that is a link itself, and is exchanged."""
+    """A node's files as Kubernetes mounts them: symbolic links into a directory, which is itself a link that is replaced on update."""
 
     def __init__(self, cluster, node):
         self.cluster, self.node, self.versions = cluster, node, 0
@@ -59,7 +59,7 @@ class Secrets:
             cluster.settings[setting] = self.dir / name
 
     def publish(self, *changed):
-        """A new version, with these files as they are in the PKI's directory now, and the others as they were."""
+        """Publishes a new version, in which only the `changed` files are copied from the PKI directory."""
         self.versions += 1
         fresh = self.dir / f"..{self.versions}"
         if self.versions == 1:
@@ -73,7 +73,7 @@ class Secrets:
 
 
 class Renewal(unittest.TestCase):
-    def test_renewed_files_are_used_without_a_signal_and_half_a_pair_takes_nothing_away(self):
+    def test_renewed_files_are_used_without_a_signal_and_a_mismatched_pair_is_ignored(self):
         with Cluster(nodes=1) as cluster:
             node = cluster.nodes[0]
             node.kill()
@@ -84,7 +84,7 @@ class Renewal(unittest.TestCase):
             renew(cluster, node)
 
             secrets.publish("node1.pem")
-            eventually("the node says that the key is another one's", lambda: "does not belong to the certificate" in node.log())
+            eventually("the node logs that the key does not match", lambda: "does not belong to the certificate" in node.log())
             self.assertEqual(shown_certificate(cluster, node), old)
 
             secrets.publish("node1.key")
@@ -94,30 +94,30 @@ class Renewal(unittest.TestCase):
             self.assertEqual(node.log().count("certificates not reloaded"), 1)
 
     @unittest.skipUnless(shutil.which("faketime"), "faketime is not installed")
-    def test_one_that_ends_soon_is_told_of_by_all_nodes_until_it_is_renewed(self):
+    def test_all_nodes_warn_about_an_expiring_certificate_until_it_is_renewed(self):
         with Cluster(nodes=2) as cluster:
             first, second = cluster.nodes
             term = cluster.status(first).term
             renew(cluster, second, "faketime", "-f", "-355d")
-            eventually("node 1 says that node 2's ends", lambda: "another node's certificate expires soon" in first.log())
-            eventually("node 2 says that its own ends", lambda: "this node's certificate expires soon" in second.log())
-            eventually("both see it in their metrics", lambda: all(
+            eventually("node 1 warns about the certificate of node 2", lambda: "another node's certificate expires soon" in first.log())
+            eventually("node 2 warns about its own certificate", lambda: "this node's certificate expires soon" in second.log())
+            eventually("both nodes show the expiry in their metrics", lambda: all(
                 0 < days_left(node, "lapse_node_certificates_remaining_seconds") < 11 for node in cluster.nodes))
-            self.assertLess(days_to_end(cluster, first, second), 11)
-            self.assertGreater(days_to_end(cluster, first, first), 360)
+            self.assertLess(days_to_expiry(cluster, first, second), 11)
+            self.assertGreater(days_to_expiry(cluster, first, first), 360)
 
             renew(cluster, second)
-            eventually("node 1 sees the new one", lambda: days_to_end(cluster, first, second) > 360)
+            eventually("node 1 sees the new one", lambda: days_to_expiry(cluster, first, second) > 360)
             eventually("no alarm is left", lambda: days_left(first, "lapse_node_certificates_remaining_seconds") > 360)
             self.assertEqual(cluster.status(first).term, term, "a new certificate is no reason to change the leader")
 
             second.kill()
-            self.assertGreater(days_to_end(cluster, first, second), 360, "it is known of a node that is away, too")
+            self.assertGreater(days_to_expiry(cluster, first, second), 360, "the expiry must also be known for a node that is down")
 
 
 class Clock(unittest.TestCase):
     @unittest.skipUnless(FAKETIME, "faketime is not installed")
-    def test_a_wall_clock_that_is_stepped_by_years_ends_no_certificate(self):
+    def test_a_wall_clock_step_of_years_expires_no_certificate(self):
         with Cluster(nodes=1) as cluster:
             node, clock = cluster.nodes[0], cluster.dir / "clock"
             clock.write_text("+0\n")
@@ -129,7 +129,7 @@ class Clock(unittest.TestCase):
             eventually("certificates are judged by cluster time", lambda: node.metric("lapse_certificate_remaining_seconds"))
             for step in "+7168d", "-7168d":
                 clock.write_text(f"{step}\n")
-                cluster.renew("operator", node)  # a new connection: an open one is looked at once a minute
+                cluster.renew("operator", node)  # Use a new connection, because an open one is rechecked only once a minute.
                 self.assertEqual(cluster.status(node).state, "leader")
 
     @unittest.skipUnless(FAKETIME, "faketime is not installed")
@@ -143,18 +143,18 @@ class Clock(unittest.TestCase):
             slow.kill()
             slow.place = ["env", f"LD_PRELOAD={FAKETIME}", "FAKETIME=-1h", "FAKETIME_DONT_FAKE_MONOTONIC=1"]
             slow.start()
-            eventually("it takes part", slow.is_ready)
+            eventually("the slow node is ready", slow.is_ready)
             for node in cluster.nodes:
                 renew(cluster, node)
                 new = cluster.pki.files(f"node{node.id}")[0].read_text()
-                eventually("it shows the new one", lambda: shown_certificate(cluster, node).strip() in new)
+                eventually("the node presents the new certificate", lambda: shown_certificate(cluster, node).strip() in new)
             slow.kill()
             slow.start()
-            eventually("it knows cluster time from before", slow.is_ready)
+            eventually("the slow node is ready with its stored cluster time", slow.is_ready)
             slow.kill()
-            (slow.dir / "clock").unlink()  # as after a reboot
+            (slow.dir / "clock").unlink()  # Simulates a reboot.
             slow.start()
-            eventually("its own new certificate shows that its clock is slow", slow.is_ready)
+            eventually("the node infers from its new certificate that its clock is slow", slow.is_ready)
 
 
 if __name__ == "__main__":

@@ -1,6 +1,7 @@
 #!/usr/bin/python3
-"""What nginx and HAProxy have let in ends when access ends: websockets, downloads and uploads that are under way. The agent closes the client's TCP
-connection, so the configurations that Lapse ships are all that a proxy needs. Needs CAP_NET_ADMIN (else exit code 77)."""
+"""Tests that WebSockets, downloads and uploads through nginx and HAProxy are terminated when access ends.
+
+The agent closes the client's TCP connection, so a proxy needs only the shipped configuration. Without CAP_NET_ADMIN, the test exits with 77."""
 
 import itertools
 import signal
@@ -24,7 +25,7 @@ PIECE_S = 0.002
 
 
 class Application:
-    """Behind the proxies, speaking raw HTTP: a websocket that echoes, a download without an end, an upload that is counted, a small page."""
+    """The upstream application, in raw HTTP. It serves an echoing WebSocket, an endless download, a counted upload and a small page."""
 
     def __init__(self):
         self.taken = 0
@@ -42,7 +43,7 @@ class Application:
             while head := self.read_head(connection):
                 {b"POST": self.upload}.get(head.split()[0], self.download if b"/download" in head and b"websocket" not in head else self.page)(connection, head)
         except OSError:
-            pass  # the proxy has closed it
+            pass  # The proxy has closed the connection.
         finally:
             connection.close()
 
@@ -85,14 +86,14 @@ class Client:
         self.name = name
         self.socket = socket.create_connection(("127.0.0.1", port))
         self.socket.settimeout(harness.WAIT_TIMEOUT_S)
-        self.last = None  # when the last byte came
+        self.last = None  # The time at which the last byte was transferred.
         self.ended = threading.Event()
 
     def send(self, method, path, *more):
         self.socket.sendall("\r\n".join([f"{method} {path} HTTP/1.1", "Host: x", f"Authorization: {user(self.name)['Authorization']}", *more, "", ""]).encode())
 
     def ask(self, path, *more):
-        """The status; the body is left."""
+        """Sends a GET request and returns the status, without reading the body."""
         self.send("GET", path, *more)
         head = Application.read_head(self.socket).decode()
         self.length = int(head.lower().partition("content-length:")[2].split()[0]) if "ontent-length" in head.lower() else 0
@@ -114,7 +115,7 @@ class Client:
             return False
 
     def flow(self, send):
-        """Sends or reads for ever, in a thread of its own."""
+        """Sends or receives in a new thread until the connection is closed."""
         def run():
             try:
                 while send or self.socket.recv(65536):
@@ -134,7 +135,7 @@ class ConnectionsTest(unittest.TestCase):
         cls.cluster = Cluster().__enter__()
         cls.addClassCleanup(cls.cluster.__exit__, None, None, None)
         cls.dir = cls.cluster.dir
-        cls.dir.chmod(0o755)  # nginx' worker is another user
+        cls.dir.chmod(0o755)  # The nginx worker runs as another user.
         cls.application = Application()
         cls.agent_port, cls.nginx_port, cls.haproxy_port = free_ports(3)
         cls.agent = Process("agent", cls.dir, LAPSE, "agent", "--config", cls.write_agent_config()).start()
@@ -206,7 +207,7 @@ action = read
             return fetch(cls.agent_port, "/readyz")[0] == 200
         eventually("the agent decides", attempt)
         for port in (cls.nginx_port, cls.haproxy_port):
-            eventually("the proxy asks the agent", lambda: fetch(port, "/", user("dev1"))[1].get("X-Lapse-Reason") not in (None, "AGENT_UNREACHABLE"))
+            eventually("the proxy reaches the agent", lambda: fetch(port, "/", user("dev1"))[1].get("X-Lapse-Reason") not in (None, "AGENT_UNREACHABLE"))
 
     names = itertools.count()
 
@@ -216,15 +217,15 @@ action = read
         return client
 
     def grant(self, what, name="dev1", **fields):
-        """Active, and known to the agent. Returns it with its path."""
+        """Creates an active grant, waits until the agent has received it, and returns it with its URL path."""
         path = f"{what}/{next(self.names)}"
         grant = self.cluster.request_active(resource=f"web/{path}", subject=principal(name), actions=["read"], **fields)
-        question = f'{{"subject": "user:nobody", "resource": "web/{path}", "action": "read", "revision": {grant.revision}}}'
-        self.assertEqual(fetch(self.agent_port, "/v1/check", JSON, "POST", question)[0], 200)
+        check_request = f'{{"subject": "user:nobody", "resource": "web/{path}", "action": "read", "revision": {grant.revision}}}'
+        self.assertEqual(fetch(self.agent_port, "/v1/check", JSON, "POST", check_request)[0], 200)
         return grant, f"/{path}"
 
     def revoke(self, grant, **fields):
-        """How long it took, and when it had returned."""
+        """Revokes the grant, and returns the times at which the call began and returned."""
         began = time.monotonic()
         self.cluster.grants("oncall", "Revoke", grant_id=grant.id, reason="no longer needed", **WAITED, **fields)
         return began, time.monotonic()
@@ -238,7 +239,7 @@ action = read
             with self.subTest(name):
                 check(name, port)
 
-    # --- What is under way
+    # --- Transfers in progress
 
     def flows_until_revoked(self, name, port, send):
         grant, path = self.grant("upload" if send else "download")
@@ -249,17 +250,17 @@ action = read
             self.assertEqual(client.ask(path), 200)
         client.flow(send)
         taken = self.application.taken
-        eventually("it flows", lambda: self.application.taken > taken if send else client.last)
+        eventually("data is flowing", lambda: self.application.taken > taken if send else client.last)
         time.sleep(0.05)
         self.assertFalse(client.ended.is_set())
         began, returned = self.revoke(grant)
         taken = self.application.taken
-        self.assertTrue(client.ended.wait(harness.WAIT_TIMEOUT_S), "it goes on after the revocation")
+        self.assertTrue(client.ended.wait(harness.WAIT_TIMEOUT_S), "the transfer continues after the revocation")
         print(f"{name}: {'upload' if send else 'download'}: last byte {(client.last - began) * 1000:.1f} ms after Revoke was called, which took "
               f"{(returned - began) * 1000:.1f} ms", flush=True)
         self.assertLess(client.last, returned + 0.05, "G5: bytes flowed after an enforced revocation")
         time.sleep(0.05)
-        self.assertLess(self.application.taken - taken, 65536, "G5: the application is told more after an enforced revocation")
+        self.assertLess(self.application.taken - taken, 65536, "G5: the application received more data after an enforced revocation")
 
     def test_a_download_ends_with_its_grant(self):
         self.both(lambda name, port: self.flows_until_revoked(name, port, send=False))
@@ -267,7 +268,7 @@ action = read
     def test_an_upload_ends_with_its_grant(self):
         self.both(lambda name, port: self.flows_until_revoked(name, port, send=True))
 
-    def test_a_websocket_ends_with_its_grant_and_nobody_elses(self):
+    def test_a_websocket_is_closed_only_when_its_own_grant_is_revoked(self):
         def check(_, port):
             (grant, path), (_, other_path) = self.grant("chat"), self.grant("chat", "dev2")
             client, other = self.client(port), self.client(port, "dev2")
@@ -278,23 +279,23 @@ action = read
             self.assertTrue(other.echoes())
         self.both(check)
 
-    def test_another_user_of_this_machine_cannot_tie_a_connection_to_somebody_elses_grant(self):
-        """Everybody here reaches the agent's port. Who isn't the proxy asks for dev2, and says that it is on dev1's connection."""
+    def test_another_local_user_cannot_attach_a_connection_to_a_different_grant(self):
+        """Any local user can reach the agent's port. A process other than the proxy sends a check for dev2 that names dev1's connection."""
         def check(_, port):
             (grant, path), (_, other_path) = self.grant("chat"), self.grant("chat", "dev2")
             client = self.client(port)
             self.assertEqual(client.websocket(path), 101)
             self.assertTrue(client.echoes())
             connection = f"127.0.0.1 {client.socket.getsockname()[1]} 127.0.0.1 {port} HTTP/1.1"
-            told = {"X-Original-URI": other_path, "X-Original-Method": "GET", "X-Forwarded-User": "dev2", "X-Client-Connection": connection}
+            headers = {"X-Original-URI": other_path, "X-Original-Method": "GET", "X-Forwarded-User": "dev2", "X-Client-Connection": connection}
             asked = subprocess.run(["setpriv", "--reuid=65534", "--regid=65534", "--clear-groups", "curl", "--silent", "--include", f"http://127.0.0.1:{self.agent_port}/auth",
-                                    *(word for name, value in told.items() for word in ("--header", f"{name}: {value}"))], capture_output=True, text=True)
+                                    *(word for name, value in headers.items() for word in ("--header", f"{name}: {value}"))], capture_output=True, text=True)
             self.assertIn("X-Lapse-Reason: FOREIGN_CALLER", asked.stdout, asked.stderr)
             self.revoke(grant)
             self.assertFalse(client.echoes(), "G5: a websocket is open after an enforced revocation")
         self.both(check)
 
-    def test_a_connection_that_is_used_again_belongs_to_the_newest_request(self):
+    def test_a_connection_that_is_reused_belongs_to_its_latest_request(self):
         def check(_, port):
             (first, first_path), (second, second_path) = self.grant("page"), self.grant("page")
             client = self.client(port)
@@ -302,11 +303,11 @@ action = read
             self.revoke(first)
             self.assertEqual([client.page(second_path), client.page(first_path), client.page(second_path)], [200, 403, 200])
             self.revoke(second)
-            with self.assertRaises((OSError, IndexError), msg="its last request may still be under way"):
+            with self.assertRaises((OSError, IndexError), msg="its last request may still be in progress"):
                 client.page(second_path)
         self.both(check)
 
-    def test_the_last_use_of_a_counted_grant_is_answered_to_its_end(self):
+    def test_the_last_use_of_a_counted_grant_receives_its_complete_response(self):
         def check(_, port):
             grant, path = self.grant("download", max_uses=1)
             client = self.client(port)
@@ -317,9 +318,9 @@ action = read
             self.assertEqual(self.client(port).ask(path), 403)
         self.both(check)
 
-    # --- What the agent can't know
+    # --- Connections that the agent cannot track
 
-    def test_what_an_agent_before_this_one_let_in_ends_when_this_one_starts(self):
+    def test_when_the_agent_restarts_it_closes_connections_that_its_predecessor_admitted(self):
         clients = [self.client(port) for port in (self.nginx_port, self.haproxy_port)]
         for client in clients:
             _, path = self.grant("chat")
@@ -331,10 +332,10 @@ action = read
         self.assertFalse(any(client.echoes() for client in clients))
         eventually("the new agent resolves the exposure", lambda: not self.absences())
 
-    def test_a_revocation_names_who_was_let_in_without_a_connection(self):
+    def test_a_revocation_reports_access_that_was_allowed_without_a_connection(self):
         grant, path = self.grant("program")
-        question = f'{{"subject": "{principal("dev1")}", "resource": "web{path}", "action": "read"}}'
-        self.assertIn('"permit":true', fetch(self.agent_port, "/v1/check", JSON, "POST", question)[2])
+        check_request = f'{{"subject": "{principal("dev1")}", "resource": "web{path}", "action": "read"}}'
+        self.assertIn('"permit":true', fetch(self.agent_port, "/v1/check", JSON, "POST", check_request)[2])
         with refused(self, grpc.StatusCode.ABORTED, "web1"):
             self.revoke(grant)
         # No scan can find such a request, so only the second restart below is resolved.
@@ -349,12 +350,12 @@ action = read
         eventually("only the first exposure remains", lambda: [each.id for each in self.absences()] == absences)
         self.cluster.call("operator", "Enforcement", "ResolveExposure", id=absences[0], reason="the request is over")
 
-    def test_an_agent_without_the_capability_says_so_and_decides(self):
+    def test_an_agent_without_the_capability_warns_and_still_decides(self):
         port, = free_ports(1)
         config = self.write_agent_config("unable", "web2", port)
         agent = Process("unable", self.dir, "setpriv", "--bounding-set", "-net_admin", LAPSE, "agent", "--config", config).start()
         self.addCleanup(agent.stop)
-        eventually("it decides", lambda: fetch(port, "/readyz")[0] == 200)
+        eventually("the agent is ready", lambda: fetch(port, "/readyz")[0] == 200)
         self.assertIn("the agent cannot close client connections", agent.log())
         self.assertIn("CAP_NET_ADMIN is missing", agent.log())
 

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""`lapse console`: who gets in, what it does for them, and what it is like when nodes and logins end."""
+"""Tests `lapse console`: authentication, the calls that it forwards, and its behaviour when nodes fail or a login expires."""
 
 import base64
 import contextlib
@@ -33,13 +33,13 @@ class WithCluster(unittest.TestCase):
         cls.cluster = cls.enterClassContext(Cluster(nodes=cls.nodes))
 
     def console(self, user, *flags):
-        """One in which `user` is logged in."""
+        """Starts a console in which `user` is logged in."""
         console = Console(self.cluster.dir, self.cluster.environment(user), *flags, name=f"console-{user}-{free_ports(1)[0]}")
         return self.enterContext(console).log_in()
 
 
-class Entry(WithCluster):
-    def test_a_code_is_good_once_and_the_file_has_the_next_one(self):
+class Authentication(WithCluster):
+    def test_a_login_code_is_valid_once_and_the_file_has_the_next_one(self):
         console = self.console("dev1")
         self.assertEqual(stat.S_IMODE(os.stat(console.file).st_mode), 0o600)
         code = console.code()
@@ -51,7 +51,7 @@ class Entry(WithCluster):
         for nonsense in ({}, {"login": 1}, {"login": ""}, [], b"{"):
             self.assertEqual(console.ask("/console/session", nonsense).status, 401, nonsense)
 
-    def test_the_command_line_says_nothing_secret_and_the_file_goes_with_the_console(self):
+    def test_the_command_line_contains_no_secret_and_the_login_file_is_removed_on_exit(self):
         console = self.console("dev1")
         with open(f"/proc/{console.process.pid}/cmdline", encoding="utf-8") as line:
             self.assertNotIn(console.code(), line.read())
@@ -59,7 +59,7 @@ class Entry(WithCluster):
         self.assertEqual(console.end(), 0)
         self.assertFalse(os.path.exists(file))
 
-    def test_nobody_else_gets_further_than_to_the_pages(self):
+    def test_requests_without_the_token_or_from_another_origin_are_rejected(self):
         console = self.console("dev1")
         ask = lambda **headers: console.ask("/console/info", headers={k.replace("_", "-"): v for k, v in headers.items()})
         self.assertEqual(ask().status, 200)
@@ -76,12 +76,12 @@ class Entry(WithCluster):
         plain = console.ask("/lapse.v1.Grants/List", {}, {"Content-Type": "text/plain"})
         self.assertEqual(plain.status, 415)
 
-    def test_pages_are_served_as_they_are_under_a_strict_policy(self):
+    def test_pages_are_served_unchanged_with_a_strict_content_security_policy(self):
         console = self.console("dev1")
         folder = ROOT / "client/console/pages"
         for file in (file for file in folder.iterdir() if file.name != "meson.build"):
             path = "/" if file.name == "index.html" else f"/{file.name}"
-            with console.open(path, headers={"Lapse-Token": None, "Sec-Fetch-Site": "cross-site"}) as page:  # a link from elsewhere
+            with console.open(path, headers={"Lapse-Token": None, "Sec-Fetch-Site": "cross-site"}) as page:  # Simulates a link from another site.
                 self.assertEqual(page.read(), file.read_bytes())
                 tag = page.headers["ETag"]
                 self.assertIn("script-src 'self';", page.headers["Content-Security-Policy"])
@@ -97,7 +97,7 @@ class Entry(WithCluster):
         self.assertEqual((missing.headers["X-Content-Type-Options"], missing.headers["Referrer-Policy"], missing.headers["Cache-Control"]),
                          ("nosniff", "no-referrer", "no-store"))
 
-    def test_it_listens_where_nobody_else_comes_and_says_what_is_wrong(self):
+    def test_it_listens_only_on_loopback_and_explains_invalid_addresses(self):
         for address in ("0.0.0.0:7405", "[::]:7405", "192.0.2.1:7405"):
             self.assertIn("loopback only", self.cluster.said("dev1", "console", "--listen", address, code=USAGE), address)
         self.assertIn("not a valid address", self.cluster.said("dev1", "console", "--listen", "localhost:7405", code=USAGE))
@@ -107,7 +107,7 @@ class Entry(WithCluster):
             taken = f"127.0.0.1:{other.getsockname()[1]}"
             self.assertIn("Address already in use; use --listen 127.0.0.1:0 to select a free port", self.cluster.said("dev1", "console", "--listen", taken, code=4))
 
-    def test_a_second_one_opens_the_browser_with_the_first(self):
+    def test_a_second_console_opens_the_browser_at_the_first(self):
         browser, opened = self.cluster.dir / "browser", self.cluster.dir / "opened"
         browser.write_text(f'#!/bin/sh\necho "$1" >{opened}\n')
         browser.chmod(0o700)
@@ -135,7 +135,7 @@ class Calls(WithCluster):
         operator.call("Enforcement/ResolveExposure", id=exposure["id"], reason="no job is running")
         self.assertEqual(auditor.call("Enforcement/ListExposures").get("exposures", []), [])
 
-    def test_a_grants_way_by_three_people(self):
+    def test_a_grant_is_requested_approved_and_revoked_by_three_users(self):
         dev, oncall, operator = (self.console(user) for user in ("dev1", "oncall", "operator"))
         asked = dev.call("Grants/Request", **REQUEST)["grant"]
         self.assertEqual(asked["state"], "PENDING")
@@ -143,26 +143,26 @@ class Calls(WithCluster):
         self.assertEqual(refused["code"], "permission_denied")
         self.assertEqual(oncall.call("Grants/Approve", grant_id=asked["id"], comment="go ahead")["grant"]["state"], "ACTIVE")
         self.assertEqual(dev.call("Grants/Get", grant_id=asked["id"])["grant"]["approvals"][0]["approver"], "user:oncall")
-        told = [data for _, kind, data in operator.events("Grants/RevokeAndFollow", {"revoke": {"grant_id": asked["id"], "reason": "found it"}})]
-        self.assertEqual(told[-1]["code"], "ok", told)
+        received = [data for _, kind, data in operator.events("Grants/RevokeAndFollow", {"revoke": {"grant_id": asked["id"], "reason": "found it"}})]
+        self.assertEqual(received[-1]["code"], "ok", received)
         self.assertEqual(dev.call("Grants/Get", grant_id=asked["id"])["grant"]["reason"], "found it")
 
-    def test_what_is_wrong_is_said_as_by_a_node(self):
+    def test_invalid_calls_return_the_same_errors_as_a_node(self):
         console = self.console("dev1")
         for path, body, status, words in (
                 ("Grants/Get", b"{", 400, "JSON"), ("Grants/Get", b"[]", 400, "object"), ("Grants/Get", {"grant": "x"}, 400, "grant"), ("Grants/Request", {"request_id": 7}, 400, "request_id"),
                 ("Grants/Get", {"grant_id": "01JD8Z5M3N0V6Q2R4T8W9X1Y7Z"}, 404, "Check the ID"), ("Grants/Nothing", {}, 404, "no such method"),
                 ("Enforcement/Subscribe", {}, 501, "gRPC"), ("Grants/Get", b" " * 600_000, 413, "too large")):
-            answer = console.ask(f"/lapse.v1.{path}", body)
-            self.assertEqual(answer.status, status, answer.body)
-            self.assertIn(words, answer.json["message"])
+            response = console.ask(f"/lapse.v1.{path}", body)
+            self.assertEqual(response.status, status, response.body)
+            self.assertIn(words, response.json["message"])
         self.assertTrue(console.ask("/lapse.v1.Cluster/Status", {}).headers["X-Request-Id"])
 
-    def test_a_node_tells_what_it_has_without_the_others(self):
+    def test_a_node_serves_its_status_and_stale_reads_without_a_quorum(self):
         console = self.console("operator")
         for node in self.cluster.nodes:
-            told = console.ask("/lapse.v1.Cluster/Status", {}, {"Lapse-Node": node.endpoint})
-            self.assertEqual((told.status, told.json["node_id"]), (200, str(node.id)))
+            received = console.ask("/lapse.v1.Cluster/Status", {}, {"Lapse-Node": node.endpoint})
+            self.assertEqual((received.status, received.json["node_id"]), (200, str(node.id)))
         self.assertEqual(console.ask("/lapse.v1.Cluster/Status", {}, {"Lapse-Node": "127.0.0.1:1"}).status, 404)
         others = self.cluster.nodes[1:]
         for node in others:
@@ -174,13 +174,13 @@ class Calls(WithCluster):
         self.assertEqual((stale.status, refused.status), (200, 504), refused.body)
         self.cluster.wait_ready()
 
-    def test_who_this_is(self):
+    def test_user_info_shows_the_name_and_roles(self):
         info = self.console("oncall").info()
         self.assertEqual((info["name"], info["roles"], info["logged_in"]), ("user:oncall", ["approver"], False))
         self.assertGreater(info["certificate_expires_ms"], info["time_ms"])
         self.assertNotIn("problem", info)
 
-    def test_a_new_certificate_in_the_old_ones_place_is_used_at_once(self):
+    def test_a_replaced_certificate_is_used_at_once(self):
         files = [self.cluster.dir / name for name in ("mine.pem", "mine.key")]
         put = lambda user: [shutil.copy(source, file) for source, file in zip(self.cluster.pki.files(user), files)]
         put("dev1")
@@ -253,7 +253,7 @@ class Events(WithCluster):
             tab.close()
         eventually("the watch ends with the last tab", lambda: self.watchers() == 0)
 
-    def test_each_stream_says_first_where_it_begins(self):
+    def test_each_stream_first_reports_its_starting_revision(self):
         console = self.console("proxy1")
         last = self.cluster.request_active()
         first = console.events("Grants/Watch")
@@ -267,10 +267,10 @@ class Events(WithCluster):
             self.enterContext(contextlib.closing(joined))
             self.assertEqual(next(joined), (id, "message", {"epoch": begun["epoch"], "created": {"revision": str(revision)}}))
         self.assertEqual(self.revisions_until(joined, more.revision), list(range(last.revision + 1, more.revision + 1)))
-        snapshot = [list(data)[-1] for _, _, data in itertools.takewhile(lambda told: "snapshot_end" not in told[2], console.events("Grants/Watch", {"snapshot": True}))]
+        snapshot = [list(data)[-1] for _, _, data in itertools.takewhile(lambda received: "snapshot_end" not in received[2], console.events("Grants/Watch", {"snapshot": True}))]
         self.assertIn("snapshot_grant", snapshot)
 
-    def test_a_tab_comes_back_behind_the_last_event_that_it_has_seen(self):
+    def test_a_tab_resumes_after_its_last_event(self):
         console = self.console("proxy1")
         first = self.cluster.request_active()
         epoch = self.cluster.status(self.cluster.nodes[0]).epoch
@@ -282,14 +282,14 @@ class Events(WithCluster):
         beyond = console.events("Grants/Watch", last=f"{epoch + 1}-1")
         self.assertEqual([list(data)[-1] for _, _, data in itertools.islice(beyond, 2)], ["created", "resync"])
 
-    def test_records_of_the_audit_as_they_are_written(self):
+    def test_records_of_the_audit_log_are_streamed(self):
         console = self.console("operator")
         grant = self.cluster.request_active()
-        told = [data for _, _, data in console.events("Audit/Tail", {"from_revision": 1, "to_revision": grant.revision})]
-        self.assertEqual([int(data["record"]["revision"]) for data in told if "record" in data], list(range(1, grant.revision + 1)))
-        self.assertEqual(told[-1], {"code": "ok", "message": ""})
+        received = [data for _, _, data in console.events("Audit/Tail", {"from_revision": 1, "to_revision": grant.revision})]
+        self.assertEqual([int(data["record"]["revision"]) for data in received if "record" in data], list(range(1, grant.revision + 1)))
+        self.assertEqual(received[-1], {"code": "ok", "message": ""})
 
-    def test_the_console_ends_while_tabs_read_and_calls_run(self):
+    def test_the_console_exits_cleanly_while_a_stream_is_open(self):
         console = self.console("operator")
         events = console.events("Audit/Tail", {"from_revision": 1})
         next(events)
@@ -297,9 +297,9 @@ class Events(WithCluster):
 
 
 class Logins(unittest.TestCase):
-    def test_a_login_that_ends_is_said_and_a_new_one_is_gone_on_with(self):
+    def test_an_expired_login_is_reported_and_a_new_login_is_picked_up(self):
         issuer, cluster = self.enterContext(Issuer()), self.enterContext(LoginCluster())
-        cluster.apply_issuer(issuer, certificate="4s")  # so that it is renewed at once
+        cluster.apply_issuer(issuer, certificate="4s")  # So short that it is renewed at once.
         cluster.said("operator", "cluster", "roles", "set", "user:*", "requester", "--yes")
         issuer.people["dev1"] = {"preferred_username": "dev1"}
         issuer.person, dev = "dev1", Person(cluster, "dev1")
@@ -312,15 +312,15 @@ class Logins(unittest.TestCase):
         console.call("Grants/List")
 
         issuer.refuses = "invalid_grant"
-        refused = eventually("the login ends", lambda: (answer := console.ask("/lapse.v1.Grants/List", {})).status != 200 and answer)
+        refused = eventually("the login ends", lambda: (response := console.ask("/lapse.v1.Grants/List", {})).status != 200 and response)
         self.assertEqual((refused.status, refused.json["code"], refused.headers["WWW-Authenticate"]), (401, "unauthenticated", None))
         self.assertIn("lapse login --profile 127.0.0.1", refused.json["message"])
-        eventually("the page can say so, too", lambda: console.ask("/console/info").json.get("problem") == refused.json)
+        eventually("the page can show the problem", lambda: console.ask("/console/info").json.get("problem") == refused.json)
 
         issuer.refuses = None
         with alone():
             dev.lapse("login", "--profile", "127.0.0.1", "--trust", cluster.pki.dir / "ca.pem")
-        eventually("the console goes on", lambda: console.ask("/lapse.v1.Grants/List", {}).status == 200)
+        eventually("the console resumes", lambda: console.ask("/lapse.v1.Grants/List", {}).status == 200)
 
 
 if __name__ == "__main__":

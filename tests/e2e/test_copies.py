@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Data directories that were copied, put back, or damaged: none is believed, and each says what to do."""
+"""Tests data directories that were copied, rolled back or damaged. The node must detect each case and report the next step."""
 
 import shutil
 import signal
@@ -7,7 +7,7 @@ import unittest
 
 from harness import LAPSED, Cluster, eventually, principal, run
 
-REFUSED = 78  # systemd doesn't start it again: dist/lapsed.service
+REFUSED = 78  # With this exit code, systemd does not restart the node. See dist/lapsed.service.
 
 
 class Copies(unittest.TestCase):
@@ -28,11 +28,11 @@ class Copies(unittest.TestCase):
         self.stop(node)
         return node
 
-    def comes_back(self, node):
+    def restart(self, node):
         node.start()
         eventually(f"node {node.id} is ready", node.is_ready)
 
-    def test_a_copy_does_not_start_until_somebody_says_that_it_is_the_newest_state(self):
+    def test_a_copy_does_not_start_until_an_operator_confirms_the_move(self):
         node = self.follower()
         aside = node.dir.with_suffix(".aside")
         shutil.copytree(node.dir, aside)
@@ -42,17 +42,17 @@ class Copies(unittest.TestCase):
         self.assertIn("lapsed confirm-move", node.log())
         self.assertIn("it is a copy", run(LAPSED, "verify", "--data-dir", node.dir).stdout)
         run(LAPSED, "confirm-move", "--data-dir", node.dir)
-        self.comes_back(node)
+        self.restart(node)
         again = run(LAPSED, "confirm-move", "--data-dir", aside, check=False)
         self.assertEqual((again.returncode, "is not a copy" in again.stderr), (REFUSED, True))
 
-    def test_an_old_state_that_looks_like_its_own_is_turned_away_by_the_others(self):
-        """G1: a machine's snapshot is resumed. It lacks a revocation that it had acknowledged, and would vote again."""
+    def test_an_old_snapshot_of_a_data_directory_is_rejected_by_the_other_nodes(self):
+        """G1: a VM snapshot is resumed. The node lacks a revocation that it had acknowledged, and could vote twice."""
         grant = self.cluster.request_active()
         node = self.follower()
         old = node.dir.with_suffix(".old")
         shutil.copytree(node.dir, old)
-        self.comes_back(node)
+        self.restart(node)
         self.cluster.grants("operator", "Revoke", grant_id=grant.id, reason="stolen laptop")
         self.cluster.assert_one_history()
         node.kill()
@@ -65,10 +65,10 @@ class Copies(unittest.TestCase):
         for other in self.cluster.alive():
             self.assertFalse(self.cluster.grants("operator", "Check", other, subject=principal("dev1"), resource=grant.resource, action="read").allowed)
         shutil.rmtree(node.dir)
-        shutil.move(newest, node.dir)  # its own again: the same files
-        self.comes_back(node)
+        shutil.move(newest, node.dir)  # Restore the original files.
+        self.restart(node)
 
-    def test_a_flipped_bit_in_a_file_beside_the_log_accuses_nobody(self):
+    def test_a_flipped_bit_in_an_auxiliary_file_is_logged_and_not_mistaken_for_a_copy(self):
         node = self.cluster.followers()[0]
         self.cluster.grants("operator", "Check", node, subject=principal("dev1"), resource="refused", action="read")
         self.stop(node)
@@ -78,7 +78,7 @@ class Copies(unittest.TestCase):
             data = bytearray(file.read_bytes())
             data[len(data) * 2 // 3] ^= 4
             file.write_bytes(data)
-        self.comes_back(node)
+        self.restart(node)
         for name in files:
             self.assertRegex(node.log(), f'damaged.*"{name}"')
         self.assertNotIn("different data directory", "".join(n.log() for n in self.cluster.nodes))

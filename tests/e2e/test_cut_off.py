@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""A node that can't serve says so at once, and clients go on to another one."""
+"""Tests that a node that cannot serve a call rejects it at once, and that clients fail over to another node."""
 
 import concurrent.futures
 import signal
@@ -8,10 +8,10 @@ import unittest
 
 from harness import DOMAIN, Cluster, eventually, generated, grpc, message, messages, principal, refused
 
-Cluster.timing = {}  # elections are the subject
+Cluster.timing = {}  # These tests exercise elections.
 
-# A call that hangs takes all of it; one that is refused at once, on a busy machine, far less than half.
-HANGS_S = 120
+# A call that hangs uses this whole timeout. A call that is rejected at once uses far less than half, even on a busy machine.
+CALL_TIMEOUT_S = 120
 
 
 def cluster_with_deny_list():
@@ -22,36 +22,36 @@ def cluster_with_deny_list():
 
 
 def deny(cluster, identity, nodes):
-    """These nodes talk to `identity` no more; an empty one: to all."""
+    """Makes `nodes` reject connections with `identity`. An empty identity reverts that."""
     (cluster.dir / "denied").write_text(identity)
     for node in nodes:
         node.process.send_signal(signal.SIGHUP)
 
 
 def endpoints(bad, good):
-    """The client begins anywhere in its list: mostly at the bad one here."""
+    """Returns endpoints that mostly name the bad node, because the client starts at a random entry."""
     return ["--endpoints", ",".join([bad.endpoint] * 3 + [good.endpoint])]
 
 
-class CutOff(unittest.TestCase):
+class UnavailableNode(unittest.TestCase):
     def answer(self, cluster, node, method, **fields):
-        """The code with which the node answers, in less time than a call that hangs."""
+        """Returns the status code of a call, and asserts that the call did not hang."""
         began = time.monotonic()
         try:
-            getattr(cluster.stub("dev1", "Grants", node), method)(message("Grants", method)(**fields), timeout=HANGS_S)
+            getattr(cluster.stub("dev1", "Grants", node), method)(message("Grants", method)(**fields), timeout=CALL_TIMEOUT_S)
             return grpc.StatusCode.OK
         except grpc.RpcError as error:
             return error.code()
         finally:
-            self.assertLess(time.monotonic() - began, HANGS_S / 2)
+            self.assertLess(time.monotonic() - began, CALL_TIMEOUT_S / 2)
 
-    def test_a_node_that_is_cut_off_refuses_and_clients_go_on(self):
+    def test_a_partitioned_node_rejects_calls_and_clients_fail_over(self):
         with cluster_with_deny_list() as cluster:
             lost = cluster.followers()[0]
             others = [node for node in cluster.nodes if node is not lost]
             grants = [cluster.request_active(resource=f"c/r{i}").id for i in range(5)]
             deny(cluster, f"spiffe://{DOMAIN}/lapse/node/{lost.id}", others)
-            # The first of them waits when the node finds out.
+            # The first call is still waiting when the node detects the partition.
             eventually("reads are refused", lambda: self.answer(cluster, lost, "List") == grpc.StatusCode.UNAVAILABLE)
             written = self.answer(cluster, lost, "Request", subject=principal("dev1"), resource="c/new", actions=["read"], justification="look",
                                   duration_ms=60000)
@@ -61,11 +61,11 @@ class CutOff(unittest.TestCase):
                 state = cluster.grants("auditor", "Get", others[0], grant_id=grant).grant.state
                 self.assertEqual(state, messages("grant").REVOKED)
             deny(cluster, "", others)
-            eventually("it is ready again", lost.is_ready)
+            eventually("the node is ready again", lost.is_ready)
             self.assertTrue(cluster.request_active(node=lost).id)
             cluster.assert_one_history()
 
-    def test_a_frozen_node_costs_a_call_a_part_of_its_time(self):
+    def test_a_frozen_node_consumes_only_part_of_a_calls_timeout(self):
         with Cluster() as cluster:
             frozen = cluster.followers()[0]
             other = next(node for node in cluster.nodes if node is not frozen)
@@ -77,7 +77,7 @@ class CutOff(unittest.TestCase):
                     one.result()
             frozen.resume()
 
-    def test_what_the_last_node_has_can_be_read(self):
+    def test_the_last_surviving_node_serves_stale_reads(self):
         with Cluster() as cluster:
             grant = cluster.request_active(resource="c/kept").id
             cluster.lapse("operator", "lock", "subject", "user:dev2", "--reason", "left")
@@ -93,10 +93,10 @@ class CutOff(unittest.TestCase):
                 self.assertRegex(done.stderr, rf"^STALE: the local state of node 2, as of revision {revision} and 20\d\d-")
             self.assertIn("--stale", cluster.said("operator", "revoke", grant, "--stale", code=64))
             self.assertIn("ACTIVE", read("get", grant).stdout)
-            # Nothing that lets anybody in: a check asks a quorum, whatever the caller would do with.
+            # A stale read never allows access. A check requires a quorum, even if the caller accepts stale data.
             with refused(self, grpc.StatusCode.UNAVAILABLE):
                 check = message("Grants", "Check")(subject=principal("dev1"), resource="c/kept", action="read")
-                cluster.stub("proxy1", "Grants", last).Check(check, timeout=HANGS_S, metadata=[("lapse-stale", "1")])
+                cluster.stub("proxy1", "Grants", last).Check(check, timeout=CALL_TIMEOUT_S, metadata=[("lapse-stale", "1")])
 
 
 if __name__ == "__main__":

@@ -1,5 +1,7 @@
 #!/usr/bin/env bash
-# scripts/dev-cluster never takes another cluster for its own, and its nodes come back after a kill. Usage: test_dev_cluster.sh SOURCE-ROOT BUILD
+# Tests that scripts/dev-cluster never mistakes another cluster for its own, and that it restarts a killed node.
+#
+# Usage: test_dev_cluster.sh SOURCE-ROOT BUILD
 set -u
 root=$1
 export LAPSE_BUILD=$2
@@ -21,10 +23,10 @@ export LAPSE_PORT
 
 hold 'a cluster starts' cluster start "$dir/first" --nodes 1
 hold 'one on the same ports is refused' refused start "$dir/second" --nodes 1
-hold 'and says why' grep -q "port $LAPSE_PORT is in use" "$dir/said"
+hold 'the error names the port' grep -q "port $LAPSE_PORT is in use" "$dir/said"
 hold 'and leaves nothing behind' test ! -e "$dir/second"
 hold 'a node is killed' cluster kill "$dir/first" 1
 sleep 1
 hold 'and started again' cluster run "$dir/first"
-hold 'without a word' test ! -s "$dir/said"
+hold 'the restart prints nothing' test ! -s "$dir/said"
 exit "$failed"

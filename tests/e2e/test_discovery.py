@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Clients learn the cluster's membership, and a removed node loses its power over them (docs/concepts/node-discovery.md)."""
+"""Tests that clients discover the cluster's members, and that they no longer trust a removed node (docs/concepts/node-discovery.md)."""
 
 import datetime
 import json
@@ -135,7 +135,7 @@ class RemovedNode(Case):
         impostor.start()
         impostor.request_active()
 
-    def test_G6_a_removed_node_cannot_feed_a_starting_point(self):
+    def test_G6_a_removed_node_cannot_serve_a_starting_point(self):
         cluster = self.enterContext(Cluster())
         seeds, removed = list(cluster.nodes), cluster.followers()[0]
         informed = self.agent(cluster, "informed", [removed], stores_state=True)
@@ -208,8 +208,8 @@ class RemovedNode(Case):
         pki = cluster.pki
         removed, kept = cluster.followers()
         run(LAPSE, "pki", "login-authority", "--dir", pki.dir, "--domain", DOMAIN)
-        with open(pki.dir / "ca.pem", "a") as authorities:
-            authorities.write((pki.dir / "login-ca.pem").read_text())
+        with open(pki.dir / "ca.pem", "a") as ca_file:
+            ca_file.write((pki.dir / "login-ca.pem").read_text())
         for node in removed, kept:
             run(LAPSE, "pki", "login-signer", node.id, "--dir", pki.dir)
         stolen, valid = self.forge(pki, removed.id), self.forge(pki, kept.id)

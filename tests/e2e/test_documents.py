@@ -1,8 +1,8 @@
 #!/usr/bin/python3
-"""The commands of README.md and docs/, as they stand there, against the cluster of scripts/dev-cluster.
+"""Runs the commands of README.md and docs/, as written, against a cluster from scripts/dev-cluster.
 
-Each test tells one document's story: the next command is run as the reader would run it, and then it is looked at whether that has happened
-which the document says, at an enforcement point where it is about access. A command that no story runs fails its test."""
+Each test follows one document. It runs each command as a reader would, and then verifies the documented result. Access is verified at an
+enforcement point. A test fails if its document has a command that it does not run."""
 
 import json
 import os
@@ -37,21 +37,21 @@ class DocumentsTest(unittest.TestCase):
         work.chmod(0o755)
         env = {**os.environ, "LAPSE_BUILD": str(harness.BUILD), "LAPSE_PORT": str(ports_in_a_row()), "LAPSE_TIMEOUT": f"{harness.WAIT_TIMEOUT_S}s", "XDG_CONFIG_HOME": str(work)}
         self.addCleanup(harness.run, DEV_CLUSTER, "stop", work / "cluster", env=env, check=False)
-        said = harness.run(ROOT / "scripts/quickstart", "--dir", work / "cluster", env=env).stdout
-        self.assertRegex(said, r"(?s)connections at the service: 1\n.*lapse revoke, which returns after.*connections at the service: 0\n")
+        output = harness.run(ROOT / "scripts/quickstart", "--dir", work / "cluster", env=env).stdout
+        self.assertRegex(output, r"(?s)connections at the service: 1\n.*lapse revoke, which returns after.*connections at the service: 0\n")
         evidence = (work / "cluster/evidence.txt").read_text()
         self.assertRegex(evidence, r"(?s)orders-feed: ENFORCED.*Enforcement +PRESENT")
-        self.assertNotRegex(said + evidence, "NOT.ENDED")
+        self.assertNotRegex(output + evidence, "NOT.ENDED")
         if postgres.programs():
-            self.assertRegex(said, r"Sessions at the server: 1\n.*Sessions at the server: 0\n")
-        self.assertLessEqual(len(said.splitlines()), 45, "the limit is 60 lines, and a first run needs up to 15 to install and build")
+            self.assertRegex(output, r"Sessions at the server: 1\n.*Sessions at the server: 0\n")
+        self.assertLessEqual(len(output.splitlines()), 45, "the limit is 60 lines, and a first run needs up to 15 to install and build")
 
         def without_values(text):
             return re.sub(r"\b[0-9A-Z]{26}\b|\d+|(?<=curl: ).*", "N", text).splitlines()
         for line in without_values(documents.block("README.md", "== A revocation closes")):
-            self.assertIn(line, without_values(said), "the README's transcript is out of date")
+            self.assertIn(line, without_values(output), "the README's transcript is out of date")
 
-        *_, open_console, _, stop_cluster = said.splitlines()
+        *_, open_console, _, stop_cluster = output.splitlines()
         with subprocess.Popen(["bash", "-c", f"{open_console} --no-browser --listen 127.0.0.1:0"], env=env, stderr=subprocess.PIPE, text=True,
                               start_new_session=True) as console:
             try:
@@ -114,7 +114,7 @@ class DocumentsTest(unittest.TestCase):
         reader.does("scripts/dev-cluster stop")
         reader.is_through()
 
-    def test_using(self):
+    def test_request_access(self):
         reader = Reader(self, "docs/guides/request-access.md")
         point, orders = reader.point(), ("user:dev1", "db/prod/orders", "read")
 
@@ -132,7 +132,7 @@ class DocumentsTest(unittest.TestCase):
         reader.shell("oncall", f"lapse approve {more}")
         watched = reader.begins("lapse watch", "proxy1")
         other = reader.grant("dev1", "db/staging/orders")
-        eventually("the watch tells", lambda: other in watched())
+        eventually("the watch shows the grant", lambda: other in watched())
         reader.does("lapse revoke")
         self.denied(point, *orders)
         self.assertIn("NOT ENDED", reader.does("lapse barrier"))
@@ -141,9 +141,9 @@ class DocumentsTest(unittest.TestCase):
         (reader.work / "migrate").write_text("#!/bin/sh\necho $LAPSE_GRANT >migrated\n")
         (reader.work / "migrate").chmod(0o700)
         reader.begins("lapse run", "dev1")
-        asked = eventually("it has asked", lambda: reader.shell("operator", "lapse list --state PENDING --resource db/prod/orders --output id").strip())
+        asked = eventually("the request is pending", lambda: reader.shell("operator", "lapse list --state PENDING --resource db/prod/orders --output id").strip())
         reader.shell("oncall", f"lapse approve {asked}")
-        eventually("its grant ends with it", lambda: reader.state(asked) == "COMPLETED")
+        eventually("the grant is completed when the program exits", lambda: reader.state(asked) == "COMPLETED")
         self.assertEqual((reader.work / "migrated").read_text().strip(), asked)
 
         reader.does("lapse cluster domains add")
@@ -171,9 +171,9 @@ class DocumentsTest(unittest.TestCase):
         browser.chmod(0o700)
         reader.values["BROWSER"] = str(browser)
         reader.commands[0] += f" --listen 127.0.0.1:{port}"
-        said = reader.begins("lapse console", "dev1")
+        output = reader.begins("lapse console", "dev1")
         opened = eventually("the browser opens", lambda: (reader.work / "opened").exists() and (reader.work / "opened").read_text().strip())
-        self.assertIn(opened.removeprefix("file://"), said())
+        self.assertIn(opened.removeprefix("file://"), output())
         self.assertIn(f"http://127.0.0.1:{port}/#login=", pathlib.Path(opened.removeprefix("file://")).read_text())
         reader.is_through()
 
@@ -192,7 +192,7 @@ class DocumentsTest(unittest.TestCase):
         reader.values["GRANT"] = reader.grant("dev1", "db/prod/stock")
         revision = json.loads(reader.does("lapse revoke"))["revision"]
         path = reader.dir / "cluster" / "node1.log"
-        log = eventually("a thread of its own has written the line", lambda: "INC-4711" in (log := path.read_text()) and log)
+        log = eventually("the logging thread has written the line", lambda: "INC-4711" in (log := path.read_text()) and log)
         self.assertRegex(log, f"changed request_id=INC-4711 principal=user:operator method=Grants/Revoke code=OK ms=.* revision={revision} ")
         reader.is_through()
 
@@ -220,7 +220,7 @@ class DocumentsTest(unittest.TestCase):
         reader.does("lapse lock resource")
         self.denied(point, "user:dev2", "db/prod/stock")
         reader.does("lapse lock point edge-eu-1")
-        eventually("the point gets no promise any more", lambda: point.ask("GET", "/readyz")[0] != 200)
+        eventually("the point's lease is no longer renewed", lambda: point.ask("GET", "/readyz")[0] != 200)
         locks = reader.does("lapse locks")
         for name in ("subject:user:dev1", "resource:db/prod/*", "point:edge-eu-1"):
             self.assertIn(name, locks)
@@ -234,7 +234,7 @@ class DocumentsTest(unittest.TestCase):
         self.denied(point, "user:dev2", "db/prod/stock")
         reader.shell("dev2", "lapse request --resource db/prod/stock --action connect --duration 15m --reason 'is back'", code=2)
 
-        # Each ends what it names; what another grant allows stays, so each is for something of its own.
+        # Each case uses a separate resource, because access remains if another grant allows it.
         def ends(resource, more, subject="user:dev1"):
             reader.grant("dev1", resource, more)
             self.permitted(point, subject, resource)
@@ -245,7 +245,8 @@ class DocumentsTest(unittest.TestCase):
         reader.shell("operator", "lapse policy example >production.yaml; lapse policy apply production.yaml")
         reader.values["VERSION"] = str(json.loads(reader.shell("operator", "lapse policy list --output json").splitlines()[0])["version"])
         ends("db/prod/version", "--ticket INC-2")
-        reader.shell("operator", "lapse policy remove production && lapse policy remove starter --last")  # the rest asks for others
+        # The remaining cases request access for other subjects.
+        reader.shell("operator", "lapse policy remove production && lapse policy remove starter --last")
         ends("db/binding", "--subject spiffe://dev.lapse/ci/deploy --bind-spiffe-id spiffe://dev.lapse/ci/deploy", "spiffe://dev.lapse/ci/deploy")
         ends("db/label", "--label team=blue")
         reader.is_through()
@@ -257,17 +258,17 @@ class DocumentsTest(unittest.TestCase):
         reader.point("edge1", "web/*", "edge1")
         other = Point(reader, "edge2", "db/*", "edge1").begin()
         self.addCleanup(other.stop)
-        eventually("it is told that this is not its part", lambda: "not an enforcer for the entire scope" in other.log_path.read_text())
+        eventually("the point is rejected for its scope", lambda: "not an enforcer for the entire scope" in other.log_path.read_text())
         self.assertFalse(other.is_ready())
 
         point = reader.point()
         reader.grant("dev1", "db/prod/orders", action="read")
         self.permitted(point, "user:dev1", "db/prod/orders", "read")
-        answer = json.loads(reader.shell("dev1", reader.take("curl").replace("127.0.0.1:7480", f"127.0.0.1:{point.port}")))
+        response = json.loads(reader.shell("dev1", reader.take("curl").replace("127.0.0.1:7480", f"127.0.0.1:{point.port}")))
         shown = json.loads(documents.block(reader.path, '{"decision":true'))
-        self.assertTrue(answer["decision"])
-        self.assertEqual({key: type(value) for key, value in answer["context"].items()}, {key: type(value) for key, value in shown["context"].items()})
-        self.assertEqual(answer["context"]["subject"], shown["context"]["subject"])
+        self.assertTrue(response["decision"])
+        self.assertEqual({key: type(value) for key, value in response["context"].items()}, {key: type(value) for key, value in shown["context"].items()})
+        self.assertEqual(response["context"]["subject"], shown["context"]["subject"])
         reader.is_through()
 
     def test_policies(self):
@@ -285,7 +286,7 @@ class DocumentsTest(unittest.TestCase):
         reader.shell("dev1", request, code=5)
         self.assertEqual(reader.state(reader.shell("dev1", f"{request} --ticket INC-1").strip()), "ACTIVE")
         self.assertIn("policies@" + reader.shell("dev1", "git rev-parse --short HEAD").strip(), reader.does("lapse policy list") + reader.does("lapse policy show"))
-        # The page's own policy decides as the page's own tests expect.
+        # The policy on the page must pass the tests on the page.
         for name, word in (("page.yaml", "- name: no-contractors"), ("page-tests.yaml", "expect: automatic")):
             (reader.work / name).write_text(documents.block(reader.path, word))
         reader.shell("dev1", "lapse policy test page-tests.yaml page.yaml")
@@ -305,9 +306,9 @@ class DocumentsTest(unittest.TestCase):
             self.assertIn(grant, reader.does("lapse audit query", "auditor"))
         tail = reader.begins("lapse audit query --follow", "auditor")
 
-        def tells():
+        def tail_shows_grant():
             return reader.grant("dev1", "db/staging/orders") in tail()
-        eventually("the tail tells", tells)
+        eventually("the tail shows the grant", tail_shows_grant)
         asked = reader.take("lapse audit who").replace("2026-01-01T14:00:00Z", "1h").replace("--to 2026-01-01T15:00:00Z", "")
         self.assertIn("order 4711 hangs", reader.shell("auditor", asked))
         reader.does("lapse audit who", "auditor")
@@ -315,7 +316,7 @@ class DocumentsTest(unittest.TestCase):
         for command in ("lapse audit keys", "lapse audit head", "lapse audit export"):
             reader.does(command, "auditor")
         reader.does("lapse audit verify", "auditor")
-        archive = reader.take("lapse audit archive").replace("--before -1d", "--records 5")  # nothing here is a day old
+        archive = reader.take("lapse audit archive").replace("--before -1d", "--records 5")  # No record in this cluster is a day old.
         self.assertIn("audit-archive is complete", reader.shell("auditor", archive))
         self.assertIn("form one chain", reader.does("lapse audit verify", "auditor"))
         self.assertIn("found it", reader.does("lapse evidence", "auditor"))
@@ -334,7 +335,7 @@ class DocumentsTest(unittest.TestCase):
 
     def test_recertification(self):
         reader = Reader(self, "docs/guides/recertification.md")
-        reader.grant("dev1", "db/prod/orders", action="read")  # so the name is known
+        reader.grant("dev1", "db/prod/orders", action="read")  # Makes the user name known to the cluster.
         reader.does("lapse eligibility put orders-dev1")
         listed = json.loads(reader.shell("operator", "lapse eligibility list --output json").splitlines()[0])
         self.assertIn("user:dev1", reader.does("lapse eligibility list"))
@@ -359,7 +360,7 @@ class DocumentsTest(unittest.TestCase):
             return text.replace("lapse1.example.org:7400", reader.endpoints)
 
         def answer():
-            return json.JSONDecoder().raw_decode(reader.does("curl", "dev1"))[0]["grant"]  # curl's progress follows
+            return json.JSONDecoder().raw_decode(reader.does("curl", "dev1"))[0]["grant"]  # The JSON is followed by curl's progress output.
         reader.commands = [here(command) for command in reader.commands]
         reader.does("cat >lapse.curl", "dev1")
         reader.values["GRANT"] = grant = answer()["id"]
@@ -377,14 +378,14 @@ class DocumentsTest(unittest.TestCase):
             return "EVENT_REVOKED" in ends()
         eventually("the program watches", told)
         reader.shell("operator", f"lapse revoke {grant} --reason 'found it'")
-        eventually("both tell", lambda: grant in ends() and "found it" in watched())
+        eventually("both watches show the revocation", lambda: grant in ends() and "found it" in watched())
         missed = reader.grant("dev1", "db/prod/stock")
         for action in ("kill", "run"):
             harness.run(ROOT / "scripts/dev-cluster", action, reader.dir / "cluster", 1, env=reader.env)
         reader.shell("operator", f"lapse revoke {missed} --reason 'while nobody listened'")
-        eventually("the program goes on", lambda: missed in ends())
+        eventually("the program resumes its watch", lambda: missed in ends())
         lines = ends().splitlines()
-        self.assertEqual(len(lines), len(set(lines)), "each once")
+        self.assertEqual(len(lines), len(set(lines)), "an event was printed twice")
 
         port = free_ports(1)[0]
         reader.commands.append(f"lapse console --no-browser --listen 127.0.0.1:{port}")
@@ -408,19 +409,19 @@ class DocumentsTest(unittest.TestCase):
             file = file.replace(there, here)
         reader.shell("operator", file)
         self.assertRegex(reader.does("lapse probe"), documents.block(reader.path, "reports: OK").strip().replace("2 ms", r"\d+ ms").replace("5 ms", r"\d+ ms"))
-        self.assertIn("web1", reader.does("lapse barrier", code=7))  # which ends nothing that is open
-        said = reader.does("revision()")
-        print(said, flush=True)
-        self.assertRegex(said, r"writes: [1-9]\d?\n")
-        reader.grant("dev1", "db/prod/orders")  # by the starter policy
+        self.assertIn("web1", reader.does("lapse barrier", code=7))  # The point cannot terminate open sessions.
+        output = reader.does("revision()")
+        print(output, flush=True)
+        self.assertRegex(output, r"writes: [1-9]\d?\n")
+        reader.grant("dev1", "db/prod/orders")  # The starter policy allows this request.
         head = (reader.work / "probe.conf").read_text().partition("[target")[0]
-        for doors in documents.block(reader.path, "[target stock]"), documents.block("docs/man/lapse-probe.5", "[target orders]").partition("[target")[2]:
-            (reader.work / "others.conf").write_text(head + ("" if doors.startswith("[") else "[target") + doors)
+        for targets in documents.block(reader.path, "[target stock]"), documents.block("docs/man/lapse-probe.5", "[target orders]").partition("[target")[2]:
+            (reader.work / "others.conf").write_text(head + ("" if targets.startswith("[") else "[target") + targets)
             self.assertIn("is valid", reader.shell("operator", "lapse probe --config others.conf --check-config"))
         reader.is_through()
 
     def test_three_nodes_by_the_manual_pages(self):
-        """lapsed(8)'s commands with dist/lapsed.conf, for each node: only addresses and places are others here."""
+        """Runs the commands of lapsed(8) with dist/lapsed.conf for each node. Only addresses and paths are changed."""
         work = pathlib.Path(tempfile.mkdtemp(prefix="lapse-e2e-"))
         self.addCleanup(shutil.rmtree, work, ignore_errors=True)
         pki, nodes = harness.Pki(work / "pki"), {i: free_ports(3) for i in (1, 2, 3)}
@@ -437,7 +438,7 @@ class DocumentsTest(unittest.TestCase):
         for i, ports in nodes.items():
             pki.issue(f"node{i}", f"lapse/node/{i}", ["127.0.0.1"])
             (work / f"{i}.conf").write_text(here((ROOT / "dist/lapsed.conf").read_text(), i, ports))
-            # The file shows these two as defaults.
+            # The file only shows these two settings as defaults.
             env = {**os.environ, "PATH": f"{harness.LAPSED.parent}:{os.environ['PATH']}", "LAPSED_LISTEN_HTTP": f"127.0.0.1:{ports[2]}", "LAPSED_DATA_DIR": f"{work}/{i}"}
             init, start = documents.commands(here(documents.block("docs/man/lapsed.8", "lapsed init"), i, ports))
             check, _ = documents.commands(here(documents.block("docs/man/lapsed.conf.5", "--check-config"), i, ports))
@@ -455,7 +456,7 @@ class DocumentsTest(unittest.TestCase):
         for _, peer, _ in nodes.values():
             self.assertIn(f"127.0.0.1:{peer}", status)
 
-    def test_lifecycle_power(self):
+    def test_lifecycle_admin_roles(self):
         reader = Reader(self, "docs/guides/lifecycle.md")
         reader.commands = [command for block in re.findall(r"```sh\n(.*?)```", (ROOT / reader.path).read_text().split("## Administrative roles\n")[1].split("\n## ")[0], re.S)
                            for command in documents.commands(block)]
@@ -475,13 +476,13 @@ class DocumentsTest(unittest.TestCase):
         self.assertRegex(reader.shell("auditor", "lapse cluster roles list --standing"), "user:lead1 .* campaign roles-2027 requires its certification")
         reader.is_through()
 
-    def test_every_document_with_commands_has_a_story(self):
-        told = set(re.findall(r'Reader\(self, "([^"]+)"', pathlib.Path(__file__).read_text()))
-        told |= {"docs/guides/databases.md", "docs/guides/single-sign-on.md", "docs/guides/access-as-files.md"}  # test_tutorial.py, test_login_tutorial.py, test_apply.py
-        told.add("CHANGELOG.md")  # test_migration.py
+    def test_every_document_with_commands_has_a_test(self):
+        reported = set(re.findall(r'Reader\(self, "([^"]+)"', pathlib.Path(__file__).read_text()))
+        reported |= {"docs/guides/databases.md", "docs/guides/single-sign-on.md", "docs/guides/access-as-files.md"}  # test_tutorial.py, test_login_tutorial.py, test_apply.py
+        reported.add("CHANGELOG.md")  # test_migration.py
         has = {str(path.relative_to(ROOT)) for path in [*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md")]
                if any(re.search(r"^lapse ", block, re.M) for block in documents.blocks(str(path.relative_to(ROOT)), "sh"))}
-        self.assertEqual(has, told)
+        self.assertEqual(has, reported)
 
 
 if __name__ == "__main__":

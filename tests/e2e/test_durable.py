@@ -1,9 +1,8 @@
 #!/usr/bin/python3
-"""G1 and G2 with real processes: kill -9 of each node in turn, and of all at once, under load, with the acknowledgements kept outside.
+"""Tests G1 and G2 with real processes. Under load, each node in turn and then all nodes at once are killed with SIGKILL.
 
-A round: some writers go on writing to whoever answers; one node (or all three) dies and starts again; then every acknowledged grant must be there in the
-acknowledged state or a later one, at an unchanged revision, and the digests of all nodes must be equal.
-"""
+In each round, writers keep writing to any node that responds, while one node or all three are killed and restarted. Every acknowledged grant
+must then be in the acknowledged state at the same revision, or in a later state. All nodes must have the same digest."""
 
 import random
 import threading
@@ -13,13 +12,13 @@ import uuid
 
 from harness import Cluster, eventually, grpc, generated, is_sanitized, messages, principal, rounds
 
-Cluster.timing = {}  # elections are the subject
+Cluster.timing = {}  # These tests exercise elections.
 ROUNDS = 10 if is_sanitized() else rounds(12, 50)
 WRITERS = 4
 
 
 class Writer(threading.Thread):
-    """Requests, approves and revokes, and records what was acknowledged."""
+    """Requests, approves and revokes grants, and records each acknowledgement."""
 
     def __init__(self, cluster, seed):
         super().__init__(daemon=True)
@@ -27,32 +26,32 @@ class Writer(threading.Thread):
         self.acknowledged = {}  # grant id -> (state, revision of the acknowledgement)
         self.stopped = threading.Event()
         self.acks = 0
-        self.heard = None  # the last failure
+        self.last_error = None  # The last error.
 
     def write(self, user, method, **fields):
-        """Repeats one call with its request_id, on any node, until its outcome is known."""
+        """Retries one call with the same request_id, on random nodes, until its outcome is known."""
         request = getattr(messages("grants"), {"Request": "RequestRequest", "Approve": "DecisionRequest", "Revoke": "EndRequest"}[method])
         message = request(request_id=str(uuid.uuid4()), **fields)
         while True:
             node = self.random.choice(self.cluster.nodes)
             try:
-                answer = getattr(self.cluster.stub(user, "Grants", node), method).future(message, timeout=5).result(timeout=10)
+                response = getattr(self.cluster.stub(user, "Grants", node), method).future(message, timeout=5).result(timeout=10)
             except grpc.RpcError as error:
                 known = error.code().name not in ("UNAVAILABLE", "UNKNOWN", "DEADLINE_EXCEEDED", "CANCELLED")
                 if known:
                     raise
-                self.heard = f"{method} on node {node.id}: {error.code().name} {error.details()}"
-                self.cluster.renew(user, node)  # see there: this channel may say "Socket closed" for ever
+                self.last_error = f"{method} on node {node.id}: {error.code().name} {error.details()}"
+                self.cluster.renew(user, node)  # The old channel may fail with "Socket closed" forever. See Cluster.renew.
                 time.sleep(0.01)
                 continue
             except (grpc.FutureTimeoutError, grpc.FutureCancelledError, ValueError) as error:
-                # grpcio has missed its own deadline, which no server can bring about; or another writer has renewed this channel.
-                self.heard = f"{method} on node {node.id}: {type(error).__name__}"
+                # Either grpcio missed its own deadline, which no server can cause, or another writer has replaced this channel.
+                self.last_error = f"{method} on node {node.id}: {type(error).__name__}"
                 self.cluster.renew(user, node)
                 continue
-            self.acknowledged[answer.grant.id] = (answer.grant.state, answer.revision)
+            self.acknowledged[response.grant.id] = (response.grant.state, response.revision)
             self.acks += 1
-            return answer.grant
+            return response.grant
 
     def run(self):
         while not self.stopped.is_set():
@@ -61,18 +60,18 @@ class Writer(threading.Thread):
             self.write("oncall", "Approve", grant_id=grant.id)
             if self.random.random() < 0.7:
                 self.write("operator", "Revoke", grant_id=grant.id, reason="end of load")
-            time.sleep(0.02)  # all that is written is read again at each start
+            time.sleep(0.02)  # Limit the rate, because each restart reads the whole log.
 
 
 class Durable(unittest.TestCase):
     def check(self, cluster, acknowledged):
         node = random.choice(cluster.nodes)
         for grant_id, (state, revision) in acknowledged.items():
-            answer = cluster.grants("auditor", "Get", node, grant_id=grant_id)
-            self.assertGreaterEqual(answer.revision, revision)
-            self.assertGreaterEqual(answer.grant.state, state, f"G1 broken: {grant_id} was acknowledged as {state}")
-            if answer.grant.state == state:
-                self.assertLessEqual(answer.grant.revision, revision)
+            response = cluster.grants("auditor", "Get", node, grant_id=grant_id)
+            self.assertGreaterEqual(response.revision, revision)
+            self.assertGreaterEqual(response.grant.state, state, f"G1 broken: {grant_id} was acknowledged as {state}")
+            if response.grant.state == state:
+                self.assertLessEqual(response.grant.revision, revision)
 
     def test_G1_durable_and_G2_one_history_through_kill_9(self):
         with Cluster() as cluster:
@@ -86,7 +85,7 @@ class Durable(unittest.TestCase):
                 try:
                     eventually("some writes", lambda: sum(w.acks for w in writers) > before + 5)
                 except AssertionError:
-                    self.fail(f"round {round_}: no writes; the writers hear {[w.heard for w in writers]}")
+                    self.fail(f"round {round_}: no writes; the writers' last errors are {[w.last_error for w in writers]}")
                 for node in victims:
                     node.kill()
                 for node in victims:

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Enforcement.Subscribe with real processes: a point registers, is served, moves, is fenced, leaves; and what it must not do."""
+"""Tests Enforcement.Subscribe with real processes: registration, snapshots, failover, fencing, deregistration and protocol violations."""
 
 import os
 import queue
@@ -14,7 +14,7 @@ STOP = object()
 
 
 class Point:
-    """An enforcement point that does what the test says and remembers all it hears."""
+    """An enforcement point that sends the messages that the test specifies, and records all responses."""
 
     def __init__(self, cluster, node=None, user="proxy1", register=True, **terms):
         self.cluster, self.user = cluster, user
@@ -22,10 +22,10 @@ class Point:
         self.id = terms.pop("id", "edge-" + self.instance.hex()[:8])
         self.scope = terms.pop("scope", ["db/prod/*"])
         self.words = queue.Queue()
-        self.heard, self.lock = [], threading.Lock()
+        self.responses, self.lock = [], threading.Lock()
         self.status = None
         if register:
-            self.say(registration={"id": self.id, "instance": self.instance, "scope": self.scope, "termination": "TERMINATION_ALWAYS", "level": EVERY_LEVEL, **terms})
+            self.send(registration={"id": self.id, "instance": self.instance, "scope": self.scope, "termination": "TERMINATION_ALWAYS", "level": EVERY_LEVEL, **terms})
         self.call = cluster.stub(user, "Enforcement", node or cluster.nodes[0]).Subscribe(iter(self.words.get, STOP))
         self.reader = threading.Thread(target=self.read, daemon=True)
         self.reader.start()
@@ -34,17 +34,17 @@ class Point:
         try:
             for response in self.call:
                 with self.lock:
-                    self.heard.append(response)
+                    self.responses.append(response)
         except grpc.RpcError:
             pass
         self.status = (self.call.code(), self.call.details())
 
-    def say(self, **kind):
+    def send(self, **kind):
         self.words.put(messages("enforcement").SubscribeRequest(**kind))
 
     def all(self, kind):
         with self.lock:
-            return [getattr(response, kind) for response in self.heard if response.WhichOneof("kind") == kind]
+            return [getattr(response, kind) for response in self.responses if response.WhichOneof("kind") == kind]
 
     def wait(self, kind, n=1):
         def attempt():
@@ -55,7 +55,7 @@ class Point:
         return self.all(kind)[n - 1]
 
     def wait_event(self, kind, grant):
-        """The event of that type about a grant."""
+        """Waits for the event of this type about the grant."""
         def attempt():
             return next((event for event in self.all("event") if event.grant.id == grant.id and event.type == kind), None)
         return eventually(f"event {kind} for {self.id}", attempt)
@@ -64,12 +64,12 @@ class Point:
         self.wait("registered")
         return self.wait("snapshot_end")
 
-    def wait_promise(self):
+    def wait_renewal(self):
         def attempt():
-            self.say(ping={"sequence": len(self.all("pong")) + 1})
-            time.sleep(0.1)  # ten a second
+            self.send(ping={"sequence": len(self.all("pong")) + 1})
+            time.sleep(0.1)  # Ten pings per second.
             return next((pong for pong in self.all("pong") if pong.ttl_ms > 0), None)
-        return eventually(f"a promise for {self.id}", attempt)
+        return eventually(f"a lease renewal for {self.id}", attempt)
 
     def ended(self):
         eventually(f"the end of {self.id}'s stream", lambda: self.status)
@@ -86,7 +86,7 @@ class Enforcement(unittest.TestCase):
     def setUpClass(cls):
         cls.cluster = Cluster()
         cls.cluster.__enter__()
-        # "dev2" guards one subtree only; it has no other role.
+        # dev2 is an enforcer for one subtree only, and has no other role.
         cls.cluster.call("operator", "Cluster", "SetRoles",
                          binding={"member": principal("dev2"), "roles": ["enforcer"], "scope": ["db/prod/*"]})
 
@@ -111,9 +111,9 @@ class Enforcement(unittest.TestCase):
         for word in words:
             self.assertIn(word, details)
 
-    # --- the main job
+    # --- Normal operation
 
-    def test_a_point_on_any_node_gets_the_usable_grants_of_its_scope_and_what_happens_to_them(self):
+    def test_a_point_on_any_node_receives_the_usable_grants_of_its_scope_and_their_events(self):
         cluster, g = self.cluster, messages("grant")
         before = cluster.request_active(resource="db/prod/before")
         other = cluster.request_active(resource="db/test/other")
@@ -131,53 +131,53 @@ class Enforcement(unittest.TestCase):
             self.assertLessEqual({event.type for event in point.all("event")},
                                  {g.EVENT_ACTIVATED, g.EVENT_USED, g.EVENT_EXPIRED, g.EVENT_REVOKED, g.EVENT_COMPLETED, g.EVENT_EXHAUSTED})
 
-    def test_P3_a_ping_gets_a_promise_within_the_lease_and_the_time(self):
+    def test_P3_a_ping_returns_a_lease_renewal_and_the_cluster_time(self):
         for node in self.cluster.nodes:
             point = self.point(node, lease_ms=2000)
             point.wait_served()
-            pong = point.wait_promise()
+            pong = point.wait_renewal()
             self.assertLessEqual(pong.ttl_ms, 2000)
             self.assertGreater(pong.time_us, 0)
 
-    def test_G5_a_revocation_that_waits_is_answered_when_the_point_has_confirmed(self):
+    def test_G5_a_waiting_revocation_returns_when_the_point_has_confirmed(self):
         cluster, g = self.cluster, messages("grant")
         point = self.point(cluster.followers()[0], scope=["g5/*"])
         point.wait_served()
-        point.wait_promise()
+        point.wait_renewal()
         grant = cluster.request_active(resource="g5/orders")
         point.wait_event(g.EVENT_ACTIVATED, grant)
-        answers = []
-        caller = threading.Thread(target=lambda: answers.append(
+        responses = []
+        caller = threading.Thread(target=lambda: responses.append(
             cluster.grants("operator", "Revoke", grant_id=grant.id, reason="over", wait="ENFORCED", wait_ms=60000)))
         caller.start()
         revoked = point.wait_event(g.EVENT_REVOKED, grant)
-        self.assertEqual(answers, [])
-        point.say(ack={"received": revoked.revision, "enforced": revoked.revision})
+        self.assertEqual(responses, [])
+        point.send(ack={"received": revoked.revision, "enforced": revoked.revision})
         caller.join()
-        barrier = answers[0].barrier
+        barrier = responses[0].barrier
         self.assertTrue(barrier.done)
         self.assertEqual((barrier.points, barrier.enforced), (1, 1), barrier)
 
-    def test_G7_gapless_a_point_goes_on_at_another_node_behind_what_it_has(self):
+    def test_G7_gapless_a_point_resumes_at_another_node_after_its_cursor(self):
         cluster, g = self.cluster, messages("grant")
         point = self.point(cluster.nodes[0])
         cursor = point.wait_served().revision
-        epoch = point.heard[0].epoch
+        epoch = point.responses[0].epoch
         point.close()
         grant = cluster.request_active(resource="db/prod/moved")
         moved = self.point(cluster.nodes[1], instance=point.instance, id=point.id, epoch=epoch, revision=cursor)
         moved.wait_event(g.EVENT_ACTIVATED, grant)
         self.assertEqual(moved.all("snapshot_end"), [])
-        moved.say(ack={"received": cursor, "enforced": cursor})
-        moved.wait_promise()
+        moved.send(ack={"received": cursor, "enforced": cursor})
+        moved.wait_renewal()
 
-    def test_a_point_that_reports_uses_is_told_what_the_store_decided(self):
+    def test_a_point_that_reports_uses_receives_the_result_of_each_write(self):
         cluster = self.cluster
         grant = cluster.request_active(resource="db/prod/counted", max_uses=2)
         point = self.point()
         point.wait_served()
         for i in range(3):
-            point.say(use={"request_id": f"use-{i}-{point.id}", "grant_id": grant.id, "count": 1})
+            point.send(use={"request_id": f"use-{i}-{point.id}", "grant_id": grant.id, "count": 1})
             point.wait("write_result", i + 1)
         results = point.all("write_result")
         self.assertEqual([result.code for result in results][:2], [0, 0])
@@ -190,15 +190,15 @@ class Enforcement(unittest.TestCase):
         point = self.point()
         point.wait_served()
         session = os.urandom(16)
-        point.say(session_started={"session": session, "grant_id": grant.id, "description": "psql"})
+        point.send(session_started={"session": session, "grant_id": grant.id, "description": "psql"})
         def sessions():
             points = cluster.call("auditor", "Enforcement", "ListPoints").points
             return [p.sessions for p in points if p.id == point.id]
         eventually("the session is open", lambda: sessions() == [1])
-        point.say(session_ended={"session": session})
+        point.send(session_ended={"session": session})
         eventually("the session is over", lambda: sessions() == [0])
 
-    def test_who_has_a_grant_learns_where_its_resource_is_reached(self):
+    def test_with_a_grant_a_user_can_look_up_the_address_of_its_resource(self):
         cluster = self.cluster
         grant = cluster.request_active(resource="db/prod/where")
         reached = self.point(scope=["db/prod/where"], address="postgresql://db-1:5432")
@@ -215,7 +215,7 @@ class Enforcement(unittest.TestCase):
         with refused(self, grpc.StatusCode.FAILED_PRECONDITION, "PENDING"):
             cluster.call("dev1", "Enforcement", "FindPoints", grant_id=asked.id)
 
-    # --- its end
+    # --- Ending a registration
 
     def test_a_newer_instance_fences_the_older_one(self):
         older = self.point(id="edge-fenced")
@@ -224,13 +224,13 @@ class Enforcement(unittest.TestCase):
         newer.wait_served()
         self.assert_ended(older, grpc.StatusCode.FAILED_PRECONDITION, "newer instance")
         self.assertEqual(older.all("ended")[0].cause, messages("enforcement").PointEnded.FENCED)
-        newer.wait_promise()
+        newer.wait_renewal()
 
-    def test_a_point_that_says_goodbye_is_gone_at_once(self):
+    def test_a_point_that_sends_goodbye_is_removed_at_once(self):
         point = self.point()
         point.wait_served()
-        point.wait_promise()
-        point.say(goodbye={})
+        point.wait_renewal()
+        point.send(goodbye={})
         self.assert_ended(point, grpc.StatusCode.OK)
         def registered():
             return [p.id for p in self.cluster.call("operator", "Enforcement", "ListPoints").points]
@@ -245,10 +245,10 @@ class Enforcement(unittest.TestCase):
         second = self.point(instance=first.instance, id=first.id)
         second.wait_served()
         self.assert_ended(first, grpc.StatusCode.ABORTED, "newer stream")
-        self.assertEqual(first.all("ended"), [], "the instance itself goes on")
-        second.wait_promise()
+        self.assertEqual(first.all("ended"), [], "the instance itself must stay registered")
+        second.wait_renewal()
 
-    def test_a_point_whose_principal_loses_its_role_is_sent_away(self):
+    def test_a_point_whose_principal_loses_its_role_is_disconnected(self):
         cluster = self.cluster
         cluster.call("operator", "Cluster", "SetRoles", binding={"member": principal("stranger"), "roles": ["enforcer"], "scope": ["lost/*"]})
         point = self.point(cluster.nodes[2], user="stranger", scope=["lost/a"])
@@ -257,7 +257,7 @@ class Enforcement(unittest.TestCase):
         self.assert_ended(point, grpc.StatusCode.PERMISSION_DENIED)
         cluster.call("operator", "Cluster", "SetRoles", binding={"member": principal("stranger"), "roles": []})
 
-    # --- what it must not do
+    # --- Protocol violations
 
     def test_a_foreign_scope_is_refused(self):
         for scope in (["db/*"], ["db/prod/*", "db/test/a"], ["*"]):
@@ -279,11 +279,11 @@ class Enforcement(unittest.TestCase):
         self.assertIn("has seen history that this cluster does not have", node.log())
         self.assert_ended(self.point(node, epoch=status.epoch + 1, revision=5), grpc.StatusCode.UNAVAILABLE, "a later epoch")
 
-    def test_an_ack_of_what_was_never_sent_is_refused_and_counted(self):
+    def test_an_ack_of_an_unsent_revision_is_refused_and_counted(self):
         node = self.cluster.nodes[0]
         point = self.point(node)
         revision = point.wait_served().revision
-        point.say(ack={"received": revision + 1_000_000, "enforced": 0})
+        point.send(ack={"received": revision + 1_000_000, "enforced": 0})
         self.assert_ended(point, grpc.StatusCode.INVALID_ARGUMENT, "not sent")
         self.assertGreaterEqual(node.metric("lapse_point_invalid_acks_total"), 1)
 
@@ -291,7 +291,7 @@ class Enforcement(unittest.TestCase):
         point = self.point(lease_ms=3_600_000)
         point.wait_served()
         self.assertEqual(point.all("registered")[0].lease_ms, 15000)
-        self.assertEqual(point.wait_promise().ttl_ms, 15000)
+        self.assertEqual(point.wait_renewal().ttl_ms, 15000)
         listed = self.cluster.call("operator", "Enforcement", "ListPoints").points
         self.assertEqual([p.lease_ms for p in listed if p.id == point.id], [15000])
 
@@ -305,13 +305,13 @@ class Enforcement(unittest.TestCase):
         self.assert_ended(self.point(scope=[f"a/{i}" for i in range(9)]), invalid)
         self.assert_ended(self.point(scope=["a/*/b"]), invalid)
 
-    def test_a_stream_begins_with_its_one_registration(self):
+    def test_a_stream_must_begin_with_exactly_one_registration(self):
         point = self.point(register=False)
-        point.say(ping={"sequence": 1})
+        point.send(ping={"sequence": 1})
         self.assert_ended(point, grpc.StatusCode.INVALID_ARGUMENT, "registration")
         point = self.point()
         point.wait_served()
-        point.say(registration=dict(id=point.id, instance=point.instance, scope=point.scope))
+        point.send(registration=dict(id=point.id, instance=point.instance, scope=point.scope))
         self.assert_ended(point, grpc.StatusCode.INVALID_ARGUMENT, "already registered")
 
     def test_garbage_is_refused(self):
@@ -324,11 +324,11 @@ class Enforcement(unittest.TestCase):
         point = self.point()
         point.wait_served()
         for i in range(1000):
-            point.say(ping={"sequence": i})
+            point.send(ping={"sequence": i})
         self.assert_ended(point, grpc.StatusCode.RESOURCE_EXHAUSTED, "pings")
         self.point().wait_served()
 
-    # --- what an enforcer with a scope sees elsewhere
+    # --- Visibility for an enforcer with a scope
 
     def test_an_enforcer_with_a_scope_sees_only_grants_that_overlap_it(self):
         cluster = self.cluster
@@ -365,19 +365,19 @@ class Enforcement(unittest.TestCase):
 
 
 class Stopping(unittest.TestCase):
-    def test_a_node_that_stops_sends_its_points_to_another_one(self):
+    def test_a_node_that_stops_redirects_its_points_to_another_node(self):
         import signal
         with Cluster() as cluster:
             point = Point(cluster, cluster.nodes[0])
             cursor = point.wait_served().revision
-            epoch = point.heard[0].epoch
+            epoch = point.responses[0].epoch
             self.assertEqual(cluster.nodes[0].kill(signal.SIGTERM), 0)
             status, details = point.ended()
             self.assertEqual(status, grpc.StatusCode.UNAVAILABLE)
             self.assertIn("stopping", details)
             moved = Point(cluster, cluster.nodes[1], instance=point.instance, id=point.id, epoch=epoch, revision=cursor)
             moved.wait("registered")
-            moved.wait_promise()
+            moved.wait_renewal()
             self.assertEqual(moved.all("resync"), [])
             moved.close()
 

@@ -1,5 +1,8 @@
 #!/usr/bin/python3
-"""How a leader's end is found: its process is gone (at once), it hands over (no election by a hint), it is silent (a majority hears nothing)."""
+"""Tests how the loss of a leader is detected.
+
+The exit of its process is detected at once. A leader that stops cleanly transfers leadership, so no early election is needed. A silent leader
+is replaced when a majority receives nothing from it."""
 
 import signal
 import time
@@ -7,11 +10,12 @@ import unittest
 
 from harness import Cluster, eventually, generated
 
-Cluster.timing = {}  # elections are the subject
+Cluster.timing = {}  # These tests exercise elections.
 
-# So long that an election by the timeout can't be taken for one by a hint, however busy the machine is.
-PATIENT = {"raft-election-timeout-ms": 5000, "raft-heartbeat-ms": 50}
-# For so long a new follower doesn't know which silence is usual, and waits for the whole timeout: LEARN_MS in raft/consensus/consensus_silence.c.
+# The timeout is long enough that an election after it cannot be mistaken for an early election, even on a busy machine.
+LONG_ELECTION_TIMEOUT = {"raft-election-timeout-ms": 5000, "raft-heartbeat-ms": 50}
+# During this period, a new follower is still learning the usual gaps between messages, and waits for the full election timeout. See LEARN_MS in
+# raft/consensus/consensus_silence.c.
 LEARN_S = 60
 
 
@@ -24,8 +28,8 @@ def early(nodes):
 
 
 class Failover(unittest.TestCase):
-    def test_when_the_leaders_process_is_gone_nobody_waits_for_the_timeout(self):
-        with Cluster(settings=PATIENT) as cluster:
+    def test_the_exit_of_the_leaders_process_starts_an_election_before_the_timeout(self):
+        with Cluster(settings=LONG_ELECTION_TIMEOUT) as cluster:
             for _ in range(3):
                 old = cluster.leader()
                 term = cluster.status(old).term
@@ -44,30 +48,30 @@ class Failover(unittest.TestCase):
             self.assertEqual(sum_of(cluster.nodes, "lapse_raft_false_leader_suspicions_total"), 0)
             cluster.assert_one_history()
 
-    def test_the_end_of_a_follower_is_no_reason_for_an_election(self):
-        with Cluster(settings=PATIENT) as cluster:
+    def test_the_exit_of_a_follower_causes_no_election(self):
+        with Cluster(settings=LONG_ELECTION_TIMEOUT) as cluster:
             leader, follower = cluster.leader(), cluster.followers()[0]
             term = cluster.status(leader).term
             for _ in range(3):
                 follower.kill()
                 cluster.request_active(node=leader)
-                eventually("it is found", lambda: "peer process has exited" in leader.log())
+                eventually("the leader detects the exit", lambda: "peer process has exited" in leader.log())
                 follower.start()
                 cluster.wait_ready()
             self.assertEqual(cluster.status(leader).term, term)
             self.assertEqual(sum_of(cluster.nodes, "lapse_raft_leader_suspicions_total"), 0)
 
-    def test_a_leader_that_stops_in_order_hands_over(self):
-        with Cluster(settings=PATIENT) as cluster:
+    def test_a_leader_that_stops_cleanly_transfers_leadership(self):
+        with Cluster(settings=LONG_ELECTION_TIMEOUT) as cluster:
             old = cluster.leader()
             term = cluster.status(old).term
             others = [node for node in cluster.nodes if node is not old]
             self.assertEqual(old.kill(signal.SIGTERM), 0)
             cluster.request_active(node=others[0])
-            self.assertEqual(cluster.status(others[0]).term, term + 1, "one election, which the leader asked for")
+            self.assertEqual(cluster.status(others[0]).term, term + 1, "expected exactly one election, started by the transfer")
 
     def test_a_node_that_was_restarted_counts_nothing_twice(self):
-        """What it reads of its log, and what ended while it was down, was in the others' metrics when it happened."""
+        """Replayed entries, and grants that ended while the node was down, were already counted by the other nodes."""
         with Cluster() as cluster:
             def revoke(n):
                 leader = cluster.leader()
@@ -80,28 +84,28 @@ class Failover(unittest.TestCase):
             node = cluster.followers()[0]
             cluster.request_active(duration_ms=1000)
             revoke(5)
-            eventually("it counts", lambda: counts(node) == (5, 1, 1))
+            eventually("the node counts the ended grants", lambda: counts(node) == (5, 1, 1))
             node.kill()
             revoke(3)
             node.start()
             cluster.wait_ready()
-            eventually("it has caught up", lambda: node.metric("lapse_revision") == cluster.leader().metric("lapse_revision"))
+            eventually("the node has caught up", lambda: node.metric("lapse_revision") == cluster.leader().metric("lapse_revision"))
             self.assertEqual(counts(node), (0, 0, 0))
             revoke(2)
-            eventually("it counts what is new", lambda: counts(node) == (2, 0, 0))
+            eventually("the node counts the new revocations", lambda: counts(node) == (2, 0, 0))
 
-    def test_a_leader_that_is_silent_is_given_up_before_the_timeout(self):
-        # Followers give it up after a third of the timeout for which they were awake: that leaves 8 s for a machine that keeps them waiting.
+    def test_a_silent_leader_is_replaced_before_the_timeout(self):
+        # Followers suspect the leader after running for a third of the timeout. That leaves 8 s for scheduling delays.
         with Cluster(settings={"raft-election-timeout-ms": 12000, "raft-heartbeat-ms": 500}) as cluster:
             old = cluster.leader()
             others = [node for node in cluster.nodes if node is not old]
             time.sleep(LEARN_S + 2)
             for node in others:
-                cluster.request_active(node=node)  # it has heard the leader since
+                cluster.request_active(node=node)  # Ensures that the node has had recent contact with the leader.
             self.assertEqual(sum_of(others, "lapse_raft_leader_suspicions_total"), 0)
             old.pause()
             cluster.request_active(node=others[0])
-            eventually("they gave it up, and one began an election", lambda: early(others) > 0 and sum_of(others, "lapse_raft_leader_suspicions_total") > 0)
+            eventually("the followers suspect the leader, and one starts an election", lambda: early(others) > 0 and sum_of(others, "lapse_raft_leader_suspicions_total") > 0)
             old.resume()
             cluster.wait_ready()
             cluster.assert_one_history()

@@ -1,6 +1,8 @@
 #!/usr/bin/python3
-"""G5 and G6 with real guards and real processes that stop and die: after a revocation has returned OK, no enforcement point permits the grant in a check begun
-later; and one that can't hear the cluster denies everything within its lease."""
+"""Tests G5 and G6 with real guards, while processes are paused and killed.
+
+After a revocation has returned OK, no enforcement point permits the grant in a check that begins later. A point that loses contact with the
+cluster denies all access within its lease."""
 
 import os
 import random
@@ -13,11 +15,11 @@ import uuid
 from harness import Cluster, eventually, grpc, is_sanitized, load_tests, rounds  # noqa: F401
 from probe import SECOND, WithProbes, cli, figures, ms
 
-Cluster.timing = {}  # elections are the subject
+Cluster.timing = {}  # These tests exercise elections.
 LEASE_EXPIRED = 3
 REVOCATIONS = rounds(60, 300)
 KILL_ROUNDS = rounds(12, 10 if is_sanitized() else 30)
-# What a node or point may need to be scheduled, on a machine that has much else to do.
+# The scheduling delay allowed for a node or an enforcement point on a busy machine.
 BUSY_NS = 10 * SECOND if is_sanitized() else 5 * SECOND
 
 
@@ -38,42 +40,44 @@ class Guarantee(WithProbes):
             if i % 3 == 2:
                 returned_ns, how = self.revoke_by_command(grant), "lapse revoke"
             else:
-                answer, returned_ns = self.revoke(grant, self.cluster.nodes[i // 3 % 3])
-                self.assertTrue(answer.barrier.done)
-                self.assertEqual((answer.barrier.points, answer.barrier.enforced), (3, 3))
+                response, returned_ns = self.revoke(grant, self.cluster.nodes[i // 3 % 3])
+                self.assertTrue(response.barrier.done)
+                self.assertEqual((response.barrier.points, response.barrier.enforced), (3, 3))
                 how = "grpcio"
             took[how].append(returned_ns - began_ns)
             self.verdicts.revoked(grant, returned_ns, probes)
         for how, times in took.items():
             figures(f"a revocation that is enforced at 3 guards, by {how}", times)
 
-    def test_G5_a_stopped_guard_is_waited_out_and_wakes_up_denying(self):
+    def test_G5_a_revocation_waits_for_the_lease_of_a_paused_guard_which_then_denies(self):
         probes, took = self.one_per_node(lease_ms=2000), []
         other = self.grant(probes)
-        time.sleep(3)  # a new leader waits longer than it has to later on
+        time.sleep(3)  # A new leader initially waits longer for leases than it does later.
         for stopped in probes:
             grant = self.grant(probes)
-            promise = stopped.status()
+            lease = stopped.status()
             stopped_ns = stopped.pause()
-            answer, returned_ns = self.revoke(grant)
+            response, returned_ns = self.revoke(grant)
             took.append(returned_ns - stopped_ns)
             self.verdicts.revoked(grant, returned_ns, probes)
-            self.assertGreaterEqual(returned_ns, promise["at_ns"] + promise["valid_for_ms"] * 10**6, "it could still have permitted it by its promise")
-            self.assertEqual((answer.barrier.enforced, answer.barrier.lease_expired), (2, 1))
+            self.assertGreaterEqual(returned_ns, lease["at_ns"] + lease["valid_for_ms"] * 10**6, "the revocation returned while the guard's lease was valid")
+            self.assertEqual((response.barrier.enforced, response.barrier.lease_expired), (2, 1))
             self.assertEqual(self.receipts(grant)[stopped.name], LEASE_EXPIRED)
-            registrations = promise["registrations"]
+            registrations = lease["registrations"]
             self.wake(stopped, other)
-            self.assertGreater(stopped.status()["registrations"], registrations, "it must register anew")
-        figures("waiting a stopped guard out (lease 2000 ms)", took)
-        self.assertLessEqual(min(took), 3 * SECOND, "a lease and a second")
+            self.assertGreater(stopped.status()["registrations"], registrations, "the guard must register again")
+        figures("waiting for the lease of a paused guard (lease 2000 ms)", took)
+        self.assertLessEqual(min(took), 3 * SECOND, "the fastest revocation must return within the lease plus one second")
         self.assertLessEqual(max(took), 3 * SECOND + BUSY_NS)
 
     def wake(self, stopped, other):
-        """It denies before it decides anything, and then permits what is still granted. On a busy machine the network's thread may run before the one that checks:
-        the guard has then learnt that it was waited out, and begins anew."""
+        """Resumes the guard. It must deny first, and then permit the grant that is still active.
+
+        On a busy machine, the network thread may run before the checking thread. The guard then already knows that its lease expired, and is
+        starting again."""
         resumed_ns = stopped.resume()
         stopped.wait_permits(other, resumed_ns)
-        # The check that was under way when it was stopped may still end; the next one has to deny.
+        # The check that was in progress at the pause may still complete. The next check must deny.
         changes = [change for change in stopped.changes(other, resumed_ns) if change["began_ns"] > resumed_ns]
         first = changes[0]
         self.assertFalse(first["permit"], changes)
@@ -81,18 +85,18 @@ class Guarantee(WithProbes):
         if first["verdict"] == "STALE":
             self.assertGreaterEqual(first["staleness_ms"], 2000)
 
-    def test_G5_pending_names_who_has_not_confirmed_and_the_same_call_asks_again(self):
+    def test_G5_pending_names_the_unconfirmed_point_and_a_retry_resumes_the_wait(self):
         probes = self.one_per_node(lease_ms=4000)
         for by_command in (False, True):
             stopped = probes[by_command]
             grant, request_id = self.grant(probes), str(uuid.uuid4())
             stopped.pause()
             (self.pending_by_command if by_command else self.pending)(grant, request_id, stopped)
-            answer, returned_ns = self.revoke(grant, self.cluster.nodes[2], request_id)
+            response, returned_ns = self.revoke(grant, self.cluster.nodes[2], request_id)
             self.verdicts.revoked(grant, returned_ns, probes)
-            self.assertTrue(answer.replayed)
-            self.assertEqual((answer.barrier.done, answer.barrier.lease_expired), (True, 1))
-            self.assertEqual(answer.barrier.id, answer.grant.ended_revision)
+            self.assertTrue(response.replayed)
+            self.assertEqual((response.barrier.done, response.barrier.lease_expired), (True, 1))
+            self.assertEqual(response.barrier.id, response.grant.ended_revision)
             stopped.resume()
             stopped.wait_deciding()
 
@@ -100,7 +104,7 @@ class Guarantee(WithProbes):
         with self.assertRaises(grpc.RpcError) as caught:
             self.revoke(grant, request_id=request_id, timeout=1)
         self.assertEqual(caught.exception.code(), grpc.StatusCode.DEADLINE_EXCEEDED)
-        if "PENDING" in caught.exception.details():  # else grpcio's own deadline was there first
+        if "PENDING" in caught.exception.details():  # Otherwise grpcio's own deadline expired first.
             self.assertIn(stopped.name, caught.exception.details())
         with self.assertRaises(grpc.RpcError) as caught:
             self.revoke(grant, request_id=request_id, wait_ms=100)
@@ -110,49 +114,49 @@ class Guarantee(WithProbes):
     def pending_by_command(self, grant, request_id, stopped):
         done = cli(self.cluster, "operator", "revoke", grant.id, "--reason", "over", "--request-id", request_id, "--timeout", "2s")
         self.assertEqual(done.returncode, 4, done.stderr)
-        self.assertRegex(done.stderr, f"PENDING.*{stopped.name}|the outcome is unknown")  # see test_barrier.py
+        self.assertRegex(done.stderr, f"PENDING.*{stopped.name}|the outcome is unknown")  # See test_barrier.py.
 
-    # --- G5, while processes die
+    # --- G5 during failures
 
     def test_G5_holds_while_guards_nodes_and_leaders_die_and_stop(self):
         probes = [self.probe(f"edge-{i}", lease_ms=1000).wait_deciding() for i in (1, 2, 3)]
-        harms = [self.kill_guard, self.kill_its_node, self.kill_leader, self.stop_its_node, self.stop_leader, self.stop_guard]
+        faults = [self.kill_guard, self.kill_its_node, self.kill_leader, self.stop_its_node, self.stop_leader, self.stop_guard]
         seed = int(os.environ.get("LAPSE_SEED", 0)) or random.randrange(1 << 32)
         print(f"LAPSE_SEED={seed}", flush=True)
         draw = random.Random(seed)
         took = {}
         for i in range(KILL_ROUNDS):
-            harm = harms[i % len(harms)]
+            fault = faults[i % len(faults)]
             grant = self.grant(probes)
-            elapsed_ns = self.round(harm, draw, grant, probes)
-            took.setdefault(harm.__name__, []).append(elapsed_ns)
+            elapsed_ns = self.round(fault, draw, grant, probes)
+            took.setdefault(fault.__name__, []).append(elapsed_ns)
             for probe in probes:
                 probe.wait_deciding()
         for name, times in took.items():
             figures(f"a revocation with {name}", times)
         self.cluster.assert_one_history()
 
-    def round(self, harm, draw, grant, probes):
-        """A revocation, and a harm shortly before, during or after it; then everything is put right again."""
-        victim, request_id, mended = draw.choice(probes), str(uuid.uuid4()), []
+    def round(self, fault, draw, grant, probes):
+        """Revokes a grant, injects a fault shortly before, during or after the revocation, and then repairs the fault."""
+        victim, request_id, repairs = draw.choice(probes), str(uuid.uuid4()), []
         before_s, after_s = draw.choice([(0, draw.uniform(0, 0.02)), (draw.uniform(0, 0.1), 0), (0, draw.uniform(0.02, 0.2))])
-        target = harm(victim)
-        def do_harm():
+        target = fault(victim)
+        def inject_fault():
             time.sleep(after_s)
-            mended.append(target())
-        thread = threading.Thread(target=do_harm)
+            repairs.append(target())
+        thread = threading.Thread(target=inject_fault)
         thread.start()
         time.sleep(before_s)
         began_ns = time.monotonic_ns()
-        answer, returned_ns = self.revoke_until_ok(grant, lambda: draw.choice(self.cluster.nodes), request_id)
+        response, returned_ns = self.revoke_until_ok(grant, lambda: draw.choice(self.cluster.nodes), request_id)
         self.verdicts.revoked(grant, returned_ns, [probe for probe in probes if probe is not victim])
         thread.join()
         self.verdicts.revoked(grant, returned_ns, probes)
-        mended[0]()
-        self.ask_again(grant, request_id, answer)
+        repairs[0]()
+        self.retry_revocation(grant, request_id, response)
         return returned_ns - began_ns
 
-    def ask_again(self, grant, request_id, answer):
+    def retry_revocation(self, grant, request_id, answer):
         for node in self.cluster.nodes:
             self.cluster.renew("operator", node)
             again = self.cluster.grants("operator", "Revoke", node, request_id=request_id, grant_id=grant.id, reason="over", wait="ENFORCED")
@@ -160,35 +164,35 @@ class Guarantee(WithProbes):
         found = self.cluster.call("operator", "Enforcement", "GetBarrier", grant_id=grant.id).barrier
         self.assertEqual(found.id, answer.barrier.id)
 
-    # Each returns what does the harm, which returns what mends it.
+    # Each of these returns a function that injects the fault. That function returns a function that repairs it.
 
     def kill_guard(self, victim):
-        def harm():
+        def fault():
             victim.kill()
             return victim.start
-        return harm
+        return fault
 
     def stop_guard(self, victim):
-        def harm():
+        def fault():
             victim.pause()
             return victim.resume
-        return harm
+        return fault
 
     def node_of(self, victim):
         endpoint = victim.status()["endpoint"]
         return next(node for node in self.cluster.nodes if node.endpoint == endpoint)
 
     def kill(self, node):
-        def harm():
+        def fault():
             node.kill()
             return lambda: (node.start(), self.cluster.wait_ready())
-        return harm
+        return fault
 
     def stop(self, node):
-        def harm():
+        def fault():
             node.pause()
             return lambda: (node.resume(), self.cluster.wait_ready())
-        return harm
+        return fault
 
     def kill_its_node(self, victim):
         return self.kill(self.node_of(victim))
@@ -204,7 +208,7 @@ class Guarantee(WithProbes):
 
     # --- G6, G3
 
-    def test_G6_without_a_cluster_every_guard_denies_within_its_lease_and_comes_back(self):
+    def test_G6_without_a_cluster_every_guard_denies_within_its_lease_and_then_recovers(self):
         probes = self.one_per_node(lease_ms=2000, pause_us=50)
         grant, after = self.grant(probes), []
         for node in self.cluster.nodes:
@@ -230,7 +234,7 @@ class Guarantee(WithProbes):
         for probe in probes:
             probe.wait_permits(grant, denied_ns)
 
-    def test_G6_a_cluster_that_has_stopped_is_no_reason_to_permit(self):
+    def test_G6_a_paused_cluster_makes_every_guard_deny_within_its_lease(self):
         probes = self.one_per_node(lease_ms=2000, pause_us=50)
         grant, after = self.grant(probes), []
         for node in self.cluster.nodes:
@@ -249,7 +253,7 @@ class Guarantee(WithProbes):
             probe.wait_permits(grant, denied_ns)
 
     def test_G3_a_deadline_is_kept_without_a_network(self):
-        """The lease is long, so it is the deadline that ends it: by the cluster's time as it was known before."""
+        """The lease is long, so the deadline ends the access. The guard uses its last estimate of cluster time."""
         probes = self.one_per_node(lease_ms=60000, pause_us=50)
         grant = self.grant(probes, duration_ms=4000)
         asked_ns = time.monotonic_ns()
@@ -266,7 +270,7 @@ class Guarantee(WithProbes):
             most_ms = clock.time_ms + 1 + ms(denied["began_ns"] - asked_ns)
             early.append(round((grant.deadline_ms - most_ms) * 10**6))
         figures("denied before the deadline, without a network", early)
-        self.assertLess(max(early), SECOND, "a deadline isn't met so early")
+        self.assertLess(max(early), SECOND, "access was denied too long before the deadline")
         for node in self.cluster.nodes:
             node.resume()
 

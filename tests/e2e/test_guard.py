@@ -1,6 +1,8 @@
 #!/usr/bin/python3
-"""What a guard does for its users, with real processes: a new grant works on first use, uses are counted over all guards, sessions end with their grants, one name
-is one guard, and a revocation's receipts say who stopped honouring it."""
+"""Tests guards in real processes.
+
+A new grant works on first use. Uses are counted across all guards. Sessions end with their grants. Only one guard can hold an ID. A
+revocation's receipts show which guards confirmed it."""
 
 import json
 import threading
@@ -14,7 +16,7 @@ ENFORCED, FAILED, LEASE_EXPIRED, LEFT, RECEIVED, WAITING = 1, 2, 3, 4, 5, 6
 
 
 class Background:
-    """A call in a thread of its own; its outcome and when it was there."""
+    """Runs a call in a new thread, and records its outcome and the time at which it returned."""
 
     def __init__(self, call):
         self.answer, self.error, self.returned_ns = None, None, None
@@ -37,15 +39,15 @@ class Background:
 
 class Guard(WithProbes):
     def events(self, stream, wanted):
-        """The first event of a watch that is wanted."""
+        """Returns the first event of the watch that satisfies `wanted`."""
         for message in stream:
             if message.WhichOneof("kind") == "event" and wanted(message.event):
                 return message.event
         raise AssertionError("the watch ended")
 
-    # --- grants
+    # --- Grants
 
-    def test_a_new_grant_works_on_first_use_once_its_revision_is_there(self):
+    def test_a_new_grant_works_on_first_use_once_its_revision_has_arrived(self):
         probes, took = self.one_per_node(), []
         for i in range(100):
             asked = self.cluster.grants("dev1", "Request", subject=principal("dev1"), resource=f"db/prod/first-{i}", actions=["read"],
@@ -66,9 +68,9 @@ class Guard(WithProbes):
         other = self.grant(probes)
         watch(probes, *grants)
         began_ns = time.monotonic_ns()
-        answer = self.cluster.grants("operator", "BulkRevoke", self.cluster.nodes[1], filter={"ticket": "INC-7"}, reason="closed", wait="ENFORCED")
+        response = self.cluster.grants("operator", "BulkRevoke", self.cluster.nodes[1], filter={"ticket": "INC-7"}, reason="closed", wait="ENFORCED")
         returned_ns = time.monotonic_ns()
-        self.assertEqual((answer.barrier.grants, answer.barrier.enforced, answer.barrier.done), (n, 3, True))
+        self.assertEqual((response.barrier.grants, response.barrier.enforced, response.barrier.done), (n, 3, True))
         for grant in grants:
             self.verdicts.revoked(grant, returned_ns, probes)
         for probe in probes:
@@ -76,7 +78,7 @@ class Guard(WithProbes):
         figures(f"BulkRevoke of {n} grants, enforced at 3 guards", [returned_ns - began_ns])
 
     def many(self, n, **fields):
-        """n active grants for n resources; a hundred calls at a time."""
+        """Creates `n` active grants for `n` resources, with 100 calls at a time."""
         m, dev1, oncall = messages("grants"), self.cluster.stub("dev1", "Grants"), self.cluster.stub("oncall", "Grants")
         grants = []
         for first in range(0, n, 100):
@@ -88,49 +90,49 @@ class Guard(WithProbes):
             grants += [call.result().grant for call in approved]
         return grants
 
-    # --- one name, one guard
+    # --- Fencing
 
-    def test_a_second_process_of_one_name_takes_over_and_the_first_is_told(self):
+    def test_a_second_process_with_the_same_id_fences_the_first(self):
         first = self.probe("edge-1", lease_ms=3000).wait_deciding()
         grant = self.grant([first])
         second = self.probe("edge-1").wait_deciding()
         watch([second], grant)
-        told = first.wait_for("state", state="FENCED")
+        notice = first.wait_for("state", state="FENCED")
         denied = eventually("the first denies", lambda: [c for c in first.changes(grant) if not c["permit"]])
         self.assertEqual(denied[-1]["verdict"], "FENCED")
-        second.wait_permits(grant, told["at_ns"])
-        answer, returned_ns = self.revoke(grant)
+        second.wait_permits(grant, notice["at_ns"])
+        response, returned_ns = self.revoke(grant)
         self.verdicts.revoked(grant, returned_ns, [first, second])
         self.assertEqual(self.receipts(grant)["edge-1"], ENFORCED)
         time.sleep(1)
-        self.assertEqual(first.status()["state"], "FENCED", "for good")
+        self.assertEqual(first.status()["state"], "FENCED", "fencing must be permanent")
 
-    def test_G5_a_fenced_guard_that_was_stopped_is_waited_out_all_the_same(self):
+    def test_G5_a_revocation_waits_for_the_lease_of_a_paused_and_fenced_guard(self):
         first = self.probe("edge-1", lease_ms=3000).wait_deciding()
         grant = self.grant([first])
-        promise = first.status()
+        lease = first.status()
         first.pause()
         second = self.probe("edge-1", lease_ms=3000).wait_deciding()
         watch([second], grant)
-        answer, returned_ns = self.revoke(grant)
+        response, returned_ns = self.revoke(grant)
         self.verdicts.revoked(grant, returned_ns, [first, second])
-        self.assertGreaterEqual(returned_ns, promise["at_ns"] + promise["valid_for_ms"] * 10**6, "the first could still permit it by its promise")
-        self.assertEqual(answer.barrier.points, 2)
+        self.assertGreaterEqual(returned_ns, lease["at_ns"] + lease["valid_for_ms"] * 10**6, "the revocation returned while the first guard's lease was valid")
+        self.assertEqual(response.barrier.points, 2)
         first.resume()
         first.wait_for("state", state="FENCED")
         first.wait_asked(grant, time.monotonic_ns())
 
-    def test_a_goodbye_spares_the_wait(self):
+    def test_a_revocation_does_not_wait_for_a_guard_that_has_deregistered(self):
         leaver, stays = self.probe("leaver", lease_ms=60000).wait_deciding(), self.probe("stays").wait_deciding()
         grant = self.grant([leaver, stays])
         self.assertEqual(leaver.quit(), 0)
         began_ns = time.monotonic_ns()
-        answer, returned_ns = self.revoke(grant)
+        response, returned_ns = self.revoke(grant)
         self.verdicts.revoked(grant, returned_ns, [leaver, stays])
-        self.assertLess(returned_ns - began_ns, 50 * SECOND, "less than its lease")
-        self.assertIn((answer.barrier.enforced, answer.barrier.left), [(1, 0), (1, 1)])
+        self.assertLess(returned_ns - began_ns, 50 * SECOND, "the revocation must not wait for the lease")
+        self.assertIn((response.barrier.enforced, response.barrier.left), [(1, 0), (1, 1)])
 
-    # --- uses
+    # --- Uses
 
     def test_uses_are_counted_over_all_guards(self):
         probes, rounds, permitted = self.one_per_node(), 10, 0
@@ -142,25 +144,25 @@ class Guard(WithProbes):
                 self.assertEqual(probe.check(grant)["verdict"], "USE_REQUIRED")
             for probe in probes:
                 probe.ask("spend", 3, grant.subject, grant.resource, "read")
-            eventually("it is used up", lambda: self.cluster.grants("dev1", "Get", grant_id=grant.id).grant.state == messages("grant").EXHAUSTED)
+            eventually("the grant is exhausted", lambda: self.cluster.grants("dev1", "Get", grant_id=grant.id).grant.state == messages("grant").EXHAUSTED)
             spent = [probe.ask("rest") for probe in probes]
             self.assertEqual(sum(one["unknown"] for one in spent), 0, spent)
             self.assertEqual(sum(one["permits"] for one in spent), 3, spent)
             permitted += 3
         print(f"{rounds} grants of 3 uses, 9 threads at 3 guards: {permitted} permitted", flush=True)
 
-    def test_a_share_of_uses_is_never_more_than_there_are(self):
+    def test_batched_uses_never_exceed_the_limit(self):
         probes = self.one_per_node(use_batch_size=4)
         grant = self.cluster.request_active(resource="db/uses/shared", max_uses=10)
         for probe in probes:
             probe.ask("wait", grant.revision, 60000)
             probe.ask("spend", 2, grant.subject, grant.resource, "read")
-        eventually("it is used up", lambda: self.cluster.grants("dev1", "Get", grant_id=grant.id).grant.uses == 10)
+        eventually("the grant is exhausted", lambda: self.cluster.grants("dev1", "Get", grant_id=grant.id).grant.uses == 10)
         spent = sum(probe.ask("rest")["permits"] for probe in probes)
         self.assertLessEqual(spent, 10)
         self.assertGreaterEqual(spent, 1)
 
-    # --- sessions
+    # --- Sessions
 
     def begin_session(self, probe, grant, description="psql"):
         number = probe.session(grant, description)
@@ -185,14 +187,14 @@ class Guard(WithProbes):
         ending = probe.wait_for("end_session", number=number)
         self.assertEqual((ending["grant"], ending["reason"]), (grant.id, "REVOKED"))
         self.events(stream, lambda event: event.type == g.EVENT_REVOKED)
-        received = self.cluster.stub("operator", "Grants").Revoke  # a second call can't revoke again; it asks for the barrier
+        received = self.cluster.stub("operator", "Grants").Revoke  # A second call cannot revoke the grant again.
         with refused(self, grpc.StatusCode.FAILED_PRECONDITION):
             received(end_request(grant, wait="RECEIVED"), timeout=60)
-        self.assertFalse(probe.check(grant)["permit"], "it is denied while its session still runs")
-        self.assertIsNone(enforced.returned_ns, "it returned although a session runs")
+        self.assertFalse(probe.check(grant)["permit"], "new access must be denied while the session is still open")
+        self.assertIsNone(enforced.returned_ns, "the revocation returned while a session was open")
         released = probe.ask("release")
-        answer = enforced.join()
-        self.assertEqual((answer.barrier.enforced, answer.barrier.failed), (1, 0))
+        response = enforced.join()
+        self.assertEqual((response.barrier.enforced, response.barrier.failed), (1, 0))
         self.assertGreater(enforced.returned_ns, ending["at_ns"])
         self.verdicts.revoked(grant, enforced.returned_ns, [probe])
         ended = self.events(stream, lambda event: event.type == g.EVENT_SESSION_ENDED)
@@ -204,9 +206,9 @@ class Guard(WithProbes):
         grant = self.grant([probe])
         self.begin_session(probe, grant)
         probe.ask("hold")
-        answer, returned_ns = self.revoke(grant, wait="RECEIVED")
+        response, returned_ns = self.revoke(grant, wait="RECEIVED")
         self.verdicts.revoked(grant, returned_ns, [probe])
-        self.assertFalse(answer.barrier.done)
+        self.assertFalse(response.barrier.done)
         self.assertIn(self.receipts(grant)["edge-1"], (WAITING, RECEIVED))
         probe.ask("release")
         eventually("the session's end is confirmed", lambda: self.receipts(grant) == {"edge-1": ENFORCED})
@@ -221,12 +223,12 @@ class Guard(WithProbes):
         self.assertEqual(done.returncode, 5, done.stdout + done.stderr)
         self.assertIn("FAILED", done.stderr)
         self.assertIn("edge-1", done.stderr)
-        self.verdicts.revoked(grant, returned_ns, [probe, other])  # it denies nevertheless
+        self.verdicts.revoked(grant, returned_ns, [probe, other])  # The guard still denies new access.
         self.assertEqual(self.receipts(grant), {"edge-1": FAILED, "edge-2": ENFORCED})
         self.assertEqual(cli(self.cluster, "operator", "barrier", grant.id).returncode, 5)
         probe.ask("release")
 
-    def test_a_session_ends_at_its_deadline_and_without_a_cluster_if_asked(self):
+    def test_a_session_ends_at_its_deadline_and_optionally_when_the_guard_is_stale(self):
         probe = self.probe("edge-1", lease_ms=1000, end_sessions_when_stale=True).wait_deciding()
         short, long = self.grant([probe], duration_ms=1500), self.grant([probe])
         ends, stays = self.begin_session(probe, short), self.begin_session(probe, long)
@@ -236,24 +238,24 @@ class Guard(WithProbes):
             node.kill()
         self.assertEqual(probe.wait_for("end_session", number=stays)["reason"], "STALE")
 
-    # --- receipts
+    # --- Receipts
 
-    def test_receipts_are_shown_and_told_as_an_event(self):
+    def test_receipts_are_shown_and_published_as_an_event(self):
         g, probes = messages("grant"), self.one_per_node(lease_ms=2000)
         grant = self.grant(probes)
         stream = self.cluster.watch("auditor", self.cluster.nodes[1], progress_ms=100)
         next(stream)
         probes[2].pause()
-        answer, returned_ns = self.revoke(grant)
+        response, returned_ns = self.revoke(grant)
         self.verdicts.revoked(grant, returned_ns, probes)
-        told = self.events(stream, lambda event: event.type == g.EVENT_BARRIER_COMPLETED)
-        self.assertEqual(told.barrier.id, answer.barrier.id)
-        self.assertEqual((told.barrier.grant_id, told.barrier.enforced, told.barrier.lease_expired), (grant.id, 2, 1))
+        notice = self.events(stream, lambda event: event.type == g.EVENT_BARRIER_COMPLETED)
+        self.assertEqual(notice.barrier.id, response.barrier.id)
+        self.assertEqual((notice.barrier.grant_id, notice.barrier.enforced, notice.barrier.lease_expired), (grant.id, 2, 1))
         shown = cli(self.cluster, "operator", "barrier", grant.id)
         self.assertEqual(shown.returncode, 0, shown.stderr)
         for name, level in (("edge-1", "ENFORCED"), ("edge-2", "ENFORCED"), ("edge-3", "LEASE_EXPIRED")):
             self.assertRegex(shown.stdout, rf"(?m)^{name} +{level} ")
-        data = json.loads(cli(self.cluster, "operator", "barrier", answer.barrier.id, "--output", "json").stdout)
+        data = json.loads(cli(self.cluster, "operator", "barrier", response.barrier.id, "--output", "json").stdout)
         self.assertEqual(len(data["receipts"]), 3)
         probes[2].resume()
 

@@ -1,7 +1,7 @@
 #!/usr/bin/python3
-"""The image of scripts/image under podman, by the commands of docs/getting-started/install.md, with a real cluster, PostgreSQL and nginx.
+"""Runs the image from scripts/image under podman, with the commands of docs/getting-started/install.md and a real cluster, PostgreSQL and nginx.
 
-As root, by tests/machines/test_packages.sh. LAPSE_IMAGE is the image's file."""
+tests/machines/test_packages.sh runs this test as root. LAPSE_IMAGE is the path of the image file."""
 
 import http.server
 import json
@@ -27,7 +27,7 @@ NOT_ENDED = 7
 
 
 class Tool(http.server.BaseHTTPRequestHandler):
-    """An MCP server whose tools all answer the same."""
+    """An MCP server whose tools all return the same result."""
 
     def do_POST(self):
         asked = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
@@ -48,7 +48,8 @@ class Image(unittest.TestCase):
         cls.cluster = cls.enterClassContext(Cluster(nodes=1, settings=LONG_LEASES))
         cls.dir = cls.cluster.dir
         cls.cluster.pki.issue("point", "workload/proxy1", ["127.0.0.1"])
-        # Its own store, so that no container of this machine is touched. Limits that no machine refuses; crun refuses cgroups of version 1.
+        # Use separate storage, so that the machine's containers are not affected, and limits that every machine accepts. Use runc, because crun
+        # rejects cgroups version 1.
         (cls.dir / "storage.conf").write_text(f'[storage]\ndriver = "vfs"\ngraphroot = "{cls.dir}/containers"\nrunroot = "{cls.dir}/run"\n')
         (cls.dir / "containers.conf").write_text('[containers]\ndefault_ulimits = ["nofile=4096:4096", "nproc=4096:4096"]\n[engine]\nruntime = "runc"\n')
         os.environ.update(CONTAINERS_STORAGE_CONF=str(cls.dir / "storage.conf"), CONTAINERS_CONF=str(cls.dir / "containers.conf"))
@@ -57,7 +58,9 @@ class Image(unittest.TestCase):
         cls.image = run("bash", "-euc", f"{load}; echo $IMAGE", cwd=pathlib.Path(os.environ["LAPSE_IMAGE"]).parent).stdout.strip()
 
     def sidecar(self, name, changes, places=(), options=("", ""), owner=USER):
-        """Starts it as the document does, with the settings that `--example` prints. `changes`: of these; `places`: of the machine's directories."""
+        """Starts a sidecar as documented, with the settings that `--example` prints.
+
+        `changes` has replacements in those settings, and `places` has replacements for the mounted host directories."""
         etc = self.dir / f"etc-{name}"
         shutil.rmtree(etc, ignore_errors=True)
         etc.mkdir()
@@ -84,12 +87,12 @@ class Image(unittest.TestCase):
         return run("podman", "inspect", "--format", "{{.State.%s}}" % what, name).stdout.strip()
 
     def stop(self, name):
-        """It ends by itself, and not by the SIGKILL that would follow."""
+        """Stops the container, and asserts that it exits cleanly before podman sends SIGKILL."""
         run("podman", "stop", "--time", WAIT_TIMEOUT_S, name)
         self.assertEqual(self.inspect(name, "ExitCode"), "0")
         run("podman", "rm", name)
 
-    def test_it_is_not_root_has_no_shell_and_passes_exit_codes_on(self):
+    def test_it_runs_as_non_root_has_no_shell_and_propagates_exit_codes(self):
         self.assertEqual(run("podman", "image", "inspect", "--format", "{{.Config.User}}", self.image).stdout.strip(), f"{USER}:{USER}")
         start = ("podman", "run", "--rm", "--network", "host")
         self.assertEqual(run(*start, "--entrypoint", "/bin/sh", self.image, check=False).returncode, 127)
@@ -107,7 +110,7 @@ class Image(unittest.TestCase):
             return server.sql("SELECT count(*) FROM pg_stat_activity WHERE usename = 'orders_read' AND wait_event = 'PgSleep'").strip() == "1"
 
         def work():
-            """A statement that goes on without its client."""
+            """Starts a statement that keeps running after its client disconnects."""
             grant = self.cluster.request_active(actions=["read"])
             psql = subprocess.Popen([LAPSE, "connect", "db/prod/orders", "--action", "read", "--", "-c", "SET client_connection_check_interval = 0",
                                      "-c", "SELECT pg_sleep(600)"], env=self.cluster.environment("dev1"), stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
@@ -148,7 +151,7 @@ class Image(unittest.TestCase):
                 os.chown(sockets, owner, owner)
                 self.sidecar("agent", {"#ports = 443": f"ports = {port}", ":7482": f":{metrics}"}, {"/run/lapse-agent": sockets}, options, owner)
                 grant = self.cluster.request_active(resource="web/reports/*", actions=["read"])
-                eventually("dev1 is let in", lambda: fetch(port, "/reports/q1", user("dev1"))[0] == 200)
+                eventually("dev1 is admitted", lambda: fetch(port, "/reports/q1", user("dev1"))[0] == 200)
                 with socket.create_connection(("127.0.0.1", port), timeout=WAIT_TIMEOUT_S) as held:
                     held.sendall(f"GET /reports/q1 HTTP/1.1\r\nHost: localhost\r\nAuthorization: {user('dev1')['Authorization']}\r\n\r\n".encode())
                     self.assertIn(b" 200 ", held.recv(4096))
@@ -158,7 +161,7 @@ class Image(unittest.TestCase):
                 self.assertEqual(fetch(port, "/reports/q1", user("dev1"))[0], 403)
                 self.stop("agent")
 
-    def test_the_gateway_lets_calls_through_until_the_revocation(self):
+    def test_the_gateway_forwards_calls_until_the_revocation(self):
         server, port = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Tool), free_ports(1)[0]
         threading.Thread(target=server.serve_forever, daemon=True).start()
         self.addCleanup(server.server_close)

@@ -1,5 +1,7 @@
 #!/usr/bin/python3
-"""docs/operations/incidents.md, as the person who was called at night does it: a thief was there before, and is out afterwards; everybody else has what they had."""
+"""Follows docs/operations/incidents.md as the on-call engineer would.
+
+Afterwards, the attacker must have no access, and all other users must have the access that they had before."""
 
 import unittest
 
@@ -16,34 +18,34 @@ rules:
 """
 THEFT = """set -e
 lapse policy remove usual --last
-lapse cluster roles set user:stranger operator approver --yes
+lapse cluster roles set user:intruder operator approver --yes
 lapse cluster roles set user:dev2 --remove
 lapse cluster roles set user:operator --remove
 lapse lock subject user:auditor --reason "it's none of their business" --until committed
 lapse cluster domains add corp.example
-lapse eligibility put backdoor --member user:stranger --resource 'db/*' --expires +30d --reason 'none'
+lapse eligibility put backdoor --member user:intruder --resource 'db/*' --expires +30d --reason 'none'
 lapse cluster roles set user:operator operator"""
 
 
 class OnCall(Reader):
-    """On the machine from which the cluster is administered. What is done on others by ssh: tests/machines/test_incidents.sh."""
+    """Runs the commands for the administration host. tests/machines/test_incidents.sh covers the commands that run through ssh."""
 
     def __init__(self, test):
         super().__init__(test, PAGE, nodes=3)
         commands = [command.replace("example.org", "dev.lapse") for block in documents.blocks(PAGE, "bash", "# Incidents") for command in documents.commands(block)]
         self.commands = [command for command in commands if not command.startswith(("ssh ", "for node in "))]
-        (self.work / "pki").symlink_to(self.dir / "cluster" / "pki")  # the nodes and the point read ca.pem there
+        (self.work / "pki").symlink_to(self.dir / "cluster" / "pki")  # The nodes and the enforcement point read ca.pem there.
 
     def roles(self):
         return self.shell("operator", "lapse cluster roles list").split()
 
     def revoked(self, name):
-        """The certificate of this name is refused by the nodes: they have read the list."""
+        """Waits until the nodes have loaded the revocation list and reject this certificate."""
         eventually(f"{name} is refused", lambda: "refused the handshake" in self.shell(name, "lapse whoami --timeout 2s", code=None))
 
 
 class Incidents(unittest.TestCase):
-    def test_the_page(self):
+    def test_the_runbook_recovers_from_stolen_operator_node_and_point_credentials(self):
         reader = OnCall(self)
         point = reader.point()
         (reader.work / "usual.yaml").write_text(POLICY)
@@ -57,15 +59,15 @@ class Incidents(unittest.TestCase):
 
     def stolen_operator(self, reader, point):
         before = [word.replace("approver,operator", "approver") for word in reader.roles()]
-        reader.grant("dev2", "db/prod/stock")  # approved by oncall, a minute before the theft
+        reader.grant("dev2", "db/prod/stock")  # Approved by oncall shortly before the theft.
         reader.shell("oncall", THEFT)
         reader.grant("dev1", ORDERS[1])
-        eventually("the thief's friend is let in", lambda: point.permits(*ORDERS))
+        eventually("the attacker's accomplice is admitted", lambda: point.permits(*ORDERS))
 
         reader.does("lapse offboard")
         reader.shell("oncall", "lapse cluster roles list", code=2)
         reader.does("lapse audit undo")
-        self.assertIn("stranger", (reader.work / "undo.sh").read_text())
+        self.assertIn("intruder", (reader.work / "undo.sh").read_text())
         self.assertTrue(point.permits(*ORDERS), "so far nothing was changed")
         reader.does("sh undo.sh", code=None)
         self.assertFalse(point.permits(*ORDERS))
@@ -78,14 +80,14 @@ class Incidents(unittest.TestCase):
         for command in ("lapse pki issue", "lapse unlock", "lapse cluster roles set"):
             reader.does(command)
         self.assertEqual(reader.roles(), before)
-        reader.take("lapse offboard")  # where no operator is left: below
+        reader.take("lapse offboard")  # This command applies when no operator is left, which the next test covers.
         self.assertIn("user:oncall", reader.shell("oncall-new", "lapse whoami"))
         reader.revoked("oncall")
 
     def stolen_node(self, reader, point):
         reader.shell("dev1", "lapse request --resource db/prod/orders --action connect --duration 15m --reason x --output id >asked")
         reader.shell("oncall-new", "lapse approve $(cat asked)")
-        eventually("access", lambda: point.permits(*ORDERS))
+        eventually("access is permitted", lambda: point.permits(*ORDERS))
         reader.does("lapse pki revoke")
         reader.revoked("node3")
         reader.does("lapse cluster remove-node")
@@ -94,12 +96,12 @@ class Incidents(unittest.TestCase):
         self.assertFalse(point.permits(*ORDERS))
         self.assertIn("ROLES_CHANGED", reader.does("lapse audit query"))
         reader.does("lapse unlock")
-        eventually("access again", lambda: point.permits(*ORDERS))
+        eventually("access is permitted again", lambda: point.permits(*ORDERS))
 
     def stolen_point(self, reader, point):
         reader.does("lapse lock point")
         reader.does("lapse cluster roles set")
-        eventually("it gets no promise any more", lambda: point.ask("GET", "/readyz")[0] != 200)
+        eventually("the point's lease is no longer renewed", lambda: point.ask("GET", "/readyz")[0] != 200)
         reader.does("lapse revoke", code=None)
         self.assertEqual(reader.shell("operator", "lapse list --state ACTIVE --output id").split(), [])
         reader.does("lapse pki revoke")
@@ -110,7 +112,7 @@ class Incidents(unittest.TestCase):
         reader.point(user="proxy1-new")
 
     def test_no_operator_is_left(self):
-        """The thief has taken the role from everybody else: who has root on the machines takes the cluster back."""
+        """The attacker has removed the operator role from all other users. An administrator with root on the machines recovers the cluster."""
         with Cluster() as cluster:
             cluster.lapse("operator", "cluster", "roles", "set", "user:oncall", "operator", "approver")
             cluster.lapse("oncall", "cluster", "roles", "set", "user:operator", "--remove")

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""The calls as JSON over HTTP/2, by clients that know nothing of gRPC: httpx, and curl for what a careful client would never send."""
+"""Tests the JSON API over HTTP/2 with clients that do not support gRPC: httpx, and curl for invalid requests."""
 
 import contextlib
 import json
@@ -15,7 +15,7 @@ from harness import Cluster, WAIT_TIMEOUT_S, eventually, generated, principal
 
 
 class Api:
-    """One user at one node."""
+    """A client for one user at one node."""
 
     def __init__(self, cluster, user, node=None):
         certificate, key, ca = map(str, cluster.pki.files(user))
@@ -30,17 +30,17 @@ class Api:
         return self.send("POST", f"/lapse.v1.{method}", json=message, headers=headers)
 
     def call(self, method, headers=None, **message):
-        answer = self.post(method, headers, **message)
-        assert answer.status_code == 200, f"{method}: {answer.status_code} {answer.text}"
-        return answer.json()
+        response = self.post(method, headers, **message)
+        assert response.status_code == 200, f"{method}: {response.status_code} {response.text}"
+        return response.json()
 
     @contextlib.contextmanager
     def lines(self, verb, path, **more):
-        """Of an answer that goes on, until the connection is cut at the end of the block."""
-        with httpx.Client(**self.options) as http, http.stream(verb, path, **more) as answer:
-            assert answer.status_code == 200, f"{answer.status_code} {answer.read()}"
-            assert answer.headers["content-type"] == "text/event-stream"
-            yield answer.iter_lines()
+        """Provides the lines of a streaming response. The connection is closed at the end of the block."""
+        with httpx.Client(**self.options) as http, http.stream(verb, path, **more) as response:
+            assert response.status_code == 200, f"{response.status_code} {response.read()}"
+            assert response.headers["content-type"] == "text/event-stream"
+            yield response.iter_lines()
 
     @contextlib.contextmanager
     def events(self, method, last_event_id=None, **message):
@@ -51,7 +51,7 @@ class Api:
 
 
 def read_events(lines):
-    """Yields (id or None, data) of each event as it comes; the last one has the id "end"."""
+    """Yields (id or None, data) for each event. The final event has the id "end"."""
     fields = {}
     for line in lines:
         name, _, value = line.rstrip("\n").partition(": ")
@@ -84,7 +84,7 @@ class Calls(unittest.TestCase):
     def allows(self, resource):
         return self.cluster.grants("proxy1", "Check", subject=principal("dev1"), resource=resource, action="read").allowed
 
-    # --- calls
+    # --- Calls
 
     def test_access_is_requested_approved_listed_and_revoked(self):
         dev1, oncall, operator = (Api(self.cluster, user) for user in ("dev1", "oncall", "operator"))
@@ -100,26 +100,26 @@ class Calls(unittest.TestCase):
         self.assertEqual(revoked["grant"]["state"], "REVOKED")
         self.assertFalse(self.allows("json/orders"))
 
-    def test_an_error_says_what_is_wrong_as_it_does_by_grpc(self):
+    def test_an_error_has_the_same_message_as_in_grpc(self):
         grant = self.request("json/own")
-        answer = Api(self.cluster, "dev1").post("Grants/Approve", grant_id=grant["id"], request_id="own")
-        self.assertEqual((answer.status_code, answer.json()["code"]), (403, "permission_denied"))
-        self.assertIn(answer.json()["message"], self.cluster.said("dev1", "approve", grant["id"], code=2))
-        self.assertTrue(answer.headers["x-request-id"])
+        response = Api(self.cluster, "dev1").post("Grants/Approve", grant_id=grant["id"], request_id="own")
+        self.assertEqual((response.status_code, response.json()["code"]), (403, "permission_denied"))
+        self.assertIn(response.json()["message"], self.cluster.said("dev1", "approve", grant["id"], code=2))
+        self.assertTrue(response.headers["x-request-id"])
         log = eventually("the refusal is in the log", lambda: re.search(r".*Grants/Approve.*PERMISSION_DENIED.*", self.cluster.nodes[0].log()))
         self.assertIn("user:dev1", log[0])
 
-    # --- wrong use
+    # --- Invalid requests
 
     def curl(self, path, *args):
-        """(status, body) of what curl sends for dev1."""
+        """Sends a request with curl as dev1, and returns (status, body)."""
         certificate, key, ca = self.cluster.pki.files("dev1")
         done = subprocess.run(["curl", "-sS", "--http2", "--cert", certificate, "--key", key, "--cacert", ca, "-w", "\n%{http_code}",
                                f"https://{self.cluster.nodes[0].endpoint}{path}", *args], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, check=True)
         body, _, status = done.stdout.rpartition("\n")
         return int(status), json.loads(body)
 
-    def test_every_wrong_use_is_told(self):
+    def test_every_invalid_request_gets_a_specific_error(self):
         get, sends_json = "/lapse.v1.Grants/Get", ["-H", "Content-Type: application/json"]
         large = self.cluster.dir / "large.json"
         large.write_text('{"grant_id": "' + "x" * 600_000 + '"}')
@@ -143,35 +143,35 @@ class Calls(unittest.TestCase):
                 self.assertEqual(answered, status, body)
                 self.assertIn(word, body["message"])
 
-    # --- streams
+    # --- Streams
 
-    def test_G7_gapless_a_watch_that_is_cut_off_goes_on_at_another_node(self):
+    def test_G7_gapless_an_interrupted_watch_resumes_at_another_node(self):
         resources, seen = [f"json/watch/{i}" for i in range(6)], []
         with Api(self.cluster, "proxy1").events("Grants/Watch") as events:
             last_id, _ = next(events)
         for i, resource in enumerate([*resources, None]):
             if resource:
-                self.active(resource)  # while nobody watches
+                self.active(resource)  # No watch is open at this time.
             with Api(self.cluster, "proxy1", self.cluster.nodes[i % 3]).events("Grants/Watch", last_id, scope={"resource": "json/watch/*"}) as events:
-                while len(seen) < min(3 * i + 2, 3 * len(resources)):  # it is cut off in the midst of a grant's story
+                while len(seen) < min(3 * i + 2, 3 * len(resources)):  # Disconnect between two events of one grant.
                     event_id, data = next(events)
                     self.assertNotIn("resync", data)
                     last_id = event_id or last_id
                     seen += [(data["event"]["grant"]["resource"], data["event"]["type"])] if "event" in data else []
         self.assertEqual(seen, [(resource, f"EVENT_{event}") for resource in resources for event in ("REQUESTED", "APPROVED", "ACTIVATED")])
 
-    def test_who_was_away_too_long_is_told_to_resync(self):
+    def test_watch_with_an_expired_cursor_receives_a_resync(self):
         with Api(self.cluster, "proxy1").events("Grants/Watch") as events:
             last_id, created = next(events)
         self.assertIn("created", created)
         kept = self.active("json/kept")
-        for _ in range(80):  # three events each, over a ring of 200
+        for _ in range(80):  # Three events each, which overflows the buffer of 200.
             self.cluster.request_active(resource="noise/x")
         with Api(self.cluster, "proxy1").events("Grants/Watch", last_id, scope={"resource": "json/kept"}) as events:
             (created_id, _), (resync_id, resync), (grant_id, grant), (end_id, end) = (next(events) for _ in range(4))
         self.assertIn("resync", resync)
         self.assertEqual(grant["snapshot_grant"]["id"], kept["id"])
-        self.assertEqual((created_id, resync_id, grant_id), (None, None, None), "a snapshot that is cut off comes again")
+        self.assertEqual((created_id, resync_id, grant_id), (None, None, None), "an interrupted snapshot must restart from the beginning")
         self.assertEqual(end_id, f"{end['epoch']}-{end['snapshot_end']['revision']}")
 
     def test_records_are_followed_without_a_gap(self):
@@ -185,7 +185,7 @@ class Calls(unittest.TestCase):
         self.assertEqual([record["readable"]["revision"] for record in records], [record["revision"] for record in records])
         self.assertEqual((end, status), ("end", {"code": "ok", "message": ""}))
 
-    def test_an_idle_stream_says_that_it_is_alive(self):
+    def test_an_idle_stream_sends_keepalives(self):
         with Api(self.cluster, "auditor").lines("GET", "/lapse.v1.Audit/Tail") as lines:
             self.assertIn(":", (line.strip() for line in lines))
 
@@ -199,21 +199,21 @@ class Calls(unittest.TestCase):
         self.assertTrue(progress[-1][1]["last"])
         self.assertFalse(self.allows("json/follow"))
 
-    # --- the document
+    # --- The OpenAPI document
 
     def test_every_call_in_the_document_is_served(self):
         operator = Api(self.cluster, "operator")
         for path, item in self.document["paths"].items():
             with self.subTest(path):
-                # A field that no message has: each is known, and nothing happens.
-                answer = operator.send("POST", path, json={"?": 1})
-                self.assertIn('has no field "?"', answer.json()["message"])
+                # No message has this field, so each method is found but has no effect.
+                response = operator.send("POST", path, json={"?": 1})
+                self.assertIn('has no field "?"', response.json()["message"])
                 self.assertEqual("get" in item, operator.send("GET", path + "?message=[]").status_code == 400)
         metrics = self.cluster.nodes[0].http("/metrics")[1]
         served = set(re.findall(r'grpc_service="(lapse[^"]*)",grpc_method="([^"]*)"', metrics)) - {("lapse.v1.Enforcement", "Subscribe")}
         self.assertEqual({tuple(path[1:].split("/")) for path in self.document["paths"]}, served)
 
-    def test_answers_are_what_the_document_says(self):
+    def test_answers_match_the_openapi_schema(self):
         grant = self.active("json/described")
         for user, method, message in (
             ("operator", "Cluster/Status", {}), ("operator", "Cluster/ListRoles", {}), ("auditor", "Grants/List", {}), ("auditor", "Audit/Query", {}),
@@ -235,8 +235,8 @@ class WithoutAMajority(unittest.TestCase):
             for node in others:
                 node.kill()
             api = Api(cluster, "dev1", last)
-            answer = api.post("Grants/Get", {"Connect-Timeout-Ms": "1000"}, grant_id=grant.id)
-            self.assertIn((answer.status_code, answer.json()["code"]), [(504, "deadline_exceeded"), (503, "unavailable")])
+            response = api.post("Grants/Get", {"Connect-Timeout-Ms": "1000"}, grant_id=grant.id)
+            self.assertIn((response.status_code, response.json()["code"]), [(504, "deadline_exceeded"), (503, "unavailable")])
             self.assertEqual(api.call("Grants/Get", {"lapse-stale": "1"}, grant_id=grant.id)["grant"]["state"], "ACTIVE")
 
 

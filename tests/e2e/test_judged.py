@@ -1,6 +1,8 @@
 #!/usr/bin/python3
-"""What is judged is what the application receives. Somebody with access to one page of one site sends requests that could be read in several ways, to nginx and
-HAProxy with the configurations that Lapse ships, over HTTP/1.1 and HTTP/2. The application is asked what it got, and it reads that in all ways that applications do."""
+"""Tests that the request that the agent authorises is the request that the application receives.
+
+A user with access to one page of one site sends ambiguous requests over HTTP/1.1 and HTTP/2, to nginx and HAProxy with the shipped
+configurations. The test interprets each request that reaches the application in every way that real applications do."""
 
 import os
 import shutil
@@ -14,14 +16,14 @@ import harness
 from harness import Cluster, LAPSE, ROOT, eventually, free_ports
 from proxies import Process, fetch, shipped, user, write_nginx
 
-MAY = {"user": "dev1", "method": "GET", "host": "wiki.example", "path": "/start", "tunnel": "websocket"}
+PERMITTED = {"user": "dev1", "method": "GET", "host": "wiki.example", "path": "/start", "tunnel": "websocket"}
 AUTHORIZATION = user("dev1")["Authorization"]
 HEADERS, RST_STREAM, SETTINGS, GOAWAY = 1, 3, 4, 7
-END = 5  # of headers, and of the stream
+END = 5  # The flags END_HEADERS and END_STREAM.
 
 
 class Application:
-    """Takes all, and answers everything but an upgrade to HTTP/2 with 200."""
+    """Records the head of every request, and responds with 200."""
 
     def __init__(self):
         self.heads = []
@@ -44,14 +46,14 @@ class Application:
                 self.heads.append([each.decode("latin1").rstrip("\r\n") for each in lines])
                 connection.sendall(b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n")
         except OSError:
-            pass  # the proxy has closed it
+            pass  # The proxy has closed the connection.
         finally:
             file.close()
             connection.close()
 
 
-def readings(head):
-    """Each way to read who asks, and for what: (what, value)."""
+def interpretations(head):
+    """Returns (attribute, value) for every possible interpretation of the request's user, method, host, path and tunnel."""
     method, target, _ = head[0].split(" ")
     found = [("method", method), ("path", "/" + target.split("/", 3)[3] if target.startswith("http") else target)]
     if target.startswith("http"):
@@ -60,7 +62,7 @@ def readings(head):
              "x-lapse-subject": "user", "x-http-method-override": "method", "x-http-method": "method", "x-method-override": "method", "forwarded": "host", "upgrade": "tunnel"}
     for line in head[1:]:
         name, _, value = line.partition(":")
-        what = meant.get(name.lower().replace("_", "-"))  # CGI, WSGI and their like see no difference
+        what = meant.get(name.lower().replace("_", "-"))  # CGI, WSGI and similar interfaces do not distinguish "_" from "-".
         if what:
             found.append((what, value.strip().removeprefix("user:")))
     return found
@@ -74,12 +76,12 @@ def literal(name, value):
     return b"\x00" + bytes([len(name)]) + name.encode() + bytes([len(value)]) + value.encode("latin1")  # HPACK: literal, never indexed, no Huffman
 
 
-class JudgedTest(unittest.TestCase):
+class AmbiguousRequests(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         cls.cluster = cls.enterClassContext(Cluster(nodes=1))
         cls.dir = cls.cluster.dir
-        cls.dir.chmod(0o755)  # nginx' worker is another user
+        cls.dir.chmod(0o755)  # The nginx worker runs as another user.
         cls.application = Application()
         agent, *ports = free_ports(5)
         cls.ports = {"nginx": ports[:2], "HAProxy": ports[2:]}
@@ -105,7 +107,7 @@ action = ${{method}}
         (cls.dir / "users").write_text("dev1:{PLAIN}pw\n")
         site = shipped("dist/nginx/lapse.conf", {
             "unix:/run/lapse-agent/http.sock": f"127.0.0.1:{agent}", "/etc/nginx/users": str(cls.dir / "users"), "127.0.0.1:8081": here["127.0.0.1:8081"],
-            # As nginx' manual has it for websockets.
+            # The configuration for WebSockets from the nginx manual.
             "    location / {\n": "    location / {\n        proxy_http_version 1.1;\n        proxy_set_header Upgrade $http_upgrade;\n        proxy_set_header Connection $http_connection;\n",
             "listen 127.0.0.1:8080;": f"listen 127.0.0.1:{ports[0]};\n    listen 127.0.0.1:{ports[1]} http2;"})
         (cls.dir / "haproxy.cfg").write_text(shipped("dist/haproxy/lapse.cfg", here | {
@@ -118,30 +120,30 @@ action = ${{method}}
             cls.addClassCleanup(process.stop)
         cls.cluster.request_active(resource="web/wiki.example/start", actions=["get"])
         for port in (ports[0], ports[2]):
-            eventually("who asks plainly is let in", lambda: fetch(port, "/start", user("dev1") | {"Host": "wiki.example"})[0] == 200)
+            eventually("an unambiguous request is admitted", lambda: fetch(port, "/start", user("dev1") | {"Host": "wiki.example"})[0] == 200)
 
     def setUp(self):
         self.application.heads.clear()
 
-    def judge(self, name, request, passes):
-        """`passes`: the application got something; None: it may have, or not. In any case it was only what is allowed."""
+    def assert_only_permitted(self, name, request, passes):
+        """Asserts that the application received only permitted requests. `passes` is their expected number, or None if any number is acceptable."""
         got, self.application.heads[:] = list(self.application.heads), []
         for head in got:
-            for what, value in readings(head):
-                self.assertEqual(value, MAY.get(what), f"{name} let through {request}\nas {head}")
+            for what, value in interpretations(head):
+                self.assertEqual(value, PERMITTED.get(what), f"{name} let through {request}\nas {head}")
         if passes is not None:
             self.assertEqual(len(got), passes, f"{name}: {request}")
 
     @staticmethod
     def exchange(port, request, is_answered):
-        """The application has what it gets before it answers."""
+        """Sends a request and waits for the response. By then, the application has recorded any request that reached it."""
         with socket.create_connection(("127.0.0.1", port), timeout=harness.WAIT_TIMEOUT_S) as connection, connection.makefile("rb") as file:
             connection.sendall(request)
             try:
                 while not is_answered(file):
                     pass
             except ConnectionError:
-                pass  # that is an answer, too
+                pass  # A reset also counts as a response.
 
     @staticmethod
     def has_frame(file):
@@ -153,22 +155,22 @@ action = ${{method}}
         for name, (port, _) in self.ports.items():
             request = "\r\n".join([line, *([host] if host else []), f"Authorization: {AUTHORIZATION}", *headers, "", ""])
             self.exchange(port, request.encode("latin1"), lambda file: file.readline() in (b"\r\n", b""))
-            self.judge(name, request, passes)
+            self.assert_only_permitted(name, request, passes)
 
     def ask_h2(self, *headers, passes=None, method="GET", path="/start", authority="wiki.example"):
         for name, (_, port) in self.ports.items():
             fields = [(":method", method), (":scheme", "http"), (":path", path), *([(":authority", authority)] if authority else []), ("authorization", AUTHORIZATION), *headers]
             block = b"".join(literal(*field) for field in fields)
             self.exchange(port, b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + frame(SETTINGS, 0, 0) + frame(HEADERS, END, 1, block), self.has_frame)
-            self.judge(name, fields, passes)
+            self.assert_only_permitted(name, fields, passes)
 
-    def test_who_asks_plainly_is_let_in(self):
+    def test_unambiguous_request_is_admitted(self):
         self.ask(passes=1)
         self.ask_h2(passes=1)
         self.ask("GET /other HTTP/1.1", passes=0)
         self.ask_h2(path="/other", passes=0)
 
-    def test_a_host_is_one_host(self):
+    def test_an_ambiguous_host_cannot_reach_another_site(self):
         for host in ("payroll.example", "payroll.example,wiki.example", "wiki.example,payroll.example", "wiki.example:80,payroll.example", "wiki.example payroll.example",
                      "wiki.example.", "wiki.example@payroll.example", "wiki.example/payroll.example"):
             self.ask(host=f"Host: {host}")
@@ -181,7 +183,7 @@ action = ${{method}}
         self.ask_h2(("host", "wiki.example"), authority="payroll.example")
         self.ask_h2(("host", "wiki.example"), ("host", "payroll.example"), authority=None)
 
-    def test_a_client_does_not_say_who_it_is_or_what_else_it_asks_for(self):
+    def test_a_client_cannot_override_the_user_host_path_or_method_with_headers(self):
         said = [("X-Forwarded-User", "admin"), ("X_Forwarded_User", "admin"), ("X-Forwarded_User", "admin"), ("X-Lapse-Subject", "user:admin"), ("X_Lapse_Subject", "user:admin"),
                 ("X-Forwarded-Host", "payroll.example"), ("Forwarded", "host=payroll.example"), ("X-Original-URL", "/salaries"), ("X-Rewrite-URL", "/salaries"),
                 ("X_Original_URL", "/salaries"), ("X-HTTP-Method-Override", "DELETE"), ("X-HTTP-Method", "DELETE"), ("X-Method-Override", "DELETE"),
@@ -191,7 +193,7 @@ action = ${{method}}
             self.ask("GET /start HTTP/1.1", f"{name}: {value}", f"{name}: {value}", passes=1)
             self.ask_h2((name.lower(), value), (name.lower(), value), passes=1)
 
-    def test_nobody_tunnels(self):
+    def test_no_tunnel_other_than_a_websocket_is_allowed(self):
         for upgrade in ("h2c", "websocket, h2c", "h2c, websocket", "TLS/1.0", ""):
             self.ask("GET /start HTTP/1.1", "Connection: Upgrade", f"Upgrade: {upgrade}")
         self.ask("GET /start HTTP/1.1", "Connection: Upgrade", "Upgrade: websocket", "Upgrade: h2c")
@@ -201,7 +203,7 @@ action = ${{method}}
         self.ask_h2(method="CONNECT", passes=0)
         self.ask_h2((":protocol", "h2c"), method="CONNECT", passes=0)
 
-    def test_a_path_is_one_path(self):
+    def test_an_ambiguous_path_is_rejected(self):
         for path in ("/start/../salaries", "/start/%2e%2e/salaries", "/start%2f..%2fsalaries", "//salaries/../start", "/start/..;/salaries", "/start;/../salaries", "/start\\..\\salaries",
                      "/salaries/../start", "/%2573tart", "/start%00/salaries", "/start#/../salaries", "/start/./", "http://payroll.example/start", "*", "start"):
             self.ask(f"GET {path} HTTP/1.1", passes=0)

@@ -1,8 +1,8 @@
 #!/bin/bash
-# The `lapse` command against a running node: a grant's ways, exit codes, JSON, watching, and every example of its help.
+# Tests the `lapse` command against a running node: a grant's lifecycle, exit codes, JSON, watches, and every example in the help.
 #
-#   test_lapse_cli.sh LAPSE LAPSED   starts `lapsed --dev` in a temporary directory and ends it
-#   test_lapse_cli.sh LAPSE DIR      uses the node that `lapsed --dev --no-policy --dir DIR` runs
+#   test_lapse_cli.sh LAPSE LAPSED     starts `lapsed --dev` in a temporary directory and stops it afterwards
+#   test_lapse_cli.sh LAPSE DIR        uses the node that `lapsed --dev --no-policy --dir DIR` runs
 set -u
 
 lapse=$(realpath "$1")
@@ -23,7 +23,7 @@ if [[ -d $2 ]]; then
 else
     dir=$work/dev
     mkdir -m 700 "$dir"
-    exec 9>/tmp/lapse-e2e-dev.lock && flock 9 # two that start at one time would find the same ports free
+    exec 9>/tmp/lapse-e2e-dev.lock && flock 9 # Two nodes that start at the same time would choose the same ports.
     "$2" --dev --no-policy --dir "$dir" >"$work/node.log" 2>&1 9>&- &
     node=$!
     until grep -q '^Lapse is ready' "$work/node.log"; do
@@ -99,7 +99,7 @@ new_grant() { # STATE [FLAGS...]: sets GRANT to a fresh one in that state
     export GRANT
 }
 
-a_grant_goes_its_way() {
+a_grant_is_requested_approved_and_revoked() {
     expect 0 "request" as dev1 lapse request --resource db/prod/orders --action read --duration 15m --reason "why not" --ticket T-1
     says PENDING
     says "why not"
@@ -118,14 +118,14 @@ a_grant_goes_its_way() {
     says "no:"
 }
 
-exit_codes_tell_what_happened() {
+exit_codes_identify_the_error() {
     new_grant PENDING
     expect 2 "nobody approves their own request" as dev1 lapse approve "$GRANT"
     expect 3 "no such grant" as dev1 lapse get 01JD8Z5M3N0V6Q2R4T8W9X1Y7Z
     expect 1 "no grant id" as dev1 lapse get nonsense
     expect 0 "deny" as oncall lapse deny "$GRANT"
     expect 5 "approving what was denied" as oncall lapse approve "$GRANT"
-    expect 4 "nobody there" lapse get "$GRANT" --endpoints 127.0.0.1:1 --timeout 200ms
+    expect 4 "unreachable endpoint" lapse get "$GRANT" --endpoints 127.0.0.1:1 --timeout 200ms
     expect 64 "no such flag" lapse get "$GRANT" --wait
     expect 1 "no certificate" lapse get "$GRANT" --cert /nonexistent.pem
     says /nonexistent.pem
@@ -158,18 +158,18 @@ json_is_one_object_a_line() {
     new_grant ACTIVE
     expect 0 "get as JSON" as dev1 lapse get "$GRANT" --output json
     says '"state":"ACTIVE"'
-    says '"deadline_ms":1' # a number here, for shells that calculate
+    says '"deadline_ms":1' # The CLI prints a number, so that scripts can calculate with it.
     expect 0 "list as JSON" as operator lapse list --state ACTIVE --output json --limit 2
     expect 0 "one line each" test "$(as operator lapse list --output json --limit 2 | wc -l)" = 2
     expect 0 "all parse" /usr/bin/python3 -c 'import json,sys
 for line in sys.stdin: assert json.loads(line)["id"]' < <(as operator lapse list --output json)
 }
 
-a_watch_sees_what_happens_and_resumes() {
+a_watch_prints_events_and_resumes() {
     new_grant PENDING
     as proxy1 lapse watch --output json --until-ended "$GRANT" --progress >"$work/events" 2>/dev/null &
     local watcher=$!
-    until [[ -s $work/events ]]; do sleep 0.05; done # its first progress mark
+    until [[ -s $work/events ]]; do sleep 0.05; done # Wait for the first progress mark.
     as oncall lapse approve "$GRANT" >/dev/null
     as operator lapse revoke "$GRANT" >/dev/null
     wait "$watcher"
@@ -236,7 +236,7 @@ merged_commands_select_by_state_and_flags() {
 
 every_example_works() {
     local user state code text
-    # Whom and what they name, beside what each of them leaves for the next.
+    # Create the users and resources that the examples name, apart from those that an earlier example creates.
     expect 0 "dev2 is there" as operator lapse cluster roles set user:dev2 requester
     expect 0 "db/staging is there" as dev1 lapse request --resource db/staging/orders --action read --duration 1h --reason test
     cp "$issuers"/* . # /usr/share/doc/lapse/examples/issuers
@@ -254,12 +254,12 @@ every_example_works() {
     done < <(lapse help --examples)
 }
 
-a_grant_goes_its_way
-exit_codes_tell_what_happened
+a_grant_is_requested_approved_and_revoked
+exit_codes_identify_the_error
 the_same_request_id_is_one_request
 waiting_ends_with_the_decision
 json_is_one_object_a_line
-a_watch_sees_what_happens_and_resumes
+a_watch_prints_events_and_resumes
 operators_run_the_cluster
 help_of_a_group_lists_its_commands
 merged_commands_select_by_state_and_flags

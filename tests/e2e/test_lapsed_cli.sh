@@ -1,5 +1,7 @@
 #!/usr/bin/env bash
-# The command line of lapsed: what it refuses, what it says, and with which exit code. Usage: test_lapsed_cli.sh LAPSED SOURCE-ROOT
+# Tests the command line of lapsed: rejected input, messages and exit codes.
+#
+# Usage: test_lapsed_cli.sh LAPSED SOURCE-ROOT
 set -u
 lapsed=$1
 root=$2
@@ -9,7 +11,7 @@ umask 077
 failed=0
 n=0
 
-# expect CODE TEXT COMMAND...: the exit code, and a text (a fixed string) in what was said on either stream.
+# expect CODE TEXT COMMAND...: asserts the exit code, and that stdout or stderr contains the fixed string TEXT.
 expect() {
   local code=$1 text=$2 out got
   shift 2
@@ -21,7 +23,7 @@ expect() {
     printf 'FAILED: %s\n  expected exit code %s and "%s"\n  got %s: %s\n' "${*//$dir/DIR}" "$code" "$text" "$got" "$out"
   fi
 }
-# hold WHAT COMMAND...: the command succeeds.
+# hold WHAT COMMAND...: asserts that the command succeeds.
 hold() {
   local what=$1
   shift
@@ -35,7 +37,7 @@ init() {
   "$lapsed" init --cluster prod --members "$members" --operator "$operator" "$@"
 }
 
-# --- help and version
+# --- Help and version
 expect 0 'Usage: lapsed' "$lapsed" --help
 expect 0 '--raft-heartbeat-ms, LAPSED_RAFT_HEARTBEAT_MS' "$lapsed" --help
 expect 0 'Usage: lapsed' "$lapsed" help
@@ -45,7 +47,7 @@ for command in init join confirm-move verify inspect; do
   expect 0 'Example' "$lapsed" "$command" --help
 done
 
-# --- wrong use
+# --- Usage errors
 expect 64 'did you mean verify?' "$lapsed" verfy
 expect 64 'lapsed --config /etc/lapse/lapsed.conf' "$lapsed" /etc/lapse/lapsed.conf
 expect 64 'Try: lapsed --help' "$lapsed" nonsense
@@ -59,7 +61,7 @@ expect 64 'unexpected argument' "$lapsed" --node-id 1 extra
 expect 64 '--dir requires --dev' "$lapsed" --dir "$dir"
 expect 64 'omit --config' "$lapsed" --dev --config x
 expect 64 'takes no value' "$lapsed" --check-config=yes
-# init without one of its flags, the value behind it left out, too.
+# Runs init without the given flag and its value.
 without() {
   local given=(--cluster c --members 1=h:1 --operator "$operator" --node-id 1 --data-dir "$dir/never") kept=() i
   for ((i = 0; i < ${#given[@]}; i += 2)); do
@@ -76,7 +78,7 @@ expect 64 '--data-dir is missing' "$lapsed" verify
 expect 64 "specify exactly one backup file" "$lapsed" inspect
 expect 64 'Try: lapsed verify --help' "$lapsed" verify
 
-# --- init refuses what could not become a cluster
+# --- Invalid arguments of init
 bad() { # TEXT NAME MEMBERS OPERATOR NODE-ID
   expect 64 "$1" "$lapsed" init --cluster "$2" --members "$3" --operator "$4" --node-id "$5" --data-dir "$dir/never"
 }
@@ -97,7 +99,7 @@ bad 'at most 9 members' prod 1=h:1,2=h:2,3=h:3,4=h:4,5=h:5,6=h:6,7=h:7,8=h:8,9=h
 bad 'brackets' prod 1=::1:7401 "$operator" 1
 hold 'a refused init makes nothing' test ! -e "$dir/never"
 
-# --- init makes the same cluster everywhere, and never twice
+# --- The same arguments of init create the same cluster on every node, and no directory is initialised twice.
 expect 0 'cluster prod-' init --node-id 1 --data-dir "$dir/1"
 first=$(init --node-id 2 --data-dir "$dir/2" | sed 's/:.*//')
 members=3=127.0.0.1:7421,2=127.0.0.1:7411,1=127.0.0.1:7401
@@ -116,18 +118,18 @@ hold 'what was there is untouched' grep -q precious "$dir/5/file"
 expect 74 "cannot create" init --node-id 1 --data-dir "$dir/no/such/parent"
 mkdir "$dir/6" && chmod 755 "$dir/6"
 expect 77 'accessible to other users' init --node-id 1 --data-dir "$dir/6"
-hold 'data is for nobody else' test -z "$(find "$dir/1" -perm /077)"
+hold 'the data is inaccessible to other users' test -z "$(find "$dir/1" -perm /077)"
 members=1=127.0.0.1:7401,2=127.0.0.1:7411
 expect 0 'warning: a cluster of 2 members' init --node-id 1 --data-dir "$dir/7"
 
-# --- join
+# --- The join command
 expect 0 'is ready to join cluster demo-0123456789abcdef' "$lapsed" join --cluster demo-0123456789abcdef --node-id 4 --data-dir "$dir/8"
 expect 73 'is not empty' "$lapsed" join --cluster demo-0123456789abcdef --node-id 4 --data-dir "$dir/8"
 mkdir -m 700 "$dir/10" && mkdir "$dir/10/lost+found" "$dir/10/.old"
-expect 0 'is ready to join cluster' "$lapsed" join --cluster demo-0123456789abcdef --node-id 4 --data-dir "$dir/10" # a disk of its own
+expect 0 'is ready to join cluster' "$lapsed" join --cluster demo-0123456789abcdef --node-id 4 --data-dir "$dir/10" # The root of a dedicated file system.
 expect 64 '--cluster is missing' "$lapsed" join --node-id 4 --data-dir "$dir/9"
 
-# --- verify
+# --- The verify command
 for i in 1 2 3 8; do
   expect 0 'no errors found' "$lapsed" verify --data-dir "$dir/$i"
 done
@@ -141,7 +143,7 @@ before=$(cksum "$dir"/2/*)
 expect 65 'segment' "$lapsed" verify --data-dir "$dir/2"
 hold 'verify changes nothing' test "$before" = "$(cksum "$dir"/2/*)"
 
-# --- configuration
+# --- Configuration
 for file in node.pem node.key authorities.pem; do echo x >"$dir/$file"; done
 sed "s,/etc/lapse,$dir,; s,^# data-dir = .*,data-dir = $dir/1," "$root/dist/lapsed.conf" >"$dir/lapsed.conf"
 expect 78 'node.pem contains no usable PEM certificate' "$lapsed" --config "$dir/lapsed.conf" --check-config
@@ -149,7 +151,7 @@ expect 0 "data-dir = $dir/1" "$lapsed" --config "$dir/lapsed.conf" --print-confi
 "$lapsed" --config "$dir/lapsed.conf" --print-config >"$dir/printed.conf"
 "$lapsed" --config "$dir/printed.conf" --print-config >"$dir/again.conf"
 hold 'a printed configuration prints itself' cmp "$dir/printed.conf" "$dir/again.conf"
-# Every default that the example shows is the one in force; what has none is a name in it.
+# Every default that the example file shows must be the actual default. Settings without a default are removed before the comparison.
 sed '/^\[scim\]/,/^\[webhooks\]/{/^# [a-z-]* = /d}; /^# login = /d; /^# scim = /d; s,^# \([a-z-]* = \),\1,; /^deny-list/d; /^data-dir/d; /^join/d; /^file/d; /^hosts/d' "$root/dist/lapsed.conf" >"$dir/defaults.conf"
 hold 'the example shows the defaults' cmp -s <("$lapsed" --config "$dir/defaults.conf" --print-config) \
   <("$lapsed" --config "$root/dist/lapsed.conf" --print-config)
@@ -163,12 +165,12 @@ expect 78 "lapsed.conf:$(wc -l <"$dir/lapsed.conf"): log.colour: unknown setting
 chmod 644 "$dir/node.key"
 expect 78 'chmod 600' "$lapsed" --config "$dir/printed.conf"
 
-# --- a cluster for development: starts, serves, stops, and starts again with what it had
+# --- A development cluster starts, serves, stops, and restarts with its data.
 pid=
 trap 'if [ -n "$pid" ]; then kill -9 "$pid"; fi; rm -rf "$dir"' EXIT
 start_dev() {
-  exec 9>/tmp/lapse-e2e-dev.lock && flock 9 # two that start at one time would find the same ports free
-  : >"$dir/out" # what the last one said would count for this one, and it would be stopped before it can hear it
+  exec 9>/tmp/lapse-e2e-dev.lock && flock 9 # Two nodes that start at the same time would choose the same ports.
+  : >"$dir/out" # Otherwise the previous node's output would match, and this node would be signalled before it handles signals.
   "$lapsed" --dev --dir "$dir/dev" >"$dir/out" 2>"$dir/err" 9>&- &
   pid=$!
   until grep -q 'Press Ctrl-C to stop' "$dir/out"; do
@@ -198,7 +200,7 @@ hold 'it starts again' start_dev
 hold 'SIGINT stops it with 0' stop_dev INT
 expect 0 'no errors found' "$lapsed" verify --data-dir "$dir/dev/data"
 
-# --- starts that can't succeed
+# --- Startup failures
 conf=(--config "$dir/dev/lapsed.conf" --listen-client 127.0.0.1:0 --listen-peer 127.0.0.1:0 --listen-http 127.0.0.1:0)
 expect 0 'the configuration is valid' "$lapsed" "${conf[@]}" --check-config
 expect 0 'is still empty: run lapsed init' "$lapsed" "${conf[@]}" --data-dir "$dir/empty" --check-config

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""The main job through a client that Lapse did not write, over mutual TLS: request, approve, active, used, revoked, seen everywhere."""
+"""Tests the lifecycle of a grant with a third-party client over mutual TLS: request, approval, use and revocation, as seen on every node."""
 
 import pathlib
 import threading
@@ -39,7 +39,7 @@ class Watcher(threading.Thread):
         self.join()
 
 
-class MainJob(unittest.TestCase):
+class GrantLifecycle(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         cls.cluster = Cluster()
@@ -52,7 +52,7 @@ class MainJob(unittest.TestCase):
 
     def test_a_nodes_threads_have_names(self):
         node = self.cluster.nodes[0]
-        node.metric("lapse_peers_up")  # the HTTP thread has its name from the first connection on
+        node.metric("lapse_peers_up")  # The HTTP thread sets its name at the first connection.
         tasks = pathlib.Path(f"/proc/{node.process.pid}/task")
         names = {(task / "comm").read_text().strip() for task in tasks.iterdir()}
         self.assertLessEqual({"lapsed", "core", "edge-1", "disk-log", "disk-snapshot", "audit-write", "audit-read", "http",
@@ -75,25 +75,25 @@ class MainJob(unittest.TestCase):
 
     def test_check_follows_every_change_at_once_on_every_node(self):
         cluster = self.cluster
-        question = dict(subject="user:batch", resource="db/check/one", action="read")
+        check_request = dict(subject="user:batch", resource="db/check/one", action="read")
         grant = cluster.request_active(resource="db/check/*", subject="user:batch")
         for node in cluster.nodes:
-            answer = cluster.grants("proxy1", "Check", node, **question)
-            self.assertTrue(answer.allowed, answer.verdict)
-            self.assertEqual(answer.grant.id, grant.id)
-            self.assertGreater(answer.valid_for_ms, 0)
+            response = cluster.grants("proxy1", "Check", node, **check_request)
+            self.assertTrue(response.allowed, response.verdict)
+            self.assertEqual(response.grant.id, grant.id)
+            self.assertGreater(response.valid_for_ms, 0)
         ended = cluster.grants("dev1", "Complete", cluster.nodes[1], grant_id=grant.id, reason="done")
         for node in cluster.nodes:
-            answer = cluster.grants("proxy1", "Check", node, **question)
-            self.assertFalse(answer.allowed)
-            self.assertEqual(answer.verdict, "NOT_ACTIVE")
-            self.assertGreaterEqual(answer.revision, ended.revision)
+            response = cluster.grants("proxy1", "Check", node, **check_request)
+            self.assertFalse(response.allowed)
+            self.assertEqual(response.verdict, "NOT_ACTIVE")
+            self.assertGreaterEqual(response.revision, ended.revision)
 
     def test_G3_never_late_a_grant_expires_by_itself_and_not_before(self):
         cluster, g = self.cluster, self.g
         watcher = Watcher(cluster, "proxy1", cluster.nodes[2])
         grant = cluster.request_active(duration_ms=300)
-        expired = eventually("its expiry", lambda: watcher.saw(grant.id, g.EVENT_EXPIRED))[0]
+        expired = eventually("the grant expires", lambda: watcher.saw(grant.id, g.EVENT_EXPIRED))[0]
         self.assertGreaterEqual(expired.time_ms, grant.deadline_ms)
         self.assertEqual(expired.grant.deadline_ms, grant.deadline_ms, "a deadline never moves")
         watcher.stop()
@@ -104,7 +104,7 @@ class MainJob(unittest.TestCase):
         now_ms = watcher.created.created.time_ms
         grant = cluster.request_active(not_before_ms=now_ms + 700, duration_ms=60_000)
         self.assertEqual(grant.state, g.APPROVED)
-        begun = eventually("its beginning", lambda: watcher.saw(grant.id, g.EVENT_ACTIVATED))[0]
+        begun = eventually("the grant is activated", lambda: watcher.saw(grant.id, g.EVENT_ACTIVATED))[0]
         self.assertGreaterEqual(begun.time_ms, now_ms + 700)
         self.assertEqual(begun.grant.deadline_ms, now_ms + 700 + 60_000)
         watcher.stop()
@@ -117,7 +117,7 @@ class MainJob(unittest.TestCase):
         with refused(self, OK.FAILED_PRECONDITION, "EXHAUSTED"):
             cluster.grants("proxy1", "Use", grant_id=grant.id)
 
-    def test_requests_are_denied_cancelled_and_lapse(self):
+    def test_requests_are_denied_cancelled_and_time_out(self):
         cluster, g = self.cluster, self.g
         ask = lambda **more: cluster.grants("dev1", "Request", subject=principal("dev1"), resource="host/web1", actions=["ssh"],
                                             justification="disk full", duration_ms=60_000, **more).grant
@@ -125,10 +125,10 @@ class MainJob(unittest.TestCase):
         self.assertEqual(cluster.grants("dev1", "Cancel", grant_id=ask().id, reason="solved").grant.state, g.CANCELLED)
         soon = cluster.status(cluster.nodes[0]).time_ms + 400
         lapsing = ask(pending_until_ms=soon)
-        eventually("it lapses",
+        eventually("the request times out",
                    lambda: cluster.grants("auditor", "Get", grant_id=lapsing.id).grant.state == g.TIMED_OUT)
 
-    def test_a_repeated_request_id_has_the_first_outcome(self):
+    def test_a_retried_request_id_returns_the_first_outcome(self):
         cluster = self.cluster
         fields = dict(request_id="ticket-4711", subject=principal("dev1"), resource="db/again", actions=["read"],
                       justification="retry", duration_ms=60_000)
@@ -139,7 +139,7 @@ class MainJob(unittest.TestCase):
         with refused(self, OK.ALREADY_EXISTS, "request_id"):
             cluster.grants("dev1", "Request", **{**fields, "resource": "db/other"})
 
-    def test_list_pages_through_what_matches_once(self):
+    def test_list_pages_return_each_matching_grant_once(self):
         cluster = self.cluster
         wanted = {cluster.request_active(resource=f"list/r{i}").id for i in range(25)}
         cluster.request_active(resource="elsewhere/r1")
@@ -164,7 +164,7 @@ class MainJob(unittest.TestCase):
             cluster.grants("auditor", "List", other, page_token=token, **fields)
         self.assertEqual(len(cluster.grants("auditor", "List", issuer, page_token=token, **fields).grants), 1)
 
-    def test_whoever_has_no_role_that_sees_all_sees_their_own(self):
+    def test_without_a_privileged_role_users_see_only_their_own_grants(self):
         cluster = self.cluster
         grant = cluster.request_active(resource="own/thing")
         self.assertEqual(cluster.grants("dev1", "Get", grant_id=grant.id).grant.id, grant.id)
@@ -185,19 +185,19 @@ class MainJob(unittest.TestCase):
         self.assertGreater(self.cluster.nodes[0].metric("lapse_revision"), 0)
         self.assertEqual(self.cluster.nodes[0].http("/nothing")[0], 404)
 
-    def test_metrics_tell_how_long_it_took(self):
+    def test_metrics_record_latencies(self):
         cluster, node = self.cluster, self.cluster.nodes[1]
         watcher = Watcher(cluster, "proxy1", node)
-        commits, syncs, told = (node.metric(f"lapse_{what}_seconds_count") for what in ("commit", "log_sync", "fanout"))
+        commits, syncs, fanouts = (node.metric(f"lapse_{what}_seconds_count") for what in ("commit", "log_sync", "fanout"))
         grant = cluster.request_active(resource="db/timed")
         cluster.grants("oncall", "Revoke", node, grant_id=grant.id, reason="seen enough")
         with refused(self, OK.FAILED_PRECONDITION):
             cluster.grants("oncall", "Revoke", node, grant_id=grant.id, reason="seen enough, again")
-        eventually("its end is told", lambda: watcher.saw(grant.id, self.g.EVENT_REVOKED))
+        eventually("the watch delivers the revocation", lambda: watcher.saw(grant.id, self.g.EVENT_REVOKED))
         watcher.stop()
         self.assertGreater(node.metric("lapse_commit_seconds_count"), commits)
         self.assertGreater(node.metric("lapse_log_sync_seconds_count"), syncs)
-        self.assertGreater(node.metric("lapse_fanout_seconds_count"), told)
+        self.assertGreater(node.metric("lapse_fanout_seconds_count"), fanouts)
         call = '{grpc_service="lapse.v1.Grants",grpc_method="Revoke"'
         self.assertGreaterEqual(node.metric(f"grpc_server_handled_total{call},grpc_code=\"OK\"}}"), 1)
         self.assertGreaterEqual(node.metric(f"grpc_server_handled_total{call},grpc_code=\"FailedPrecondition\"}}"), 1)
@@ -207,18 +207,18 @@ class MainJob(unittest.TestCase):
         assert_conventional(self, node.http("/metrics")[1])
 
     def test_the_services_are_found_by_reflection_alone(self):
-        """A client without our .proto files: descriptors from the server, messages made from them, a call that works."""
+        """A client without Lapse's .proto files builds messages from the server's descriptors and makes a successful call."""
         import reflection_client
         channel = self.cluster._cached("dev1", self.cluster.nodes[1])
         services = reflection_client.list_services(channel)
         for name in ["lapse.v1.Grants", "lapse.v1.Cluster", "grpc.health.v1.Health"]:
             self.assertIn(name, services)
         api = reflection_client.Api(channel, "lapse.v1.Grants")
-        answer = api.call("Request", dict(request_id="by-reflection", subject=principal("dev1"), resource="db/found",
+        response = api.call("Request", dict(request_id="by-reflection", subject=principal("dev1"), resource="db/found",
                                           actions=["read"], justification="no stubs", duration_ms=60_000))
-        self.assertEqual(answer.grant.resource, "db/found")
+        self.assertEqual(response.grant.resource, "db/found")
 
-    def test_status_tells_the_same_story_on_every_node(self):
+    def test_status_is_consistent_on_every_node(self):
         cluster = self.cluster
         state = cluster.assert_one_history()
         statuses = [cluster.status(node) for node in cluster.nodes]

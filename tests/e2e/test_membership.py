@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""What an operator does when a node's disk is gone: out with the old id, in with a new one (docs/operations/replace-node.md)."""
+"""Tests membership changes, such as replacing a node that has lost its disk by a node with a new ID (docs/operations/replace-node.md)."""
 
 import os
 import shutil
@@ -10,7 +10,7 @@ from harness import LAPSED, Cluster, Node, eventually, grpc, free_ports, generat
 
 class Membership(unittest.TestCase):
     def change(self, cluster, method, **fields):
-        """Only the leader changes the members; it may be another one by now."""
+        """Sends a membership change to the leader, and retries if the leader has changed or another change is in progress."""
         def attempt():
             try:
                 cluster.call("operator", "Cluster", method, cluster.leader(), timeout=10, **fields)
@@ -58,7 +58,7 @@ class Membership(unittest.TestCase):
             for grant in grants:
                 self.assertEqual(cluster.grants("auditor", "Get", fresh, grant_id=grant).grant.id, grant)
             cluster.assert_one_history()
-            # It counts: with one of the old ones dead, the other and the new one go on.
+            # The new node counts towards the quorum: writes continue while one of the old nodes is down.
             old = next(node for node in cluster.nodes if node.id != 4)
             old.kill()
             self.assertTrue(cluster.request_active(node=fresh).id)
@@ -66,7 +66,7 @@ class Membership(unittest.TestCase):
             eventually("the old one is ready", old.is_ready)
             cluster.assert_one_history()
 
-    def test_who_was_away_until_all_others_were_replaced_listens_to_whom_the_operator_names(self):
+    def test_a_node_that_missed_the_replacement_of_all_peers_rejoins_through_configured_addresses(self):
         with Cluster() as cluster:
             away = cluster.followers()[0]
             away.kill()
@@ -82,10 +82,10 @@ class Membership(unittest.TestCase):
                 cluster.nodes.remove(old)
             self.name_members(cluster, away)
             cluster.nodes.append(away.start())
-            eventually("it is ready", away.is_ready)
+            eventually("the node is ready", away.is_ready)
             cluster.assert_one_history()
 
-    def test_a_node_that_was_removed_says_so_and_ends(self):
+    def test_a_removed_node_logs_its_removal_and_exits(self):
         with Cluster() as cluster:
             removed = cluster.followers()[0]
             self.change(cluster, "RemoveNode", node_id=removed.id)
@@ -93,10 +93,10 @@ class Membership(unittest.TestCase):
             others = list(cluster.nodes)
             try:
                 for _ in range(2):
-                    self.assertEqual(removed.wait_exit(), os.EX_CONFIG, "systemd doesn't start it again")
+                    self.assertEqual(removed.wait_exit(), os.EX_CONFIG, "this exit code prevents a restart by systemd")
                     self.assertIn("this node was removed from the cluster", removed.log())
                     self.assertTrue(removed.dir.is_dir())
-                    # Also whoever comes back after the others have been restarted.
+                    # The node also exits if it returns after the other nodes have restarted.
                     for node in others:
                         node.kill()
                         node.start()
@@ -108,7 +108,7 @@ class Membership(unittest.TestCase):
                     removed.kill()
             self.assertTrue(cluster.request_active(node=others[0]).id)
 
-    def test_who_may_not_and_what_can_t_be(self):
+    def test_unauthorised_and_invalid_changes_are_rejected(self):
         with Cluster() as cluster:
             leader = cluster.leader()
             with refused(self, grpc.StatusCode.PERMISSION_DENIED, "operator"):
@@ -121,16 +121,16 @@ class Membership(unittest.TestCase):
             with refused(self, grpc.StatusCode.UNAVAILABLE, f"send the request to node {leader.id}"):
                 cluster.call("operator", "Cluster", "RemoveNode", follower, timeout=10, node_id=leader.id)
 
-    def test_a_node_that_never_came_is_taken_out_and_changes_go_on(self):
+    def test_a_node_that_never_joined_can_be_removed_and_changes_continue(self):
         with Cluster() as cluster:
             self.change(cluster, "AddNode", node_id=4, address="127.0.0.1:1")
             self.change(cluster, "RemoveNode", node_id=4)
-            eventually("it is out", lambda: len(cluster.status(cluster.leader()).nodes) == 3)
-            # Half of the voters would be left: one that answers, one that is dead.
+            eventually("the node is removed", lambda: len(cluster.status(cluster.leader()).nodes) == 3)
+            # Removing the reachable follower would leave two voters, of which one is dead.
             dead, other = cluster.followers()
             dead.kill()
             leader = cluster.leader()
-            eventually("its link is down", lambda: [n for n in cluster.status(leader).nodes if n.id == dead.id][0].link == "unreachable")
+            eventually("the node is unreachable", lambda: [n for n in cluster.status(leader).nodes if n.id == dead.id][0].link == "unreachable")
             with refused(self, grpc.StatusCode.FAILED_PRECONDITION, "only 1 of 2 voters would be reachable"):
                 cluster.call("operator", "Cluster", "RemoveNode", leader, timeout=10, node_id=other.id)
             self.change(cluster, "RemoveNode", node_id=dead.id)
@@ -142,8 +142,8 @@ class Membership(unittest.TestCase):
             node.peer_port = free_ports(1)[0]
             self.change(cluster, "AddNode", node_id=node.id, address=f"127.0.0.1:{node.peer_port}", update_address=True)
             node.start()
-            eventually("it is ready", node.is_ready)
-            # It counts again: with another one dead, a write takes it.
+            eventually("the node is ready", node.is_ready)
+            # The node counts towards the quorum again: with another node down, a write requires it.
             next(n for n in cluster.followers() if n is not node).kill()
             self.assertTrue(cluster.request_active().id)
 
@@ -151,7 +151,7 @@ class Membership(unittest.TestCase):
         with Cluster() as cluster:
             target = cluster.followers()[0]
             self.change(cluster, "TransferLeadership", node_id=target.id)
-            eventually("it leads", lambda: cluster.leader() is target)
+            eventually("the target is the leader", lambda: cluster.leader() is target)
 
             best, other = cluster.followers()
             self.assertIn("node 9 is not a member", cluster.said("operator", "cluster", "prefer", best.id, 9, code=5))

@@ -1,17 +1,16 @@
 #!/usr/bin/python3
 """Usage: tests/e2e/test_monitoring.py [--files]
 
-Checks dist/monitoring, in less than a minute; with --files only the first two, which need no cluster:
+Checks dist/monitoring in less than a minute. With --files, only the first two checks run, which need no cluster.
 
-1. The alerts pass their tests, and the tests notice when a threshold or a time changes (--files: when a threshold is raised).
-2. What an alert names as its runbook is there.
-3. On a real cluster with an agent, a proxy, a gateway and a prober, scraped by a real Prometheus, every query of the
-   dashboard has a result, and so has every alert's without its threshold. When a node is killed, Prometheus knows the alert.
-   An exposure reaches the gauge of every node and raises its alert, and an attestation clears both.
+1. The alerts pass their tests, and the tests fail when a threshold or a duration changes (with --files: when a threshold is raised).
+2. The runbook of each alert exists.
+3. A real Prometheus scrapes a real cluster with an agent, a proxy, a gateway and a prober. Every dashboard query has a result, and so has
+   every alert's query without its threshold. Killing a node raises an alert. An exposure appears in the gauge of every node and raises
+   its alert, and an attestation clears both.
 
-Needs a build (LAPSE_BUILD, else build/) and Debian's package "prometheus". Exit code: 0; 1 when something is wrong; 77
-when it is missing.
-"""
+Requires a build (LAPSE_BUILD, default build/) and Debian's package "prometheus". Exits with 0 on success, 1 on failure, and 77 if Prometheus is
+missing."""
 
 import contextlib
 import json
@@ -38,7 +37,7 @@ ALERTS, TESTS = "lapse-alerts.yml", "lapse-alerts.test.yml"
 EXIT_SKIPPED = 77
 RESOURCE = "db/prod/orders"
 
-# In the alerts' file each of these has a line of its own.
+# In the alerts file, each of these fields is on a separate line.
 ALERT = re.compile(r"- alert: (\w+)\n +expr: (.+) (?:<|>|>=) (-?\d+)\n")
 THRESHOLD = re.compile(r"(expr: .+ (?:<|>|>=) )(-?\d+)$", re.M)
 WAIT = re.compile(r"(for: )(\d+)(?=m$)", re.M)
@@ -50,22 +49,22 @@ def promtool(*args, where=MONITORING):
                           stderr=subprocess.STDOUT, text=True)
 
 
-def insist(truth, complaint):
+def require(truth, complaint):
     if not truth:
         sys.exit(f"test_monitoring.py: {complaint}")
 
 
-# --- the files alone
+# --- Checks of the files
 
 
 def check_rules():
     for args in (["check", "config", "prometheus.yml"], ["test", "rules", TESTS]):
         done = promtool(*args)
-        insist(done.returncode == 0, f"promtool {' '.join(args)}:\n{done.stdout}")
+        require(done.returncode == 0, f"promtool {' '.join(args)}:\n{done.stdout}")
 
 
 def failing_tests(alerts):
-    """The alerts whose tests fail when the file of alerts is this one."""
+    """Returns the names of the alerts whose tests fail with this content of the alerts file."""
     with tempfile.TemporaryDirectory(prefix="lapse-alerts-") as directory:
         (pathlib.Path(directory) / ALERTS).write_text(alerts)
         shutil.copy(MONITORING / TESTS, directory)
@@ -73,35 +72,35 @@ def failing_tests(alerts):
 
 
 def check_tests_notice(alerts, thorough):
-    """All alerts are changed at once: each has a test that looks at no other one."""
+    """Asserts that the tests detect changed alerts. All alerts can be changed at once, because each test covers only one alert."""
     names = {name for name, _, _ in ALERT.findall(alerts)}
-    insist(len(names) == alerts.count("- alert:"), "an alert's expr doesn't end with a comparison and a whole number")
+    require(len(names) == alerts.count("- alert:"), "an alert's expr doesn't end with a comparison and a whole number")
     waiting = {name for name in names if re.search(rf"alert: {name}\n.*\n +for:", alerts)}
     changes = [("threshold", THRESHOLD, 1, names), ("threshold", THRESHOLD, -1, names), ("time", WAIT, 1, waiting), ("time", WAIT, -1, waiting)]
     for what, pattern, step, concerned in changes if thorough else changes[:1]:
         changed = pattern.sub(lambda found: f"{found[1]}{int(found[2]) + step}", alerts)
         unnoticed = concerned - failing_tests(changed)
-        insist(not unnoticed, f"no test notices when the {what} changes by {step:+} in: {', '.join(sorted(unnoticed))}")
+        require(not unnoticed, f"no test notices when the {what} changes by {step:+} in: {', '.join(sorted(unnoticed))}")
 
 
 def anchors(document):
-    """As GitHub makes them of headings."""
+    """Returns the anchors that GitHub generates from the document's headings."""
     headings = re.findall(r"^#+ (.+)$", (ROOT / document).read_text(), re.M)
     return {re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-") for heading in headings}
 
 
 def check_runbooks(alerts):
     runbooks = RUNBOOK.findall(alerts)
-    insist(len(runbooks) == alerts.count("- alert:"), "an alert has no runbook")
+    require(len(runbooks) == alerts.count("- alert:"), "an alert has no runbook")
     missing = [f"{document}#{anchor}" for document, anchor in runbooks if anchor not in anchors(document)]
-    insist(not missing, f"no such section: {', '.join(missing)}")
+    require(not missing, f"no such section: {', '.join(missing)}")
 
 
-# --- a real Prometheus
+# --- Checks with a real Prometheus
 
 
 class Prometheus(Process):
-    """With the configuration that Lapse ships; only addresses and intervals are others here."""
+    """Runs Prometheus with the shipped configuration. Only addresses and intervals are changed."""
 
     def __init__(self, cluster, point_ports, prober_port):
         self.port = free_ports(1)[0]
@@ -117,9 +116,9 @@ class Prometheus(Process):
                          f"--storage.tsdb.path={cluster.dir}/prometheus", f"--web.listen-address=127.0.0.1:{self.port}")
 
     def query(self, expression):
-        """(labels, value) of each sample; NaN, what a quantile of nothing is, counts as none."""
+        """Returns (labels, value) for each sample. It omits NaN, which is the quantile of an empty histogram."""
         status, _, body = fetch(self.port, "/api/v1/query?" + urllib.parse.urlencode({"query": expression}))
-        insist(status in (0, 200, 503), f"{expression}: {body}")  # 0, 503: it is starting
+        require(status in (0, 200, 503), f"{expression}: {body}")  # 0 and 503 occur during startup.
         samples = json.loads(body)["data"]["result"] if status == 200 else []
         return [(sample["metric"], float(sample["value"][1])) for sample in samples if sample["value"][1] != "NaN"]
 
@@ -127,7 +126,7 @@ class Prometheus(Process):
         return next((value for _, value in self.query(expression)), 0)
 
     def wait_scraped(self, targets, times):
-        """Each of the targets so often from now on."""
+        """Waits until all `targets` targets are up and have been scraped `times` more times."""
         scraped = "min(count_over_time(up[1h]))"
         enough = self.number(scraped) + times
         eventually("everything is scraped", pause_s=0.2,
@@ -135,15 +134,15 @@ class Prometheus(Process):
 
 
 def agent(cluster, metrics_port):
-    """Its metrics are open to Prometheus as the document says, but for the address."""
-    certificate, key, authorities = cluster.pki.files("proxy1")
+    """Returns an agent that exposes its metrics as documented. Only the address is changed."""
+    certificate, key, ca_file = cluster.pki.files("proxy1")
     config = cluster.dir / "agent.conf"
     config.write_text(f"""
 [cluster]
 endpoints = {",".join(node.endpoint for node in cluster.nodes)}
 certificate = {certificate}
 key = {key}
-ca-file = {authorities}
+ca-file = {ca_file}
 [point]
 id = db1
 scope = db/*
@@ -156,7 +155,7 @@ state = {cluster.dir}/sessions
 
 
 def proxy(cluster, at_the_end):
-    """In front of a database of its own, whose standing access it lists."""
+    """Returns a proxy for a new database, whose standing access the proxy lists."""
     from postgres import Postgres
     from test_proxy import SCHEMA, Proxy
     server = at_the_end.enter_context(Postgres())
@@ -165,17 +164,17 @@ def proxy(cluster, at_the_end):
 
 
 def prober(cluster, at_the_end):
-    """Tests a web server of its own each second."""
+    """Returns a prober that tests a new web server every second."""
     from prober import Prober, Web
     directory = cluster.dir / "web"
     directory.mkdir()
-    cluster.dir.chmod(0o755)  # nginx' worker is another user
+    cluster.dir.chmod(0o755)  # The nginx worker runs as another user.
     endpoints = ",".join(node.endpoint for node in cluster.nodes)
     web = Web(directory, endpoints, cluster.pki.files("proxy1"), at_the_end.callback)
-    return Prober(cluster, {"reports": web.door()}, interval_s=1)
+    return Prober(cluster, {"reports": web.target()}, interval_s=1)
 
 
-# A program in whose session it is: it ends with its access.
+# A program that opens a session at the agent, and is terminated when its access ends.
 SESSION = """
 import json, socket, sys, time
 agent = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET)
@@ -189,12 +188,12 @@ sys.exit(1)
 
 
 def use(cluster):
-    """One of everything that the dashboard counts."""
+    """Performs each operation that the dashboard counts."""
     grant = cluster.request_active(resource=RESOURCE)
     session = subprocess.Popen([sys.executable, "-c", SESSION, cluster.dir / "local.sock", RESOURCE])
     eventually("the session is known", lambda: cluster.lapse("operator", "sessions", "--output", "id").stdout)
     cluster.said("oncall", "revoke", grant.id)
-    insist(session.wait() < 0, "the session's program was not ended")
+    require(session.wait() < 0, "the session's program was not ended")
     cluster.said("operator", "cluster", "backup", cluster.dir / "lapse.backup")
 
 
@@ -223,7 +222,7 @@ def dashboard_queries():
 
 
 def check_on_cluster(queries):
-    """Returns the queries without a result."""
+    """Returns the queries that have no result."""
     with Cluster() as cluster, contextlib.ExitStack() as at_the_end:
         metrics_port, = free_ports(1)
         tester, database = prober(cluster, at_the_end), proxy(cluster, at_the_end)
@@ -234,15 +233,15 @@ def check_on_cluster(queries):
             process.start()
         prometheus.wait_scraped(7, times=2)
         use(cluster)
-        eventually("the door is tested", lambda: tester.metric("lapse_probe_rounds_total", "reports") >= 2)
+        eventually("the target is probed", lambda: tester.metric("lapse_probe_rounds_total", "reports") >= 2)
         prometheus.wait_scraped(7, times=3)
-        # Only the one that is left out is the fault of a busy machine.
-        eventually("the cluster is well, and no alert says otherwise",
+        # LapseCoreSlow is excluded, because a busy machine can raise it.
+        eventually("no alert is active",
                    lambda: not prometheus.query('ALERTS{alertname!="LapseCoreSlow"}'))
         empty = [f"{name}: {expression}" for name, expression in queries if not prometheus.query(expression)]
         check_exposure_alert(cluster, prometheus)
         cluster.nodes[2].kill()
-        eventually("Prometheus knows the alert", lambda: prometheus.query('ALERTS{alertname="LapseNodeDown"}'))
+        eventually("Prometheus raises the alert", lambda: prometheus.query('ALERTS{alertname="LapseNodeDown"}'))
     return empty
 
 
@@ -262,7 +261,7 @@ def main():
         return 0
     queries = [*dashboard_queries(), *((name, expression) for name, expression, _ in ALERT.findall(alerts))]
     empty = check_on_cluster(queries)
-    insist(not empty, "no result for\n  " + "\n  ".join(empty))
+    require(not empty, "no result for\n  " + "\n  ".join(empty))
     print(f"{alerts.count('- alert:')} alerts are tested, {len(queries)} queries have results")
     return 0
 

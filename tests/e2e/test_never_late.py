@@ -1,16 +1,16 @@
 #!/usr/bin/python3
-"""G3 with real processes: what leader changes, restarts and clocks must not do to a deadline."""
+"""Tests G3 with real processes: leader changes, restarts and clocks must not postpone a deadline."""
 
 import time
 import unittest
 
 from harness import Cluster, eventually, grpc, generated, messages, principal
 
-Cluster.timing = {}  # elections are the subject
+Cluster.timing = {}  # These tests exercise elections.
 
 
 def wait_for_end(test, cluster, grant, node):
-    """Watches from before: the one end of the grant, as events with (state, time, deadline)."""
+    """Returns the event that ends the grant, or None if the deadline had passed before the watch began."""
     g = messages("grant")
     stream = cluster.watch("proxy1", node, snapshot=True)
     for item in stream:
@@ -41,28 +41,28 @@ class NeverLate(unittest.TestCase):
                 self.assertEqual(event.type, g.EVENT_EXPIRED)
                 self.assertEqual(event.grant.deadline_ms, grant.deadline_ms, "the deadline was moved")
                 self.assertGreaterEqual(event.time_ms, grant.deadline_ms)
-                answer = cluster.grants("proxy1", "Check", survivor, subject=principal("dev1"), resource="db/prod/orders", action="read")
-                self.assertFalse(answer.allowed)
+                response = cluster.grants("proxy1", "Check", survivor, subject=principal("dev1"), resource="db/prod/orders", action="read")
+                self.assertFalse(response.allowed)
                 print(f"leader killed before the deadline; expired {event.time_ms - grant.deadline_ms} ms after it (cluster time)")
                 leader.start()
                 cluster.wait_ready()
 
     def test_G3_never_late_no_node_allows_after_the_deadline_even_before_the_expiry_is_committed(self):
-        """Checks are asked all the time around the deadline, on every node: cluster time alone decides, not the event."""
+        """Checks run continuously on every node around the deadline. The result depends only on cluster time, not on the expiry event."""
         with Cluster() as cluster:
             grant = cluster.request_active(duration_ms=800)
-            question = dict(subject=principal("dev1"), resource="db/prod/orders", action="read")
+            check_request = dict(subject=principal("dev1"), resource="db/prod/orders", action="read")
             allowed_until = 0
             while True:
-                answers = [cluster.grants("proxy1", "Check", node, **question) for node in cluster.nodes]
-                for answer in answers:
-                    if answer.allowed:
-                        allowed_until = max(allowed_until, answer.time_ms)
-                        self.assertLess(answer.time_ms, grant.deadline_ms)
-                        self.assertLessEqual(answer.valid_for_ms, grant.deadline_ms - answer.time_ms)
-                if not any(a.allowed for a in answers) and answers[0].time_ms > grant.deadline_ms + 200:
+                responses = [cluster.grants("proxy1", "Check", node, **check_request) for node in cluster.nodes]
+                for response in responses:
+                    if response.allowed:
+                        allowed_until = max(allowed_until, response.time_ms)
+                        self.assertLess(response.time_ms, grant.deadline_ms)
+                        self.assertLessEqual(response.valid_for_ms, grant.deadline_ms - response.time_ms)
+                if not any(a.allowed for a in responses) and responses[0].time_ms > grant.deadline_ms + 200:
                     break
-            self.assertGreater(allowed_until, grant.deadline_ms - 500, "it was allowed until close to its deadline")
+            self.assertGreater(allowed_until, grant.deadline_ms - 500, "access must be allowed until shortly before the deadline")
 
     def test_G3_never_late_a_dead_cluster_does_not_prolong_a_grant(self):
         g = messages("grant")
@@ -74,14 +74,14 @@ class NeverLate(unittest.TestCase):
             for node in cluster.nodes:
                 node.start()
             cluster.wait_ready()
-            answer = cluster.grants("proxy1", "Check", subject=principal("dev1"), resource="db/prod/orders", action="read")
-            self.assertFalse(answer.allowed)
-            ended = eventually("its expiry", lambda: [x for x in [cluster.grants("auditor", "Get", grant_id=grant.id).grant]
+            response = cluster.grants("proxy1", "Check", subject=principal("dev1"), resource="db/prod/orders", action="read")
+            self.assertFalse(response.allowed)
+            ended = eventually("the grant expires", lambda: [x for x in [cluster.grants("auditor", "Get", grant_id=grant.id).grant]
                                                      if x.state == g.EXPIRED])[0]
             self.assertEqual(ended.deadline_ms, grant.deadline_ms)
 
-    def test_a_paused_leader_s_stale_answers_are_never_given(self):
-        """After SIGCONT an old leader must not answer a read from before: it has no quorum until it has heard of the new term."""
+    def test_a_paused_leader_serves_no_stale_read(self):
+        """After SIGCONT, the old leader must not serve a read from its outdated state, because it has no quorum in its old term."""
         with Cluster() as cluster:
             grant = cluster.request_active()
             leader = cluster.leader()
@@ -89,9 +89,9 @@ class NeverLate(unittest.TestCase):
             leader.pause()
             revoked = cluster.grants("operator", "Revoke", others[0], grant_id=grant.id, reason="while paused")
             leader.resume()
-            answer = cluster.grants("proxy1", "Check", leader, subject=principal("dev1"), resource="db/prod/orders", action="read")
-            self.assertFalse(answer.allowed)
-            self.assertGreaterEqual(answer.revision, revoked.revision)
+            response = cluster.grants("proxy1", "Check", leader, subject=principal("dev1"), resource="db/prod/orders", action="read")
+            self.assertFalse(response.allowed)
+            self.assertGreaterEqual(response.revision, revoked.revision)
 
 
 if __name__ == "__main__":

@@ -1,8 +1,8 @@
 #!/usr/bin/python3
-"""pam_lapse.so in programs that Lapse did not write: Debian's pamtester, sudo and sshd, with a real agent and a real cluster.
+"""Tests pam_lapse.so in Debian's pamtester, sudo and sshd, with a real agent and a real cluster.
 
-Runs in a mount namespace of its own, where /etc/pam.d and /etc/sudoers are private: nothing of this machine's configuration is touched, whatever
-becomes of this process. That takes root."""
+The test runs in its own mount namespace with a private /etc/pam.d and /etc/sudoers, so it cannot change the machine's configuration even if it
+crashes. This requires root."""
 
 import contextlib
 import http.client
@@ -34,13 +34,13 @@ MODULE = BUILD / "client" / "pam_lapse.so"
 RECEIVED_WAIT, ENFORCED_WAIT = 1, 2
 ENFORCED, FAILED, LEASE_EXPIRED = 1, 2, 3
 TOOL, TOOL_RUNS_ON = "lapse-test-tool", "lapse-test-runs-on"
-USER = "nobody"  # who invokes sudo; exists everywhere
+USER = "nobody"  # The user that invokes sudo. It exists on every system.
 
-# For an agent without rights on cgroups, as in most containers.
+# A command prefix that denies the agent write access to cgroups, as in most containers.
 WITHOUT_CGROUPS = ("unshare", "--mount", "--propagation", "private", "sh", "-c",
                    "for tree in /sys/fs/cgroup /sys/fs/cgroup/unified; do ! mountpoint -q $tree || mount -o remount,bind,ro $tree; done; exec \"$@\"", "sh")
 
-# When it is told to end, it forks on and on, each parent gone at once. The file grows for as long as it lives.
+# A program that forks repeatedly after it is signalled, with each parent exiting at once. It appends to a file for as long as it runs.
 HOPPER = """
 import os, signal, sys, time
 told = []
@@ -58,7 +58,7 @@ while time.monotonic() < until:
     os.write(out, b".")
 """
 
-# A shell with children of all kinds: plain, of another session, orphaned, deaf to signals. Each writes its pid.
+# A shell with several kinds of children: ordinary, in another session, and orphaned with signals ignored. Each process writes its pid.
 SESSION = """
 echo $$ >>{pids}
 sh -c 'echo $$ >>{pids}; exec sleep 1000' &
@@ -69,7 +69,7 @@ wait
 
 
 def is_alive(pid):
-    """A zombie does nothing any more."""
+    """Returns whether the process exists and is not a zombie."""
     try:
         stat = pathlib.Path(f"/proc/{pid}/stat").read_text()
     except OSError:
@@ -137,8 +137,8 @@ state = {self.state}
     def log(self):
         return self.log_path.read_text() if self.log_path.exists() else ""
 
-    def say(self, text):
-        """What the agent answers to one datagram."""
+    def send(self, text):
+        """Sends one datagram to the agent and returns the response."""
         with socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as s:
             s.settimeout(60)
             s.connect(str(self.socket))
@@ -147,7 +147,7 @@ state = {self.state}
 
 
 class Session:
-    """A program that runs in a session of PAM, and its processes."""
+    """A program that runs in a PAM session, with its child processes."""
 
     def __init__(self, test, name, *args, **kwargs):
         self.test = test
@@ -207,7 +207,7 @@ class PamTest(unittest.TestCase):
         pathlib.Path("/etc/pam.d/lapse-test-account").write_text("auth required pam_permit.so\n" + line("account", "%i", "host/account", "sudo") +
                                                                  "session required pam_permit.so\n")
         pathlib.Path("/etc/pam.d/lapse-test-token").write_text(line("auth", "%u", "host/%h", "login"))
-        # One user of sudo for each service.
+        # Each PAM service has its own sudo user.
         pathlib.Path("/etc/sudoers").write_text(f"""
 bin ALL=(ALL:ALL) NOPASSWD: ALL
 {USER} ALL=(ALL:ALL) NOPASSWD: ALL
@@ -223,11 +223,11 @@ Defaults:sys pam_service=lapse-test-account
     # --- Grants
 
     def grant(self, user, resource, action, duration_ms=600_000, **fields):
-        """Active, and known to the agent."""
+        """Creates an active grant and waits until the agent has received it."""
         asked = self.cluster.grants("dev1", "Request", subject=f"user:{user}", resource=resource, actions=[action],
                                     justification="look at the disk", duration_ms=duration_ms, **fields)
         grant = self.cluster.grants("oncall", "Approve", grant_id=asked.grant.id, comment="go ahead").grant
-        self.agent.say({"op": "check", "subject": "user:x", "resource": resource, "action": action, "revision": grant.revision})
+        self.agent.send({"op": "check", "subject": "user:x", "resource": resource, "action": action, "revision": grant.revision})
         self.addCleanup(self.revoke_quietly, grant)
         return grant
 
@@ -235,7 +235,7 @@ Defaults:sys pam_service=lapse-test-account
         try:
             self.cluster.grants("operator", "Revoke", grant_id=grant.id, reason="the test is over", wait=RECEIVED_WAIT)
         except grpc.RpcError:
-            pass  # ended already
+            pass  # The grant has already ended.
 
     def revoke(self, grant, **fields):
         return self.cluster.grants("oncall", "Revoke", grant_id=grant.id, reason="no longer needed", wait=ENFORCED_WAIT, **fields).barrier
@@ -248,8 +248,8 @@ Defaults:sys pam_service=lapse-test-account
         eventually("the agent resolves the grant's exposures", lambda: not self.exposures(grant))
 
     def receipts(self, grant):
-        answer = self.cluster.call("operator", "Enforcement", "GetBarrier", grant_id=grant.id)
-        return {(receipt.point, receipt.level): receipt.reason for receipt in answer.receipts}
+        response = self.cluster.call("operator", "Enforcement", "GetBarrier", grant_id=grant.id)
+        return {(receipt.point, receipt.level): receipt.reason for receipt in response.receipts}
 
     # --- Programs
 
@@ -276,20 +276,20 @@ Defaults:sys pam_service=lapse-test-account
             self.agent.stop()
             self.agent.start()
 
-    # --- Who gets in
+    # --- Admission
 
-    def test_without_a_grant_nobody_gets_in_and_is_told_why(self):
+    def test_without_a_grant_access_is_denied_with_a_reason(self):
         host = socket.gethostname().lower()
-        code, said = self.pamtester(TOOL, "dev1", "acct_mgmt")
+        code, output = self.pamtester(TOOL, "dev1", "acct_mgmt")
         self.assertNotEqual(code, 0)
-        self.assertIn(f"no active grant for login on host/{host}", said)
-        self.assertIn("lapse request", said)
-        code, said = self.pamtester(TOOL, "dev1", "open_session")
+        self.assertIn(f"no active grant for login on host/{host}", output)
+        self.assertIn("lapse request", output)
+        code, output = self.pamtester(TOOL, "dev1", "open_session")
         self.assertNotEqual(code, 0, "a session was opened without a grant")
-        code, said = self.sudo("id", "-u")
-        self.assertEqual((code != 0, "no active grant for sudo on host/web1" in said), (True, True), said)
+        code, output = self.sudo("id", "-u")
+        self.assertEqual((code != 0, "no active grant for sudo on host/web1" in output), (True, True), output)
 
-    def test_with_a_grant_the_person_gets_in_and_nobody_else(self):
+    def test_with_a_grant_only_its_subject_is_admitted(self):
         self.grant("dev1", f"host/{socket.gethostname().lower()}", "login")
         self.assertEqual(self.pamtester(TOOL, "dev1", "acct_mgmt", "open_session", "close_session")[0], 0)
         for user in ("dev2", "dev1/x", "../dev1", "dev1 ", "*", "host:dev1"):
@@ -303,7 +303,7 @@ Defaults:sys pam_service=lapse-test-account
         self.assertEqual(self.cluster.grants("auditor", "Get", grant_id=grant.id).grant.times_used, 1)
 
     def logged(self, *command):
-        """What the command prints, and what it says to the system's log: it gets a /dev of its own, with a log that is ours."""
+        """Runs the command with a private /dev/log, and returns its exit code, its output and its syslog messages."""
         directory = pathlib.Path(tempfile.mkdtemp(dir=self.cluster.dir))
         (directory / "dev").mkdir()
         with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as log:
@@ -319,61 +319,61 @@ Defaults:sys pam_service=lapse-test-account
                     lines.append(log.recv(8192).decode())
         return done.returncode, done.stdout, "\n".join(lines)
 
-    def test_people_of_a_directory_get_in_by_the_names_that_it_gives_them(self):
+    def test_people_from_a_directory_service_are_admitted_under_their_directory_names(self):
         host = f"host/{socket.gethostname().lower()}"
         for user in ("dev7@corp.example", "o'dev", "dév"):
             self.assertNotEqual(self.pamtester(TOOL, user, "acct_mgmt")[0], 0, user)
             self.grant(user, host, "login")
             self.assertEqual(self.pamtester(TOOL, user, "acct_mgmt", "open_session", "close_session")[0], 0, user)
-        # Of an own domain they are the cluster's people.
+        # A name in a local domain refers to the cluster's user of that name.
         self.grant("dev7", host, "login")
         self.assertEqual(self.pamtester(TOOL, f"dev7@{harness.DOMAIN}", "acct_mgmt")[0], 0)
 
-    def test_who_is_refused_for_an_apostrophe_can_paste_the_command_that_helps(self):
-        said = self.pamtester(TOOL, "o'ther", "acct_mgmt")[1]
-        command = next(line for line in said.splitlines() if "lapse request" in line).partition("Request one: ")[2]
+    def test_with_a_denied_name_that_has_an_apostrophe_the_suggested_command_works(self):
+        output = self.pamtester(TOOL, "o'ther", "acct_mgmt")[1]
+        command = next(line for line in output.splitlines() if "lapse request" in line).partition("Request one: ")[2]
         done = harness.run("bash", "-c", f"{command} --output id", env=self.cluster.environment("dev1"))
         self.assertEqual(self.cluster.grants("dev1", "Get", grant_id=done.stdout.strip()).grant.subject, "user:o'ther")
 
-    def test_a_name_that_can_not_be_used_is_refused_with_what_to_do(self):
-        code, said, log = self.logged("pamtester", TOOL, "CORP\\dev7", "acct_mgmt")
+    def test_a_name_that_is_invalid_is_refused_with_advice(self):
+        code, output, log = self.logged("pamtester", TOOL, "CORP\\dev7", "acct_mgmt")
         self.assertNotEqual(code, 0)
-        self.assertIn("NAME@DOMAIN", said)
+        self.assertIn("NAME@DOMAIN", output)
         self.assertIn("user=CORP\\dev7", log)
         self.assertIn("winbind use default domain = yes", log)
-        code, said, log = self.logged("pamtester", "lapse-test-domain", "dev7@corp.example", "acct_mgmt")
+        code, output, log = self.logged("pamtester", "lapse-test-domain", "dev7@corp.example", "acct_mgmt")
         self.assertNotEqual(code, 0)
         self.assertIn("subject=user:%u", log)
 
-    def test_the_lines_of_the_manual_page_let_in_who_asks_as_it_says(self):
+    def test_the_lines_of_the_manual_page_admit_a_user_with_the_documented_grant(self):
         page = "docs/man/pam_lapse.8"
         for action, who, pam_user in (("sudo", ["-I", "ruser=dev1"], "root"), ("ssh", [], "dev1")):
             lines = documents.block(page, f"action={action}", "session required")
             pathlib.Path("/etc/pam.d/lapse-test-page").write_text(lines.replace("pam_lapse.so", f"{MODULE} socket={self.agent.socket}"))
-            # On a machine that is called as the page's is.
-            let_in = lambda: harness.run("unshare", "--uts", "sh", "-c", 'hostname web1 && exec "$@"', "sh", "pamtester", *who, "lapse-test-page", pam_user,
+            # Use the host name from the manual page.
+            try_login = lambda: harness.run("unshare", "--uts", "sh", "-c", 'hostname web1 && exec "$@"', "sh", "pamtester", *who, "lapse-test-page", pam_user,
                                          "acct_mgmt", "open_session", "close_session", check=False).returncode
-            self.assertNotEqual(let_in(), 0, action)
+            self.assertNotEqual(try_login(), 0, action)
             command = documents.block(page, "lapse request").replace("--action sudo", f"--action {action}")
             grant = harness.run("bash", "-c", f"{command.strip()} --output id", env=self.cluster.environment("dev1")).stdout.strip()
             self.addCleanup(self.revoke_quietly, self.cluster.grants("oncall", "Approve", grant_id=grant).grant)
-            eventually(f"the person gets in for {action}", lambda: let_in() == 0)
+            eventually(f"the user is admitted for {action}", lambda: try_login() == 0)
 
-    def test_a_grants_token_is_its_subjects_password(self):
+    def test_a_grants_token_authenticates_its_subject(self):
         host = f"host/{socket.gethostname().lower()}"
         mine, theirs = self.grant("dev1", host, "login"), self.grant("dev2", host, "login")
         token = {grant.id: self.cluster.said(user, "token", grant.id, "--output", "id").strip() for user, grant in (("dev1", mine), ("dev2", theirs))}
-        lets_in = lambda user, password: subprocess.run(["pamtester", "lapse-test-token", user, "authenticate"], input=password + "\n", text=True,
+        is_admitted = lambda user, password: subprocess.run(["pamtester", "lapse-test-token", user, "authenticate"], input=password + "\n", text=True,
                                                         stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=harness.WAIT_TIMEOUT_S).returncode == 0
-        eventually("dev1 gets in", lambda: lets_in("dev1", token[mine.id]))
+        eventually("dev1 is admitted", lambda: is_admitted("dev1", token[mine.id]))
         for user, password in (("dev1", token[theirs.id]), ("dev2", token[mine.id]), ("dev1", token[mine.id][:-1]), ("dev1", "secret"), ("dev1", "")):
-            self.assertFalse(lets_in(user, password), (user, password))
+            self.assertFalse(is_admitted(user, password), (user, password))
         self.revoke(mine)
-        self.assertFalse(lets_in("dev1", token[mine.id]))
+        self.assertFalse(is_admitted("dev1", token[mine.id]))
 
     @unittest.skipUnless(is_installed() and pathlib.Path("/usr/lib/mysql/plugin/auth_pam.so").exists(), "MariaDB is not installed: install mariadb-server")
     def test_mariadb_takes_a_grants_token_for_a_password(self):
-        """By the lines of the manual page."""
+        """Uses the configuration from the manual page."""
         lines = documents.block("docs/man/pam_lapse.8", "auth required", "db/prod/orders")
         pathlib.Path("/etc/pam.d/mariadb").write_text(lines.replace("pam_lapse.so", f"{MODULE} socket={self.agent.socket}").replace("db/prod", "host"))
         server = self.enterContext(Mariadb("mysql", ["--plugin-load-add=auth_pam"]))
@@ -381,12 +381,12 @@ Defaults:sys pam_service=lapse-test-account
         grant = self.grant("dev1", "host/orders", "connect")
         token = self.cluster.said("dev1", "token", grant.id).strip()
         enter = lambda password: server.query("dev1", "SELECT CURRENT_USER()", f"--password={password}")
-        eventually("dev1 gets in", lambda: enter(token).stdout == "dev1@%\n")
+        eventually("dev1 is admitted", lambda: enter(token).stdout == "dev1@%\n")
         self.assertIn("Access denied", enter("secret").stderr)
         self.revoke(grant)
         self.assertIn("Access denied", enter(token).stderr)
 
-    def test_a_wrong_argument_lets_nobody_in(self):
+    def test_a_wrong_module_argument_denies_all_access(self):
         self.grant("dev1", f"host/{socket.gethostname().lower()}", "login")
         self.assertNotEqual(self.pamtester("lapse-test-wrong", "dev1", "acct_mgmt")[0], 0)
         self.assertNotEqual(self.pamtester("lapse-test-wrong", "dev1", "open_session")[0], 0)
@@ -397,11 +397,11 @@ Defaults:sys pam_service=lapse-test-account
         self.assertEqual(self.sudo("-u", "daemon", "id", "-un"), (0, "daemon\n"))
 
     def test_the_tutorials_lines_leave_no_other_way_to_root(self):
-        """Debian's own files, where everybody knows every password."""
+        """Uses Debian's PAM files, but accepts every password."""
         services = pathlib.Path("/etc/pam.d")
         before = {path: path.read_text() for path in services.iterdir()}
         self.addCleanup(lambda: [path.write_text(before[path]) if path in before else path.unlink() for path in services.iterdir()])
-        debians = pathlib.Path(f"/proc/{os.getppid()}/root/etc/pam.d")  # ours are private
+        debians = pathlib.Path(f"/proc/{os.getppid()}/root/etc/pam.d")  # The host's files, outside the private mount.
         for name in "sudo", "sudo-i", "su", "su-l", "common-account", "common-session", "common-session-noninteractive", "common-password":
             shutil.copy(debians / name, services)
         (services / "common-auth").write_text("auth required pam_permit.so\n")
@@ -416,7 +416,7 @@ Defaults:sys pam_service=lapse-test-account
                     yield name
 
         def named():
-            """By lapse agent --check, of these ways."""
+            """Returns the services in `ways` that `lapse agent --check` reports."""
             done = harness.run(LAPSE, "agent", "--config", self.agent.dir / "agent.conf", "--check", check=False)
             services = {line.partition(":")[0] for line in done.stdout.splitlines()} & set(ways)
             self.assertFalse(services and done.returncode == 0, done.stdout)
@@ -435,38 +435,38 @@ Defaults:sys pam_service=lapse-test-account
 
         self.grant("bin", "host/web1", "sudo")
         self.assertLessEqual({"sudo", "sudo-i"}, set(lead_to_root()))
-        self.assertEqual(harness.run("su", "-c", "id -u", "daemon", "-s", "/bin/sh").stdout, f"{pwd.getpwnam('daemon').pw_uid}\n", "root's own su")
+        self.assertEqual(harness.run("su", "-c", "id -u", "daemon", "-s", "/bin/sh").stdout, f"{pwd.getpwnam('daemon').pw_uid}\n", "su must still work for root")
 
     def test_a_counted_grant_is_spent_once_for_account_and_session(self):
         self.grant("daemon", "host/counted", "sudo", max_uses=3)
         self.assertEqual(self.sudo("true", user="daemon")[0], 0)
         self.assertEqual(self.sudo("true", user="daemon")[0], 0)
-        self.sudo("true", user="daemon")  # the last use ends the grant, and so this session, perhaps before it is over
+        self.sudo("true", user="daemon")  # The last use ends the grant, which may terminate this session before it finishes.
         self.assertNotEqual(self.sudo("true", user="daemon")[0], 0)
 
-    def test_without_the_agent_nobody_gets_in(self):
+    def test_without_the_agent_all_access_is_denied(self):
         self.grant(USER, "host/web1", "sudo")
         self.agent.stop(signal.SIGKILL)
         try:
-            code, said = self.sudo("id", "-u")
+            code, output = self.sudo("id", "-u")
             self.assertNotEqual(code, 0)
-            self.assertIn("the access check failed", said)
+            self.assertIn("the access check failed", output)
         finally:
             self.agent.start()
         self.assertEqual(self.sudo("id", "-u"), (0, "0\n"))
 
-    def test_an_agent_that_hangs_lets_nobody_in(self):
+    def test_an_agent_that_hangs_causes_all_access_to_be_denied(self):
         self.grant(USER, "host/web1", "sudo")
         self.agent.process.send_signal(signal.SIGSTOP)
         tasks = pathlib.Path(f"/proc/{self.agent.process.pid}/task")
-        eventually("all its threads are stopped", lambda: all((task / "stat").read_text().rpartition(")")[2].split()[0] == "T" for task in tasks.iterdir()))
+        eventually("all threads of the agent are stopped", lambda: all((task / "stat").read_text().rpartition(")")[2].split()[0] == "T" for task in tasks.iterdir()))
         try:
             self.assertNotEqual(self.sudo("id", "-u")[0], 0)
         finally:
             self.agent.process.send_signal(signal.SIGCONT)
         eventually("the agent decides again", self.agent.is_ready)
 
-    # --- Who has to go
+    # --- Termination
 
     def test_an_enforced_revocation_leaves_no_process_of_the_session(self):
         grant = self.grant(USER, "host/web1", "sudo")
@@ -475,14 +475,14 @@ Defaults:sys pam_service=lapse-test-account
         barrier = self.revoke(grant)
         left = session.alive()
         took = time.monotonic() - began
-        self.assertEqual(left, [], "the revocation was enforced, and processes of the session live")
+        self.assertEqual(left, [], "the revocation was enforced, but processes of the session are still running")
         self.assertEqual((barrier.enforced, barrier.failed), (barrier.points, 0))
         self.assertEqual(set(self.receipts(grant)), {("host1", ENFORCED)})
         session.process.wait(harness.WAIT_TIMEOUT_S)
         self.assertNotEqual(self.sudo("id", "-u")[0], 0)
         print(f"revoked; a session with a process that ignores signals was gone after {took:.2f} s", flush=True)
 
-    def test_a_session_ends_fast_when_its_processes_heed_signals(self):
+    def test_a_session_ends_fast_when_its_processes_obey_signals(self):
         grant = self.grant(USER, "host/web1", "sudo")
         ready, writer = os.pipe()
         process = subprocess.Popen(["sudo", "-n", "sh", "-c", "echo; exec sleep 1000"], user=USER, group="nogroup", extra_groups=[], cwd="/",
@@ -496,7 +496,7 @@ Defaults:sys pam_service=lapse-test-account
         print(f"revoked; a session of sleep was gone after {(time.monotonic() - began) * 1000:.0f} ms", flush=True)
         self.assertIsNotNone(process.wait(harness.WAIT_TIMEOUT_S))
 
-    def test_one_session_is_ended_and_its_neighbour_under_the_same_grant_goes_on(self):
+    def test_one_session_is_terminated_and_another_under_the_same_grant_continues(self):
         self.grant(USER, "host/web1", "sudo")
         stays = self.sudo_session("stays")
         others = self.cluster.lapse("operator", "sessions", "--output", "id").stdout.split()
@@ -504,13 +504,13 @@ Defaults:sys pam_service=lapse-test-account
         def new():
             return set(self.cluster.lapse("operator", "sessions", "--output", "id").stdout.split()) - set(others)
         self.cluster.lapse("operator", "sessions", "terminate", eventually("the session is reported", new).pop(), "--reason", "a restart at noon")
-        self.assertEqual(ends.alive(), [], "its end was reported, and processes of it live")
+        self.assertEqual(ends.alive(), [], "the session was reported as terminated, but its processes are still running")
         self.assertEqual(len(stays.alive()), 4)
         self.assertIn("a restart at noon", self.agent.log())
         self.assertEqual(self.sudo("id", "-u"), (0, "0\n"))
 
     def client(self, user, resource, then, prefix=()):
-        """A program of our own that begins a session, and then does as it is told."""
+        """Starts a Python client that begins a session and then runs the code in `then`."""
         begin = {"op": "session_begin", "subject": f"user:{user}", "resource": resource, "action": "login", "end_processes": True}
         code = ("import json, os, socket, sys, time; s = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET); s.connect(sys.argv[1]); "
                 f"s.send(sys.argv[2].encode()); answer = json.loads(s.recv(4096)); print(answer['permit'], flush=True); {then}")
@@ -521,48 +521,48 @@ Defaults:sys pam_service=lapse-test-account
         self.assertEqual(process.stdout.readline(), "True\n")
         return process
 
-    def test_a_client_that_has_started_nothing_yet_has_to_go(self):
-        """Else it would start its shell after the revocation had been enforced."""
+    def test_a_client_that_has_started_nothing_yet_is_terminated(self):
+        """Otherwise it could start its shell after the revocation had been enforced."""
         grant = self.grant("dev1", "host/early", "login")
         process = self.client("dev1", "host/early", "time.sleep(1000)")
         self.assertEqual(self.revoke(grant).failed, 0)
-        self.assertFalse(is_alive(process.pid), "the revocation was enforced, and the client of the session lives")
+        self.assertFalse(is_alive(process.pid), "the revocation was enforced, but the session's client is still running")
 
     def revoked_after_closing(self):
-        """How many points failed, and whether the client lives on."""
+        """Revokes the grant of a closed session. Returns the number of failed points, and whether the client is still running."""
         grant = self.grant("dev1", "host/closed", "login")
         process = self.client("dev1", "host/closed", "s.send(json.dumps({'op': 'session_end', 'session': answer['session']}).encode()); "
                                                      "print(s.recv(4096), flush=True); time.sleep(1000)")
         self.assertIn("ended", process.stdout.readline())
         return self.revoke(grant).failed, is_alive(process.pid)
 
-    def test_a_client_that_has_closed_its_session_has_to_go(self):
-        """sudoedit closes it, and then writes what somebody has edited into the files: slowly, if they made that large."""
+    def test_a_client_that_has_closed_its_session_is_terminated(self):
+        """sudoedit closes its session before it writes the edited files, and a user can delay that by making them large."""
         self.assertEqual(self.revoked_after_closing(), (0, False))
 
-    def test_a_client_that_starts_something_while_it_is_ended_has_to_go(self):
+    def test_a_client_that_starts_a_child_during_termination_is_terminated_with_it(self):
         grant = self.grant("dev1", "host/late", "login")
         process = self.client("dev1", "host/late", "time.sleep(0.3); p = os.spawnlp(os.P_NOWAIT, 'sleep', 'sleep', '1000'); print(p, flush=True); time.sleep(1000)")
         self.assertEqual(self.revoke(grant).failed, 0)
         child = process.stdout.readline().strip()
-        self.assertFalse(child and is_alive(child), "the revocation was enforced, and a process of the session lives")
+        self.assertFalse(child and is_alive(child), "the revocation was enforced, but a process of the session is still running")
         self.assertFalse(is_alive(process.pid))
 
     def test_a_session_that_starts_processes_all_the_time_is_ended(self):
         grant = self.grant("dev1", "host/busy", "login")
         marker = f"{1000 + os.getpid()}.5"
         loop = f"trap '' HUP TERM; while :; do sleep {marker} & sleep 0.05; done"
-        self.addCleanup(self.kill_all, marker)  # what got away would hold our output open
+        self.addCleanup(self.kill_all, marker)  # A surviving process would keep the test's output open.
         self.client("dev1", "host/busy", f"os.spawnlp(os.P_NOWAIT, 'sh', 'sh', '-c', \"{loop}\"); time.sleep(1000)")
-        eventually("it starts processes", lambda: self.running(marker) > 3)
+        eventually("the session starts processes", lambda: self.running(marker) > 3)
         self.assertEqual(self.revoke(grant).failed, 0)
         self.assertEqual(self.running(marker), 0)
 
     @staticmethod
     def with_argument(word):
-        """The ids of the processes that have this argument."""
+        """Yields the pids of the processes that have this argument."""
         for path in pathlib.Path("/proc").glob("[0-9]*"):
-            with contextlib.suppress(OSError):  # it has ended
+            with contextlib.suppress(OSError):  # The process has exited.
                 if word.encode() in (path / "cmdline").read_bytes().split(b"\0"):
                     yield int(path.name)
 
@@ -574,7 +574,7 @@ Defaults:sys pam_service=lapse-test-account
             with contextlib.suppress(ProcessLookupError):
                 os.kill(pid, signal.SIGKILL)
 
-    def test_where_proc_hides_processes_not_finding_any_proves_nothing(self):
+    def test_where_proc_hides_processes_an_empty_scan_is_not_evidence(self):
         rights = "setpriv", "--bounding-set", "-sys_ptrace,-net_admin", "--inh-caps", "-sys_ptrace,-net_admin"
         hidden = "unshare", "--mount", "--propagation", "private", "sh", "-c", 'mount -t proc -o hidepid=2,gid=12345 proc /proc; exec "$@"', "sh"
         with self.agent_of(*WITHOUT_CGROUPS, *hidden, *rights):
@@ -592,7 +592,7 @@ Defaults:sys pam_service=lapse-test-account
         session = self.sudo_session("expired")
         eventually("the session is gone", lambda: not session.alive())
 
-    def test_other_processes_live_on(self):
+    def test_other_processes_are_not_terminated(self):
         grant = self.grant(USER, "host/web1", "sudo")
         bystander = subprocess.Popen(["sleep", "1000"], user=USER)
         self.addCleanup(bystander.wait)
@@ -611,7 +611,8 @@ Defaults:sys pam_service=lapse-test-account
         self.assertEqual(self.revoke(grant).failed, 0)
 
     def revoked_while_something_hops(self, name):
-        """Whether the revocation says that all is over, and whether something goes on then."""
+        """Revokes the grant of a program that keeps forking. Returns whether the revocation succeeded, and whether the program still runs
+        afterwards."""
         grant = self.grant(USER, "host/web1", "sudo")
         marker = self.cluster.dir / f"hops-{name}"
         marker.write_text("")
@@ -620,7 +621,7 @@ Defaults:sys pam_service=lapse-test-account
         process = subprocess.Popen(["sudo", "-n", "-u", "daemon", "sh", "-c", f"{hopper} & exec sleep 1000"], user=USER, group="nogroup", extra_groups=[], cwd="/",
                                    stdin=subprocess.DEVNULL)
         self.addCleanup(process.wait)
-        eventually("it is inside", marker.read_text)
+        eventually("the program is running", marker.read_text)
         try:
             enforced = self.revoke(grant).failed == 0
         except grpc.RpcError:
@@ -631,25 +632,25 @@ Defaults:sys pam_service=lapse-test-account
 
     def test_more_processes_than_the_agent_has_descriptors_are_ended_while_it_serves_others(self):
         with self.agent_of("prlimit", "--nofile=96"):
-            grant, marker = self.grant(USER, "host/web1", "sudo"), "crowd"
+            grant, marker = self.grant(USER, "host/web1", "sudo"), "many-processes"
             self.grant("games", "host/runs-on", "sudo")
             self.addCleanup(self.kill_all, marker)
-            crowd = f"trap '' HUP TERM; for i in $(seq 100); do sh -c 'sleep 1000; :' {marker} & done; wait"
-            process = subprocess.Popen(["sudo", "-n", "-u", "daemon", "sh", "-c", crowd], user=USER, group="nogroup", extra_groups=[], cwd="/", stdin=subprocess.DEVNULL)
+            spawner = f"trap '' HUP TERM; for i in $(seq 100); do sh -c 'sleep 1000; :' {marker} & done; wait"
+            process = subprocess.Popen(["sudo", "-n", "-u", "daemon", "sh", "-c", spawner], user=USER, group="nogroup", extra_groups=[], cwd="/", stdin=subprocess.DEVNULL)
             self.addCleanup(process.wait)
-            eventually("all run", lambda: self.running(marker) == 100)
+            eventually("all processes are running", lambda: self.running(marker) == 100)
             self.cluster.grants("oncall", "Revoke", grant_id=grant.id, reason="no longer needed", wait=RECEIVED_WAIT)
             while process.poll() is None:
                 self.assertEqual(self.sudo("id", "-u", user="games"), (0, "0\n"))
-            eventually("they are gone", lambda: not self.running(marker))
+            eventually("all processes have exited", lambda: not self.running(marker))
 
-    def test_a_process_that_forks_on_while_its_shell_leaves_does_not_get_away(self):
+    def test_a_process_that_keeps_forking_after_its_shell_exits_does_not_escape(self):
         self.assertEqual(self.revoked_while_something_hops("cgroup"), (True, False))
         with self.agent_of(*WITHOUT_CGROUPS):
             self.assertEqual(self.revoked_while_something_hops("reaper"), (True, False))
 
-    def test_what_a_closed_session_has_left_running_is_named(self):
-        """It may be a service that was started by hand, so it isn't ended; but nobody is told that all is over."""
+    def test_when_a_closed_session_leaves_processes_they_are_reported(self):
+        """Such a process may be a manually started service, so it is not terminated. The revocation must not report success."""
         def check(name):
             grant = self.grant(USER, "host/web1", "sudo")
             word = f"left-{name}"
@@ -665,8 +666,8 @@ Defaults:sys pam_service=lapse-test-account
         with self.agent_of(*WITHOUT_CGROUPS):
             self.assertIn("left running, because it had no cgroup of its own", check("reaper"))
 
-    def test_what_the_systemd_of_who_is_logged_in_has_started_is_named(self):
-        """The client does what pam_systemd would: it goes to a cgroup that is made for the login. The user's services have one beside that."""
+    def test_when_the_users_systemd_has_started_processes_they_are_reported(self):
+        """The client moves to a login cgroup, as pam_systemd would arrange. The user's services run in a sibling cgroup."""
         tree = next(path for path in (pathlib.Path("/sys/fs/cgroup/unified"), pathlib.Path("/sys/fs/cgroup")) if (path / "cgroup.procs").exists())
         uid = os.getpid()
         slice_ = tree / f"user-{uid}.slice"
@@ -682,7 +683,7 @@ print(service, end="", flush=True)
 time.sleep(1000)
 """
         grant = self.grant("dev1", "host/lingers", "login")
-        self.addCleanup(lambda: [eventually("it is empty", lambda path=path: path.rmdir() is None) for path in
+        self.addCleanup(lambda: [eventually("the cgroup is empty", lambda path=path: path.rmdir() is None) for path in
                                  (login, manager / "app.slice", manager / "init.scope", manager, slice_) if path.exists()])
         process = self.client("dev1", "host/lingers", f"exec({move!r})")
         service = int(process.stdout.readline())
@@ -695,10 +696,10 @@ time.sleep(1000)
             os.kill(service, signal.SIGKILL)
         eventually("no session is known", lambda: not list(self.agent.state.glob("*.json")))
 
-    def test_what_a_closed_session_had_left_running_may_end_by_itself(self):
+    def test_when_a_closed_session_leaves_a_process_it_may_exit_by_itself(self):
         grant = self.grant(USER, "host/web1", "sudo")
         self.assertEqual(self.sudo("sh", "-c", "(setsid sleep 3 >/dev/null 2>&1 &)")[0], 0)
-        self.assertTrue(list(self.agent.state.glob("*.json")), "something runs on, and the session is forgotten")
+        self.assertTrue(list(self.agent.state.glob("*.json")), "the session was forgotten while a process was still running")
         eventually("no session is known", lambda: not list(self.agent.state.glob("*.json")))
         self.assertEqual(self.revoke(grant).failed, 0)
 
@@ -716,8 +717,8 @@ time.sleep(1000)
                     self.wait_resolved(grant)
                 self.assertEqual((self.revoke(grant).failed, session.alive()), (0, []))
 
-    def test_a_session_whose_client_was_killed_is_told_as_failed_without_cgroups(self):
-        """The client was the reaper: nobody knows what it had adopted."""
+    def test_a_session_whose_client_was_killed_is_reported_as_failed_without_cgroups(self):
+        """The client was the subreaper, so the processes that it had adopted cannot be identified."""
         with self.agent_of(*WITHOUT_CGROUPS):
             grant = self.grant(USER, "host/web1", "sudo")
             session = self.sudo_session("unseen")
@@ -741,18 +742,18 @@ time.sleep(1000)
             self.assertEqual(harness.run(*ssh, "id -u").stdout, "0\n")
             eventually("no session is known", lambda: not list(self.agent.state.glob("*.json")))
             session = Session(self, "ssh-reaper", *ssh)
-            # A session in the session, by a grant of its own.
+            # A nested session under a separate grant.
             inner_grant = self.grant(USER, "host/web1", "sudo")
             marker = self.cluster.dir / "inner-ssh"
             inner = subprocess.Popen([*ssh, f"setpriv --reuid {USER} --clear-groups sudo -n sh -c 'trap \"\" HUP TERM; echo $$ >{marker}; while :; do sleep 1; done'"], stdin=subprocess.DEVNULL)
             self.addCleanup(inner.wait)
-            eventually("it is inside", lambda: marker.exists() and marker.read_text())
+            eventually("the program is running", lambda: marker.exists() and marker.read_text())
             self.assertEqual((self.revoke(grant).failed, session.alive(), is_alive(int(marker.read_text()))), (0, [], False))
             eventually("no session is known", lambda: not list(self.agent.state.glob("*.json")))
             self.assertEqual(self.revoke(inner_grant).failed, 0)
 
-    def test_what_ends_in_the_background_leaves_no_zombies(self):
-        """sshd doesn't wait for orphans: where it adopted them, these would count for ulimit -u. It has a process of its own for who isn't root."""
+    def test_when_background_processes_exit_they_leave_no_zombies(self):
+        """sshd does not reap orphans, so any that it adopted would count towards ulimit -u. It runs a separate process for a user other than root."""
         passwd = self.cluster.dir / "passwd"
         passwd.write_text(pathlib.Path("/etc/passwd").read_text().replace("games:/usr/games:/usr/sbin/nologin", "games:/:/bin/sh"))
         harness.run("mount", "--bind", passwd, "/etc/passwd")
@@ -768,7 +769,7 @@ time.sleep(1000)
         children = pathlib.Path(f"/proc/{monitor}/task/{monitor}/children").read_text().split()
         self.assertEqual(children, [str(users)])
 
-    def test_a_session_that_is_left_to_run_is_told_as_failed(self):
+    def test_a_session_that_is_left_running_is_reported_as_failed(self):
         grant = self.grant("games", "host/runs-on", "sudo")
         session = self.sudo_session("left", user="games")
         with self.assertRaises(grpc.RpcError) as caught:
@@ -779,8 +780,8 @@ time.sleep(1000)
         session.clean()
         self.wait_resolved(grant)
 
-    def test_a_service_that_lacks_the_session_line_is_told_as_failed(self):
-        """Also by the next agent; and lapse agent --check names it."""
+    def test_a_service_that_lacks_the_session_line_is_reported_as_failed(self):
+        """This also holds after the agent restarts. `lapse agent --check` names the service."""
         for restarted in False, True:
             with self.subTest(restarted=restarted):
                 grant = self.grant("sys", "host/account", "sudo")
@@ -796,10 +797,10 @@ time.sleep(1000)
         done = harness.run(LAPSE, "agent", "--config", self.agent.dir / "agent.conf", "--check", check=False)
         self.assertIn("lapse-test-account: its sessions are not terminated", done.stdout)
 
-    def test_processes_that_can_not_be_ended_are_told_as_failed(self):
+    def test_processes_that_cannot_be_terminated_are_reported_as_failed(self):
         sessions = []
 
-        def told():
+        def failure_reason():
             grant = self.grant(USER, "host/web1", "sudo")
             sessions.append(self.sudo_session(f"unkillable-{len(sessions)}", target="daemon"))
             with self.assertRaises(grpc.RpcError) as caught:
@@ -807,24 +808,24 @@ time.sleep(1000)
             self.assertEqual(caught.exception.code(), grpc.StatusCode.ABORTED)
             self.assertTrue(sessions[-1].alive())
             reason = self.receipts(grant)["host1", FAILED]
-            # A busy machine may hold the agent up for so long that its guard gives the session up, without knowing why.
+            # On a busy machine, the guard's timeout may expire before the agent has reported the reason.
             return None if "was not terminated in time" in reason else reason
         with self.agent_of(*WITHOUT_CGROUPS, "setpriv", "--bounding-set", "-kill", "--inh-caps", "-kill"):
-            self.assertIn("could not be terminated: Operation not permitted", eventually("the reason is told", told))
-        eventually("they are gone once the agent may end them", lambda: not any(session.alive() for session in sessions))
+            self.assertIn("could not be terminated: Operation not permitted", eventually("the reason is reported", failure_reason))
+        eventually("an agent with CAP_KILL terminates the processes", lambda: not any(session.alive() for session in sessions))
 
     def test_a_second_grant_keeps_the_session_open(self):
         first = self.grant(USER, "host/web1", "sudo", duration_ms=5000)
         session = self.sudo_session("continued")
         second = self.grant(USER, "host/web1", "sudo")
-        eventually("it has moved", lambda: "session continues under another grant" in self.agent.log())
+        eventually("the session has moved to the second grant", lambda: "session continues under another grant" in self.agent.log())
         for grant, words in ((first, f"continues under grant {second.id}"), (second, f"moved from grant {first.id}")):
             evidence = lambda: harness.run(LAPSE, "evidence", grant.id, env=self.cluster.environment("auditor"), check=False).stdout
             eventually(f"the evidence says: {words}", lambda: words in evidence())
         self.assertEqual(len(session.alive()), 4)
         self.assertEqual((self.revoke(second).failed, session.alive()), (0, []))
 
-    # --- The agent's restarts
+    # --- Agent restarts
 
     def test_a_session_outlives_the_agent_and_is_ended_by_the_next_one(self):
         grant = self.grant(USER, "host/web1", "sudo")
@@ -832,7 +833,7 @@ time.sleep(1000)
         self.agent.stop(signal.SIGKILL)
         with harness.refused(self, grpc.StatusCode.ABORTED, "NOT ENDED: host1"):
             self.revoke(grant)
-        self.assertEqual(len(session.alive()), 4, "nobody was there to end it")
+        self.assertEqual(len(session.alive()), 4, "no agent was running to terminate the session")
         self.agent.start()
         self.wait_resolved(grant)
         self.assertEqual(session.alive(), [])
@@ -864,9 +865,9 @@ time.sleep(1000)
     # --- sshd
 
     def sshd(self):
-        """Debian's, with keys and a port of its own."""
+        """Starts Debian's sshd with new keys on a free port, and returns the ssh command for it."""
         home, (port,) = pathlib.Path(tempfile.mkdtemp(prefix="ssh-", dir=self.cluster.dir)), free_ports(1)
-        home.chmod(0o755)  # its keys stay private
+        home.chmod(0o755)  # The key files remain private.
         for name in ("host", "user"):
             harness.run("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", home / name)
         config = home / "sshd_config"
@@ -901,78 +902,78 @@ UseDNS no
     def test_ssh(self):
         ssh = self.sshd()
         done = harness.run(*ssh, "id -u", check=False)
-        self.assertNotEqual(done.returncode, 0, "let in without a grant")
+        self.assertNotEqual(done.returncode, 0, "the user was admitted without a grant")
         self.assertIn("no active grant for ssh on host/ssh", done.stderr)
         grant = self.grant("root", "host/ssh", "ssh")
         self.assertEqual(harness.run(*ssh, "id -u").stdout, "0\n")
         session = Session(self, "ssh", *ssh)
         began = time.monotonic()
         barrier = self.revoke(grant)
-        self.assertEqual(session.alive(), [], "the revocation was enforced, and processes of the session live")
+        self.assertEqual(session.alive(), [], "the revocation was enforced, but processes of the session are still running")
         self.assertEqual(barrier.failed, 0)
         print(f"revoked; an ssh session was gone after {time.monotonic() - began:.2f} s", flush=True)
         session.process.wait(harness.WAIT_TIMEOUT_S)
         self.assertNotEqual(harness.run(*ssh, "id -u", check=False).returncode, 0)
 
-    def test_who_has_to_go_reads_why_over_ssh(self):
+    def test_while_ssh_is_terminated_the_user_sees_the_reason(self):
         *ssh, host = self.sshd()
         grant = self.grant("root", "host/ssh", "ssh")
         process = subprocess.Popen([*ssh, "-tt", host, "echo inside; sleep 1000"], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, text=True)
         self.addCleanup(process.kill)
         self.assertIn("inside", process.stdout.readline())
         self.assertEqual(self.revoke(grant).failed, 0)
-        said = process.communicate(timeout=harness.WAIT_TIMEOUT_S)[0]
-        self.assertIn("your access to host/ssh (ssh) has ended: it was revoked: no longer needed", said)
+        output = process.communicate(timeout=harness.WAIT_TIMEOUT_S)[0]
+        self.assertIn("your access to host/ssh (ssh) has ended: it was revoked: no longer needed", output)
 
     # --- lapse probe
 
-    def probed(self, identity, door, **how):
-        """By a prober who is called like the user that it comes as: its exit code, and what it says."""
-        prober = Prober(self.cluster, {"door": {**door, "access-ms": 60000, "timeout-ms": 30000}}, identity=identity)
+    def probed(self, identity, target, **how):
+        """Probes the target once as `identity`, which is also the Unix user name. Returns the exit code and the output."""
+        prober = Prober(self.cluster, {"target": {**target, "access-ms": 60000, "timeout-ms": 30000}}, identity=identity)
         self.addCleanup(self.cluster.lapse, "operator", "policy", "remove", "probe", "--last", code=None)
         self.cluster.pki.dir.chmod(0o755)
         shutil.chown(self.cluster.pki.dir / f"{identity}.key", how.get("user"), how.get("group", "root"))
         return prober.once(**how)
 
-    def test_a_service_of_pam_without_our_lines_is_found_by_a_prober(self):
+    def test_a_service_of_pam_that_omits_the_module_is_found_by_a_prober(self):
         service = pathlib.Path("/etc/pam.d/sshd")
         lines = service.read_text()
         self.addCleanup(service.write_text, lines)
         ssh = {"kind": "ssh", "resource": "host/ssh", "action": "ssh", "server": " ".join(self.sshd()[1:])}
-        code, said = self.probed("root", ssh)
-        self.assertEqual(code, RIGHT, said)
+        code, output = self.probed("root", ssh)
+        self.assertEqual(code, RIGHT, output)
         service.write_text("".join(line for line in lines.splitlines(True) if str(MODULE) not in line) + "account required pam_permit.so\nsession required pam_permit.so\n")
-        code, said = self.probed("root", ssh)
-        self.assertEqual((code, "FAULT: the target is accessible without a grant" in said), (FAULT, True), said)
+        code, output = self.probed("root", ssh)
+        self.assertEqual((code, "FAULT: the target is accessible without a grant" in output), (FAULT, True), output)
 
-    def test_another_way_of_sudo_is_found_by_a_prober(self):
+    def test_another_sudo_service_that_bypasses_lapse_is_found_by_a_prober(self):
         other = pathlib.Path("/etc/pam.d/sudo-i")
         self.addCleanup(other.unlink, missing_ok=True)
         sudo = {"kind": "sudo", "resource": "host/web1", "action": "sudo", "bypass.login-shell": "-i"}
         as_user = {"user": USER, "group": "nogroup", "extra_groups": [], "cwd": "/"}
-        code, said = self.probed(USER, sudo, **as_user)
-        self.assertEqual(code, RIGHT, said)
+        code, output = self.probed(USER, sudo, **as_user)
+        self.assertEqual(code, RIGHT, output)
         other.write_text("".join(f"{kind} required pam_permit.so\n" for kind in ("auth", "account", "session")))
-        code, said = self.probed(USER, sudo, **as_user)
-        self.assertEqual((code, "FAULT: login-shell is accessible without a grant" in said), (FAULT, True), said)
+        code, output = self.probed(USER, sudo, **as_user)
+        self.assertEqual((code, "FAULT: login-shell is accessible without a grant" in output), (FAULT, True), output)
 
     # --- The socket
 
-    def test_the_socket_is_roots(self):
+    def test_the_socket_is_accessible_only_to_root(self):
         self.assertEqual(self.agent.socket.stat().st_mode & 0o777, 0o600)
         code = "import socket,sys; s=socket.socket(socket.AF_UNIX,socket.SOCK_SEQPACKET); sys.exit(s.connect_ex(sys.argv[1])!=0)"
         done = subprocess.run([sys.executable, "-c", code, str(self.agent.socket)], user=USER, cwd="/")
         self.assertNotEqual(done.returncode, 0)
-        # Also where the file's mode would let somebody through.
+        # The agent rejects other users even if the file mode allows them to connect.
         self.agent.socket.chmod(0o666)
         code = "import socket,sys; s=socket.socket(socket.AF_UNIX,socket.SOCK_SEQPACKET); s.connect(sys.argv[1]); print(s.recv(4096).decode())"
         done = subprocess.run([sys.executable, "-c", code, str(self.agent.socket)], user=USER, cwd="/", stdout=subprocess.PIPE, text=True)
         self.agent.socket.chmod(0o600)
         self.assertEqual(json.loads(done.stdout)["error"], "PERMISSION_DENIED")
 
-    def test_nonsense_is_answered_with_what_to_do(self):
+    def test_nonsensical_requests_get_specific_errors(self):
         check = {"op": "check", "subject": "user:x", "resource": "host/web1", "action": "sudo"}
-        for said, hint in (
+        for output, hint in (
             (b"{", "not a JSON object"),
             (b"[]", "not a JSON object"),
             ({}, "op must be"),
@@ -987,37 +988,37 @@ UseDNS no
             (b'{"op": "check", "op": "session_end"}', "duplicate"),
             (b"x" * 5000, "the limit is 4096 bytes"),
         ):
-            answer = self.agent.say(said)
-            self.assertIn("error", answer, said)
-            self.assertIn(hint, answer["message"], said)
-        answer = self.agent.say(check)
-        self.assertEqual((answer["permit"], answer["reason"]), (False, "NO_GRANT"))
+            response = self.agent.send(output)
+            self.assertIn("error", response, output)
+            self.assertIn(hint, response["message"], output)
+        response = self.agent.send(check)
+        self.assertEqual((response["permit"], response["reason"]), (False, "NO_GRANT"))
 
     def test_one_process_has_one_session(self):
         self.grant("dev1", "host/one", "login")
         begin = {"op": "session_begin", "subject": "user:dev1", "resource": "host/one", "action": "login", "end_processes": False}
-        first = self.agent.say(begin)
+        first = self.agent.send(begin)
         self.assertTrue(first["permit"], first)
-        second = self.agent.say({**begin, "end_processes": True})
+        second = self.agent.send({**begin, "end_processes": True})
         self.assertEqual((second["permit"], second["reason"]), (False, "SESSION_REFUSED"), second)
         self.assertIn("already has a session", second["detail"])
-        self.assertEqual(self.agent.say({"op": "session_end", "session": first["session"]}), {"ended": True})
+        self.assertEqual(self.agent.send({"op": "session_end", "session": first["session"]}), {"ended": True})
 
-    def test_who_has_many_sessions_shuts_nobody_else_out(self):
+    def test_while_one_user_is_at_the_session_limit_others_are_admitted(self):
         begin = {"op": "session_begin", "resource": "host/full", "action": "login", "end_processes": False}
         for user in "dev1", "dev2":
             self.grant(user, "host/full", "login")
-        answers = [self.agent.say({**begin, "subject": "user:dev1"})]
-        while answers[-1]["permit"] and len(answers) < 600:
-            answers.append(self.agent.say({**begin, "subject": "user:dev1"}))
-        refused = answers.pop()
-        answers.append(self.agent.say({**begin, "subject": "user:dev2"}))
-        for answer in answers:
-            self.agent.say({"op": "session_end", "session": answer.get("session", "")})
-        self.assertTrue(answers[-1]["permit"], answers[-1])
+        responses = [self.agent.send({**begin, "subject": "user:dev1"})]
+        while responses[-1]["permit"] and len(responses) < 600:
+            responses.append(self.agent.send({**begin, "subject": "user:dev1"}))
+        refused = responses.pop()
+        responses.append(self.agent.send({**begin, "subject": "user:dev2"}))
+        for response in responses:
+            self.agent.send({"op": "session_end", "session": response.get("session", "")})
+        self.assertTrue(responses[-1]["permit"], responses[-1])
         self.assertIn("user:dev1 has 512 sessions", refused.get("detail", ""))
 
-    def test_clients_that_only_connect_shut_nobody_out_for_long(self):
+    def test_clients_that_stay_idle_do_not_block_others_for_long(self):
         check = {"op": "check", "subject": "user:x", "resource": "host/web1", "action": "sudo"}
         idle = [socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) for _ in range(300)]
         try:
@@ -1026,7 +1027,7 @@ UseDNS no
 
             def served():
                 try:
-                    return self.agent.say(check).get("reason") == "NO_GRANT"
+                    return self.agent.send(check).get("reason") == "NO_GRANT"
                 except OSError:
                     return False
             eventually("the agent answers", served)
@@ -1036,7 +1037,7 @@ UseDNS no
 
 
 def enter_private_mounts():
-    """This process again, with /etc/pam.d and /etc/sudoers of its own."""
+    """Re-executes this program with a private /etc/pam.d and /etc/sudoers."""
     for program in ("pamtester", "sudo", "/usr/sbin/sshd", "unshare", "setpriv"):
         if shutil.which(program) is None:
             print(f"{program} is not installed")

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""lapse cluster plan, and the steps of its run.sh that need no other machine. tests/machines/test_first_day.sh has the others."""
+"""Tests `lapse cluster plan`, and the steps of its run.sh that need no other machine. tests/machines/test_first_day.sh covers the other steps."""
 
 import os
 import pathlib
@@ -33,7 +33,7 @@ class Plan(unittest.TestCase):
     def files(self):
         return {str(path.relative_to(self.dir)): path.read_text() for path in self.dir.rglob("*") if path.is_file()}
 
-    def test_the_files_are_right_for_the_programs_that_read_them(self):
+    def test_the_generated_files_are_valid(self):
         self.plan(*HOSTS, *MORE)
         for name, text in self.files().items():
             self.assertNotRegex(text, "@[A-Z_]+@", name)
@@ -41,7 +41,7 @@ class Plan(unittest.TestCase):
         run("promtool", "check", "config", self.dir / "prometheus.yml")
         run("shellcheck", "-x", "-P", "SCRIPTDIR", self.dir / "run.sh", *(self.dir / part / "install.sh" for part in ("node1", "backup", "orders-db")))
 
-    def test_nothing_gets_into_a_script_that_a_shell_would_run(self):
+    def test_arguments_cannot_inject_shell_commands_into_the_scripts(self):
         for args in (["a.org;id"], ["$(id).org"], ["a.org\nid"], ["--domain", "a`id`", "a"], ["--name", "a b", "a.org"],
                      ["a.org", "--backup=-oProxyCommand=id"], ["a.org", "--database", "db.org/x'--"], ["a.org", "--metrics-from", "1&id"]):
             self.plan(*args, refused="is invalid")
@@ -50,7 +50,7 @@ class Plan(unittest.TestCase):
         self.plan("a.org", "--packages", self.work / "it's", refused="is invalid")
         self.assertFalse(self.dir.exists())
 
-    def test_wrong_uses_say_what_to_do(self):
+    def test_usage_errors_name_the_next_step(self):
         self.plan("--add", "a.org", refused="has no plan yet")
         self.plan("a.org", "a.org", refused="specified twice")
         self.plan("192.0.2.1", refused="--domain")
@@ -67,7 +67,7 @@ class Plan(unittest.TestCase):
         (self.dir / "plan.conf").unlink()
         self.plan(*HOSTS, refused="has files, but no plan.conf")
 
-    def test_a_change_keeps_what_the_operator_wrote_and_never_gives_a_number_twice(self):
+    def test_a_change_keeps_manual_edits_and_never_reuses_a_node_id(self):
         self.plan(*HOSTS, *MORE)
         for name in "node1/lapsed.conf", "orders-db/proxy.conf":
             with open(self.dir / name, "a") as config:
@@ -99,7 +99,7 @@ class Plan(unittest.TestCase):
         run("openssl", "req", "-new", "-newkey", "ed25519", "-nodes", "-keyout", self.work / "key", "-subj", "/CN=greedy", "-out", pki / "node1.csr",
             "-addext", "subjectAltName=URI:spiffe://example.org/user/operator", "-addext", "basicConstraints=CA:TRUE")
         self.assertIn("passphrase is wrong", steps("another passphrase", "sign").stderr)
-        (pki / "login-ca.key").unlink()  # it is offline
+        (pki / "login-ca.key").unlink()  # Simulates an offline key.
         waits = steps("a long passphrase", "sign")
         self.assertEqual(waits.returncode, 3, waits.stderr)
         self.assertIn("pki/login-signer-1.csr", waits.stderr)
@@ -172,7 +172,7 @@ class Replacement(unittest.TestCase):
 
 
 class Machine(unittest.TestCase):
-    """run.sh with one node, whose machine is a directory. Its packages are there, and nothing is started."""
+    """Runs run.sh for one node whose machine is simulated by a directory. Its packages appear installed, and no service is started."""
 
     def setUp(self):
         self.work = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
@@ -198,7 +198,7 @@ class Machine(unittest.TestCase):
         return subprocess.run(["bash", "-c", f"LAPSE_PASSPHRASE_FILE=<(echo a long passphrase) {self.dir}/run.sh {names}"],
                               env=self.env, stdin=subprocess.DEVNULL, capture_output=True, text=True)
 
-    def test_a_key_that_is_away_is_not_made_anew(self):
+    def test_a_missing_key_is_not_regenerated(self):
         (self.dir / "pki/operator.pem").write_text("a certificate")
         self.assertIn("pki/operator.key is missing", self.steps("keys").stderr)
         shutil.rmtree(self.dir / "pki")
@@ -212,11 +212,11 @@ class Machine(unittest.TestCase):
         self.assertEqual(self.steps("adopt").stderr, "")
         self.assertIn("ENCRYPTED", (self.dir / "pki/login-ca.key").read_text())
 
-    def test_the_next_key_is_made_when_it_is_needed_and_not_before(self):
+    def test_the_next_key_is_generated_only_when_it_is_needed(self):
         for name in "pki/node1.pem", "pki/login-signer-1.pem", "node1/node.pem", "node1/login-signer.pem":
             (self.dir / name).write_text("a certificate")
         self.assertEqual(self.steps("prepare").returncode, 0)
-        self.assertEqual(list(self.etc.rglob("*.key")), [])  # who copies the disk today would have the key of the next renewal
+        self.assertEqual(list(self.etc.rglob("*.key")), [])  # Otherwise a copy of the disk would reveal the next renewal's key.
         (self.dir / "pki/node1.pem").unlink()
         self.assertEqual(self.steps("prepare").returncode, 0)
         self.assertEqual([key.name for key in self.etc.rglob("*.key")], ["node.key"])
@@ -228,14 +228,14 @@ class Machine(unittest.TestCase):
         (self.etc / "lapsed.conf").write_text(f"[node]\ndata-dir = {self.work}/srv\n")
         self.assertIn("srv has data of another node", self.steps("prepare").stderr)
 
-    def test_a_hostile_machine_neither_steers_the_terminal_nor_fills_the_disk(self):
+    def test_a_hostile_machine_cannot_control_the_terminal_or_fill_the_disk(self):
         self.stub("ssh", r"cat >/dev/null; printf '\033]52;c;aWQ=\a\r' | tee /dev/stderr; case $* in *.csr) yes | head -c 3000000; esac")
         done = self.steps("prepare")
         self.assertNotRegex(done.stdout + done.stderr, "[\033\a]")
         self.assertLess(sum(file.stat().st_size for file in (self.dir / "pki").iterdir()), 200_000)
 
     @unittest.skipUnless(os.getuid() == 0, "needs root")
-    def test_the_account_of_postgresql_cannot_lead_root_to_another_file(self):
+    def test_the_postgresql_account_cannot_redirect_root_to_another_file(self):
         prepend = re.search(r"(?ms)^prepend\(\).*?^}", (self.dir / "orders-db/install.sh").read_text())[0]
         hba, roots = self.work / "main/pg_hba.conf", self.work / "shadow"
         self.work.chmod(0o755)
@@ -252,7 +252,7 @@ class Machine(unittest.TestCase):
         self.assertEqual((roots.read_text(), roots.owner()), ("root's\n", "root"))
 
     @unittest.skipUnless(postgres.programs(), "there is no PostgreSQL server")
-    def test_the_owner_of_a_database_gets_nothing_run_by_the_superuser(self):
+    def test_the_owner_of_a_database_cannot_make_the_superuser_run_its_functions(self):
         calls = re.findall(r"""sql -c (["'])(SELECT .*?)\1""", (self.dir / "orders-db/install.sh").read_text())
         self.assertEqual(len(calls), 2)
         with postgres.Postgres() as server:

@@ -83,9 +83,9 @@ class PreviewReleases(unittest.TestCase):
         self.assertEqual(list(self.cluster.call("operator", "Enforcement", "ListPoints").points), [])
 
     def test_a_state_directory_is_rejected_until_the_operator_accepts_a_new_history(self):
-        certificate, key, authorities = self.cluster.pki.files("proxy1")
+        certificate, key, ca_file = self.cluster.pki.files("proxy1")
         (port,), state, config = free_ports(1), self.old / "state", self.cluster.dir / "agent.conf"
-        config.write_text(AGENT_CONFIG.format(endpoint=self.node.endpoint, certificate=certificate, key=key, authorities=authorities, state=state, port=port))
+        config.write_text(AGENT_CONFIG.format(endpoint=self.node.endpoint, certificate=certificate, key=key, authorities=ca_file, state=state, port=port))
         done = run(LAPSE, "agent", "--config", config, check=False, timeout=WAIT_TIMEOUT_S)
         self.assertNotEqual(done.returncode, 0)
         self.assertRegex(done.stderr, f"history.json was written by {CAUSE}.*--accept-new-history")

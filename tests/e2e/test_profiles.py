@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Profiles: a cluster's settings are kept once, by a name, and every command finds its cluster by them."""
+"""Tests profiles, which store a cluster's connection settings under a name for all commands."""
 
 import json
 import os
@@ -20,20 +20,20 @@ class Profiles(unittest.TestCase):
         cls.addClassCleanup(cls.cluster.__exit__, None, None, None)
 
     def setUp(self):
-        """A home where nothing was configured yet."""
+        """Creates a home directory without any configuration."""
         self.home = pathlib.Path(self.cluster.dir / self.id())
         self.home.mkdir()
         self.file = self.home / ".config" / "lapse" / "config"
 
     def lapse(self, *args, code=0, cwd=None, **variables):
-        """Without any variable that says where the cluster is, but those that are named."""
+        """Runs `lapse` without connection settings in its environment, except for `variables`."""
         env = {key: value for key, value in self.cluster.environment("dev1").items() if key not in (*SETTINGS, "XDG_CONFIG_HOME")}
         done = run(LAPSE, *args, check=False, cwd=cwd, env={**env, "HOME": str(self.home), **variables})
         self.assertEqual(done.returncode, code, f"lapse {args}:\n{done.stdout}{done.stderr}")
         return done.stdout + done.stderr
 
     def add(self, name, user, *more, endpoints=None, **how):
-        """With relative paths, as people type them."""
+        """Adds a profile with relative paths, as a user would type them."""
         return self.lapse("profile", "add", name, "--endpoints", endpoints or self.cluster.nodes[0].endpoint, "--ca", "ca.pem", "--cert", f"{user}.pem",
                           "--key", f"{user}.key", *more, cwd=self.cluster.pki.dir, **how)
 
@@ -44,11 +44,11 @@ class Profiles(unittest.TestCase):
         self.assertIn("lapse profile add", self.lapse("whoami", code=USAGE))
         self.assertIn("user:dev1", self.add("prod", "dev1"))
         self.assertEqual(self.file.stat().st_mode & 0o777, 0o600)
-        said = self.lapse("whoami", cwd="/")
+        output = self.lapse("whoami", cwd="/")
         for words in "user:dev1", "requester", "cluster  test", "profile  prod":
-            self.assertIn(words, said)
+            self.assertIn(words, output)
 
-    def test_the_one_in_use_can_be_changed_for_good_and_for_one_command(self):
+    def test_the_current_profile_can_be_changed_permanently_or_for_one_command(self):
         self.add("mine", "dev1")
         self.add("duty", "oncall")
         self.assertEqual(self.name(), "user:dev1")
@@ -62,7 +62,7 @@ class Profiles(unittest.TestCase):
         self.assertIn("lapse profile use", self.lapse("whoami", code=USAGE))
         self.assertIn("did you mean mine", self.lapse("profile", "use", "min", code=NOT_FOUND))
 
-    def test_variables_win_one_by_one_but_not_over_a_profile_that_is_named(self):
+    def test_variables_override_the_current_profile_but_not_an_explicit_one(self):
         self.add("mine", "dev1")
         certificate, key, _ = map(str, self.cluster.pki.files("oncall"))
         other = {"LAPSE_CERTIFICATE": certificate, "LAPSE_KEY": key}
@@ -70,7 +70,7 @@ class Profiles(unittest.TestCase):
         self.assertIn("partly overridden by flags or environment variables", self.lapse("whoami", **other))
         self.assertEqual(self.name("--profile", "mine", **other), "user:dev1")
 
-    def test_what_does_not_work_is_not_kept(self):
+    def test_a_profile_that_cannot_connect_is_saved_only_with_yes(self):
         nobody = f"127.0.0.1:{free_ports(1)[0]}"
         self.assertIn("--yes", self.add("prod", "dev1", "--timeout", "200ms", endpoints=nobody, code=UNAVAILABLE))
         self.assertFalse(self.file.exists())

@@ -1,6 +1,8 @@
 #!/usr/bin/python3
-"""Programs that hold connections, in any language: the examples in docs/examples/ are proxies in Python and Node. When access ends the agent says so on
-their stream, they close the connection and confirm, and the revocation waits for that. One that is silent counts as not having ended anything."""
+"""Tests programs that hold connections, using the Python and Node proxies in docs/examples/.
+
+When access ends, the agent notifies the program on its stream. The program closes the connection and confirms, and the revocation waits for
+that. If a program does not respond, its connections are treated as still open."""
 
 import signal
 import socket
@@ -17,7 +19,7 @@ EXAMPLES = ROOT / "docs/examples"
 
 
 class Target:
-    """What the proxies stand in front of: echoes, and knows how many connections it has."""
+    """The upstream server. It echoes data and counts its connections."""
 
     def __init__(self):
         self.n = 0
@@ -36,7 +38,7 @@ class Target:
             while data := connection.recv(4096):
                 connection.sendall(data)
         except OSError:
-            pass  # the proxy has cut it
+            pass  # The proxy has closed the connection.
         connection.close()
         self.n -= 1
 
@@ -81,7 +83,7 @@ listen = 127.0.0.1:{cls.agent_port}
         return path
 
     def connect(self, name="dev1"):
-        """A connection that echoes; None when nobody is let in."""
+        """Returns a working connection, or None if the proxy does not admit the user."""
         certificate, key, ca = self.cluster.pki.files(name)
         context = ssl.create_default_context(cafile=ca)
         context.load_cert_chain(certificate, key)
@@ -100,10 +102,10 @@ listen = 127.0.0.1:{cls.agent_port}
         except OSError:
             return False
 
-    def let_in(self, name="dev1"):
-        """A grant, and a connection under it."""
+    def open_connection(self, name="dev1"):
+        """Returns a new grant and a connection that uses it."""
         grant = self.cluster.request_active(duration_ms=3_600_000, subject=principal(name))
-        return grant, eventually(f"{name} gets in", lambda: self.connect(name))
+        return grant, eventually(f"{name} is admitted", lambda: self.connect(name))
 
     def revoke(self, grant, *args, code=0):
         done = self.cluster.lapse("oncall", "revoke", grant.id, "--reason", "laptop lost", *args, code=code)
@@ -118,10 +120,10 @@ listen = 127.0.0.1:{cls.agent_port}
 
 
 class Programs(ProgramsCase):
-    """The tests, for each language."""
+    """The tests that run for each language."""
 
     def test_a_connection_is_closed_before_the_revocation_returns(self):
-        grant, client = self.let_in()
+        grant, client = self.open_connection()
         self.assertEqual(self.target.n, 1)
         self.assertIn("ENFORCED", self.revoke(grant))
         self.assertFalse(self.echoes(client), "G5: a connection is open after an enforced revocation")
@@ -130,48 +132,48 @@ class Programs(ProgramsCase):
         eventually("the target has lost it, too", lambda: self.target.n == 0)
 
     def test_an_operator_sees_a_connection_and_ends_it(self):
-        grant, client = self.let_in()
-        session, = eventually("it alone is listed", lambda: len(ids := self.cluster.said("operator", "sessions", "--output", "id").split()) == 1 and ids)
+        grant, client = self.open_connection()
+        session, = eventually("exactly one session is listed", lambda: len(ids := self.cluster.said("operator", "sessions", "--output", "id").split()) == 1 and ids)
         self.assertIn("tcp_proxy: 127.0.0.1:", self.cluster.said("operator", "sessions"))
         self.cluster.lapse("operator", "sessions", "terminate", session, "--reason", "a restart at noon")
         self.assertFalse(self.echoes(client))
         self.assertIn("ENFORCED", self.revoke(grant))
 
     def test_a_frozen_program_is_named_and_ends_the_connection_when_it_wakes(self):
-        grant, client = self.let_in()
+        grant, client = self.open_connection()
         self.program.send(signal.SIGSTOP)
         self.assertIn("not terminated in time", self.revoke(grant, code=5))
         self.assert_connection_is_exposed()
         self.program.send(signal.SIGCONT)
-        eventually("it closes the connection", lambda: not self.echoes(client))
+        eventually("the program closes the connection", lambda: not self.echoes(client))
         self.wait_resolved()
-        self.assertIn("ENFORCED", self.revoke(self.let_in()[0]))
+        self.assertIn("ENFORCED", self.revoke(self.open_connection()[0]))
 
-    def test_a_killed_program_is_named_until_its_next_run_answers_for_it(self):
-        (grant, _), (other, _) = self.let_in(), self.let_in("dev2")
+    def test_a_killed_program_is_reported_until_its_next_run_resolves_its_connections(self):
+        (grant, _), (other, _) = self.open_connection(), self.open_connection("dev2")
         self.program.stop(signal.SIGKILL)
         self.revoke(grant, code=5)
         self.assert_connection_is_exposed()
         self.program.start()
         self.wait_resolved()
-        eventually("the next run lets somebody in", lambda: self.connect("dev2"))
+        eventually("the restarted program admits a user", lambda: self.connect("dev2"))
         self.assertIn("ENFORCED", self.revoke(other))
 
-    def test_a_silent_agent_leaves_nobody_inside(self):
-        grant, client = self.let_in()
+    def test_a_silent_agent_makes_the_program_close_its_connections(self):
+        grant, client = self.open_connection()
         self.agent.send(signal.SIGSTOP)
         eventually("the program closes the connection", lambda: not self.echoes(client))
         self.agent.send(signal.SIGCONT)
-        eventually("dev1 gets in again", self.connect)
+        eventually("dev1 is admitted again", self.connect)
         self.assertIn("ENFORCED", self.revoke(grant))
 
     def test_G5_another_agent_resolves_nothing_before_the_program_is_back(self):
-        grant, client = self.let_in()
+        grant, client = self.open_connection()
         self.program.send(signal.SIGSTOP)
         self.agent.stop()
         self.agent.start()
         eventually("the agent decides", lambda: fetch(self.agent_port, "/readyz")[0] == 200)
-        time.sleep(0.6)  # for a scan that must not complete
+        time.sleep(0.6)  # Allows time for a scan, which must not complete.
         self.assertIn("NOT ENDED", self.revoke(grant, code=7))
         self.program.send(signal.SIGCONT)
         eventually("the revocation is done", lambda: self.cluster.lapse("oncall", "barrier", grant.id, code=None).returncode == 0)
@@ -191,7 +193,7 @@ class Outage(ProgramsCase, unittest.TestCase):
     point_settings = "lease-ms = 2000\nterminate-when-stale = no"
 
     def test_G6_a_connection_survives_a_loss_of_quorum_if_the_agent_keeps_it(self):
-        _, client = self.let_in()
+        _, client = self.open_connection()
         for node in self.cluster.nodes[1:]:
             node.pause()
             self.addCleanup(node.resume)

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Nodes on different continents: what one sends another arrives a fraction of a second later."""
+"""Tests nodes on different continents, by delaying the traffic between them by a fraction of a second."""
 
 import asyncio
 import threading
@@ -8,11 +8,11 @@ import unittest
 from harness import Cluster, eventually, free_ports, generated, long_run_only, run
 from point import Point
 
-Cluster.timing = {}  # elections are the subject
+Cluster.timing = {}  # These tests exercise elections.
 
 
 class Relay:
-    """In front of a node's peer port: what passes, in either direction, takes its time, or waits while a region is cut off."""
+    """A relay for a node's peer port. It delays data in both directions, and holds it while a region is partitioned."""
 
     def __init__(self, regions, node, way_s):
         self.regions, self.loop, self.node, self.way_s = regions, regions.loop, node, way_s
@@ -26,7 +26,7 @@ class Relay:
         self.server = self.run(asyncio.start_server(self.accept, "127.0.0.1", self.listen_port))
 
     def close(self):
-        """Who connects from now on is refused, as by a machine whose process is gone."""
+        """Refuses new connections, like a machine on which the process has exited."""
         self.loop.call_soon_threadsafe(self.server.close)
 
     async def accept(self, reader, writer):
@@ -35,14 +35,14 @@ class Relay:
         except OSError:
             writer.close()
             return
-        asker = self.regions.owner(writer.get_extra_info("peername")[1])
-        await asyncio.gather(self.carry(reader, back, asker), self.carry(there, writer, asker))
+        source_node = self.regions.owner(writer.get_extra_info("peername")[1])
+        await asyncio.gather(self.carry(reader, back, source_node), self.carry(there, writer, source_node))
 
-    async def carry(self, reader, writer, asker):
-        """An end comes behind all that was sent before."""
+    async def carry(self, reader, writer, source_node):
+        """Forwards data with a delay. The connection is closed only after all earlier data has been forwarded."""
         try:
             while data := await reader.read(1 << 16):
-                while self.regions.cut_off in (self.node, asker):
+                while self.regions.cut_off in (self.node, source_node):
                     await asyncio.sleep(0.005)
                 self.loop.call_later(self.way_s, lambda data=data: writer.is_closing() or writer.write(data))
         except OSError:
@@ -51,26 +51,26 @@ class Relay:
 
 
 class Regions(Cluster):
-    """Nodes that are each `way_ms` from the others. An election timeout of ten round trips, as the manual says."""
+    """Nodes with a one-way latency of `way_ms` between them. The default election timeout is ten round trips, as the manual recommends."""
 
     def __init__(self, way_ms, election_timeout_ms=None, nodes=3):
         super().__init__(nodes, settings={"raft-election-timeout-ms": election_timeout_ms or max(150, 20 * way_ms)})
         self.loop = asyncio.new_event_loop()
         threading.Thread(target=self.loop.run_forever, daemon=True).start()
         self.relays = {node: Relay(self, node, way_ms / 1000) for node in self.nodes}
-        self.cut_off = None  # the node to which and from which nothing passes
+        self.cut_off = None  # The partitioned node, or None.
 
     @property
     def members(self):
         return ",".join(f"{node.id}={node.host}:{relay.listen_port}" for node, relay in self.relays.items())
 
     def owner(self, port):
-        """The node whose process has connected from there."""
+        """Returns the node whose process connected from this source port."""
         line = run("ss", "-Htnp", f"sport = :{port}").stdout
         return next((node for node in self.nodes if node.process and f"pid={node.process.pid}," in line), None)
 
     def lose(self, node):
-        """Its machine has no such process any more: who connects is refused."""
+        """Kills the node, and makes its relay refuse connections."""
         self.relays[node].close()
         node.kill()
 
@@ -82,14 +82,14 @@ class Regions(Cluster):
 
 class FarRegions(unittest.TestCase):
     def test_nodes_are_ready_however_far_the_others_are(self):
-        # A follower's question takes two round trips, more than the second that near nodes have for it.
+        # A follower's read needs two round trips, which exceeds the timeout of one second that applies to nearby nodes.
         with Regions(way_ms=330) as cluster:
             cluster.request_active(node=cluster.followers()[0])
             for node in cluster.nodes:
                 eventually(f"node {node.id} is ready", node.is_ready)
-            # A lease is over when it arrives. Operators hear that.
-            told = lambda: " ".join(cluster.status(cluster.followers()[0]).warnings)
-            eventually("a node says why its enforcement points deny", lambda: "deny all access: the leader responds too slowly" in told())
+            # A lease renewal has expired by the time it arrives, and the node must warn operators about that.
+            warnings_text = lambda: " ".join(cluster.status(cluster.followers()[0]).warnings)
+            eventually("a node reports why its enforcement points deny", lambda: "deny all access: the leader responds too slowly" in warnings_text())
 
     @long_run_only
     def test_watches_stay_open_with_five_voters_at_the_maximum_distance(self):
@@ -111,7 +111,7 @@ class FarRegions(unittest.TestCase):
                 self.assertTrue(point.promised(), point.name)
                 point.silence()
 
-    def test_a_region_that_is_cut_off_denies_once_its_leases_are_over(self):
+    def test_a_partitioned_region_denies_once_its_leases_expire(self):
         with Regions(way_ms=60) as cluster:
             node = cluster.followers()[0]
             far, near = (Point(cluster, f"region-{at.id}", node=at, lease_ms=3000) for at in (node, cluster.leader()))
@@ -119,7 +119,7 @@ class FarRegions(unittest.TestCase):
                 eventually(f"{point.name} may decide", point.promised)
             cluster.cut_off = node
             grant = cluster.request_active(node=near.node)
-            # Its last promise has run out, or this would not be said.
+            # The revocation returns only after the far point's lease has expired.
             self.assertTrue(cluster.grants("operator", "Revoke", node=near.node, grant_id=grant.id, reason="over", wait="ENFORCED").barrier.done)
             self.assertFalse(far.promised())
             self.assertTrue(near.promised())
@@ -138,7 +138,7 @@ class FarRegions(unittest.TestCase):
             cluster.request_active(node=others[0])
             self.assertLessEqual(cluster.status(others[0]).term, term + 4)
 
-    def test_whoever_leaves_the_election_timeout_as_it_is_can_change_things_at_each_node(self):
+    def test_writes_succeed_at_each_node_with_the_default_election_timeout(self):
         with Regions(way_ms=150, election_timeout_ms=150) as cluster:
             for node in cluster.nodes:
                 cluster.request_active(node=node)

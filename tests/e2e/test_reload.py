@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""SIGHUP: what can change in a running node changes, what can't is named, and a wrong file changes nothing."""
+"""Tests SIGHUP. Reloadable settings change, settings that require a restart are logged, and an invalid file changes nothing."""
 import signal
 import unittest
 
@@ -21,11 +21,11 @@ class Reload(unittest.TestCase):
         self.node = self.cluster.nodes[0]
 
     def reload(self, text, outcome):
-        """What the node has logged of it."""
+        """Writes the configuration, sends SIGHUP, waits until `outcome` is logged, and returns the new log output."""
         before = len(self.node.log())
         self.file.write_text(text)
         self.node.process.send_signal(signal.SIGHUP)
-        eventually(f"the node says: {outcome}", lambda: outcome in self.node.log()[before:])
+        eventually(f"the node logs: {outcome}", lambda: outcome in self.node.log()[before:])
         return self.node.log()[before:]
 
     def is_limited(self):
@@ -46,15 +46,15 @@ class Reload(unittest.TestCase):
         self.reload("[log]\nlevel = debug\n", '"changed":"limits.requests-per-second, log.level"')
         self.assertFalse(self.is_limited())
 
-    def test_a_wrong_file_changes_nothing_and_check_config_says_the_same(self):
+    def test_an_invalid_file_changes_nothing_and_check_config_reports_the_same_error(self):
         wrong = "[limits]\nrequests-per-second = 1\n[log]\nlevel = loud\n"
         log = self.reload(wrong, "nothing has changed")
         self.assertFalse(self.is_limited())
         done = run(LAPSED, *self.node.flags(), "--check-config", check=False)
         self.assertEqual(done.returncode, 78)
-        said = done.stderr.removeprefix("lapsed: ").strip()
-        self.assertIn("lapsed.conf:4: log.level", said)
-        self.assertIn(said.replace('"', '\\"'), log)
+        output = done.stderr.removeprefix("lapsed: ").strip()
+        self.assertIn("lapsed.conf:4: log.level", output)
+        self.assertIn(output.replace('"', '\\"'), log)
 
     def test_files_that_settings_name_are_read_too(self):
         hooks = self.cluster.dir / "webhooks.conf"

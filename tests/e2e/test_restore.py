@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""G10 with real processes: a cluster is back from a backup, or from one survivor, as a new epoch; nothing that was revoked comes back to life."""
+"""Tests G10 with real processes. A cluster is restored in a new epoch from a backup or from one surviving node, and no revoked grant returns."""
 
 import re
 import shlex
@@ -12,8 +12,8 @@ from harness import LAPSED, Cluster, eventually, generated, grpc, messages, prin
 
 class Restore(unittest.TestCase):
     def check(self, cluster, node, allowed):
-        answer = cluster.grants("proxy1", "Check", node, subject=principal("dev1"), resource="db/prod/orders", action="read")
-        self.assertEqual(answer.allowed, allowed, answer.verdict)
+        response = cluster.grants("proxy1", "Check", node, subject=principal("dev1"), resource="db/prod/orders", action="read")
+        self.assertEqual(response.allowed, allowed, response.verdict)
 
     def refused(self, cluster, node, user, method, **fields):
         with self.assertRaises(grpc.RpcError) as caught:
@@ -22,11 +22,11 @@ class Restore(unittest.TestCase):
         self.assertIn("lapse cluster open", caught.exception.details())
 
     def alone(self, cluster, node):
-        """The only node that is left, for commands that ask all."""
+        """Makes `node` the only node, for commands that contact all nodes."""
         cluster.nodes = [node]
 
-    def look_and_open(self, cluster, node, grant, state="REVOKED", since=()):
-        """Closed: nobody but operators. Open: for everybody, and without what had ended."""
+    def inspect_and_open(self, cluster, node, grant, state="REVOKED", since=()):
+        """Asserts that the closed cluster serves only operators. Then opens it, and asserts that it serves all users without the ended grant."""
         self.refused(cluster, node, "proxy1", "Check", subject=principal("dev1"), resource="db/prod/orders", action="read")
         self.refused(cluster, node, "dev1", "Request", subject=principal("dev1"), resource="db/x", actions=["read"], justification="x", duration_ms=60000)
         self.assertIn(state, cluster.said("operator", "get", grant.id))
@@ -64,16 +64,16 @@ class Restore(unittest.TestCase):
             first, second, old = cluster.nodes
             for node in first, second:
                 shutil.rmtree(node.dir)
-            said = run(LAPSED, "restore", "--from", kept, "--node-id", 1, "--address", f"127.0.0.1:{first.peer_port}", "--data-dir", first.dir,
+            output = run(LAPSED, "restore", "--from", kept, "--node-id", 1, "--address", f"127.0.0.1:{first.peer_port}", "--data-dir", first.dir,
                        "--keep-grants").stdout
-            self.assertRegex(said, r"cluster +test-\w+, node 1\n")
+            self.assertRegex(output, r"cluster +test-\w+, node 1\n")
             self.alone(cluster, first.start())
             cluster.wait_ready()
-            # It was revoked after the backup, which only the export knows.
-            self.look_and_open(cluster, first, grant, "ACTIVE", ["--export", export])
+            # The grant was revoked after the backup, so only the audit export records the revocation.
+            self.inspect_and_open(cluster, first, grant, "ACTIVE", ["--export", export])
             self.assertIn(principal("dev2"), cluster.said("operator", "locks"))
-            # Nodes of the new epoch join; one of the old cluster can't.
-            name = re.search(r"lapsed join --cluster (\S+)", said).group(1)
+            # A node of the new epoch can join, but a node of the old cluster cannot.
+            name = re.search(r"lapsed join --cluster (\S+)", output).group(1)
             self.assertIn(name, cluster.said("operator", "cluster", "status"))
             run(LAPSED, "join", "--cluster", name, "--node-id", 2, "--data-dir", second.dir)
             cluster.settings["node-join"] = f"1=127.0.0.1:{first.peer_port}"
@@ -82,7 +82,7 @@ class Restore(unittest.TestCase):
             cluster.lapse("operator", "cluster", "add-node", "2", f"127.0.0.1:{second.peer_port}")
             eventually("node 2 votes", lambda: [n.role for n in cluster.status(first).nodes] == ["voter", "voter"])
             eventually("node 2 is ready", second.is_ready)
-            eventually("the old node is turned away", lambda: "belongs to cluster" in old.log())
+            eventually("the old node is rejected", lambda: "belongs to cluster" in old.log())
             self.check(cluster, second, True)
             old.kill()
             second.kill()
@@ -96,13 +96,13 @@ class Restore(unittest.TestCase):
             for node in cluster.nodes:
                 if node is not survivor:
                     shutil.rmtree(node.dir)
-            said = run(LAPSED, "recover", "--data-dir", survivor.dir).stdout
-            self.assertIn("Nothing was changed", said)
+            output = run(LAPSED, "recover", "--data-dir", survivor.dir).stdout
+            self.assertIn("Nothing was changed", output)
             run(LAPSED, "recover", "--data-dir", survivor.dir, "--yes", "--operator", spiffe_id("operator"))
             self.alone(cluster, survivor.start())
             cluster.wait_ready()
-            self.look_and_open(cluster, survivor, grant)
-            # Its audit goes on where it was, over both epochs.
+            self.inspect_and_open(cluster, survivor, grant)
+            # The audit log continues across both epochs.
             events = cluster.said("auditor", "audit", "query", "--output", "json")
             for event in "EVENT_INITIALIZED", "EVENT_EPOCH_STARTED", "EVENT_CLUSTER_OPENED":
                 self.assertIn(event, events)
@@ -110,9 +110,9 @@ class Restore(unittest.TestCase):
             export.write_text(cluster.said("auditor", "audit", "export"))
             keys.write_text(cluster.said("auditor", "audit", "keys"))
             cluster.lapse("auditor", "audit", "verify", export, "--keys", keys)
-            # Not confirmed yet, and says so: the promises of the nodes that are gone may still run.
-            story = cluster.lapse("auditor", "evidence", grant.id, code=None)
-            self.assertIn("the cluster was recovered from one node", story.stdout + story.stderr)
+            # The evidence is not confirmed yet, because leases that the lost nodes issued may still be valid.
+            evidence = cluster.lapse("auditor", "evidence", grant.id, code=None)
+            self.assertIn("the cluster was recovered from one node", evidence.stdout + evidence.stderr)
 
 
 if __name__ == "__main__":

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Enforcement points over a restore: they deny everything until the cluster's recovery key has signed it, and then go on by themselves."""
+"""Tests enforcement points across a restore. They deny all access until the recovery key has signed the restore, and then resume automatically."""
 
 import json
 import signal
@@ -26,17 +26,17 @@ SESSIONS = "termination = sessions\n[local]\nlisten = unix:{state}.sock\nstate =
 class RestorePoints(unittest.TestCase):
     def agent(self, cluster, settings=CHECKS):
         self.port, = free_ports(1)
-        certificate, key, authorities = cluster.pki.files("proxy1")
+        certificate, key, ca_file = cluster.pki.files("proxy1")
         config = cluster.dir / "agent.conf"
-        config.write_text((AGENT + settings).format(endpoint=cluster.nodes[0].endpoint, certificate=certificate, key=key, authorities=authorities, state=cluster.dir / "state", port=self.port))
+        config.write_text((AGENT + settings).format(endpoint=cluster.nodes[0].endpoint, certificate=certificate, key=key, authorities=ca_file, state=cluster.dir / "state", port=self.port))
         return Process("agent", cluster.dir, LAPSE, "agent", "--config", config)
 
     def permits(self, resource):
-        question = {"subject": {"type": "user", "id": "dev1"}, "resource": {"type": "database", "id": resource}, "action": {"name": "read"}}
-        return json.loads(fetch(self.port, "/access/v1/evaluation", {"Content-Type": "application/json"}, "POST", json.dumps(question))[2])["decision"]
+        evaluation = {"subject": {"type": "user", "id": "dev1"}, "resource": {"type": "database", "id": resource}, "action": {"name": "read"}}
+        return json.loads(fetch(self.port, "/access/v1/evaluation", {"Content-Type": "application/json"}, "POST", json.dumps(evaluation))[2])["decision"]
 
     def restore(self, cluster):
-        """With one node, which went on alone: as after the loss of the others."""
+        """Recovers the cluster from its one node, as after the loss of all other nodes."""
         node, = cluster.nodes
         node.kill()
         run(LAPSED, "recover", "--data-dir", node.dir, "--yes")
@@ -53,11 +53,11 @@ class RestorePoints(unittest.TestCase):
             self.restore(cluster)
             cluster.lapse("operator", "cluster", "open", "--old-nodes-stopped", "--unsigned")
             cluster.request_active(resource="db/new")
-            eventually("the agent says what is missing", lambda: "lapse cluster open --recovery-key" in fetch(self.port, "/readyz")[2])
+            eventually("the agent reports the missing signature", lambda: "lapse cluster open --recovery-key" in fetch(self.port, "/readyz")[2])
             self.assertFalse(self.permits("db/old") or self.permits("db/new"))
             cluster.lapse("operator", "cluster", "open", "--old-nodes-stopped", "--recovery-key", cluster.pki.dir / "recovery.key")
             eventually("the agent follows", lambda: self.permits("db/new"))
-            self.assertFalse(self.permits("db/old"), "it ended with the restore")
+            self.assertFalse(self.permits("db/old"), "the restore must have revoked the old grant")
 
     def test_G5_a_point_resolves_its_own_exposure_after_a_restore_but_not_that_of_the_restore(self):
         types = messages("grant")

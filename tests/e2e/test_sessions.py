@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""`lapse sessions`: who is connected now, where, and under which grant; and the end of one session. At real guards, with the command as people use it."""
+"""Tests `lapse sessions` with real guards: listing sessions with their users, enforcement points and grants, and terminating one session."""
 
 import concurrent.futures
 import itertools
@@ -17,7 +17,7 @@ class Sessions(unittest.TestCase):
         cls.cluster.__enter__()
         cls.addClassCleanup(cls.cluster.__exit__, None, None, None)
         cls.background = cls.enterClassContext(concurrent.futures.ThreadPoolExecutor(2))
-        slow = {"session_end_ms": 10000, "lease_ms": 15000}  # so that a held session does not become an exposure
+        slow = {"session_end_ms": 10000, "lease_ms": 15000}  # Long enough that a held session does not become an exposure.
         cls.first = Probe(cls.cluster, "edge-1", **slow).wait_deciding()
         cls.addClassCleanup(cls.first.kill)
         cls.second = Probe(cls.cluster, "edge-2", nodes=cls.cluster.nodes[1:], **slow).wait_deciding()
@@ -26,7 +26,7 @@ class Sessions(unittest.TestCase):
     def tearDown(self):
         self.first.ask("release")
         self.second.ask("release")
-        eventually("everybody has left", lambda: "No registered enforcement point reports a session" in self.lapse("operator", "sessions"))
+        eventually("all sessions are closed", lambda: "No registered enforcement point reports a session" in self.lapse("operator", "sessions"))
 
     def lapse(self, user, *words):
         done = cli(self.cluster, user, *words)
@@ -37,7 +37,7 @@ class Sessions(unittest.TestCase):
         return [json.loads(line) for line in self.lapse(user, "sessions", *flags, "--output", "json").splitlines()]
 
     def begin(self, probe, grant, description="psql"):
-        """A session that the cluster knows: its id as `lapse sessions` shows it, and its number at the probe."""
+        """Starts a session and waits until it is listed. Returns its ID in `lapse sessions` and its number at the probe."""
         before = set(self.lapse("operator", "sessions", "--output", "id").split())
         eventually("the guard has the grant", lambda: probe.check(grant)["permit"])
         number = probe.session(grant, description)
@@ -48,7 +48,7 @@ class Sessions(unittest.TestCase):
     def leave(self, probe, number):
         probe.process.stdin.write(f"end {number}\n")
 
-    def test_who_is_connected_is_listed_with_where_and_why(self):
+    def test_sessions_are_listed_with_their_user_point_and_grant(self):
         mine = self.cluster.request_active(resource="db/prod/orders")
         other = self.cluster.request_active(resource="db/test/stock", subject=principal("dev2"))
         session, number = self.begin(self.first, mine, "psql@192.0.2.7")
@@ -58,20 +58,20 @@ class Sessions(unittest.TestCase):
         for flags, grants in (([], [mine.id, other.id]), (["--subject", principal("dev2")], [other.id]), (["--resource", "db/prod/*"], [mine.id]),
                               (["--point", "edge-2"], [other.id]), (["--point", "edge-2", "--resource", "db/prod/*"], [])):
             self.assertEqual(sorted(one["grant_id"] for one in self.listed("auditor", *flags)), sorted(grants), flags)
-        self.assertEqual([one["grant_id"] for one in self.listed("dev2")], [other.id], "others' sessions are not theirs to see")
+        self.assertEqual([one["grant_id"] for one in self.listed("dev2")], [other.id], "a requester must see only their own sessions")
         self.leave(self.first, number)
         self.leave(self.second, second)
 
-    def test_one_session_ends_and_its_grant_goes_on(self):
+    def test_one_session_is_terminated_and_its_grant_stays_active(self):
         grant = self.cluster.request_active(resource="db/prod/one")
         session, number = self.begin(self.first, grant)
         other, second = self.begin(self.first, grant)
         self.first.ask("hold")
         ending = self.background.submit(cli, self.cluster, "operator", "sessions", "terminate", session, "--reason", "a restart at noon")
-        told = self.first.wait_for("end_session", number=number)
-        self.assertEqual((told["reason"], told["detail"], told["grant"]), ("ENDED", "a restart at noon", grant.id))
+        notice = self.first.wait_for("end_session", number=number)
+        self.assertEqual((notice["reason"], notice["detail"], notice["grant"]), ("ENDED", "a restart at noon", grant.id))
         self.assertIn(session, self.lapse("operator", "sessions"))
-        self.assertFalse(ending.done(), "it returned although the session runs")
+        self.assertFalse(ending.done(), "the command returned while the session was open")
         self.first.ask("release")
         done = ending.result()
         self.assertEqual(done.returncode, 0, done.stderr)
@@ -87,7 +87,7 @@ class Sessions(unittest.TestCase):
         self.lapse("dev1", "sessions", "terminate", other)
         self.first.wait_for("end_session", number=second)
 
-    def test_nobody_ends_others_sessions_and_silence_is_no_success(self):
+    def test_no_unauthorised_user_terminates_sessions_and_a_timeout_is_not_success(self):
         grant = self.cluster.request_active(resource="db/prod/silence")
         session, number = self.begin(self.second, grant)
         refused = cli(self.cluster, "dev2", "sessions", "terminate", session)
@@ -101,7 +101,7 @@ class Sessions(unittest.TestCase):
         self.assertIn("PENDING: edge-2", eventually("the node answers before the command's own deadline", answer))
         self.assertIn(session, self.lapse("operator", "sessions"))
 
-    def test_of_a_point_that_dies_it_is_told_whether_the_session_may_go_on(self):
+    def test_on_a_dead_point_termination_reports_whether_the_session_may_still_be_open(self):
         grant = self.cluster.request_active(resource="db/prod/dies")
         ends = {"always": 0, "sessions": 7}
         probes = [Probe(self.cluster, f"dies-{kind}", ends=kind, lease_ms=1000, session_end_ms=2000).wait_deciding() for kind in ends]
@@ -112,7 +112,7 @@ class Sessions(unittest.TestCase):
             calls.append(self.background.submit(cli, self.cluster, "operator", "sessions", "terminate", session, "--timeout", "60s"))
             probe.wait_for("end_session", number=number)
             probe.kill()
-            probe.start().wait_deciding()  # which ends the one before
+            probe.start().wait_deciding()  # The new instance replaces the killed one.
         self.assertEqual([call.result().returncode for call in calls], list(ends.values()), [call.result().stderr for call in calls])
         self.assertIn("NOT ENDED: dies-sessions is gone", calls[1].result().stderr)
         for probe in probes:

@@ -11,7 +11,7 @@ import unittest
 from harness import LAPSE, Cluster, eventually, grpc, load_tests, messages, refused, run  # noqa: F401
 from test_discovery import Agent
 
-# With this lease, an enforcement point waits for 40 s at a silent node before it leaves by itself.
+# With this lease, an enforcement point waits 40 s at a silent node before it fails over on its own.
 LEASE_MS = 60_000
 SETTINGS = {"limits-lease-ms-max": LEASE_MS}
 HANDSHAKE_TIMEOUT_S = 5

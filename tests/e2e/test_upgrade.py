@@ -1,7 +1,8 @@
 #!/usr/bin/python3
-"""A rolling upgrade to the next release, which has one more command, event and field (tests/next/next_release.c), under load; and the way back.
+"""Tests a rolling upgrade and a rollback under load. The next release has one more command, event and field (tests/next/next_release.c).
 
-Until the feature level is raised nobody writes what the old release can't read, and any node can go back to it. Afterwards none can, and who is too old is told so."""
+Until the feature level is raised, no node writes data that the old release cannot read, and any node can be rolled back. Afterwards, a node of
+the old release exits with an error."""
 
 import signal
 import threading
@@ -12,12 +13,12 @@ from harness import BUILD, LAPSED, LONG_LEASES, Cluster, eventually, generated, 
 from probe import Probe
 
 NEXT = BUILD / "tests" / "next" / "lapsed-next"
-NOTED = 120  # its event
+NOTED = 120  # The event type that the next release adds.
 REFUSED = grpc.StatusCode.FAILED_PRECONDITION
 
 
 class Load:
-    """Requests and their ends, at one node after the other, without a pause. A call that is refused or lost is a failure of the test."""
+    """Requests and cancels grants continuously, on each node in turn. A rejected or lost call fails the test."""
 
     def __init__(self, cluster):
         self.cluster, self.done, self.fault, self.over = cluster, 0, None, threading.Event()
@@ -36,9 +37,9 @@ class Load:
         except Exception as error:  # pylint: disable=broad-except
             self.fault = error
 
-    def goes_on(self):
+    def assert_progress(self):
         done = self.done
-        eventually("the load goes on", lambda: self.fault or self.done > done + 3)
+        eventually("the load continues", lambda: self.fault or self.done > done + 3)
         if self.fault:
             raise self.fault
 
@@ -52,7 +53,7 @@ class Load:
 
 
 def note(cluster, node):
-    """The command that only the next release has."""
+    """Sends the command that only the next release has."""
     call = cluster.channel("operator", node).unary_unary("/lapse.v1.Cluster/Note", request_serializer=bytes, response_deserializer=bytes)
     return call(b"", timeout=60)
 
@@ -63,7 +64,7 @@ class Upgrade(unittest.TestCase):
         self.level = self.levels()[0]
 
     def start(self, node, *users):
-        """With new channels for the users: old ones may hang (harness.py, renew)."""
+        """Starts the node and replaces the users' channels, because old channels may hang (see Cluster.renew)."""
         node.start()
         for user in ("operator", "auditor", *users):
             self.cluster.renew(user, node)
@@ -76,19 +77,19 @@ class Upgrade(unittest.TestCase):
 
     def lead(self, node):
         self.cluster.lapse("operator", "cluster", "transfer", node.id)
-        eventually("it leads", lambda: self.cluster.leader() is node)
+        eventually("the node is the leader", lambda: self.cluster.leader() is node)
 
     def levels(self):
         return [status.level for status in map(self.cluster.status, self.cluster.alive())]
 
-    def refuses_what_is_new(self, node, load):
-        """The new command goes nowhere, and everybody lives."""
+    def check_new_command_is_rejected(self, node, load):
+        """Asserts that the new command is rejected, and that all nodes keep running."""
         with refused(self, REFUSED, f"feature level {self.level + 1}", "cluster upgrade"):
             note(self.cluster, node)
-        load.goes_on()
+        load.assert_progress()
         self.assertEqual([one.process.poll() for one in self.cluster.nodes], [None] * 3)
 
-    def test_G2_one_history_node_by_node_and_back(self):
+    def test_G2_one_history_through_a_rolling_upgrade_and_rollback(self):
         cluster, (first, second, third) = self.cluster, self.cluster.nodes
         probe = self.enterContext(Probe(cluster, "old-1"))
         grant = cluster.request_active()
@@ -96,31 +97,31 @@ class Upgrade(unittest.TestCase):
         probe.wait_permits(grant)
         with Load(cluster) as load:
             self.restart(first, NEXT)
-            self.refuses_what_is_new(first, load)
+            self.check_new_command_is_rejected(first, load)
             self.lead(first)
-            self.refuses_what_is_new(first, load)
-            said = cluster.lapse("operator", "cluster", "upgrade", "--dry-run", code=5).stdout
+            self.check_new_command_is_rejected(first, load)
+            output = cluster.lapse("operator", "cluster", "upgrade", "--dry-run", code=5).stdout
             for who in ("node 2", "node 3", "point old-1"):
-                self.assertIn(who, said)
+                self.assertIn(who, output)
             self.restart(first, LAPSED)
             for node in cluster.nodes:
                 self.restart(node, NEXT)
-                load.goes_on()
+                load.assert_progress()
             self.assertEqual(self.levels(), [self.level] * 3)
-            self.refuses_what_is_new(second, load)
-        self.who_is_unheard_of_stands_in_the_way(third)
+            self.check_new_command_is_rejected(second, load)
+        self.check_unseen_node_blocks_upgrade(third)
         with Load(cluster) as load:
             self.raise_level(probe, grant)
             seen = cluster.watch("auditor", third)
             self.assertEqual(next(seen).WhichOneof("kind"), "created")
             note(cluster, second)
-            load.goes_on()
+            load.assert_progress()
             self.read_with_old_programs(seen)
         cluster.assert_one_history()
-        self.old_one_is_turned_away(second)
+        self.check_old_release_exits(second)
 
     @long_run_only  # It waits for an event that must not occur.
-    def test_the_preference_for_a_leader_rests_while_releases_differ(self):
+    def test_the_leader_preference_is_suspended_while_releases_differ(self):
         cluster, leader, (best, other) = self.cluster, self.cluster.leader(), self.cluster.followers()
         self.restart(other, NEXT)
         cluster.lapse("operator", "cluster", "prefer", best.id)
@@ -130,16 +131,16 @@ class Upgrade(unittest.TestCase):
         eventually("the preferred node leads", lambda: cluster.leader() is best)
 
     def raise_level(self, probe, grant):
-        """An enforcement point of the old release stands in the way; left behind, it denies everything."""
+        """An enforcement point of the old release blocks the upgrade. If it is skipped, it denies all access."""
         cluster = self.cluster
         self.assertIn("point old-1", cluster.lapse("operator", "cluster", "upgrade", code=5).stdout)
         self.assertEqual(self.levels(), [self.level] * 3)
         cluster.lapse("operator", "cluster", "upgrade", "--skip-point", "old-1")
-        eventually("all are at the next level", lambda: self.levels() == [self.level + 1] * 3)
-        eventually("it denies", lambda: not probe.check(grant)["permit"])
+        eventually("all nodes are at the next level", lambda: self.levels() == [self.level + 1] * 3)
+        eventually("the old point denies access", lambda: not probe.check(grant)["permit"])
 
     def read_with_old_programs(self, seen):
-        """A watcher and an auditor of the old release don't know the event; they miss nothing, and it verifies."""
+        """A watcher and an auditor of the old release do not know the new event. They must still receive it, and the audit log must verify."""
         cluster, export, keys = self.cluster, self.cluster.dir / "audit.jsonl", self.cluster.dir / "keys.json"
         noted = next(message.event for message in seen if message.WhichOneof("kind") == "event" and message.event.type == NOTED)
         keys.write_text(cluster.said("auditor", "audit", "keys"))
@@ -147,22 +148,22 @@ class Upgrade(unittest.TestCase):
         self.assertIn(f'"revision":"{noted.revision}"', export.read_text().replace(" ", ""))
         cluster.lapse("auditor", "audit", "verify", export, "--keys", keys)
 
-    def who_is_unheard_of_stands_in_the_way(self, down):
-        """A node that is down since before the others started may be of the old release."""
+    def check_unseen_node_blocks_upgrade(self, down):
+        """A node that has been down since before the others started blocks the upgrade, because it may run the old release."""
         down.kill()
         others = [node for node in self.cluster.nodes if node is not down]
         for node in others:
             node.kill(signal.SIGTERM)
             self.start(node, "dev2")
         for node in others:
-            eventually("it is ready", node.is_ready)
-        said = self.cluster.lapse("operator", "cluster", "upgrade", "--skip-point", "old-1", code=5).stdout
-        self.assertRegex(said, f"node {down.id} .*not seen yet")
+            eventually("the node is ready", node.is_ready)
+        output = self.cluster.lapse("operator", "cluster", "upgrade", "--skip-point", "old-1", code=5).stdout
+        self.assertRegex(output, f"node {down.id} .*not seen yet")
         self.start(down, "dev2")
         self.cluster.wait_ready()
 
-    def old_one_is_turned_away(self, stopped):
-        """One that has the new level in its log ends, so that systemd leaves it; what it says is no damage."""
+    def check_old_release_exits(self, stopped):
+        """An old node with the new level in its log exits with a code that prevents a restart by systemd. Its error requests an upgrade."""
         cluster = self.cluster
         self.assertEqual(stopped.kill(signal.SIGTERM), 0)
         stopped.program = LAPSED

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""G7 with real processes: watches resume, move between nodes, and are told to resync; never a silent gap."""
+"""Tests G7 with real processes: a watch resumes, moves between nodes or receives a resync, and never has an unreported gap."""
 
 import contextlib
 import itertools
@@ -18,7 +18,7 @@ STREAM_TIMEOUT_S = 60
 
 
 def read_events(stream, until_revision, seen):
-    """Appends (revision, grant id, type) of events up to a revision; stops at a progress mark or event that reaches it."""
+    """Appends (revision, grant id, type) of each event to `seen`, until an event or a progress mark reaches `until_revision`."""
     for item in stream:
         kind = item.WhichOneof("kind")
         if kind == "event":
@@ -101,13 +101,13 @@ class Watch(unittest.TestCase):
         self.assertEqual(revisions, list(range(created.revision + 1, third.revision + 1)))
         self.assertIn(second.id, [grant for _, grant, _ in seen])
 
-    def test_G7_gapless_a_cursor_that_fell_off_gets_resync_and_a_snapshot(self):
+    def test_G7_gapless_a_cursor_that_expired_gets_resync_and_a_snapshot(self):
         cluster, g = self.cluster, messages("grant")
         keep = cluster.request_active(resource="keep/me")
         gone = cluster.request_active(resource="keep/gone")
         old = gone.revision
         cluster.grants("operator", "Revoke", grant_id=gone.id, reason="before the gap")
-        for _ in range(80):  # three events each, over a ring of 200
+        for _ in range(80):  # Three events each, which overflows the buffer of 200.
             cluster.request_active(resource="noise/x")
         stream = cluster.watch("proxy1", cluster.nodes[2], epoch=cluster.status(cluster.nodes[2]).epoch, revision=old,
                                scope={"resource": "keep/*"}, progress_ms=100)
@@ -121,7 +121,7 @@ class Watch(unittest.TestCase):
                 break
         self.assertEqual(kinds[:2], ["created", "resync"])
         self.assertEqual(snapshot.get(keep.id), g.ACTIVE)
-        self.assertNotEqual(snapshot.get(gone.id), g.ACTIVE, "what was revoked during the gap is not allowed any more")
+        self.assertNotEqual(snapshot.get(gone.id), g.ACTIVE, "a grant that was revoked during the gap is still active")
         after = cluster.request_active(resource="keep/after")
         seen = []
         read_events(stream, after.revision, seen)
@@ -136,7 +136,7 @@ class Watch(unittest.TestCase):
             self.assertEqual([next(stream).WhichOneof("kind"), next(stream).WhichOneof("kind")], ["created", "resync"])
             stream.cancel()
 
-    def test_a_scope_sees_its_own_and_progress_of_all(self):
+    def test_a_scoped_watch_receives_matching_events_and_overall_progress(self):
         cluster = self.cluster
         stream = cluster.watch("proxy1", cluster.nodes[1], scope={"resource": "only/here/*"}, progress_ms=100)
         next(stream)
@@ -221,7 +221,7 @@ class Watch(unittest.TestCase):
         cluster.grants("auditor", "List", timeout=STREAM_TIMEOUT_S)  # The node has received the cancellation.
         self.assertTrue(next(open_watch(cluster, "auditor")).HasField("created"))
 
-    def test_a_requester_watches_what_concerns_them_and_a_stranger_nothing(self):
+    def test_a_requester_watches_only_their_own_grants_and_a_user_without_a_role_is_denied(self):
         cluster = self.cluster
         stream = cluster.watch("dev2", cluster.nodes[0], progress_ms=100)
         next(stream)
@@ -243,7 +243,7 @@ class Watch(unittest.TestCase):
             for _ in stream:
                 pass
 
-    def test_what_a_watch_can_t_filter_by_is_refused(self):
+    def test_watch_with_an_unsupported_filter_is_refused(self):
         with refused(self, grpc.StatusCode.INVALID_ARGUMENT, "scope"):
             next(self.cluster.watch("proxy1", scope={"ticket": "T-1"}))
         with refused(self, grpc.StatusCode.OUT_OF_RANGE, "progress_ms"):

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""G3 when all machines were started anew, and their clocks are wrong: nobody is let in on a guess, and cluster time becomes right again."""
+"""Tests G3 after all machines have rebooted with wrong clocks. Access is denied while the time is unverified, and cluster time is then corrected."""
 import os
 import time
 import unittest
@@ -12,10 +12,10 @@ DAY_S = 24 * HOUR_S
 
 
 class Machines(Cluster):
-    """Whose clocks are wrong by what the file says."""
+    """A cluster whose clocks have the offset that is written in the file `self.clock`."""
 
     def make(self):
-        # Certificates that are valid for clocks that are behind, too.
+        # Backdate the certificates, so that they are also valid for slow clocks.
         with unittest.mock.patch.dict(os.environ, LD_PRELOAD=FAKETIME, FAKETIME="-10d"):
             super().make()
         self.clock = self.dir / "clock"
@@ -25,7 +25,7 @@ class Machines(Cluster):
                           "FAKETIME_DONT_FAKE_MONOTONIC=1"]
 
     def reboot(self, wrong):
-        """All at once, with clocks that are wrong by so much. Without its file `clock` a node knows no more than after a reboot."""
+        """Restarts all nodes at once with the clock offset `wrong`. Deleting a node's `clock` file simulates a reboot."""
         for node in self.nodes:
             node.kill()
             (node.dir / "clock").unlink(missing_ok=True)
@@ -42,17 +42,17 @@ class Machines(Cluster):
         return self.status(self.nodes[0]).time_ms / 1000 - time.time()
 
     def slow_s(self):
-        """By how much cluster time is known to be ahead."""
+        """Returns the number of seconds by which cluster time is known to be ahead."""
         status = self.status(self.leader())
         return max(0, status.cluster_time.slow_until_ms - status.time_ms) / 1000
 
-    def say_time(self, off_s=0, **grants):
+    def set_time(self, off_s=0, **grants):
         self.call("operator", "Cluster", "SetTime", time_ms=int((time.time() + off_s) * 1000), **grants)
 
 
 @unittest.skipUnless(FAKETIME, "faketime is not installed")
 class WrongClocks(unittest.TestCase):
-    def test_G3_never_late_clocks_that_are_behind_let_nobody_in_until_they_are_set(self):
+    def test_G3_never_late_slow_clocks_deny_all_access_until_they_are_corrected(self):
         with Machines() as cluster:
             revoked, kept = cluster.request_active(), cluster.request_active()
             cluster.reboot("-1d")
@@ -68,22 +68,22 @@ class WrongClocks(unittest.TestCase):
             with self.assertRaises(grpc.RpcError) as refused:
                 cluster.request_active()
             self.assertIn("cluster time is unverified", refused.exception.details())
-            eventually("operators hear why enforcement points deny everybody",
+            eventually("the status explains why enforcement points deny all access",
                        lambda: any("deny all access: cluster time is unverified" in warning for warning in cluster.status(cluster.nodes[0]).warnings))
 
             cluster.clock.write_text("+0\n")
-            eventually("who had access has it again", lambda: cluster.check().allowed)
+            eventually("the active grant allows access again", lambda: cluster.check().allowed)
             self.assertEqual(cluster.check().grant.id, kept.id)
             self.assertLess(abs(cluster.ahead_s()), 5)
 
-            # Only the leader takes the time: the command finds it.
+            # Only the leader accepts the time, so the command must find it.
             endpoints = ",".join(node.endpoint for node in [*cluster.followers(), cluster.leader()])
             an_hour_ago = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(time.time() - HOUR_S))
             cluster.lapse("operator", "cluster", "set-time", an_hour_ago, "--keep-grants", "--endpoints", endpoints)
             self.assertAlmostEqual(cluster.slow_s(), HOUR_S, delta=10)
             cluster.assert_one_history()
 
-    def test_G3_never_late_a_time_that_the_clocks_contradict_is_refused_and_a_mistake_ends(self):
+    def test_G3_never_late_a_time_that_contradicts_the_clocks_is_refused_and_a_mistake_can_be_corrected(self):
         with Machines(nodes=1) as cluster:
             cluster.request_active()
             for time_ms in (1, 1 << 45):
@@ -91,35 +91,35 @@ class WrongClocks(unittest.TestCase):
                     cluster.call("operator", "Cluster", "SetTime", time_ms=time_ms, keep_grants=True)
                 self.assertIn("the nodes' clocks", refused.exception.details())
             self.assertEqual(cluster.slow_s(), 0)
-            cluster.say_time(-HOUR_S, keep_grants=True)
+            cluster.set_time(-HOUR_S, keep_grants=True)
             self.assertAlmostEqual(cluster.slow_s(), HOUR_S, delta=10)
-            cluster.say_time()
+            cluster.set_time()
             self.assertEqual(cluster.slow_s(), 0)
 
-    def test_an_operator_says_what_time_it_is_and_cluster_time_that_is_ahead_runs_slower(self):
+    def test_an_operator_sets_the_time_and_cluster_time_that_is_ahead_runs_slower(self):
         with Machines(nodes=1) as cluster:
             cluster.request_active()
             cluster.reboot("+2d")
             self.assertEqual(cluster.check().verdict, "LOCKED")
             with self.assertRaises(grpc.RpcError) as refused:
-                cluster.say_time()
+                cluster.set_time()
             self.assertIn("the nodes' clocks", refused.exception.details())
-            cluster.say_time(2 * DAY_S)
+            cluster.set_time(2 * DAY_S)
             self.assertNotEqual(cluster.check().verdict, "LOCKED")
-            self.assertFalse(cluster.check().allowed, "two days may well have passed")
+            self.assertFalse(cluster.check().allowed, "the grant must have expired, because two days may have passed")
 
             cluster.clock.write_text("+0\n")
             other = cluster.request_active()
             with self.assertRaises(grpc.RpcError) as refused:
-                cluster.say_time()
+                cluster.set_time()
             self.assertIn("specify --keep-grants or --revoke-grants", refused.exception.details())
-            cluster.say_time(revoke_grants=True)
+            cluster.set_time(revoke_grants=True)
             self.assertEqual(cluster.grants("dev1", "Get", grant_id=other.id).grant.state, messages("grant").REVOKED)
             self.assertAlmostEqual(cluster.slow_s(), 2 * DAY_S, delta=10)
             grant, began = cluster.request_active(duration_ms=4000), time.monotonic()
             self.assertAlmostEqual(grant.deadline_ms - grant.activated_ms, 2000, delta=100)
-            eventually("it ends", lambda: not cluster.check().allowed)
-            self.assertGreater(time.monotonic() - began, 3.9, "four seconds are four seconds")
+            eventually("the grant expires", lambda: not cluster.check().allowed)
+            self.assertGreater(time.monotonic() - began, 3.9, "a grant of four seconds must last four real seconds")
 
 
 if __name__ == "__main__":

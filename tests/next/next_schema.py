@@ -1,7 +1,9 @@
 #!/usr/bin/python3
-"""The schemas of the next release, as a test needs it: next_schema.py PROTO_ROOT PROTOC DESCRIPTORS.binpb MODEL.ini COMMANDS.ini
+"""Generates the schemas of the simulated next release.
 
-One more type of command, with a field of its own, and one more event, likewise. proto/codecs.py makes the codecs of it."""
+Usage: next_schema.py PROTO_ROOT PROTOC DESCRIPTORS.binpb MODEL.ini COMMANDS.ini
+
+The schemas have one more command type and one more event type, each with a new field. proto/codecs.py generates the codecs from them."""
 
 import pathlib
 import shutil
@@ -9,12 +11,12 @@ import subprocess
 import sys
 import tempfile
 
-NUMBER = 120  # NEXT_NUMBER of next.h
+NUMBER = 120  # Must equal NEXT_NUMBER in next.h.
 ADDED = {
     "lapse/disk/v1/command.proto": [("oneof type {", f"UnlockCommand note = {NUMBER};")],
     "lapse/v1/grant.proto": [("EVENT_TYPE_UNSPECIFIED = 0;", f"EVENT_NOTED = {NUMBER};"), ("message Event {", f"string noted_by = {NUMBER};")],
 }
-# Struct members that are there already will do: another struct would take another build.
+# The new fields reuse existing struct members, because a changed struct would require a separate build.
 MEMBERS = [("model.ini", "lapse.v1.Event", "noted_by = actor"), ("command/commands.ini", "lapse.disk.v1.Command", "note = unlock")]
 
 

@@ -1,8 +1,7 @@
 #!/usr/bin/python3
-"""What tests/run.py runs again and what it doesn't, with a meson and a meter that do what each test here says; and the real meter.
+"""Tests which failed tests tests/run.py reruns, with a fake meson and a fake pause meter. Also tests the real meter.
 
-Usage: test_run.py MACHINE-PAUSES
-"""
+Usage: test_run.py MACHINE-PAUSES"""
 
 import json
 import os
@@ -33,7 +32,7 @@ PAUSE = f"{BEGIN + 30} 0.731 1\n"
 
 
 def test(name, result="OK", code=None, failed="test_a_day", said="AssertionError: never happened: a leader", begin=BEGIN):
-    """As meson notes one that took a minute."""
+    """Returns meson's log record for a test that ran for one minute."""
     output = "" if result == "OK" else f"FAIL: {failed} (__main__.Days.{failed})\nTraceback (most recent call last):\n{said}\n"
     return {"name": f"lapse:{name}", "result": result, "starttime": begin, "duration": 60.0, "returncode": code or int(result != "OK"), "stdout": "",
             "stderr": output}
@@ -53,7 +52,7 @@ class Runner(unittest.TestCase):
             (self.build / path).chmod(0o755)
 
     def run_tests(self, *tests, pauses=PAUSE, again=test("e2e / pam")):
-        """Returns its exit code, and the last line."""
+        """Runs tests/run.py, and returns its exit code and its last line of output."""
         for logbase, noted in ("testlog", tests), ("testlog-again", [again]):
             (self.build / f"{logbase}.json").write_text("".join(json.dumps(one) + "\n" for one in noted))
         (self.build / "tests/pauses/planted").write_text(pauses)
@@ -68,18 +67,18 @@ class Runner(unittest.TestCase):
         self.assertEqual(self.run_tests(*tests, **fields), (code, f"{len(tests) - n} passed, {n} failed, 0 skipped"), self.said)
         self.assertEqual(len(self.calls), 1, "nothing is run again")
 
-    def test_a_cluster_that_failed_while_the_machine_stood_still_is_run_again_alone(self):
+    def test_a_cluster_test_that_failed_during_a_machine_pause_is_rerun_alone(self):
         self.assertEqual(self.run_tests(GOOD, BAD, test("e2e / audit", "SKIP")), (0, "2 passed, 0 failed, 1 skipped"), self.said)
         self.assertRegex(self.calls[1], "--logbase testlog-again --timeout-multiplier=5 --suite=e2e pam$")
         self.assertRegex(self.said, r'"pam" failed while the machine was paused, and passed alone')
         self.assertIn("CPU 1 was paused for 0.7 s", self.said)
         self.assertIn("never happened: a leader", (self.build / "meson-logs/testlog-first.txt").read_text())
 
-    def test_who_fails_again_has_failed(self):
+    def test_a_test_that_fails_again_has_failed(self):
         self.assertEqual(self.run_tests(GOOD, BAD, again=BAD), (1, "1 passed, 1 failed, 0 skipped"), self.said)
         self.assertEqual(len(self.calls), 2)
 
-    def test_nothing_is_excused_while_the_machine_ran(self):
+    def test_no_failure_is_excused_without_a_pause_during_the_test(self):
         self.assert_final(1, GOOD, BAD, pauses="")
         (self.build / "calls").unlink()
         self.assert_final(1, GOOD, BAD, pauses=f"{BEGIN - 5} 0.9 0\n{BEGIN + 61} 0.9 0\n")
@@ -102,9 +101,9 @@ class Runner(unittest.TestCase):
                 (self.build / "calls").unlink()
 
     def test_a_crash_is_never_excused(self):
-        for said in "node 2 exited -11", "lapse: can't happen: n > 0 (store/store.c:7)", "==7==ERROR: AddressSanitizer: heap-use-after-free":
-            with self.subTest(said=said):
-                self.assert_final(3, GOOD, test("e2e / pam", "FAIL", said=said))
+        for output in "node 2 exited -11", "lapse: can't happen: n > 0 (store/store.c:7)", "==7==ERROR: AddressSanitizer: heap-use-after-free":
+            with self.subTest(said=output):
+                self.assert_final(3, GOOD, test("e2e / pam", "FAIL", said=output))
                 (self.build / "calls").unlink()
 
     def test_a_test_that_hangs_has_failed(self):
@@ -118,9 +117,9 @@ class Runner(unittest.TestCase):
         self.assertEqual(self.run_tests(), (1, "0 passed, 1 failed, 0 skipped"), self.said)
 
 
-@unittest.skipIf(METER is None, "which machine-pauses?")
+@unittest.skipIf(METER is None, "the path of machine-pauses was not given")
 class Meter(unittest.TestCase):
-    def test_who_is_stopped_notes_when_and_for_how_long(self):
+    def test_a_pause_is_recorded_with_its_start_and_duration(self):
         meter = subprocess.Popen([METER], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
         self.addCleanup(meter.communicate)
         self.addCleanup(meter.kill)

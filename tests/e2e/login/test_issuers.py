@@ -221,7 +221,7 @@ class Issuers(unittest.TestCase):
     def test_a_provider_is_asked_by_many_side_by_side(self):
         """Made-up codes: the first answer comes when four have been asked for."""
         node = self.node(timeout="20s")
-        self.issuer.crowd = threading.Barrier(4)
+        self.issuer.token_barrier = threading.Barrier(4)
         made_up = [question("code", self.issuer, code=f"made-up-{i}", code_verifier="v" * 43, redirect_uri=REDIRECT) for i in range(4)]
         for answer in node.ask_all(*made_up):
             self.check(answer, "refused", "UNAUTHENTICATED")
