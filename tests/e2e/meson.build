@@ -30,9 +30,9 @@ e2e_long = ['durable', 'guarantee', 'bench', 'audit', 'guard', 'pam', 'webhooks'
 # The number of parallel parts into which each long file is split. See load_tests in harness.py.
 e2e_parts = {'audit': 2, 'bench': 3, 'bench_links': 3, 'documents': 3, 'guarantee': 3, 'guard': 2, 'login': 2, 'pam': 3, 'proxy': 2, 'webhooks': 2}
 e2e_tests = e2e_long + [
-  'main_job', 'backup', 'reload', 'run', 'connect', 'offers', 'proxy_attacks', 'tutorial', 'patience', 'watch', 'never_late', 'wrong_clocks', 'cut_off', 'regions', 'bad_input', 'membership', 'discovery', 'standby', 'barrier', 'exposures', 'command_line', 'executables', 'copies', 'restore', 'restore_points', 'enforcement', 'sessions', 'agent', 'connections', 'judged', 'programs', 'upgrade',
+  'grant_lifecycle', 'backup', 'reload', 'run', 'connect', 'offers', 'proxy_attacks', 'tutorial', 'long_timeout', 'watch', 'never_late', 'wrong_clocks', 'unavailable_node', 'regions', 'bad_input', 'membership', 'discovery', 'standby', 'barrier', 'exposures', 'command_line', 'executables', 'copies', 'restore', 'restore_points', 'enforcement', 'sessions', 'agent', 'connections', 'ambiguous_requests', 'programs', 'upgrade',
   'apply', 'migration', 'preview_releases', 'nobody', 'plan', 'power', 'profiles', 'review', 'agents', 'approvals', 'break_glass', 'tokens', 'eligibility', 'locks', 'lock_guarantee', 'evaluation', 'offboard',
-  'certificates', 'incidents', 'provenance', 'policies', 'extend', 'insider', 'verify', 'evidence', 'report', 'doors', 'use', 'who', 'governance_calls', 'words', 'why',
+  'certificates', 'incidents', 'provenance', 'policies', 'extend', 'insider', 'verify', 'evidence', 'report', 'doors', 'use', 'who', 'governance_calls', 'messages', 'why',
   'cluster_check', 'intermediate_ca', 'movers', 'responsible', 'login_failover', 'login_renewal', 'login_tutorial', 'after_backup', 'json', 'console', 'console_company', 'standing']
 e2e_folders = {
   'governance': ['agents', 'apply', 'approvals', 'break_glass', 'eligibility', 'evaluation', 'extend', 'governance_calls', 'insider', 'lock_guarantee', 'locks', 'migration', 'nobody',
@@ -43,7 +43,7 @@ e2e_folders = {
 }
 # These tests run without sanitizers, because other sanitized tests cover the same code. The simulator and the store's unit tests cover
 # authorization. Tests that use faketime are also listed, because both faketime and the sanitizers must be the first library loaded.
-e2e_once = ['bench', 'certificates', 'command_line', 'console', 'console_company', 'documents', 'doors', 'evidence', 'executables', 'guarantee', 'incidents', 'intermediate_ca', 'json', 'login_tutorial', 'patience', 'plan', 'profiles', 'programs', 'report', 'tutorial', 'use', 'who', 'words', 'wrong_clocks'] + e2e_folders['governance']
+e2e_once = ['bench', 'certificates', 'command_line', 'console', 'console_company', 'documents', 'doors', 'evidence', 'executables', 'guarantee', 'incidents', 'intermediate_ca', 'json', 'login_tutorial', 'long_timeout', 'plan', 'profiles', 'programs', 'report', 'tutorial', 'use', 'who', 'messages', 'wrong_clocks'] + e2e_folders['governance']
 # With -v, unittest prints the reason for each skipped case, which tests/run.py reports.
 foreach name : e2e_tests
   folder = ''
