@@ -1,21 +1,22 @@
-# Debian machines for scripts that use Lapse as its users do: containers, each with a systemd, a disk, an address and a name of its
-# own. Sourced after lib.sh, as root.
+# Provides Debian machines for scripts that use Lapse as its users do. Each machine is a container with its own systemd, disk, address and host
+# name. Source this file after lib.sh, as root.
 #
-#   machines_begin DIR           once: DIR has the packages of scripts/package; what is started ends with the script. With a second
-#                                argument, fresh, the machines lack what Lapse's packages depend on, and have to install it, too
-#   machines_start lapse1 ...    boots machines; they have the packages' files in /root, and none installed
-#   on_machine lapse1 <<<'date'  runs a script there as root, up to the first command that fails
-#   machine_kill lapse1          is a power failure. Started again, it has its disk as it was
-#   machine_wipe lapse1          puts a fresh machine in its place, with the same name and address
-#   machine_move lapse1          gives it another address, which the others learn
-#   runbook FILE HEADING         the commands in that section of a document, as they are printed, for on_machine; STEP... takes
-#                                only those of some steps
+#    machines_begin DIR           Call once. DIR has the packages from scripts/package. All machines stop when the script exits.
+#                                 With the second argument "fresh", the machines must also install the packages' dependencies.
+#    machines_start lapse1 ...    Boots machines. The package files are in /root, but are not installed.
+#    on_machine lapse1 <<<'date'  Runs a script on the machine as root, and stops at the first command that fails.
+#    machine_kill lapse1          Simulates a power failure. The machine keeps its disk for the next start.
+#    machine_wipe lapse1          Replaces the machine with a fresh one that has the same name and address.
+#    machine_move lapse1          Gives the machine a new address, and updates the other machines' hosts file.
+#    runbook FILE HEADING         Prints the commands in that section of a document, for on_machine. Additional STEP arguments
+#                                 select only those steps.
 #
-# They know each other as NAME, NAME.example.org and NAME.example.net; root gets from each to each by ssh. They reach nothing else.
+# The machines resolve each other as NAME, NAME.example.org and NAME.example.net, and root can use ssh between any two of them. They have no other
+# network access.
 # shellcheck shell=bash disable=SC2016,SC2154
 
 machines_cache=/var/tmp/lapse-machines
-# What a document may install on a machine. The machines have no way to Debian's mirror, so it is fetched before.
+# The packages that a document may install. They are downloaded in advance, because the machines cannot reach Debian's mirror.
 machine_packages=(curl faketime nginx-light postgresql postgresql-client sudo)
 machine_upgrades=() # packages that come later: what they depend on is fetched, too
 declare -A machine_pid=() machine_address=()
@@ -39,7 +40,8 @@ machines_begin() {
   ip -n "$switch" link set lan up
 }
 
-# Sets image to what all disks begin with, in two layers: Debian, and what Lapse's packages need. They are kept, since they take minutes.
+# Sets `image` to the base of all disks. It has two layers: Debian, and the dependencies of Lapse's packages. The layers are cached, because
+# building them takes minutes.
 machines_image() {
   local needs debian more
   needs=$(for deb in "$work"/packages/*.deb "${machine_upgrades[@]}"; do dpkg-deb -f "$deb" Depends; done | tr ',' '\n' | grep -v lapse | sort -u | paste -sd ,)
@@ -54,7 +56,7 @@ machines_image() {
   image=$more:$debian
 }
 
-# The directory of a layer that is made so.
+# Prints the cache directory of the layer that is built from these arguments.
 machines_layer() {
   printf '%s/%s' "$machines_cache" "$(printf '%s\n' "$@" | sha256sum | head -c 12)"
 }
@@ -89,7 +91,7 @@ machines_add_packages() {
   mv "$work/image/changes" "$more"
 }
 
-# The commands of a document that are for a machine with Debian, as they are printed.
+# Prints a document's commands for Debian machines (its bash blocks) unchanged.
 printed_commands() {
   sed -n '/^ *```bash$/,/^ *```$/{/```/d;s/^   //;p}' "$1"
 }
@@ -105,7 +107,7 @@ runbook() {
   printf '%s\n' "$commands"
 }
 
-# Writes a package into a directory as if it were of the next release.
+# Writes a copy of a package into a directory, with the version of the next release.
 as_next_release() {
   local tree
   tree=$(mktemp -d -p "$work")
@@ -149,12 +151,12 @@ machine_make() {
 
 machine_move() {
   local name=$1 old=${machine_address[$1]:-}
-  # 192.0.2.0/24 is for documentation: no real network has it.
+  # 192.0.2.0/24 is reserved for documentation, so no real network uses it.
   address_last=$((${address_last:-10} + 1))
   machine_address[$name]=192.0.2.$address_last
   [ -z "$old" ] || ip -n "$switch-$name" addr del "$old/24" dev eth0
   ip -n "$switch-$name" addr add "${machine_address[$name]}/24" dev eth0
-  # Written in place: all machines have this one file.
+  # The file is rewritten in place, because all machines share it.
   { printf '127.0.0.1 localhost\n'
     for name in "${!machine_address[@]}"; do printf '%s %s.example.org %s.example.net %s\n' "${machine_address[$name]}" "$name" "$name" "$name"; done
   } >"$work/hosts"
@@ -172,7 +174,7 @@ machine_boot() {
   machine_pid[$name]=$!
 }
 
-# Each machine's systemd wants a tree of its own.
+# Each machine's systemd needs its own cgroup tree.
 machine_enter_cgroup() {
   local tree
   for tree in /sys/fs/cgroup /sys/fs/cgroup/unified /sys/fs/cgroup/systemd; do
@@ -189,12 +191,12 @@ on_machine() {
     env -i HOME=/root PATH=/usr/sbin:/usr/bin:/sbin:/bin DEBIAN_FRONTEND=noninteractive bash -euc "cd /root; $(cat)" </dev/null
 }
 
-# Runs a script in the plan's directory on admin, once there is one. A file has the passphrase.
+# Runs a script on the machine admin, in the plan's directory if it exists. The passphrase is read from a file.
 in_plan() {
   { printf '%s\n' 'echo "a passphrase for tests" >passphrase; export LAPSE_PASSPHRASE_FILE=/root/passphrase; [ ! -d prod ] || cd prod'; cat; } | on_machine admin
 }
 
-# PostgreSQL with a table of orders, as a company has it before Lapse.
+# Installs PostgreSQL with a table of orders, like a company's database before it adopts Lapse.
 machine_gets_database() {
   on_machine "$1" >"$work/log" 2>&1 <<'END' || die "$(tail -n 5 "$work/log")"
 apt-get install --yes postgresql

@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
 # Usage: tests/machines/test_first_day.sh [DIR [ROUND...]]
 #
-# From fresh Debian machines (tests/machines/machines.sh) to the first person's SELECT, by the commands of docs/operations/install.md as they
-# are printed. DIR has the packages (build-packages). As root; it takes some minutes. The rounds:
+# Runs the commands of docs/operations/install.md unchanged, from fresh Debian machines (tests/machines/machines.sh) to the first user's SELECT. DIR
+# has the packages (default: build-packages). The script requires root and takes several minutes. The rounds are:
 #
-#   straight     on a terminal; counts commands and minutes. Then disks are lost, and settings change
-#   interrupted  the scripts are killed before each command that changes something, and run again
-#   company      with the company's authority, and sudo instead of root
-#   adopted      a cluster that was installed by hand, as the documents had it before plans, gets one
+#    straight     Installs on a terminal, and counts commands and minutes. Then replaces lost disks and changes settings.
+#    interrupted  Kills the scripts before each command that changes something, and runs them again.
+#    company      Uses the company's CA, and sudo instead of root.
+#    adopted      Creates a plan for a cluster that was installed manually, as the documents described before plans existed.
 set -euo pipefail
 . "$(dirname "$0")/../../scripts/lib.sh"
 . "$(dirname "$0")/machines.sh"
@@ -19,7 +19,7 @@ page=docs/operations/install.md
 nodes=(lapse1 lapse2 lapse3)
 before_plans=47df7c6c # the last commit whose documents had no plan
 
-# A line is a command, unless it continues one, is a file's text, or only frames a loop. A loop's commands count once.
+# Counts each line as one command, except continuation lines, file contents and loop keywords. The commands in a loop count once.
 count_commands() {
   awk 'text { text = $1 != "END"; next }
     !continued && !/^ *(for .*do|done|\(|\))$/ { n += 1 + gsub(/ && /, "") }
@@ -27,7 +27,7 @@ count_commands() {
     END { print n }'
 }
 
-# Only what was printed as a command: copying signers and editing lapsed.conf were told in words.
+# Includes only the printed commands. The old documents described copying signers and editing lapsed.conf in prose.
 commands_before() {
   sed -i 's/```sh$/```bash/' "$old/docs/login.md"
   root=$old runbook $page "Do it"
@@ -52,7 +52,7 @@ refused() {
   grep -q "$1" "$work/printed" || die "it should say \"$1\": $(tail -n 15 "$work/printed")"
 }
 
-# What the company has already: machines, a database, and an OpenID provider. A browser says in its name who sits at it.
+# Sets up the company's existing infrastructure: machines, a database and an OpenID provider. The name of a browser identifies its user.
 company_before_lapse() {
   [ -z "${provider:-}" ] || kill "$provider"
   fresh admin laptop backup db1 "${nodes[@]}"
@@ -120,7 +120,7 @@ round_straight() {
   say "install.md: Install the nodes"
   began=$SECONDS
   runbook $page "Install the nodes" >"$work/admin/disk/root/commands"
-  # Typed when it is asked for, as apt would swallow it before.
+  # The passphrase is typed only at its prompt, because apt would consume earlier input.
   : >"$work/terminal"
   # shellcheck disable=SC2094
   { for n in 'Passphrase of' 'Repeat the passphrase'; do
@@ -170,7 +170,8 @@ round_straight() {
 round_interrupted() {
   local name runs=1 steps=''
   company_before_lapse
-  # Bash runs this before each command of the scripts. Each place kills once. It says so in a file: its output may go to a log.
+  # Bash runs this hook before each command of the scripts. It kills the script once at each location, and records the location in a file, because
+  # its output may be redirected to a log.
   cat >"$work/interrupt" <<'END'
 interrupt() {
   local changes='^(mv|cp|...owner|chown|touch|date|apt-get install|systemctl (enable|restart)|output=|sql (--single|-c .SELECT pg_catalog)|with_passphrase|lapse (cluster roles|profile add))'
@@ -188,7 +189,7 @@ END
     echo 'export BASH_ENV=/root/interrupt' >"$work/$name/disk/root/.bashrc"
   done
   printf 'ControlMaster auto\nControlPath /run/ssh-%%h\nControlPersist yes\n' >>"$work/admin/disk/root/.ssh/config" # quicker
-  # And apt, between unpacking and configuring.
+  # Also kills apt between unpacking and configuring.
   echo 'post-invoke=if [ $DPKG_HOOK_ACTION = unpack ] && mkdir /root/apt-killed; then echo dpkg --configure >/root/interrupted; pkill -KILL apt-get; fi' \
     >"$work/lapse1/disk/etc/dpkg/dpkg.cfg.d/interrupt"
   say "install.md: Install the nodes, with interruptions"
@@ -199,7 +200,7 @@ END
     grep -vxFf "$work/kills" "$work/kills.new" || die "it has failed by itself: $(tail -n 20 "$work/printed")"
     mv "$work/kills.new" "$work/kills"
     runs=$((runs + 1)) steps=''
-    # Repeating the finished steps takes most of the time. So only each tenth run does; the others begin with the step that was killed.
+    # Repeating the finished steps takes most of the time, so only every tenth run repeats them. The other runs start at the step that was killed.
     ((runs % 10 == 0)) || steps=$(grep -o "$(<"$work/admin/disk/root/step").*" <<<'keys prepare sign nodes others check')
   done
   [ $runs -gt 40 ] && [ -d "$work/lapse1/disk/root/apt-killed" ] || die "only $runs runs: the interruptions don't work"

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Usage: tests/machines/test_incidents.sh [DIR]
 #
-# Brings a cluster of three Debian machines into trouble, and out of it by the commands of docs/operations/incidents.md and
-# restore.md as they are printed. DIR has the packages (build-packages). As root; it takes some minutes.
+# Causes incidents in a cluster of three Debian machines, and resolves them with the unchanged commands of docs/operations/incidents.md and
+# restore.md. DIR has the packages (default: build-packages). The script requires root and takes several minutes.
 set -euo pipefail
 . "$(dirname "$0")/../../scripts/lib.sh"
 . "$(dirname "$0")/machines.sh"
@@ -16,7 +16,7 @@ incidents=docs/operations/incidents.md restore=docs/operations/restore.md
 admin() { in_plan; }
 
 may() { admin <<<"lapse check user:dev1 db/prod/orders read" >/dev/null; }
-# A new grant for dev1; what it says when that is refused.
+# Requests a new grant for dev1. Prints the error if the request is rejected.
 ask() {
   admin <<'END' 2>&1
 grant=$(lapse request --resource db/prod/orders --action read --duration 1h --reason "order 4711" --output id --profile dev1)
@@ -43,7 +43,7 @@ resolve_exposures() {
 machines_begin "${1:-$root/build-packages}"
 say "a cluster of three"
 machines_start admin backup lapse1 lapse2 lapse3
-# Small, so that it can be filled.
+# The file system is small, so that the test can fill it.
 on_machine lapse1 <<<'install -d /var/lib/lapse; mount -t tmpfs -o size=400m tmpfs /var/lib/lapse'
 runbook docs/operations/install.md "Install the nodes" | sed 's/--backup .* --packages/--packages/' | admin >"$work/log"
 admin <<'END'
@@ -87,7 +87,7 @@ until_true ready lapse1
 
 say "Clocks are wrong"
 for node in lapse1 lapse2 lapse3; do
-  # A container can't set a clock, and its kernel was not started anew: faketime, and a node that has lost its file `clock`.
+  # A container cannot set the clock or reboot its kernel. The test uses faketime instead, and deletes the node's `clock` file.
   on_machine "$node" <<'END'
 apt-get install -q --yes faketime >/dev/null
 mkdir -p /etc/systemd/system/lapsed.service.d
@@ -118,7 +118,7 @@ until_true ready lapse1
 runbook $restore "Review and open the cluster" | admin
 resolve_exposures
 ! may || die "a grant has survived that may have been revoked"
-# Somebody has disabled their nodes while they had no network.
+# Simulates an operator who disabled these nodes while they had no network.
 rm "$work"/lapse[23]/disk/etc/systemd/system/multi-user.target.wants/lapsed.service
 machines_start lapse2 lapse3
 runbook $restore "Add the other nodes" | admin

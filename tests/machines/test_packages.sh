@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
 # Usage: tests/machines/test_packages.sh [--repository | --image] [DIR]
 #
-# Installs the packages of DIR (build-packages, where scripts/package puts them) on a fresh Debian 12, and does all that
-# docs/guides/tutorial-*.md says, by its commands as they are printed. Then upgrades, removes and purges them. The machine is a container:
-# tests/machines/machines.sh. As root; it takes some minutes. Before that it tests the image under podman, and the apt repository; with an
-# option, only that one.
+# Installs the packages in DIR (default: build-packages, the output of scripts/package) on a fresh Debian 12, and runs the commands of
+# docs/guides/tutorial-*.md unchanged. Then it upgrades, removes and purges the packages. The machine is a container (see
+# tests/machines/machines.sh). The script requires root and takes several minutes. It first tests the image under podman and the apt repository. An
+# option selects only one of those two tests.
 set -euo pipefail
 . "$(dirname "$0")/../../scripts/lib.sh"
 . "$(dirname "$0")/machines.sh"
@@ -58,7 +58,7 @@ GNUPGHOME=$work/forger/lapse/apt-key gpgconf --kill gpg-agent
 grep -qx 'URIs: https://apt.example.org/lapse' "$work/forged/apt/lapse.sources" || die "--url is not in lapse.sources"
 cp -r "$work/forged/apt" "$work/web1/disk/root/forged"
 on_machine web1 <<'END'
-# Debian's mirror is out of reach. What apt knows of it stays, but for the backports.
+# Debian's mirror is unreachable. apt keeps its package lists, except for the backports.
 rm /etc/apt/sources.list.d/backports.list /var/lib/apt/lists/*backports* /var/cache/apt/archives/libraft0_*
 echo 'Acquire::Retries "0";' >/etc/apt/apt.conf.d/retries
 cp apt/lapse.sources /etc/apt/sources.list.d
@@ -81,7 +81,7 @@ runbook docs/getting-started/install.md "Install from the repository" | on_machi
 on_machine web1 <<<'lapsed --version'
 [ -z "$only" ] || exit 0
 
-# Who uses ssh and sudo in the tutorial.
+# Creates the user who runs ssh and sudo in the tutorial.
 on_machine web1 <<'END'
 useradd --create-home dev1
 mkdir -p -m 750 /etc/sudoers.d
@@ -90,7 +90,7 @@ END
 
 say "docs/guides/tutorial-*.md"
 printed_commands <(cat "$root"/docs/guides/tutorial-{node,postgresql,nginx,ssh}.md) | on_machine web1 | tee "$work/printed"
-# What nginx answers before the approval, after it, and after the revocation.
+# Checks nginx's responses before the approval, after the approval, and after the revocation.
 [ "$(grep -oE 'NO_GRANT|^the reports' "$work/printed" | tr '\n' ' ')" = "NO_GRANT the reports NO_GRANT " ] ||
   die "nginx doesn't let dev1 in from the approval to the revocation, and only then"
 
@@ -116,7 +116,7 @@ until log | grep '"settings":"raft.segment-bytes"'; do sleep 0.1; done
 cat right.conf >"$conf"
 systemctl reload lapsed
 
-# An address that comes late: a fault that passes by itself.
+# Simulates a transient fault: the listen address is assigned only after the node has started.
 sed 's/^client = .*/client = 198.51.100.1:7400/' right.conf >"$conf"
 systemctl restart --no-block lapsed
 until [ "$(systemctl show --value -p NRestarts lapsed)" -ge 2 ]; do sleep 0.1; done
@@ -178,7 +178,7 @@ lapse cluster roles set spiffe://example.org/workload/mcp enforcer --scope 'mcp/
 install -m 644 pki/mcp.pem /etc/lapse
 install -m 600 -o lapse-mcp-stdio pki/mcp.key /etc/lapse
 sed -i 's/127.0.0.1:7400/localhost:7400/' /etc/lapse/mcp-tickets.conf
-# A server whose tool leaves its process group, and never answers.
+# This server's tool leaves its process group and never responds.
 echo 'while read -r _; do setsid sleep 600; done' >/opt/server.sh
 echo 'MCP_COMMAND=/bin/sh /opt/server.sh' >/etc/lapse/mcp-tickets.env
 systemctl start lapse-mcp-stdio@tickets
@@ -201,7 +201,7 @@ grep isError answer
 ! lapse evidence "$grant" --profile operator | grep ADVISORY || exit 1
 systemctl stop lapse-mcp-stdio@tickets
 
-# The same settings for a server at a URL.
+# Uses the same settings for a server at a URL.
 chown lapse-mcp /etc/lapse/mcp.key
 sed -i 's,lapse-mcp-stdio,lapse-mcp,; s,^name = .*,&\nurl = http://127.0.0.1:3001/mcp,' /etc/lapse/mcp-tickets.conf
 systemctl start lapse-mcp@tickets

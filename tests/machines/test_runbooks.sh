@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
 # Usage: tests/machines/test_runbooks.sh [DIR [OLD]]
 #
-# Does what the runbooks in docs/operations/ say, by their commands as they are printed, on Debian machines (tests/machines/machines.sh), while
-# somebody works in a database and others get access and lose it. DIR has the packages (build-packages, where scripts/package puts
-# them), OLD those of the last release, to be upgraded (DIR). As root; it takes some minutes.
+# Runs the commands of the runbooks in docs/operations/ unchanged on Debian machines (tests/machines/machines.sh). Meanwhile, one user works in a
+# database, and other grants are issued and revoked. DIR has the packages (default: build-packages, the output of scripts/package). OLD has the
+# packages of the previous release, which are upgraded (default: DIR). The script requires root and takes several minutes.
 set -euo pipefail
 . "$(dirname "$0")/../../scripts/lib.sh"
 . "$(dirname "$0")/machines.sh"
@@ -13,7 +13,7 @@ case ${1:-} in
 esac
 new=${1:-$root/build-packages} old=${2:-${1:-$root/build-packages}}
 
-# Runs a section of a runbook on the machine from where the cluster is administered.
+# Runs a section of a runbook on the administration machine.
 follow() {
   say "$1: ${*:2}"
   runbook "docs/operations/$1" "${@:2}" | in_plan 2>&1 | tee "$work/printed"
@@ -23,7 +23,7 @@ printed() {
   grep -qE "$1" "$work/printed" || die "nothing of this was printed: $1"
 }
 
-# dev1 in psql, with a question every third of a second for as long as access goes on.
+# Starts a psql session for dev1, which runs three queries per second for as long as it has access.
 dev1_works() {
   on_machine db1 <<'END'
 while sleep 0.3; do echo "SELECT 'at ' || extract(epoch FROM now())::bigint;"; done |
@@ -32,7 +32,7 @@ until grep '^at ' session; do sleep 0.2; done
 END
 }
 
-# Until now, and in one session.
+# Checks that dev1's original session is still running queries.
 dev1_is_working() {
   on_machine db1 <<'END' || die "dev1's session has ended: $(on_machine db1 <<<'tail -n 3 session')"
 asked=$(date +%s)
@@ -43,7 +43,7 @@ done
 END
 }
 
-# Runs a command, while others get access and lose it without a failure. dev1's own grant is for reading, so it stays.
+# Runs a command while other grants are issued and revoked, none of which may fail. dev1's own grant is for reading, so it stays active.
 while_revoking() {
   in_plan <<'END' >"$work/revocations" 2>&1 &
 rm -f enough
@@ -72,7 +72,7 @@ dev1_gets_access() {
   dev1_works
 }
 
-# Revokes dev1's grant, and looks for that where the tutorial says.
+# Revokes dev1's grant, and finds the revocation as the tutorial describes.
 find_a_revocation() {
   local grant machine steps
   say "tutorial-postgresql.md: Find the revocation"
@@ -104,7 +104,7 @@ machines_begin "$old"
 machines_start admin backup lapse1 lapse2 lapse3 db1
 
 machine_gets_database db1
-# The plan is made by today's command, whatever the machines get; backup and database come later.
+# The current `lapse` creates the plan, whichever release the machines install. The backup and database machines are added later.
 mkdir "$work/admin/disk/root/today"
 cp "$new"/lapse_*.deb "$work/admin/disk/root/today"
 say "install.md: Install the nodes"

@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
 # Usage: tests/machines/test_shells.sh [DIR]
 #
-# ssh and sudo with pam_lapse on a machine with systemd and its logins (pam_systemd), set up as docs/guides/tutorial-ssh.md says, from the
-# packages of DIR (build-packages, where scripts/package puts them): whether a revocation ends all that a session has started, and
-# whether systemd minds. The machine is a container: tests/machines/machines.sh. As root; it takes a minute or two.
+# Tests ssh and sudo with pam_lapse on a machine with systemd logins (pam_systemd), set up as docs/guides/tutorial-ssh.md describes. A revocation
+# must terminate every process that a session has started, without causing problems for systemd. DIR has the packages (default: build-packages, the
+# output of scripts/package). The machine is a container (see tests/machines/machines.sh). The script requires root and takes one or two minutes.
 set -euo pipefail
 . "$(dirname "$0")/../../scripts/lib.sh"
 . "$(dirname "$0")/machines.sh"
@@ -28,7 +28,7 @@ runuser -u dev1 -- ssh-keygen -q -t ed25519 -N '' -f /home/dev1/.ssh/id_ed25519
 install -m 600 -o dev1 /home/dev1/.ssh/id_ed25519.pub /home/dev1/.ssh/authorized_keys
 cat >/usr/local/bin/in-session <<'SH'
 #!/bin/sh
-# What a session starts: something that ignores signals, and has lost its parent.
+# The session starts an orphaned process that ignores signals.
 (setsid sh -c 'trap : HUP TERM; while :; do sleep 0.1; done' marker >/dev/null 2>&1 &)
 exec sleep "$1"
 SH

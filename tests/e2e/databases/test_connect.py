@@ -1,7 +1,7 @@
 #!/usr/bin/python3
-"""`lapse connect`: psql and other clients on a database behind a proxy, for as long as there is access.
+"""Tests `lapse connect`, which connects psql and other clients to a database through a proxy while a grant is active.
 
-But for one test the proxy is of the test's own: it ends TLS and passes on every byte to a real PostgreSQL server, so that this shows what arrives there."""
+Most tests use a minimal test proxy, which terminates TLS and forwards every byte to a real PostgreSQL server. This shows what the client sends."""
 
 import contextlib
 import json
@@ -30,7 +30,8 @@ NOT_FOUND = 3
 
 
 class Proxy:
-    """Who shows a certificate may in. `callers`: their names, as the certificates have them. `behind`: how many are refused first."""
+    """Accepts any client with a valid certificate. `callers` lists the names in the certificates. `behind` is the number of connections to reject
+    first."""
 
     def __init__(self, cluster, server, user="proxy1"):
         self.server, self.callers, self.behind = server, [], 0
@@ -89,7 +90,7 @@ class Proxy:
 
 
 class Terminal:
-    """A command as somebody at a terminal has it."""
+    """Runs a command on a pseudo-terminal."""
 
     def __init__(self, *command, env):
         self.said = ""
@@ -104,7 +105,7 @@ class Terminal:
     def shows(self, text):
         def read():
             with contextlib.suppress(BlockingIOError):
-                self.said += os.read(self.fd, 4096).decode()  # OSError: it has ended
+                self.said += os.read(self.fd, 4096).decode()  # OSError means that the command has exited.
             return text in self.said
         eventually(f"it shows {text}", read)
 
@@ -129,7 +130,7 @@ class Connect(unittest.TestCase):
         cls.server.sql(f'CREATE DATABASE "{RESOURCE}"')
         cls.proxy = Proxy(cls.cluster, cls.server)
         cls.addClassCleanup(cls.proxy.close)
-        # The one that is asked first is not there: everything here goes to the second one.
+        # The first enforcement point is unreachable, so every connection falls back to the second one.
         cls.enterClassContext(Point(cls.cluster, "gone", scope=["db/prod/*"], address=f"postgresql://127.0.0.1:{free_ports(1)[0]}"))
         cls.enterClassContext(Point(cls.cluster, "orders", scope=["db/prod/*"], address=cls.proxy.address))
 
@@ -150,14 +151,14 @@ class Connect(unittest.TestCase):
     def state(self, grant):
         return self.cluster.grants("operator", "Get", grant_id=grant).grant.state
 
-    def test_psql_opens_as_the_action_by_the_callers_certificate_and_access_ends_with_it(self):
+    def test_psql_logs_in_as_the_action_with_the_callers_certificate_and_its_exit_ends_the_grant(self):
         process, grant = self.approved("--", "-XAtc", "SELECT current_user, current_database()")
         said, errors = process.communicate()
         self.assertEqual((process.returncode, said), (0, f"read|{RESOURCE}\n"), errors)
         self.assertEqual(self.proxy.callers[-1], "spiffe://example.org/user/dev1")
         self.assertEqual(self.state(grant), 6)
 
-    def test_a_grant_ends_with_the_last_window_that_works_by_it(self):
+    def test_grant_ends_when_the_last_terminal_that_uses_it_closes(self):
         def asks(window, word):
             window.stdin.write(f"SELECT '{word}';\n")
             window.stdin.flush()
@@ -178,14 +179,14 @@ class Connect(unittest.TestCase):
                 errors = second.communicate()[1]
                 self.assertEqual((second.returncode, self.state(grant)), (0, 6), errors)
 
-    def test_a_proxy_that_has_not_heard_of_the_grant_yet_is_asked_again(self):
+    def test_connection_is_retried_while_the_proxy_lacks_the_grant(self):
         self.proxy.behind = 1
         process, _ = self.approved("--", "-XAtc", "SELECT 'in'")
         self.assertEqual(process.communicate()[0], "in\n")
         self.assertEqual(self.proxy.behind, 0)
 
     def lapse_proxy(self):
-        """A real one, which guards db/real."""
+        """Starts a real `lapse proxy` for db/real."""
         certificate, key, authorities = self.cluster.pki.files("proxy1")
         port, path = free_ports(1)[0], self.cluster.dir / "proxy.conf"
         path.write_text(f"[cluster]\nendpoints = {self.cluster.nodes[0].endpoint}\ncertificate = {certificate}\nkey = {key}\nca-file = {authorities}\n"
@@ -196,7 +197,7 @@ class Connect(unittest.TestCase):
         points = lambda: self.cluster.call("operator", "Enforcement", "ListPoints").points  # noqa: E731
         eventually("the proxy is there", lambda: "real" in [point.id for point in points()])
 
-    def test_behind_lapse_proxy_a_revocation_returns_when_the_servers_process_is_gone(self):
+    def test_revocation_through_lapse_proxy_returns_after_the_backend_has_exited(self):
         self.lapse_proxy()
         process, grant = self.approved("--", "-XAtqc", "SELECT pg_sleep(1000)", resource="db/real")
         session = f"SELECT pid FROM pg_stat_activity WHERE application_name LIKE 'lapse:{grant}:%'"
@@ -205,8 +206,8 @@ class Connect(unittest.TestCase):
         self.assertEqual(self.server.sql(session), "")
         self.assertIn("laptop lost", process.communicate()[1])
 
-    def test_another_database_or_user_is_refused_and_the_command_for_it_named(self):
-        """Whatever the client says it is connected to, it is: who cleans up in "staging" doesn't do it in production."""
+    def test_other_database_or_user_is_rejected_with_the_correct_command(self):
+        """A client is never connected to a database other than the one it names. Otherwise a cleanup meant for "staging" could run in production."""
         self.lapse_proxy()
         process, told, grant = self.listening(resource="db/real")
         account = pwd.getpwuid(os.geteuid()).pw_name
@@ -237,14 +238,14 @@ class Connect(unittest.TestCase):
         process.wait(WAIT_TIMEOUT_S)
         self.cluster.grants("dev1", "Complete", grant_id=grant)
 
-    def test_the_exit_code_is_psqls_and_much_passes_both_ways(self):
+    def test_exit_code_of_psql_and_large_transfers_pass_through(self):
         process, _ = self.approved("--", "-XAtqv", "ON_ERROR_STOP=1", stdin=subprocess.PIPE)
         rows = "".join(f"{i:0100}\n" for i in range(100_000))
         said, errors = process.communicate(f"CREATE TEMP TABLE t (a text);\nCOPY t FROM STDIN;\n{rows}\\.\nCOPY t TO STDOUT;\nSELECT 1/0;\n")
         self.assertEqual(process.returncode, 3, errors)
         self.assertEqual(said, rows)
 
-    def test_a_revocation_ends_psql_and_says_why(self):
+    def test_revocation_terminates_psql_and_prints_the_reason(self):
         process, grant = self.approved("--", "-XAtqc", "SELECT pg_sleep(1000)")
         eventually("psql is connected", lambda: self.server.backends("read"))
         self.cluster.grants("operator", "Revoke", grant_id=grant, reason="laptop lost")
@@ -264,7 +265,7 @@ class Connect(unittest.TestCase):
             self.assertEqual(terminal.process.wait(WAIT_TIMEOUT_S), 0)
 
     def listening(self, resource=RESOURCE):
-        """`lapse connect --listen` under a grant that is there already, and what it has printed."""
+        """Starts `lapse connect --listen` under an existing grant. Returns the process, its JSON output and the grant ID."""
         grant = self.cluster.request_active(resource=resource, actions=["read"]).id
         process = self.start("--listen", "0", "--output", "json", asks=False, resource=resource)
         return process, json.loads(process.stdout.readline()), grant
@@ -273,7 +274,7 @@ class Connect(unittest.TestCase):
         return subprocess.run(["psql", "-XAtwc", "SELECT current_user", f"host={host} port={listening['port']} {place}"],
                               env={**os.environ, "PGPASSWORD": password or listening["password"]}, capture_output=True, text=True, timeout=WAIT_TIMEOUT_S)
 
-    def test_other_clients_come_with_its_password_until_ctrl_c(self):
+    def test_other_clients_connect_with_the_printed_password_until_ctrl_c(self):
         process, told, grant = self.listening()
         for host in "localhost", "127.0.0.1", "::1":
             if host != "::1" or socket.has_dualstack_ipv6():
@@ -281,14 +282,14 @@ class Connect(unittest.TestCase):
         callers = len(self.proxy.callers)
         for wrong in "x", told["password"][:-1], told["password"] + "x":
             self.assertIn("not the password", self.client(told, wrong).stderr)
-        self.assertEqual(len(self.proxy.callers), callers, "the proxy has heard of them")
+        self.assertEqual(len(self.proxy.callers), callers, "a connection with a wrong password reached the proxy")
         process.send_signal(signal.SIGINT)
         self.assertEqual(process.wait(WAIT_TIMEOUT_S), 0)
         self.assertNotEqual(self.client(told).returncode, 0)
-        self.assertEqual(self.state(grant), 3, "it was there before, and stays")
+        self.assertEqual(self.state(grant), 3, "a grant that existed before the command must stay active")
         self.cluster.grants("dev1", "Complete", grant_id=grant)
 
-    def test_an_address_is_believed_only_with_the_points_certificate(self):
+    def test_address_is_trusted_only_with_the_certificate_of_the_point(self):
         other = Proxy(self.cluster, self.server, user="dev2")
         self.addCleanup(other.close)
         with Point(self.cluster, "other", scope=["db/other"], address=other.address):
@@ -298,19 +299,19 @@ class Connect(unittest.TestCase):
             self.assertEqual(process.returncode, 2)
             self.cluster.grants("dev1", "Complete", grant_id=grant)
 
-    def test_who_has_a_grant_for_a_network_hears_why_it_is_not_used(self):
+    def test_network_bound_grant_is_skipped_with_an_explanation(self):
         grant = self.cluster.request_active(resource="db/prod/bound", actions=["read"], binding={"networks": ["127.0.0.1/32"]}).id
         self.addCleanup(self.cluster.grants, "dev1", "Complete", grant_id=grant)
         self.assertIn(f"grant {grant} is not used: it is bound", self.start(asks=False, resource="db/prod/bound").communicate()[1])
 
-    def test_a_point_puts_no_flag_into_a_command_line(self):
+    def test_point_cannot_inject_a_flag_into_a_command_line(self):
         with Point(self.cluster, "stolen", scope=["web/*"]):
             entries = [{"resource": name, "actions": ["read"]} for name in ("--endpoints=evil:7400", "=ls", "web/shop", "~root")]
             self.cluster.call("proxy1", "Enforcement", "SetCatalog", catalog={"point": "stolen", "entries": entries, "connectable": True})
-        self.assertEqual(self.cluster.said("dev1", "connect", "--output", "id").split(), ["web/shop"])  # as for completion
+        self.assertEqual(self.cluster.said("dev1", "connect", "--output", "id").split(), ["web/shop"])  # Shell completion uses this output.
         self.assertIn("To connect, run: lapse connect web/shop ", self.cluster.said("dev1", "connect"))
 
-    def test_who_has_no_access_hears_how_to_ask_and_where_no_proxy_is_that_there_is_none(self):
+    def test_missing_grant_and_missing_proxy_are_explained(self):
         self.assertIn("--reason", self.start(asks=False).communicate()[1])
         self.cluster.request_active(resource="host/web1", actions=["read"])
         process = self.start(asks=False, resource="host/web1")

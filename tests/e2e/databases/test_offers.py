@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""From docs/guides/request-access.md to a SELECT; what `lapse connect` lists and shells complete; and that nobody is asked for what doesn't exist. With a real proxy and server."""
+"""Tests resource discovery with a real proxy and server: the steps of docs/guides/request-access.md up to a SELECT, the list that `lapse connect`
+prints, shell completion, and the rejection of requests for resources that do not exist."""
 
 import json
 import pathlib
@@ -88,13 +89,13 @@ class Offers(unittest.TestCase):
                 terminal.types("\\q\n")
                 self.assertEqual(terminal.process.wait(WAIT_TIMEOUT_S), 0)
 
-    def test_each_is_shown_their_own_with_who_approves(self):
+    def test_each_user_sees_their_own_offers_and_the_approvers(self):
         self.assertNotIn("secret", self.cluster.said("dev1", "connect"))
         self.assertRegex(self.cluster.said("dev2", "connect"), r"db/secret/merger +read +up to 5m +2 of .*user:oncall.*, then any approver +requires --ticket")
         self.assertEqual(self.cluster.said("dev2", "connect", "--output", "id").split(), [ORDERS, "db/secret/merger"])
         self.assertEqual(json.loads(self.cluster.said("dev1", "connect", "--output", "json").splitlines()[0])["resource"], ORDERS)
 
-    def test_nobody_is_asked_for_what_does_not_exist(self):
+    def test_request_for_an_unknown_resource_reaches_no_approver(self):
         why = "--reason 'order 4711 hangs'"
         for command, code, says in (
                 (f"connect db/prod/order --action read --duration 5m {why}", NOT_FOUND, f"did you mean {ORDERS}?"),
@@ -118,7 +119,7 @@ class Offers(unittest.TestCase):
             self.assertEqual(grant.actions, ["read"])
             self.cluster.grants("dev2", "Cancel", grant_id=grant.id)
 
-    def test_a_reload_is_told_and_a_restart_takes_nothing_away(self):
+    def test_reload_updates_the_offers_and_restart_keeps_them(self):
         self.configure("role.admin = read\n")
         self.proxy.send(signal.SIGHUP)
         eventually("the new action is listed", lambda: ("admin", False) in self.offers())
@@ -138,14 +139,14 @@ class Offers(unittest.TestCase):
                    "bash": ["bash", "-c", f". {script}; COMP_LINE={shlex.quote(line)} COMP_WORDS=({words}); COMP_CWORD=$((${{#COMP_WORDS[@]}} - 1)); _lapse; echo ${{COMPREPLY[*]}}"]}
         done = run(*command[shell], env=self.cluster.environment(user))
         self.assertEqual(done.stderr, "")
-        return re.sub("\t.*", "", done.stdout).split()  # without what fish says about each
+        return re.sub("\t.*", "", done.stdout).split()  # Removes the description that fish adds to each completion.
 
     def test_shells_complete_resources_and_actions(self):
         certificate, key, _ = self.cluster.pki.files("dev1")
         for shell in "bash", "fish":
             for line, expected in (("lapse connect db/", [ORDERS, "db/secret/merger"]), ("lapse connect db/secret/merger --action ", ["read"]),
                                    (f"lapse request --cert {certificate} --key={key} --resource db/", [ORDERS])):
-                with self.subTest(shell=shell, line=line):  # on a busy machine it may give up
+                with self.subTest(shell=shell, line=line):  # Completion may time out on a busy machine.
                     self.assertEqual(eventually("it offers some", lambda: self.completed(shell, line)), expected)
 
     @unittest.skipUnless(shutil.which("zsh"), "there is no zsh: install it")
@@ -161,7 +162,7 @@ class Offers(unittest.TestCase):
                 return "db/secret/merger" in said
             eventually("it completes", completes)
 
-    def test_completion_is_silent_and_gives_up_when_the_cluster_hangs(self):
+    def test_completion_times_out_silently_when_the_cluster_hangs(self):
         node = self.cluster.nodes[0].process
         node.send_signal(signal.SIGSTOP)
         self.addCleanup(node.send_signal, signal.SIGCONT)

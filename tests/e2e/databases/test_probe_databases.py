@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""`lapse probe` at real databases: behind `lapse proxy`, with roles by `lapse provisioner`, and behind what lets a statement go on."""
+"""Tests `lapse probe` against real databases: through `lapse proxy`, with roles from `lapse provisioner`, and through a pooler that leaves
+statements running."""
 
 import json
 import pathlib
@@ -42,7 +43,7 @@ class BehindTheProxy(Finds, ProxyCase):
         return {"kind": "postgresql", "resource": RESOURCE, "action": "read",
                 "server": f"host=127.0.0.1 port={self.proxy.port} user=read dbname=orders sslmode=verify-ca", **more}
 
-    def test_a_line_in_pg_hba_that_leads_around_the_proxy_is_found(self):
+    def test_pg_hba_line_that_bypasses_the_proxy_is_detected(self):
         past = {"bypass.past-the-proxy": self.server.conninfo("orders_read", host="127.0.0.1")}
         self.server.set_hba("local all all trust\n")
         self.server.reload()
@@ -53,12 +54,12 @@ class BehindTheProxy(Finds, ProxyCase):
         eventually("the server has read it", lambda: self.server.sql("SELECT count(*) FROM pg_hba_file_rules") == "2")
         self.finds(FAULT, "orders: FAULT: past-the-proxy is accessible without a grant", orders=self.door(**past))
 
-    def test_where_no_statement_can_be_left_behind_it_says_so(self):
+    def test_probe_reports_that_it_cannot_start_a_background_statement(self):
         self.server.sql("ALTER ROLE orders_read CONNECTION LIMIT 1")
         self.addCleanup(self.server.sql, "ALTER ROLE orders_read CONNECTION LIMIT -1")
         self.finds(NOT_KNOWN, "cannot test whether running statements are terminated", "too many connections", orders=self.door(**{"access-ms": 60000}))
 
-    def test_where_no_statement_can_be_seen_it_says_so(self):
+    def test_probe_reports_that_it_cannot_observe_statements(self):
         self.server.sql("REVOKE SELECT ON pg_catalog.pg_locks FROM PUBLIC")
         self.addCleanup(self.server.sql, "GRANT SELECT ON pg_catalog.pg_locks TO PUBLIC")
         self.finds(NOT_KNOWN, "cannot test whether running statements are terminated", "pg_locks", orders=self.door(**{"access-ms": 60000}))
@@ -68,7 +69,8 @@ class BehindTheProxy(Finds, ProxyCase):
 
 
 class Gate:
-    """A program in front of a database that asks the agent, and ends connections as docs/guides/custom-proxies.md says: the client's, and no statement."""
+    """A database proxy that checks access with the agent, as docs/guides/custom-proxies.md describes. It closes client connections, but does not
+    cancel running statements."""
 
     def __init__(self, agent_port, target):
         self.agent_port, self.target, self.program, self.open = agent_port, target, None, {}
@@ -95,7 +97,7 @@ class Gate:
             try:
                 side.shutdown(socket.SHUT_RDWR)
             except OSError:
-                pass  # it was closed
+                pass  # The connection is already closed.
 
     def accept(self):
         while True:
@@ -152,7 +154,7 @@ class BehindAPooler(Finds, unittest.TestCase):
         eventually("PgBouncer answers", (directory / ".s.PGSQL.5432").exists)
         return directory / ".s.PGSQL.5432"
 
-    def test_what_pgbouncer_leaves_running_is_found_by_the_next_round(self):
+    def test_statement_that_pgbouncer_leaves_running_is_detected_in_the_next_round(self):
         gate = Gate(self.agent_port, self.pooler())
         door = {"kind": "postgresql", "resource": "db/pool/orders", "action": "read", "bound": "no", "refused": "server closed the connection",
                 "server": f"host=127.0.0.1 port={gate.port} user=postgres dbname=postgres sslmode=disable gssencmode=disable"}
@@ -162,7 +164,7 @@ class BehindAPooler(Finds, unittest.TestCase):
 
 @unittest.skipUnless(is_installed(), "MariaDB is not installed: install mariadb-server")
 class AtMariadb(Finds, OnMariadb):
-    def test_a_role_that_no_grant_has_given_is_found(self):
+    def test_role_without_a_grant_is_detected(self):
         self.server.sql("CREATE USER probe ACCOUNT LOCK")
         options = self.cluster.dir / "probe.cnf"
         options.write_text(f"[lapse]\nsocket = {self.server.socket}\nuser = probe\n")

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""`lapse provisioner` on a real PostgreSQL server: a grant is a role for as long, and nobody's connection outlives it."""
+"""Tests `lapse provisioner` on a real PostgreSQL server: an account has a role only while its grant is active, and no connection outlives the
+grant."""
 
 import base64
 import contextlib
@@ -54,7 +55,7 @@ def exceed_exposure_grants(cluster, resource):
 
 
 def starts_its_own(test):
-    """A test whose provisioner has other settings."""
+    """Marks a test that starts its own provisioner with different settings."""
     test.starts_its_own = True
     return test
 
@@ -74,7 +75,7 @@ class OnPostgresql(unittest.TestCase):
             self.provisioner = self.start_provisioner("orders")
 
     def start_provisioner(self, name, more="", lease_ms=60000, server=None):
-        """For a resource of this name; they share the server and its roles, so there is one at a time."""
+        """Starts a provisioner for the resource with this name. Only one may run at a time, because they share the server and its roles."""
         self.resource = f"db/prod/{name}"
         return Provisioner(self.cluster, name, f"""
 [database {name}]
@@ -87,7 +88,7 @@ role.write = orders_write
 """, lease_ms).start()
 
     def tearDown(self):
-        """No test lets in whom the next one keeps out."""
+        """Removes this test's access, so that it cannot affect the next test."""
         for grant in self.grants:
             self.revoke(grant, until="committed", code=None)
         eventually("dev1 has no role", lambda: not self.has_role("dev1", "orders_read") and not self.has_role("dev1", "orders_write"))
@@ -102,14 +103,14 @@ role.write = orders_write
         return self.grants[-1]
 
     def has_role(self, user, role):
-        """Given to them, not to another role of theirs."""
+        """Returns whether the role is granted directly to the user, not through another role."""
         return self.server.sql(f"SELECT count(*) FROM pg_auth_members WHERE member = '{user}'::regrole AND roleid = '{role}'::regrole") == "1"
 
     def revoke(self, grant, until="enforced", code=0):
         return self.cluster.lapse("operator", "revoke", grant.id, "--reason", "over", "--until", until, code=code)
 
-    def test_when_a_revocation_returns_the_connections_are_gone_and_nobody_elses(self):
-        self.assertFalse(self.gets_in("dev1"), "without a grant there is no way in")
+    def test_revocation_closes_only_the_subjects_connections_before_it_returns(self):
+        self.assertFalse(self.gets_in("dev1"), "the user must not be able to connect without a grant")
         began = self.server.started_at()
         grant = self.grant()
         with self.server.session("app", "orders") as others, self.server.session("dev1", "orders") as idle, self.server.session("dev1", "orders") as busy:
@@ -121,19 +122,19 @@ role.write = orders_write
             self.assertEqual(others.ask("SELECT 'still here'"), "still here")
         self.assertEqual(self.server.started_at(), began)
 
-    def test_use_is_what_the_server_shows_and_otherwise_not_known(self):
+    def test_usage_is_taken_from_the_server_and_is_otherwise_unknown(self):
         def use():
             return json.loads(self.cluster.lapse("auditor", "evidence", grant.id, "--format", "json", code=None).stdout)["use"]
 
         grant = self.grant()
-        self.assertEqual((use()["count"], use()["never_used"]), (0, False), "to be given the role is not to use it")
+        self.assertEqual((use()["count"], use()["never_used"]), (0, False), "receiving the role must not count as a use")
         with self.server.session("dev1", "orders") as session:
             session.ask("SELECT 1")
             self.assertEqual(list(eventually("the connection is seen", lambda: use()["points"], pause_s=0.5)), ["orders"])
         self.assertEqual({point.use_through_ms for point in self.cluster.call("auditor", "Enforcement", "ListPoints").points}, {0})
 
-    def test_G5_who_leaves_the_server_no_memory_for_locks_is_ended(self):
-        """Nobody can log in then, and whoever is logged in can't read again what has changed of a role."""
+    def test_G5_session_that_exhausts_the_lock_table_is_terminated(self):
+        """While the lock table is full, new logins fail, and existing sessions cannot reload a role that has changed."""
         grant = self.grant()
         fill = "select count(pg_advisory_lock(n)) from generate_series({0}, {0} + 1000000) n"
         with self.server.session("dev1", "orders") as session, self.server.session("dev1", "orders") as other:
@@ -146,7 +147,7 @@ role.write = orders_write
             self.assertEqual(self.server.backends("dev1"), [])
             self.assertFalse(self.gets_in("dev1"))
 
-    def test_the_connection_that_keeps_locks_holds_up_nobody_and_goes_with_the_last_role(self):
+    def test_lock_holding_connection_blocks_nothing_and_closes_with_the_last_role(self):
         keeps = "SELECT count(*) FROM pg_stat_activity WHERE application_name = 'lapse provisioner' AND state = 'idle in transaction' AND backend_xmin IS NULL"
         self.server.sql("ALTER ROLE lapse_provisioner SET idle_in_transaction_session_timeout = 500; ALTER ROLE lapse_provisioner SET default_transaction_isolation = serializable")
         self.addCleanup(self.server.sql, "ALTER ROLE lapse_provisioner RESET ALL")
@@ -163,7 +164,7 @@ role.write = orders_write
         self.revoke(second)
         self.assertFalse(self.gets_in("dev1"))
 
-    def test_one_session_can_be_ended_and_its_grant_goes_on(self):
+    def test_terminating_one_session_leaves_its_grant_active(self):
         self.grant()
         with self.server.session("dev1", "orders") as session:
             number, = [base64.b64decode(json.loads(line)["id"]).hex() for line in self.cluster.said("operator", "sessions", "--point", "orders", "--output", "json").splitlines()]
@@ -172,21 +173,21 @@ role.write = orders_write
             session.wait_ended()
         self.assertTrue(self.gets_in("dev1"))
 
-    def test_with_one_of_two_roles_the_connections_end_and_the_other_role_stays(self):
+    def test_revoking_one_of_two_roles_closes_connections_and_keeps_the_other_role(self):
         writes, _ = self.grant("write"), self.grant("read")
         with self.server.session("dev1", "orders") as session:
-            session.ask("SET ROLE orders_write")  # which no REVOKE takes back
+            session.ask("SET ROLE orders_write")  # REVOKE does not undo SET ROLE.
             self.revoke(writes)
             self.assertFalse(self.has_role("dev1", "orders_write"))
             self.assertIn("terminating connection", session.wait_ended())
         self.assertTrue(self.gets_in("dev1"))
 
-    def test_at_its_deadline_a_grant_ends_by_itself(self):
+    def test_grant_expires_at_its_deadline(self):
         self.cluster.request_active(resource=self.resource, actions=["read"], duration_ms=4000)
         eventually("the role was given, and taken away", lambda: "detail=EXPIRED" in self.provisioner.log())
         self.assertFalse(self.gets_in("dev1"))
 
-    def test_a_lock_takes_the_role_away_and_gives_it_back_when_it_is_lifted(self):
+    def test_lock_removes_the_role_until_it_is_lifted(self):
         self.grant()
         self.cluster.lapse("operator", "lock", "subject", "user:dev1", "--reason", "laptop lost")
         self.assertFalse(self.gets_in("dev1"))
@@ -194,7 +195,7 @@ role.write = orders_write
         eventually("dev1 gets in", lambda: self.gets_in("dev1"))
 
     @starts_its_own
-    def test_when_the_cluster_is_silent_for_a_lease_nobody_has_a_role(self):
+    def test_all_roles_are_removed_when_the_lease_expires(self):
         self.provisioner = self.start_provisioner("silence", lease_ms=3000)
         self.grant()
         with self.server.session("dev1", "orders") as session:
@@ -205,44 +206,44 @@ role.write = orders_write
         eventually("dev1 gets in again", lambda: self.gets_in("dev1"))
 
     @starts_its_own
-    def test_killed_and_started_again_it_ends_what_ended_meanwhile(self):
+    def test_restarted_provisioner_enforces_the_revocations_that_it_missed(self):
         self.provisioner = self.start_provisioner("payments")
         grant = self.grant()
         with self.server.session("dev1", "orders") as session:
             self.provisioner.stop(signal.SIGKILL)
             self.revoke(grant, until="committed")
-            self.assertEqual(session.ask("SELECT 1"), "1", "nobody was there to end it")
+            self.assertEqual(session.ask("SELECT 1"), "1", "no provisioner was running to terminate the session")
             self.provisioner.start()
             session.wait_ended()
         self.assertFalse(self.gets_in("dev1"))
         self.assertIn("revoking a database role that no active grant allows", self.provisioner.log())
 
     @starts_its_own
-    def test_accounts_that_exist_for_this_alone_can_not_even_log_in_without_a_grant(self):
+    def test_dedicated_account_cannot_log_in_without_a_grant(self):
         self.server.sql("ALTER ROLE lapse_provisioner CREATEROLE; ALTER ROLE dev1 NOLOGIN")
         self.provisioner = self.start_provisioner("logins", "login = yes")
         state = lambda: self.server.sql("SELECT rolcanlogin, rolvaliduntil < now() + interval '11 minutes' FROM pg_roles WHERE rolname = 'dev1'")
         first = self.grant(duration_ms=3_600_000)
         with self.server.session("dev1", "orders") as session:
             grant = self.grant(duration_ms=600_000)
-            self.assertEqual(state(), "t|f", "a password is valid for as long as the first grant")
+            self.assertEqual(state(), "t|f", "the password must expire with the first grant")
             self.cluster.lapse("dev1", "drop", first.id)
             eventually("the second grant carries it on", lambda: state() == "t|t")
             self.assertEqual(session.ask("SELECT 'still here'"), "still here")
-            session.ask("BEGIN; ALTER ROLE dev1 PASSWORD 'mine'")  # which is in the way of NOLOGIN
+            session.ask("BEGIN; ALTER ROLE dev1 PASSWORD 'mine'")  # This open transaction blocks ALTER ROLE ... NOLOGIN.
             self.revoke(grant)
         self.assertEqual(state(), "f|t")
         self.server.sql("ALTER ROLE lapse_provisioner NOCREATEROLE; ALTER ROLE dev1 LOGIN VALID UNTIL 'infinity'")
 
-    def test_what_could_not_be_ended_never_passes_for_ended(self):
+    def test_failed_termination_is_never_reported_as_enforced(self):
         grant = self.grant()
-        self.server.sql("ALTER ROLE dev1 SUPERUSER")  # whose connections only a superuser may end
+        self.server.sql("ALTER ROLE dev1 SUPERUSER")  # Only a superuser can terminate a superuser's connections.
         with self.server.session("dev1", "orders") as session:
             said = self.revoke(grant, code=CONFLICT).stderr
             self.assertIn("orders", said)
             self.assertEqual(session.ask("SELECT 1"), "1")
             self.server.sql("ALTER ROLE dev1 NOSUPERUSER")
-            session.wait_ended()  # it is tried again
+            session.wait_ended()  # The provisioner retries the termination.
         wait_enforced(self.cluster, grant)
 
     def test_G5_a_failed_termination_is_resolved_when_the_server_is_back(self):
@@ -419,11 +420,11 @@ role.write = orders_write
         wait_enforced(self.cluster, grant)
 
     def conflict(self, grant, reason):
-        """It is denied, and the revocation says why that isn't all."""
+        """Revokes the grant. Access must be denied, and the revocation must report `reason` as the cause of its incomplete enforcement."""
         self.assertIn(reason, self.revoke(grant, code=CONFLICT).stderr)
         self.assertFalse(self.gets_in("dev1"))
 
-    def test_sessions_at_a_standby_end_when_it_is_named_and_otherwise_it_is(self):
+    def test_standby_sessions_are_terminated_if_configured_and_otherwise_reported(self):
         with Standby(self.server) as standby:
             self.assertIn("the standby walreceiver (127.0.0.1) is not managed by the provisioner", self.provisioner.check()[0])
             grant = self.grant()
@@ -448,7 +449,7 @@ role.write = orders_write
             self.fail_over_to(standby)
 
     def fail_over_to(self, standby):
-        """The provisioner finds another server at the same address; somebody is connected to the old one."""
+        """Makes the provisioner's address resolve to another server, while a session is still open on the old server."""
         self.provisioner.stop()
         either = f"host=127.0.0.1,127.0.0.1 port={self.server.port},{standby.port} user=lapse_provisioner dbname=orders target_session_attrs=read-write"
         self.provisioner = self.start_provisioner("failover", server=either)
@@ -464,19 +465,19 @@ role.write = orders_write
         eventually("the old one takes writes again", lambda: self.server.sql("SHOW default_transaction_read_only") == "off")
         self.server.sql("REVOKE orders_read FROM dev1 GRANTED BY lapse_provisioner")
 
-    def test_who_streams_the_log_is_a_standby_until_its_reply_says_otherwise(self):
+    def test_replication_client_counts_as_a_standby_until_its_feedback_shows_otherwise(self):
         address = self.server.conninfo(host="127.0.0.1") + " application_name=newcomer"
         with contextlib.closing(psycopg2.connect(address, connection_factory=psycopg2.extras.PhysicalReplicationConnection)) as connection:
             stream = connection.cursor()
             stream.start_replication(start_lsn=self.server.sql("SELECT pg_current_wal_flush_lsn()"))
             eventually("it streams", lambda: self.server.sql("SELECT state FROM pg_stat_replication WHERE application_name = 'newcomer'") == "streaming")
             self.assertIn("the standby newcomer (127.0.0.1) is not managed by the provisioner", self.provisioner.check()[0])
-            stream.send_feedback(force=True)  # as pg_receivewal does: it has replayed nothing
+            stream.send_feedback(force=True)  # Like pg_receivewal, the client reports that it has replayed nothing.
             eventually("it is not taken for a standby", lambda: "newcomer" not in self.provisioner.check()[0])
 
     @unittest.skipUnless(shutil.which("pgbouncer"), "there is no PgBouncer: install pgbouncer")
     @starts_its_own
-    def test_a_pooler_that_answers_for_the_server_is_named(self):
+    def test_pooler_in_front_of_the_server_is_reported(self):
         directory = private_directory("lapse-pooler-", unprivileged())
         self.addCleanup(shutil.rmtree, directory)
         (directory / "users").write_text('"lapse_provisioner" ""\n')
@@ -490,17 +491,17 @@ role.write = orders_write
         self.assertIn("there is a connection pooler in between", self.provisioner.check()[0])
         self.conflict(self.grant(), "there is a connection pooler in between")
 
-    def test_who_could_log_in_as_the_role_itself_is_not_called_ended(self):
+    def test_role_that_can_log_in_directly_prevents_an_enforced_outcome(self):
         self.server.sql("ALTER ROLE orders_read LOGIN")
         self.addCleanup(self.server.sql, "ALTER ROLE orders_read NOLOGIN")
         self.assertIn("any former member of the role orders_read may be able to log in as that role: ALTER ROLE orders_read NOLOGIN", self.provisioner.check()[0])
         grant = self.grant()
         self.conflict(grant, "may be able to log in as that role")
-        self.server.sql("ALTER ROLE orders_read VALID UNTIL '1970-01-01'")  # then no password is worth anything
+        self.server.sql("ALTER ROLE orders_read VALID UNTIL '1970-01-01'")  # This invalidates any password of the role.
         wait_enforced(self.cluster, grant)
         self.assertEqual(self.provisioner.check()[1], 0)
 
-    def test_a_prepared_transaction_is_named(self):
+    def test_prepared_transaction_is_reported(self):
         grant = self.grant("write")
         with self.server.session("dev1", "orders") as session:
             session.ask("SET ROLE orders_write; BEGIN; SELECT pg_advisory_xact_lock(1); PREPARE TRANSACTION 'order 4711'")
@@ -509,8 +510,8 @@ role.write = orders_write
         wait_enforced(self.cluster, grant)
 
     @starts_its_own
-    def test_access_that_goes_on_without_a_connection_is_named(self):
-        """dev1 has a schema of their own."""
+    def test_access_that_persists_without_a_connection_is_reported(self):
+        """dev1 owns a schema."""
         self.server.sql("CREATE SCHEMA dev1 AUTHORIZATION dev1; GRANT CONNECT ON DATABASE orders TO dev1; CREATE TABLE ledger (id INT); ALTER TABLE ledger OWNER TO orders_write; "
                         "CREATE TABLE notes (id INT); GRANT ALL ON notes TO orders_write", "orders")
         self.provisioner = self.start_provisioner("leftovers", "account.dev1 = user:dev1")
@@ -535,7 +536,7 @@ role.write = orders_write
                 wait_enforced(self.cluster, grant)
         self.server.sql("DROP SCHEMA dev1 CASCADE; REVOKE CONNECT ON DATABASE orders FROM dev1", "orders")
 
-    def test_an_application_s_account_is_left_alone_whoever_asks_for_it(self):
+    def test_application_account_is_never_modified(self):
         with self.server.session("app", "orders") as application:
             grant = self.cluster.request_active(resource=self.resource, subject="user:app")
             eventually("it is said", lambda: "it may be an application's account" in self.provisioner.log())
@@ -545,7 +546,7 @@ role.write = orders_write
             self.assertFalse(self.has_role("app", "orders_read"))
 
     @starts_its_own
-    def test_a_role_at_the_server_can_say_whose_accounts_are_people_s(self):
+    def test_people_role_selects_the_managed_accounts(self):
         self.server.sql("CREATE ROLE staff")
         self.provisioner = self.start_provisioner("people", "people-role = staff")
         self.grants.append(self.cluster.request_active(resource=self.resource))
@@ -554,18 +555,18 @@ role.write = orders_write
         self.grant()
         self.server.sql("DROP ROLE staff; REVOKE CREATE ON DATABASE orders FROM dev1")
 
-    def test_a_grant_for_an_account_that_is_not_there_has_no_effect_and_the_log_says_so(self):
+    def test_grant_for_a_missing_account_is_logged_and_has_no_effect(self):
         self.cluster.request_active(subject=principal("dev2"), actions=["read"], duration_ms=60_000)
         eventually("it is said", lambda: "has no account dev2" in self.provisioner.log())
 
-    def test_check_says_what_is_missing_at_the_server(self):
+    def test_check_reports_missing_server_setup(self):
         others = ("orders: grants are ignored for these accounts, which have other privileges and may belong to applications: app. For a personal account, add "
                   "account.NAME = user:NAME to [database orders], or see people-role in lapse-provisioner(5)\n")
         self.assertEqual(self.provisioner.check(), (others + "the configuration is valid, and the servers are ready\n", 0))
         self.server.sql("REVOKE pg_signal_backend, pg_read_all_stats FROM lapse_provisioner; REVOKE ADMIN OPTION FOR orders_read FROM lapse_provisioner; GRANT orders_write TO app")
         said, code = self.provisioner.check()
         for line in said.replace(others, "").splitlines():
-            self.server.sql(line.split(": ")[-1])  # as it is printed
+            self.server.sql(line.split(": ")[-1])  # Runs the SQL exactly as it is printed.
         self.assertEqual(self.provisioner.check()[1], 0)
         self.assertEqual(said.replace(others, "").splitlines(), [
             "orders: lapse_provisioner cannot terminate sessions: GRANT pg_signal_backend TO lapse_provisioner",
@@ -595,11 +596,11 @@ class OnMariadb(unittest.TestCase):
         cls.cluster = cls.enterClassContext(Cluster(nodes=1, settings=LONG_LEASES))
         cls.server = cls.enterClassContext(Mariadb(settings=cls.settings))
         rights = documents.block("docs/man/lapse-provisioner.5", "CREATE USER lapse_provisioner")
-        cls.server.sql(MARIADB + rights.replace(" IDENTIFIED VIA unix_socket", "") + "GRANT CREATE USER ON *.* TO lapse_provisioner;"  # for login = yes
+        cls.server.sql(MARIADB + rights.replace(" IDENTIFIED VIA unix_socket", "") + "GRANT CREATE USER ON *.* TO lapse_provisioner;"  # The additional privilege is required for login = yes.
                        "GRANT orders_write TO lapse_provisioner WITH ADMIN OPTION;")
 
     def reach(self, server, name):
-        """The option file by which the provisioner reaches it."""
+        """Writes the option file that the provisioner uses to connect to the server, and returns its path."""
         options = self.cluster.dir / f"{name}.cnf"
         options.write_text(f"[lapse]\nsocket = {server.socket}\nuser = lapse_provisioner\n")
         return options
@@ -609,7 +610,7 @@ class OnMariadb(unittest.TestCase):
 
     def start_provisioner(self, more=""):
         name = self._testMethodName[-30:].strip("_") + "2" * (more != "")
-        self.resource = f"db/prod/{name}"  # so that no revocation waits for one that another test has killed
+        self.resource = f"db/prod/{name}"  # Each test has its own resource, so that no revocation waits for a provisioner that another test has killed.
         self.provisioner = Provisioner(self.cluster, name, f"[database orders]\nkind = mariadb\nresource = {self.resource}\n"
                                        f"server = {self.reach(self.server, 'orders')}\nrole.read = orders_read\nrole.write = orders_write\nlogin = yes\n{more}").start().wait_settled()
         self.addCleanup(self.provisioner.stop)
@@ -624,7 +625,7 @@ class OnMariadb(unittest.TestCase):
         return self.cluster.lapse("operator", "revoke", grant.id, "--reason", "over", code=code).stderr
 
     def begin(self, user, sql, text):
-        """Until it is at work: its number at the server."""
+        """Starts a statement and waits until it runs. Returns the server's ID of its connection."""
         process = self.server.begin(user, sql)
         self.addCleanup(process.communicate)
         self.addCleanup(process.kill)
@@ -637,7 +638,7 @@ class OnMariadb(unittest.TestCase):
 
 
 class MariadbThatKnowsWhoLoggedIn(OnMariadb):
-    def test_a_grant_is_a_role_and_its_end_ends_all_connections(self):
+    def test_grant_gives_a_role_and_revocation_closes_all_connections(self):
         grant = self.grant()
         others, theirs = self.begin("app", "SELECT SLEEP(600)", "SLEEP(600)"), self.begin("dev1", READ + "; SELECT SLEEP(601)", "SLEEP(601)")
         self.revoke(grant)
@@ -646,7 +647,7 @@ class MariadbThatKnowsWhoLoggedIn(OnMariadb):
         self.assertIn("account is locked", self.server.query("dev1", READ).stderr)
         self.assertEqual(self.server.sql("SELECT @@init_connect"), "")
 
-    def test_the_role_that_was_given_last_is_on_at_a_login(self):
+    def test_most_recently_granted_role_is_active_at_login(self):
         role = lambda: self.server.query("dev1", "SELECT CURRENT_ROLE()").stdout.strip()
         first, second = self.grant(), self.cluster.request_active(resource=self.resource, actions=["read"])
         writes = self.cluster.request_active(resource=self.resource, actions=["write"])
@@ -658,7 +659,7 @@ class MariadbThatKnowsWhoLoggedIn(OnMariadb):
         self.revoke(second)
         self.assertIn("account is locked", self.server.query("dev1", READ).stderr)
 
-    def test_who_hides_in_a_routine_or_a_trigger_is_ended(self):
+    def test_session_inside_a_routine_or_trigger_is_terminated(self):
         for sql in "CALL orders.report(600)", "INSERT INTO orders.notes VALUES (1)":
             grant = self.grant()
             hidden = self.begin("dev1", sql, "seconds" if "report" in sql else "notes")
@@ -666,7 +667,7 @@ class MariadbThatKnowsWhoLoggedIn(OnMariadb):
             self.revoke(grant)
             self.assertFalse(self.goes_on(hidden))
 
-    def test_a_role_that_somebody_else_has_given_stays_and_what_a_killed_one_gave_ends(self):
+    def test_foreign_role_stays_and_role_from_a_killed_provisioner_is_removed(self):
         shop, grant = self.begin("shop", READ + "; SELECT SLEEP(602)", "SLEEP(602)"), self.grant()
         self.provisioner.stop(signal.SIGKILL)
         self.cluster.lapse("operator", "revoke", grant.id, "--reason", "over", "--until", "committed", code=None)
@@ -700,8 +701,8 @@ class MariadbThatKnowsWhoLoggedIn(OnMariadb):
         wait_enforced(self.cluster, grant)
         self.assertFalse(self.goes_on(theirs))
 
-    def test_access_that_goes_on_without_a_connection_is_named(self):
-        """dev1 has a schema of their own."""
+    def test_access_that_persists_without_a_connection_is_reported(self):
+        """dev1 owns a schema."""
         self.provisioner.stop()
         self.server.sql("CREATE DATABASE scratch; GRANT ALL ON scratch.* TO dev1")
         self.start_provisioner("account.dev1 = user:dev1\n")
@@ -722,7 +723,7 @@ class MariadbThatKnowsWhoLoggedIn(OnMariadb):
                 wait_enforced(self.cluster, grant)
         self.server.sql("DROP DATABASE scratch; REVOKE ALL ON scratch.* FROM dev1")
 
-    def test_what_runs_at_each_login_locks_nobody_out(self):
+    def test_login_hook_locks_no_user_out(self):
         self.server.sql("SET GLOBAL init_connect = 'SET @company = 1'")
         grant = self.grant()
         self.assertEqual(self.server.query("dev1", "SELECT CURRENT_ROLE(), @company").stdout, "orders_read\t1\n")
@@ -742,15 +743,15 @@ class MariadbThatKnowsWhoLoggedIn(OnMariadb):
         while "GRANT" in said:
             self.server.sql("; ".join(line.split(": ")[-1] for line in said.splitlines() if ": GRANT" in line))
             said = self.provisioner.check()[0]
-        self.assertIn("the role orders_write can create events, triggers or privileges", said)  # which is another matter
+        self.assertIn("the role orders_write can create events, triggers or privileges", said)  # This finding is unrelated to the missing privileges.
 
-    def test_an_application_s_account_is_left_alone(self):
+    def test_application_account_is_never_modified(self):
         app = self.begin("app", "SELECT SLEEP(603)", "SLEEP(603)")
         self.revoke(self.cluster.request_active(resource=self.resource, actions=["read"], subject="user:app"))
         eventually("it is said", lambda: "it may be an application's account" in self.provisioner.log())
         self.assertTrue(self.goes_on(app))
 
-    def test_a_replica_that_nobody_named_and_a_prepared_transaction_are_named(self):
+    def test_unconfigured_replica_and_prepared_transaction_are_reported(self):
         grant = self.grant()
         self.server.query("dev1", "XA START 'order 4711'; INSERT INTO orders.lines VALUES (1); XA END 'order 4711'; XA PREPARE 'order 4711'")
         self.assertIn("the prepared transaction 'order 4711' may belong to this account", self.revoke(grant, CONFLICT))
@@ -763,7 +764,7 @@ class MariadbThatKnowsWhoLoggedIn(OnMariadb):
         eventually("it is named", lambda: "the replica localhost is not managed by the provisioner" in self.provisioner.check()[0])
         self.assertIn("the replica localhost is not managed by the provisioner", self.revoke(self.grant(), CONFLICT))
 
-    def test_sessions_at_a_replica_end_when_it_is_named(self):
+    def test_sessions_on_a_configured_replica_are_terminated(self):
         self.provisioner.stop()
         replica = self.enterContext(Mariadb(settings=["--server-id=2"]))
         replica.sql(f"CHANGE MASTER TO master_host='127.0.0.1', master_port={self.port}, master_user='copier', master_log_file='binlog.000001', master_log_pos=4; START SLAVE")
@@ -776,14 +777,14 @@ class MariadbThatKnowsWhoLoggedIn(OnMariadb):
         self.addCleanup(theirs.kill)
         hidden = "SELECT COUNT(*) FROM information_schema.processlist WHERE info LIKE '%seconds%' AND info NOT LIKE '%processlist%'"
         eventually("dev1 is there", lambda: replica.sql(hidden) == "1")
-        self.assertIn("may belong to dev1", self.revoke(grant, CONFLICT))  # performance_schema is off there
+        self.assertIn("may belong to dev1", self.revoke(grant, CONFLICT))  # performance_schema is disabled on the replica.
         self.assertIn("account is locked", replica.query("dev1", READ).stderr)
 
 
 class MariadbAsItComes(OnMariadb):
     settings = []
 
-    def test_who_hides_in_a_routine_is_not_called_ended_before_it_is_known(self):
+    def test_session_inside_a_routine_is_not_reported_as_terminated_without_evidence(self):
         grant = self.grant()
         hidden = self.begin("dev1", "CALL orders.report(4); SELECT SLEEP(600)", "seconds")
         others = self.begin("app", "SELECT SLEEP(604)", "SLEEP(604)")
@@ -885,7 +886,7 @@ class ScanByAProgram(unittest.TestCase):
 
 
 class ByAProgram(unittest.TestCase):
-    def test_a_program_switches_what_lapse_does_not_know(self):
+    def test_external_program_manages_access_to_an_unsupported_system(self):
         cluster = self.enterContext(Cluster(nodes=1, settings=LONG_LEASES))
         program, members = cluster.dir / "ldap-group", cluster.dir / "ldap-group.members"
         port, = free_ports(1)

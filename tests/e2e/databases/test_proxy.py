@@ -1,6 +1,7 @@
 #!/usr/bin/python3
-"""lapse proxy in front of a real PostgreSQL, with psql and other real clients: who has access works as the action's role, and when access ends in any way,
-the server's process for it is gone before a revocation returns."""
+"""Tests `lapse proxy` in front of a real PostgreSQL server, with psql and other real clients.
+
+A user with an active grant works as the role of the grant's action. However access ends, the backend process exits before a revocation returns."""
 
 import json
 import os
@@ -23,7 +24,7 @@ from harness import LAPSE, Cluster, assert_conventional, eventually, free_ports,
 from postgres import TRUST, Postgres, Session, programs, unprivileged  # noqa: E402
 from proxies import Process, fetch  # noqa: E402
 
-WAITED = {"wait": 2}  # ENFORCED
+WAITED = {"wait": 2}  # The value 2 means ENFORCED.
 RESOURCE = "db/prod/orders"
 SCHEMA = """
 CREATE ROLE lapse_proxy LOGIN; GRANT pg_signal_backend, pg_read_all_stats TO lapse_proxy;
@@ -67,7 +68,7 @@ listen = 127.0.0.1:{self.port}
 """ + "".join(f"{key} = {value}\n" for key, value in lines.items()))
         return path
 
-    # Session asks for it.
+    # The Session class calls this method.
     def conninfo(self, user, database="orders", person="dev1"):
         certificate, key, authorities = self.cluster.pki.files(person)
         return (f"host=127.0.0.1 port={self.port} user={user} dbname={database} sslmode=verify-ca sslrootcert={authorities} "
@@ -80,7 +81,7 @@ listen = 127.0.0.1:{self.port}
 
 @unittest.skipUnless(programs(), "there is no PostgreSQL server: install postgresql")
 class ProxyCase(unittest.TestCase):
-    """A cluster, a server, and a proxy between them."""
+    """Provides a cluster, a PostgreSQL server and a proxy in front of the server."""
 
     make_server = Postgres
 
@@ -95,7 +96,7 @@ class ProxyCase(unittest.TestCase):
 
     @classmethod
     def stop_proxy(cls):
-        """Which must still run, and end as it should."""
+        """Stops the proxy, which must still be running and must exit cleanly."""
         code = cls.proxy.stop(signal.SIGINT)
         assert code == 0, f"the proxy exited {code}:\n{cls.proxy.log()[-6000:]}"
 
@@ -108,7 +109,7 @@ class ProxyCase(unittest.TestCase):
         return self.cluster.grants("oncall", "Revoke", grant_id=grant, reason="seen enough", **WAITED)
 
     def revoked(self, grant):
-        """Whether it was called enforced, and what was said."""
+        """Revokes the grant. Returns whether the revocation was reported as enforced, and the command's output."""
         done = self.cluster.lapse("oncall", "revoke", grant, "--reason", "laptop stolen", code=None)
         return done.returncode == 0, done.stdout + done.stderr
 
@@ -119,12 +120,12 @@ class ProxyCase(unittest.TestCase):
         eventually("no exposure matches the revocation", lambda: self.is_enforced(grant), pause_s=0.2)
 
     def session(self, user="read", **more):
-        """A psql that stays; the proxy may be a moment behind the cluster."""
+        """Opens a persistent psql session. Retries, because the proxy may receive a new grant with a short delay."""
         eventually("it is let in", lambda: self.proxy.psql(user, "select 1", **more).returncode == 0)
         return self.enterContext(Session(self.proxy, user, "orders"))
 
     def assert_told(self, session, why):
-        """By psql, when it is asked for something next."""
+        """Asserts that psql prints `why` when it is given its next statement."""
         session.send("select 'still here'")
         self.assertIn(why, session.process.communicate()[0])
 
@@ -136,7 +137,7 @@ class ProxyCase(unittest.TestCase):
 
 
 class ProxyTest(ProxyCase):
-    def test_G5_a_revocation_returns_when_psql_is_dead_and_nobody_else(self):
+    def test_G5_revocation_returns_after_terminating_only_the_subjects_psql(self):
         other, started = self.enterContext(self.server.session("other")), self.server.started_at()
         grant = self.grant()
         session = self.session()
@@ -154,12 +155,12 @@ class ProxyTest(ProxyCase):
 
     def test_each_connection_is_one_use_of_its_grant(self):
         grant = self.grant()
-        self.assertEqual(self.session().ask("select 1"), "1")  # the second connection: one has tried the way before
+        self.assertEqual(self.session().ask("select 1"), "1")  # This is the second connection, because session() first makes a test connection.
         self.revoke(grant)
         used = eventually("both are on record", lambda: (n := self.cluster.grants("auditor", "Get", grant_id=grant).grant.times_used) >= 2 and n)
         self.assertEqual(used, 2)
 
-    def test_each_other_kind_of_end_ends_psql(self):
+    def test_every_other_end_of_a_grant_terminates_psql(self):
         ends = {
             "COMPLETED": lambda grant: self.cluster.grants("dev1", "Complete", grant_id=grant),
             "EXPIRED": lambda grant: None,
@@ -174,7 +175,7 @@ class ProxyTest(ProxyCase):
                 self.assert_told(session, why)
         self.cluster.lapse("operator", "unlock", f"subject:{principal('dev1')}")
 
-    def test_G5_an_update_under_way_is_rolled_back_also_when_the_proxy_is_killed(self):
+    def test_G5_running_update_is_rolled_back_even_if_the_proxy_is_killed(self):
         for kill in (False, True):
             with self.subTest(kill=kill):
                 grant = self.grant("write")
@@ -192,21 +193,22 @@ class ProxyTest(ProxyCase):
                     self.assertNotIn(session.pid, self.backends())
                 self.assertEqual(self.server.sql("select count(*) from orders where state <> 'new'"), "0")
 
-    def test_G5_a_proxy_that_stands_still_is_waited_out_and_its_sessions_have_ended(self):
+    def test_G5_sessions_of_a_frozen_proxy_are_terminated_when_its_lease_expires(self):
         grant = self.grant("write")
         session = self.session("write")
         session.send("update orders set state = 'gone' || pg_sleep(1)")
         eventually("it is at work", lambda: self.server.sql(f"select state from pg_stat_activity where pid = {session.pid}") == "active")
         self.proxy.send(signal.SIGSTOP)
         try:
-            self.cluster.lapse("oncall", "revoke", grant, "--reason", "laptop stolen", code=7)  # the watchdog might be paused, too
+            # The outcome is not enforced, because the watchdog might be paused too.
+            self.cluster.lapse("oncall", "revoke", grant, "--reason", "laptop stolen", code=7)
             self.ended(session)
         finally:
             self.proxy.send(signal.SIGCONT)
         self.wait_enforced(grant)
         self.assertEqual(self.server.sql("select count(*) from orders where state <> 'new'"), "0")
 
-    def test_nobody_is_let_in_while_the_watchdog_stands_still(self):
+    def test_no_session_is_admitted_while_the_watchdog_is_frozen(self):
         self.grant()
         self.session()
         watchdog = int(pathlib.Path(f"/proc/{self.proxy.process.pid}/task/{self.proxy.process.pid}/children").read_text().split()[0])
@@ -217,7 +219,7 @@ class ProxyTest(ProxyCase):
             os.kill(watchdog, signal.SIGCONT)
         self.session()
 
-    def test_G5_what_was_open_at_a_server_that_is_stopped_has_ended(self):
+    def test_G5_sessions_of_a_stopped_server_count_as_terminated(self):
         grant = self.grant()
         session = self.session()
         self.server.stop()
@@ -235,14 +237,14 @@ class ProxyTest(ProxyCase):
         storm = []
 
         def some_are_in():
-            # On a busy machine logins take too long, and are given up: others come in their place.
+            # On a busy machine some logins time out. New clients replace them.
             storm[:] = [client for client in storm if client.poll() is None]
             storm.extend(subprocess.Popen(["psql", "-XAtq", self.proxy.conninfo("read"), "-c", "select pg_sleep(600)"], stdin=subprocess.DEVNULL,
                                           stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) for _ in range(40 - len(storm)))
             return len(self.backends()) > 5
         eventually("some are in", some_are_in)
         enforced, said = self.revoked(grant)
-        if not enforced:  # a busy server may need more than the proxy's two seconds; then nobody was told that access has ended
+        if not enforced:  # A busy server may exceed the proxy's timeout of two seconds. The revocation then does not report success.
             self.assertIn("the session was not terminated in time", said)
             eventually("the server has ended them", lambda: not self.backends())
         self.assertEqual(self.backends(), [])
@@ -261,7 +263,7 @@ class ProxyTest(ProxyCase):
         self.assert_told(session, "FATAL:  terminating connection because the proxy has lost contact with the Lapse cluster (STALE)")
         self.session()
 
-    def test_a_token_is_the_password_of_who_has_no_certificate(self):
+    def test_token_serves_as_the_password_without_a_certificate(self):
         grant = self.grant()
         token = self.cluster.lapse("dev1", "token", grant).stdout.strip()
         conninfo = f"host=127.0.0.1 port={self.proxy.port} user=read dbname=orders sslmode=require"
@@ -273,7 +275,7 @@ class ProxyTest(ProxyCase):
         denied = ask(token[:-1] + "x")
         self.assertEqual((denied.returncode, denied.stdout), (2, ""), denied.stderr)
 
-    def test_who_may_not_is_told_what_to_do(self):
+    def test_rejected_user_gets_the_next_step(self):
         self.grant()
         self.session()
         for user, database, more, told in (("write", "orders", "", "lapse request --resource db/prod/orders --action write"),
@@ -289,7 +291,7 @@ class ProxyTest(ProxyCase):
         plain = subprocess.run(["psql", self.proxy.conninfo("read").replace("verify-ca", "disable")], capture_output=True, text=True)
         self.assertIn("the proxy requires TLS", plain.stderr)
 
-    def test_any_other_user_is_the_smallest_action_that_the_person_has(self):
+    def test_other_user_name_selects_the_least_privileged_granted_action(self):
         self.grant("write")
         self.session("write")
         self.assertEqual(self.proxy.psql("dev1", "select current_user").stdout, "orders_write\n")
@@ -299,13 +301,13 @@ class ProxyTest(ProxyCase):
     def check(self):
         return subprocess.run([LAPSE, "proxy", "--check", "--config", self.proxy.args[-1]], capture_output=True, text=True)
 
-    def test_what_somebody_gave_the_shared_role_does_not_reach_the_next_one(self):
+    def test_settings_of_the_shared_role_do_not_reach_the_next_user(self):
         self.grant()
         session = self.session()
         for setting in ("search_path = evil", "statement_timeout = 1", "idle_session_timeout = 1", "default_transaction_read_only = on",
                         "local_preload_libraries = 'none'", "plpgsql.extra_errors = 'all'"):
             with self.subTest(setting):
-                session.ask("do $$begin end$$; set default_transaction_read_only = off")  # else some settings can't be made
+                session.ask("do $$begin end$$; set default_transaction_read_only = off")  # Some of the settings cannot be changed without this.
                 self.assertEqual(session.ask(f"alter role current_user set {setting}; alter role current_user in database postgres set {setting}"), "")
                 name = setting.split()[0]
                 shown = self.proxy.psql("read", f"do $$begin perform pg_sleep(0.01); end$$; show {name}")
@@ -316,8 +318,8 @@ class ProxyTest(ProxyCase):
         self.assertIn("ALTER ROLE orders_read RESET ALL", self.check().stdout)
         self.proxy.psql("read", "select 1")
 
-    def test_a_password_that_somebody_gave_the_shared_role_opens_nothing(self):
-        """As the server's own rules have it: by the socket the proxy, by the network whoever has a password."""
+    def test_password_set_on_the_shared_role_gives_no_access(self):
+        """The server's rules admit the proxy through the socket, and any client with a password through the network."""
         self.server.set_hba("local all all trust\nhost all all 127.0.0.1/32 scram-sha-256\n")
         self.server.reload()
         self.addCleanup(lambda: (self.server.set_hba(TRUST), self.server.reload()))
@@ -337,7 +339,7 @@ class ProxyTest(ProxyCase):
         again = self.grant()
         self.assertEqual(self.session().process.communicate("")[0], "")
         eventually("nobody is in any more", lambda: self.backends() == [])
-        self.assertTrue(self.revoked(self.grant("write"))[0], "nobody has worked under this one")
+        self.assertTrue(self.revoked(self.grant("write"))[0], "no session has used this grant")
         further = self.grant()
         self.cluster.grants("dev1", "Complete", grant_id=again)
         locked = self.cluster.lapse("operator", "lock", "subject", principal("dev1"), "--reason", "stolen laptop", code=None)
@@ -366,7 +368,7 @@ class ProxyTest(ProxyCase):
             self.wait_enforced(further)
             self.assertEqual(self.backends(), [])
 
-    def test_what_a_role_can_leave_behind_and_who_can_become_it_is_named(self):
+    def test_persistent_objects_and_members_of_a_role_are_reported(self):
         self.server.sql("grant orders_write to other; grant create on schema public to orders_read; grant all on orders to orders_write")
         self.addCleanup(self.server.sql, "drop table if exists mine; revoke create on schema public from orders_read; "
                         "revoke all on orders from orders_write; grant select, update on orders to orders_write")
@@ -380,8 +382,8 @@ class ProxyTest(ProxyCase):
         self.server.sql("revoke orders_write from other")
         self.assertEqual(self.check().returncode, 0)
 
-    def test_what_was_set_for_the_database_or_by_the_client_holds(self):
-        """As without the proxy; the proxy's own work is not disturbed by it."""
+    def test_database_and_client_settings_apply(self):
+        """The settings apply as they do without the proxy, and do not affect the proxy's own queries."""
         self.grant()
         self.session()
         of_database = {"search_path": "shop, public", "statement_timeout": "7s", "lock_timeout": "500ms", "idle_session_timeout": "1min",
@@ -414,7 +416,7 @@ class ProxyTest(ProxyCase):
         self.assertEqual(other.ask("select 2"), "2")
 
     def test_real_clients_work_through_it(self):
-        """COPY both ways, a dump, prepared and pipelined statements, and results that are much larger than the proxy may be."""
+        """Covers COPY in both directions, a dump, prepared and pipelined statements, and results that far exceed the proxy's memory limit."""
         self.grant("read", "write")
         session = self.session("write")
         self.assertEqual(session.ask("create temp table t (id int); copy t from program 'true'"), "ERROR:  must be superuser or have privileges of the "
@@ -436,8 +438,8 @@ class ProxyTest(ProxyCase):
         peak_kb = int(re.search(r"VmHWM:\s+(\d+)", pathlib.Path(f"/proc/{self.proxy.process.pid}/status").read_text())[1])
         print(f"proxy: {peak_kb // 1024} MiB at most")
 
-    def test_a_server_elsewhere_is_reached_with_certificates(self):
-        """PostgreSQL behind TLS, which lets the proxy in by its certificate alone."""
+    def test_remote_server_is_reached_with_certificates(self):
+        """PostgreSQL requires TLS and authenticates the proxy by its certificate alone."""
         self.cluster.pki.issue("postgres", "workload/postgres", ["localhost"])
         for name, mode in (("postgres.pem", 0o644), ("postgres.key", 0o600), ("ca.pem", 0o644)):
             copy = shutil.copy(self.cluster.pki.dir / name, self.server.data)
@@ -465,7 +467,7 @@ class ProxyTest(ProxyCase):
             self.__class__.proxy = near.start()
 
     def assert_verified(self, session):
-        """Offline; and a statement that somebody changes or removes afterwards is found."""
+        """Verifies the session's statements offline, and checks that a modified or removed statement is detected."""
         keys, export, changed = (self.cluster.dir / name for name in ("keys.json", "export.jsonl", "changed.jsonl"))
         keys.write_text(self.cluster.lapse("auditor", "audit", "keys").stdout)
         export.write_text(self.cluster.lapse("auditor", "audit", "export").stdout)
@@ -476,7 +478,7 @@ class ProxyTest(ProxyCase):
             changed.write_text(other)
             self.assertIn(f"the statement log of session {session} does not match its audit record", verify(changed, 2).stderr)
 
-    def test_each_statement_is_written_down_and_the_record_has_their_digest(self):
+    def test_each_statement_is_logged_and_the_audit_record_has_the_digest(self):
         grant = self.grant()
         session = self.session()
         session.ask("select 'find me'")

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""lapse proxy against those who want more than it gives: a person with a read grant who would like to stay, to hide what they ran or to stop
-others, strangers, and a machine on which something breaks."""
+"""Tests `lapse proxy` against attacks and faults: a user with a read grant who tries to keep a session, hide statements or block other users;
+unauthenticated connections; and failures on the host."""
 
 import json
 import os
@@ -20,7 +20,7 @@ from harness import WAIT_TIMEOUT_S, eventually, principal  # noqa: E402
 
 
 class Raw:
-    """A client that sends what it likes."""
+    """A client that sends arbitrary protocol messages."""
 
     def __init__(self, proxy, user="read", person="dev1", options=""):
         certificate, key, authorities = proxy.cluster.pki.files(person)
@@ -42,7 +42,7 @@ class Raw:
                 break
 
     def read(self):
-        """The next message; None at the end."""
+        """Returns the next message, or None when the connection is closed."""
         try:
             head = self.file.read(5)
             return (head[:1], self.file.read(struct.unpack("!I", head[1:])[0] - 4)) if len(head) == 5 else None
@@ -53,7 +53,7 @@ class Raw:
         self.socket.sendall(b"".join(kind + struct.pack("!I", len(body) + 4) + body for kind, body in messages))
 
     def ask(self, *messages):
-        """Until it is ready for the next one, without an error."""
+        """Sends the messages and reads until the server is ready for the next query. No error may occur."""
         self.send(*messages)
         while (answer := self.read())[0] != b"Z":
             assert answer[0] != b"E", answer
@@ -77,7 +77,7 @@ class AttackTest(ProxyCase):
     def watchdog(self):
         return int(pathlib.Path(f"/proc/{self.proxy.process.pid}/task/{self.proxy.process.pid}/children").read_text())
 
-    def test_a_startup_packet_can_not_slip_in_options(self):
+    def test_startup_packet_cannot_inject_options(self):
         self.grant()
         self.session()
         for blank in "\v\f\r":
@@ -85,7 +85,7 @@ class AttackTest(ProxyCase):
                                   env={**os.environ, "PGTZ": f"UTC{blank}-cdefault_transaction_read_only=on"})
             self.assertIn('invalid value for parameter "TimeZone"', done.stderr)
 
-    def test_a_name_can_not_hide_its_statement(self):
+    def test_statement_name_cannot_hide_its_sql(self):
         self.grant()
         client = self.raw()
         client.send((b"P", b"a" * 9000 + b"\0select 'hidden'\0\0\0"), (b"S", b""))
@@ -96,8 +96,8 @@ class AttackTest(ProxyCase):
         pid = struct.unpack("!I", client.key[:4])[0]
         return [line for line in map(json.loads, self.proxy.statements.read_text().splitlines()) if line["backend"] == pid]
 
-    def test_sql_that_comes_beside_a_text_is_written_or_called_missing(self):
-        """As a value, in a COPY, as an argument of a function, by a name that is never executed, and as a setting."""
+    def test_sql_outside_the_statement_string_is_logged_or_marked_as_missing(self):
+        """The SQL is sent as a parameter value, in a COPY, as a function argument, in a named statement that is never executed, and as a setting."""
         update = b"update orders set state = 'hidden' where id = 3"
         value = struct.pack("!HHI", 0, 1, len(update)) + update + struct.pack("!H", 0)
         self.addCleanup(self.proxy.write, "proxy", {})
@@ -109,7 +109,7 @@ class AttackTest(ProxyCase):
             client = self.raw(options="-c a.b=" + update.decode().replace(" ", "\\ "))
             client.ask((b"P", b"\0select set_config('a.b', $1, false)\0\0\0"), (b"B", b"\0\0" + value), (b"E", b"\0" * 5), (b"S", b""))
             client.ask((b"Q", b"create temp table t (a text); copy t from stdin\0"), (b"d", update + b"\n"), (b"c", b""))
-            client.ask((b"F", struct.pack("!I", 1257) + value))  # textlen
+            client.ask((b"F", struct.pack("!I", 1257) + value))  # 1257 is the OID of textlen().
             client.ask((b"P", b"named\0" + update + b"\0\0\0"), (b"S", b""))
             self.revoke(grant)
             begun, bound, copied, called, prepared = self.lines_of(client)
@@ -121,7 +121,7 @@ class AttackTest(ProxyCase):
             self.assertEqual(" incomplete: 2 without values, 1 without data" in evidence, kept == "no", evidence)
             self.assertIn("The evidence is complete" if kept == "yes" else "The evidence is not complete", evidence)
 
-    def test_who_works_with_the_token_of_somebody_elses_grant_is_named(self):
+    def test_user_of_another_users_token_is_identified(self):
         asked = self.cluster.grants("dev2", "Request", subject=principal("dev1"), resource=RESOURCE, actions=["read"], justification="x", duration_ms=600_000)
         grant = self.cluster.grants("oncall", "Approve", grant_id=asked.grant.id, comment="go").grant.id
         stolen = {**os.environ, "PGPASSWORD": self.cluster.lapse("dev2", "token", grant).stdout.strip(), "PGSSLCERT": "/none"}
@@ -129,7 +129,7 @@ class AttackTest(ProxyCase):
         eventually("dev2 is in", lambda: subprocess.run(["psql", "-XAtqc", "select 'by dev2'", conninfo], capture_output=True, text=True,
                                                         env=stolen).returncode == 0)
         working = [subprocess.Popen(["psql", "-XAtqc", "select pg_sleep(600)", conninfo], stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL,
-                                    stderr=subprocess.PIPE, text=True, env=stolen) for _ in range(20)]  # person-connections-max
+                                    stderr=subprocess.PIPE, text=True, env=stolen) for _ in range(20)]  # The count reaches person-connections-max.
         eventually("dev2 has all places", lambda: self.server.sql(
             "select count(*) from pg_stat_activity where usename = 'orders_read' and query = 'select pg_sleep(600)'") == "20")
         self.assertEqual(self.proxy.psql("read", "select 'by dev1'").stdout, "by dev1\n")
@@ -146,8 +146,8 @@ class AttackTest(ProxyCase):
         self.assertIn(f"using a token that {principal('dev2')} may hold", evidence)
         self.assertIn(f"Locked: subject:{principal('dev2')}", evidence)
 
-    def test_what_a_client_left_unfinished_does_not_run(self):
-        """Four more bytes would make it run, and nobody would have seen it whole."""
+    def test_incomplete_message_is_not_executed(self):
+        """Four more bytes would complete the statement, which would then run without having been logged in full."""
         self.grant("write")
         self.session("write")
         client = Raw(self.proxy, "write")
@@ -158,7 +158,7 @@ class AttackTest(ProxyCase):
         eventually("its server process is gone", lambda: len(self.backends()) == 1)
         self.assertEqual(self.server.sql("select state from orders where id = 7"), "new")
 
-    def test_who_sends_ahead_without_end_is_followed(self):
+    def test_long_pipeline_is_tracked(self):
         self.grant()
         client = self.raw()
         one = [(b"P", f"\0select {n}\0\0\0".encode()) if n % 3 == 0 else (b"B", b"\0" * 8) if n % 3 == 1 else (b"E", b"\0" * 5) for n in range(9_000)]
@@ -168,7 +168,7 @@ class AttackTest(ProxyCase):
             done += kind == b"C"
         self.assertEqual(done, 3_000)
 
-    def test_G5_cancelling_without_end_holds_back_no_revocation(self):
+    def test_G5_flood_of_cancel_requests_does_not_delay_a_revocation(self):
         grant = self.grant()
         client, session = self.raw(), self.session()
         os.kill(self.watchdog(), signal.SIGSTOP)
@@ -178,8 +178,8 @@ class AttackTest(ProxyCase):
         self.revoke(grant)
         self.assertNotIn(session.pid, self.backends())
 
-    def test_G5_who_leaves_the_server_no_memory_for_locks_is_ended(self):
-        """Nobody can log in then, and whoever is logged in can't read again what has changed of a role."""
+    def test_G5_session_that_exhausts_the_lock_table_is_terminated(self):
+        """While the lock table is full, new logins fail, and existing sessions cannot reload a role that has changed."""
         grant = self.grant()
         session, other = self.session(), self.session()
         fill = "select count(pg_advisory_lock(n)) from generate_series({0}, {0} + 1000000) n"
@@ -192,13 +192,13 @@ class AttackTest(ProxyCase):
         self.revoke(grant)
         self.assertEqual(self.backends(), [])
 
-    def test_who_looks_after_the_server_is_not_held_up(self):
-        """Each wants the tables of roles for itself, and whoever logs in would have to wait behind it."""
+    def test_database_maintenance_is_not_blocked(self):
+        """Each maintenance command needs an exclusive lock on a system catalog. If it had to wait, all logins would queue behind it."""
         self.grant()
         session = self.session()
         for sql in ("vacuum full pg_authid", "reindex table pg_auth_members", "vacuum full pg_database"):
             self.server.sql(sql)
-        with self.server.session("postgres") as builder:  # it waits for the whole transaction of whoever has a snapshot
+        with self.server.session("postgres") as builder:  # The index build waits for every transaction that holds a snapshot.
             builder.ask(f"set lock_timeout = '{WAIT_TIMEOUT_S} s'; create table indexed (n int)")
             self.assertEqual(builder.ask("create index concurrently on indexed (n); drop table indexed"), "")
         self.assertEqual(session.ask("select 1"), "1")
@@ -222,21 +222,21 @@ class AttackTest(ProxyCase):
         self.assertNotIn(session.pid, self.server.backends("orders-Report"))
 
     def log_in_at_once(self, *users):
-        """Whether each has been let in."""
+        """Logs in concurrently, and returns whether each login succeeded."""
         clients = [subprocess.Popen(["psql", "-XAtqc", "select 1", self.proxy.conninfo(user)], stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL)
                    for user in users]
         eventually("all have been answered", lambda: all(client.poll() is not None for client in clients))
         return [client.wait() == 0 for client in clients]
 
-    def test_whoever_finds_that_others_have_reset_the_roles_settings_gets_in(self):
+    def test_login_succeeds_when_another_login_has_reset_the_role_settings(self):
         self.grant()
         session = self.session()
         for _ in range(6):
             session.ask("alter role current_user set work_mem = '1MB'")
             self.assertEqual(self.log_in_at_once(*8 * ["read"]), 8 * [True])
 
-    def test_a_transaction_that_stays_open_keeps_nobody_else_out(self):
-        """It holds the role's settings; or whoever comes next would have to wait for its end, by a setting."""
+    def test_open_transaction_blocks_no_other_login(self):
+        """The transaction either locks the role's settings, or a role setting would make the next session wait for it to finish."""
         self.grant("read", "write")
         self.session()
         waits = "set default_transaction_isolation = serializable; {0} set default_transaction_read_only = on; {0} set default_transaction_deferrable = on"
@@ -247,7 +247,7 @@ class AttackTest(ProxyCase):
                 holder.ask(begin)
                 self.assertEqual(self.log_in_at_once(*9 * ["read"], "write"), 10 * [True])
 
-    def test_who_never_reads_does_not_stay_nor_keep_the_proxy(self):
+    def test_client_that_never_reads_is_terminated_and_does_not_block_the_proxy(self):
         grant = self.grant()
         client = self.raw()
         client.send((b"Q", b"select repeat('x', 1000) from generate_series(1, 1000000)\0"))
@@ -258,7 +258,7 @@ class AttackTest(ProxyCase):
         self.assertEqual(self.proxy.stop(signal.SIGINT), 0)
         self.proxy.start()
 
-    def test_a_full_disk_hides_nothing(self):
+    def test_full_disk_hides_no_statement(self):
         self.grant()
         self.session()
         full = Proxy(self, "full", statements="/dev/full").start()
@@ -266,7 +266,7 @@ class AttackTest(ProxyCase):
         eventually("its first statement ends the connection", lambda: "the proxy cannot write the statement log" in full.psql("read", "select 1").stderr)
         self.assertIn("the proxy rejects new sessions", full.psql("read", "select 1").stderr)
 
-    def test_without_its_watchdog_the_proxy_ends_and_so_do_its_sessions(self):
+    def test_proxy_exits_and_terminates_its_sessions_when_its_watchdog_dies(self):
         self.grant()
         session = self.session()
         os.kill(self.watchdog(), signal.SIGKILL)
@@ -275,15 +275,16 @@ class AttackTest(ProxyCase):
         self.proxy.start()
         self.session()
 
-    def test_strangers_who_break_off_do_not_stop_the_proxy(self):
-        """The answer to their first packet finds the connection broken, and TLS has begun behind it."""
+    def test_aborted_unauthenticated_connections_do_not_stop_the_proxy(self):
+        """The connection is already reset when the proxy responds to the first packet, and more bytes follow that packet in place of a TLS
+        handshake."""
         for _ in range(300):
             with socket.create_connection(("127.0.0.1", self.proxy.port)) as stranger:
                 stranger.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
                 stranger.sendall(struct.pack("!II", 8, 80877103) + b"no TLS")
         self.assertIn("no access", self.proxy.psql("read", "select 1").stderr)
 
-    def test_strangers_do_not_keep_others_out(self):
+    def test_unauthenticated_connections_do_not_block_other_clients(self):
         self.grant()
         self.session()
         strangers = [socket.create_connection(("127.0.0.1", self.proxy.port)) for _ in range(300)]

@@ -1,6 +1,8 @@
 #!/usr/bin/python3
-"""lapse proxy where its address doesn't lead to the one server that it seems to: nobody gets in whose session could not be ended, `--check` names what is in
-between, and a revocation says "enforced" only when nothing of it is left. What is left is asked of the servers, not of Lapse."""
+"""Tests `lapse proxy` when its server address leads to a pooler, a load balancer or a different server.
+
+The proxy admits no session that it could not terminate, `--check` identifies the intermediary, and a revocation reports "enforced" only when no
+session remains. The tests query the servers, not Lapse, for remaining sessions."""
 
 import functools
 import os
@@ -23,7 +25,7 @@ SLOW = "update orders set state = 'gone' || pg_sleep(1)"
 
 
 class ProofTest(ProxyCase):
-    """The proxy's address is a link, so that it can lead elsewhere."""
+    """The proxy's server address is a symbolic link, so that a test can redirect it."""
 
     make_server = functools.partial(Postgres, {"max_prepared_transactions": 5}, TRUST + "host replication all 127.0.0.1/32 trust\n")
 
@@ -36,13 +38,13 @@ class ProofTest(ProxyCase):
         cls.standby = cls.enterClassContext(Standby(cls.server))
 
     def lead(self, socket):
-        """From here on to this one."""
+        """Redirects new connections to this socket."""
         link = self.dir / "new"
         link.symlink_to(socket)
         link.rename(self.dir / ".s.PGSQL.5432")
 
     def by_address(self, name):
-        """Its lease is long: one that ran out would end the sessions."""
+        """Starts a proxy that uses the symbolic link. Its lease is long, because an expired lease would terminate the sessions."""
         proxy = Proxy(self, name, lease_ms=10000, server=f"unix:{self.dir}/.s.PGSQL.5432").start()
         self.addCleanup(proxy.stop, signal.SIGINT)
         return proxy
@@ -52,7 +54,7 @@ class ProofTest(ProxyCase):
         return done.returncode, done.stdout
 
     def program(self, name, conf, *command):
-        """Something between, which serves a socket in a directory of its own, as whoever runs the servers."""
+        """Starts an intermediary, which listens on a socket in its own directory and runs as the same user as the servers."""
         directory = private_directory(f"lapse-{name}-", unprivileged())
         self.addCleanup(shutil.rmtree, directory)
         (directory / "conf").write_text(conf.format(dir=directory))
@@ -94,10 +96,10 @@ balance roundrobin
     def at_work(self, server):
         return server.sql("select count(*) from pg_stat_activity where usename like 'orders%' and state = 'active'") != "0"
 
-    # --- what may stand in between
+    # --- intermediaries
 
     @unittest.skipUnless(shutil.which("pgbouncer"), "there is no PgBouncer: install pgbouncer")
-    def test_behind_a_pooler_nobody_gets_in_and_check_names_it(self):
+    def test_pooler_prevents_all_sessions_and_check_reports_it(self):
         self.grant()
         self.session()
         proxy = None
@@ -114,7 +116,7 @@ balance roundrobin
         self.assertEqual((code, "there is a connection pooler in between" in told), (NOT_KNOWN, True), told)
 
     @unittest.skipUnless(shutil.which("pgbouncer"), "there is no PgBouncer: install pgbouncer")
-    def test_what_was_true_of_one_session_is_looked_at_for_the_next(self):
+    def test_server_is_verified_again_for_each_session(self):
         self.lead(self.server.socket)
         proxy, grant = self.by_address("later"), self.grant()
         eventually("it lets people in", lambda: proxy.psql("read", "select 1").returncode == 0)
@@ -127,8 +129,8 @@ balance roundrobin
         self.assertNotIn(session.pid, self.backends())
 
     @unittest.skipUnless(shutil.which("haproxy"), "there is no HAProxy: install haproxy")
-    def test_behind_a_balancer_nothing_goes_on_at_either_server(self):
-        """Both take sessions: a server and its standby."""
+    def test_no_statement_survives_on_either_server_behind_a_balancer(self):
+        """Both the primary and its standby accept sessions."""
         self.lead(self.balancer(self.server.socket, self.standby.socket))
         proxy, grant = self.by_address("balanced"), self.grant()
         code, told = self.check(proxy)
@@ -156,7 +158,7 @@ balance roundrobin
         self.assertTrue(enforced, told)
         self.assertFalse(self.at_work(self.server))
 
-    def test_a_standby_is_named_until_somebody_has_seen_to_it(self):
+    def test_standby_is_reported_until_it_is_dealt_with(self):
         self.assertIn("the proxy cannot terminate sessions on these standbys, which have the same roles: walreceiver", self.check(self.proxy)[1])
         eventually("the running proxy has seen it", lambda: 'unmanaged_standbys="walreceiver' in self.proxy.log())
         grant = self.grant()
@@ -166,7 +168,7 @@ balance roundrobin
         seen = Proxy(self, "seen", standbys="10.0.0.7, 127.0.0.1, walreceiver")
         self.assertNotIn("standby", self.check(seen)[1])
 
-    def test_what_a_proxy_has_left_is_ended_though_another_database_has_a_proxy(self):
+    def test_orphaned_sessions_are_terminated_although_another_database_has_a_proxy(self):
         self.server.sql("create database sales")
         self.addCleanup(self.server.sql, "drop database sales")
         other = Proxy(self, "other", resource="db/prod/sales", database="sales").start()
@@ -204,7 +206,7 @@ balance roundrobin
         self.wait_enforced(grant)
         self.assertFalse(self.at_work(self.server))
 
-    # --- prepared transactions outlive their session, with their locks
+    # --- prepared transactions, which outlive their session and keep their locks
 
     def prepare(self, session, name, row=1):
         self.assertEqual(session.ask(f"begin; update orders set state = 'prepared' where id = {row}; prepare transaction '{name}'"), "")
@@ -212,7 +214,7 @@ balance roundrobin
     def left(self):
         return self.server.sql("select count(*) from pg_prepared_xacts"), self.server.sql("select count(*) from orders where state <> 'new'")
 
-    def test_what_a_session_has_prepared_goes_with_it(self):
+    def test_prepared_transaction_is_rolled_back_with_its_session(self):
         grant = self.grant("write")
         session = self.session("write")
         self.prepare(session, "it''s 4711")
@@ -224,8 +226,8 @@ balance roundrobin
         self.assertTrue(enforced, told)
         self.assertEqual(self.left(), ("0", "0"))
 
-    def test_what_a_session_has_prepared_goes_whatever_its_role_has_been_given(self):
-        """Settings with which nobody could log in, or would wait for the very transaction, or for a standby that is gone."""
+    def test_prepared_transaction_is_rolled_back_despite_hostile_role_settings(self):
+        """The settings would make a login fail, wait for the prepared transaction itself, or wait for a standby that no longer exists."""
         def set_standby(name):
             self.server.sql(f"alter system set synchronous_standby_names = '{name}'")
             self.server.reload()
@@ -245,7 +247,7 @@ balance roundrobin
                 self.assertTrue(enforced, told)
                 self.assertEqual(self.left(), ("0", "0"))
 
-    def test_one_that_was_prepared_as_another_role_is_named(self):
+    def test_transaction_prepared_as_another_role_is_reported(self):
         self.server.sql("create role chief; grant select, update on orders to chief; grant chief to orders_write")
         self.addCleanup(self.server.sql, "drop owned by chief; drop role chief")
         grant = self.grant("write")
@@ -258,7 +260,7 @@ balance roundrobin
         self.server.sql("rollback prepared 'his'")
         self.wait_enforced(grant)
 
-    def test_it_may_be_another_session_s_and_then_it_is_named(self):
+    def test_prepared_transaction_that_may_belong_to_another_session_is_reported(self):
         grant = self.grant("write")
         session, other = self.session("write"), self.session("write")
         self.prepare(session, "one", 1)
@@ -271,8 +273,8 @@ balance roundrobin
         self.assertEqual(self.left(), ("0", "1"))
         self.server.sql("update orders set state = 'new'")
 
-    def test_what_could_not_be_rolled_back_goes_when_it_can(self):
-        """A revocation has not waited for the other person's session, which began later."""
+    def test_failed_rollback_of_a_prepared_transaction_is_retried(self):
+        """The revocation does not wait for the other user's session, which started later."""
         asked = self.cluster.grants("dev2", "Request", subject=principal("dev2"), resource=RESOURCE, actions=["write"], justification="x", duration_ms=600_000)
         others = self.cluster.grants("oncall", "Approve", grant_id=asked.grant.id, comment="go").grant.id
         grant = self.grant("write")
@@ -290,7 +292,7 @@ balance roundrobin
         other.stdin.close()
         eventually("nothing is left", lambda: self.left() == ("0", "0"))
 
-    def test_a_proxy_that_is_killed_leaves_none_behind(self):
+    def test_killed_proxy_leaves_no_prepared_transaction(self):
         self.grant("write")
         session = self.session("write")
         self.prepare(session, "two")
@@ -301,7 +303,7 @@ balance roundrobin
     # --- failovers
 
     def work(self, proxy):
-        """A session with an update under way, which would go on without its client."""
+        """Opens a session with a running UPDATE, which would continue after its client disconnects."""
         eventually("it lets people in", lambda: proxy.psql("write", "select 1").returncode == 0)
         session = self.enterContext(Session(proxy, "write", "orders"))
         session.ask("set client_connection_check_interval = 0")
@@ -310,12 +312,13 @@ balance roundrobin
         return session
 
     def successor(self):
-        """A standby that has taken over; the old server goes on. Made before any session: that keeps the disk busy, and may cost a lease."""
+        """Returns a promoted standby, while the old server keeps running. Call this before opening sessions, because the disk load can make a
+        lease expire."""
         successor = self.enterContext(Standby(self.server))
         successor.promote()
         return successor
 
-    def test_after_a_failover_sessions_are_ended_where_they_are(self):
+    def test_sessions_are_terminated_on_their_own_server_after_a_failover(self):
         self.lead(self.server.socket)
         successor, proxy, grant = self.successor(), self.by_address("moving"), self.grant("write")
         self.work(proxy)
@@ -328,8 +331,8 @@ balance roundrobin
         self.assertEqual(self.server.backends("orders_write") + successor.backends("orders_write"), [])
         self.assertEqual(self.server.sql("select count(*) from orders where state <> 'new'"), "0")
 
-    def test_what_can_not_be_ended_any_more_is_not_called_enforced(self):
-        """The proxy has lost the old server, and can't get there."""
+    def test_unreachable_session_is_not_reported_as_enforced(self):
+        """The proxy has lost its connection to the old server and cannot reconnect."""
         self.lead(self.server.socket)
         successor, proxy, grant = self.successor(), self.by_address("lost"), self.grant("write")
         old = self.work(proxy)
@@ -362,7 +365,7 @@ balance roundrobin
         self.server.configure({"default_transaction_read_only": value})
         self.server.reload()
 
-    def test_of_several_servers_that_are_named_each_is_asked_about_its_sessions(self):
+    def test_each_configured_server_is_queried_for_its_sessions(self):
         standby = self.enterContext(Standby(self.server))
         self.cluster.pki.issue("postgres", "workload/postgres", ["localhost"])
         for server in (self.server, standby):

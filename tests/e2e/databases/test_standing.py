@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Standing access beside Lapse, at real servers: what proxy and provisioner list, what they don't, and what they say when they can't look."""
+"""Tests the scan for standing access (access that Lapse did not grant) on real servers: the findings that the proxy and the provisioner report,
+the accounts that they ignore, and their report when a scan fails."""
 
 import contextlib
 import json
@@ -64,7 +65,7 @@ class WithAPoint(unittest.TestCase):
         self.addCleanup(point.stop)
 
     def lists(self, wanted):
-        """Has it scan again, until the cluster has this complete list."""
+        """Repeats the scan until the cluster has exactly this list of findings, marked as complete."""
         self.point.send(signal.SIGHUP)
         try:
             eventually("the list is as it should be", lambda: (scan := scan_of(self.resource)) and not scan.problem and not scan.more and lines(self.resource) == set(wanted))
@@ -82,7 +83,7 @@ class WithAPoint(unittest.TestCase):
     def grant(self, has_role):
         grant = cluster.request_active(resource=self.resource, actions=["read"])
         eventually("dev1 has the role", has_role)
-        # Before the point stops: or all later reports name it.
+        # Revokes the grant before the enforcement point stops. Otherwise all later reports would list the point.
         self.addCleanup(cluster.lapse, "operator", "revoke", grant.id, "--reason", "over", "--until", "enforced", code=None)
 
 
@@ -136,7 +137,7 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
     def has_role(self):
         return self.sql("SELECT pg_has_role('dev1', 'orders_read', 'MEMBER')") == "t"
 
-    def test_a_clean_database_has_nothing_and_each_kind_is_found_where_it_stays(self):
+    def test_clean_database_has_no_findings_and_each_kind_is_reported_but_not_removed(self):
         self.provisioner()
         self.grant(self.has_role)
         self.lists([])
@@ -145,9 +146,9 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
 
         self.sql(PLANTED)
         before = self.sql(CATALOGS)
-        self.lists(FOUND)  # dev1 gets in by Lapse's role alone, so that is no login
+        self.lists(FOUND)  # dev1 can connect only through the role from Lapse, so the login is not a finding.
         said, code = self.point.check(standing=True)
-        self.assertEqual(self.sql(CATALOGS), before, "nothing is taken away")
+        self.assertEqual(self.sql(CATALOGS), before, "the scan must not remove anything")
         self.assertRegex(said, r"orders: standing access: superuser: boss: is a superuser \(first seen 20.* UTC\)\n")
         self.assertIn(f"standing access: {len(FOUND)} found, and 3 expected", said)
         eventually("the metric has them", lambda: 'lapse_standing_findings{database="orders",kind="superuser",expected="no"} 3' in self.metrics())
@@ -164,7 +165,7 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
             self.assertIn(self.resource, cluster.said("auditor", *command.split()[1:]))
         self.assertIn("pg_read_all_data", cluster.said("auditor", "audit", "query", "--type", "STANDING_SCANNED", "--resource", self.resource, "--output", "json"))
 
-    def test_nothing_hides_behind_lapse_or_an_expected_account(self):
+    def test_access_through_lapse_roles_or_expected_accounts_is_found(self):
         self.provisioner()
         self.sql("""CREATE ROLE eve; CREATE ROLE "PUBLIC"; CREATE ROLE "e\x1b[2J\u202e<b>" CREATEROLE; GRANT SELECT ON orders TO "PUBLIC";
                     GRANT pg_read_all_data TO eve GRANTED BY lapse_provisioner; GRANT lapse_provisioner TO dev1; GRANT DELETE ON orders TO lapse_provisioner;
@@ -178,10 +179,10 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
         self.assertNotRegex("".join(shown) + report() + self.point.log(), "[\x1b\u202e]")
         self.assertIn("&lt;b&gt;", report("--format", "html"))
 
-    def test_other_ways_to_the_data_and_to_a_superusers_power_are_found(self):
+    def test_indirect_access_to_data_and_superuser_privileges_is_found(self):
         self.provisioner()
         self.sql("GRANT CREATE ON SCHEMA public TO orders_read; GRANT USAGE ON SCHEMA public TO PUBLIC; GRANT CONNECT ON DATABASE orders TO dev1; INSERT INTO orders VALUES (7)")
-        # The server asks whether an aggregate's owner may run its function, not whether the caller may.
+        # PostgreSQL checks whether the owner of an aggregate may run its function, not whether the caller may.
         self.sql("""SET ROLE orders_read; CREATE FUNCTION peek(int) RETURNS int LANGUAGE sql SECURITY DEFINER AS 'SELECT max(id) FROM public.orders';
                     REVOKE ALL ON FUNCTION peek FROM PUBLIC; CREATE AGGREGATE total(*) (SFUNC = peek, STYPE = int)""")
         self.assertEqual(self.server.psql("dev1", "SELECT total(*)", "orders").stdout.strip(), "7")
@@ -195,8 +196,8 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
             wanted |= {"superuser app has ALTER SYSTEM on parameter archive_command", "superuser dev1 has SET on parameter lo_compat_privileges"}
         self.lists(wanted)
 
-    def test_without_a_change_it_reports_before_its_hour_is_over(self):
-        self.provisioner("standing-interval-ms = 3599900\n")  # so the next scan would be too late
+    def test_unchanged_findings_are_reported_again_within_an_hour(self):
+        self.provisioner("standing-interval-ms = 3599900\n")  # With this interval, the next regular scan would be too late.
         self.lists([])
         first = scan_of(self.resource)
         def is_newer():
@@ -205,7 +206,7 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
         eventually("it says that it is still so", is_newer, pause_s=0.2)
         self.assertEqual((first.interval_ms, scan_of(self.resource).first_ms), (3600_000, first.first_ms))
 
-    def test_who_has_left_is_named_and_first_seen_survives_restarts(self):
+    def test_leaver_is_identified_and_first_seen_survives_restarts(self):
         self.sql("CREATE ROLE p_gone LOGIN; CREATE ROLE p_held LOGIN; CREATE ROLE p_cleaned; CREATE ROLE p_stays LOGIN; CREATE ROLE held LOGIN")
         self.provisioner("user = p_${name}\nstanding-interval-ms = 200\n")
         self.lists([])
@@ -222,7 +223,7 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
         scans = self.server.log().count("lapse provisioner: scan")
         self.point.start()
         eventually("it has scanned three times", lambda: self.server.log().count("lapse provisioner: scan") >= scans + 3)
-        self.assertEqual((findings_of(self.resource), scan_of(self.resource)), (before, scan), "and nothing is written while nothing changes")
+        self.assertEqual((findings_of(self.resource), scan_of(self.resource)), (before, scan), "unchanged findings must not cause a write")
 
     def test_a_scan_that_hangs_delays_no_revocation_and_is_never_an_empty_list(self):
         self.sql("CREATE ROLE boss SUPERUSER")
@@ -234,7 +235,7 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
             holder.ask("BEGIN; LOCK pg_largeobject_metadata")
             self.has_problem("the scan failed: PostgreSQL")
             def freeze_a_scan():
-                """So that the server's own time limits don't end it."""
+                """Freezes the scan's backend process, so that the server's own timeouts cannot cancel it."""
                 for pid in self.sql("SELECT pid FROM pg_stat_activity WHERE application_name = 'lapse provisioner: scan' AND wait_event_type = 'Lock'").split():
                     with contextlib.suppress(ProcessLookupError):
                         os.kill(int(pid), signal.SIGSTOP)
@@ -245,7 +246,7 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
                 cluster.lapse("operator", "revoke", grant.id, "--reason", "over", "--until", "enforced")
                 self.assertEqual(self.server.backends("dev1"), [])
                 self.assertIn('lapse_standing_scan_complete{database="orders"} 0', self.metrics())
-                self.assertEqual(self.point.stop(), 0, "nor the end of the process")
+                self.assertEqual(self.point.stop(), 0, "the hanging scan must not delay the shutdown")
             finally:
                 with contextlib.suppress(ProcessLookupError):
                     os.kill(pid, signal.SIGCONT)
@@ -254,7 +255,7 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
         self.point.start().wait_settled(2)
         self.lists({"superuser boss is a superuser"})
 
-    def test_a_list_that_is_too_long_says_so_and_keeps_the_most_urgent(self):
+    def test_truncated_list_is_marked_and_keeps_the_most_urgent_findings(self):
         self.sql("""CREATE ROLE zz SUPERUSER; DO $$ BEGIN FOR n IN 1..46 LOOP EXECUTE format('CREATE ROLE r%s', n);
                     END LOOP; FOR n IN 1..46 LOOP EXECUTE format('CREATE SCHEMA s%s; GRANT CREATE ON SCHEMA s%1$s TO r1; CREATE TABLE s%1$s.t (); GRANT SELECT ON s%1$s.t TO %s', n,
                     (SELECT string_agg('r' || m, ',') FROM generate_series(1, 46) m)); END LOOP; END $$""")
@@ -266,7 +267,7 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
         self.sql("DO $$ BEGIN FOR n IN 1..46 LOOP EXECUTE format('DROP SCHEMA s%s CASCADE', n); END LOOP; END $$")
         self.lists({"superuser zz is a superuser"})
 
-    def test_the_proxy_lists_the_same(self):
+    def test_proxy_reports_the_same_findings(self):
         self.sql("""DROP OWNED BY lapse_provisioner; DROP ROLE lapse_provisioner; REVOKE orders_read FROM orders_write; ALTER ROLE orders_read LOGIN VALID UNTIL '1970-01-01';
                     CREATE ROLE lapse_proxy LOGIN; GRANT pg_signal_backend, pg_read_all_stats TO lapse_proxy; GRANT CONNECT ON DATABASE orders TO lapse_proxy""")
         certificate, key, authorities = cluster.pki.files("proxy1")
@@ -321,16 +322,17 @@ class OnMariadb(WithAPoint):
                         "membership analyst is a member of analysts", "membership analyst is a member of orders_read through analysts",
                         "privilege frozen DELETE on table orders.orders", "privilege frozen UPDATE on column orders.orders.state", "privilege frozen EXECUTE on routine orders.pay",
                         "membership frozen may log in as app@% by PROXY", "privilege lapse_provisioner SELECT on table orders.orders"))})
-        self.assertEqual(server.sql(catalogs), before, "nothing is taken away")
+        self.assertEqual(server.sql(catalogs), before, "the scan must not remove anything")
 
-        # `expected` doesn't cover these.
+        # The `expected` setting does not cover these findings.
         found = {line for line in lines(self.resource) if "PROXY" not in line}
         server.sql("REVOKE PROXY ON app FROM frozen; CREATE ROLE dba; GRANT SUPER ON *.* TO dba; GRANT dba TO app; GRANT PROXY ON boss TO app; GRANT UPDATE ON `my%`.* TO app; REVOKE dba FROM root@localhost")
         found |= {"superuser dba has SUPER", *(f"superuser app {what} (from host %)" for what in (
             "is a member of dba", "may log in as boss@% by PROXY", "may change the privilege tables in the database mysql"))}
         self.lists(found)
 
-        # A role by hand stays on the list when its person has had a grant, and the server has forgotten what is from here.
+        # A manually granted role stays on the list, even if its user has had a grant and a restart has erased the server's record of which roles
+        # Lapse granted.
         grant = cluster.request_active(resource=self.resource, actions=["read"], subject="user:by_hand")
         cluster.lapse("operator", "revoke", grant.id, "--reason", "over", "--until", "committed")
         eventually("a second has passed", lambda: int(server.sql("SELECT UNIX_TIMESTAMP()")) * 1000 > grant.activated_ms + 1000)
@@ -356,7 +358,7 @@ class AtTheCluster(unittest.TestCase):
                 with refused(self, grpc.StatusCode.PERMISSION_DENIED, "auditors"):
                     cluster.call(user, "Standing", method)
 
-    def test_an_approver_who_watches_everything_is_not_told(self):
+    def test_approver_who_watches_all_events_receives_no_findings(self):
         def types_until_a_request(watch):
             for message in watch:
                 if message.HasField("event"):
@@ -371,7 +373,7 @@ class AtTheCluster(unittest.TestCase):
         cluster.request_active(resource="db/other/watched")
         self.assertEqual([harness.messages("grant").EVENT_STANDING_SCANNED in types_until_a_request(watch) for watch in watches], [False, True])
 
-    def test_a_point_that_has_fallen_silent_is_not_a_clean_database(self):
+    def test_point_that_stops_reporting_is_not_shown_as_clean(self):
         self.report("proxy1", "db/other/silent", interval_ms=1)
         entry = eventually("it counts as silent", lambda: (entry := reported("db/other/silent"))["state"] == "STALE" and entry)
         self.assertRegex(entry["summary"], "^UNKNOWN: no scan has been reported since")

@@ -1,8 +1,9 @@
 #!/usr/bin/python3
-"""The tutorial's part about PostgreSQL, word by word, with Debian's server: up to a revoked psql. Then what docs/guides/databases.md says of other clients and of records.
+"""Runs the commands of the PostgreSQL tutorial with Debian's server, up to the revocation of a psql session. Then runs the commands of
+docs/guides/databases.md for other clients and for records.
 
-Runs in a machine of its own as far as the page goes: with private /etc, /run, /var/log, /var/lib/postgresql and /usr/local/bin, its own network and processes.
-Nothing of it is seen outside, and it ends with the test. That takes root."""
+The test runs in its own network and PID namespaces, with private /etc, /run, /var/log, /var/lib/postgresql and /usr/local/bin. It leaves
+nothing on the host. It requires root."""
 
 import os
 import pathlib
@@ -20,10 +21,10 @@ from harness import BUILD, ROOT, eventually, run  # noqa: E402
 from reader import Reader  # noqa: E402
 
 TUTORIAL, SECTION, PAGE = "docs/guides/tutorial-postgresql.md", "## Protect the database", "docs/guides/databases.md"
-# What is different from the tutorial's machine: no packages, no systemd, and the cluster of scripts/dev-cluster.
+# Substitutions for the tutorial's commands. The test has no packages and no systemd, and uses the cluster of scripts/dev-cluster.
 HERE = {"apt-get install --yes ./lapse-agent_*.deb postgresql": "useradd --system lapse-proxy", "example.org": "dev.lapse",
         "systemctl enable --now lapse-proxy": "runuser -u lapse-proxy -- lapse proxy --config /etc/lapse/proxy.conf"}
-SETTINGS = pathlib.Path("/etc/postgresql/15/main")  # as the page has it
+SETTINGS = pathlib.Path("/etc/postgresql/15/main")  # The tutorial uses this path.
 PRIVATE = """
 set -e
 mount --make-rprivate /
@@ -37,7 +38,7 @@ exec "$@"
 
 
 def enter_private_machine():
-    """This process again, as the first of its own machine."""
+    """Executes this program again as PID 1 of new namespaces."""
     unshare = ["unshare", "--mount", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"]
     if shutil.which("pg_createcluster") is None or not pathlib.Path("/usr/lib/postgresql/15").exists():
         print("PostgreSQL 15 is not installed: install postgresql")
@@ -70,18 +71,18 @@ class TutorialTest(unittest.TestCase):
         reader.shell("operator", "lapse cluster roles set user:operator operator approver")
 
     def sessions(self):
-        """The server's processes for people."""
+        """Returns the server's backend processes that belong to users."""
         return run("runuser", "-u", "postgres", "--", "psql", "-Atc", "SELECT pid FROM pg_stat_activity WHERE usename LIKE 'orders%'", cwd="/").stdout.split()
 
     def typing(self, start, user):
-        """What a command that reads the keyboard prints, and a function that types a line."""
+        """Starts an interactive command. Provides its output and a function that types a line."""
         keyboard, hand = os.pipe()
         self.addCleanup(os.close, hand)
         said = self.reader.begins(start, user, keyboard)
         os.close(keyboard)
         return said, lambda line: os.write(hand, f"{line}\n".encode())
 
-    def test_the_pages(self):
+    def test_documented_commands_work(self):
         self.install()
         self.connect_and_revoke()
         self.ask_and_connect()

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""dist/policies/agents.yaml as it is shipped, on a real cluster: an agent's grants are its own, and what it passes on to a helper is the helper's."""
+"""Tests the shipped dist/policies/agents.yaml on a real cluster. An AI agent's grants are bound to that agent, and a grant that it delegates is
+bound to the helper."""
 
 import json
 import pathlib
@@ -32,23 +33,23 @@ class Agents(unittest.TestCase):
     def is_let_in(self, subject, resource, shown):
         return self.cluster.grants("proxy1", "Check", subject=principal(subject), resource=resource, action="read", spiffe_id=principal(shown)).allowed
 
-    def test_a_grant_is_bound_to_who_asked_and_to_nobody_else(self):
+    def test_grant_is_bound_to_its_requester(self):
         grant = self.request("bot", "repo/own")
         self.assertEqual(self.grant(grant)["binding"]["spiffe_id"], principal("bot"))
         self.assertTrue(self.is_let_in("bot", "repo/own", "bot"))
         self.assertFalse(self.is_let_in("bot", "repo/own", "other"))
         self.assertIn("not to another's", self.request("bot", "repo/foreign", "--bind-spiffe-id", principal("other"), code=5))
 
-    def test_a_helper_uses_what_was_passed_on_to_it_and_loses_it_with_the_agent(self):
+    def test_delegated_grant_works_for_the_helper_and_ends_with_the_agents_grant(self):
         parent = self.request("bot", "repo/shop")
         child = self.request("bot", "repo/shop", "--parent", parent, "--subject", principal("helper"))
         self.assertEqual(self.grant(child)["binding"]["spiffe_id"], principal("helper"))
         self.assertTrue(self.is_let_in("helper", "repo/shop", "helper"))
-        self.assertFalse(self.is_let_in("helper", "repo/shop", "bot"), "it is the helper's alone")
+        self.assertFalse(self.is_let_in("helper", "repo/shop", "bot"), "only the helper may use the grant")
         self.cluster.lapse("bot", "drop", parent)
         self.assertFalse(self.is_let_in("helper", "repo/shop", "helper"))
 
-    def test_it_passes_on_only_what_it_has_to_helpers_only_and_these_to_nobody(self):
+    def test_agent_delegates_only_its_own_access_to_helpers_who_cannot_delegate(self):
         self.request("bot", "repo/none", "--subject", principal("helper"), code=2)
         parent = self.request("bot", "repo/tools")
         self.request("bot", "repo/tools", "--parent", parent, "--subject", principal("other"), code=2)

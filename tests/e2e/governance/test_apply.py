@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""lapse export, diff and apply: a folder of files becomes the cluster's roles, eligibility, policies, issuers and domains, all at once or not at all."""
+"""Tests `lapse export`, `diff` and `apply`. A directory of files is applied atomically as the cluster's roles, eligibility, policies, issuers and
+domains."""
 
 import datetime
 import json
@@ -70,7 +71,7 @@ class Apply(unittest.TestCase):
     def revision(self):
         return self.call("Cluster", "ListRoles").revision
 
-    def test_the_page_leads_from_an_export_to_one_change_in_the_audit_log(self):
+    def test_documented_steps_lead_from_an_export_to_one_audit_record(self):
         first, second, nightly = documents.blocks(PAGE, "sh")
         env = {**self.cluster.environment("operator"), "PATH": f"{LAPSE.parent}:{os.environ['PATH']}"}
         shell = lambda text: run("bash", "-ec", text, env=env, cwd=self.dir).stdout
@@ -87,7 +88,7 @@ class Apply(unittest.TestCase):
         self.assertEqual(self.revision(), revision)
         self.cluster.assert_one_history()
 
-    def test_existing_files_fit_in_and_an_export_gives_them_back(self):
+    def test_existing_files_are_applied_and_exported_again(self):
         for name in ("policies/production.yaml", "policies/production-tests.yaml", "issuers/corp.yaml", "issuers/ci.yaml", "issuers/claims.json"):
             shutil.copy(ROOT / "dist" / name, self.dir / "f")
         self.write(odd="issuer: odd\nurl: http://127.0.0.1:1\nclient_id: x\nperson: {name: sub, groups: g, only_groups: ['a.b+*', 'CORP\\dba']}\n",
@@ -103,7 +104,7 @@ class Apply(unittest.TestCase):
         self.assertIn("is not empty", self.lapse("export", "out", code=5))
         self.lapse("export", "secret", user="dev1", code=2)
 
-    def test_one_refused_change_refuses_all_and_the_diff_says_so_before(self):
+    def test_one_rejected_change_rejects_all_and_diff_predicts_it(self):
         self.write(a="roles:\n  - {member: user:never, roles: [approver]}\neligibility:\n" + eligibility("a-good", "user:dev1") + eligibility("mine", "user:operator"))
         revision = self.revision()
         for said in (self.lapse("diff", "f", code=2), self.apply(code=2)):
@@ -114,19 +115,19 @@ class Apply(unittest.TestCase):
         self.assertIn("did you mean user:dev1", self.apply(code=6))
         self.assertEqual(self.revision(), revision)
 
-    def test_it_is_refused_when_somebody_changed_the_same_since_the_review(self):
+    def test_concurrent_change_since_the_review_is_rejected(self):
         self.set_roles("user:same", "requester")
         self.write(a="roles:\n  - {member: user:same, roles: [requester, approver]}\n")
         reviewed = json.loads(self.lapse("diff", "f", "--output", "json"))
         self.assertEqual(reviewed["changes"][0]["diff"], "-     roles: [requester]\n+     roles: [requester, approver]\n")
         self.set_roles("user:same")
         self.assertIn("not the differences that were reviewed", self.apply("--expect", reviewed["id"], code=5))
-        # Between reading and writing.
+        # A concurrent change occurs between the read and the write.
         item = {"kind": "ITEM_ROLES", "name": "Same@example.org", "roles": {"roles": ["approver"]}, "expected_roles": {"roles": ["requester"]}}
         with refused(self, grpc.StatusCode.FAILED_PRECONDITION, "roles of user:same: changed since it was read"):
             self.call("Changes", "Apply", request_id="late", changes={"reason": "late", "items": [item]})
         self.set_roles("user:same", "requester")
-        item["expected_roles"]["owner"] = "user:invented"  # Nothing is compared with it, and the audit log would have it.
+        item["expected_roles"]["owner"] = "user:invented"  # The cluster never compares this owner, so the false value would reach the audit log.
         with refused(self, grpc.StatusCode.INVALID_ARGUMENT, "an owner only with"):
             self.call("Changes", "Apply", request_id="invented", changes={"reason": "late", "items": [item]})
         self.set_roles("user:other", "requester")
@@ -147,12 +148,12 @@ class Apply(unittest.TestCase):
         self.write(b="roles:\n  - {member: user:heir, roles: [operator]}\n")
         self.assertIn("you would no longer be an operator", self.apply("--prune", code=5))
         self.assertEqual(self.roles(), roles)
-        self.write(b="domains: []\n")  # The operators' certificates are of one.
+        self.write(b="domains: []\n")  # This would remove the domain of the operators' certificates.
         self.assertIn("lapse cluster domains remove", self.apply("--prune", "--yes", code=5))
         self.assertIn("lock yourself out", self.cluster.lapse("operator", "cluster", "domains", "remove", DOMAIN, code=5).stderr)
         self.assertEqual(self.roles(), roles)
 
-    def test_an_until_that_has_passed_ends_what_the_cluster_still_has(self):
+    def test_past_until_date_removes_the_existing_entry(self):
         files = lambda until: dict(a=f"roles:\n  - {{member: user:soon, roles: [requester, approver], until: {until}}}\n"
                                    f"  - {{member: user:sooner, roles: [auditor], until: {until}}}\neligibility:\n" + eligibility("soon", "user:soon", until))
         self.write(**files(day(30)))
@@ -163,12 +164,12 @@ class Apply(unittest.TestCase):
         roles = self.roles()
         self.assertEqual((roles["user:soon"], "user:sooner" in roles, "soon" in self.eligible()), (["requester"], False, False))
         self.assertIn("Nothing to change.", self.apply())
-        # What the entry takes away counts, although what it gives is left out.
+        # An expired entry grants nothing, but it still removes the member's current roles.
         self.write(a=f"roles:\n  - {{member: user:soon, roles: [approver], until: {day(-2)}}}\n")
         self.apply()
         self.assertNotIn("user:soon", self.roles())
 
-    def test_files_do_not_bring_back_what_has_lapsed_or_who_has_left(self):
+    def test_files_do_not_restore_expired_entries_or_leavers(self):
         files = lambda until: dict(a=f"roles:\n  - {{member: user:gone, roles: [requester]}}\n  - {{member: user:idle, roles: [auditor]}}\neligibility:\n"
                                    + eligibility("idle", "user:idle", until) + eligibility("past", "user:dev1", day(-2)))
         self.write(**files(day(30)))
@@ -199,7 +200,7 @@ class Apply(unittest.TestCase):
             self.write(p=POLICY % ("ends", "k8s/c/*"))
             self.assertIn("NOT ENDED: the change is committed", self.apply("--timeout", "3m", code=7))
 
-    def test_too_much_for_one_step_takes_split(self):
+    def test_oversized_change_requires_split(self):
         self.write(a="roles:\n" + "".join(f"  - {{member: user:many{n}, roles: [requester]}}\n" for n in range(520)))
         self.assertIn("520 changes are too many for one step, which takes the first 500", self.apply("--yes", code=1))
         self.assertNotIn("user:many0", self.roles())
@@ -207,7 +208,7 @@ class Apply(unittest.TestCase):
         self.lapse("export", "out")
         self.lapse("diff", "out", "--prune", "--exit-code")
 
-    def test_a_wrong_file_is_named_with_its_line(self):
+    def test_invalid_file_is_reported_with_its_line(self):
         for text, words in {
             "role: []": 'f/a.yaml:1:1: unknown key "role"; did you mean "roles"?',
             "roles:\n  - {member: x, roles: [admin]}": 'f/a.yaml:2:25: "admin" is not one of',

@@ -1,6 +1,7 @@
 #!/usr/bin/python3
-"""Approvals through the real command and three nodes: several steps, quorum, comments, withdrawal, undecided requests that lapse, delegation; each decision
-is committed with its time and identity, and what is too late, twice, or by the wrong person has a clear answer."""
+"""Tests approvals with the real command and three nodes: multiple steps, quorums, comments, withdrawal, request timeouts and delegation.
+
+Each decision is committed with its time and the approver's identity. A late, duplicate or unauthorized decision gets a clear error."""
 
 import json
 import pathlib
@@ -90,7 +91,7 @@ class Approvals(unittest.TestCase):
         self.assertEqual(revisions, sorted(set(revisions)))
         self.assertEqual(revisions[-1], got["approved_revision"])
 
-    def test_nobody_approves_twice_or_out_of_the_wrong_step(self):
+    def test_duplicate_and_out_of_order_approvals_are_rejected(self):
         grant = self.request()
         self.lapse("oncall", "approve", grant)
         self.assertIn("has approved it already and counts only once", self.lapse("oncall", "approve", grant, code=2))
@@ -99,7 +100,7 @@ class Approvals(unittest.TestCase):
         self.lapse("dba1", "approve", grant)
         self.assertIn("is ACTIVE", self.lapse("dba1", "approve", grant, code=5))
 
-    def test_neither_requester_nor_subject_approves_unless_the_rule_lets_the_requester(self):
+    def test_self_approval_is_rejected_unless_the_rule_allows_the_requester(self):
         grant = self.request("lead2", "db/lead/x")
         self.lapse("lead2", "approve", grant)
         self.assertIn("already", self.lapse("lead2", "approve", grant, code=2))
@@ -109,19 +110,19 @@ class Approvals(unittest.TestCase):
                           binding={"member": principal("dev1"), "roles": ["requester", "approver"]})
         self.assertIn("approvers cannot decide requests for themselves", self.lapse("dev1", "approve", self.request(), code=2))
 
-    def test_an_automatic_rule_decides_at_once_and_is_named(self):
+    def test_automatic_rule_approves_immediately_and_is_recorded(self):
         got = self.grant(self.request(resource="db/test/orders"))
         self.assertEqual((got["state"], got["automatic"], got.get("approvals"), got["rule"]), ("ACTIVE", True, None, "automatic"))
         self.assertEqual(got["approved_ms"], got["requested_ms"])
 
-    def test_an_undecided_request_lapses_in_the_time_of_its_rule(self):
+    def test_undecided_request_times_out_as_its_rule_specifies(self):
         grant = self.request("lapsing", "db/soon/x")
         self.lapse("lead1", "approve", grant)
         eventually("it lapses", lambda: self.grant(grant)["state"] == "TIMED_OUT")
         self.assertIn("TIMED_OUT", self.lapse("lead2", "approve", grant, code=5))
         self.assertEqual(len(self.grant(grant)["approvals"]), 1)
 
-    def test_a_request_is_withdrawn_by_its_requester_and_denied_by_one_who_approved_it(self):
+    def test_requester_can_withdraw_and_an_earlier_approver_can_deny(self):
         withdrawn, denied = self.request(), self.request()
         self.lapse("oncall", "approve", withdrawn)
         self.lapse("dev1", "drop", withdrawn, "--reason", "found another way")
@@ -140,7 +141,7 @@ class Approvals(unittest.TestCase):
         self.lapse("dev1", "drop", parent)
         self.assertEqual(self.grant(child)["state"], "REVOKED")
 
-    def test_every_approver_finds_and_can_have_revoked_what_they_approved(self):
+    def test_every_approver_can_list_and_revoke_the_grants_they_approved(self):
         grant = self.request()
         for user in ("oncall", "lead1", "dba1"):
             self.lapse(user, "approve", grant)
@@ -149,7 +150,7 @@ class Approvals(unittest.TestCase):
         self.lapse("operator", "revoke", "--approver", principal("lead1"), "--reason", "was never asked")
         self.assertEqual(self.grant(grant)["state"], "REVOKED")
 
-    def test_the_approvals_survive_the_death_of_all_nodes(self):
+    def test_approvals_survive_a_crash_of_all_nodes(self):
         grant = self.request()
         self.lapse("oncall", "approve", grant, "--reason", "first")
         self.lapse("lead1", "approve", grant, "--reason", "second")

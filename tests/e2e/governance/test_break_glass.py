@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Break-glass through the real command and three nodes: at once, with a reason, marked, and reviewed in time by somebody else, or requester and subject are
-barred until it is."""
+"""Tests break-glass access with the real command and three nodes. The grant requires a reason, is active immediately and is marked. Another user
+must review it in time; an overdue review bars its requester and subject until it is closed."""
 
 import json
 import pathlib
@@ -68,7 +68,7 @@ class BreakGlass(unittest.TestCase):
     def reviews(self, *flags):
         return {r["name"]: r for r in map(json.loads, self.lapse("auditor", "break-glass", "list", "--output", "json", *flags).splitlines())}
 
-    def test_it_is_active_at_once_marked_and_waits_for_its_review(self):
+    def test_grant_is_active_immediately_marked_and_awaits_review(self):
         grant = self.glass()
         got = json.loads(self.lapse("dev1", "get", grant, "--output", "json"))["grant"]
         self.assertEqual((got["state"], got["break_glass"], got["rule"]), ("ACTIVE", True, "within-a-day"))
@@ -80,7 +80,7 @@ class BreakGlass(unittest.TestCase):
         self.assertNotIn(grant, self.reviews())
         self.assertIn("no review of grant", self.close("lead1", grant, code=3))
 
-    def test_it_takes_a_rule_a_reason_and_is_short_and_for_now(self):
+    def test_grant_requires_a_rule_a_reason_a_short_duration_and_an_immediate_start(self):
         self.assertIn("justification", self.glass(why="help", code=5))
         self.assertIn("must start immediately", self.glass("dev1", "--not-before", "+10m", code=1))
         said = self.lapse("dev1", "request", "--break-glass", "--resource", "db/prod/orders", "--action", "read", "--duration", "2h",
@@ -88,7 +88,7 @@ class BreakGlass(unittest.TestCase):
         self.assertIn("30", said)
         self.glass(resource="host/web1", code=2)
 
-    def test_neither_requester_nor_stranger_to_the_rule_closes_it(self):
+    def test_requester_and_unrelated_user_cannot_close_the_review(self):
         grant = self.glass("lead1")
         self.assertIn("cannot review it", self.close("lead1", grant, code=2))
         self.assertIn("may close the review: user:lead*", self.close("oncall", grant, code=2))
@@ -120,7 +120,7 @@ class BreakGlass(unittest.TestCase):
         self.close("lead1", late)
         self.close("lead1", grant)
 
-    def test_wrong_use_is_told(self):
+    def test_invalid_usage_is_explained(self):
         grant = self.glass()
         self.assertIn("verdict", self.lapse("lead1", "break-glass", "close", grant, "--verdict", "perhaps", "--reason", "x", code=64))
         self.assertIn("requires --reason", self.lapse("lead1", "break-glass", "close", grant, "--verdict", "justified", code=64))

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Eligibility: a standing permission to request, itself with an end; campaigns that ask whether it is needed still. By the real command."""
+"""Tests eligibility (an expiring permission to request access) and recertification campaigns, with the real command."""
 
 import json
 import pathlib
@@ -50,7 +50,7 @@ class Eligibility(unittest.TestCase):
         return self.lapse("dev1", "request", "--resource", resource, "--action", "read", "--duration", "10m", "--reason", "look at order 4711",
                           "--output", "id", code=code)
 
-    def test_what_is_put_is_listed_on_every_node_and_can_be_removed(self):
+    def test_eligibility_is_listed_on_every_node_and_can_be_removed(self):
         self.assertIn("orders is saved", self.put("orders"))
         for node in self.cluster.nodes:
             row = self.lapse("auditor", "eligibility", "list", node=node)
@@ -62,7 +62,7 @@ class Eligibility(unittest.TestCase):
         self.assertIn("eligibility not found", self.lapse("operator", "eligibility", "remove", "orders", code=3))
         self.cluster.assert_one_history()
 
-    def test_a_rule_that_asks_for_eligibility_lets_only_those_request_who_have_it(self):
+    def test_rule_that_requires_eligibility_rejects_other_requesters(self):
         path = self.cluster.dir / "eligible.yaml"
         path.write_text(POLICY)
         self.lapse("operator", "policy", "apply", path)
@@ -77,12 +77,12 @@ class Eligibility(unittest.TestCase):
         self.lapse("operator", "eligibility", "remove", "orders")
         self.request(code=5)
 
-    def test_it_ends_by_the_clock(self):
+    def test_eligibility_expires(self):
         self.put("short", expires="+2s")
         eventually("it has ended", lambda: "short" not in self.listed())
         self.cluster.assert_one_history()
 
-    def test_certifying_moves_its_end_and_nobody_certifies_their_own(self):
+    def test_certification_extends_the_expiry_and_self_certification_is_rejected(self):
         self.put("orders", member="dev2")
         before = self.listed()["orders"]["expires_ms"]
         said = self.lapse("dev2", "eligibility", "certify", "orders", "--expires", "+60d", code=2)
@@ -94,7 +94,7 @@ class Eligibility(unittest.TestCase):
         self.assertGreater(int(after["expires_ms"]), int(before))
         self.assertEqual((after["certified_by"], after["reason"]), (principal("operator"), "still on call"))
 
-    def test_what_a_campaign_takes_in_and_nobody_certifies_lapses(self):
+    def test_uncertified_eligibility_in_a_campaign_expires(self):
         self.put("a")
         self.put("b", member="dev2", resource="db/*")
         self.put("c", resource="web/*")
@@ -105,7 +105,7 @@ class Eligibility(unittest.TestCase):
         self.assertEqual(sorted(self.listed()), ["a", "c"])
         self.cluster.assert_one_history()
 
-    def test_closing_a_campaign_leaves_everything(self):
+    def test_closing_a_campaign_keeps_all_eligibility(self):
         self.put("a")
         self.lapse("operator", "campaign", "start", "q2", "--due", "+14d")
         self.assertIn("a campaign with this name is in progress", self.lapse("operator", "campaign", "start", "q2", "--due", "+7d", code=5))
@@ -114,7 +114,7 @@ class Eligibility(unittest.TestCase):
         self.assertEqual(self.lapse("auditor", "campaign", "list"), "There are no open campaigns.\n")
         self.assertIn("a", self.listed())
 
-    def test_wrong_uses_have_clear_answers(self):
+    def test_invalid_usage_is_explained(self):
         self.assertIn("may not PUT_ELIGIBILITY", self.put("x", by="oncall", code=2))
         self.assertIn("expires_ms is in the past", self.put("x", expires="2020-01-01T00:00:00Z", code=1))
         self.assertIn("days away", self.put("x", expires="+400d", code=1))
@@ -125,7 +125,7 @@ class Eligibility(unittest.TestCase):
         self.assertIn("requires a subcommand", self.lapse("operator", "campaign", code=64))
         self.lapse("dev1", "eligibility", "list", code=2)
 
-    def test_a_call_that_is_repeated_changes_nothing_again(self):
+    def test_retried_call_is_idempotent(self):
         end = time.strftime("%Y-%m-%dT00:00:00Z", time.gmtime(time.time() + 40 * 86400))
         args = ("eligibility", "certify", "orders", "--expires", end, "--request-id", "certify-1")
         self.put("orders", expires="+10d")
@@ -133,7 +133,7 @@ class Eligibility(unittest.TestCase):
         self.assertIn("result of an earlier call", self.lapse("operator", *args))
         self.assertNotIn("result of an earlier call", first)
 
-    def test_it_survives_the_death_of_the_leader(self):
+    def test_eligibility_survives_a_leader_crash(self):
         self.put("orders")
         leader = self.cluster.leader()
         leader.kill()

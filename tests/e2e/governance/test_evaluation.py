@@ -101,7 +101,7 @@ class WithAgent(unittest.TestCase):
 
     # --- tokens
 
-    def test_a_bearer_token_lets_in_until_its_grant_ends_and_stands_in_no_log(self):
+    def test_bearer_token_allows_access_until_its_grant_ends_and_is_never_logged(self):
         self.wait_ready()
         grant = self.cluster.request_active(duration_ms=600_000)
         path = self.cluster.dir / "token"
@@ -131,13 +131,13 @@ class WithAgent(unittest.TestCase):
         file = self.state / "history.json"
         return json.loads(file.read_text()) if file.exists() else {"revision": "0"}
 
-    def test_a_cluster_that_was_put_back_brings_no_revoked_grant_back_to_a_live_agent_or_the_next_one(self):
+    def test_rolled_back_cluster_revives_no_revoked_grant_at_a_running_or_restarted_agent(self):
         self.wait_ready()
         first = self.cluster.request_active()
         question = dict(self.question(), subject={"type": "x", "id": spiffe_id("dev1")})
         eventually("the agent permits", lambda: self.agent_says(question) == (True, "ALLOWS"))
         for node in self.cluster.nodes:
-            node.process.send_signal(signal.SIGSTOP)  # a backup of one moment
+            node.process.send_signal(signal.SIGSTOP)  # The node is stopped so that the copy is consistent.
         for node in self.cluster.nodes:
             shutil.copytree(node.dir, self.cluster.dir / f"backup-{node.id}")
             node.process.send_signal(signal.SIGCONT)
@@ -150,7 +150,7 @@ class WithAgent(unittest.TestCase):
         for node in self.cluster.nodes:
             node.start()
         self.cluster.wait_ready()
-        self.assertTrue(self.cluster.grants("operator", "Check", subject=principal("dev1"), resource=first.resource, action="read").allowed, "it is back in the old state")
+        self.assertTrue(self.cluster.grants("operator", "Check", subject=principal("dev1"), resource=first.resource, action="read").allowed, "the cluster must be back in its old state")
         eventually("the agent has found it out", lambda: self.agent_says(question) == (False, "FAILED"))
         self.assertRegex(fetch(self.port, "/readyz")[2], "FAILED.*the cluster was rolled back")
         self.assertIn("lapse_guard_history_mismatch 1\n", fetch(self.metrics, "/metrics")[2])

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""`lapse extend` on a real cluster: more time is a request like any other, but a grant and its extensions are one access, for policies and for whoever
-ends it."""
+"""Tests `lapse extend` on a real cluster. An extension is an ordinary request, but policies and revocations treat a grant and its extensions as
+one."""
 
 import concurrent.futures
 import json
@@ -48,7 +48,7 @@ class Extend(unittest.TestCase):
     def grant(self, grant):
         return json.loads(self.lapse("get", grant, "--output", "json"))["grant"]
 
-    def test_a_policy_takes_a_grant_and_its_extensions_for_one(self):
+    def test_policy_treats_a_grant_and_its_extensions_as_one(self):
         policy = self.cluster.dir / "databases.yaml"
         policy.write_text(POLICY)
         self.lapse("policy", "apply", policy, user="operator")
@@ -62,7 +62,7 @@ class Extend(unittest.TestCase):
         self.assertIn("has just ended", self.request("db/orders", "20m", code=1))
         self.assertIn("COMPLETED", self.extend(first, code=5))
 
-        # What has run out cools down for a request, not for an extension.
+        # After a grant expires, the cooldown applies to a new request, but not to an extension.
         first = self.request("db/stock", "2s")
         second = self.extend(first, "--duration", "10m")
         eventually("the first has ended", lambda: self.grant(first)["state"] == "EXPIRED")
@@ -70,7 +70,7 @@ class Extend(unittest.TestCase):
         self.lapse("drop", second)
         self.lapse("policy", "remove", "databases", "--last", "--reason", "the test is over", user="operator")
 
-    def test_each_grant_tells_of_the_other_and_a_revocation_ends_both(self):
+    def test_grant_and_extension_refer_to_each_other_and_are_revoked_together(self):
         with Point(self.cluster, "edge-1") as point:
             first = self.cluster.request_active().id
             second = self.extend(first, "--duration", "30m")
@@ -86,7 +86,7 @@ class Extend(unittest.TestCase):
         self.assertRegex(story, rf"Extended until .*{second}")
         self.assertRegex(self.lapse("evidence", second, user="auditor"), rf"Extends +{first}")
 
-    def test_a_session_under_the_extension_that_goes_on_is_told_to_who_revokes_the_first_grant(self):
+    def test_revoking_the_original_grant_reports_an_open_session_of_its_extension(self):
         with Point(self.cluster, "edge-1") as point, concurrent.futures.ThreadPoolExecutor() as threads:
             first = self.cluster.request_active().id
             second = self.extend(first)

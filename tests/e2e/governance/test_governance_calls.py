@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""The calls that change and list what governs, from clients that Lapse did not write: other encodings, broken ones, repeated ones, with tokens of other lists, by whom may
-not, on every node. Each gets the documented code with words that help, and the nodes go on."""
+"""Tests the governance RPCs with a third-party client on every node: unusual encodings, malformed messages, retries, page tokens of other lists,
+and unauthorized callers. Each call returns the documented status code with a useful message, and the nodes keep running."""
 
 import pathlib
 import random
@@ -15,12 +15,12 @@ from harness import Cluster, eventually, grpc, message, messages, principal, ref
 
 C = grpc.StatusCode
 USERS = ("operator", "auditor", "oncall", "dev1")
-# What a client may be told; never INTERNAL, UNKNOWN, or that the node has gone.
+# The status codes that a client may receive. INTERNAL, UNKNOWN and UNAVAILABLE are never acceptable.
 DECENT = {C.OK, C.INVALID_ARGUMENT, C.OUT_OF_RANGE, C.NOT_FOUND, C.FAILED_PRECONDITION, C.ALREADY_EXISTS, C.PERMISSION_DENIED, C.RESOURCE_EXHAUSTED}
 
 
 def field(number, value):
-    """One field of a message, as the wire has it: bytes or a number below 2^63."""
+    """Returns one field of a message in wire format. The value is bytes or a number below 2^63."""
     def varint(n):
         out = b""
         while n >= 128:
@@ -49,7 +49,7 @@ class Calls(unittest.TestCase):
     # --- calls
 
     def raw(self, path, payload, user="operator", node=None):
-        """The bytes as they stand; returns the code and the words."""
+        """Sends the bytes unchanged. Returns the status code and the error message."""
         channel = self.cluster._cached(user, node or self.cluster.nodes[0])
         try:
             channel.unary_unary(f"/lapse.v1.{path}")(payload, timeout=60)
@@ -70,7 +70,8 @@ class Calls(unittest.TestCase):
         return int(time.time() * 1000) + hours * 3_600_000
 
     def changes(self, name):
-        """Every change, in an order in which each succeeds: service, method, its fields, and fields of another content."""
+        """Returns every kind of change, in an order in which each succeeds. An entry has the service, the method, its fields, and fields with
+        different content."""
         eligibility = {"name": name, "member": "user:somebody", "resources": ["db/*"], "reason": "on call", "expires_ms": self.later_ms(2)}
         campaign = {"name": name, "due_ms": self.later_ms(1), "reason": "the quarter"}
         lock = {"kind": self.objects.LOCK_RESOURCE, "target": f"web/{name}", "reason": "incident"}
@@ -89,15 +90,15 @@ class Calls(unittest.TestCase):
             ("Locks", "Offboard", {"subject": f"user:{name}", "reason": "gone"}, {"subject": f"user:{name}", "reason": "other"}),
         ]
 
-    # --- repeated
+    # --- retries
 
-    def test_every_change_can_be_repeated_under_its_request_id_on_any_node_and_no_other_content_takes_its_place(self):
+    def test_retry_with_the_same_request_id_is_replayed_and_other_content_is_rejected(self):
         for service, method, fields, other in self.changes("again"):
             with self.subTest(call=f"{service}.{method}"):
                 key = str(uuid.uuid4())
                 answers = [self.call(service, method, node=node, request_id=key, **fields) for node in self.cluster.nodes]
                 self.assertEqual([answer.replayed for answer in answers], [False, True, True])
-                self.assertEqual(len({answer.revision for answer in answers}), 1, "of the one event")
+                self.assertEqual(len({answer.revision for answer in answers}), 1, "all responses must have the revision of the same event")
                 for node in self.cluster.nodes:
                     with refused(self, C.ALREADY_EXISTS, "request_id"):
                         self.call(service, method, node=node, request_id=key, **other)
@@ -108,15 +109,15 @@ class Calls(unittest.TestCase):
                 with self.subTest(call=f"{service}.{method}", node=node.id):
                     self.assertGreater(self.call(service, method, node=node, **fields).revision, 0)
 
-    # --- who may
+    # --- authorization
 
-    def test_only_operators_change_what_governs(self):
+    def test_only_operators_change_governance_settings(self):
         for user in ("auditor", "oncall", "dev1"):
             for service, method, fields, _ in self.changes("denied"):
                 with self.subTest(call=f"{service}.{method}", user=user), refused(self, C.PERMISSION_DENIED):
                     self.call(service, method, user=user, **fields)
 
-    def test_who_may_list_what(self):
+    def test_list_permissions(self):
         allowed = {"Policies.List": {"operator", "auditor", "oncall", "dev1"}, "Locks.List": {"operator", "auditor"},
                    "Eligibilities.List": {"operator", "auditor"}, "Eligibilities.ListCampaigns": {"operator", "auditor"},
                    "Reviews.List": {"operator", "auditor", "oncall"}}
@@ -132,7 +133,7 @@ class Calls(unittest.TestCase):
 
     # --- lists
 
-    def test_pages_hold_everything_once_and_a_token_of_another_list_is_refused(self):
+    def test_pages_list_each_item_once_and_reject_a_token_of_another_list(self):
         names = sorted(f"page-{i}" for i in range(5))
         for name in [*names, "other"]:
             self.call("Eligibilities", "Put", eligibility={"name": name, "member": "user:dev9", "resources": ["db/*"], "reason": "x",
@@ -157,16 +158,16 @@ class Calls(unittest.TestCase):
 
     # --- waiting
 
-    def test_what_has_no_barrier_is_not_waited_for(self):
+    def test_change_without_a_barrier_does_not_wait(self):
         with refused(self, C.INVALID_ARGUMENT, "wait"):
             self.call("Locks", "Lock", lock={"kind": self.objects.LOCK_POINT, "target": "edge-9", "reason": "x"}, wait=2, wait_ms=100)
         for wait in (77, 2**32 - 1):
             with refused(self, C.INVALID_ARGUMENT, "wait"):
                 self.call("Locks", "Offboard", subject="user:nobody", reason="x", wait=wait)
         locked = self.call("Locks", "Lock", lock={"kind": self.objects.LOCK_RESOURCE, "target": "web/none", "reason": "x"}, wait=2, wait_ms=1000)
-        self.assertTrue(locked.barrier.done, "no point guards it")
+        self.assertTrue(locked.barrier.done, "no enforcement point covers the resource")
 
-    def test_a_policy_that_ends_what_it_disallows_is_repeated_with_the_same_outcome(self):
+    def test_retry_of_a_policy_that_revokes_grants_has_the_same_outcome(self):
         grant = self.cluster.request_active(resource="ends/x")
         del grant
         key = str(uuid.uuid4())
@@ -187,7 +188,7 @@ class Calls(unittest.TestCase):
 
     # --- other encodings
 
-    def test_what_protobuf_allows_and_no_writer_needs_is_taken_or_refused_with_reasons(self):
+    def test_unusual_protobuf_encodings_are_accepted_or_rejected_with_a_reason(self):
         rule = field(1, b"all") + field(4, b"*") + field(6, b"*")
         policy = field(1, b"raw") + field(7, rule)
         cases = {
@@ -220,8 +221,8 @@ class Calls(unittest.TestCase):
                     self.assertTrue(code == C.OK or len(words) > 10, words)
         self.call("Policies", "Remove", name="raw", reason="over")
 
-    def test_broken_bytes_get_an_error_and_break_nothing(self):
-        """Valid requests of every method, changed at random: the seed is printed by a failure's subtest."""
+    def test_malformed_bytes_return_an_error_and_cause_no_damage(self):
+        """Mutates valid requests of every method at random. A failing subtest prints the seed."""
         seed = random.randrange(2**32)
         dice = random.Random(seed)
         valid = [(f"{service}/{method}", message(service, method)(request_id="", **fields).SerializeToString())

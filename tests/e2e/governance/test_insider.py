@@ -1,6 +1,8 @@
 #!/usr/bin/python3
-"""What an insider with a requester's certificate, or an operator who is in a hurry, may try: other names, wider requests, starting again, their own hand.
-Each has to come to nothing on all nodes, and `lapse get` says what a grant stands under."""
+"""Tests attempts to bypass a policy by an insider with a requester's certificate, or by a hurried operator: aliases, wider requests, repeated
+requests, and self-granted eligibility.
+
+Each attempt must fail on all nodes. `lapse get` shows the conditions that apply to a grant."""
 
 import pathlib
 import re
@@ -48,7 +50,7 @@ rules:
     approval: {automatic: true}
     limits: {requests: 2, window: 1h, excess: hold}
 """
-# A second operator, who is no "op*".
+# A second operator, whose name does not match "op*".
 USERS["boss"] = "user/boss"
 
 
@@ -79,7 +81,7 @@ class Insider(unittest.TestCase):
                   "duration_ms": 600_000, **fields}
         return self.cluster.grants(user, "Request", node, **fields).grant
 
-    # --- past deny rules
+    # --- bypassing deny rules
 
     def test_no_other_name_and_no_wider_request_gets_past_a_deny_rule(self):
         card = "db/prod/payments/cards"
@@ -94,7 +96,7 @@ class Insider(unittest.TestCase):
         self.assertEqual(self.ask("dev2", resource=card).state, ACTIVE)
         self.assertEqual(self.ask(resource=card, actions=["list"]).state, ACTIVE)
 
-    def test_the_name_of_a_policy_is_not_to_be_had_from_the_built_in_rule(self):
+    def test_policy_cannot_take_the_name_of_the_built_in_rule(self):
         said = self.lapse("operator", "policy", "remove", "insider", code=5)
         for words in ("the last policy", "built-in rule", "--last"):
             self.assertIn(words, said)
@@ -105,13 +107,13 @@ class Insider(unittest.TestCase):
         self.assertEqual((grant.state, grant.policy, grant.rule), (PENDING, "", ""))
         self.assertRegex(self.lapse("dev1", "get", grant.id), r"\n  waits for +any approver\n")
 
-    def test_of_two_policies_one_is_removed_without_further_questions(self):
+    def test_one_of_two_policies_is_removed_without_confirmation(self):
         self.apply(PACED)
         self.assertIn("paced: removed", self.lapse("operator", "policy", "remove", "paced"))
 
-    # --- past limits
+    # --- bypassing limits
 
-    def test_cancelling_completing_and_another_name_win_no_further_request(self):
+    def test_cancelling_completing_or_an_alias_does_not_reset_the_request_limit(self):
         self.apply(PACED)
         self.addCleanup(self.lapse, "operator", "policy", "remove", "paced")
         first = self.ask(resource="paced/a")
@@ -123,9 +125,9 @@ class Insider(unittest.TestCase):
             self.cluster.grants("dev1", "Cancel", grant_id=held.id)
         self.assertRegex(self.lapse("dev1", "get", held.id), r"\n  held +a limit of its rule is exceeded")
 
-    # --- what is shown
+    # --- output
 
-    def test_a_grant_says_under_what_it_stands_and_for_whom_it_waits(self):
+    def test_grant_shows_its_conditions_and_pending_approvers(self):
         version = self.cluster.call("auditor", "Policies", "List").policies[0].version
         said = self.lapse("dev1", "get", self.ask().id)
         self.assertRegex(said, rf"\n  policy +insider, version {version}, rule read\n  approved by +the rule, automatically\n")
@@ -139,9 +141,9 @@ class Insider(unittest.TestCase):
         said = self.lapse("dev1", "get", grant)
         self.assertEqual(re.findall(r"waits for +(.*)", said), ["step 2 of 2: 2 more of user:dba*"])
 
-    # --- by one's own hand
+    # --- self-granted eligibility
 
-    def test_an_operator_is_not_eligible_by_their_own_hand(self):
+    def test_operator_cannot_make_themselves_eligible(self):
         self.cluster.call("operator", "Cluster", "SetRoles", request_id="operators", binding={"member": principal("boss"), "roles": ["operator", "approver"]})
         self.cluster.call("boss", "Cluster", "SetRoles", request_id="operator-asks",
                           binding={"member": principal("operator"), "roles": ["operator", "requester"]})

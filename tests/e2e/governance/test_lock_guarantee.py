@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""G5 for locks, with real guards: after a lock has returned OK, no enforcement point permits what it is about in a check begun later, until it is lifted; and the
-grants are there again then, without a word to the points but that."""
+"""Tests guarantee G5 for locks, with real guards. After a lock has returned OK, no enforcement point allows the locked target in a check that
+starts later. Lifting the lock restores access under the existing grants, without any other message to the points."""
 
 import pathlib
 import sys
@@ -20,7 +20,7 @@ LEASE_EXPIRED = 3
 
 class LockGuarantee(WithProbes):
     def lock(self, kind, target, node=None, request_id=None, timeout=60, **fields):
-        """One attempt; the answer and the moment at which the caller had it."""
+        """Makes one attempt to lock. Returns the response and the time at which the caller received it."""
         body = messages("objects").Lock(kind=kind, target=target, reason="stolen", until_ms=fields.pop("until_ms", 0))
         request = messages("governance").LockRequest(request_id=request_id or str(uuid.uuid4()), lock=body, wait=2, **fields)
         answer = self.cluster.stub("operator", "Locks", node).Lock(request, timeout=timeout)
@@ -41,7 +41,7 @@ class LockGuarantee(WithProbes):
             probe.wait_asked(grant, returned_ns)
         for probe in probes:
             slot = probe.slot(grant)
-            self.assertGreater(slot.permits, 0, "nothing was tested")
+            self.assertGreater(slot.permits, 0, "no check was tested")
             late_ns = slot.permit_began_ns - returned_ns
             self.assertLessEqual(late_ns, 0, f"G5 broken: {probe.name} permitted {grant.id} {ms(late_ns):.3f} ms after its lock had returned")
             self.assertEqual(probe.check(grant)["verdict"], verdict)
@@ -49,7 +49,7 @@ class LockGuarantee(WithProbes):
     def test_G5_no_check_begun_after_a_lock_returned_permits_until_it_is_lifted(self):
         probes, took = self.one_per_node(pause_us=50), {"grpcio": [], "lapse lock": []}
         grant, other = self.grant(probes), self.grant(probes)
-        # Under the subject's other name; the resource itself; the subtree that it lies in.
+        # The targets are the subject under each of its names, the resource itself, and the subtree that contains the resource.
         targets = [(SUBJECT, "user:dev1"), (RESOURCE, grant.resource), (SUBJECT, principal("dev1")), (RESOURCE, "db/prod/*")]
         for i in range(ROUNDS):
             kind, target = targets[i % len(targets)]
@@ -65,7 +65,7 @@ class LockGuarantee(WithProbes):
             if target != grant.resource:
                 self.assert_denied_since(other, returned_ns, probes)
             else:
-                self.assertTrue(probes[0].check(other)["permit"], "another resource")
+                self.assertTrue(probes[0].check(other)["permit"], "the lock must not affect another resource")
             lifted_ns = time.monotonic_ns()
             self.unlock(kind, target, self.cluster.nodes[(i + 1) % 3])
             for probe in probes:
@@ -83,13 +83,13 @@ class LockGuarantee(WithProbes):
             self.lock(SUBJECT, "user:dev1", request_id=request_id, wait_ms=500)
         self.assertEqual(caught.exception.code(), grpc.StatusCode.DEADLINE_EXCEEDED, caught.exception.details())
         self.assertIn("edge-1", caught.exception.details())
-        self.assertEqual(probe.check(grant)["verdict"], "LOCKED", "it is denied all the same")
+        self.assertEqual(probe.check(grant)["verdict"], "LOCKED", "access must be denied nevertheless")
         self.assertEqual(probe.session(grant), 0)
         probe.ask("release")
         answer, _ = self.lock(SUBJECT, "user:dev1", request_id=request_id)
         self.assertEqual((answer.replayed, answer.barrier.done, answer.barrier.enforced), (True, True, 1))
 
-    def test_G5_a_stopped_guard_is_waited_out_and_wakes_up_with_the_lock(self):
+    def test_G5_lock_waits_for_the_lease_of_a_frozen_guard_which_resumes_locked(self):
         probes = self.one_per_node(lease_ms=2000)
         grant = self.grant(probes)
         probes[0].pause()
@@ -102,10 +102,10 @@ class LockGuarantee(WithProbes):
         self.assertFalse([c for c in probes[0].changes(grant, resumed_ns) if c["began_ns"] > resumed_ns and c["permit"]])
         self.assertEqual(probes[0].check(grant)["verdict"], "LOCKED")
 
-    def test_a_guard_that_starts_later_and_a_node_that_comes_back_know_the_lock(self):
+    def test_late_guard_and_restarted_node_receive_the_lock(self):
         grant = self.cluster.request_active()
         answer, _ = self.lock(SUBJECT, "user:dev1")
-        self.assertEqual((answer.barrier.done, answer.barrier.points), (True, 0), "nobody had to confirm")
+        self.assertEqual((answer.barrier.done, answer.barrier.points), (True, 0), "no enforcement point had to confirm")
         node = self.cluster.followers()[0]
         node.kill()
         node.start()
@@ -119,18 +119,18 @@ class LockGuarantee(WithProbes):
         self.unlock(SUBJECT, "user:dev1")
         probe.wait_permits(grant, lifted_ns)
 
-    def test_a_lock_with_an_end_ends_at_the_points_when_the_cluster_says_so_and_not_before(self):
+    def test_timed_lock_is_lifted_at_the_points_only_when_the_cluster_lifts_it(self):
         probes = self.one_per_node(pause_us=50)
         grant = self.grant(probes)
         began_ns = time.monotonic_ns()
-        now_ms = self.cluster.grants("operator", "Get", grant_id=grant.id).time_ms  # at `began_ns` or later
+        now_ms = self.cluster.grants("operator", "Get", grant_id=grant.id).time_ms  # The cluster reads this time at `began_ns` or later.
         _, returned_ns = self.lock(SUBJECT, "user:dev1", until_ms=now_ms + 4000)
         self.assert_denied_since(grant, returned_ns, probes)
         for probe in probes:
             probe.wait_permits(grant, returned_ns)
             change = probe.wait_for("change", returned_ns, name=grant.id, permit=True)
-            # Cluster time may be behind real time by what Get took, never ahead of it by more than the clocks' 1 %.
-            self.assertGreaterEqual(change["began_ns"] - began_ns, int(3.9 * SECOND), "it ended too early")
+            # Cluster time may lag real time by the duration of the Get call. It is never ahead by more than the clock drift of 1%.
+            self.assertGreaterEqual(change["began_ns"] - began_ns, int(3.9 * SECOND), "the lock was lifted too early")
 
 
 if __name__ == "__main__":

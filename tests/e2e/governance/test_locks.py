@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Locks, with the real command against a real cluster: what is locked is denied at once, everywhere, until it is lifted or its time is over."""
+"""Tests locks with the real command and a real cluster. A locked target is denied immediately on all nodes, until the lock is lifted or expires."""
 
 import json
 import pathlib
@@ -26,7 +26,7 @@ class Locks(unittest.TestCase):
         cls.cluster.__exit__(None, None, None)
 
     def setUp(self):
-        self.assertEqual(self.locks(), [], "each test lifts what it locks")
+        self.assertEqual(self.locks(), [], "each test must lift its locks")
 
     def lapse(self, user, *args, code=0):
         return self.cluster.lapse(user, *args, code=code)
@@ -38,22 +38,22 @@ class Locks(unittest.TestCase):
         self.lapse("operator", "unlock", name, "--reason", "looked at")
 
     def verdicts(self, subject=DEV1, resource="db/prod/orders"):
-        """As each node says."""
+        """Returns the verdict of each node."""
         ask = messages("grants").CheckRequest(subject=subject, resource=resource, action="read")
         return {self.cluster.stub("oncall", "Grants", node).Check(ask, timeout=30).verdict for node in self.cluster.nodes}
 
     def test_a_locked_subject_is_denied_on_every_node_until_it_is_lifted(self):
         grant = self.cluster.request_active()
         self.assertEqual(self.verdicts(), {"ALLOWS"})
-        # Under its other name.
+        # The lock uses the subject's other name.
         self.lapse("operator", "lock", "subject", "user:dev1", "--reason", "laptop stolen")
         self.assertEqual(self.verdicts(), {"LOCKED"})
         self.assertEqual(self.lapse("oncall", "check", DEV1, "db/prod/orders", "read", code=None).returncode, DENIED)
-        self.assertEqual(self.cluster.grants("oncall", "Get", grant_id=grant.id).grant.state, messages("grant").ACTIVE, "the grant stays")
+        self.assertEqual(self.cluster.grants("oncall", "Get", grant_id=grant.id).grant.state, messages("grant").ACTIVE, "the grant must stay active")
         self.unlock("subject:user:dev1")
         self.assertEqual(self.verdicts(), {"ALLOWS"})
 
-    def test_a_locked_principal_may_do_nothing_but_end_what_is_its_own(self):
+    def test_locked_principal_can_only_end_its_own_grants(self):
         grant = self.cluster.request_active()
         watch = self.cluster.watch("dev1")
         next(watch)
@@ -66,7 +66,7 @@ class Locks(unittest.TestCase):
         with refused(self, grpc.StatusCode.PERMISSION_DENIED, "locked"):
             for _ in watch:
                 pass
-        # Somebody else for it: refused with the reason.
+        # Another user's request for the locked subject is rejected with the lock's reason.
         for_it = self.lapse("dev2", "request", "--subject", DEV1, "--resource", "db/x", "--action", "read", "--duration", "1h",
                             "--reason", "for them", code=None)
         self.assertEqual(for_it.returncode, CONFLICT, for_it.stderr)
@@ -76,7 +76,7 @@ class Locks(unittest.TestCase):
         self.unlock(f"subject:{DEV1}")
         self.lapse("dev1", "list")
 
-    def test_a_locked_resource_is_denied_to_everybody_and_what_lies_beside_it_is_not(self):
+    def test_locked_resource_is_denied_to_all_users_and_its_siblings_are_not(self):
         self.cluster.request_active(resource="db/*")
         self.lapse("operator", "lock", "resource", "db/prod/*", "--reason", "restoring a backup")
         self.assertEqual(self.verdicts(resource="db/prod/orders"), {"LOCKED"})
@@ -86,7 +86,7 @@ class Locks(unittest.TestCase):
         self.assertIn("restoring a backup", asked.stderr)
         self.unlock("resource:db/prod/*")
 
-    def test_a_lock_for_a_time_ends_by_itself_with_an_event(self):
+    def test_timed_lock_expires_with_an_event(self):
         watch = self.cluster.watch("auditor")
         next(watch)
         self.cluster.request_active()
@@ -101,7 +101,7 @@ class Locks(unittest.TestCase):
                 break
         watch.cancel()
         self.assertEqual([name.removeprefix("EVENT_") for name, _ in types], ["LOCKED", "UNLOCKED"])
-        self.assertEqual([actor for _, actor in types], [principal("operator"), ""], "the clock lifts it")
+        self.assertEqual([actor for _, actor in types], [principal("operator"), ""], "the lock must be lifted by its expiry")
 
     def test_a_lock_waits_for_the_enforcement_points_as_a_revocation_does(self):
         with Point(self.cluster, "edge-1", node=self.cluster.nodes[0]), Point(self.cluster, "edge-2", node=self.cluster.nodes[1]), \
@@ -113,7 +113,7 @@ class Locks(unittest.TestCase):
         self.unlock(f"subject:{DEV1}")
         self.unlock("resource:db/prod/*")
 
-    def test_a_silent_point_is_named_and_the_lock_holds_all_the_same(self):
+    def test_unresponsive_point_is_reported_and_the_lock_still_applies(self):
         self.cluster.request_active()
         with Point(self.cluster, "mute", lease_ms=2000) as mute:
             mute.acknowledges = False
@@ -122,12 +122,12 @@ class Locks(unittest.TestCase):
             with refused(self, grpc.StatusCode.DEADLINE_EXCEEDED, "PENDING: committed at revision", "mute"):
                 self.cluster.stub("operator", "Locks").Lock(ask, timeout=30)
             self.assertEqual(self.verdicts(), {"LOCKED"})
-            # The next lock, with all its time, waits the silent point out.
+            # The next lock has the default timeout, so it waits until the lease of the unresponsive point expires.
             self.lapse("operator", "lock", "subject", DEV1, "--reason", "stolen")
             self.assertFalse(mute.promised())
         self.unlock(f"subject:{DEV1}")
 
-    def test_a_locked_point_is_ended_and_cannot_come_back_until_it_is_lifted(self):
+    def test_locked_point_is_disconnected_and_cannot_register_until_the_lock_is_lifted(self):
         with Point(self.cluster, "edge-9", lease_ms=1000) as edge:
             self.lapse("operator", "lock", "point", "edge-9", "--reason", "key lost")
             eventually("the point is told", lambda: edge.ended is not None)
@@ -155,7 +155,7 @@ class Locks(unittest.TestCase):
         self.unlock(f"subject:{DEV1}")
         cluster.assert_one_history()
 
-    def test_wrong_uses_have_clear_answers(self):
+    def test_invalid_usage_is_explained(self):
         wrong = [
             (("lock", "subject", principal("operator"), "--reason", "me"), CONFLICT, "you cannot lock yourself"),
             (("lock", "subject", "user:operator", "--reason", "me"), CONFLICT, "you cannot lock yourself"),

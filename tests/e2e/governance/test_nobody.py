@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""A command that concerns nobody says so: a mistyped name is no success, changes nothing, and the nearest names are told."""
+"""Tests commands whose target matches nothing. A mistyped name is an error, changes nothing, and produces a list of similar names."""
 
 import json
 import pathlib
@@ -29,11 +29,11 @@ class Nobody(unittest.TestCase):
         return self.cluster.lapse(user, *args, code=code)
 
     def revision(self):
-        """Every change counts it up; the end of a lock or a grant, too: nothing here ends by itself."""
+        """Returns the cluster's revision, which every change increments. No lock or grant expires during these tests."""
         return json.loads(self.lapse("cluster", "status", "--output", "json").stdout)["revision"]
 
     def refused(self, *args, near=None):
-        """It ends as one that concerns nobody, names who was meant, and has changed nothing."""
+        """Asserts that the command exits with the code for no match, suggests the intended name and changes nothing."""
         before = self.revision()
         said = self.lapse(*args, code=NOBODY).stderr
         self.assertEqual(self.revision(), before, f"{args} has changed something")
@@ -46,13 +46,13 @@ class Nobody(unittest.TestCase):
     def lock_names(self):
         return self.lapse("locks", "--output", "id").stdout.split()
 
-    def test_a_lock_of_a_mistyped_name_locks_nobody_and_says_who_was_meant(self):
+    def test_lock_of_a_mistyped_name_fails_and_suggests_the_intended_name(self):
         self.cluster.request_active()
         self.refused("lock", "subject", "user:dve1", *WHY, near="user:dev1")
         self.assertTrue(self.may())
         self.assertEqual(self.lock_names(), [])
 
-    def test_each_way_to_write_a_name_locks_the_person(self):
+    def test_each_spelling_of_a_name_locks_the_user(self):
         self.cluster.request_active()
         for name in f"dev1@{DOMAIN}", "user:Dev1", f"spiffe://{DOMAIN}/user/dev1":
             said = self.lapse("lock", "subject", name, *WHY).stdout
@@ -61,7 +61,7 @@ class Nobody(unittest.TestCase):
             self.lapse("unlock", f"subject:{name}")
             self.assertTrue(self.may(), name)
 
-    def test_who_has_not_come_yet_is_locked_with_yes(self):
+    def test_unknown_user_is_locked_with_yes(self):
         self.lapse("lock", "subject", "user:newcomer", "--yes", *WHY)
         self.assertEqual(self.lock_names(), ["subject:user:newcomer"])
         self.assertIn("did you mean subject:user:newcomer", self.lapse("unlock", "subject:user:newcomr", code=NOT_FOUND).stderr.lower())
@@ -75,7 +75,7 @@ class Nobody(unittest.TestCase):
             self.lapse("lock", "resource", "db/prod/*", *WHY)
             self.assertFalse(self.may())
             self.lapse("unlock", "resource:db/prod/*")
-            self.lapse("lock", "resource", "web/*", *WHY) # guarded, though nobody has asked for it
+            self.lapse("lock", "resource", "web/*", *WHY) # An enforcement point covers this resource, although it has never been requested.
             self.lapse("unlock", "resource:web/*")
             self.lapse("lock", "resource", "*", *WHY)
             self.assertFalse(self.may())
@@ -85,10 +85,10 @@ class Nobody(unittest.TestCase):
         with Point(self.cluster, "edge-eu-9"):
             self.refused("lock", "point", "edge-ue-9", *WHY, near="edge-eu-9")
             self.lapse("lock", "point", "edge-eu-9", *WHY)
-        self.lapse("lock", "point", "edge-eu-9", *WHY) # it is not registered any more
+        self.lapse("lock", "point", "edge-eu-9", *WHY) # The point is no longer registered.
         self.lapse("unlock", "point:edge-eu-9")
 
-    def test_offboarding_a_mistyped_name_leaves_everybody_in_place(self):
+    def test_offboarding_a_mistyped_name_changes_nothing(self):
         self.cluster.request_active()
         self.refused("offboard", "user:dve1", *WHY, near="user:dev1")
         self.assertTrue(self.may())
@@ -100,7 +100,7 @@ class Nobody(unittest.TestCase):
         self.assertEqual(self.lock_names(), ["subject:user:dev3"])
         self.lapse("unlock", "subject:user:dev3")
 
-    def test_eligibility_is_for_somebody(self):
+    def test_eligibility_requires_a_known_member(self):
         put = ("--resource", "db/prod/*", "--expires", "+30d", *WHY)
         self.refused("eligibility", "put", "orders", "--member", "user:dve1", *put, near="user:dev1")
         self.refused("eligibility", "put", "orders", "--member", "user:lead-*", *put)
@@ -126,12 +126,12 @@ class Nobody(unittest.TestCase):
         self.assertFalse(self.may())
         self.lapse("revoke", "--person", "user:dev1", *WHY, code=NOBODY)
 
-    def test_an_empty_list_tells_which_name_in_its_question_nobody_has(self):
+    def test_empty_list_reports_the_unknown_name_in_its_filter(self):
         for command in "list", "sessions":
             self.assertIn("did you mean user:dev1", self.lapse(command, "--subject", "user:dve1").stderr)
             self.assertEqual(self.lapse(command, "--subject", "user:dev9", "--output", "id").stderr, "")
 
-    def test_roles_are_for_newcomers_too_but_taken_only_from_who_has_some(self):
+    def test_roles_can_be_given_to_new_users_but_removed_only_from_holders(self):
         members = lambda: {json.loads(line)["member"] for line in self.lapse("cluster", "roles", "list", "--output", "json").stdout.splitlines()}
         self.assertIn("did you mean user:dev1", self.lapse("cluster", "roles", "set", "user:dev11", "requester").stderr)
         self.assertIn("user:dev11", members())
@@ -142,7 +142,7 @@ class Nobody(unittest.TestCase):
         self.assertNotIn("user:lead-*", members())
         self.assertIn("group:dbaa yet", self.lapse("cluster", "roles", "set", "group:dbaa", "approver", "--yes").stderr)
 
-    def test_a_policy_for_nobody_is_applied_and_its_names_are_told(self):
+    def test_policy_with_unknown_names_is_applied_with_a_warning(self):
         file = pathlib.Path(self.cluster.dir) / "policy.yaml"
         file.write_text("policy: databases\nrules:\n  - name: all\n    requesters: ['user:dev*', 'user:dve1']\n    subjects: ['*']\n"
                         "    resources: ['db/*']\n    approval: {steps: [{approvers: ['oncall@%s', 'user:lead-*']}]}\n" % DOMAIN)
@@ -154,7 +154,7 @@ class Nobody(unittest.TestCase):
         self.assertIn("Did you mean databases?", self.lapse("revoke", "--policy", "database", *WHY, code=NOBODY).stderr)
         self.lapse("policy", "remove", "databases", "--last")
 
-    def test_everybody_can_ask_who_they_are(self):
+    def test_every_user_can_run_whoami(self):
         me = json.loads(self.lapse("whoami", "--output", "json", user="dev1").stdout)
         self.assertEqual(me, {"name": principal("dev1"), "roles": ["requester"],
                               "cluster": json.loads(self.lapse("cluster", "status", "--output", "json").stdout)["cluster"]})

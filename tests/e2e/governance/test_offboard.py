@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Offboarding, with the real command against a real cluster: one step locks, revokes, cancels, takes eligibility and roles, and shows what it did."""
+"""Tests offboarding with the real command and a real cluster. One step locks the user, revokes grants, cancels requests, removes eligibility and
+roles, and prints the result."""
 
 import json
 import pathlib
@@ -34,7 +35,7 @@ class Offboard(unittest.TestCase):
                                                       expires_ms=self.cluster.grants("oncall", "List").time_ms + 86_400_000)
         self.cluster.call("operator", "Eligibilities", "Put", eligibility=eligibility)
 
-    def test_one_step_takes_everything_and_leaves_what_is_others(self):
+    def test_one_step_removes_all_access_of_the_user_and_of_no_other_user(self):
         cluster = self.cluster
         own = cluster.request_active()
         for_dev2 = cluster.request_active(subject=DEV2)
@@ -65,7 +66,7 @@ class Offboard(unittest.TestCase):
         self.assertEqual([eligibility.name for eligibility in eligibilities], ["dev2-oncall"])
         cluster.assert_one_history()
 
-    def test_what_it_prints_for_people_is_the_evidence(self):
+    def test_human_readable_output_is_the_evidence(self):
         grant = self.cluster.request_active()
         text = self.cluster.lapse("operator", "offboard", "user:dev1", "--reason", "left the company").stdout
         for words in ("LOCKED", "subject:user:dev1", "left the company", "OFFBOARDED", "ROLES_CHANGED", "REVOKED", grant.id,
@@ -81,7 +82,7 @@ class Offboard(unittest.TestCase):
         self.assertEqual(first[:-1], again[:-1])
         self.assertTrue(json.loads(again[-1])["replayed"])
 
-    def test_it_survives_the_death_of_the_leader(self):
+    def test_offboarding_survives_a_leader_crash(self):
         cluster = self.cluster
         grants = [cluster.request_active(ticket=f"T-{i}") for i in range(20)]
         cluster.leader().kill()
@@ -91,7 +92,7 @@ class Offboard(unittest.TestCase):
         states = {messages("grant").GrantState.Name(cluster.grants("oncall", "Get", alive, grant_id=grant.id).grant.state) for grant in grants}
         self.assertEqual({state.rsplit("_", 1)[-1] for state in states}, {"REVOKED"})
 
-    def test_wrong_uses_have_clear_answers(self):
+    def test_invalid_usage_is_explained(self):
         wrong = [
             ("operator", ("offboard", principal("operator"), "--reason", "me"), CONFLICT, "you cannot lock yourself"),
             ("operator", ("offboard", "user:operator", "--reason", "me"), CONFLICT, "you cannot lock yourself"),
@@ -105,7 +106,7 @@ class Offboard(unittest.TestCase):
             self.assertIn(words, done.stderr)
         self.cluster.lapse("operator", "offboard", DEV1, "--reason", "left")
         done = self.cluster.lapse("operator", "lock", "subject", DEV1, "--reason", "x", "--duration", "1h", code=None)
-        self.assertEqual(done.returncode, CONFLICT, "a lock with an end does not take the place of one without")
+        self.assertEqual(done.returncode, CONFLICT, "a timed lock must not replace a permanent lock")
 
 
 if __name__ == "__main__":

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Policies as code: files become versions that decide on three nodes; what is wrong is told with line and column; a change shows whom it affects before it
-is made; a test file says offline what the cluster does."""
+"""Tests policy files on three nodes. Each applied file becomes a policy version, errors have a line and a column, a diff shows the affected grants
+before a change, and offline policy tests agree with the cluster."""
 
 import json
 import pathlib
@@ -38,14 +38,14 @@ class Policies(unittest.TestCase):
         cls.cluster.__exit__(None, None, None)
 
     def tearDown(self):
-        """The next test begins with the built-in rule, and without grants."""
+        """Resets the cluster, so that the next test starts with the built-in rule and without grants."""
         self.lapse("revoke", "--policy", "databases", "--reason", "the test is over", code=None)
         for name in self.lapse("policy", "list", "--output", "id").stdout.split():
             eventually("the policy can be removed", lambda name=name: self.removes(name))
         self.assertIn("built-in rule", self.lapse("policy", "list").stdout)
 
     def removes(self, name):
-        """While grants that it disallows are being ended it stays."""
+        """Tries to remove the policy. Removal fails while the grants that the policy disallows are still being revoked."""
         try:
             self.lapse("policy", "remove", name, "--last", "--reason", "the test is over")
             return True
@@ -78,7 +78,7 @@ class Policies(unittest.TestCase):
 
     # --- applying
 
-    def test_what_was_applied_is_shown_as_a_file_and_applying_that_changes_nothing(self):
+    def test_applied_policy_is_shown_as_a_file_that_applies_without_changes(self):
         for name in ("production.yaml", "agents.yaml"):
             said = self.lapse("policy", "apply", ROOT / "dist" / "policies" / name, "--source", "policies@1f3c9a2").stdout
             self.assertRegex(said, r"^(production|agents): new, version \d+\n$")
@@ -110,7 +110,7 @@ class Policies(unittest.TestCase):
         self.assertGreater(int(self.json("policy", "list")[0]["version"]), version)
         self.assertIn("FAILED_PRECONDITION", self.lapse("policy", "apply", changed, "--expect-version", version, code=5).stderr)
 
-    def test_what_is_wrong_is_told_with_line_and_column_and_nothing_is_applied(self):
+    def test_error_has_line_and_column_and_nothing_is_applied(self):
         good = self.write("good.yaml", DATABASES)
         faults = {
             "requesters: [user:dev*]": ("requestors: [user:dev*]", "4:5", "did you mean \"requesters\"?"),
@@ -155,8 +155,8 @@ class Policies(unittest.TestCase):
         shown = json.loads(self.lapse("get", again.id, "--output", "json").stdout)["grant"]
         self.assertEqual((shown["policy"], shown["policy_version"], shown["rule"]), ("databases", second, "read"))
 
-    def test_each_requirement_refuses_and_says_what_would_do(self):
-        requirements = {  # what the rule asks for: (a request that lacks it, words, a request that has it)
+    def test_each_unmet_requirement_is_rejected_with_a_remedy(self):
+        requirements = {  # Each requirement of a rule maps to: a request that violates it, the expected error, a request that meets it.
             "max_duration: 1h": ({"duration_ms": 3_600_001}, ["1h"], {}),
             "max_duration: 1h\n    ticket: {required: true, pattern: 'INC-[0-9]+'}": ({"ticket": "INC-x"}, ["ticket", "INC-[0-9]+"], {"ticket": "INC-12"}),
             "max_duration: 1h\n    justification: {min_length: 30}": ({}, ["justification", "30"], {"justification": "look at order 4711, which was lost"}),
@@ -175,7 +175,7 @@ class Policies(unittest.TestCase):
                 if having is not None:
                     self.assertEqual(self.ask(**having).state, ACTIVE)
 
-    def test_who_and_what_must_be_covered_and_deny_rules_win(self):
+    def test_requester_and_resource_must_match_and_deny_rules_win(self):
         self.apply(DATABASES)
         others = [{"resource": "db/stage/x"}, {"resource": "db/*"}, {"actions": ["read", "write"]}, {"subject": principal("dev2")}]
         for fields in others:
@@ -192,7 +192,7 @@ class Policies(unittest.TestCase):
     CHANGED = DATABASES.replace("resources: [db/prod/*]", "resources: [db/prod/orders]")
 
     def two_grants(self, *args):
-        """One that the change leaves alone, and one that it does not allow."""
+        """Creates one grant that the policy change does not affect, and one that it disallows."""
         self.apply(DATABASES.replace("approval: {automatic: true}", "approval: {self: true}"), *args)
         pending = self.ask(resource="db/prod/other")
         self.assertEqual(pending.state, PENDING)
@@ -229,7 +229,7 @@ class Policies(unittest.TestCase):
 
     # --- testing
 
-    def test_the_offline_tests_are_green_or_red_as_the_cluster_decides(self):
+    def test_offline_tests_agree_with_the_cluster(self):
         policies = ROOT / "dist" / "policies"
         for name in ("production", "agents"):
             said = run(LAPSE, "policy", "test", policies / f"{name}-tests.yaml", policies / f"{name}.yaml").stdout
@@ -247,7 +247,7 @@ tests:
         said = self.lapse("policy", "test", red, policy, code=1).stdout
         self.assertIn("red.yaml:4: FAILED: too long: should be allowed, but is refused: ", said)
         self.assertIn("1 passed, 1 failed", said)
-        # The same words from the cluster.
+        # The cluster returns the same messages.
         self.apply(DATABASES)
         refusal = re.search(r"but is refused: (.*)", said).group(1)
         with refused(self, grpc.StatusCode.FAILED_PRECONDITION, refusal):
@@ -256,7 +256,7 @@ tests:
 
 
 class Starter(unittest.TestCase):
-    def test_a_new_cluster_is_narrow_and_one_without_a_policy_is_told(self):
+    def test_new_cluster_is_restrictive_and_a_missing_policy_causes_a_warning(self):
         cluster = self.enterContext(Cluster(starter=True))
         first, told = cluster.nodes[0], "no policy is in force"
         self.assertRegex(cluster.said("auditor", "policy", "list"), r"starter +2 .*at cluster creation +user:operator +lapsed init")

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Lapse's own power isn't standing: roles by request and approval, and standing ones with an owner and an end."""
+"""Tests that Lapse's own admin roles are temporary. A role is either requested and approved, or is a standing role with an owner and an expiry."""
 
 import json
 import pathlib
@@ -35,7 +35,7 @@ class Power(unittest.TestCase):
     def terms(self):
         return {term["member"]: term for term in map(json.loads, self.cluster.said("auditor", "cluster", "roles", "list", "--standing", "--output", "json").splitlines())}
 
-    def test_a_revocation_ends_the_backup_the_audit_stream_and_the_sight_of_a_temporary_operator(self):
+    def test_revocation_ends_the_backup_audit_stream_and_watch_of_a_temporary_operator(self):
         cluster = self.cluster
         with refused(self, DENIED, "only operators"):
             cluster.call("dev2", "Cluster", "Backup")
@@ -68,7 +68,7 @@ class Power(unittest.TestCase):
             if told.event.grant.id == own.grant.id:
                 break
 
-    def test_a_bulk_revocation_ends_the_sight_of_a_temporary_auditor_before_the_grants_own_event(self):
+    def test_bulk_revocation_ends_the_watch_of_a_temporary_auditor_before_the_grants_event(self):
         cluster = self.cluster
         others = cluster.request_active(resource="lapse/other")
         grant = self.become("auditor")
@@ -81,7 +81,7 @@ class Power(unittest.TestCase):
             if told.event.grant.id == grant.id:
                 break
 
-    def test_G3_a_node_that_is_cut_off_ends_the_role_by_its_own_clock(self):
+    def test_G3_partitioned_node_expires_the_role_by_its_own_clock(self):
         with Cluster(nodes=2) as cluster:
             self.cluster = cluster
             cluster.call("operator", "Policies", "Apply", policy={"name": "roles", "rules": RULES})
@@ -99,7 +99,7 @@ class Power(unittest.TestCase):
             eventually("the role ends without a quorum", is_denied)
             self.assertGreaterEqual(cluster.status(cluster.nodes[0]).time_ms, grant.deadline_ms)
 
-    def test_a_standing_role_lapses_at_its_end_with_a_record(self):
+    def test_standing_role_expires_with_an_audit_record(self):
         cluster = self.cluster
         cluster.said("operator", "cluster", "roles", "set", principal("stranger"), "auditor", "requester", "--owner", "OnCall", "--duration", "1s")
         eventually("it lapses", lambda: "user:stranger" not in self.terms())
@@ -130,7 +130,7 @@ class Power(unittest.TestCase):
         cluster.__dict__.pop("_channels")
         self.assertEqual(self.terms(), terms)
 
-    def test_each_wrong_use_is_explained(self):
+    def test_invalid_usage_is_explained(self):
         def said(*args, code):
             return self.cluster.said("operator", "cluster", "roles", *args, code=code)
         self.assertIn("your own roles", said("certify", "user:operator", code=2))

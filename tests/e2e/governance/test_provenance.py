@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Provenance revocation with the real command: by each way in which grants come about, one log entry each, and what another live grant allows stays
-allowed. Many at once cost neither leadership nor other writes' time."""
+"""Tests revocation by provenance (the origin of a grant) with the real command. Each bulk revocation is one log entry, and access that another
+active grant allows remains. A large revocation neither causes an election nor delays other writes."""
 
 import json
 import os
@@ -15,13 +15,13 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 from harness import Cluster, grpc, messages, principal
 
 DEV1, DEV2 = principal("dev1"), principal("dev2")
-MANY = int(os.environ.get("LAPSE_PROVENANCE_GRANTS", "3000"))  # more than one slice ends
+MANY = int(os.environ.get("LAPSE_PROVENANCE_GRANTS", "3000"))  # This is more grants than one slice of a bulk revocation handles.
 
 
 class Provenance(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        # A leader that is held for longer loses its term; one that only waits for a processor doesn't.
+        # A leader that blocks for longer than this timeout loses leadership. A leader that only waits for a CPU does not.
         cls.cluster = Cluster(settings={"raft-election-timeout-ms": 5000})
         cls.cluster.__enter__()
 
@@ -40,7 +40,7 @@ class Provenance(unittest.TestCase):
     def revoke(self, *flags):
         return json.loads(self.cluster.lapse("operator", "revoke", *flags, "--reason", "key leaked", "--output", "json").stdout)
 
-    def test_each_way_takes_its_grants_and_leaves_what_another_one_allows(self):
+    def test_each_filter_revokes_its_grants_and_keeps_access_from_other_grants(self):
         cluster = self.cluster
         parent = cluster.request_active(resource="db/*", subject=DEV2)
         ways = [
@@ -74,7 +74,7 @@ class Provenance(unittest.TestCase):
             self.assertEqual(self.state(beside), "ACTIVE" if others else "REVOKED", flags)
         self.revoke("--person", "user:dev1")
 
-    def test_a_watch_of_a_person_tells_only_what_is_theirs(self):
+    def test_watch_of_a_user_delivers_only_their_events(self):
         cluster = self.cluster
         before = cluster.grants("oncall", "List").revision
         mine = cluster.request_active()
@@ -83,7 +83,7 @@ class Provenance(unittest.TestCase):
         told = cluster.lapse("oncall", "watch", "--person", "user:dev1", "--from", f"{epoch}/{before}", "--limit", "3", "--output", "id").stdout
         self.assertEqual(told.split(), [mine.id] * 3)
 
-    def test_wrong_uses_have_clear_answers(self):
+    def test_invalid_usage_is_explained(self):
         for args, code, words in (
             (("revoke", "--policy-version", "7"), 64, "no grants selected"),
             (("revoke", "--subject", DEV1, "--policy-version", "7"), 1, "without a policy"),
@@ -95,7 +95,7 @@ class Provenance(unittest.TestCase):
             self.assertIn(words, done.stderr)
 
     def fill(self, n, **fields):
-        """`n` active grants, by several callers at once."""
+        """Creates `n` active grants, using several concurrent callers."""
         m = messages("grants")
         ids, lock = [], threading.Lock()
 
@@ -117,7 +117,7 @@ class Provenance(unittest.TestCase):
         self.assertEqual(len(ids), n)
         return ids
 
-    def test_thousands_in_one_step_cost_neither_leadership_nor_other_writes(self):
+    def test_revoking_thousands_causes_no_election_and_delays_no_other_write(self):
         cluster = self.cluster
         self.fill(MANY, labels=[{"key": "wave", "value": "1"}])
         leader, term = cluster.leader(), cluster.status(cluster.leader()).term
@@ -140,7 +140,7 @@ class Provenance(unittest.TestCase):
         self.assertEqual(int(done["barrier"]["grants"]), MANY)
         self.assertEqual(cluster.lapse("operator", "list", "--label", "wave=1", "--state", "ACTIVE", "--output", "id").stdout, "")
         self.assertEqual(failed, [])
-        self.assertEqual((cluster.leader().id, cluster.status(cluster.leader()).term), (leader.id, term), "leadership stays")
+        self.assertEqual((cluster.leader().id, cluster.status(cluster.leader()).term), (leader.id, term), "the leader must not change")
         took.sort()
         print(f"\n{MANY} revoked; {len(took)} writes meanwhile, median {took[len(took) // 2] * 1e3:.1f} ms, longest {took[-1] * 1e3:.1f} ms")
         cluster.assert_one_history()

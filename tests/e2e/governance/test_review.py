@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""`lapse review`: what a recertification should look at, from what a real cluster has and what its audit log tells."""
+"""Tests `lapse review`, which lists candidates for recertification from the state and the audit log of a real cluster."""
 
 import json
 import pathlib
@@ -47,7 +47,7 @@ class Review(unittest.TestCase):
         self.assertEqual(self.found("DORMANT", "--dormant", "30d"), [])
         self.assertEqual([f["eligibility"] for f in self.found("ENDS_SOON")], ["ending"])
         broad = [f for f in self.found("BROAD") if f["eligibility"]]
-        self.assertEqual([(f["eligibility"], f["what"]) for f in broad], [("everything", "db/*")] * 2, "its member and its resource")
+        self.assertEqual([(f["eligibility"], f["what"]) for f in broad], [("everything", "db/*")] * 2, "both the member and the resource must be reported as broad")
 
     def test_grants_renewed_back_to_back_are_found_in_the_audit_log(self):
         for _ in range(3):
@@ -57,11 +57,11 @@ class Review(unittest.TestCase):
         self.assertEqual(self.found("RENEWED", "--min-renewals", "4", what="db/renewed/x"), [])
         self.assertEqual(self.found("NO_TICKET", what="db/renewed/x"), [])
 
-    def test_standing_access_long_and_broad_grants_and_such_without_a_ticket(self):
+    def test_standing_long_broad_and_ticketless_grants_are_found(self):
         self.active("web/*", "20h")
         standing = eventually("it has lasted for most of the last second", lambda: self.found("STANDING", "--since", "1s", what="web/*"))
         self.assertGreater(standing[0]["number"], 50)
-        self.assertEqual(self.found("STANDING", what="web/*"), [], "little of the last 30 days")
+        self.assertEqual(self.found("STANDING", what="web/*"), [], "the grant covers only a small part of the last 30 days")
         self.assertEqual(len(self.found("LONG", what="web/*")), 1)
         self.assertEqual(self.found("LONG", "--longer-than", "20h", what="web/*"), [])
         self.assertEqual([f["number"] for f in self.found("BROAD", what="web/*")], [1])
@@ -76,7 +76,7 @@ class Review(unittest.TestCase):
         self.assertIn("FINDING", table)
         self.assertIn(member, table)
 
-    def test_wrong_uses_have_clear_answers(self):
+    def test_invalid_usage_is_explained(self):
         self.lapse("dev1", "review", code=2)
         self.assertIn("at most 100", self.lapse("auditor", "review", "--standing-percent", "101", code=64))
         self.assertIn("at least 2", self.lapse("auditor", "review", "--min-renewals", "1", code=64))

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Our gRPC server as a foreign client (grpcio) sees it: test_echo.py SERVER PROTO_DIR. Exits 77 (skipped) without grpcio."""
+"""Tests Lapse's gRPC server with a third-party client (grpcio). Usage: test_echo.py SERVER PROTO_DIR. Exits with 77 (skipped) without grpcio."""
 import subprocess
 import sys
 import tempfile
@@ -16,7 +16,7 @@ server_path, proto_dir = sys.argv[1:]
 
 
 def generate(directory):
-    """Messages of health and reflection, from our own .proto files."""
+    """Generates the health and reflection messages from the project's .proto files."""
     files = ["grpc/health/v1/health.proto", "grpc/reflection/v1/reflection.proto", "grpc/reflection/v1alpha/reflection.proto"]
     subprocess.run(["protoc", "-I", proto_dir, "--descriptor_set_out", f"{directory}/set", *files], check=True)
     from google.protobuf import descriptor_pool, message_factory
@@ -66,7 +66,7 @@ def check_streams(channel):
 
 
 def check_many(address):
-    """1000 calls at once over a few connections, as the server admits 128 on each."""
+    """Makes 1000 concurrent calls over several connections, because the server allows 128 calls per connection."""
     channels = [grpc.insecure_channel(address, [("grpc.use_local_subchannel_pool", 1)]) for _ in range(4)]
     calls = [channels[i % 4].unary_unary("/test.Echo/Unary").future(b"%d" % i) for i in range(1000)]
     for i, call in enumerate(calls):
@@ -76,7 +76,7 @@ def check_many(address):
 
 
 def check_sustained(channel):
-    """A fast client must not be taken for a flood."""
+    """Checks that the flood protection does not reject a fast client."""
     unary = channel.unary_unary("/test.Echo/Unary")
 
     def work():
@@ -139,7 +139,7 @@ def main():
         check_reflection(channel, message, "v1")
         check_reflection(channel, message, "v1alpha")
     server.stdin.close()
-    assert server.wait() == 0, "the server ended badly"
+    assert server.wait() == 0, "the server did not exit cleanly"
     print("ok")
 
 

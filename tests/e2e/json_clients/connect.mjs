@@ -1,5 +1,5 @@
-// A client of the Connect protocol, which knows the calls from the .proto files alone: connect.mjs DESCRIPTORS URL CERTIFICATE KEY AUTHORITIES
-// Prints what it was answered, as JSON.
+// Usage: connect.mjs DESCRIPTORS URL CERTIFICATE KEY CA_FILE
+// A Connect protocol client that uses only the descriptors of the .proto files. It prints the responses as JSON.
 import { readFileSync } from "node:fs";
 import { createFileRegistry, fromBinary } from "@bufbuild/protobuf";
 import { FileDescriptorSetSchema } from "@bufbuild/protobuf/wkt";
@@ -21,4 +21,4 @@ const asked = await grants.request({
 });
 const refusal = await grants.approve({ requestId: "own", grantId: asked.grant.id }, { timeoutMs: 60000 }).catch((error) => error);
 console.log(JSON.stringify({ id: asked.grant.id, code: refusal.code, message: refusal.rawMessage }));
-process.exit(0); // its connection stays open
+process.exit(0); // The open connection would keep the process running.

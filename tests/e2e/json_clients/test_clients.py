@@ -1,4 +1,4 @@
-"""The API as JSON, as others understand it. tests/e2e/json_clients/run.sh runs this, and installs what it needs from npm."""
+"""Tests the JSON API with third-party programs. tests/e2e/json_clients/run.sh installs them from npm and runs this file."""
 
 import json
 import pathlib
@@ -16,11 +16,11 @@ VALIDATE = 'require("@apidevtools/swagger-parser").validate(process.argv[1]).cat
 
 
 class Clients(unittest.TestCase):
-    def test_the_description_is_openapi(self):
+    def test_api_description_is_valid_openapi(self):
         run("node", "-e", VALIDATE, BUILD / "proto" / "openapi.json", cwd=MODULES)
 
-    def test_the_client_of_connect_makes_calls(self):
-        program = shutil.copy(HERE / "connect.mjs", MODULES)  # Node looks for packages beside the program
+    def test_connect_protocol_client_makes_calls(self):
+        program = shutil.copy(HERE / "connect.mjs", MODULES)  # Node.js resolves packages relative to the script.
         with Cluster(1) as cluster:
             answer = json.loads(run("node", program, BUILD / "proto" / "descriptors.binpb", f"https://{cluster.nodes[0].endpoint}", *cluster.pki.files("dev1")).stdout)
             self.assertEqual(cluster.grants("dev1", "Get", grant_id=answer["id"]).grant.resource, "db/prod/orders")

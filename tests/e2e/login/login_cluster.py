@@ -1,4 +1,4 @@
-"""A cluster that people and workloads log in to, by an issuer of the tests' own."""
+"""A test cluster that users and workloads log in to through a test OpenID provider."""
 
 import contextlib
 import fcntl
@@ -21,14 +21,14 @@ urllib.request.urlopen(sys.argv[1]).read()
 
 @contextlib.contextmanager
 def alone():
-    """Browsers come back to one port of this machine, so one person at a time logs in."""
+    """Serializes browser logins, because all browsers are redirected to the same local port."""
     with open("/tmp/lapse-e2e-login.lock", "w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         yield
 
 
 class LoginCluster(Cluster):
-    """Its login ports show the nodes' own certificates."""
+    """A cluster whose login ports present the nodes' own certificates."""
 
     login_host = "127.0.0.1"  # The host that users give to `lapse login`.
 
@@ -57,7 +57,8 @@ class LoginCluster(Cluster):
         self.browser.chmod(self.browser.stat().st_mode | stat.S_IXUSR)
 
     def apply_issuer(self, issuer, /, **more):
-        """More of it as YAML that is JSON. dev1 and dev2 have had certificates, and the operator says which accounts are theirs."""
+        """Applies the issuer document, with additional fields in JSON syntax. dev1 and dev2 already have certificates, so the operator links their
+        accounts."""
         document = {"issuer": "corp", "url": issuer.url, "client_id": issuer.client_id,
                     "person": {"name": "preferred_username", "groups": "groups"}} | more
         file = self.dir / f"{document['issuer']}.yaml"
@@ -69,12 +70,12 @@ class LoginCluster(Cluster):
 
 
 class Person:
-    """Somebody with a home of their own, who has nothing but the address."""
+    """A user with a separate home directory, who initially has only the login address."""
 
     def __init__(self, cluster, name):
         self.cluster, self.name, self.home = cluster, name, cluster.dir / f"home-{name}"
         self.home.mkdir()
-        self.machine = {}  # more of its environment
+        self.machine = {}  # Additional environment variables.
 
     def environment(self):
         kept = {key: value for key, value in os.environ.items() if not key.startswith("LAPSE_")}
@@ -86,7 +87,7 @@ class Person:
         return done.stdout if code == 0 else done.stderr
 
     def log_in(self, *args, port=None, **kwargs):
-        """`timeout`: seconds after which whoever sits there gives up, without an answer from the browser."""
+        """Runs `lapse login`. `timeout` is the number of seconds after which the user stops waiting for the browser."""
         port = port or self.cluster.login_ports[0]
         with alone():
             try:

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""A restored cluster is opened with an export that reaches further than the backup: what was taken away since is taken away again, whatever it was."""
+"""Tests opening a restored cluster with an audit export that is newer than the backup. All access that was removed after the backup is removed
+again."""
 
 import json
 import pathlib
@@ -20,7 +21,7 @@ class AfterBackup(unittest.TestCase):
         self.said = self.cluster.said
 
     def log_in(self, *names):
-        """The hash of each one's key, by their principals."""
+        """Logs the users in. Returns the hash of each user's key, indexed by principal."""
         for name in names:
             self.issuer.people[name], self.issuer.person = {"preferred_username": name}, name
             Person(self.cluster, name).log_in("--issuer", "corp")
@@ -44,7 +45,7 @@ class AfterBackup(unittest.TestCase):
         listed = self.said("operator", "cluster", "roles", "list", "--standing", "--output", "json")
         return {each["member"]: (int(each["expires_ms"]), each["owner"]) for each in map(json.loads, listed.splitlines())}
 
-    def test_what_was_taken_away_since_the_backup_is_taken_away_again(self):
+    def test_access_removed_after_the_backup_is_removed_again(self):
         cluster, said, kept, export = self.cluster, self.said, self.cluster.dir / "lapse.backup", self.cluster.dir / "export.jsonl"
         cluster.apply_issuer(self.issuer)
         cluster.apply_issuer(self.issuer, issuer="partner")
@@ -63,7 +64,7 @@ class AfterBackup(unittest.TestCase):
 
         said("operator", "account", "add", "user:dev9", "corp", "sub-dev9", "--yes")
         dev9 = okta.create("dev9")
-        for active in False, True:  # a sender's word alone brings nobody back
+        for active in False, True:  # A SCIM client alone cannot re-enable a user.
             okta.set_active(dev9, active)
         for subject in "user:dev6", "user:dev7":
             cluster.lapse("operator", "logout", subject, "--reason", "laptop stolen")
@@ -91,10 +92,10 @@ class AfterBackup(unittest.TestCase):
         self.assertEqual({subject: self.allows("db/orders", subject=subject, key_sha256=bytes.fromhex(key)) for subject, key in keys.items()},
                          {"user:dev6": False, "user:dev7": False, "user:dev8": True})
         self.assertEqual(self.roles()[principal("dev2")], ["requester"])
-        self.assertEqual(self.roles()[principal("dev1")], ["requester"], "nothing is given")
-        self.assertEqual(self.roles()["user:operator"], ["operator"], "or nobody could open it")
+        self.assertEqual(self.roles()[principal("dev1")], ["requester"], "no role may be added")
+        self.assertEqual(self.roles()["user:operator"], ["operator"], "the operator must keep the role in order to open the cluster")
         self.assertEqual(self.terms()["user:shorter"], terms["user:shorter"])
-        self.assertLess(self.terms()["user:longer"], terms["user:longer"], "nothing is prolonged")
+        self.assertLess(self.terms()["user:longer"], terms["user:longer"], "no expiry may be extended")
         eventually("what has ended meanwhile is over", lambda: self.roles()["user:over"] == ["requester"])
         for member in principal("dev1"), "user:boss", "user:operator", "user:longer":
             self.assertIn(f"ROLES_CHANGED {member}", told)

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""`lapse cluster check` says ok to a cluster that is in order, and finds each fault that is planted."""
+"""Tests that `lapse cluster check` passes a healthy cluster and detects each injected fault."""
 
 import contextlib
 import json
@@ -7,7 +7,7 @@ import shutil
 import signal
 import unittest
 
-from login_cluster import Issuer, LoginCluster  # first: it finds the others
+from login_cluster import Issuer, LoginCluster  # First, because it sets the module path.
 from harness import BUILD, FAKETIME, LAPSE, LAPSED, Cluster, eventually, free_ports, long_run_only, run
 
 
@@ -33,7 +33,7 @@ class Check(unittest.TestCase):
 
     @classmethod
     def check(cls, *args, user="operator", lapsed=LAPSED.parent, clock=()):
-        """The exit code, and the findings as "RESULT CHECK TARGET: FOUND -- REMEDY"."""
+        """Returns the exit code, and the findings as "RESULT CHECK TARGET: FOUND -- REMEDY"."""
         environment = cls.cluster.environment(user)
         environment["PATH"] = f"{lapsed}:{environment['PATH']}"
         done = run(*clock, LAPSE, "cluster", "check", "--output", "json", *args, check=False, env=environment)
@@ -47,7 +47,7 @@ class Check(unittest.TestCase):
         self.assertEqual(checked[0], code, checked[1])
 
     def finds_soon(self, code, patterns, *args):
-        """With a short --timeout, which a busy machine may miss for a node that is well."""
+        """Retries the check with a short --timeout, which a healthy node may exceed on a busy machine."""
         def attempt():
             with contextlib.suppress(AssertionError):
                 self.finds(self.check("--timeout", "1s", *args), code, *patterns)
@@ -59,7 +59,7 @@ class Check(unittest.TestCase):
         eventually("all are connected", lambda: all(
             member.link != "unreachable" for node in self.cluster.nodes for member in self.cluster.status(node).nodes))
 
-    def test_a_cluster_in_order(self):
+    def test_a_healthy_cluster(self):
         checked = self.check(self.plan)
         self.finds(checked, 0, "ok voters : 3 of 3 are available; failures tolerated: 1", "ok issuer corp", "ok backup : took a backup .* restored it into memory",
                    "ok backup : the newest stored backup", "ok certificate CA", "ok version")
@@ -98,7 +98,7 @@ class Check(unittest.TestCase):
         run(LAPSE, "cluster", "plan", "--out", other, "--add", "127.0.0.1")
         self.assertNotIn("failed plan", self.check(other, "--scrape", self.plan / "prometheus.yml")[1])
 
-    def test_wrong_uses(self):
+    def test_wrong_usage_is_explained(self):
         self.finds(self.check("--scrape", self.plan / "none.yml", user="dev1"), 1, "failed backup .* -- Run this command as an operator", "failed metrics .*none.yml")
         self.assertIn("has no prometheus.yml", self.cluster.said("operator", "cluster", "check", self.cluster.dir, code=64))
         self.finds(self.check("--endpoints", f"127.0.0.1:{free_ports(1)[0]}", "--timeout", "100ms"), 4, "failed node .* -- The port is closed")
@@ -108,7 +108,7 @@ class Check(unittest.TestCase):
         self.finds(self.check(clock=["env", f"LD_PRELOAD={FAKETIME}", "FAKETIME=+2h", "FAKETIME_DONT_FAKE_MONOTONIC=1"]), 0,
                    r"warning clock node 2: is (1h59m|2h\S*) behind this machine's")
 
-    def test_a_login_signer_that_ends_soon(self):
+    def test_a_login_signer_that_expires_soon(self):
         cluster, node = self.cluster, self.cluster.nodes[1]
 
         def renew(days):

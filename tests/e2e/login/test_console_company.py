@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""`lapse console --public` behind the nginx that Lapse ships: everybody logs in by the browser, and is nobody but themselves."""
+"""Tests `lapse console --public` behind the shipped nginx configuration. Each user logs in through the browser and acts only under their own
+identity."""
 
 import http.client
 import json
@@ -12,7 +13,7 @@ import unittest
 import urllib.parse
 import urllib.request
 
-from login_cluster import Issuer, LoginCluster  # first: it finds the others
+from login_cluster import Issuer, LoginCluster  # First, because it sets the module path.
 
 from harness import LAPSE, eventually, free_ports
 from proxies import Process, shipped, write_nginx
@@ -21,7 +22,7 @@ REQUEST = {"subject": "user:dev1", "resource": "db/prod/orders", "actions": ["re
 
 
 class Browser:
-    """With one cookie, as a browser treats it: it goes with what our own pages ask for."""
+    """Simulates a browser with one cookie, which it sends with the requests of the console's own pages."""
 
     def __init__(self, test):
         self.test, self.cookie = test, None
@@ -48,7 +49,7 @@ class Browser:
         return self.ask("POST", f"/lapse.v1.{method}", message)
 
     def begin(self, person, groups=()):
-        """Until the issuer sends the browser back: what it brings."""
+        """Follows the login until the issuer redirects the browser back, and returns the parameters of that redirect."""
         issuer = self.test.issuer
         issuer.people[person], issuer.person = {"preferred_username": person, "groups": list(groups)}, person
         told = eventually("the issuer's address is told", lambda: (answer := self.ask("POST", "/console/login", {}))[0] == 200 and answer[1])
@@ -70,7 +71,7 @@ class Browser:
 
 @unittest.skipUnless(shutil.which("nginx"), "nginx is not installed")
 class Company(unittest.TestCase):
-    lifetimes = {"certificate": "10s"}  # renewed after five
+    lifetimes = {"certificate": "10s"}  # The certificate is renewed after five seconds.
 
     @classmethod
     def setUpClass(cls):
@@ -111,7 +112,7 @@ class Company(unittest.TestCase):
         eventually("the console is ready", lambda: "the console is ready" in console.log())
         return console
 
-    def test_everybody_is_who_they_are(self):
+    def test_each_user_acts_under_their_own_identity(self):
         dev, dba = Browser(self).log_in("dev1"), Browser(self).log_in("dba1", ["dba"])
         info = eventually("the cluster says who this is", lambda: (told := dev.ask("GET", "/console/info")[1]) and "name" in told and told)
         self.assertEqual((info["name"], info["can_log_out"]), ("user:dev1", True))
@@ -120,42 +121,42 @@ class Company(unittest.TestCase):
         events = self.enterContext(dba.send("GET", "/lapse.v1.Grants/Watch", Connection="close"))
         self.assertIn(b"created", events.readline() + events.readline())
         self.assertEqual(dba.call("Grants/Approve", grant_id=grant)[0], 200)
-        while grant.encode() not in events.readline():  # through nginx, as it happens
+        while grant.encode() not in events.readline():  # The events arrive through nginx without buffering.
             pass
         self.assertEqual(dev.call("Grants/Get", grant_id=grant)[1]["grant"]["approvals"][0]["approver"], "user:dba1")
         self.assertIn(grant, dev.ask("GET", f"/console/evidence/{grant}")[1])
 
-    def test_a_login_counts_in_the_browser_that_has_begun_it(self):
+    def test_login_completes_only_in_the_browser_that_started_it(self):
         victim, thief = Browser(self), Browser(self)
         brought = thief.begin("dev2")
         before = thief.cookie
-        self.assertEqual(victim.ask("POST", "/console/session", brought)[0], 401, "somebody else's answer, as a link")
+        self.assertEqual(victim.ask("POST", "/console/session", brought)[0], 401, "another user's login response must be rejected when it is sent as a link")
         victim.begin("dev3")
         self.assertEqual(victim.ask("POST", "/console/session", brought)[0], 401)
-        self.assertEqual(thief.ask("GET", "/console/info")[0], 401, "not yet")
+        self.assertEqual(thief.ask("GET", "/console/info")[0], 401, "the browser must not be logged in yet")
         self.assertEqual(thief.ask("POST", "/console/session", brought), (200, {}))
         self.assertNotEqual(thief.cookie, before)
-        self.assertEqual(thief.ask("POST", "/console/session", brought)[0], 401, "once")
+        self.assertEqual(thief.ask("POST", "/console/session", brought)[0], 401, "the login response must work only once")
         thief.cookie = before
         self.assertEqual(thief.ask("GET", "/console/info")[0], 401)
 
-    def test_tabs_log_in_side_by_side_and_a_stale_one_ends_nothing(self):
+    def test_tabs_log_in_concurrently_and_a_stale_tab_ends_no_session(self):
         dev = Browser(self)
         self.assertEqual(dev.ask("GET", "/console/info", Sec_Fetch_Site="same-origin")[0], 401)
         given = dev.cookie
         brought = [dev.begin("dev4") for _ in range(2)]
-        self.assertEqual(dev.cookie, given, "all tabs have the one that the first page brought")
+        self.assertEqual(dev.cookie, given, "all tabs must share the cookie that the first page set")
         for each in brought:
             self.assertEqual(dev.ask("POST", "/console/session", each), (200, {}))
             self.assertEqual(dev.ask("GET", "/console/info")[0], 200)
         left = dev.begin("dev5")
-        self.assertEqual(dev.ask("GET", "/console/info")[0], 200, "somebody has only clicked")
+        self.assertEqual(dev.ask("GET", "/console/info")[0], 200, "starting another login must not end the session")
         for _ in range(8):
             dev.begin("dev5")
-        self.assertEqual(dev.ask("POST", "/console/session", left)[0], 401, "the oldest of many makes place")
+        self.assertEqual(dev.ask("POST", "/console/session", left)[0], 401, "the oldest of many pending logins must be evicted")
         self.assertEqual(dev.ask("GET", "/console/info")[0], 200)
 
-    def test_a_link_from_elsewhere_shows_the_page_and_a_page_from_elsewhere_gets_nothing(self):
+    def test_external_link_opens_the_page_and_a_cross_origin_request_is_rejected(self):
         dev = Browser(self).log_in("dev1")
         for headers in ({"Origin": "https://evil.example"}, {"Origin": None, "Sec_Fetch_Site": "cross-site"}, {"Origin": None, "Sec_Fetch_Site": "same-site"},
                         {"Origin": f"http://localhost:{self.http_port}"}, {"Host": "evil.example"}, {"Host": f"127.0.0.1:{self.http_port}"}):
@@ -164,7 +165,7 @@ class Company(unittest.TestCase):
         refused = self.enterContext(dev.send("GET", "/console/info", cookie=False, Connection="close"))
         self.assertEqual((refused.status, refused.headers["WWW-Authenticate"]), (401, "Login"))
 
-    def test_who_logs_out_is_out_and_their_key_is_deleted(self):
+    def test_logout_ends_the_session_and_deletes_its_key(self):
         before = set(self.files.glob("sessions/*"))
         dev = Browser(self).log_in("dev4")
         key, = (path for path in set(self.files.glob("sessions/*")) - before if (path / "key.pem").exists())
@@ -180,7 +181,7 @@ class Company(unittest.TestCase):
         eventually("it has ended", lambda: dev.call("Grants/List")[0] == 401)
         self.assertEqual(dev.log_in("dev5").call("Grants/List")[0], 200)
 
-    def test_a_new_console_knows_nobody_and_leaves_no_key(self):
+    def test_restarted_console_has_no_sessions_and_leaves_no_key(self):
         dev = Browser(self).log_in("dev6")
         self.assertEqual(self.console.stop(), 0)
         self.assertEqual(list(self.files.iterdir()), [])
@@ -188,7 +189,7 @@ class Company(unittest.TestCase):
         self.assertEqual(dev.ask("GET", "/console/info")[0], 401)
         dev.log_in("dev6")
 
-    def test_wrong_uses_say_what_to_do(self):
+    def test_invalid_usage_is_explained(self):
         for flags, words in ((["--public", "http://console.example.org"], "https://console.example.org"), (["--public", "https://a/b"], "without a path"),
                              (["--public", "https://console.example.org"], "--login"), (["--login", "login.example.org"], "--public")):
             self.assertIn(words, self.cluster.said("dev1", "console", *flags, code=64))

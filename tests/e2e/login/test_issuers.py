@@ -1,6 +1,8 @@
 #!/usr/bin/python3
-"""What a node asks an OpenID provider: people and workloads log in, and whatever the provider does, each question has an answer
-that says what becomes of a login. The provider is real HTTP; the node's part (node/identity/login) stands alone, behind oidc-probe."""
+"""Tests a node's requests to an OpenID provider, for logins of users and workloads.
+
+Whatever the provider does, each request has a result that determines whether the login continues. The provider is a real HTTP server. The
+node's client (node/identity/login) runs without the node, in oidc-probe."""
 
 import base64
 import contextlib
@@ -31,7 +33,7 @@ except ImportError as error:
     sys.exit(77)
 
 REDIRECT = "http://127.0.0.1:7423/callback"
-KEY = 7  # 32 such bytes stand for the hash of the client's public key
+KEY = 7  # 32 bytes of this value serve as the hash of the client's public key.
 NONCE = base64.urlsafe_b64encode(bytes([KEY]) * 32).rstrip(b"=").decode()
 
 
@@ -41,7 +43,7 @@ class NoRedirect(urllib.request.HTTPRedirectHandler):
 
 
 class Node:
-    """The node's part, in a process of its own."""
+    """Runs the node's OpenID client in a separate process."""
 
     def __init__(self, environment=None, **settings):
         self.directory = tempfile.TemporaryDirectory()
@@ -56,7 +58,7 @@ class Node:
     def __exit__(self, *exc):
         self.process.stdin.close()
         self.process.stdout.close()
-        assert self.process.wait() == 0 or exc[0], "it ended badly"
+        assert self.process.wait() == 0 or exc[0], "oidc-probe did not exit cleanly"
         self.directory.cleanup()
 
     def say(self, line):
@@ -77,7 +79,7 @@ def question(op, issuer, rules=None, **what):
 
 
 def code_from_browser(issuer, nonce=NONCE, redirect=REDIRECT):
-    """What `lapse login` does: a verifier of its own, and the browser."""
+    """Obtains an authorization code as `lapse login` does, with a new PKCE verifier and a browser."""
     verifier = "v" * 43
     challenge = base64.urlsafe_b64encode(hashlib.sha256(verifier.encode()).digest()).rstrip(b"=").decode()
     query = urllib.parse.urlencode({"client_id": issuer.client_id, "redirect_uri": redirect, "response_type": "code", "scope": "openid",
@@ -91,7 +93,7 @@ def code_from_browser(issuer, nonce=NONCE, redirect=REDIRECT):
 
 
 class Tunnel(socketserver.ThreadingTCPServer):
-    """A company's proxy (RFC 9110, CONNECT). All names lead to one port of this machine."""
+    """A corporate HTTP proxy (RFC 9110, CONNECT). It connects every host name to the same local port."""
     daemon_threads = True
 
     def __init__(self, port):
@@ -153,12 +155,13 @@ class Issuers(unittest.TestCase):
         self.issuer.people["dev1"]["groups"] = ["web"]
         renewed = self.check(node.ask("refresh", self.issuer, refresh_token=login["refresh_token"], sub="sub-dev1"), "none", "OK")
         self.assertEqual(renewed["groups"], ["group:web"])
-        renewed = self.check(node.ask("refresh", self.issuer, refresh_token=login["refresh_token"], sub="sub-dev1"), "none", "OK")  # whose answer was lost
+        # The client retries after a lost response.
+        renewed = self.check(node.ask("refresh", self.issuer, refresh_token=login["refresh_token"], sub="sub-dev1"), "none", "OK")
         self.check(node.ask("refresh", self.issuer, refresh_token="made up", sub="sub-dev1"), "refused", "UNAUTHENTICATED", "log in again")
         self.check(node.ask("refresh", self.issuer, refresh_token=renewed["refresh_token"], sub="sub-dev2"), "bad", "UNAUTHENTICATED", "another login")
-        self.assertEqual(self.issuer.requests.count("/keys"), 1, "fetched once")
+        self.assertEqual(self.issuer.requests.count("/keys"), 1, "the provider's metadata must be fetched only once")
 
-    def test_what_was_stolen_is_worth_nothing(self):
+    def test_stolen_credentials_are_rejected(self):
         node = self.node()
         self.check(node.ask("code", self.issuer, **code_from_browser(self.issuer, nonce="another")), "bad", "UNAUTHENTICATED", "another key")
         self.check(self.log_in(node, code_verifier="w" * 43), "refused", "UNAUTHENTICATED")
@@ -166,7 +169,7 @@ class Issuers(unittest.TestCase):
         self.issuer.foreign_keys = True
         self.check(self.log_in(node), "bad", "UNAUTHENTICATED", "not signed by a key")
 
-    def test_a_provider_with_short_tokens_is_asked_for_the_rest(self):
+    def test_claims_missing_from_the_token_are_fetched_from_the_provider(self):
         node = self.node()
         self.issuer.short_tokens = self.issuer.renews_without_token = True
         login = self.check(self.log_in(node), "none", "OK")
@@ -186,13 +189,14 @@ class Issuers(unittest.TestCase):
         self.assertEqual(self.check(node.ask("device", self.issuer, **proof), "none", "OK")["subject"], "user:dev1@corp.example")
         self.check(node.ask("device", self.issuer, **proof), "refused", "UNAUTHENTICATED")
 
-    def test_a_workload_is_known_by_its_token_also_after_new_keys(self):
+    def test_workload_is_identified_by_its_token_also_after_a_key_rotation(self):
         node = self.node()
         rules = {"workloads": [{"name": "ci", "when": [{"claim": "repository", "pattern": "shop/.*"}], "identity": "ci/{repository/}"}]}
         token = lambda: self.issuer.job_token("repo:shop/web", repository="shop/web")  # noqa: E731
         self.assertEqual(self.check(node.ask("token", self.issuer, rules=rules, token=token()), "none", "OK")["subject"], "spiffe://example.org/ci/shop/web")
         self.issuer.rotate()
-        # Anybody can make up tokens: for them keys are fetched again after a while only; for a person's login at once.
+        # Any client can forge a token, so an unknown key in a workload token causes a key fetch only after a delay. A user's login fetches the keys
+        # immediately.
         self.check(node.ask("token", self.issuer, rules=rules, token=token()), "bad", "UNAUTHENTICATED", "not signed by a key")
         self.check(self.log_in(node), "none", "OK")
         self.check(node.ask("token", self.issuer, rules=rules, token=token()), "none", "OK")
@@ -208,18 +212,18 @@ class Issuers(unittest.TestCase):
             self.check(node.ask("token", self.issuer, rules=rules, token=self.issuer.job_token("job")), "none", "OK")
         self.assertEqual(self.issuer.requests, [])
 
-    def test_a_silent_provider_holds_up_everybody_once(self):
-        """However many wait for it: each is answered when its own time is over, and who is logged in stays."""
+    def test_unresponsive_provider_delays_each_request_by_one_timeout(self):
+        """Each request fails at its own timeout, however many requests are waiting. Existing logins remain valid."""
         node = self.node(timeout="2s")
         self.issuer.silent = True
         begin = time.monotonic()
         answers = node.ask_all(*[question("refresh", self.issuer, refresh_token="r", sub="sub-dev1") for _ in range(50)])
-        self.assertLess(time.monotonic() - begin, 60, "not 50 times its 2 s")
+        self.assertLess(time.monotonic() - begin, 60, "the 50 timeouts of 2 s must not add up")
         for answer in answers:
             self.check(answer, "silent", "UNAVAILABLE", "Retry")
 
-    def test_a_provider_is_asked_by_many_side_by_side(self):
-        """Made-up codes: the first answer comes when four have been asked for."""
+    def test_requests_to_a_provider_run_concurrently(self):
+        """The codes are invalid. The provider sends its first response only after it has received all four requests."""
         node = self.node(timeout="20s")
         self.issuer.token_barrier = threading.Barrier(4)
         made_up = [question("code", self.issuer, code=f"made-up-{i}", code_verifier="v" * 43, redirect_uri=REDIRECT) for i in range(4)]
@@ -227,7 +231,7 @@ class Issuers(unittest.TestCase):
             self.check(answer, "refused", "UNAUTHENTICATED")
 
     def test_a_provider_is_reached_by_the_companys_proxy(self):
-        """What isn't encrypted never goes that way: the provider of the other tests is asked directly."""
+        """Unencrypted requests never use the proxy, so the provider of the other tests is contacted directly."""
         tunnel = self.enterContext(Tunnel(self.issuer.server.server_port))
         environment = {"HTTPS_PROXY": f"http://127.0.0.1:{tunnel.server_address[1]}", "http_proxy": "http://127.0.0.1:1", "NO_PROXY": ".corp"}
         self.check(self.node(environment=environment).ask("describe", self.issuer), "none", "OK")
@@ -238,7 +242,7 @@ class Issuers(unittest.TestCase):
         self.check(node.ask("code", self.issuer, code="made-up", code_verifier="v" * 43, redirect_uri=REDIRECT), "refused", "UNAUTHENTICATED")
         self.assertEqual({tuple(asked) for asked in tunnel.asked}, {("CONNECT", "login.example:443")})
 
-    def test_an_end_of_the_node_waits_for_no_provider(self):
+    def test_node_shutdown_does_not_wait_for_the_provider(self):
         node = self.node(timeout="60s")
         self.issuer.silent = True
         self.assertEqual(node.say(question("describe", self.issuer)), "asked\n")
@@ -246,7 +250,7 @@ class Issuers(unittest.TestCase):
         self.check(json.loads(node.say("end"))[0], "silent", "CANCELLED", "another node")
         self.assertLess(time.monotonic() - begin, 30)
 
-    def test_answers_without_sense_end_no_login(self):
+    def test_malformed_responses_end_no_login(self):
         node = self.node()
         login = self.check(self.log_in(node), "none", "OK")
         renew = lambda: node.ask("refresh", self.issuer, refresh_token=login["refresh_token"], sub="sub-dev1")  # noqa: E731
@@ -259,16 +263,16 @@ class Issuers(unittest.TestCase):
         self.issuer.refuses, self.issuer.short_tokens, self.issuer.userinfo_refuses = None, True, True
         half = self.check(renew(), "silent", "UNAVAILABLE", "userinfo")
         self.issuer.userinfo_refuses = False
-        # It has taken the token for another one before it fell silent.
+        # The provider exchanged the refresh token for a new one before it stopped responding.
         login = self.check(node.ask("refresh", self.issuer, refresh_token=half["refresh_token"], sub="sub-dev1"), "none", "OK")
 
-    def test_a_refusal_without_a_word_or_in_another_word_ends_the_login(self):
+    def test_refusal_with_a_missing_or_unusual_error_code_ends_the_login(self):
         node = self.node()
         login = self.check(self.log_in(node), "none", "OK")
         renew = lambda: node.ask("refresh", self.issuer, refresh_token=login["refresh_token"], sub="sub-dev1")  # noqa: E731
         for self.issuer.status in 400, 403:
             self.check(renew(), "refused", "UNAUTHENTICATED", "log in again")
-        self.issuer.status = 401  # the secret of this cluster may be wrong
+        self.issuer.status = 401  # Status 401 may mean that the cluster's client secret is wrong.
         self.check(renew(), "silent", "UNAVAILABLE", "HTTP 401")
         self.issuer.status = None
         for self.issuer.refuses_with in 401, 403:
@@ -277,13 +281,13 @@ class Issuers(unittest.TestCase):
             self.issuer.refuses = "invalid_client"
             self.check(renew(), "silent", "FAILED_PRECONDITION", "client-secret-file")
 
-    def test_what_is_wrong_with_the_issuer_ends_no_login(self):
-        """Its clock, its keys, or what an operator has written of it. What people choose themselves is another matter."""
+    def test_issuer_misconfiguration_ends_no_login(self):
+        """Covers faults in the issuer's clock, its keys and the issuer document. Claims that users choose themselves are treated differently."""
         node = self.node()
         login = self.check(self.log_in(node), "none", "OK")
 
         def renew(fault, code, words, **rules):
-            """Each answer brings the next refresh token, whatever becomes of it."""
+            """Every response carries the next refresh token, even if the renewal fails."""
             nonlocal login
             login = self.check(node.ask("refresh", self.issuer, refresh_token=login["refresh_token"], sub="sub-dev1", **rules), fault, code, words)
         for wrong_s, words in (120, "clock"), (-600, "expired"):
@@ -299,7 +303,7 @@ class Issuers(unittest.TestCase):
         self.issuer.people["dev1"]["email"] = "dev1 @corp"
         renew("bad", "INVALID_ARGUMENT", "")
 
-    def test_a_fault_in_the_nodes_file_is_named(self):
+    def test_invalid_node_configuration_is_reported(self):
         with tempfile.TemporaryDirectory() as directory:
             config, secret = pathlib.Path(directory) / "issuers.conf", pathlib.Path(directory) / "secret"
             secret.write_text("s3cret")
@@ -312,7 +316,7 @@ class Issuers(unittest.TestCase):
                 self.assertIn(f"{config}:2: ", said.stderr)
                 self.assertIn(words, said.stderr)
 
-    def test_the_client_secret_is_shown(self):
+    def test_client_secret_is_sent_to_the_provider(self):
         self.issuer.client_secret = "s3cret: +/%"
         with tempfile.NamedTemporaryFile("w") as file:
             file.write(self.issuer.client_secret + "\n")

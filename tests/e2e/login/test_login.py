@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""People and workloads log in: from an address and a browser to access, and out again."""
+"""Tests logins of users and workloads, from the login address and a browser to access and logout."""
 
 import asyncio
 import collections
@@ -15,12 +15,12 @@ import time
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
-from login_cluster import Issuer, LoginCluster, Person, alone  # first: it finds the others
+from login_cluster import Issuer, LoginCluster, Person, alone  # First, because it sets the module path.
 
 import documents
 from harness import DOMAIN, FAKETIME, LAPSE, LAPSED, WAIT_TIMEOUT_S, ROOT, eventually, free_ports, grpc, load_tests, message, messages, run, services  # noqa: F401
 
-# Another user of the machine, who opens whatever address a browser is started with, as soon as it can be read.
+# Simulates another local user, who opens the login URL as soon as it appears on a browser's command line.
 THIEF = """
 import glob, time, urllib.error, urllib.request
 found = []
@@ -52,7 +52,7 @@ class Login(unittest.TestCase):
     def setUpClass(cls):
         cls.issuer = cls.enterClassContext(Issuer())
         cls.cluster = cls.enterClassContext(LoginCluster())
-        # Certificates of four seconds: commands renew them after two.
+        # Certificates are valid for four seconds, so commands renew them after two.
         cls.cluster.apply_issuer(cls.issuer, certificate="4s", device=True)
         cls.cluster.apply_issuer(cls.issuer, issuer="ci", person=None, workloads=[
             {"name": "shop", "when": [{"claim": "repository_owner", "pattern": "shop"}], "identity": "ci/{repository/}"}])
@@ -69,10 +69,10 @@ class Login(unittest.TestCase):
         return Person(self.cluster, home or name)
 
     def wait_until_due(self):
-        """Half of a certificate's time."""
+        """Waits for half of a certificate's lifetime, after which a renewal is due."""
         time.sleep(2.1)
 
-    def test_a_person_asks_and_a_member_of_a_group_approves(self):
+    def test_user_requests_and_a_group_member_approves(self):
         dev = self.person("dev1")
         self.assertIn("You are user:dev1", dev.log_in("--issuer", "corp"))
         self.assertEqual(dev.lapse("whoami", "--output", "id").strip(), "user:dev1")
@@ -82,7 +82,7 @@ class Login(unittest.TestCase):
         dba.lapse("approve", grant)
         self.assertIn("ACTIVE", dev.lapse("get", grant))
 
-    def test_groups_are_called_as_their_directory_calls_them(self):
+    def test_groups_keep_their_directory_names(self):
         said, name = self.cluster.said, "Database Admins"
         said("operator", "cluster", "roles", "set", f"group:{name}", "approver", "--yes")
         said("operator", "eligibility", "put", "corp", "--member", r"group:CORP\dba", "--resource", "db/*", "--expires", "1h", "--reason", "on call", "--yes")
@@ -96,7 +96,7 @@ class Login(unittest.TestCase):
         self.assertIn("approver", dba.lapse("whoami"))
         self.assertRegex(dba.lapse("policy", "list", "--mine"), r"files/\* .* directory/r")
 
-    def test_what_is_asked_for_a_newcomer_begins_with_their_first_login(self):
+    def test_grant_for_a_new_user_begins_with_their_first_login(self):
         said, policy = self.cluster.said, self.cluster.dir / "newcomers.yaml"
         policy.write_text("""
 policy: newcomers
@@ -119,24 +119,24 @@ rules:
             self.assertIn(state, said("operator", "get", grant))
         self.assertRegex(said("operator", "get", grant), "reason +user:new2 has logged in for the first time: .* rule outsiders denies this")
 
-    def test_of_hundreds_of_groups_those_that_something_names_count(self):
+    def test_only_referenced_groups_count_among_hundreds(self):
         self.cluster.said("operator", "cluster", "roles", "set", "group:zz-last", "approver", "--yes")
         dba = self.person("dba22", [f"g{i:03}" for i in range(300)] + ["zz-last"])
         dba.log_in("--issuer", "corp")
         self.assertIn("approver", dba.lapse("whoami"))
         self.wait_until_due()
-        self.assertIn("approver", dba.lapse("whoami"), "renewed")
-        # Rules that name more of them than there is room for: none of these may be missing.
+        self.assertIn("approver", dba.lapse("whoami"), "the certificate must have been renewed")
+        # These rules refer to more of the user's groups than a login can hold. No referenced group may be dropped silently.
         rules = [{"name": f"r{i}", "requesters": [f"group:g{j:03}" for j in range(i * 30, i * 30 + 30)], "resources": ["files/*"]} for i in range(3)]
         policy = self.cluster.dir / "hundreds.yaml"
         policy.write_text(json.dumps({"policy": "hundreds", "rules": rules}))
         self.cluster.said("operator", "policy", "apply", policy)
         self.addCleanup(self.cluster.said, "operator", "policy", "remove", "hundreds", "--last", "--reason", "a test")
         self.wait_until_due()
-        self.assertIn("approver", dba.lapse("whoami"), "the login goes on as it was")
+        self.assertIn("approver", dba.lapse("whoami"), "the login must continue unchanged")
         self.issuer.people["dba22"]["groups"].remove("zz-last")
         self.wait_until_due()
-        self.assertNotIn("approver", dba.lapse("whoami"), "and who leaves a group has left it")
+        self.assertNotIn("approver", dba.lapse("whoami"), "leaving a group must still remove its role")
         self.assertIn("only_groups", dba.log_in("--issuer", "corp", code=None))
 
     @unittest.skipUnless(os.geteuid() == 0, "only root can be somebody else")
@@ -147,7 +147,7 @@ rules:
         self.addCleanup(setattr, self.cluster, "browser", self.cluster.browser)
         self.cluster.browser = browser
         dev = self.person("dev20")
-        self.person("other-account")  # who the provider's page has before it, for now
+        self.person("other-account")  # The provider's login page authenticates this account for now.
         with ThreadPoolExecutor() as threads:
             said = threads.submit(dev.log_in, "--issuer", "corp", timeout=WAIT_TIMEOUT_S)
             opened = run("setpriv", "--reuid=65534", "--regid=65534", "--clear-groups", "/usr/bin/python3", "-c", THIEF, timeout=WAIT_TIMEOUT_S).stdout
@@ -156,7 +156,7 @@ rules:
             self.assertIn("You are user:dev20", said.result())
         self.assertEqual(opened.strip(), "403")
 
-    def test_people_log_in_side_by_side_on_one_machine(self):
+    def test_users_log_in_concurrently_on_one_machine(self):
         dev, port = self.person("dev21"), free_ports(1)[0]
         log_in = lambda *flags, **more: dev.lapse("login", f"127.0.0.1:{self.cluster.login_ports[0]}", "--issuer", "corp", "--trust", self.cluster.pki.dir / "ca.pem", *flags, **more)  # noqa: E731
         with alone(), socket.create_server(("127.0.0.1", 7404)):
@@ -167,7 +167,7 @@ rules:
             self.assertIn("You are user:dev21", log_in("--port", port))
         self.assertIn("from 1 to 65535", log_in("--port", 65536, code=64))
 
-    def test_who_leaves_a_group_has_left_it_after_the_next_renewal(self):
+    def test_group_removal_takes_effect_at_the_next_renewal(self):
         dev, dba = self.person("dev2"), None
         dev.log_in("--issuer", "corp")
         grant = dev.lapse(*REQUEST).strip()
@@ -177,8 +177,8 @@ rules:
         self.wait_until_due()
         self.assertIn("may not APPROVE", dba.lapse("approve", grant, code=REFUSED))
 
-    def test_who_leaves_a_group_and_renews_nothing_has_left_it_with_the_certificates_end(self):
-        """Over a connection that they keep open, by a program of their own."""
+    def test_group_removal_takes_effect_at_certificate_expiry_without_a_renewal(self):
+        """The user keeps a connection open with a custom client."""
         dev = self.person("dev11")
         dev.log_in("--issuer", "corp")
         grant = dev.lapse(*REQUEST).strip()
@@ -202,13 +202,13 @@ rules:
             grants.Approve(message("Grants", "Approve")(grant_id=grant, request_id="too late"))
         self.assertIn("PENDING", dev.lapse("get", grant))
         dev.lapse("drop", grant)
-        self.assertTrue(any(each.event.grant.id == grant for each in events), "what is open goes on")
+        self.assertTrue(any(each.event.grant.id == grant for each in events), "the open connection must keep working")
 
     def test_a_command_that_takes_long_renews_the_certificate_by_itself(self):
         dev = self.person("dev12")
         dev.log_in("--issuer", "corp")
         certificate = next(dev.home.glob("lapse/login-*/certificate.pem"))
-        # It goes on until the certificate that it began with has been over for a while, and another one, too.
+        # The program runs through six renewals, so that it outlives the initial certificate and its successor.
         program = f"for i in 1 2 3 4 5 6; do was=$(cat {certificate}); while [ \"$was\" = \"$(cat {certificate})\" ]; do sleep 0.1; done; done"
         with ThreadPoolExecutor() as threads:
             done = threads.submit(dev.lapse, "run", "--resource", "db/prod/long", "--action", "write", "--duration", "10m", "--reason", "release 4.2",
@@ -219,7 +219,7 @@ rules:
             done.result()
         self.assertIn("COMPLETED", self.cluster.said("oncall", "get", grant))
 
-    def test_a_silent_issuer_logs_nobody_out_and_one_that_says_no_does(self):
+    def test_unresponsive_issuer_keeps_a_login_and_a_refusal_ends_it(self):
         dba = self.person("dba3", ["dba"])
         dba.log_in("--issuer", "corp")
         self.issuer.refuses = "temporarily_unavailable"
@@ -230,8 +230,8 @@ rules:
         self.assertIn("log in again", dba.lapse("whoami", code=ENDED))
         self.assertNotIn("user:dba3", self.cluster.said("operator", "logins"))
 
-    def test_strangers_who_knock_keep_nobody_out_and_log_nobody_out(self):
-        """A provider that takes a moment; from another address 200 connections a second that say nothing, or begin a handshake."""
+    def test_unauthenticated_connections_neither_block_nor_end_logins(self):
+        """The provider responds slowly. Another address opens 200 connections per second, which stay idle or only start a handshake."""
         dev, over, held = self.person("dev30"), threading.Event(), collections.deque(maxlen=300)
         dev.log_in("--issuer", "corp")
         self.issuer.slow_s = 0.2
@@ -251,15 +251,15 @@ rules:
                 self.assertIn("user:dev30", dev.lapse("whoami"))
                 self.assertIn("You are user:dev31", self.person("dev31").log_in("--issuer", "corp"))
                 self.wait_until_due()
-                self.assertIn("user:dev30", dev.lapse("whoami"), "their refresh token has not been lost")
+                self.assertIn("user:dev30", dev.lapse("whoami"), "the user's refresh token must not be lost")
             finally:
                 over.set()
             knocks.result()
         for connection in held:
             connection.close()
 
-    def test_many_addresses_that_keep_the_provider_busy_keep_nobody_out(self):
-        """Half of them make up codes, and half have codes made for them to type in elsewhere."""
+    def test_many_addresses_that_load_the_provider_block_no_login(self):
+        """Half of the addresses send invalid codes, and the other half request device codes."""
         self.person("dev35").log_in("--issuer", "corp")
         self.issuer.slow_s = 1
         self.addCleanup(setattr, self.issuer, "slow_s", 0)
@@ -291,7 +291,7 @@ rules:
                     task.cancel()
         self.assertIn("You are user:dev36", asyncio.run(strangers()))
 
-    def test_the_login_port_says_errors_as_the_api_does(self):
+    def test_login_port_returns_errors_in_the_api_format(self):
         trust = ssl.create_default_context(cafile=self.cluster.pki.dir / "ca.pem")
 
         def ask(method):
@@ -303,7 +303,7 @@ rules:
         self.assertEqual(ask("LogIn"), (400, "invalid_argument"))
         self.assertEqual(ask("Nothing"), (404, "unimplemented"))
 
-    def test_a_renewal_whose_answer_is_lost_is_repeated(self):
+    def test_renewal_with_a_lost_response_is_retried(self):
         dev = self.person("dev32")
         dev.log_in("--issuer", "corp")
         state = next(dev.home.glob("lapse/login-*/login.json"))
@@ -311,11 +311,11 @@ rules:
         self.wait_until_due()
         dev.lapse("whoami")
         self.assertNotEqual(state.read_text(), before)
-        state.write_text(before)  # as if it had been killed before the answer came
+        state.write_text(before)  # Simulates a client that was killed before the response arrived.
         self.wait_until_due()
         self.assertIn("user:dev32", dev.lapse("whoami"))
 
-    def test_a_logout_ends_the_key_and_not_the_person(self):
+    def test_logout_invalidates_the_key_and_not_the_user(self):
         dev = self.person("dev4")
         dev.log_in("--issuer", "corp")
         self.assertIn("user:dev4", dev.lapse("logins"))
@@ -325,7 +325,7 @@ rules:
         dev.log_in("--issuer", "corp")
         dev.lapse("list")
 
-    def test_who_is_offboarded_is_out_and_stays_out(self):
+    def test_offboarded_user_cannot_log_in_again(self):
         dev = self.person("dev5")
         dev.log_in("--issuer", "corp")
         self.cluster.said("operator", "offboard", "user:dev5", "--reason", "left", "--yes")
@@ -334,10 +334,10 @@ rules:
         dev.lapse("list", code=ENDED)
 
     def called(self, who, name):
-        """They have changed what they are called, at the provider."""
+        """Changes the user's name at the provider."""
         self.issuer.person, self.issuer.people[who]["preferred_username"] = who, name
 
-    def test_a_name_is_not_the_next_persons(self):
+    def test_user_name_is_not_reassigned_to_another_account(self):
         dev, newcomer = self.person("dev6"), self.person("newcomer")
         self.issuer.person = "dev6"
         dev.log_in("--issuer", "corp")
@@ -348,8 +348,8 @@ rules:
         self.called("newcomer", "dev6")
         self.assertIn("already in use", newcomer.log_in("--issuer", "corp", code=REFUSED))
 
-    def test_a_name_that_has_roles_is_nobodys_until_an_operator_says_whose(self):
-        """Whatever people call themselves at the provider."""
+    def test_name_with_roles_is_unclaimed_until_an_operator_assigns_it(self):
+        """This applies whatever name a user chooses at the provider."""
         said = self.cluster.said
         for member, role in ("user:boss", "operator"), ("user:lead-*", "approver"):
             said("operator", "cluster", "roles", "set", member, role, "--yes")
@@ -360,7 +360,7 @@ rules:
             self.assertIn("already in use", stranger.log_in("--issuer", "corp", code=REFUSED))
         self.assertNotIn("boss", said("operator", "logins"))
 
-        # Somebody waits: an operator finds them by the name, asks them, and adds their account.
+        # A user is waiting. An operator finds the login by name, confirms the user's identity, and adds the account.
         boss = self.person("boss", home="the-boss")
         boss.log_in("--issuer", "corp", code=REFUSED)
         account = re.search(r"your account at (\S+) is (sub-boss)", said("operator", "why", "user:boss"))
@@ -371,12 +371,12 @@ rules:
         self.called("stranger", "boss")
         self.assertIn("already in use", stranger.log_in("--issuer", "corp", code=REFUSED))
 
-        # It was a mistake.
+        # The operator added the account by mistake.
         self.assertRegex(said("operator", "account", "list", "user:boss"), r"user:boss +corp +sub-boss +user:boss .* added")
         said("operator", "account", "remove", "corp", "sub-boss", "--reason", "a mistake")
         self.assertIn("log in again", boss.lapse("list", code=ENDED))
 
-    def test_who_has_a_certificate_shows_it_and_is_the_same_person(self):
+    def test_existing_certificate_links_the_login_to_the_same_user(self):
         certificate, key, _ = self.cluster.pki.files("oncall")
         oncall = self.person("jane")
         self.assertIn("--with-certificate requires --cert", oncall.log_in("--issuer", "corp", "--with-certificate", code=None))
@@ -399,13 +399,13 @@ rules:
         new.people["jane.doe"] = {"preferred_username": "jane.doe", "groups": []}
         new.person = "jane.doe"
         self.assertIn("You are user:dev77", dev.log_in("--issuer", "newcorp"))
-        self.assertIn("You are user:dev77", dev.log_in())  # by the same one
+        self.assertIn("You are user:dev77", dev.log_in())  # Without --issuer, the login uses the previous issuer.
         for issuer in "oldcorp", "newcorp":
             self.cluster.said("operator", "issuer", "remove", issuer, "--accounts")
         self.assertIn("log in again", dev.lapse("list", code=ENDED))
 
-    def test_a_token_doesnt_choose_a_name_that_has_roles(self):
-        """Who may make repositories or service accounts chooses what they are called."""
+    def test_token_cannot_claim_a_name_that_has_roles(self):
+        """A user who can create repositories or service accounts also chooses their names."""
         name, claims = f"spiffe://{DOMAIN}/ci/shop/release", {"repository": "shop/release", "repository_owner": "shop"}
         self.cluster.said("operator", "cluster", "roles", "set", name, "operator")
         self.addCleanup(self.cluster.said, "operator", "cluster", "roles", "set", name, "--remove")
@@ -418,13 +418,13 @@ rules:
         self.cluster.apply_issuer(issuer, issuer="jobs", person=None, workloads=[release, anybody])
         self.assertIn("operator", self.job(issuer, "given", **claims)[0].lapse("whoami"))
 
-    def test_who_may_log_in_is_put_back_after_an_operators_account_was_taken_over(self):
+    def test_login_settings_are_restored_after_an_operator_account_is_compromised(self):
         self.cluster.apply_issuer(self.issuer, issuer="backdoor")
         self.assertIn("lapse issuer remove backdoor --accounts", self.cluster.said("operator", "audit", "undo", "user:operator"))
         self.cluster.said("operator", "issuer", "remove", "backdoor", "--accounts")
         self.assertNotIn("backdoor", self.cluster.said("operator", "audit", "undo", "user:operator"))
 
-    def test_an_issuer_that_a_node_cant_use_is_applied_on_the_operators_word_only(self):
+    def test_unusable_issuer_is_applied_only_with_confirmation(self):
         issuer = self.enterContext(Issuer())
         file = self.cluster.dir / "wrong.yaml"
         document = "issuer: wrong\nurl: {}\nclient_id: lapse\nperson: {{name: email}}\n"
@@ -442,12 +442,13 @@ rules:
         issuer.refuses = "invalid_client"
         refuses(issuer.url, "rejected this cluster")
         self.cluster.said(*apply, "--yes")
-        for issuer.refuses, issuer.refuses_with in (None, 400), ("invalid_code", 403), ("invalid_request", 400):  # it knows the cluster, not the code
+        # The provider accepts the cluster's credentials and rejects only the code.
+        for issuer.refuses, issuer.refuses_with in (None, 400), ("invalid_code", 403), ("invalid_request", 400):
             self.cluster.said(*apply)
         other = self.enterContext(Issuer())
         file.write_text(document.format(other.url))
         self.assertIn("node 1: not tried", self.cluster.lapse(*apply, code=None).stderr)
-        self.assertEqual(other.requests, [], "it would get the secret of the other one's client")
+        self.assertEqual(other.requests, [], "the other provider would receive the client secret of the first one")
         self.cluster.said("operator", "issuer", "remove", "wrong")
 
     def test_a_job_has_exactly_its_identity_and_its_token_serves_one_key(self):
@@ -468,12 +469,12 @@ rules:
         person.lapse("whoami")
 
     def job(self, issuer, what, **claims):
-        """Who shows a token with these claims, and what `lapse login` says to them."""
+        """Logs in with a token that has these claims. Returns the workload and the output of `lapse login`."""
         job = Person(self.cluster, what)
         return job, job.log_in("--issuer", issuer.name, "--token-file", "-", input=issuer.job_token(f"sub-{what}", **claims), code=None)
 
-    def test_a_pod_that_starts_again_goes_on_with_its_login(self):
-        """By the command of dist/kubernetes/web.yaml. What outlives a container is its folder, and the token."""
+    def test_restarted_pod_keeps_its_login(self):
+        """Uses the command in dist/kubernetes/web.yaml. Only the state directory and the token survive a container restart."""
         pod = Person(self.cluster, "restarted")
         (pod.home / "token").write_text(self.issuer.job_token("sub-pod", repository="shop/pod", repository_owner="shop"))
         command = re.search(r"- \|\n(.*?)startupProbe", (ROOT / "dist/kubernetes/web.yaml").read_text(), re.S)[1]
@@ -486,12 +487,12 @@ rules:
             self.assertIn("You are spiffe://example.org/ci/shop/pod", run("sh", "-c", command, env=pod.environment()).stdout)
             logins += pod.lapse("logins", "--output", "id").splitlines()
         state = next(pod.home.glob("lapse/login-*"))
-        (state / "key.pem").rename(state / "key.new.pem")  # as if it had been killed before the first answer came
+        (state / "key.pem").rename(state / "key.new.pem")  # Simulates a container that was killed before the first response arrived.
         (state / "login.json").unlink()
         self.assertIn("You are spiffe://example.org/ci/shop/pod", run("sh", "-c", command, env=pod.environment()).stdout)
         self.assertEqual([*logins, *pod.lapse("logins", "--output", "id").splitlines()], logins[:1] * 3)
 
-    def test_where_a_rule_allows_it_a_token_gets_a_new_key_and_the_login_before_ends(self):
+    def test_rule_can_allow_a_token_to_replace_its_key_and_end_the_previous_login(self):
         issuer = self.enterContext(Issuer())
         issuer.name = "pods"
         rule = {"name": "pods", "when": [{"claim": "sub", "pattern": "*"}], "identity": "ci/pods", "new_key": True}
@@ -504,7 +505,7 @@ rules:
         self.assertIn("its token was presented with a new key", self.cluster.said("operator", "locks"))
 
     def test_tokens_of_github_and_kubernetes_get_exactly_their_identity(self):
-        """By the issuers of docs/guides/single-sign-on.md."""
+        """Uses the issuer documents of docs/guides/single-sign-on.md."""
         github, kubernetes = (self.enterContext(Issuer()) for _ in range(2))
         for issuer, name in (github, "github"), (kubernetes, "kubernetes"):
             issuer.name, file = name, self.cluster.dir / f"{name}.yaml"
@@ -523,7 +524,7 @@ rules:
         self.assertEqual(pod.lapse("whoami", "--output", "id").strip(), f"spiffe://{DOMAIN}/k8s/shop/cart")
         self.assertIn("no rule", self.job(kubernetes, "neighbour", **{"kubernetes.io": {**account, "namespace": "shop2"}})[1])
 
-    def test_an_operators_offline_certificate_is_registered_and_its_end_is_told(self):
+    def test_offline_operator_certificate_is_registered_and_its_expiry_is_reported(self):
         self.assertNotIn("offline", self.cluster.said("operator", "cluster", "status"))
         self.cluster.said("operator", "cluster", "register-certificate")
         self.assertRegex(self.cluster.said("operator", "cluster", "status"), r"offline +user:operator's certificate expires 20\d\d-\d\d-\d\dT.* \(in ")
@@ -532,7 +533,7 @@ rules:
         self.assertNotIn("offline", dev.lapse("cluster", "status"))
         self.assertIn("this is a login's certificate", dev.lapse("cluster", "register-certificate", code=None))
 
-    def test_a_rule_asks_for_a_fresh_and_strong_login(self):
+    def test_rule_requires_a_recent_and_strong_login(self):
         file = self.cluster.dir / "careful.yaml"
         file.write_text("""
 policy: careful
@@ -542,7 +543,7 @@ rules:
         self.cluster.said("operator", "policy", "apply", file)
         self.addCleanup(self.cluster.said, "operator", "policy", "remove", "careful", "--last", "--reason", "a test")
         dev = self.person("dev13", ["careful"])
-        self.issuer.proved["dev13"] = int(time.time()) - 3600  # the browser remembers them
+        self.issuer.proved["dev13"] = int(time.time()) - 3600  # The browser still has a session at the provider.
         dev.log_in("--issuer", "corp")
         self.assertRegex(dev.lapse("policy", "list", "--mine"), r"db/\* .* careful/r")
         self.assertIn('lapse login --reauthenticate --auth-method "phr"', dev.lapse(*REQUEST, code=None))
@@ -555,7 +556,7 @@ rules:
         self.assertIn("No rule lets you request anything", other.lapse("policy", "list", "--mine"))
 
     @unittest.skipUnless(FAKETIME, "faketime is not installed")
-    def test_who_has_a_wrong_clock_is_told_so(self):
+    def test_wrong_client_clock_is_reported(self):
         for name, wrong, words in ("dev15", "+2h", "this machine's clock is ahead"), ("dev16", "-200s", "correct this machine's clock if it is behind"):
             dev = self.person(name)
             dev.machine = {"LD_PRELOAD": FAKETIME, "FAKETIME": wrong, "FAKETIME_DONT_FAKE_MONOTONIC": "1"}
@@ -572,7 +573,7 @@ rules:
             self.assertEqual(done.returncode, code, done.stderr)
             self.assertEqual("can be read by others" in done.stderr, code != 0)
 
-    def test_the_cluster_tells_who_was_logged_in(self):
+    def test_cluster_reports_past_logins(self):
         dev = self.person("dev8", ["dba"])
         dev.log_in("--issuer", "corp")
         logins = [json.loads(line) for line in self.cluster.said("operator", "logins", "--output", "json").splitlines()]
@@ -582,7 +583,7 @@ rules:
 
 
 class ThreeNodes(unittest.TestCase):
-    """What happens to the cluster while an issuer is asked."""
+    """Tests cluster failures during a request to an issuer."""
 
     def setUp(self):
         self.issuer = self.enterContext(Issuer())
@@ -603,7 +604,7 @@ class ThreeNodes(unittest.TestCase):
         self.assertEqual(self.dev.lapse("whoami", "--output", "id").strip(), "user:dev1")
 
     def test_a_renewal_without_a_quorum_keeps_the_login(self):
-        """The issuer takes each refresh token once: the next one has to reach the client."""
+        """The issuer accepts each refresh token only once, so the new token must reach the client."""
         node, others = self.cluster.nodes[0], self.cluster.nodes[1:]
         self.dev.log_in(port=self.port_of(node))
         tokens = set(self.issuer.refresh_tokens)
@@ -613,7 +614,7 @@ class ThreeNodes(unittest.TestCase):
                 other.kill()
         self.issuer.meanwhile = cut_off
         self.dev.lapse("whoami", "--timeout", "1s", code=None)
-        self.assertFalse(tokens & set(self.issuer.refresh_tokens), "the issuer has renewed it")
+        self.assertFalse(tokens & set(self.issuer.refresh_tokens), "the issuer must have rotated the refresh token")
         for other in others:
             other.start()
         self.cluster.wait_ready()

@@ -1,19 +1,20 @@
 #!/usr/bin/python3
-"""Certificates and authorities are exchanged by docs/operations/certificates.md while people log in: nobody is locked out, and no node is restarted."""
+"""Rotates certificates and CAs as docs/operations/certificates.md describes, while users log in. No user is locked out, and no node is restarted."""
 
 import shutil
 import unittest
 
-from login_cluster import Issuer, LoginCluster, Person  # first: it finds the others
+from login_cluster import Issuer, LoginCluster, Person  # First, because it sets the module path.
 
 import documents
 from harness import DOMAIN, LAPSE, eventually, run
 
 PAGE = "docs/operations/certificates.md"
-# What the page's commands do on other machines, each a directory here.
+# Substitutes for the commands that the page runs on other machines. Each machine is a directory in this test.
 REMOTE = {
     "scp": 'to=${@: -1}; cp "${@:1:$#-1}" "$MACHINES/${to%%:*}${to#*:}"',
-    # The files that a plan's run.sh puts on the machines, with new keys for `renew`. tests/machines/test_runbooks.sh follows the page with the real one.
+    # Installs the files that a plan's run.sh puts on the machines, with new keys for `renew`. tests/machines/test_runbooks.sh follows the page with
+    # the real run.sh.
     "run.sh": """set -e
         put() { cp pki/$1 "$MACHINES/$2/etc/lapse/$3"; }
         for id in 1 2 3; do
@@ -30,7 +31,7 @@ REMOTE = {
 
 
 class Company(LoginCluster):
-    """Its nodes, and the machine `backup`, have their files where the documents put them."""
+    """A cluster whose nodes and `backup` machine keep their files at the documented paths."""
 
     def __init__(self, **options):
         def of_node(name):
@@ -56,7 +57,7 @@ class Company(LoginCluster):
                 shutil.copy(self.pki.dir / here, self.machine(f"lapse{node.id}") / there)
 
     def follow(self, heading, *steps, page=PAGE):
-        """Those of the section's commands that stand in these blocks, counted from 1; all, if none is named."""
+        """Runs the commands in the given code blocks of the section, counted from 1. Runs all blocks if none is given."""
         environment = self.environment("operator")
         environment |= {"MACHINES": str(self.dir / "machines"), "PATH": f"{self.dir}/bin:{environment['PATH']}"}
         for i, block in enumerate(documents.blocks(page, heading=heading), 1):
@@ -64,7 +65,7 @@ class Company(LoginCluster):
                 run("bash", "-euc", block.replace("./run.sh", "run.sh").replace(" --passphrase", ""), cwd=self.dir, env=environment)
 
     def certificates(self, name):
-        """As in the file pki/NAME, each without the line breaks."""
+        """Returns the certificates in the file pki/NAME, each without line breaks."""
         return certificates((self.pki.dir / name).read_text())
 
 
@@ -78,7 +79,7 @@ class Renewal(unittest.TestCase):
         self.people = 0
 
     def newcomer(self, cluster, node):
-        """Logs in, and shows the certificate to all nodes. Returns their directory with the login."""
+        """Logs a new user in, and presents the certificate to all nodes. Returns the user's login directory."""
         self.people += 1
         name = f"dev{self.people}"
         self.issuer.people[name], self.issuer.person = {"preferred_username": name, "groups": []}, name
@@ -89,7 +90,7 @@ class Renewal(unittest.TestCase):
         return next(person.home.rglob("certificate.pem")).parent
 
     def wait_given(self, cluster, *expected):
-        """Who logs in, at whatever node, has these authorities and a certificate by the node's present signer."""
+        """Waits until a login at any node returns these CA certificates and a certificate from that node's current signer."""
         for node in cluster.nodes:
             def attempt():
                 login = self.newcomer(cluster, node)
@@ -97,7 +98,7 @@ class Renewal(unittest.TestCase):
                         certificates((login / "certificate.pem").read_text())[1:] == cluster.certificates(f"login-signer-{node.id}.pem"))
             eventually(f"node {node.id} gives people what its files say", attempt)
 
-    def test_authorities_are_replaced_and_people_can_log_in_all_the_time(self):
+    def test_cas_are_replaced_without_interrupting_logins(self):
         with Company(nodes=3) as cluster:
             cluster.apply_issuer(self.issuer)
             cluster.said("operator", "cluster", "roles", "set", "user:*", "requester", "--yes")
@@ -135,7 +136,7 @@ class Renewal(unittest.TestCase):
             self.assertEqual([node.starts for node in cluster.nodes], [1, 1, 1])
 
     @unittest.skipUnless(shutil.which("faketime"), "faketime is not installed")
-    def test_a_signer_that_ends_soon_is_told_of_until_it_is_renewed(self):
+    def test_expiring_signer_is_reported_until_it_is_renewed(self):
         with LoginCluster() as cluster:
             node, days_left = cluster.nodes[0], lambda: cluster.nodes[0].metric("lapse_node_certificates_remaining_seconds") / 86400
 

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""docs/guides/single-sign-on.md, word by word, with a provider of the tests' own: from an authority to the first login, and what to do when something happens."""
+"""Runs the commands of docs/guides/single-sign-on.md with a test provider, from creating a CA to the first login and the incident procedures."""
 
 import pathlib
 import sys
@@ -25,7 +25,7 @@ class Tutorial(unittest.TestCase):
         browser.write_text(BROWSER)
         browser.chmod(0o755)
 
-    def test_the_page(self):
+    def test_documented_commands_work(self):
         self.set_up_the_node()
         self.name_the_provider()
         self.let_people_in()
@@ -67,10 +67,10 @@ class Tutorial(unittest.TestCase):
             reader.does("lapse cluster roles set")
         for name in "github.yaml", "kubernetes.yaml":
             (reader.work / name).write_text(documents.block(PAGE, f"issuer: {name.removesuffix('.yaml')}"))
-            reader.shell("operator", f"lapse issuer apply {name} --yes")  # their providers are far away
+            reader.shell("operator", f"lapse issuer apply {name} --yes")  # The providers of these issuers are not reachable from the test.
 
     def person(self, command, name="dev1", code=0):
-        """Somebody who has nothing but the command."""
+        """Runs the command as a user who has only the `lapse` program and no configuration."""
         self.issuer.person = name
         self.issuer.people.setdefault(name, {"preferred_username": name, "groups": ["dba"]})
         home = self.reader.dir / f"home-{name}"
@@ -83,7 +83,7 @@ class Tutorial(unittest.TestCase):
         return done.stdout + done.stderr
 
     def let_people_in(self):
-        """One shows a certificate, an operator says who the other is."""
+        """One user presents an existing certificate, and an operator adds the account of the other user."""
         reader, take = self.reader, self.reader.take
         first = take("lapse login login.example.com")
         reader.shell("operator", "lapse cluster roles set user:dev1 requester --yes")
@@ -123,7 +123,7 @@ class Tutorial(unittest.TestCase):
         self.assertIn("already in use", self.person(first, "newcomer", code=None))
         reader.does("lapse issuer release-name")
         self.assertIn("You are user:dev2", self.person(first, "newcomer"))
-        reader.does("lapse logout --issuer kubernetes", code=3)  # no service account has logged in
+        reader.does("lapse logout --issuer kubernetes", code=3)  # No service account has logged in.
 
 
 if __name__ == "__main__":

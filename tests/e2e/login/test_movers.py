@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Movers: somebody leaves a group at the provider, and a real enforcement point closes their connection. When many do, an operator is asked first."""
+"""Tests movers. When a user leaves a group at the provider, a real enforcement point closes the user's connection. When many users leave, an
+operator must confirm first."""
 
 import json
 import signal
@@ -8,7 +9,7 @@ import ssl
 import sys
 import unittest
 
-from login_cluster import Issuer, LoginCluster, Person  # first: it finds the others
+from login_cluster import Issuer, LoginCluster, Person  # First, because it sets the module path.
 
 import documents
 from harness import LAPSE, LONG_LEASES, WAIT_TIMEOUT_S, ROOT, eventually, free_ports, run
@@ -34,7 +35,7 @@ class Movers(unittest.TestCase):
         self.addCleanup(self.chat.server.shutdown)
         cluster = self.cluster = LoginCluster(settings=LONG_LEASES | {"webhooks-file": lambda node: self.hooks()})
         self.enterContext(cluster)
-        cluster.apply_issuer(self.issuer, certificate="4s")  # commands renew after two
+        cluster.apply_issuer(self.issuer, certificate="4s")  # Commands renew the certificate after two seconds.
         cluster.said("operator", "cluster", "roles", "set", "user:*", "requester", "--yes")
         (cluster.dir / "teams.yaml").write_text(POLICY)
         cluster.said("operator", "policy", "apply", cluster.dir / "teams.yaml")
@@ -64,7 +65,7 @@ class Movers(unittest.TestCase):
                             "--output", "id").strip()
 
     def at_work(self, name):
-        """A member of the group, with a grant and a connection under it."""
+        """Creates a member of the group, with a grant and a connection under that grant."""
         self.issuer.people[name], self.issuer.person = {"preferred_username": name, "groups": ["dba", "staff"]}, name
         person = Person(self.cluster, name)
         person.log_in()
@@ -94,12 +95,12 @@ class Movers(unittest.TestCase):
         return {hold["name"]: hold["people"] for hold in map(json.loads, self.cluster.said("auditor", "lifecycle", "show", "--holds", "--output", "json").splitlines())}
 
     def follow(self, block):
-        """That block of the document's commands."""
+        """Runs the given code block of the document."""
         commands = documents.blocks("docs/guides/lifecycle.md", "sh", heading="## Movers")
         self.assertEqual(len(commands), 3)
         return run("bash", "-euc", commands[block], env=self.cluster.environment("operator")).stdout
 
-    def test_who_leaves_a_group_is_cut_off_and_many_wait_for_an_operator(self):
+    def test_mover_is_disconnected_and_many_movers_wait_for_an_operator(self):
         said = self.cluster.said
         first, *others = [self.at_work(f"dba{i}") for i in range(1, 5)]
         logs = self.request(first, "logs/orders")

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""A person answers for an agent: its token names them, they are told, they stop its task, and the evidence tells the task as one story."""
+"""Tests the user who is responsible for an AI agent. The agent's token identifies that user, who is notified and can stop the agent's task. The
+evidence shows the task as one timeline."""
 
 import json
 import pathlib
@@ -60,7 +61,7 @@ class Responsible(unittest.TestCase):
         self.gateway.send(session_ended=self.gateway.m.SessionEnded(session=session, tool_call_outcome=messages("grant").TOOL_CALL_COMPLETED))
         eventually("the call is on record", lambda: "SESSION_ENDED" in self.cluster.said("auditor", "audit", "query", "--grant", grant))
 
-    def test_they_are_told_stop_the_task_and_read_its_story(self):
+    def test_responsible_user_is_notified_stops_the_task_and_reads_its_timeline(self):
         agent, helper = self.agent("one"), self.agent("one-helper")
         task = self.ask(agent, "query", "--task", "tidy the orders")
         echo = self.ask(agent, "echo", "--subject", AGENTS + "one-helper")
@@ -71,7 +72,7 @@ class Responsible(unittest.TestCase):
         eventually("the chat has it", lambda: "wipe_db" in chat())
         for words in ("started a task", "Responsible: `user:dev1`", f"https://console.example.org/#/agents/{task}", "was denied access in its task", "Held: "):
             self.assertIn(words, chat())
-        self.assertNotIn("mcp/db/echo", chat(), "each tool that a rule allows would drown the rest")
+        self.assertNotIn("mcp/db/echo", chat(), "a notification for each automatically allowed tool would hide the important ones")
 
         self.assertCountEqual(self.cluster.said("dev1", "list", "--responsible", "user:dev1", "--state", "ACTIVE,PENDING", "--resource", "mcp/db/*", "--output", "id").split(),
                               [task, echo, held])
@@ -104,7 +105,7 @@ class Responsible(unittest.TestCase):
         export.write_text(export.read_text().replace("drop_db", "drop_xx"))
         self.cluster.lapse("auditor", "evidence", task, "--export", export, "--keys", keys, code=2)
 
-        # The agent may not read what its helper asked for, and its story says so.
+        # The AI agent may not read its helper's request, so its evidence reports a missing grant.
         partly = json.loads(run(LAPSE, "evidence", task, "--format", "json", check=False, env=agent.environment()).stdout)
         self.assertIn("grants of the task: 3, in the available records: 2", [check["detail"] for check in partly["checks"] if check["status"] == "MISSING"])
 
@@ -126,7 +127,7 @@ class Responsible(unittest.TestCase):
         self.assertIn("only within a task", refusal)
         self.assertIn("must name the responsible person", self.agent("five", code=1, actor=["dev1", "dev2"]).said)
 
-    def test_the_guides_policies_decide_as_it_says_and_a_change_shows_whom_it_would_hit(self):
+    def test_policies_of_the_guide_decide_as_documented_and_diff_shows_affected_agents(self):
         guide = (ROOT / "docs/guides/ai-agents.md").read_text().split("## Assign a responsible person")[1]
         files = [self.cluster.dir / f"guide-{i}.yaml" for i in range(4)]
         orders, deploy = {"resource": "mcp/db/query"}, {"resource": "mcp/deploy/web"}

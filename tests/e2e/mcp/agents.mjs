@@ -1,5 +1,5 @@
-// Many official MCP clients in one process, steered by peers.py: an order on each line of standard input, an answer on each of standard
-// output. Orders run side by side.
+// Runs many official MCP clients in one process, controlled by peers.py. Each line of standard input is a command, and each line of standard output
+// is a response. Commands run concurrently.
 import { readFileSync } from "node:fs";
 import { createInterface } from "node:readline";
 
@@ -31,14 +31,14 @@ const ORDERS = {
     agents.set(agent, { client, transport, version });
     return { version: client.getNegotiatedProtocolVersion?.() ?? transport.protocolVersion, session: transport.sessionId, pid: transport.pid };
   },
-  // `method` of the official Client: callTool, listTools, readResource, getPrompt, ...
+  // Calls `method` of the official Client, such as callTool, listTools, readResource or getPrompt.
   invoke({ id, agent, method, params, timeout_ms }) {
     const { client, version } = agents.get(agent), cancel = new AbortController();
     const options = { timeout: timeout_ms, signal: cancel.signal, ...(method === "callTool" && { onprogress: () => tell({ agent, heard: "notifications/progress" }) }) };
     running.set(id, cancel);
     return version === "1.x" && method === "callTool" ? client.callTool(params, undefined, options) : client[method](params, options);
   },
-  // The agents take turns, call by call, each time another one first. For each agent: the milliseconds of its calls of "echo".
+  // The agents alternate call by call, and each round starts with a different agent. Returns each agent's latencies of "echo" in milliseconds.
   async time({ names, calls }) {
     const took = names.map(() => []);
     for (let call = 0; call < calls; call++)

@@ -1,4 +1,4 @@
-"""`lapse mcp` in front of a server over HTTP, and a client that sends what no official one would."""
+"""Test helpers: `lapse mcp` in front of an HTTP server, and a raw client that sends requests that no official client would send."""
 
 import http.client
 import itertools
@@ -21,7 +21,8 @@ INITIALIZE = {"protocolVersion": "2025-11-25", "capabilities": {"elicitation": {
 
 
 class Gateway:
-    """The server `name` at `to`: a URL, or a command as a list. The cluster needs LONG_LEASES, unless `lease_ms` is short. `more`: lines of its file."""
+    """A gateway for the server `name`. `to` is a URL, or a command as a list. `more` has additional lines for the configuration file. The cluster
+    needs LONG_LEASES, unless `lease_ms` is short."""
 
     def __init__(self, cluster, name, to, tls=False, more="", lease_ms=60000):
         self.cluster, self.name = cluster, name
@@ -64,13 +65,13 @@ class Gateway:
         return float(re.search(rf"^{re.escape(name)} (\S+)$", self.metrics(), re.M)[1])
 
     def grant(self, below="*", **fields):
-        """A grant that the gateway knows of."""
+        """Creates a grant and waits until the gateway has received it."""
         grant = self.cluster.request_active(resource=f"mcp/{self.name}/{below}", actions=("call", "read", "get"), **fields)
         self.catch_up(grant.id)
         return grant.id
 
     def token(self, below="*", user="dev1", **fields):
-        """A grant, and its token."""
+        """Returns a new grant and its token."""
         grant = self.grant(below, **fields)
         token = self.cluster.lapse(user, "token", grant).stdout.strip()
         self.catch_up(grant)
@@ -82,7 +83,8 @@ class Gateway:
 
 
 class Raw:
-    """Each request has a connection of its own. `begin` and `post` take a message as it is; `request` makes one of the old version, `new` of the new."""
+    """An HTTP client that opens one connection per request. `begin` and `post` send a message unchanged. `request` builds a message of the old
+    protocol version, and `new` builds one of the new version."""
 
     def __init__(self, gateway, token):
         self.port, self.headers, self.ids = gateway.port, {"Authorization": f"Bearer {token}"} if token else {}, itertools.count()
@@ -95,7 +97,7 @@ class Raw:
 
     @staticmethod
     def finish(connection):
-        """The response, with `text`, all its `messages`, and the last one's `result` and `error`."""
+        """Returns the response, with its `text`, all its `messages`, and the `result` and `error` of the last message."""
         response = connection.getresponse()
         response.text = response.read().decode()
         connection.close()
@@ -118,7 +120,7 @@ class Raw:
         return self.request(method, usual | (headers or {}), _meta=META, **params)
 
     def initialize(self):
-        """Later requests are in this session."""
+        """Starts a session, which later requests use."""
         self.greeting = self.request("initialize", **INITIALIZE)
         self.session = self.greeting.getheader("Mcp-Session-Id")
         self.headers |= {"Mcp-Session-Id": self.session, "MCP-Protocol-Version": "2025-11-25"}

@@ -1,4 +1,4 @@
-"""The official MCP servers and clients from npm, for tests. Import this first: it finds the other helpers.
+"""Runs the official MCP servers and clients from npm for tests. Import this module first, because it sets the module path.
 
     with Server(directory) as server, Agents() as agents:
         agent = agents.connect("old", url=server.url("old"), token="lps_...")
@@ -6,8 +6,7 @@
         server.wait("began", tag="a")
         assert text_of(agent.call("echo", tag="hello")) == "hello"
 
-The packages are fetched once for each build directory; without a network the test ends with 77 (skipped). server.mjs lists the tools.
-"""
+The packages are fetched once per build directory. Without a network, the test exits with 77 (skipped). server.mjs lists the tools."""
 
 import collections
 import concurrent.futures
@@ -26,15 +25,15 @@ sys.path.insert(0, str(HERE.parent))
 from harness import BUILD, WAIT_TIMEOUT_S, ROOT, eventually, free_ports  # noqa: E402
 
 PACKAGES = [f"@modelcontextprotocol/{name}" for name in ("client@2.6.0", "server@2.6.0", "node@2.1.2", "sdk@1.32.3")] + ["zod@4", "undici@6"]
-# Release 1; release 2 as it comes, which speaks the old version; release 2 with the version 2026-07-28.
+# The clients are SDK release 1, release 2 with its default (old) protocol version, and release 2 with protocol version 2026-07-28.
 CLIENTS = "1.x", "old", "new"
-NODE_FLAGS = []  # a test may add some before it starts anything
+NODE_FLAGS = []  # A test may add flags before it starts any process.
 FOR_NODE_18 = ["--experimental-global-webcrypto", "--import", "data:text/javascript," + "".join(
     f"Object.defineProperty(Array.prototype, '{new}', {{value(...a) {{ return [...this].{old}(...a); }}}});" for new, old in (("toReversed", "reverse"), ("toSorted", "sort")))]
 
 
 def fetch(name, packages):
-    """The directory that has their node_modules."""
+    """Installs the packages if necessary, and returns the directory that contains their node_modules."""
     with open(BUILD / f"{name}.lock", "w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         code = subprocess.run(["bash", "-c", '. "$0"; npm_fetch "$@"', ROOT / "scripts/lib.sh", BUILD, name, *packages]).returncode
@@ -45,16 +44,17 @@ def fetch(name, packages):
 
 @functools.cache
 def node(script):
-    """The command that runs a script of this directory. Node looks for packages beside a script, so it is linked to where they are."""
+    """Returns the command that runs a script of this directory. Node.js resolves packages relative to a script, so the script is linked into the
+    package directory."""
     link = fetch("mcp-peers", PACKAGES) / script
     with contextlib.suppress(FileExistsError):
         link.symlink_to(HERE / script)
-    # The packages want Node 20; Debian 12's Node 18 lacks the global `crypto`, and two methods of arrays.
+    # The packages require Node.js 20. Debian 12's Node.js 18 lacks the global `crypto` and two array methods.
     is_18 = subprocess.run(["node", "--version"], capture_output=True, text=True, check=True).stdout.startswith("v18.")
     return ["node", "--preserve-symlinks-main", *FOR_NODE_18 * is_18, *NODE_FLAGS, str(link)]
 
 
-fetch("mcp-peers", PACKAGES)  # now, so that a missing network skips the file and doesn't fail its first case
+fetch("mcp-peers", PACKAGES)  # Fetch at import time, so that a missing network skips the file instead of failing its first test.
 
 
 def text_of(result):
@@ -68,7 +68,8 @@ def is_alive(pid):
 
 
 class Server:
-    """As a context: one process that serves HTTP. Without: the journal of the processes that `command` starts."""
+    """As a context manager, runs one MCP server process that serves HTTP. Otherwise, only reads the journal of the processes that `command`
+    starts."""
 
     def __init__(self, directory, name="server"):
         self.journal = pathlib.Path(directory) / f"{name}.journal"
@@ -78,7 +79,7 @@ class Server:
         self.port, = free_ports(1)
         self.process = subprocess.Popen([*self.command("http"), str(self.port)], stdin=subprocess.DEVNULL)
         eventually("the MCP server listens", lambda: self.process.poll() is not None or self.events("started", pid=self.process.pid))
-        assert self.process.poll() is None, "the MCP server has ended"
+        assert self.process.poll() is None, "the MCP server has exited"
         return self
 
     def __exit__(self, *_):
@@ -86,16 +87,17 @@ class Server:
         self.process.wait()
 
     def url(self, kind):
-        """"new": release 2, all versions; "old": release 1 with sessions; "plain": release 1 without, answers in JSON."""
+        """Returns a server URL. "new" is release 2 with all versions, "old" is release 1 with sessions, and "plain" is release 1 without sessions
+        and with JSON responses."""
         return f"http://127.0.0.1:{self.port}/{kind}"
 
     def command(self, kind):
-        """Of a server over standard input: "new" or "old"."""
+        """Returns the command that starts a stdio server. `kind` is "new" or "old"."""
         return [*node("server.mjs"), str(self.journal), kind]
 
     def events(self, event, **fields):
-        """"began", "cancelled", "ended" (tool, tag), "read", "prompted", "http" (method, path, headers), "started"; each has `pid`, and `at`
-        by the clock of time.monotonic()."""
+        """Returns the journal's events of one type: "began", "cancelled", "ended" (tool, tag), "read", "prompted", "http" (method, path, headers)
+        or "started". Each event has a `pid`, and a timestamp `at` on the clock of time.monotonic()."""
         whole_lines = self.journal.read_text().split("\n")[:-1]
         return [each for each in map(json.loads, whole_lines) if each["event"] == event and fields.items() <= each.items()]
 
@@ -108,7 +110,7 @@ class Server:
 
 
 class McpError(Exception):
-    """What the official client threw. A result with isError is not thrown."""
+    """An exception that the official client threw. A result with isError does not raise it."""
 
     def __init__(self, message, code):
         super().__init__(message)
@@ -116,7 +118,7 @@ class McpError(Exception):
 
 
 class Agents:
-    """One process that plays any number of agents."""
+    """One process that simulates any number of AI agents."""
 
     def __enter__(self):
         self.process = subprocess.Popen(node("agents.mjs"), stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, bufsize=1)
@@ -151,8 +153,8 @@ class Agents:
         return future
 
     def connect(self, version, url=None, token=None, headers=None, tls=None, command=None, env=None):
-        """`version`: one of CLIENTS. Either `url`, with a bearer `token` or `tls` = {"ca": FILE, "cert": FILE, "key": FILE}; or the `command` of a
-        server over standard input, with `env`."""
+        """Connects a new agent. `version` is one of CLIENTS. For HTTP, pass `url` with a bearer `token` or with `tls` = {"ca": FILE, "cert": FILE,
+        "key": FILE}. For stdio, pass the server's `command` and `env`."""
         agent = Agent(self, f"agent{next(self.numbers)}")
         headers = (headers or {}) | ({"Authorization": f"Bearer {token}"} if token else {})
         agent.connected = self.order("connect", agent=agent.name, version=version, url=url, headers=headers, tls=tls, command=command, env=env).result(WAIT_TIMEOUT_S)
@@ -160,17 +162,18 @@ class Agents:
 
 
 class Agent:
-    """`connected` has the version, the session's id, and the pid of the command. `heard` lists notifications and the client's complaints."""
+    """One connected client. `connected` has the protocol version, the session ID and the PID of the command. `heard` lists the notifications and
+    client errors."""
 
     def __init__(self, agents, name):
         self.agents, self.name, self.heard = agents, name, agents.heard[name]
 
     def invoke(self, method, params=None, timeout_s=WAIT_TIMEOUT_S):
-        """A method of the official Client ("listTools", "readResource", ...). Returns a Future."""
+        """Calls a method of the official Client, such as "listTools" or "readResource". Returns a Future."""
         return self.agents.order("invoke", agent=self.name, method=method, params=params or {}, timeout_ms=timeout_s * 1000)
 
     def begin(self, tool, **arguments):
-        """Returns a Future."""
+        """Starts a tool call and returns a Future."""
         return self.invoke("callTool", {"name": tool, "arguments": arguments})
 
     def call(self, tool, **arguments):

@@ -1,10 +1,11 @@
-// MCP servers from the official code, with tools for tests. They write down what happens, so that tests ask them and not Lapse.
+// MCP servers built on the official SDK, with tools for tests. They write a journal, so that tests can check the server's view instead of Lapse's.
 //
 //   server.mjs JOURNAL http PORT   /new: release 2, all versions, no sessions; /old: release 1 with sessions and resumption;
 //                                  /plain: release 1 without sessions, answers in JSON; /locked: /new with the secret "s3"
 //   server.mjs JOURNAL new|old     release 2 or 1 over standard input
 //
-// JOURNAL gets a line of JSON for each event; `at` is CLOCK_MONOTONIC in seconds. A file JOURNAL.TAG lets the calls with that tag finish.
+// JOURNAL receives one line of JSON per event, in which `at` is CLOCK_MONOTONIC in seconds. Creating the file JOURNAL.TAG lets the calls with that
+// tag finish.
 import { randomUUID } from "node:crypto";
 import { appendFileSync, existsSync } from "node:fs";
 import { createServer } from "node:http";
@@ -29,12 +30,12 @@ const TOOLS = {
   query: ({ table }) => ({ ...text(`rows of ${table}`), structuredContent: { rows: 3 } }),
   secret: () => text(process.env.SERVER_SECRET ?? ""),
   large: ({ bytes }) => text("x".repeat(bytes)),
-  slow: (args, call) => work(args, call, true), // stops when it is cancelled
-  stubborn: (args, call) => work(args, call, false), // doesn't
+  slow: (args, call) => work(args, call, true), // Stops when it is cancelled.
+  stubborn: (args, call) => work(args, call, false), // Ignores cancellation.
   ask: (args, call) => call.ask(),
 };
 
-// `callOf` hides how the releases differ.
+// Registers the tools. `callOf` hides the differences between the SDK releases.
 function equip(server, callOf) {
   const inputSchema = z.looseObject({ tag: z.string().default(""), ms: z.number().optional(), bytes: z.number().optional(), table: z.string().optional() });
   for (const [tool, run] of Object.entries(TOOLS))
@@ -78,7 +79,7 @@ async function oldServers() {
   }));
 }
 
-// What a client that resumes a stream has missed.
+// Stores events for replay to a client that resumes a stream.
 function eventStore() {
   const events = [];
   return {

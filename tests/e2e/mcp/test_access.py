@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""What an agent may call through `lapse mcp`, and how it gets what is missing. Whether a tool has run, the server says."""
+"""Tests which tools an AI agent may call through `lapse mcp`, and how it obtains missing grants. The server's journal shows whether a tool has
+run."""
 
 import contextlib
 import itertools
@@ -14,7 +15,7 @@ from gateway import Gateway
 from harness import DOMAIN, LONG_LEASES, ROOT, Cluster, eventually, messages, principal, refused
 
 GUIDE = (ROOT / "docs/guides/ai-agents.md").read_text().partition("## Control access to tools")[2]
-# The guide's policy and settings, and a few rules more.
+# The policy and settings of the guide, with a few additional rules.
 POLICY = re.search(r"```yaml\n(.*?)```", GUIDE, re.S)[1] + """
   - {name: counted, requesters: [spiffe://example.org/agent/*], resources: [mcp/db/slow], max_uses: 2, approval: {automatic: true}}
   - {name: bound, requesters: [spiffe://example.org/agent/*], resources: [mcp/db/large], max_duration: 1m, binding: [spiffe_id, certificate, network],
@@ -41,7 +42,7 @@ def setUpModule():
 
 
 def new_agent(version="new", by_token=False, requester=None, action="connect"):
-    """With a name of its own: `user` to the harness, `subject` to the cluster."""
+    """Connects an agent with a unique name, which is `user` in the harness and `subject` in the cluster."""
     user = f"a{next(numbers)}"
     subject = f"spiffe://{DOMAIN}/agent/{user}"
     cluster.pki.issue(user, f"agent/{user}")
@@ -92,7 +93,7 @@ class Access(unittest.TestCase):
         for word in ("The call was not made", *words):
             self.assertIn(word, text_of(result))
 
-    def test_the_list_shows_what_the_agent_has_or_may_ask_for_and_the_rest_cannot_be_called(self):
+    def test_list_shows_granted_and_requestable_tools_and_others_cannot_be_called(self):
         for version in CLIENTS:
             with self.subTest(client=version):
                 agent = new_agent(version)
@@ -106,7 +107,7 @@ class Access(unittest.TestCase):
                 self.assertEqual(required, {"echo": [], "drop_db": ["lapse_reason"], "large": ["lapse_ticket"]})
                 self.assert_refused(agent.call("wipe_db", lapse_reason="why not"), "mcp/db/wipe_db", "no rule")
         self.assertEqual(server.events("began", tool="wipe_db"), [])
-        self.assertEqual(grants_of(agent, "*"), [], "a list requests nothing")
+        self.assertEqual(grants_of(agent, "*"), [], "listing tools must not create a request")
         self.assertIn("mcp/db/wipe_db", cluster.lapse(agent.user, "why", code=None).stdout)
         self.assertEqual([prompt["name"] for prompt in agent.invoke("listPrompts").result()["prompts"]], ["greeting"])
         self.assertEqual(agent.invoke("listResources").result()["resources"], [])
@@ -115,7 +116,7 @@ class Access(unittest.TestCase):
             agent.invoke("readResource", {"uri": "test://plans"}).result()
         self.assertEqual(server.events("read"), [])
 
-    def test_what_a_rule_allows_at_once_is_requested_once_and_the_server_never_sees_the_reason(self):
+    def test_automatic_grant_is_requested_once_and_the_server_never_sees_the_reason(self):
         for by_token in False, True:
             agent = new_agent(by_token=by_token)
             calls = [agent.begin("echo", tag=agent.user, lapse_reason="to say\nhello \u202e" + "ä" * 2000) for _ in range(10)]
@@ -139,7 +140,7 @@ class Access(unittest.TestCase):
         self.assert_refused(agent.call("drop_db", tag=agent.user), "lapse_reason")
         self.assertEqual(len(server.events("began", tag=agent.user)), 1)
 
-    def test_a_call_that_cannot_wait_any_longer_says_how_to_go_on_and_a_denial_is_read(self):
+    def test_approval_timeout_explains_the_next_step_and_a_denial_is_returned(self):
         agent = new_agent()
         with settings("wait-ms = 100"):
             calls = [agent.begin("drop_db", tag=agent.user, lapse_reason=f"reason {n}") for n in range(10)]
@@ -157,7 +158,7 @@ class Access(unittest.TestCase):
         self.assert_refused(call.result(), "still no")
         self.assertEqual(server.events("began", tag=agent.user), [])
 
-    def test_an_agent_that_gives_up_waiting_has_not_called(self):
+    def test_tool_is_not_called_when_the_agent_stops_waiting(self):
         agent = new_agent("old")
         call = agent.begin("drop_db", tag="given up", lapse_reason="perhaps")
         request = pending(agent, "drop_db")
@@ -189,7 +190,7 @@ class Access(unittest.TestCase):
         self.assert_refused(agent.call("query", tag="other"), '"table"')
         self.assertEqual(server.events("began", tag="other"), [])
 
-    def test_a_request_has_the_terms_that_its_rule_wants(self):
+    def test_request_has_the_parameters_that_its_rule_requires(self):
         agent = new_agent()
         self.assert_refused(agent.call("large", bytes=1), "lapse_ticket")
         self.assertEqual(text_of(agent.call("large", bytes=1, lapse_ticket="T-1")), "x")
@@ -224,12 +225,12 @@ class Access(unittest.TestCase):
         grant = grants_of(agent, "slow")[0].id
         eventually("the call is an exposure", lambda: any(listed.grant_id == grant for each in cluster.exposures(f"mcp-{gateway.name}") for listed in each.grants))
 
-    def test_a_call_ends_with_the_token_that_it_came_with(self):
+    def test_call_ends_with_the_grant_of_its_token(self):
         agent = new_agent(by_token=True)
         call = agent.begin("stubborn", tag=agent.user)
         server.wait("began", tag=agent.user)
         revoked = cluster.lapse("operator", "revoke", agent.token_grant, "--reason", "stolen", code=None)
-        self.assertNotEqual(revoked.returncode, 0, "the tool goes on, and the revocation says so")
+        self.assertNotEqual(revoked.returncode, 0, "the tool is still running, so the revocation must not succeed")
         self.assertTrue(call.result()["isError"])
         server.wait("cancelled", tag=agent.user)
         self.assertEqual(state_of(grants_of(agent, "stubborn")[0]), "ACTIVE")
@@ -238,21 +239,21 @@ class Access(unittest.TestCase):
         self.assertEqual(server.events("began", tag="after"), [])
         server.release(agent.user)
 
-    def test_a_token_finds_its_grant_behind_events_that_the_gateway_does_not_hear(self):
+    def test_token_finds_its_grant_despite_events_that_the_gateway_does_not_receive(self):
         agent = new_agent(by_token=True)
         cluster.grants(agent.user, "Request", resource="mcp/db/echo", actions=["call"], justification="its own", duration_ms=600_000)
         cluster.lapse("operator", "cluster", "roles", "set", "user:auditor", "auditor", "requester")
         self.assertEqual(text_of(agent.call("echo", tag="x")), "x")
         self.assertEqual(len(grants_of(agent, "echo")), 1)
 
-    def test_who_requests_a_token_for_another_does_not_become_them(self):
+    def test_requesting_a_token_for_another_subject_does_not_impersonate_them(self):
         agent = new_agent(by_token=True, requester="dev1")
         cluster.grants(agent.user, "Request", resource="mcp/db/echo", actions=["call"], justification="its own", duration_ms=600_000)
         self.assertEqual(agent.tools(), {})
         self.assert_refused(agent.call("echo", tag=agent.user), "another principal requested")
         self.assertEqual(server.events("began", tag=agent.user), [])
 
-    def test_in_a_task_the_budget_counts_and_a_detour_is_held(self):
+    def test_task_budget_applies_and_a_detour_needs_manual_approval(self):
         agent = new_agent(by_token=True, action="work")
         agent.tools()
         results = [call.result() for call in [agent.begin(tool, tag=agent.user, ms=0) for tool in ("echo", "stubborn") * 3]]
@@ -278,7 +279,7 @@ class Access(unittest.TestCase):
             self.assert_refused(agent.call("stubborn", lapse_reason="please"), "lapse request")
         self.assertEqual(grants_of(agent, "stubborn"), [])
 
-    def test_a_request_outlives_its_gateway_and_a_silent_cluster_lets_no_new_tool_run(self):
+    def test_request_outlives_its_gateway_and_an_unreachable_cluster_allows_no_new_tool(self):
         with Gateway(cluster, "db2", server.url("new"), tls=True) as other:
             text = other.file.read_text().replace("name = db2", "name = db")
         other.file.write_text(text)
@@ -307,7 +308,7 @@ class Access(unittest.TestCase):
             cluster.nodes[0].resume()
         self.assertEqual(server.events("began", tag="silent"), [])
 
-    def test_everybody_previews_their_own_requests_and_only_doors_those_of_others(self):
+    def test_users_preview_their_own_requests_and_only_points_preview_those_of_others(self):
         agent = new_agent()
         items = [{"resource": f"mcp/db/{tool}", "action": "call"} for tool in ("echo", "drop_db", "wipe_db")]
         names = messages("grants").Availability.Name

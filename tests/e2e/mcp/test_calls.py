@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""`lapse mcp -- COMMAND`, and the verdict of each call. Whether a call has ended, the server's journal and the process table say."""
+"""Tests `lapse mcp -- COMMAND` and the verdict of each tool call. The server's journal and the process table show whether a call has ended."""
 
 import contextlib
 import json
@@ -38,7 +38,7 @@ def parent_of(pid):
 
 
 def grant_on(resource):
-    """And its token."""
+    """Returns a new grant for the resource, and its token."""
     grant = cluster.request_active(resource=f"mcp/{resource}", actions=("call",)).id
     return grant, cluster.lapse("dev1", "token", grant).stdout.strip()
 
@@ -52,7 +52,7 @@ def ended_by(grant, code):
 
 
 def checks_of(grant):
-    """Of the evidence, as soon as it has the end of each call."""
+    """Returns the checks of the grant's evidence, as soon as the evidence has the end of every tool call."""
     def attempt():
         done = subprocess.run([LAPSE, "evidence", grant, "--output", "json"], env=cluster.environment("auditor"), capture_output=True, text=True)
         document = json.loads(done.stdout)
@@ -62,7 +62,7 @@ def checks_of(grant):
 
 class Command(unittest.TestCase):
     def prepare(self, name, kind="old", lease_ms=50000, point=""):
-        """The server stands behind a shell, as behind npx. It leaves a process in another session that ignores SIGTERM."""
+        """The server is started through a shell, as npx does. It leaves a process in another session that ignores SIGTERM."""
         self.server, self.left = Server(cluster.dir, name), cluster.dir / f"{name}.left"
         certificate, key, ca = cluster.pki.files("proxy1")
         self.file = cluster.dir / f"{name}.conf"
@@ -80,7 +80,7 @@ class Command(unittest.TestCase):
         return [pid for pid in self.processes() if is_alive(pid)]
 
     def start(self, command=None, user=None):
-        """For a test that writes the lines itself. `user` has made the pipe."""
+        """Starts the gateway for a test that writes protocol messages directly. `user` owns the pipe."""
         read, write = os.pipe()
         if user is not None:
             os.fchown(read, user, -1)
@@ -127,13 +127,13 @@ class Command(unittest.TestCase):
         self.assertEqual(checks_of(grant)["Calls"]["detail"], "2 calls have ended")
         agent.close()
 
-    def test_G5_the_processes_end_with_a_gateway_that_is_killed_or_stands_still(self):
+    def test_G5_processes_are_terminated_when_the_gateway_is_killed_or_frozen(self):
         for how in signal.SIGKILL, signal.SIGSTOP:
             with self.subTest(how=how.name):
                 self.prepare(how.name.lower(), lease_ms=3000)
                 gateway, _ = self.start()
 
-                def runs():  # a busy machine may cost the short lease a call
+                def runs():  # A busy machine may cause the short lease to reject a call.
                     self.say("tools/call", name="stubborn", arguments={})
                     return any(is_alive(each["pid"]) for each in self.server.events("began"))
                 eventually("a call runs", runs, pause_s=0.5)
@@ -157,7 +157,7 @@ class Command(unittest.TestCase):
         cluster.nodes[0].pause()
         self.addCleanup(cluster.nodes[0].resume)
         gateway.send_signal(signal.SIGSTOP)
-        time.sleep(4.5)  # The keeper must not act after the lease and LIMIT_MCP_STOP_MS.
+        time.sleep(4.5)  # The supervisor must not act after the lease and LIMIT_MCP_STOP_MS.
         gateway.send_signal(signal.SIGCONT)
         self.say("ping")
         self.assertIn("STALE", next(line for line in gateway.stdout if b'"ping"' in line).decode())
@@ -165,7 +165,7 @@ class Command(unittest.TestCase):
         self.server.release("kept")
         self.assertEqual(text_of(json.loads(gateway.stdout.readline())["result"]), "done kept")
 
-    def test_the_keeper_of_a_frozen_gateway_enforces_the_maximum_and_the_deadline(self):
+    def test_supervisor_of_a_frozen_gateway_enforces_the_maximum_and_the_deadline(self):
         self.start_kept_call("maximum", "stubborn", "max-stale-ms = 1000\n").send_signal(signal.SIGSTOP)
         eventually("the keeper has terminated the server at the maximum", lambda: not self.alive())
 
@@ -184,7 +184,7 @@ class Command(unittest.TestCase):
         eventually("the keeper has terminated the server at the deadline", lambda: not self.alive())
 
     def start_stubborn_call(self):
-        """Returns the gateway and the IDs of its two keepers, the inner one first."""
+        """Returns the gateway and the PIDs of its two supervisors, the inner one first."""
         gateway, _ = self.start()
         self.say("tools/call", name="stubborn", arguments={})
         keeper = parent_of(parent_of(self.server.wait("began")[0]["pid"]))
@@ -193,7 +193,7 @@ class Command(unittest.TestCase):
         return gateway, keepers
 
     def start_successor(self):
-        """Its standard error is in self.log."""
+        """Starts a successor of the gateway, which writes its standard error to self.log."""
         self.log = self.file.with_suffix(".log")
         gateway = subprocess.Popen(self.command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=self.enterContext(self.log.open("w")), env=os.environ | {"LAPSE_TOKEN": self.token})
         self.addCleanup(gateway.communicate)
@@ -203,11 +203,11 @@ class Command(unittest.TestCase):
         gateway, keepers = self.start_stubborn_call()
         for pid in *keepers, gateway.pid:
             kill(pid, signal.SIGSTOP)
-        # While the gateway is paused it holds its number, so a gateway that listens on a port takes its ID.
+        # A paused gateway keeps its instance number reserved, so the test gives the same ID to a gateway that listens on a port.
         elsewhere = Gateway(cluster, "paused", self.shell)
         elsewhere.file.write_text(elsewhere.file.read_text().replace("id = mcp-paused", f"id = paused-1\nstate-directory = {cluster.dir}/elsewhere"))
         with elsewhere:
-            time.sleep(1)  # for its scan
+            time.sleep(1)  # Allows time for the new gateway's scan.
             self.assertIn("NOT ENDED: paused-1", revoke(self.grant, 7).stderr)
         self.assertEqual(len(self.alive()), 2)
         gateway.kill()
@@ -217,14 +217,14 @@ class Command(unittest.TestCase):
         self.assertEqual(self.alive(), [])
         cluster.lapse("dev1", "barrier", self.grant)
 
-    def test_G5_a_successor_resolves_nothing_while_a_process_may_have_survived_its_keepers(self):
+    def test_G5_a_successor_resolves_nothing_while_a_process_may_have_survived_its_supervisors(self):
         self.prepare("three", lease_ms=3000)
         self.file.write_text(self.file.read_text().replace("level = error", "level = warn"))
         cgroup = self.enter_new_cgroup()
         gateway, keepers = self.start_stubborn_call()
         self.command = self.command[self.command.index(LAPSE):]
         server = self.server.events("began")[0]["pid"]
-        self.addCleanup(os.close, os.open(f"/proc/{server}/fd/0", os.O_WRONLY))  # or this server would end with its input
+        self.addCleanup(os.close, os.open(f"/proc/{server}/fd/0", os.O_WRONLY))  # Keeps the server's input open, because the server would exit at its end.
         for how in signal.SIGSTOP, signal.SIGKILL:
             for pid in *keepers, gateway.pid:
                 kill(pid, how)
@@ -261,7 +261,7 @@ class Command(unittest.TestCase):
         gateway, _ = self.start()
         pid = self.server.events("started")[0]["pid"]
         os.kill(pid, signal.SIGSTOP)
-        self.say("tools/call", name="drop_db", arguments={"more": "x" * 500_000})  # more than a pipe holds
+        self.say("tools/call", name="drop_db", arguments={"more": "x" * 500_000})  # The request exceeds the capacity of a pipe.
         eventually("the call is listed", lambda: "drop_db" in cluster.lapse("dev1", "sessions").stdout)
         revoke(grant, 0)
         os.kill(pid, signal.SIGCONT)
@@ -280,14 +280,14 @@ class Command(unittest.TestCase):
         eventually("the gateway resolves the exposure", lambda: not cluster.exposures("stuck-1"))
         self.assertEqual(self.alive(), [])
 
-    def test_gateways_of_one_file_run_side_by_side_and_a_server_that_cannot_start_is_an_answer(self):
+    def test_gateways_share_a_configuration_file_and_a_failed_server_start_returns_an_error(self):
         self.prepare("many")
         for _ in range(2):
             _, answer = self.start([LAPSE, "mcp", "--config", self.file, "--", "sh", "-c", "exit 3"])
             self.assertIn("exited with code 3", answer["error"]["message"])
         self.assertEqual(re.findall(r"^(many-\d) .* while-running +registered", cluster.lapse("operator", "points").stdout, re.M), ["many-1", "many-2"])
 
-    def test_wrong_uses(self):
+    def test_invalid_usage_is_explained(self):
         self.prepare("wrong")
         for token, command, words in ("", "cat", "LAPSE_TOKEN"), (self.token, "no-such-server", "no-such-server"), (self.token, "cat", "pipes"):
             done = subprocess.run([LAPSE, "mcp", "--config", self.file, "--", command], stdin=subprocess.DEVNULL, capture_output=True, text=True,
@@ -295,7 +295,7 @@ class Command(unittest.TestCase):
             self.assertEqual((done.returncode, done.stdout), (64, ""), done.stderr)
             self.assertIn(words, done.stderr)
 
-    def test_the_manual_page_has_every_setting_and_settings_that_are_right(self):
+    def test_manual_page_lists_every_setting_and_its_examples_are_valid(self):
         page = (ROOT / "docs/man/lapse-mcp.5").read_text()
         for source in "config.c", "access.c", "mapping.c":
             for key in re.findall(r'^    \{(?:"\w+"|NULL), "([\w-]+)", ', (ROOT / "client/enforce/mcp" / source).read_text(), re.M):
@@ -307,7 +307,7 @@ class Command(unittest.TestCase):
         cluster.lapse("proxy1", "mcp", "--config", file, "--check-config", "--", "cat")
 
     @unittest.skipUnless(os.geteuid() == 0, "only root can give a pipe to another user")
-    def test_an_agent_of_another_user_is_not_only_advised(self):
+    def test_access_is_enforced_for_an_agent_that_runs_as_another_user(self):
         self.prepare("other")
         gateway, _ = self.start(user=SOMEBODY_ELSE)
         self.say("tools/call", name="echo", arguments={})
@@ -352,7 +352,7 @@ class Url(unittest.TestCase):
         self.server.wait("began", tag=tag)
         return grant, raw
 
-    def test_G5_a_call_that_was_only_asked_to_stop_is_named_and_that_is_no_success(self):
+    def test_G5_call_with_only_a_cancellation_request_is_reported_and_is_no_success(self):
         grant, _ = self.begin("asked")
         done = revoke(grant, 7)
         self.assertEqual(self.server.events("ended", tag="asked"), [])
@@ -374,7 +374,7 @@ class Url(unittest.TestCase):
         eventually("the cluster attests the exposure", lambda: not cluster.exposures("mcp-brief"))
         cluster.lapse("dev1", "barrier", grant)
 
-    def test_G5_a_call_that_was_stopped_before_is_named_by_the_revocation_too(self):
+    def test_G5_revocation_also_reports_a_call_that_was_cancelled_earlier(self):
         grant, _ = self.begin("before")
         session, = eventually("the call is listed", lambda: cluster.lapse("dev1", "sessions", "--point", "mcp-url", "--output", "id").stdout.split())
         self.assertIn(ASKED, cluster.lapse("dev1", "sessions", "terminate", session, "--reason", "enough", code=7).stderr)
@@ -409,11 +409,11 @@ class Url(unittest.TestCase):
             cluster.lapse("operator", "revoke", unrelated)
             done = cluster.lapse("operator", "revoke", top, code=7)
             self.assertIn(ASKED, done.stderr)
-            self.assertNotIn("has ended, with", done.stdout, "that is no task")
+            self.assertNotIn("has ended, with", done.stdout, "the parent grant is not a task")
 
-            task = request("mcp/elsewhere/*")  # this gateway never hears of that grant
+            task = request("mcp/elsewhere/*")  # This grant is outside the gateway's scope.
             call_and_complete(request("mcp/later/stubborn", "--task-id", task), "task")
-            cluster.lapse("operator", "revoke", task, "--until", "committed")  # killed gateways of other cases are in its scope
+            cluster.lapse("operator", "revoke", task, "--until", "committed")  # The task's scope includes gateways that other tests have killed.
             receipt = eventually("the gateway has answered", lambda: re.search(
                 rf"mcp-later +(ENFORCED|RECEIVED +\S.*{ASKED})", cluster.lapse("operator", "barrier", task, code=None).stdout))
             self.assertIn(ASKED, receipt[1])
@@ -426,14 +426,14 @@ class Url(unittest.TestCase):
             cluster.nodes[0].start()
             cluster.wait_ready()
             cluster.lapse("dev1", "revoke", grant, "--until", "committed")
-            for _ in range(80):  # three events each, over a ring of 200
+            for _ in range(80):  # Each iteration emits three events, which overflows the ring of 200.
                 cluster.request_active(resource="noise/x")
         finally:
             self.gateway.process.send_signal(signal.SIGCONT)
         eventually("the barrier is done", lambda: cluster.lapse("dev1", "sessions", "--terminated-by", grant, code=None).returncode == 7)
         self.assertEqual([call["tool_call_outcome"] for call in ended_by(grant, 7)], ["TOOL_CALL_CANCEL_REQUESTED"])
 
-    def test_whether_the_server_needs_its_secret_is_tried_and_not_believed(self):
+    def test_gateway_verifies_that_the_server_requires_its_secret(self):
         for kind, advisory in ("locked", False), ("plain", True):
             with self.subTest(kind), Gateway(cluster, kind, self.server.url(kind), more=f"[server]\nsecret-file = {self.secret}\n") as gateway:
                 eventually("the gateway has tried", lambda: "without the gateway's secret" in gateway.log())

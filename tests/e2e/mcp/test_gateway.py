@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""`lapse mcp --to URL` between the official clients and servers, of old and new versions. Whether a tool has run, the server says."""
+"""Tests `lapse mcp --to URL` between the official clients and servers, with old and new protocol versions. The server's journal shows whether a
+tool has run."""
 
 import base64
 import contextlib
@@ -81,7 +82,7 @@ class Passing(unittest.TestCase):
             self.assertNotEqual(seen["headers"].get("mcp-session-id"), raw.session)
         self.assertNotIn(token, gateways["old"].log())
 
-    def test_a_question_of_the_new_version_costs_one_use(self):
+    def test_elicitation_in_the_new_version_costs_one_use(self):
         grant, token = gateways["new"].token(max_uses=2)
         agent = agents.connect("new", url=gateways["new"].url, token=token)
         self.assertEqual(text_of(agent.call("ask")), f"yes from {agent.name}")
@@ -94,7 +95,7 @@ class Passing(unittest.TestCase):
 class Ending(unittest.TestCase):
     PAIRS = ("old", "1.x"), ("old", "old"), ("new", "new"), ("new", "old"), ("plain", "1.x")
 
-    def test_G5_a_revocation_cancels_each_call_in_the_way_of_its_version(self):
+    def test_G5_revocation_cancels_each_call_as_its_protocol_version_specifies(self):
         for kind, version in self.PAIRS:
             with self.subTest(server=kind, client=version):
                 gateway, tag = gateways[kind], f"revoked-{kind}-{version}"
@@ -102,7 +103,7 @@ class Ending(unittest.TestCase):
                 agent = agents.connect(version, url=gateway.url, token=token)
                 call = agent.begin("stubborn", tag=tag)
                 server.wait("began", tag=tag)
-                # The tool goes on, so the revocation must not say that it has ended.
+                # The tool keeps running, so the revocation must not report that it has ended.
                 self.assertIn(f"mcp-{kind}", revoke(grant, code=7).stderr)
                 self.assertTrue(call.result()["isError"])
                 self.assertIn("REVOKED: enough", text_of(call.result()))
@@ -114,13 +115,14 @@ class Ending(unittest.TestCase):
                 self.assertEqual(server.events("began", tag=f"{tag}-after"), [])
                 agent.close()
 
-    def test_G5_a_server_that_stands_still_begins_no_call_after_the_revocation(self):
+    def test_G5_frozen_server_starts_no_call_after_the_revocation(self):
         for kind in "old", "new":
             grant, token = gateways[kind].token()
             raw, tag = Raw(gateways[kind], token).initialize(), f"behind-{kind}"
             first = raw.begin(call_of(raw, "slow", tag=tag))
             server.wait("began", tag=tag)
-            raw.post({"jsonrpc": "2.0", "method": "notifications/cancelled", "params": {"requestId": 1}})  # so one call has its verdict already
+            # This gives one call its verdict before the revocation.
+            raw.post({"jsonrpc": "2.0", "method": "notifications/cancelled", "params": {"requestId": 1}})
             eventually("it is over", lambda: gateways[kind].metric("lapse_mcp_calls") == 0)
             server.process.send_signal(signal.SIGSTOP)
             wake = threading.Timer(1.5, server.process.send_signal, [signal.SIGCONT])
@@ -135,7 +137,7 @@ class Ending(unittest.TestCase):
             returned = time.monotonic()
             wake.join()
             self.assertEqual(Raw(gateways[kind], gateways[kind].token()[1]).initialize().request("ping").result, {})
-            if returned - asked < 5:  # otherwise the gateway has given up, on a busy machine
+            if returned - asked < 5:  # Otherwise the gateway has timed out, which can happen on a busy machine.
                 self.assertEqual([each for each in server.events("began", tag=tag) if each["at"] > returned], [])
             eventually("all that began were cancelled", lambda: len(server.events("ended", tag=tag)) == len(server.events("began", tag=tag)))
             for call in calls:
@@ -149,7 +151,7 @@ class Ending(unittest.TestCase):
         server.wait("http", method="GET")
         deleted = len(server.events("http", method="DELETE"))
         revoke(grant, code=0)
-        self.assertEqual(Raw.finish(stream).status, 200)  # it ends, and so does the session at the server
+        self.assertEqual(Raw.finish(stream).status, 200)  # The stream closes, and the server's session ends too.
         server.wait("http", count=deleted + 1, method="DELETE")
 
     def test_the_deadline_of_its_grant_ends_a_call(self):
@@ -177,7 +179,7 @@ class Ending(unittest.TestCase):
                 server.release(tag)
                 agent.close()
 
-    def test_who_hangs_up_has_cancelled_and_cannot_resume(self):
+    def test_disconnect_cancels_the_call_and_prevents_resumption(self):
         raw = Raw(gateways["old"], gateways["old"].token()[1]).initialize()
         connection = raw.begin(raw.message("tools/call", name="slow", arguments={"tag": "hung-up"}, _meta={"progressToken": "mine"}))
         response = connection.getresponse()
@@ -204,7 +206,7 @@ class Ending(unittest.TestCase):
             server.wait("cancelled", tag="is-stopped")
             gateway.process.wait(WAIT_TIMEOUT_S)
 
-    def test_G6_a_gateway_without_its_cluster_stops_calls_and_takes_none(self):
+    def test_G6_gateway_without_its_cluster_stops_calls_and_accepts_none(self):
         with Gateway(cluster, "stale", server.url("new"), more=NO_REQUESTS, lease_ms=3000) as gateway:
             raw = Raw(gateway, gateway.token()[1])
             running = raw.begin(call_of(raw, "slow", tag="stale"))
@@ -219,7 +221,7 @@ class Ending(unittest.TestCase):
 
 
 class Refusing(unittest.TestCase):
-    """For a subject whose only grant is for `echo`."""
+    """Tests with a subject whose only grant is for `echo`."""
 
     @classmethod
     def setUpClass(cls):
@@ -235,7 +237,7 @@ class Refusing(unittest.TestCase):
     def acts(self):
         return [len(server.events("began", tool="drop_db")), len(server.events("read")), len(server.events("prompted"))]
 
-    def test_what_is_not_granted_is_neither_listed_nor_called_nor_read(self):
+    def test_ungranted_items_cannot_be_listed_called_or_read(self):
         for request in self.old.request, self.new.new:
             self.assertEqual([tool["name"] for tool in request("tools/list").result["tools"]], ["echo"])
             self.assertTrue(request("tools/call", name="drop_db", arguments={}).result["isError"])
@@ -255,7 +257,7 @@ class Refusing(unittest.TestCase):
         self.assertEqual(text_of(self.new.new("tools/call", {"Mcp-Name": encoded("echo")}, name="echo", arguments={"tag": "x"}).result), "x")
         self.assertEqual(self.new.new("ping", {"MCP-Protocol-Version": "2027-01-01"}).error["code"], -32022)
 
-    def test_what_a_server_could_read_in_another_way_is_refused(self):
+    def test_ambiguous_request_is_rejected(self):
         whole = '{"jsonrpc":"2.0","id":1,"method":"tools/call","params":{%s}}'
         for body in (whole % '"name":"echo","name":"drop_db"', whole % '"name":"echo","n\\u0061me":"drop_db"', whole % '"name":"echo","Name":"drop_db"',
                      whole % '"name":"echo\\u0000"', whole % '"name":"echo","task":{}', [call_of(self.old, "echo"), call_of(self.old, "drop_db")]):
@@ -267,11 +269,11 @@ class Refusing(unittest.TestCase):
         for method in "tasks/get", "resources/subscribe", "Tools/Call", "admin/reset":
             self.assertEqual(self.old.request(method, name="drop_db").error["code"], -32601)
         self.assertEqual(self.old.post({"jsonrpc": "2.0", "method": "tools/call", "params": {"name": "drop_db"}}).status, 202)
-        self.assertEqual(self.old.post({"jsonrpc": "2.0", "id": 0, "result": {}}).status, 202)  # nobody has asked
+        self.assertEqual(self.old.post({"jsonrpc": "2.0", "id": 0, "result": {}}).status, 202)  # This responds to a request that the server never sent.
         self.assertEqual(self.old.request("ping").result, {})
         self.assertEqual(len(server.events("http", method="POST")), posts + 1)
 
-    def test_strangers_and_web_pages_get_nowhere(self):
+    def test_unauthenticated_clients_and_web_pages_are_rejected(self):
         for token in None, "lps_" + "A" * 43, self.tokens["new"]:
             self.assertEqual(Raw(gateways["old"], token).request("initialize", **INITIALIZE).status, 401)
         for origin in "https://evil.example", "https://a.example.evil", "https://a.exampl", "https://a.example, app://b", "null", "":
@@ -302,11 +304,11 @@ class Refusing(unittest.TestCase):
 
 
 class Limits(unittest.TestCase):
-    def test_G8_a_greedy_agent_keeps_nobody_else_out(self):
+    def test_G8_greedy_agent_blocks_no_other_agent(self):
         with Gateway(cluster, "small", server.url("old"), more=f"calls-max = 2\nsessions-max = 2\n{NO_REQUESTS}") as gateway, contextlib.ExitStack() as held:
             token, other = gateway.token()[1], Raw(gateway, gateway.token(subject=principal("dev2"), user="dev2")[1])
             idle, first, second = (Raw(gateway, token).initialize() for _ in range(3))
-            self.assertEqual(idle.request("ping").status, 404)  # it has made room
+            self.assertEqual(idle.request("ping").status, 404)  # The gateway evicted the idle session.
             calls = [raw.begin(call_of(raw, "slow", tag="greedy")) for raw in (first, second)]
             server.wait("began", count=2, tag="greedy")
             self.assertIn("too many calls are in progress", text_of(first.post(call_of(first, "echo")).result))
@@ -321,8 +323,8 @@ class Limits(unittest.TestCase):
             server.release("greedy")
             self.assertEqual([text_of(Raw.finish(call).result) for call in calls], ["done greedy"] * 2)
 
-    def test_a_client_that_sends_before_it_has_read_its_answer_loses_its_connection(self):
-        """Otherwise it could fill the gateway's memory with short answers, which no limit counts."""
+    def test_client_that_pipelines_requests_is_disconnected(self):
+        """Otherwise the client could fill the gateway's memory with short responses, which count against no limit."""
         gateway = gateways["plain"]
         raw = Raw(gateway, gateway.token()[1])
         with contextlib.closing(raw.begin(call_of(raw, "large", bytes=12_000_000))) as connection:
@@ -331,7 +333,7 @@ class Limits(unittest.TestCase):
             heard = b"".join(iter(lambda: connection.sock.recv(1 << 20), b""))
         self.assertNotIn(b"path is /mcp", heard[-200:])
 
-    def test_calls_that_were_given_up_spend_no_uses_and_keep_no_worker_from_others(self):
+    def test_abandoned_calls_consume_no_uses_and_block_no_worker(self):
         gateway = gateways["plain"]
         grant, token = gateway.token(max_uses=1000)
         raw = Raw(gateway, token)
@@ -346,9 +348,10 @@ class Limits(unittest.TestCase):
         finally:
             cluster.nodes[0].resume()
         self.assertEqual(text_of(raw.post(call_of(raw, "echo", tag="x")).result), "x")
-        self.assertLessEqual(cluster.grants("dev1", "Get", grant_id=grant).grant.uses, 2 + 8)  # and those that the workers had begun
+        # The limit includes the calls that the workers had already started.
+        self.assertLessEqual(cluster.grants("dev1", "Get", grant_id=grant).grant.uses, 2 + 8)
 
-    def test_uploads_that_never_end_count_for_their_agent(self):
+    def test_unfinished_uploads_count_against_their_agent(self):
         raw = Raw(gateways["plain"], gateways["plain"].token(subject=principal("dev2"), user="dev2")[1])
         large = call_of(raw, "large", bytes=1, more="x" * 20000)
         with contextlib.ExitStack() as held:
@@ -359,8 +362,8 @@ class Limits(unittest.TestCase):
 
 
 class Certificates(unittest.TestCase):
-    def test_a_certificate_says_who_it_is_until_it_is_locked_or_revoked(self):
-        # With authorities of its own: when theirs change, the other gateways connect anew.
+    def test_certificate_authenticates_until_it_is_locked_or_revoked(self):
+        # This gateway has its own copy of the CA files, because a change to the shared files would make the other gateways reconnect.
         gateway, own = Gateway(cluster, "tls", server.url("new"), tls=True, more=NO_REQUESTS), cluster.pki.copy(cluster.dir / "own-pki")
         gateway.file.write_text(gateway.file.read_text().replace(str(cluster.pki.dir), str(own.dir)))
         with gateway:
@@ -393,7 +396,7 @@ class Certificates(unittest.TestCase):
 
 
 class Played(http.server.BaseHTTPRequestHandler):
-    """A server for what no official one does: the test gets each request from `requests`, and writes the answer's bytes itself."""
+    """A scripted server for behavior that no official server has. The test reads each request from `requests` and writes the response bytes."""
 
     def do_POST(self):
         self.message, self.over = json.loads(self.rfile.read(int(self.headers["Content-Length"]))), threading.Event()
@@ -462,7 +465,7 @@ class OddServers(unittest.TestCase):
             connection, request = self.send(call_of(self.raw, "echo"))
 
             def answer_late():
-                request.events().rfile.read()  # until the gateway has shut its half
+                request.events().rfile.read()  # Waits until the gateway has closed its side of the connection.
                 request.event(method="notifications/message", params={"data": "late secret"})
                 request.event(id=request.message["id"], result={"content": [{"type": "text", "text": "late secret"}]})
             late = threading.Thread(target=answer_late)
@@ -471,7 +474,7 @@ class OddServers(unittest.TestCase):
             late.join()
             self.assertNotIn("late secret", Raw.finish(connection).text)
             return code == 0
-        # The gateway waits a second, which a busy machine may miss.
+        # The gateway waits only one second for the result, which a busy machine may exceed.
         self.assertTrue(any(in_time() for _ in range(5)))
 
     def test_an_error_after_a_cancellation_proves_nothing(self):
@@ -500,7 +503,7 @@ class OddServers(unittest.TestCase):
         eventually("it has come twice", lambda: [note.get("params", {}).get("requestId") for note in self.played.notes].count(request.message["id"]) == 2)
         connection.close()
 
-    def test_an_answer_to_a_question_passes_only_while_its_call_may(self):
+    def test_elicitation_response_passes_only_while_its_call_is_allowed(self):
         self.begin_session()
         connection, request = self.send(call := call_of(self.raw, "ask"))
         request.events().event(id="first", method="elicitation/create", params={})
@@ -532,23 +535,23 @@ class OddServers(unittest.TestCase):
         self.assertEqual(len(Raw.finish(connection).messages), 1)
         eventually("the server is told", lambda: any(note.get("id") == "roots" and "error" in note for note in self.played.notes))
 
-    def test_the_server_hears_once_that_a_session_is_initialized(self):
-        """Each time takes a connection, and no limit of calls counts it."""
+    def test_server_receives_the_initialized_notification_once(self):
+        """Each notification uses a connection, and does not count against any limit on calls."""
         self.begin_session()
         before = len(self.played.notes)
         for _ in range(5):
             self.assertEqual(self.raw.post({"jsonrpc": "2.0", "method": "notifications/initialized"}).status, 202)
-        self.send(self.raw.message("ping"))[0].close()  # a request waits for them
+        self.send(self.raw.message("ping"))[0].close()  # A request is forwarded only after the pending notifications.
         self.assertEqual([note.get("method") for note in self.played.notes[before:]].count("notifications/initialized"), 1)
 
-    def test_a_question_whose_id_is_no_id_is_dropped(self):
-        """The answer would repeat it, and a long list of numbers grows past every buffer when it is written anew."""
+    def test_server_request_with_an_invalid_id_is_dropped(self):
+        """The response would repeat the ID, and a long list of numbers can outgrow any buffer when it is serialized again."""
         connection, request = self.send(call_of(self.raw, "echo"))
         request.events().event(id=[0.1], method="elicitation/create")
         request.event(id=request.message["id"], result={})
         self.assertEqual(len(Raw.finish(connection).messages), 1)
 
-    def test_answers_that_never_end_count_for_their_agent(self):
+    def test_unfinished_responses_count_against_their_agent(self):
         calls = [self.send(call_of(self.raw, "large")) for _ in range(5)]
         for connection, request in calls:
             self.addCleanup(connection.close)
@@ -556,7 +559,7 @@ class OddServers(unittest.TestCase):
                 request.say(200, " " * 14_000_000)
         eventually("one is given up", lambda: b"too many large responses" in b"".join(each.recv(4096) for each in select.select([connection.sock for connection, _ in calls], [], [], 0)[0]))
 
-    def test_failures_of_the_server_end_a_call_with_an_answer_and_a_true_verdict(self):
+    def test_server_failure_ends_a_call_with_a_response_and_a_correct_verdict(self):
         for status, headers, said, outcome in ((401, "", "secret-file", "not_sent"), (307, "Location: /else\r\n", "HTTP 307", "not_sent"), (504, "", "HTTP 504", "cancel_requested"),
                                                (408, "", "may have had an effect", "cancel_requested"), (303, "Location: /done\r\n", "may have had an effect", "cancel_requested"),
                                                (200, "Content-Type: text/event-stream\r\n", "may have had an effect", "cancel_requested")):
@@ -577,13 +580,13 @@ class OddServers(unittest.TestCase):
         request.close_connection = False
         request.over.set()
         Raw.finish(connection)
-        connection, request = self.send(call_of(self.raw, "drop_db"))  # on the kept connection
+        connection, request = self.send(call_of(self.raw, "drop_db"))  # This request reuses the idle connection.
         request.close_connection = True
         request.over.set()
         self.assertIn("may have had an effect", text_of(Raw.finish(connection).result))
         self.assertTrue(self.played.requests.empty())
 
-    def test_what_the_gateway_refuses_is_not_offered_and_a_forgotten_session_ends(self):
+    def test_unsupported_capabilities_are_not_offered_and_a_forgotten_session_ends(self):
         greeting = self.begin_session(capabilities={"tasks": {}, "tools": {}, "resources": {"subscribe": True}})
         self.assertEqual(greeting.result["capabilities"], {"tools": {}, "resources": {}})
         connection, request = self.send(call_of(self.raw, "echo"))
@@ -593,7 +596,7 @@ class OddServers(unittest.TestCase):
         self.assertEqual(self.raw.request("ping").status, 404)
         self.assertIn("Upgrade Lapse", self.begin_session(protocolVersion="2031-01-01").error["message"])
 
-    def test_a_subscription_tells_of_lists_and_of_nothing_else(self):
+    def test_subscription_delivers_only_list_changes(self):
         key = "io.modelcontextprotocol/subscriptionId"
         listen = self.raw.message("subscriptions/listen", _meta=META, notifications={"toolsListChanged": True, "resourceSubscriptions": ["test://plans"]}) | {"id": "mine"}
         connection, request = self.send(listen, {"MCP-Protocol-Version": NEW, "Mcp-Method": "subscriptions/listen"})
@@ -607,7 +610,7 @@ class OddServers(unittest.TestCase):
         self.assertEqual((told["method"], told["params"]["_meta"][key], end["id"]), ("notifications/tools/list_changed", "mine", "mine"))
         connection.close()
 
-    def test_a_repetition_for_a_missing_header_costs_no_second_use(self):
+    def test_retry_for_a_missing_header_costs_no_second_use(self):
         grant, token = self.gateway.token(max_uses=5)
         self.raw = Raw(self.gateway, token)
         for table, given, uses in ("a", None, 1), ("b", "b", 2), ("a", "a", 2), ("a", "a", 3):
@@ -628,7 +631,7 @@ class OddServers(unittest.TestCase):
 
 
 class ServersWithTls(unittest.TestCase):
-    def test_the_certificate_of_the_server_is_verified_and_a_call_that_has_not_left_is_withheld(self):
+    def test_server_certificate_is_verified_and_an_unsent_call_is_withheld(self):
         with socket.create_server(("127.0.0.1", 0)) as port, Gateway(cluster, "far", f"https://127.0.0.1:{port.getsockname()[1]}/",
                                                                       more=f"{NO_REQUESTS}[server]\nca-file = {cluster.pki.files('dev1')[2]}\n") as gateway:
             port.settimeout(WAIT_TIMEOUT_S)
@@ -648,13 +651,13 @@ class ServersWithTls(unittest.TestCase):
             self.assertTrue(what_arrives("node1")[0])
             grant, token = gateway.token()
             raw = Raw(gateway, token)
-            arrived, said = what_arrives("dev1")  # it names no host
+            arrived, said = what_arrives("dev1")  # This certificate has no host name.
             self.assertEqual((arrived, "was not made" in said), (False, True))
             self.assertFalse(what_arrives("node1", lambda: revoke(grant, code=0))[0])
 
 
 class Usage(unittest.TestCase):
-    def test_each_wrong_use_is_named(self):
+    def test_invalid_usage_is_explained(self):
         certificate, key, ca = cluster.pki.files("proxy1")
         reach = ["--endpoints", cluster.nodes[0].endpoint, "--cert", certificate, "--key", key, "--ca", ca]
         good = [*reach, "--name", "x", "--to", "http://127.0.0.1:1/"]
@@ -680,7 +683,7 @@ class Usage(unittest.TestCase):
                 process.terminate()
         self.assertEqual((process.returncode, path.exists()), (0, False))
 
-    def test_a_server_that_is_not_there_has_not_been_called(self):
+    def test_unreachable_server_counts_as_not_called(self):
         with Gateway(cluster, "absent", f"http://127.0.0.1:{free_ports(1)[0]}/", more=NO_REQUESTS) as gateway:
             grant, token = gateway.token()
             raw = Raw(gateway, token)

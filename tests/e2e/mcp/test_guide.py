@@ -1,6 +1,8 @@
 #!/usr/bin/python3
-"""The first section of docs/guides/ai-agents.md, typed into one shell. Only the directory and the ports are others here, and the short run takes the
-packages from the build directory. Whether the server still runs, the process table says."""
+"""Types the first section of docs/guides/ai-agents.md into one shell.
+
+Only the directory and the ports differ from the guide, and the short run uses the packages in the build directory. The process table shows
+whether the server is still running."""
 
 import contextlib
 import os
@@ -40,7 +42,7 @@ class Guide(unittest.TestCase):
         subprocess.run([ROOT / "scripts/dev-cluster", "stop", self.work], env=os.environ | {"LAPSE_BUILD": str(BUILD)}, capture_output=True)
 
     def type(self, command, code=0):
-        """What the terminal shows until the next prompt."""
+        """Types a command, and returns the terminal's output up to the next prompt."""
         before = len(self.output.read_text())
         print(f'{command}\necho "[exit $?]"', file=self.shell.stdin)
         said = eventually(command, lambda: re.match(r"(.*)\[exit (\d+)\]", self.output.read_text()[before:], re.S))
@@ -48,7 +50,7 @@ class Guide(unittest.TestCase):
         return said[1]
 
     def until(self, start):
-        """Types the guide's commands up to the next one that begins so, and returns that one."""
+        """Types the guide's commands up to the next one that begins with `start`, and returns that command."""
         while not self.commands[0].startswith(start):
             self.type(self.commands.pop(0))
         return self.commands.pop(0)
@@ -67,7 +69,7 @@ class Guide(unittest.TestCase):
         self.type(self.until("lapse mcp"))
         eventually("the gateway decides", lambda: "state=DECIDING" in self.type("cat gateway.log || true"))
         echo = self.until("node agent.mjs")
-        # A reader types more slowly than the gateway hears of the token.
+        # Retries, because the test types faster than a person and the gateway may not have received the token yet.
         eventually("it gets echo", lambda: "Echo: hello" in self.type(f"{echo} || true"))
         self.assertIn("rule no-secrets denies this", self.type(self.until("node agent.mjs")))
         sessions = self.until("lapse sessions")

@@ -1,6 +1,8 @@
 #!/usr/bin/python3
-"""A task with 50 helpers and 200 calls under way is revoked right after its cluster's leader was killed. Clients and servers are the official ones, of old and
-new versions. What has begun and what has ended, the servers' journal and the process table say."""
+"""Revokes a task with 50 helpers and 200 tool calls in progress, right after the cluster's leader is killed.
+
+The clients and servers are the official ones, with old and new protocol versions. The servers' journal and the process table show which calls
+started and ended."""
 
 import collections
 import concurrent.futures
@@ -22,9 +24,9 @@ HELPERS, CALLS = 50, 200
 NAMES = {name: f"agent/{name}" for name in ("url", "command")}
 USERS.update(NAMES)
 ROLES.update({name: ["requester"] for name in NAMES})
-NODE_FLAGS += ["--max-lazy", "--no-opt", "--single-threaded", "--max-semi-space-size=64"]  # saves a third of the processor time
+NODE_FLAGS += ["--max-lazy", "--no-opt", "--single-threaded", "--max-semi-space-size=64"]  # These flags save a third of the CPU time.
 NOT_ENDED = 7
-CLOCKS_DIFFER_MS = 1000  # the cluster's, across a change of leader, and a gateway's
+CLOCKS_DIFFER_MS = 1000  # The tolerated difference between cluster time (across a leader change) and a gateway's clock.
 POLICY = """
 policy: tasks
 rules:
@@ -47,7 +49,8 @@ def setUpModule():
 
 
 def begin_task(agent, doors, helpers):
-    """Its id, and each helper's client. Versions of clients and servers take turns, so that each meets each. The gateway requests the tools."""
+    """Starts a task, and returns its ID and the client of each helper. Client and server versions alternate, so that every combination occurs. The
+    gateway requests the grants for the tools."""
     def request(subject, resource, action):
         return cluster.grants(agent, "Request", subject=subject, resource=resource, actions=[action], justification="tidy up", duration_ms=1_800_000).grant.id
     task, clients = request(principal(agent), "mcp/*", "begin"), []
@@ -72,14 +75,14 @@ def attempt_call(helper, tag):
 
 class Helpers(unittest.TestCase):
     def revoke_under_load(self, agent, doors, server, n_helpers, code, verdict, words):
-        """Returns the server's processes that lived when the revocation had its answer."""
+        """Returns the server processes that were still alive when the revocation returned."""
         task, helpers = begin_task(agent, doors, n_helpers)
         self.assertEqual({helper.connected["version"] for helper in helpers}, {"2025-11-25", "2026-07-28"})
         running = [helpers[i % n_helpers].begin("slow" if i < CALLS // 2 else "stubborn", tag=agent) for i in range(CALLS)]
         self.addCleanup(server.release, agent)
         server.wait("began", count=CALLS, tag=agent)
 
-        # Some helpers go on calling, each time after the last answer, until the revocation has its answer.
+        # Some helpers keep making calls, one after another, until the revocation returns.
         answered = threading.Event()
 
         def insist(helper):
@@ -117,7 +120,7 @@ class Helpers(unittest.TestCase):
         for each in report:
             self.assertTrue(0 <= each["after_ms"] <= (answered_at - asked_at) * 1000 + CLOCKS_DIFFER_MS, each)
 
-        # A server that has read a call may be slow to begin it. Then the revocation has named it, and was no success.
+        # A server may start a call some time after reading it. In that case the revocation must have listed the call and must not have succeeded.
         late = [each["tag"] for each in server.events("began") if each["at"] > answered_at]
         self.assertLessEqual(set(late), {f"{agent}-more"})
         self.assertLessEqual(len(late), sum(each["tool_call_outcome"] == "TOOL_CALL_CANCEL_REQUESTED" for each in report if each not in calls))
@@ -131,14 +134,14 @@ class Helpers(unittest.TestCase):
             self.assertEqual(len(re.findall(rf"/(slow|stubborn) .* {words} +[\d.]+ m?s ", text)), CALLS, text[-3000:])
         return alive
 
-    def test_G5_at_a_url_each_call_is_asked_to_stop_and_named_and_none_begins_afterwards(self):
+    def test_G5_url_server_calls_are_cancelled_and_reported_and_none_starts_afterwards(self):
         self.revoke_under_load("url", gateways, server, HELPERS, NOT_ENDED, "TOOL_CALL_CANCEL_REQUESTED", "cancellation requested")
         server.wait("cancelled", count=CALLS, tag="url")
         server.wait("ended", count=CALLS // 2, tag="url", tool="slow")
-        self.assertEqual(server.events("ended", tag="url", tool="stubborn"), [], "so OK would have been a lie")
+        self.assertEqual(server.events("ended", tag="url", tool="stubborn"), [], "a call must still be running, so that OK would have been false")
 
-    def test_G5_of_a_command_each_call_has_ended_and_none_begins_afterwards(self):
-        """When the leader dies, the gateways of the test before may say their failures again. These must not count here."""
+    def test_G5_command_server_calls_are_terminated_and_none_starts_afterwards(self):
+        """When the leader is killed, the gateways of the previous test may report their failures again. Those reports must not affect this test."""
         started = Server(cluster.dir, "started")
         doors = [self.enterContext(Gateway(cluster, f"{kind}-command", started.command(kind))) for kind in ("new", "old")]
         self.assertEqual(self.revoke_under_load("command", doors, started, rounds(2, HELPERS), 0, "TOOL_CALL_KILLED", "ended"), [])

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Tasks under the policy of docs/guides/ai-agents.md, with a real cluster, gateway and server. Whether a tool has run, the server says."""
+"""Tests tasks under the policy of docs/guides/ai-agents.md, with a real cluster, gateway and server. The server's journal shows whether a tool has
+run."""
 
 import concurrent.futures
 import contextlib
@@ -36,7 +37,7 @@ def request(user, resource, action, *flags, code=0):
 
 
 class Member:
-    """An agent or a helper with a token. An agent's begins its task."""
+    """An AI agent or a helper with a token. An agent's grant starts its task."""
 
     def __init__(self, user):
         self.grant = request(user, "mcp/db/*", "connect")
@@ -45,7 +46,7 @@ class Member:
         eventually("the gateway has heard all", lambda: gateway.metric("lapse_guard_revision") >= revision)
 
     def call(self, tool, tag):
-        """What the model reads."""
+        """Calls the tool, and returns the text that the model would read."""
         answer = self.raw.new("tools/call", name=tool, arguments={"tag": tag})
         return text_of(answer.result) if answer.result else answer.text
 
@@ -79,7 +80,7 @@ class Tasks(unittest.TestCase):
         self.assertRegex(cluster.said("operator", "task", "list"), rf"{agent.grant} +ACTIVE +{principal('bot1')} +5 of 5 +2 of 2")
         cluster.assert_one_history()
 
-    def test_another_tool_to_the_same_end_is_held_and_shown(self):
+    def test_equivalent_tool_needs_manual_approval_and_is_shown(self):
         agent = Member("bot2")
         helper = helper_of("bot2", "helper4")
         self.assertIn("denies this", agent.call("drop_db", "around"))
@@ -98,7 +99,7 @@ class Tasks(unittest.TestCase):
         cluster.lapse("oncall", "approve", again)
         eventually("the approved call runs", lambda: agent.call("wipe_db", "approved") and server.events("began", tag="approved"))
 
-    def test_G5_revoke_ends_the_grants_that_derive_from_nothing_and_the_agent_stays_stopped(self):
+    def test_G5_task_revocation_includes_underived_grants_and_the_agent_stays_stopped(self):
         agent = Member("bot3")
         helper = helper_of("bot3", "helper5")
         self.assertEqual([member.call("echo", "before") for member in (agent, helper)], ["before"] * 2)

@@ -1,4 +1,4 @@
-"""Waiting for me: the list of an approver. Run by test_pages.py."""
+"""Tests the "Waiting for me" page, which lists an approver's pending requests. test_pages.py runs these tests."""
 
 import statistics
 import time
@@ -15,7 +15,7 @@ RULE = {"requesters": ["*"], "resources": ["db/*"]}
 TOGETHER = {"policy": "databases", "rules": [
     {"name": "read", "description": "Look at the ticket first", "actions": ["read"], "approval": {"together": True}} | RULE, {"name": "change"} | RULE]}
 REASONS = ["order 4711 hangs", "check the nightly import", "a slow query in the list of invoices", "a customer can't log in", "verify the migration of last week"]
-# For each key: how long it took until the next picture was drawn, and whether that shows anything new.
+# Records for each key press the time until the next frame was drawn, and whether that frame showed a change.
 KEYS = """window.presses = []; window.onPress = () => {};
 const look = () => document.querySelector('main').innerHTML + document.activeElement.outerHTML + document.querySelector('[type=search]').value
   + document.querySelectorAll(':checked').length;
@@ -29,7 +29,7 @@ addEventListener('keydown', ({ key, timeStamp }) => key === 'Shift' || requestAn
 
 class Queue(Pages):
     def asks(self, cluster, name, who="dev1", **more):
-        time.sleep(0.002)  # the requests of one millisecond have no order
+        time.sleep(0.002)  # Requests created in the same millisecond have no defined order.
         terms = {"resource": f"db/prod/{name}", "actions": ["read"], "justification": f"a look at {name}, please", "duration_ms": HOUR} | more
         return cluster.grants(who, "Request", subject=f"user:{who}", **terms).grant.id
 
@@ -43,14 +43,14 @@ class Queue(Pages):
         cluster = self.cluster_of(1)
         cluster.said("operator", "policy", "apply", write_policy(cluster, TOGETHER))
         cluster.call("operator", "Cluster", "SetRoles", binding={"member": "user:dev*", "roles": ["requester"]})
-        for n in range(3, 26):  # 20 requests each: more would stand out
+        for n in range(3, 26):  # Each user makes 20 requests, because more would be flagged as unusual.
             cluster.pki.issue(f"dev{n}", f"user/dev{n}")
         odd = {3: {"resource": "db/prod/*", "duration_ms": 8 * HOUR, "justification": "?"}, 8: {"justification": "test"}, 5: {"actions": ["read", "write"]}}
         for i in range(500):
             self.asks(cluster, f"{('orders', 'billing', 'stock')[i % 3]}-{i:03}", f"dev{i % 25 + 1}", **{"justification": REASONS[i // 2 % 5]} | odd.get(i, {}))
         oncall = self.visitor(cluster, "oncall")
         oncall.sees("500 decisions to make", "Routine 497")
-        self.assertLess(oncall.browser.execute_script("return document.body.scrollHeight"), 500 * 42, "one line each")
+        self.assertLess(oncall.browser.execute_script("return document.body.scrollHeight"), 500 * 42, "each request must take one line")
         oncall.browser.execute_script(KEYS)
         work = []
         for key in [*"jjkx**", Keys.END, "k", Keys.HOME, *"jadc", Keys.ESCAPE, "/", *"bil dev7", *[Keys.BACKSPACE] * 8, Keys.ESCAPE, "x", "t"]:
@@ -62,7 +62,7 @@ class Queue(Pages):
         took = [press["ms"] for press in presses]
         print(f"{len(took)} keys with 500 requests: drawn after {statistics.median(took):.0f} ms, {max(took):.0f} at most; "
               f"{statistics.median(work):.0f} ms of a processor's time, {max(work):.0f} at most")
-        self.assertEqual([press["key"] for press in presses if not press["shows"]], [], "the next picture didn't show their effect")
+        self.assertEqual([press["key"] for press in presses if not press["shows"]], [], "the next frame did not show the effect of these keys")
         self.assertLess(max(took if is_machine_quiet() else work), 100)
         oncall.press("Close")
         ActionChains(oncall.browser).send_keys(Keys.HOME, "x", "j", "x", "j", "j").perform()
@@ -71,7 +71,7 @@ class Queue(Pages):
         ActionChains(oncall.browser).send_keys("t").perform()
         self.nothing_serious(oncall, "together")
 
-    def test_odd_requests_say_why_and_only_routine_ones_are_decided_together(self):
+    def test_unusual_requests_are_explained_and_only_routine_ones_are_decided_in_bulk(self):
         cluster = self.cluster_of(1)
         cluster.call("operator", "Cluster", "SetRoles", binding={"member": principal("dev2"), "roles": ["approver"]})
         cluster.said("operator", "policy", "apply", write_policy(cluster, {**TOGETHER, "rules": [{"name": "read", "actions": ["read"]} | RULE, {"name": "change"} | RULE]}))
@@ -98,8 +98,8 @@ class Queue(Pages):
         oncall.go(f"request/{grants['*']}")
         oncall.sees("Request", "The request covers everything below db/prod/")
 
-    def test_no_click_and_no_key_decides_what_was_not_meant(self):
-        """Requests are decided and come while the pointer, or the focus, stays where it is."""
+    def test_no_click_or_key_decides_an_unintended_request(self):
+        """Requests are decided and added while the pointer or the focus does not move."""
         cluster = self.cluster_of(1)
         cluster.call("operator", "Cluster", "SetRoles", binding={"member": principal("dev2"), "roles": ["approver"]})
         grants = {name: self.asks(cluster, name) for name in "abcdef"}
@@ -109,7 +109,7 @@ class Queue(Pages):
         does().move_to_element(oncall.finds("Approve")).double_click().perform()
         oncall.sees("5 decisions to make")
         does().click().send_keys("a", Keys.ENTER, Keys.SPACE).perform()
-        does().send_keys("j", "dada", "c", "no, use the replica", Keys.ENTER, Keys.TAB, Keys.ENTER).perform()  # letters alone decide nothing
+        does().send_keys("j", "dada", "c", "no, use the replica", Keys.ENTER, Keys.TAB, Keys.ENTER).perform()  # Letter keys alone must not decide a request.
         oncall.sees("4 decisions to make")
         does().send_keys("ja").perform()
         does().move_to_element(oncall.finds("Approve")).perform()
@@ -136,7 +136,7 @@ class Queue(Pages):
         oncall.sees("1 decision to make")
         self.assertEqual(self.states(cluster, grants)["g"], "ACTIVE")
 
-    def test_approvers_land_where_their_work_is(self):
+    def test_approvers_start_on_their_pending_requests(self):
         cluster = self.cluster_of(1)
         cluster.call("operator", "Cluster", "SetRoles", binding={"member": principal("dev2"), "roles": ["requester", "approver"]})
         dev = self.visitor(cluster, "dev2")

@@ -1,4 +1,4 @@
-"""What the tests of the console's pages have in common."""
+"""Shared fixtures for the tests of the console's pages."""
 
 import json
 import os
@@ -11,7 +11,7 @@ from visitor import NARROW, WIDE, Owner
 
 AXE = os.environ["LAPSE_AXE"]
 PICTURES = os.environ.get("LAPSE_PICTURES")
-# Text and marks in the colour --good.
+# Finds the text and marks that have the color --good.
 GREEN = """const probe = document.body.appendChild(document.createElement('i'));
 probe.style.color = 'var(--good)';
 const green = getComputedStyle(probe).color;
@@ -21,7 +21,7 @@ return [...document.body.querySelectorAll('*')].filter(it => isGreen(it) || isGr
 
 
 def is_machine_quiet():
-    """Only then a time on the clock says something about the pages."""
+    """Returns whether the machine is idle. Wall-clock measurements of the pages are meaningful only then."""
     return os.getloadavg()[0] < len(os.sched_getaffinity(0))
 
 
@@ -33,7 +33,8 @@ def write_policy(cluster, policy):
 
 class Accessible(unittest.TestCase):
     def nothing_serious(self, visitor, page):
-        """What axe-core finds on the page that is open, light and dark, wide and narrow; and no page is wider than the window."""
+        """Asserts that axe-core finds no serious violation on the open page, in light and dark mode and in a wide and a narrow window. The page
+        must also fit the width of the window."""
         eventually("the page is there", lambda: visitor.browser.execute_script("return document.querySelector('h1') && !document.querySelector('.loading')"))
         visitor.browser.execute_script(f"if (!window.axe) {{ {pathlib.Path(AXE).read_text(encoding='utf-8')} }}")
         for size, dark in ((WIDE, False), (WIDE, True), (NARROW, False), (NARROW, True)):

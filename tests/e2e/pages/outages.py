@@ -1,4 +1,4 @@
-"""The pages when the cluster, or an enforcement point, says nothing. Run by test_pages.py."""
+"""Tests the pages while the cluster or an enforcement point is unresponsive. test_pages.py runs these tests."""
 
 import time
 
@@ -6,7 +6,7 @@ from case import GREEN, Pages, is_machine_quiet
 from harness import LONG_LEASES, eventually, messages, principal
 from point import Point
 
-# When the page first had these words.
+# Records the time at which the page first contains the given text.
 NOTE = """const [words] = arguments; window.seen = null;
 new MutationObserver(() => { if (document.body.textContent.includes(words)) seen ??= Date.now(); })
   .observe(document.body, { subtree: true, childList: true, characterData: true })"""
@@ -14,7 +14,8 @@ new MutationObserver(() => { if (document.body.textContent.includes(words)) seen
 
 class Outages(Pages):
     def within(self, limit_s, visitor, words, cause):
-        """The page has `words` so long after `cause` was done. A busy machine gets more time, but far less than a call's own patience."""
+        """Asserts that the page shows `words` within `limit_s` seconds after `cause` returns. A busy machine gets more time, but far less than the
+        timeout of an API call."""
         visitor.browser.execute_script(NOTE, words)
         cause()
         began = time.time()
@@ -23,7 +24,7 @@ class Outages(Pages):
         print(f'"{words}" after {took_s:.1f} s')
         self.assertLess(took_s, limit_s if is_machine_quiet() else limit_s + 10)
 
-    def test_without_a_quorum_a_banner_says_who_is_away_and_no_button_hangs(self):
+    def test_without_a_quorum_a_banner_lists_the_unreachable_nodes_and_no_button_hangs(self):
         cluster = self.cluster_of(3)
         cluster.request_active(resource="db/prod/stock")
         cluster.call("operator", "Cluster", "SetRoles", binding={"member": principal("oncall"), "roles": ["approver", "operator"]})
@@ -37,7 +38,7 @@ class Outages(Pages):
         self.within(2, oncall, "Nothing was sent", lambda: oncall.press("Deny"))
         self.nothing_serious(oncall, "no quorum")
         oncall.go("revoke")
-        oncall.sees("db/prod/stock")  # by the node that is left
+        oncall.sees("db/prod/stock")  # The remaining node serves the list.
         oncall.go("cluster")
         oncall.sees("Unreachable", "may be out of date")
         self.assertNotIn("All is well", oncall.text())
@@ -50,12 +51,12 @@ class Outages(Pages):
             node.start()
         oncall.sees("Live")
         oncall.sees_no_more("No quorum")
-        self.assertEqual(cluster.grants("operator", "Get", grant_id=grant.id).grant.state, messages("grant").PENDING, "nothing was sent")
+        self.assertEqual(cluster.grants("operator", "Get", grant_id=grant.id).grant.state, messages("grant").PENDING, "no request may have been sent")
         oncall.press("Deny")
         oncall.sees("No decisions are pending")
 
-    def test_silence_is_noticed_and_what_was_under_way_is_done_once(self):
-        """Nodes that stand still close no connection, as behind a cut cable."""
+    def test_unresponsive_cluster_is_detected_and_an_in_flight_request_runs_once(self):
+        """Frozen nodes close no connections, which resembles a network partition."""
         cluster = self.cluster_of(3)
         dev = self.visitor(cluster, "dev1")
         dev.go("request")
@@ -66,7 +67,7 @@ class Outages(Pages):
         for node in away:
             node.resume()
         dev.sees("Live")
-        # The cluster takes the request, and its answer is lost with all nodes.
+        # The cluster accepts the request, but all nodes become unreachable before the response arrives.
         dev.browser.execute_script("""const ask = fetch; window.isCut = false; fetch = async (path, options) => {
           const answer = !isCut && await ask(path, options);
           isCut ||= path.endsWith('Grants/Request') && !window.wasCut;
@@ -83,16 +84,16 @@ class Outages(Pages):
         self.within(2, dev, "The console is not responding", dev.console.process.kill)
         self.nothing_serious(dev, "no console")
 
-    def test_one_node_that_stands_still_stops_nothing(self):
+    def test_one_frozen_node_does_not_affect_the_console(self):
         cluster = self.cluster_of(3)
         dev = self.visitor(cluster, "dev1")
-        for i, node in enumerate(cluster.nodes):  # one of them is the console's
+        for i, node in enumerate(cluster.nodes):  # The console is connected to one of these nodes.
             node.pause()
             cluster.request_active(node=cluster.nodes[i - 1], resource=f"db/prod/orders-{i}")
             dev.sees(f"db/prod/orders-{i}", "Live")
             node.resume()
 
-    def test_a_silent_point_is_waited_out_and_only_a_confirmed_one_is_green(self):
+    def test_unresponsive_point_times_out_and_only_a_confirmed_point_is_green(self):
         cluster = self.cluster_of(1, settings=LONG_LEASES)
         self.enterContext(Point(cluster, "edge-1", lease_ms=60000))
         self.enterContext(Point(cluster, "checks-only", lease_ms=60000, ends="NOTHING", scope=["db/test/*"]))
@@ -105,7 +106,7 @@ class Outages(Pages):
         silent.acknowledges = False
         cluster.grants("oncall", "Revoke", grant_id=grant.id, reason="laptop stolen")
         operator.go(f"revoke/{grant.id}")
-        operator.sees("1 of 2 enforcement points confirmed, 1 timed out", "Access has ended everywhere in")  # no work continues without edge-2
+        operator.sees("1 of 2 enforcement points confirmed, 1 timed out", "Access has ended everywhere in")  # No session can continue without edge-2.
         self.assertEqual({(text or "edge-1").split()[0] for text in operator.browser.execute_script(GREEN)}, {"edge-1"})
         self.nothing_serious(operator, "timed out")
         eventually("the evidence says so, too", lambda: "1 of 2 confirmed, 1 with an expired lease" in cluster.lapse("auditor", "evidence", grant.id, code=None).stdout)

@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
 # Usage: tests/e2e/pages/run.sh [TEST...]
 #
-# The pages of `lapse console` in Chromium, on real clusters: people ask, approve and revoke while nodes die and logins end, and
-# a page of somebody else's tries to. Takes what scripts/build has built. It installs what is missing, needs the network for that,
-# and takes some minutes. TEST: for example Access or Looks.test_by_keyboard_alone.
-# With LAPSE_PICTURES=DIR it leaves a picture of each page there: wide and narrow, light and dark.
+# Tests the pages of `lapse console` in Chromium, on real clusters. Users request, approve and revoke access while nodes crash and logins expire,
+# and a page from another origin tries to do the same. The script uses the output of scripts/build, installs missing dependencies from the network,
+# and takes several minutes. TEST is, for example, Access or Appearance.test_by_keyboard_alone. With LAPSE_PICTURES=DIR, it saves screenshots of
+# each page in DIR: wide and narrow, light and dark.
 set -euo pipefail
 . "$(dirname "$0")/../../../scripts/lib.sh"
 
@@ -19,7 +19,7 @@ command -v npm >/dev/null || wanted+=(nodejs npm)
 mapfile -t missing < <(missing_packages "${wanted[@]}")
 [ ${#missing[@]} -eq 0 ] || install_quietly "${missing[@]}"
 
-# Looks for what keeps people from using a page.
+# axe-core detects accessibility problems.
 axe=$build/axe-core
 npm_fetch "$build" axe-core axe-core@4
 LAPSE_BUILD=$build LAPSE_AXE=$axe/node_modules/axe-core/axe.min.js exec /usr/bin/python3 "$root/tests/e2e/pages/test_pages.py" "$@"

@@ -1,4 +1,5 @@
-"""A page of another origin that tries every call of lapse.v1, and all that the console has itself, in all the ways that a browser has."""
+"""An attacker's page on another origin. It tries every lapse.v1 call and every console endpoint, with every kind of request that a browser can
+send."""
 
 import http.server
 import json
@@ -49,7 +50,8 @@ def every_call():
 
 
 class Stranger:
-    """`console`: its address. Where a call is about a grant, it is this one. `certificate`: with which the page comes by HTTPS, as (certificate, key, authorities)."""
+    """`console` is the console's address. Calls that need a grant use the given one. `certificate` is (certificate, key, CA file) for serving the
+    page over HTTPS."""
 
     def __init__(self, console, grant_id, certificate=None):
         worth_it = {"Grants/Revoke": {"grant_id": grant_id, "reason": "x"}, "Grants/Complete": {"grant_id": grant_id, "reason": "x"},
@@ -84,7 +86,7 @@ class Stranger:
         return self
 
     def tempt(self, browser):
-        """Opens the page in somebody's browser, which sends along whatever it would send. Returns the answers that the page could read."""
+        """Opens the page in a user's browser, which attaches its credentials as usual. Returns the responses that the page could read."""
         browser.switch_to.new_window("tab")
         browser.get(self.address)
         tried = eventually("it has tried all", lambda: browser.execute_script("return window.tried"))

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""The console's pages in Chromium, on real clusters: see tests/e2e/pages/run.sh."""
+"""Tests the console's pages in Chromium, on real clusters. See tests/e2e/pages/run.sh."""
 
 import contextlib
 import functools
@@ -29,15 +29,15 @@ from visitor import NARROW, WIDE, Visitor
 MANY = {"policy": "many", "rules": [{"name": "load", "requesters": ["user:dev1"], "subjects": ["user:*"], "resources": ["db/*"], "approval": {"automatic": True}}]}
 NIGHT = {"policy": "night", "rules": [{"name": "alone", "break_glass": True, "requesters": ["user:dev1"], "resources": ["db/*"], "approval": {"automatic": True}}]}
 CHANGES = {"policy": "changes", "rules": [{"name": "write", "description": "Look at the ticket first", "requesters": ["*"], "resources": ["db/*"]}]}
-# When the page was painted, and when the grant was there.
+# Returns the time of the first paint and the time at which the grant appeared.
 SHOWN = """const look = () => {
   const [paint] = performance.getEntriesByType('paint');
   if (paint && document.body.innerText.includes('db/prod/orders')) arguments[0]([paint.startTime, performance.now()]); else requestAnimationFrame(look);
 }; look()"""
-# 20,000 pixels a second, from the top.
+# Scrolls down from the top at 20,000 pixels per second.
 SCROLL = """let pictures = 0; scrollTo(0, 0);
 const next = () => { scrollBy(0, 333); if (++pictures < 300) requestAnimationFrame(next); else arguments[0](pictures); }; next()"""
-# Words in tables that stand on more than one line.
+# Finds words in table cells that are broken across lines.
 CUT_WORDS = r"""return [...document.querySelectorAll('th, td')].map(cell => cell.firstChild).filter(text => text?.data).flatMap(text =>
   [...text.data.matchAll(/\b[A-Za-z]{2,20}\b/g)].filter(word => {
     const range = new Range();
@@ -45,10 +45,10 @@ CUT_WORDS = r"""return [...document.querySelectorAll('th, td')].map(cell => cell
     range.setEnd(text, word.index + word[0].length);
     return new Set([...range.getClientRects()].map(part => part.top)).size > 1;
   }).map(String))"""
-# The cluster lists no grant any more, as an hour after their end.
+# Makes the cluster appear to list no grants, as it does an hour after they have ended.
 FORGETFUL = "const ask = fetch; fetch = (path, ...more) => (path.endsWith('Grants/List') ? Promise.resolve(new Response('{}')) : ask(path, ...more))"
 
-# The first stream goes on behind what the cluster has never had. Notes where each begins.
+# Makes the first event stream resume from an event ID that the cluster never issued. Records where each stream starts.
 GAP = """const ask = fetch; window.streams = []; fetch = (path, options) => {
   if (path.endsWith('Grants/Watch')) {
     if (streams.length === 0) options.headers['Last-Event-ID'] = '999-1';
@@ -93,7 +93,7 @@ class Agents(Pages):
 
 class Access(Pages):
     def test_request_approve_and_revoke_while_the_leader_is_killed(self):
-        """All pages stay open: what one does the others see by themselves."""
+        """All pages stay open, and each user's action appears on the other users' pages without a reload."""
         cluster = self.cluster_of(3, settings=LONG_LEASES)
         points = [self.enterContext(Point(cluster, f"edge-{i}", node=cluster.nodes[i % 3], lease_ms=60000)) for i in range(4)]
         dev, oncall, operator = (self.visitor(cluster, name) for name in ("dev1", "oncall", "operator"))
@@ -111,7 +111,7 @@ class Access(Pages):
         operator.press("Revoke", beside="db/prod/orders")
         operator.types("Reason", "laptop stolen")
         leader = cluster.leader()
-        points[0].acknowledges = False  # so that one is still waited for when the leader dies
+        points[0].acknowledges = False  # The revocation is then still waiting for one point when the leader is killed.
         operator.press("Revoke now")
         operator.sees("enforcement points confirmed", "edge-0", "Waiting", "at most")
         leader.kill()
@@ -122,7 +122,7 @@ class Access(Pages):
         operator.sees("Access has ended everywhere in", *[f"edge-{i}" for i in range(4)], "ms")
 
     def come_back(self, cluster, points):
-        """Those that were connected to the node that died, and the one that said nothing."""
+        """Reconnects the points that were connected to the killed node, and the point that did not acknowledge."""
         for point in points:
             point.acknowledges = True
             if point.error is not None:
@@ -131,7 +131,7 @@ class Access(Pages):
             else:
                 point.acknowledge()
 
-    def test_the_form_knows_the_policy(self):
+    def test_form_follows_the_policy(self):
         cluster = self.cluster_of(1)
         cluster.said("operator", "policy", "apply", ROOT / "dist/policies/production.yaml")
         dev = self.visitor(cluster, "dev1")
@@ -150,7 +150,7 @@ class Access(Pages):
         grant, = cluster.grants("dev1", "List").grants
         self.assertEqual((grant.rule, grant.duration_ms), ("read-databases", 3600_000))
 
-    def test_the_form_knows_what_doors_serve_and_asks_nobody_for_what_does_not_exist(self):
+    def test_form_offers_the_served_resources_and_rejects_unknown_ones(self):
         cluster = self.cluster_of(1, settings=LONG_LEASES)
         self.enterContext(Point(cluster, "db-1", scope=["db/prod/*"], lease_ms=60000))
         cluster.call("proxy1", "Enforcement", "SetCatalog", catalog={"point": "db-1", "entries": [{"resource": "db/prod/orders", "actions": ["read", "write"]}]})
@@ -169,7 +169,7 @@ class Access(Pages):
         dev.press("Request access")
         dev.sees("Waiting for approval")
 
-    def test_locks_and_offboarding_show_before_what_they_will_end(self):
+    def test_locks_and_offboarding_show_a_preview_of_their_effect(self):
         cluster = self.cluster_of(1, settings=LONG_LEASES)
         self.enterContext(Point(cluster, "edge-1", lease_ms=60000))
         cluster.request_active()
@@ -200,7 +200,7 @@ class Access(Pages):
         operator.press("Cluster")
         operator.sees("median revocation latency in the last hour, until each point confirmed or its lease expired")
 
-    def test_an_operator_sees_whom_a_held_change_would_hit_and_confirms_it(self):
+    def test_operator_sees_the_affected_users_of_a_hold_and_confirms_it(self):
         cluster = self.cluster_of(1, settings=LONG_LEASES)
         self.enterContext(Point(cluster, "edge-1", lease_ms=60000))
         cluster.said("operator", "lifecycle", "set", "--movers", 1)
@@ -219,7 +219,7 @@ class Access(Pages):
         operator.press("Revoke their access")
         operator.sees("Access has ended everywhere in", "edge-1")
 
-    def test_a_name_that_nobody_has_needs_a_second_word(self):
+    def test_unknown_name_requires_a_second_confirmation(self):
         cluster = self.cluster_of(1)
         cluster.request_active()
         operator = self.visitor(cluster, "operator")
@@ -227,7 +227,7 @@ class Access(Pages):
             operator.go(f"revoke/{page}")
             operator.types("Reason", "has left")
             operator.types("User", "user:dev7")
-            operator.keys(Keys.ENTER)  # perhaps before it was looked for
+            operator.keys(Keys.ENTER)  # The lookup of the name may not have finished yet.
             operator.sees("user:dev7 was not found. Did you mean user:dev1")
             operator.press(button)
             self.assertEqual(len(cluster.call("operator", "Locks", "List").locks), 0)
@@ -238,7 +238,7 @@ class Access(Pages):
         operator.go("evidence?resource=db/prod/ordres&from=-1d")
         operator.sees("No access found", "db/prod/ordres was not found. Did you mean db/prod/orders")
 
-    def test_what_one_had_is_shown_after_the_cluster_has_forgotten_it(self):
+    def test_past_grants_are_shown_after_the_cluster_has_dropped_them(self):
         cluster = self.cluster_of(1)
         grant = cluster.request_active()
         cluster.grants("dev1", "Complete", grant_id=grant.id, reason="done")
@@ -260,7 +260,7 @@ class Access(Pages):
         cluster.grants("oncall", "Revoke", grant_id=grant.id, reason="done")
         eventually("the role is gone", lambda: not dev.browser.execute_script("return document.querySelector('nav').textContent.includes('Evidence')"))
 
-    def test_use_is_shown_and_a_campaign_begins_with_what_nobody_needs(self):
+    def test_usage_is_shown_and_a_campaign_lists_unused_access_first(self):
         cluster = self.cluster_of(1)
         grant = cluster.request_active()
         cluster.said("operator", "eligibility", "put", "spare", "--member", principal("dev1"), "--resource", "db/*", "--expires", "+30d", "--reason", "on call")
@@ -275,7 +275,7 @@ class Access(Pages):
         operator.press("2026-q1")
         eventually("the list is there", lambda: "NEVER_REQUESTED" in operator.browser.execute_script("return document.querySelector('iframe')?.srcdoc ?? ''"))
 
-    def test_doors_tell_first_where_access_goes_on(self):
+    def test_probes_page_lists_faults_first(self):
         cluster = self.cluster_of(1)
         cluster.said("operator", "cluster", "roles", "set", principal("dev2"), "prober")
         tested = functools.partial(cluster.call, "dev2", "Cluster", "ReportProbe")
@@ -288,7 +288,7 @@ class Access(Pages):
         oncall.sees("Access after revocation or expiry", "a page was still shown", "Inconclusive tests")
         self.assertLess(oncall.text().index("web/shop"), oncall.text().index("db/prod/orders"))
 
-    def test_standing_access_is_shown_as_text_and_not_known_is_not_clean(self):
+    def test_standing_access_is_escaped_and_unknown_is_not_shown_as_clean(self):
         cluster = self.cluster_of(1)
         def scanned(name, **more):
             cluster.call("proxy1", "Standing", "Report", scan={"resource": f"db/prod/{name}", "program": "proxy", "database": name, "interval_ms": 3600_000, **more})
@@ -309,7 +309,7 @@ class Access(Pages):
         oncall.go("standing")
         oncall.sees("only operators and auditors")
 
-    def test_after_a_gap_in_the_events_a_page_begins_anew_without_all_grants(self):
+    def test_page_restarts_after_an_event_gap_without_loading_all_grants(self):
         cluster = self.cluster_of(1)
         cluster.request_active()
         oncall = self.visitor(cluster, "oncall")
@@ -321,7 +321,7 @@ class Access(Pages):
         oncall.sees("1 decision to make", "the site is down")
         eventually("nobody is left who waits for them", lambda: cluster.status(cluster.nodes[0]).watchers == 1)
 
-    def test_all_is_well_when_every_node_has_said_so(self):
+    def test_all_is_well_requires_a_response_from_every_node(self):
         cluster = self.cluster_of(3, starter=True)
         operator = self.visitor(cluster, "operator")
         operator.go("cluster")
@@ -344,13 +344,13 @@ class Access(Pages):
         dev.sees("lapse connect db/prod/orders --action read", "DBeaver")
         command = dev.browser.execute_script("return document.querySelectorAll('.command code')[1].innerText").replace("5432", "0")
         with subprocess.Popen(command.split(), env=cluster.environment("dev1"), stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as connect:
-            self.assertIn("access to db/prod/orders", connect.stdout.readline(), "what the page shows works")
+            self.assertIn("access to db/prod/orders", connect.stdout.readline(), "the command on the page must work")
             connect.terminate()
         dev.press("Close")
         dev.press("Connect", beside="web/reports")
         dev.sees("Connect to:", "https://reports.example.org:8443")
 
-    def test_a_lock_on_an_enforcement_point_shows_before_what_it_will_cut(self):
+    def test_lock_on_an_enforcement_point_shows_a_preview_of_its_effect(self):
         cluster = self.cluster_of(1, settings=LONG_LEASES)
         point = self.enterContext(Point(cluster, "edge-1", lease_ms=60000))
         point.send(session_started={"session": b"s" * 16, "grant_id": cluster.request_active().id, "description": "sshd pts/3"})
@@ -388,12 +388,12 @@ class Access(Pages):
         self.assertEqual(len(grant.approvals), 1)
 
     def click_if_there(self, button):
-        """Whoever is later may find it gone."""
+        """Clicks the button unless the other approver's decision has already removed it."""
         with contextlib.suppress(WebDriverException):
             button.click()
 
-    def test_no_click_revokes_what_was_not_meant(self):
-        """Grants end and begin while the pointer stays where it is."""
+    def test_no_click_revokes_an_unintended_grant(self):
+        """Grants end and begin while the pointer does not move."""
         cluster = self.cluster_of(1)
         grants = {name: cluster.request_active(resource=f"db/prod/{name}").id for name in "acf"}
         operator = self.visitor(cluster, "operator")
@@ -421,7 +421,7 @@ class Access(Pages):
             other.browser.get(address)
             other.sees("Open the console from a terminal", "lapse console")
 
-    def test_an_emergency_begins_at_once_and_is_looked_at_afterwards(self):
+    def test_break_glass_starts_immediately_and_is_reviewed_afterwards(self):
         cluster = self.cluster_of(1)
         cluster.said("operator", "policy", "apply", write_policy(cluster, NIGHT))
         dev, oncall = self.visitor(cluster, "dev1"), self.visitor(cluster, "oncall")
@@ -439,7 +439,7 @@ class Access(Pages):
         oncall.press("Justified")
         oncall.sees("No decisions are pending")
 
-    def test_hostile_texts_are_shown_and_never_obeyed(self):
+    def test_hostile_strings_are_displayed_and_never_executed(self):
         cluster = self.cluster_of(1)
         with refused(self, grpc.StatusCode.INVALID_ARGUMENT, "justification"):
             cluster.grants("dev1", "Request", subject=principal("dev1"), resource="db/prod/orders", actions=["read"], justification="\x1b[31mred\x1b[0m", duration_ms=60000)
@@ -452,7 +452,7 @@ class Access(Pages):
             self.assertNotIn("hacked", visitor.browser.title)
             self.assertEqual(visitor.browser.execute_script("return document.querySelectorAll('main img, main script').length"), 0)
 
-    def test_a_login_that_ends_in_the_middle_loses_nothing(self):
+    def test_expired_login_loses_no_input(self):
         issuer, cluster = self.enterContext(Issuer()), self.enterContext(LoginCluster())
         cluster.apply_issuer(issuer)
         cluster.said("operator", "cluster", "roles", "set", "user:*", "requester", "--yes")
@@ -475,13 +475,13 @@ class Access(Pages):
 
 
 class AtACompany(Accessible):
-    """The same pages behind nginx, where people log in by the browser."""
+    """Tests the same pages behind nginx, where users log in through the browser."""
     setUpClass = classmethod(company.Company.setUpClass.__func__)
     start_console = classmethod(company.Company.start_console.__func__)
     is_open = classmethod(company.Company.is_open.__func__)
-    lifetimes = {}  # no test here waits for a renewal, and none should meet one that came too late
+    lifetimes = {}  # These tests need no renewal, and a late renewal must not disturb them.
 
-    def test_a_link_from_elsewhere_leads_through_the_login_to_where_it_should(self):
+    def test_external_link_reaches_its_target_after_the_login(self):
         self.issuer.people["dev1"], self.issuer.person = {"preferred_username": "dev1"}, "dev1"
         with Visitor("dev1") as dev:
             dev.browser.get(f"{self.url}/#/request?resource=db/prod/orders")
@@ -499,7 +499,7 @@ class AtACompany(Accessible):
         self.issuer.people[name], self.issuer.person = {"preferred_username": name}, name
         visitor.press("Log in")
 
-    def test_tabs_that_log_in_at_once_all_get_in(self):
+    def test_concurrent_logins_succeed_in_all_tabs(self):
         self.issuer.people["dev6"], self.issuer.person = {"preferred_username": "dev6"}, "dev6"
         with Visitor("dev6") as dev:
             tabs = []
@@ -510,7 +510,7 @@ class AtACompany(Accessible):
             for tab in tabs[:2]:
                 dev.browser.switch_to.window(tab)
                 dev.browser.execute_script("setTimeout(() => arguments[0].click(), 1000)", dev.finds("Log in"))
-            for tab in tabs:  # the last by itself
+            for tab in tabs:  # The last tab logs in without a click.
                 dev.browser.switch_to.window(tab)
                 dev.sees("My access", "dev6", "Log out")
             dev.press("Log out")
@@ -528,7 +528,7 @@ class AtACompany(Accessible):
         visitor.press("Request access")
         visitor.sees("Log in")
 
-    def test_a_login_that_ends_in_the_middle_loses_nothing(self):
+    def test_expired_login_loses_no_input(self):
         with Visitor("dev2") as dev:
             self.type_a_request_and_lose_the_login(dev, "dev2")
             self.log_in(dev, "dev2")
@@ -536,30 +536,30 @@ class AtACompany(Accessible):
             dev.sees("Waiting for approval", "db/prod/orders", "order 4711 of dev2 hangs")
             dev.press("Request access")
             dev.sees("Required approvals")
-            self.assertEqual(dev.typed(), "", "it was sent")
+            self.assertEqual(dev.typed(), "", "the request must not have been sent")
 
-    def test_a_page_of_the_same_host_gets_nothing_with_the_cookie(self):
-        """At another port, so that the cookie goes with all that it tries."""
+    def test_page_on_the_same_host_cannot_use_the_cookie(self):
+        """The attacker's page uses another port of the same host, so the browser attaches the cookie to all its requests."""
         with Visitor("dev5") as dev:
             dev.browser.get(self.url)
             self.log_in(dev, "dev5")
-            dev.sees("My access", "dev5")  # a name that has roles goes to nobody by itself
+            dev.sees("My access", "dev5")  # A name that has roles is never assigned automatically.
             self.cluster.said("operator", "cluster", "roles", "set", "user:dev5", "requester", "operator", "--yes")
             grant = self.cluster.grants("operator", "Request", subject="user:dev5", resource="db/prod/orders", actions=["read"], justification="x", duration_ms=60000).grant
             before = self.changes()
             with Stranger(self.url, grant.id, self.cluster.pki.files("web")) as stranger:
-                self.assertEqual(stranger.tempt(dev.browser), [], "it could read an answer")
-            self.assertEqual(self.changes(), before, "it has changed something")
+                self.assertEqual(stranger.tempt(dev.browser), [], "the attacker's page could read a response")
+            self.assertEqual(self.changes(), before, "the attacker's page changed the cluster's state")
             dev.browser.get(self.url)
             dev.sees("My access", "dev5")
 
     def changes(self):
-        """How many there were, but for logins and the renewals of their certificates."""
+        """Returns the number of changes, excluding logins and certificate renewals."""
         logins = messages("grant").EVENT_LOGGED_IN, messages("grant").EVENT_LOGIN_RENEWED
-        types = sorted(set(messages("grant").EventType.values()) - {0, *logins})  # more than one filter takes
+        types = sorted(set(messages("grant").EventType.values()) - {0, *logins})  # There are more types than one filter accepts.
         return sum(len(self.cluster.call("operator", "Audit", "Query", filter={"types": half}, page_size=1000).records) for half in (types[::2], types[1::2]))
 
-    def test_what_one_has_typed_nobody_else_sees_who_logs_in_in_the_same_tab(self):
+    def test_typed_input_is_hidden_from_the_next_user_of_the_tab(self):
         with Visitor("dev3") as dev:
             self.type_a_request_and_lose_the_login(dev, "dev3")
             self.log_in(dev, "dev4")
@@ -575,8 +575,8 @@ class Strangers(Pages):
         operator = self.visitor(cluster, "operator")
         before = cluster.status(cluster.nodes[0]).revision
         with Stranger(f"http://{operator.console.host}", grant.id) as stranger:
-            self.assertEqual(stranger.tempt(operator.browser), [], "it could read an answer")
-        self.assertEqual(cluster.status(cluster.nodes[0]).revision, before, "it has changed something")
+            self.assertEqual(stranger.tempt(operator.browser), [], "the attacker's page could read a response")
+        self.assertEqual(cluster.status(cluster.nodes[0]).revision, before, "the attacker's page changed the cluster's state")
 
 
 class Looks(Pages):
@@ -586,7 +586,7 @@ class Looks(Pages):
                              "evidence?resource=db/prod/*&from=1d", f"evidence/{grant.id}", "evidence/report?from=-1d"]}
 
     def test_accessible_to_everybody(self):
-        """axe-core finds nothing serious on any page, light and dark, wide and narrow."""
+        """axe-core finds no serious violation on any page, in light and dark mode and in a wide and a narrow window."""
         cluster = self.cluster_of(1)
         grant = cluster.request_active()
         cluster.grants("dev1", "Request", subject=principal("dev1"), resource="db/prod/mail", actions=["read"], justification="resend them", duration_ms=60000)
@@ -625,7 +625,7 @@ class Looks(Pages):
         with Visitor("dev1") as dev, alone(), subprocess.Popen(command, env=environment, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True) as login:
             dev.browser.get(next(line.strip() for line in login.stderr if line.strip().startswith(issuer.url)))
             dev.sees("Go back to the terminal")
-            self.assertEqual(dev.browser.execute_script("return getComputedStyle(document.querySelector('h1')).fontSize"), "22px", "its style is allowed")
+            self.assertEqual(dev.browser.execute_script("return getComputedStyle(document.querySelector('h1')).fontSize"), "22px", "the browser must apply the page's style")
             self.nothing_serious(dev, "logged in")
             self.assertEqual(login.wait(), 0)
 
@@ -647,7 +647,7 @@ class Looks(Pages):
         dev.keys(Keys.ESCAPE)
         dev.sees_no_more("Withdraw this request?")
 
-    def test_the_first_page_says_how_fast_it_is(self):
+    def test_first_page_load_time_is_reported(self):
         cluster = self.cluster_of(1)
         cluster.request_active()
         dev = self.visitor(cluster, "dev1")
@@ -667,7 +667,7 @@ class Looks(Pages):
         for each in asked:
             each.result()
 
-    def test_who_asks_a_thousand_times_hides_nobody_elses_request(self):
+    def test_thousand_requests_of_one_user_hide_no_other_request(self):
         cluster = self.cluster_of(1)
         self.request_many(cluster, 1000)
         oncall = self.visitor(cluster, "oncall")
@@ -684,7 +684,7 @@ class Looks(Pages):
         oncall.press("Approve")
         oncall.sees("1,000 decisions to make", "Approved")
 
-    def test_ten_thousand_grants_are_as_light_as_fifty(self):
+    def test_ten_thousand_grants_render_as_fast_as_fifty(self):
         cluster = self.cluster_of(1)
         cluster.said("operator", "policy", "apply", write_policy(cluster, MANY))
         self.request_many(cluster, 10_000, subjects=500)

@@ -1,4 +1,4 @@
-"""Somebody in front of `lapse console`, in Chromium. They see what a page shows, and use it by its words: labels, buttons, headings."""
+"""Simulates a user of `lapse console` in Chromium. The user reads the visible text, and finds controls by their labels, button text and headings."""
 
 import contextlib
 import os
@@ -30,7 +30,7 @@ def chromium():
     return browser
 
 
-# What can be seen and is called so; where a dialog is open, in that.
+# Finds a visible element by its name. If a dialog is open, searches only in the dialog.
 FIND = """
 const [selector, words, beside] = arguments;
 const root = document.querySelector('dialog[open]') ?? document;
@@ -41,7 +41,7 @@ return [...root.querySelectorAll(selector)].find(element =>
 
 
 class Visitor:
-    """Of any console."""
+    """A user of any console."""
 
     def __init__(self, name):
         self.name = name
@@ -64,7 +64,7 @@ class Visitor:
     def go(self, route):
         self.browser.execute_script("location.hash = arguments[0]", f"#/{route}")
 
-    # --- what they see
+    # --- reading the page
 
     def text(self):
         return self.browser.execute_script("return document.body.innerText")
@@ -79,17 +79,17 @@ class Visitor:
         eventually(f"{self.name} sees no more: {text}", lambda: text not in self.text())
 
     def typed(self):
-        """What stands in the form's fields."""
+        """Returns the values of the form's fields."""
         self.finds("Reason", "textarea")
         return self.browser.execute_script("return [...document.querySelectorAll('main input:not([type]), main textarea')].map(field => field.value).join('')")
 
-    # --- what they do
+    # --- actions
 
     def finds(self, words, selector="button, a, label", beside=""):
         return eventually(f"{self.name} finds {words}", lambda: self.browser.execute_script(FIND, selector, words, beside))
 
     def _use(self, words, selector, beside, action):
-        """The page may be drawn anew between looking and doing."""
+        """Finds the element and acts on it. Retries, because the page may be rendered again between the two steps."""
         def attempt():
             with contextlib.suppress(WebDriverException):
                 action(self.finds(words, selector, beside))
@@ -98,7 +98,7 @@ class Visitor:
         eventually(f"{self.name} can use {words}", attempt)
 
     def press(self, words, beside=""):
-        """A button or link; of several the one that stands in the list's entry with the text `beside`."""
+        """Clicks a button or link. If several match, uses the one in the list entry that contains the text `beside`."""
         self._use(words, "button, a, label, summary", beside, lambda element: element.click())
 
     def types(self, label, text, beside=""):
@@ -107,19 +107,19 @@ class Visitor:
             element.send_keys(text)
         self._use(label, "input, textarea", beside, write)
 
-    # --- how fast it is
+    # --- performance
 
     def worked_ms(self):
-        """How long the page's thread has run, whoever else uses the machine."""
+        """Returns the CPU time of the page's thread, which does not depend on the machine's load."""
         return 1000 * next(each["value"] for each in self.browser.execute_cdp_cmd("Performance.getMetrics", {})["metrics"] if each["name"] == "TaskDuration")
 
-    # --- by keyboard
+    # --- keyboard
 
     def keys(self, text):
         self.browser.switch_to.active_element.send_keys(text)
 
     def tabs_to(self, words):
-        """Until what has the focus is called so."""
+        """Presses Tab until the focused element has this name."""
         focused = "const it = document.activeElement; return (it.labels?.[0] ?? it).innerText"
         for _ in range(100):
             self.keys(Keys.TAB)
@@ -129,7 +129,7 @@ class Visitor:
 
 
 class Owner(Visitor):
-    """With a console of their own. `environment`: in which `lapse` is this person."""
+    """A user who runs a personal console. `environment` makes `lapse` act as this user."""
 
     def __init__(self, cluster, name, environment=None):
         super().__init__(name)

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""G9 at the nodes: every change has its record, the databases of all nodes are equal, and what was changed in one is found and mended."""
+"""Tests guarantee G9 on the nodes. Every change has an audit record, all nodes have identical audit databases, and a modified database is detected
+and repaired."""
 
 import hashlib
 import pathlib
@@ -14,12 +15,12 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 
 from harness import LAPSED, WAIT_TIMEOUT_S, Cluster, Node, eventually, free_ports, generated, grpc, load_tests, messages, principal, refused, run  # noqa: F401
 
-LOG_KEEPS = 8192  # entries behind a snapshot, for those that are behind
+LOG_KEEPS = 8192  # The number of log entries kept before a snapshot, for lagging nodes.
 QUERY = "SELECT revision, epoch, time_ms, type, actor, grant_id, subject, resource, event, hash FROM records ORDER BY revision"
 
 
 def rows(node):
-    """Of all its segments."""
+    """Returns the rows of all audit segments of the node."""
     found = []
     for path in sorted((node.dir / "audit").glob("[0-9]*.db")):
         with sqlite3.connect(f"file:{path}?mode=ro", uri=True) as db:
@@ -28,7 +29,7 @@ def rows(node):
 
 
 def whole(node, at_least=1):
-    """The revision up to which the node's database has everything, once that is all there is."""
+    """Waits until the node's audit database has caught up with its store, and returns that revision."""
     def attempt():
         revision, store = node.metric("lapse_audit_revision"), node.metric("lapse_revision")
         return revision == store and revision >= at_least and int(revision)
@@ -36,7 +37,7 @@ def whole(node, at_least=1):
 
 
 def chain(records):
-    """The hash behind all records, from their bytes alone (docs/design/audit.md#the-hash-chain)."""
+    """Computes the hash after all records from their bytes alone (docs/design/audit.md#the-hash-chain)."""
     head = bytes(32)
     for record in records:
         head = hashlib.sha256(b"lapse.audit.1" + head + struct.pack(">Q", record.epoch) + record.event).digest()
@@ -46,7 +47,7 @@ def chain(records):
 
 class Audit(unittest.TestCase):
     def tail(self, cluster, node, **fields):
-        """All that a bounded Tail tells: (records, heads)."""
+        """Returns everything that a bounded Tail call sends, as (records, heads)."""
         stub = cluster.stub("auditor", "Audit", node)
         told = list(stub.Tail(messages("audit").TailRequest(**fields), timeout=120))
         return [m.record for m in told if m.HasField("record")], [m.head for m in told if m.HasField("head")]
@@ -56,7 +57,7 @@ class Audit(unittest.TestCase):
         for node in cluster.alive():
             whole(node, status.revision)
         first = rows(cluster.alive()[0])
-        self.assertEqual([row[0] for row in first], list(range(1, len(first) + 1)), "revisions are dense")
+        self.assertEqual([row[0] for row in first], list(range(1, len(first) + 1)), "revisions must have no gaps")
         for node in cluster.alive()[1:]:
             self.assertTrue(rows(node) == first, f"node {node.id} has other records")
         return first
@@ -68,7 +69,7 @@ class Audit(unittest.TestCase):
                 for i in range(20):
                     node = cluster.nodes[i % 3]
                     acknowledged.append(cluster.request_active(node, resource=f"kill/{round}/{i}").revision)
-                # kill -9 of all three at once.
+                # Kills all three nodes at once with SIGKILL.
                 for node in cluster.nodes:
                     node.kill()
                 for node in cluster.nodes:
@@ -83,13 +84,13 @@ class Audit(unittest.TestCase):
             self.assertEqual(heads[-1].revision, status.revision)
             self.assertEqual(heads[-1].hash, head)
             self.check_signature(heads[-1], cluster.nodes[1])
-            # A part of it verifies alone, too.
+            # A part of the log can also be verified on its own.
             told, heads = self.tail(cluster, cluster.nodes[1], from_revision=1, to_revision=20)
             self.assertEqual((heads[-1].revision, heads[-1].hash), (20, chain(told)))
             self.check_signature(heads[-1], cluster.nodes[1])
 
     def check_signature(self, head, node):
-        """With OpenSSL and the node's audit.pub, as an auditor would."""
+        """Verifies the signature with OpenSSL and the node's audit.pub, as an auditor would."""
         numbers = struct.pack(">QQQQ", head.epoch, head.revision, head.time_ms, head.node_id)
         cluster = head.cluster.encode()
         signed = b"lapse.head.1" + bytes([len(cluster)]) + cluster + numbers + head.hash
@@ -102,14 +103,15 @@ class Audit(unittest.TestCase):
         self.assertNotEqual(run(*verify, check=False).returncode, 0)
 
     def fill(self, cluster, node, n, in_flight, first=0):
-        """So many requests, large enough for a snapshot in between. With few of them at a time, nearly each is an entry of the log."""
-        user, calls = ("dev1", "dev2")[first // 9000 % 2], []  # each may have 10,000 that wait
+        """Makes `n` requests, which are large enough to trigger a snapshot. With few requests in flight, nearly every request gets its own log
+        entry."""
+        user, calls = ("dev1", "dev2")[first // 9000 % 2], []  # Each user may have 10,000 pending requests.
         stub = cluster.stub(user, "Grants", node)
 
         def finish(request, call):
             try:
                 call.result()
-            except grpc.RpcError as error:  # a busy machine may change its leader: who isn't told asks again, under the same id
+            except grpc.RpcError as error:  # The leader may change on a busy machine. The client then retries with the same request ID.
                 self.assertIn(error.code(), (grpc.StatusCode.UNKNOWN, grpc.StatusCode.UNAVAILABLE), error.details())
                 cluster.call(user, "Grants", "Request", node, **request)
 
@@ -143,8 +145,8 @@ class Audit(unittest.TestCase):
             eventually("node 4 is ready", fresh.is_ready)
             self.assert_equal_databases(cluster)
             for node in behind, fresh:
-                self.assertGreater(node.metric("lapse_audit_gaps_total"), 0, "it came by a snapshot, not by the log")
-            # What it has now is its own: it serves others, alone if need be.
+                self.assertGreater(node.metric("lapse_audit_gaps_total"), 0, "the node must have caught up by a snapshot, not by the log")
+            # The node now stores the records itself, and can serve them to other nodes, even as their only source.
             self.lose(behind)
             self.assert_equal_databases(cluster)
 
@@ -154,14 +156,14 @@ class Audit(unittest.TestCase):
         node.start()
         eventually("it is ready", node.is_ready)
 
-    def test_a_changed_byte_is_found_at_the_start_and_mended_from_a_peer(self):
+    def test_changed_byte_is_detected_at_startup_and_repaired_from_a_peer(self):
         with Cluster() as cluster:
             for i in range(10):
                 cluster.request_active(resource=f"flip/{i}")
             node = cluster.followers()[0]
             whole(node)
             node.kill()
-            # SQL would be tidy; who changes evidence may be, too.
+            # A careful attacker would use SQL, which leaves the database file valid.
             with sqlite3.connect(node.dir / "audit/000000000001.db") as db:
                 event = bytearray(db.execute("SELECT event FROM records WHERE revision = 8").fetchone()[0])
                 event[-1] ^= 1
@@ -173,16 +175,16 @@ class Audit(unittest.TestCase):
             self.assertIn("record 8", node.log())
             self.assertEqual(len(list(node.dir.glob("audit/000000000001.db.bad-*[0-9]"))), 1)
 
-    def test_a_lost_database_is_made_again(self):
+    def test_lost_database_is_rebuilt(self):
         with Cluster(settings={"raft-snapshot-bytes": "1MiB"}) as cluster:
             self.fill(cluster, cluster.leader(), 1500, in_flight=32)
             node = cluster.followers()[0]
             eventually("a snapshot", lambda: node.metric("lapse_snapshots_taken_total") > 0)
             self.lose(node)
             self.assert_equal_databases(cluster)
-            self.assertGreater(node.metric("lapse_audit_gaps_total"), 0, "what lies before its snapshot is not in its log")
+            self.assertGreater(node.metric("lapse_audit_gaps_total"), 0, "records older than the snapshot are not in the node's log")
 
-    def test_query_finds_by_everything_that_a_filter_has(self):
+    def test_query_supports_every_filter_field(self):
         with Cluster() as cluster:
             grant = cluster.request_active(resource="db/prod/orders")
             cluster.request_active(resource="db/test/orders")
@@ -205,10 +207,10 @@ class Audit(unittest.TestCase):
             self.assertEqual(found(from_ms=ended.time_ms, types=[6]), [ended.grant.ended_revision])
             self.assertEqual(found(to_ms=ended.time_ms, types=[6]), [])
             between = {"resource": "db/prod/orders", "from_ms": grant.activated_ms + 1, "to_ms": ended.time_ms}
-            self.assertEqual(found(**between), [], "nothing happened then")
+            self.assertEqual(found(**between), [], "no event occurred in that period")
             self.assertEqual([record.revision for record in query(filter=between, in_force=True).records], [grant.activated_revision])
             self.pages(query, ended.revision)
-            self.assertEqual(list(cluster.call("dev2", "Audit", "Query", cluster.nodes[0]).records), [], "nothing of others")
+            self.assertEqual(list(cluster.call("dev2", "Audit", "Query", cluster.nodes[0]).records), [], "the records of other users must be hidden")
             with refused(self, grpc.StatusCode.PERMISSION_DENIED, "no role"):
                 cluster.call("stranger", "Audit", "Query", cluster.nodes[0], timeout=10)
             with refused(self, grpc.StatusCode.INVALID_ARGUMENT, "types"):
@@ -227,7 +229,7 @@ class Audit(unittest.TestCase):
                     break
             self.assertEqual(seen, list(range(newest, 0, -1)) if descending else list(range(1, newest + 1)))
 
-    def test_tail_follows_and_brings_heads(self):
+    def test_tail_follows_the_log_and_sends_heads(self):
         with Cluster() as cluster:
             node = cluster.nodes[1]
             stream = cluster.stub("auditor", "Audit", node).Tail(messages("audit").TailRequest(from_revision=1), timeout=120)
@@ -242,10 +244,10 @@ class Audit(unittest.TestCase):
                     self.assertEqual(told.record.revision, revision)
                 else:
                     head = told.head
-                    self.assertLessEqual(head.revision, revision, "a head follows its records")
+                    self.assertLessEqual(head.revision, revision, "a head must follow its records")
             stream.cancel()
 
-    def test_evidence_tells_a_grants_whole_story(self):
+    def test_evidence_has_the_whole_timeline_of_a_grant(self):
         with Cluster() as cluster:
             parent = cluster.request_active(resource="db/prod/*")
             other = cluster.request_active(resource="db/test/orders")
@@ -270,7 +272,7 @@ class Audit(unittest.TestCase):
             story = evidence(parent.id)
             self.assertEqual({e.grant.id for e in story}, {parent.id})
             self.assertEqual(story[-1].revision, revoked.grant.ended_revision)
-            # The child ended because the parent did: the parent's end is part of its story.
+            # The child ended because its parent ended, so the parent's end is part of the child's timeline.
             ends = [e for e in evidence(child.grant.id) if e.grant.id == parent.id]
             self.assertEqual([e.revision for e in ends], [revoked.grant.ended_revision])
             kinds = [e.type for e in evidence(swept.id)]
@@ -285,7 +287,7 @@ class Audit(unittest.TestCase):
 
 
 class FullDisk(unittest.TestCase):
-    """The data directory of the node on a small file system of its own."""
+    """The node's data directory is on a small, separate file system."""
 
     def setUp(self):
         self.cluster = Cluster(nodes=1, settings={"raft-disk-reserve-bytes": "0", "audit-reserve-bytes": "4MiB", "raft-segment-bytes": "4MiB"})
@@ -300,7 +302,7 @@ class FullDisk(unittest.TestCase):
         self.node.dir = self.disk / "node1"
 
     def fill(self, filler, leave):
-        """Piece by piece: the node makes files, too, until the disk is full."""
+        """Fills the disk in small steps, because the node also creates files until the disk is full."""
         with filler.open("wb", buffering=0) as file:
             while shutil.disk_usage(self.disk).free > leave:
                 file.write(bytes(64 << 10))
@@ -319,7 +321,7 @@ class FullDisk(unittest.TestCase):
                          justification="one more", duration_ms=60_000)
         with refused(self, grpc.StatusCode.RESOURCE_EXHAUSTED, "disk"):
             cluster.call("operator", "Cluster", "SetRoles", timeout=10, binding={"member": principal("stranger"), "roles": ["requester"]})
-        # Less is always possible.
+        # Reducing access is always possible.
         cluster.call("operator", "Cluster", "SetRoles", binding={"member": principal("dev2"), "roles": []})
         revoked = cluster.grants("oncall", "Revoke", grant_id=grant.id, reason="the disk is full, access ends all the same")
         self.assertEqual(whole(node, revoked.revision), revoked.revision)

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""What a probe reports about doors: in the audit log, verified offline, told by `lapse report`; by probers alone, and not for everybody's eyes."""
+"""Tests probe results. They are recorded in the audit log, verified offline and shown by `lapse report`. Only probers may submit them, and only
+privileged users may read them."""
 
 import json
 import pathlib
@@ -33,14 +34,14 @@ class Doors(unittest.TestCase):
     def asked(self, user, **more):
         return list(self.cluster.call(user, "Audit", "Query", filter={"types": [PROBE_RESULT]}, **more).records)
 
-    def test_the_report_names_faults_first_and_its_exit_code_says_so(self):
+    def test_report_lists_faults_first_and_sets_its_exit_code(self):
         text = self.cluster.lapse("auditor", "report", code=7).stdout
         self.assertRegex(text, r"(?m)^web +\S+ +user:dev2 +ACCESS AFTER REVOCATION OR EXPIRY \(1\)(?s:.*)^orders-db +\S+ +user:dev2 +tested 60 times, access ended within 9 ms")
         self.assertIn("a page was still shown", text)
         page = self.cluster.lapse("auditor", "report", "--format", "html", code=7).stdout
         self.assertIn("Probe results", page)
 
-    def test_they_are_found_by_their_resource_and_verified_offline(self):
+    def test_results_are_found_by_resource_and_verified_offline(self):
         found = self.cluster.said("auditor", "audit", "query", "--resource", "db/prod/*", "--type", "PROBE_RESULT")
         self.assertIn("a page was still shown", found)
         export, keys = self.cluster.dir / "audit.jsonl", self.cluster.dir / "keys.json"
@@ -50,19 +51,19 @@ class Doors(unittest.TestCase):
         told = [json.loads(line) for line in export.read_text().splitlines() if "EVENT_PROBE_RESULT" in line]
         self.assertEqual(len(told), 2)
 
-    def test_nobody_else_reports(self):
+    def test_only_probers_submit_results(self):
         for user in ("operator", "proxy1", "dev1"):
             with refused(self, grpc.StatusCode.PERMISSION_DENIED, "prober"):
                 self.cluster.call(user, "Cluster", "ReportProbe", report=report("mine"))
 
-    def test_who_lets_people_in_sees_them_and_nothing_else(self):
-        """Where a door stands open is no news for everybody."""
+    def test_approvers_see_results_and_no_other_records(self):
+        """Results are restricted, because they reveal which targets are accessible without a grant."""
         self.cluster.request_active()
         self.assertEqual(len(self.asked("oncall")), 2)
         self.assertEqual(self.asked("dev1"), [])
         self.assertEqual(self.asked("dev2"), [])
         begun = self.cluster.call("oncall", "Audit", "Query", filter={"types": [PROBE_RESULT], "from_ms": -1}, in_force=True).records
-        self.assertEqual(list(begun), [], "an approver gets the grants of others")
+        self.assertEqual(list(begun), [], "an approver must not receive the grants of other users")
 
 
 if __name__ == "__main__":

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""`lapse evidence` tells the whole story of a grant from a real cluster, with the receipts of its enforcement points, and what is missing."""
+"""Tests `lapse evidence` on a real cluster. It shows the timeline of a grant, the receipts of its enforcement points, and any missing evidence."""
 
 import json
 import pathlib
@@ -43,12 +43,12 @@ class Evidence(unittest.TestCase):
             self.lapse("revoke", grant.id, "--reason", "laptop lost", "--timeout", "60s", user="operator")
         return grant
 
-    def test_the_story_has_request_approval_end_and_each_points_receipt(self):
+    def test_timeline_has_request_approval_end_and_each_points_receipt(self):
         grant = self.revoked_at_two_points()
         story = self.document(grant)
         self.assertTrue(story["complete"], story["checks"])
         self.assertEqual([entry["type"] for entry in story["timeline"]][:4], [f"EVENT_{word}" for word in ("REQUESTED", "APPROVED", "ACTIVATED", "REVOKED")])
-        # Instances of the test before this one may still be waited out.
+        # The barrier may also include instances from the previous test whose leases have not expired yet.
         self.assertLessEqual({("edge-1", "RECEIPT_ENFORCED"), ("edge-2", "RECEIPT_ENFORCED")}, {(r["point"], r["level"]) for r in story["enforcement"]["receipts"]})
         self.assertEqual((story["end"]["reason"], story["approvals"][0]["comment"]), ("laptop lost", "go ahead"))
         self.assertEqual(self.standing(story)["Chain"], "PRESENT")
@@ -56,7 +56,7 @@ class Evidence(unittest.TestCase):
         for word in ("laptop lost", "go ahead", "edge-1: ENFORCED", "The evidence is complete."):
             self.assertIn(word, text)
 
-    def test_the_page_loads_nothing_and_escapes_what_people_write(self):
+    def test_html_page_loads_no_resources_and_escapes_user_input(self):
         asked = self.cluster.grants("dev1", "Request", subject="user:dev1@example.com", resource="db/x", actions=["read"],
                                     justification="<script>alert(1)</script>", duration_ms=60000).grant
         page = self.lapse("evidence", asked.id, "--format", "html", code=5)
@@ -64,13 +64,13 @@ class Evidence(unittest.TestCase):
         self.assertIn("&lt;script&gt;alert(1)", page)
         self.assertIn("default-src 'none'", page)
 
-    def test_what_is_not_over_is_said(self):
+    def test_unfinished_grant_is_reported_as_such(self):
         grant = self.cluster.request_active()
         story = self.document(grant, code=5)
         self.assertFalse(story["complete"])
         self.assertEqual(self.standing(story)["End"], "OPEN")
 
-    def test_the_same_story_comes_from_an_export_without_a_cluster(self):
+    def test_export_gives_the_same_timeline_without_a_cluster(self):
         grant = self.revoked_at_two_points()
         live = self.document(grant)
         with tempfile.TemporaryDirectory() as temporary:
@@ -80,12 +80,12 @@ class Evidence(unittest.TestCase):
             offline = self.document(grant, "--export", export, "--keys", keys)
             self.assertEqual(offline["timeline"], live["timeline"])
             self.assertTrue(offline["complete"], offline["checks"])
-            self.assertFalse(self.document(grant, "--export", export, code=5)["complete"], "without keys nothing is proven")
+            self.assertFalse(self.document(grant, "--export", export, code=5)["complete"], "nothing can be proven without keys")
             text = export.read_text()
             export.write_text(text.replace("laptop lost", "laptop sold"))
             self.lapse("evidence", grant.id, "--export", export, "--keys", keys, code=2)
 
-    def test_where_much_lies_between_its_records_each_of_them_is_signed(self):
+    def test_records_that_are_far_apart_are_each_signed(self):
         grant = self.cluster.request_active(resource="db/long")
         self.lapse("lock", "resource", "db/long", "--reason", "a restart", user="operator")
         self.lapse("unlock", "resource:db/long", user="operator")
@@ -108,10 +108,10 @@ class Evidence(unittest.TestCase):
         had = json.loads(self.lapse("audit", "who", "db/long", "--format", "json"))["access"]
         self.assertEqual([(one["grant"]["id"], one["grant"]["reason"]) for one in had], [(grant.id, "over")])
 
-    def test_a_grant_that_nobody_asked_for_has_no_story(self):
+    def test_unknown_grant_has_no_timeline(self):
         self.lapse("evidence", "01JD8Z5M3N0V6Q2R4T8W9X1Y7Z", code=3)
 
-    def test_who_requested_a_grant_reads_its_story_and_nobody_elses(self):
+    def test_requester_reads_only_their_own_timeline(self):
         mine = self.cluster.request_active(resource="db/own/mine")
         other = self.cluster.grants("dev2", "Request", subject=principal("dev2"), resource="db/own/other", actions=["read"],
                                     justification="dev2 alone knows", duration_ms=60000).grant
@@ -147,18 +147,18 @@ class Evidence(unittest.TestCase):
         self.assertTrue(own["complete"], f"the parent is dev1's: {own['checks']}")
 
 
-    def test_of_a_revocation_of_many_its_own_grant_knows_who_had_to_confirm(self):
+    def test_evidence_of_a_bulk_revocation_lists_the_points_of_the_grant(self):
         for terms in (("--subject", principal("dev1")), ("--resource", "many/*")):
             grant = self.cluster.request_active(resource="many/x")
             self.lapse("revoke", *terms, "--reason", "key leaked", user="operator")
             for user in ("dev1", "auditor"):
                 story = self.document(grant, user=user)
                 self.assertEqual(story["enforcement"]["via"], "a bulk revocation")
-                self.assertIn("points", story["enforcement"], "also when there are none")
+                self.assertIn("points", story["enforcement"], "the key must be present even if the list is empty")
 
 
 class Outage(unittest.TestCase):
-    def test_access_ended_at_its_deadline_though_nobody_was_there_to_record_it(self):
+    def test_access_ends_at_its_deadline_although_no_node_was_running(self):
         with Cluster(nodes=1) as cluster:
             grant = cluster.request_active(duration_ms=3000)
             cluster.nodes[0].kill()

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""`lapse report` counts what a real cluster did, live and from an export: grants, durations, complete evidence, how fast revocations reach the points."""
+"""Tests `lapse report` on a real cluster and on an export. It counts grants, their durations, complete evidence, and the time that revocations
+take to reach the enforcement points."""
 
 import json
 import pathlib
@@ -35,7 +36,7 @@ class Report(unittest.TestCase):
     def report(self, *args, code=0):
         return self.cluster.lapse("auditor", "report", *args, code=code).stdout
 
-    def test_it_counts_what_happened(self):
+    def test_report_counts_events(self):
         document = json.loads(self.report("--format", "json"))
         counts = document["counts"]
         self.assertEqual((counts["requested"], counts["activated"], counts["revoked"], counts["completed"]), (5, 5, 3, 1))
@@ -45,7 +46,7 @@ class Report(unittest.TestCase):
         self.assertGreaterEqual(document["revocation_to_last_point"]["max_ms"], document["revocation_to_last_point"]["p50_ms"])
         self.assertEqual([row["resource"] for row in document["standing"]["long_grants"]], ["web/shop"])
 
-    def test_the_same_numbers_come_from_an_export(self):
+    def test_same_numbers_come_from_an_export(self):
         with tempfile.TemporaryDirectory() as temporary:
             export, keys = pathlib.Path(temporary) / "audit.jsonl", pathlib.Path(temporary) / "keys.json"
             export.write_text(self.cluster.lapse("auditor", "audit", "export").stdout)
@@ -54,18 +55,18 @@ class Report(unittest.TestCase):
             for part in ("counts", "by_rule", "by_resource", "durations", "evidence", "revocation_to_each_point", "standing"):
                 self.assertEqual(live[part], offline[part], part)
 
-    def test_a_period_leaves_out_what_was_before(self):
+    def test_period_excludes_earlier_events(self):
         document = json.loads(self.report("--format", "json", "--from", "2999-01-01T00:00:00Z"))
         self.assertEqual(document["counts"], {})
-        self.assertIn("user:oncall", [binding["member"] for binding in document["standing"]["roles"]], "what stands is known from before")
+        self.assertIn("user:oncall", [binding["member"] for binding in document["standing"]["roles"]], "standing roles from before the period must be listed")
         self.report("--from", "2026-01-02T00:00:00Z", "--to", "2026-01-01T00:00:00Z", code=64)
 
-    def test_the_page_stands_alone_and_has_plots(self):
+    def test_standalone_html_page_has_plots(self):
         page = self.report("--format", "html")
         self.assertNotRegex(page, re.compile(r"<script|<img|<link|https?:|@import|url\(", re.I))
         self.assertGreaterEqual(page.count("<svg"), 3)
 
-    def test_text_says_it_in_words(self):
+    def test_text_format_describes_the_numbers(self):
         text = self.report()
         for word in ("Complete evidence: 100.0% (4 of 4", "Until the last enforcement point", "Active grants for more than eight hours"):
             self.assertIn(word, text)

@@ -1,6 +1,9 @@
 #!/usr/bin/python3
-"""Use is recorded at every door: real nginx before the agent, checks that nodes answer, and points that speak the protocol badly. Reviews, reports and
-campaigns begin with what was never used, and say "never" only where it is known. PAM, proxy and provisioner have a case each in their own files."""
+"""Tests that every kind of enforcement point records usage: the agent behind a real nginx, checks that nodes serve, and points that misuse the
+protocol.
+
+Reviews, reports and campaigns list unused access first, and report "never" only when that is certain. The tests of PAM, the proxy and the
+provisioner cover usage in their own files."""
 
 import concurrent.futures
 import contextlib
@@ -63,7 +66,7 @@ rules:
 
 
 class Reporter(Point):
-    """Keeps the answers to its batches."""
+    """An enforcement point that keeps the responses to its usage batches."""
 
     def __init__(self, *args, **kwargs):
         self.results = []
@@ -75,7 +78,7 @@ class Reporter(Point):
         super().take(message)
 
     def report(self, sequence, grant, count):
-        """Returns the answer's code."""
+        """Sends a batch and returns the status code of the response."""
         self.results.clear()
         self.send(use_batch=messages("objects").UseBatch(sequence=sequence, uses=[{"grant_id": grant, "count": count}]))
         return eventually("the batch is answered", lambda: self.results)[0].code
@@ -95,7 +98,7 @@ class Use(unittest.TestCase):
         cls.addClassCleanup(cls.application.shutdown)
 
     def agent(self, name):
-        """An agent that guards NAME/*, with nginx before it. Its `port` and `site` are where they listen."""
+        """Starts an agent that guards NAME/*, behind nginx. The agent listens on `port`, and nginx on `site`."""
         port, site_port = free_ports(2)
         certificate, key, ca = self.cluster.pki.files("proxy1")
         config = self.dir / f"{name}.conf"
@@ -115,7 +118,7 @@ class Use(unittest.TestCase):
         return self.cluster.request_active(subject="user:dev1", resource=resource, actions=["read"], **fields).id
 
     def visit(self, agent, path, n):
-        """So many requests are let in; one that is refused, since the agent hasn't heard of the grant yet or has no lease, is made again."""
+        """Makes `n` allowed requests. A request is retried if it is denied because the agent lacks the grant or a lease."""
         def once(_):
             eventually("nginx lets dev1 in", lambda: fetch(agent.site, path, user("dev1"))[0] == 200)
 
@@ -129,7 +132,7 @@ class Use(unittest.TestCase):
         return json.loads(self.cluster.lapse(who, "evidence", grant, "--format", "json", *flags, code=None).stdout)["use"]
 
     def documented(self, words, grant=""):
-        """What the block of the guide with these words prints."""
+        """Runs the guide's code block that contains `words`, and returns its output."""
         commands = documents.commands(documents.block("docs/guides/lifecycle.md", words))
         return "".join(self.cluster.said("auditor", *shlex.split(command.replace("$GRANT", grant))[1:]) for command in commands)
 
@@ -146,7 +149,7 @@ class Use(unittest.TestCase):
         self.visit(agent, "/first", 300)
         self.assertEqual(fetch(agent.site, "/first", user("dev2"))[0], 403)
         eventually("they are on record while the grant goes on", lambda: self.times_used(first) >= 300)
-        self.visit(agent, "/first", 50)  # a busy grant by now: in each thread's own cell
+        self.visit(agent, "/first", 50)  # The grant is now busy, so each thread counts its uses in a separate cell.
 
         self.visit(agent, "/revoked", 7)
         self.cluster.grants("operator", "Revoke", grant_id=revoked, reason="enough", wait=1)
@@ -171,20 +174,20 @@ class Use(unittest.TestCase):
         self.assertIn(revoked, self.cluster.said("auditor", "audit", "query", "--type", "USE_RECORDED", "--resource", "web/revoked", "--output", "json"))
         self.cluster.assert_one_history()
 
-    def test_review_report_and_campaign_begin_with_what_was_never_used(self):
+    def test_review_report_and_campaign_list_unused_access_first(self):
         for name in ("a-used", "b-unasked", "c-unused"):
             self.cluster.lapse("operator", "eligibility", "put", name, "--member", principal("dev1"), "--resource", f"shop/{name}", "--expires", "+90d",
                                "--reason", "on call")
         self.cluster.lapse("operator", "campaign", "start", "2026-q1", "--due", "+14d", "--resource", "shop/*", "--reason", "each quarter")
         agent = self.agent("shop")
         used, planted = self.grant("shop/a-used"), self.grant("shop/c-unused")
-        self.assertIn("shop has not declared that it reports all use", self.use(planted)["summary"], "it may have been used a moment ago")
+        self.assertIn("shop has not declared that it reports all use", self.use(planted)["summary"], "the grant may have been used a moment ago")
         expected = [("NEVER_USED", planted), ("NEVER_USED", "c-unused"), ("NEVER_REQUESTED", "b-unasked")]
         eventually("the agent has reported", lambda: self.visit(agent, "/a-used", 1) or self.verdicts("shop/") == expected, pause_s=0.5)
         self.assertEqual(self.review("shop/")[0]["grant"], planted)
         self.assertIn("NEVER_USED", self.documented("lapse review --since 7d").splitlines()[1])
         self.assertTrue(self.use(planted)["never_used"])
-        self.assertFalse(self.use(planted, "dev1")["never_used"], "who doesn't see the points can't know")
+        self.assertFalse(self.use(planted, "dev1")["never_used"], "usage must be unknown to a caller who cannot see the enforcement points")
         self.assertIn("no use on record", self.cluster.said("auditor", "get", planted))
 
         text = self.cluster.lapse("auditor", "report", code=None).stdout
@@ -202,20 +205,20 @@ class Use(unittest.TestCase):
         self.assertNotIn("a-used", self.documented("lapse campaign show 2026-q1"))
         self.assertIn("no open campaign", self.cluster.lapse("auditor", "campaign", "show", "2026", code=None).stderr)
 
-        # When the point has left in order, the chain alone proves it.
+        # After the point has shut down cleanly, the audit log alone proves that the grant was unused.
         self.cluster.grants("dev1", "Complete", grant_id=planted)
         agent.stop()
         export, keys = self.dir / "audit.jsonl", self.dir / "keys.json"
 
         def is_proven():
-            self.cluster.lapse("operator", "cluster", "roles", "set", principal("dev2"), "requester")  # a later record
+            self.cluster.lapse("operator", "cluster", "roles", "set", principal("dev2"), "requester")  # Creates a later record.
             keys.write_text(self.cluster.said("auditor", "audit", "keys"))
             export.write_text(self.cluster.said("auditor", "audit", "export"))
             return self.use(planted, "auditor", "--export", export, "--keys", keys)["summary"] == "never used"
 
         eventually("an export says so", is_proven, pause_s=0.5)
 
-    def test_a_point_that_was_killed_leaves_no_use_on_record_and_never_never_used(self):
+    def test_killed_point_makes_usage_unknown_instead_of_never_used(self):
         agent = self.agent("killed")
         self.grant("killed/used")
         unused = self.grant("killed/unused")
@@ -225,12 +228,12 @@ class Use(unittest.TestCase):
         eventually("it was waited out", lambda: "killed stopped without sending its last usage report" in self.use(unused)["summary"], pause_s=0.5)
         self.assertEqual(self.verdicts("killed/"), [("NO_USE_ON_RECORD", unused)])
 
-    def test_tokens_authzen_and_counted_grants_are_uses_and_a_second_look_is_not(self):
+    def test_tokens_authzen_and_counted_grants_are_uses_and_a_recheck_is_not(self):
         agent = self.agent("old")
         by_token, counted = self.grant("old/api"), self.grant("old/counted", max_uses=2)
         token = self.cluster.said("dev1", "token", by_token).strip()
         asked = self.cluster.request_active(subject="user:dev1", resource="old/asked", actions=["read"])
-        for _ in range(2):  # a refusal is no use
+        for _ in range(2):  # A denied check does not count as a use.
             eventually("the agent permits", lambda: self.evaluate(agent.port, "old/asked"))
         self.assertEqual(fetch(agent.port, "/auth", {"X-Original-URI": "/api/x", "X-Original-Method": "GET", "Authorization": f"Bearer {token}"})[0], 200)
         self.visit(agent, "/counted", 2)
@@ -274,19 +277,19 @@ class Use(unittest.TestCase):
         request = messages("grants").CheckRequest(subject="user:dev1", resource=resource, action="read")
         return self.cluster.stub("proxy1", "Grants", node).Check(request, timeout=30).allowed
 
-    def test_a_node_records_the_checks_of_doors_and_not_those_of_people_who_ask(self):
+    def test_node_records_checks_by_enforcement_points_and_not_by_users(self):
         grant, node = self.grant("node/x"), self.cluster.followers()[0]
         for who in ("operator", "auditor", "proxy1", "proxy1"):
             self.assertTrue(self.cluster.grants(who, "Check", node, subject="user:dev1", resource="node/x", action="read").allowed)
         self.cluster.lapse("auditor", "why", "user:dev1", "node/x", "read", code=None)
         eventually("the first ones are on record", lambda: self.times_used(grant) > 0)
         self.assertTrue(self.check_as_enforcer(node, "node/x"))
-        node.kill(signal.SIGTERM)  # before that one is due
+        node.kill(signal.SIGTERM)  # Stops the node before its next usage report is due.
         node.start()
         self.cluster.wait_ready()
         self.assertEqual({point: there["count"] for point, there in self.use(grant)["points"].items()}, {f"node {node.id}": 3})
 
-    def test_a_node_that_is_stopped_records_what_it_permits_up_to_its_last_answer(self):
+    def test_stopped_node_records_every_check_that_it_allowed(self):
         grant, node = self.grant("batch/stop"), self.cluster.followers()[0]
         self.assertTrue(self.cluster.grants("proxy1", "Check", node, subject="user:dev1", resource="batch/stop", action="read").allowed)
         permitted = 1
@@ -305,7 +308,7 @@ class Use(unittest.TestCase):
             node.wait_exit()
         node.start()
         self.cluster.wait_ready()
-        self.assertIn(self.times_used(grant) - permitted, (0, 1), "only its last answer may have been lost on the way")
+        self.assertIn(self.times_used(grant) - permitted, (0, 1), "only the node's last response may have been lost in transit")
 
     def test_a_batch_counts_once_at_any_node_and_only_in_its_points_scope(self):
         own, foreign = self.grant("batch/own/x"), self.grant("batch/foreign")

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Exports of a real cluster, verified offline: what is whole passes, and each way of tampering is named by its first bad record."""
+"""Verifies exports of a real cluster offline. An intact export passes, and each kind of tampering is reported at the first bad record."""
 
 import base64
 import gzip
@@ -46,12 +46,12 @@ class Verify(unittest.TestCase):
 
     @classmethod
     def all_keys(cls):
-        """A node learns the others' keys by and by; any of the three may sign."""
+        """Waits for the keys of all three nodes. A node learns the other nodes' keys gradually, and any node may sign."""
         keys = eventually("a node knows the keys of all three", lambda: (text := cls.lapse("audit", "keys")).count("\n") == 3 and text)
         return cls.save("keys.json", keys)
 
     def verify(self, path, *args, code=0):
-        """Without an environment: no cluster, no certificate."""
+        """Runs the verification with an empty environment, so it has no cluster and no certificate."""
         done = run(LAPSE, "audit", "verify", path, "--keys", self.keys, *args, check=False, env={"PATH": "/usr/bin"})
         self.assertEqual(done.returncode, code, done.stdout + done.stderr)
         return done.stdout + done.stderr
@@ -65,7 +65,7 @@ class Verify(unittest.TestCase):
         line["record"].update(members)
         lines[revision] = json.dumps(line)
 
-    def test_a_whole_export_verifies_without_a_cluster(self):
+    def test_an_intact_export_verifies_without_a_cluster(self):
         head = self.save("head.json", self.lapse("audit", "head"))
         out = self.verify(self.export, "--head", head)
         self.assertIn("form one chain without a gap", out)
@@ -85,30 +85,30 @@ class Verify(unittest.TestCase):
             theirs = records(self.lapse("audit", "export", "--endpoints", node.endpoint))
             self.assertEqual(theirs[:len(mine)], mine)
 
-    def test_a_flipped_byte_is_named(self):
+    def test_a_flipped_byte_is_reported(self):
         def flip(lines):
             event = json.loads(lines[5])["record"]["event"]
             self.record(lines, 5, event=event[:20] + ("A" if event[20] != "A" else "B") + event[21:])
         self.assertIn("record 5: ", self.verify(self.tampered(flip), code=2))
 
-    def test_a_changed_hash_is_named(self):
+    def test_a_changed_hash_is_reported(self):
         self.assertIn("record 4: ", self.verify(self.tampered(lambda lines: self.record(lines, 4, hash=base64.b64encode(bytes(32)).decode())), code=2))
 
-    def test_a_changed_readable_form_is_named(self):
+    def test_a_changed_readable_form_is_reported(self):
         change = lambda lines: lines.__setitem__(7, lines[7].replace('"actor":"', '"actor":"x'))
         self.assertIn("record 7: its readable form", self.verify(self.tampered(change), code=2))
 
-    def test_a_dropped_record_is_named(self):
+    def test_a_dropped_record_is_reported(self):
         self.assertIn("record 6 is missing", self.verify(self.tampered(lambda lines: lines[:6] + lines[7:]), code=2))
 
-    def test_swapped_records_are_named(self):
+    def test_swapped_records_are_reported(self):
         change = lambda lines: lines[:6] + [lines[7], lines[6]] + lines[8:]
         self.assertIn("record 6 is missing: found record 7 instead", self.verify(self.tampered(change), code=2))
 
-    def test_an_inserted_record_is_named(self):
+    def test_an_inserted_record_is_reported(self):
         self.assertIn("record 6 is out of order: expected record 7", self.verify(self.tampered(lambda lines: lines[:7] + [lines[6]] + lines[7:]), code=2))
 
-    def test_a_cut_file_is_named(self):
+    def test_a_cut_file_is_reported(self):
         self.assertIn("truncated", self.verify(self.tampered(lambda lines: lines[:9]), code=2))
 
     def test_a_carefully_truncated_tail_is_found_by_a_later_head(self):
@@ -118,7 +118,7 @@ class Verify(unittest.TestCase):
         self.verify(short)
         self.assertIn(f"records {last - 1} to {last} are missing", self.verify(short, "--head", head, code=2))
 
-    def test_records_that_no_head_covers_are_told(self):
+    def test_records_that_no_head_covers_are_reported(self):
         change = lambda lines: [line.replace('"heads":"1"', '"heads":"0"') for line in lines if '{"head"' not in line]
         self.assertIn("NOT SIGNED", self.verify(self.tampered(change), code=5))
 
@@ -131,7 +131,7 @@ class Verify(unittest.TestCase):
         self.assertIn("not a trusted key", self.verify(self.export, "--head", self.save("bad.json", json.dumps(line) + "\n"), code=2))
 
     def archive(self, name, *args, code=0, lapse=None):
-        """Of files of five records, so that a small cluster fills some. Its files, the oldest first."""
+        """Creates an archive with five records per file, so that a small cluster fills several files. Returns the files, oldest first."""
         (lapse or self.lapse)("audit", "archive", "--records", 5, "--out", self.dir / name, *args, code=code)
         return sorted((self.dir / name).glob("*-*.jsonl.gz"))
 
@@ -145,13 +145,13 @@ class Verify(unittest.TestCase):
         self.assertNotIn("NOT SIGNED", whole)
         self.verify(*files[1:], "--head", self.save("head.json", [line for line in gzip.open(files[-1], "rt") if '"head"' in line][-1]))
         records = self.export.read_text().count('{"record"')
-        self.assertIn(f"records 1 to {records}, ", self.verify(self.dir / "archive", self.export), "an export that overlaps goes on from it")
+        self.assertIn(f"records 1 to {records}, ", self.verify(self.dir / "archive", self.export), "an overlapping export must continue the archive")
 
-    def test_an_archive_goes_on_where_it_ended(self):
+    def test_an_archive_resumes_where_it_stopped(self):
         state = lambda: {file.name: (file.stat().st_mtime_ns, file.stat().st_ino) for file in (self.dir / "goes-on").iterdir()}
         self.assertEqual(self.archive("goes-on", "--before", "2020-01-01T00:00:00Z"), [])
         files = self.archive("goes-on")
-        files[-1].unlink()  # as if it had not come so far
+        files[-1].unlink()  # Simulates a run that stopped before this file.
         (self.dir / "goes-on" / "unfinished").write_text("half a file")
         before = state()
         self.assertEqual(self.archive("goes-on"), files)
@@ -159,7 +159,7 @@ class Verify(unittest.TestCase):
         self.assertEqual({name: after[name] for name in before if name != "unfinished"}, {name: at for name, at in before.items() if name != "unfinished"})
         self.assertNotIn("unfinished", after)
         self.archive("goes-on")
-        self.assertEqual(state(), after, "it writes nothing twice")
+        self.assertEqual(state(), after, "no record may be written twice")
 
     def test_each_way_to_tamper_with_an_archive_is_found(self):
         def lines(change):
@@ -195,7 +195,7 @@ class Verify(unittest.TestCase):
                 self.assertIn(found, self.verify(self.dir / "tampered", code=2))
                 self.archive("tampered", code=2)
 
-    def test_evidence_reads_the_archive_and_the_cluster_behind_it(self):
+    def test_evidence_reads_the_archive_and_then_the_cluster(self):
         last = 5 * len(self.archive("before"))
         grant = self.cluster.request_active(resource="db/prod/later")
         self.cluster.grants("operator", "Revoke", grant_id=grant.id, reason="over")
@@ -207,7 +207,7 @@ class Verify(unittest.TestCase):
         self.assertIn("user:dev1", self.lapse("audit", "who", "db/prod/later", "--archive", self.dir / "before"))
 
     def test_a_restored_backup_is_found_by_a_head_from_before(self):
-        """Another history of the same cluster, with the same keys: what an old copy of all data directories makes."""
+        """Restoring old copies of all data directories creates a different history of the same cluster, with the same keys."""
         with Cluster() as old:
             for node in old.nodes:
                 node.kill()
@@ -247,7 +247,7 @@ class Verify(unittest.TestCase):
         self.assertGreaterEqual({e["class_uid"] for e in events}, {3004, 3005})
         self.assertEqual([e["metadata"]["sequence"] for e in events], list(range(1, len(events) + 1)))
 
-    def test_wrong_use_is_told(self):
+    def test_wrong_usage_is_explained(self):
         for args in (("--from-revision", "0"), ("--from-revision", "9", "--to-revision", "5"), ("--to-revision", "99999")):
             self.lapse("audit", "export", *args, code=64)
         self.lapse("audit", "query", "--type", "NONSENSE", code=64)
@@ -257,13 +257,13 @@ class Verify(unittest.TestCase):
         done = run(LAPSE, "audit", "verify", self.export, "--keys", "/nonexistent", check=False)
         self.assertEqual((done.returncode, "/nonexistent" in done.stderr), (3, True))
 
-    def test_what_a_hostile_file_says_does_not_reach_the_terminal(self):
+    def test_hostile_file_content_does_not_reach_the_terminal(self):
         change = lambda lines: lines.__setitem__(0, lines[0].replace('"cluster":"', '"cluster":"\\u001b[2J'))
         out = self.verify(self.tampered(change), "--head", self.save("head.json", self.lapse("audit", "head")), code=2)
         self.assertIn("<U+001B>[2J", out)
         self.assertNotIn("\x1b", out)
 
-    def test_a_tail_goes_on_where_it_was_told_to(self):
+    def test_a_tail_resumes_at_the_given_revision(self):
         lines = self.lapse("audit", "query", "--follow", "--from-revision", "3", "--limit", "4", "--output", "json").splitlines()
         self.assertEqual([json.loads(line)["record"]["revision"] for line in lines if '"record"' in line], ["3", "4", "5", "6"])
 
@@ -271,14 +271,14 @@ class Verify(unittest.TestCase):
         revoked = [json.loads(line)["record"]["readable"] for line in self.lapse("audit", "query", "--type", "REVOKED", "--output", "json").splitlines()]
         self.assertEqual([(e["type"], e["grant"]["reason"]) for e in revoked], [("EVENT_REVOKED", "over")])
 
-    def test_a_file_without_a_head_is_no_head(self):
-        """Who gives --head counts on it: an empty file must not pass for one."""
+    def test_a_file_without_a_head_is_rejected_as_a_head(self):
+        """A user who passes --head relies on that check, so an empty file must be rejected."""
         out = self.verify(self.export, "--head", self.save("empty.json", ""), code=1)
         self.assertIn("there is no signed head in", out)
         out = self.verify(self.export, "--head", self.keys, code=1)
         self.assertIn("there is no signed head in", out)
 
-    def test_nothing_hides_behind_a_zero(self):
+    def test_nul_byte_cannot_hide_content(self):
         hidden = self.dir / "hidden.jsonl"
         hidden.write_bytes(self.export.read_bytes().replace(b"\n", b"\0shown to people only\n", 1))
         self.assertIn("line 1", self.verify(hidden, code=2))

@@ -1,6 +1,9 @@
 #!/usr/bin/python3
-"""Webhooks with real processes: every event at least once and in order, signed, tried again, from the next leader when one dies; a receiver that hangs
-holds up nobody. CAEP: signed Security Event Tokens. Slack and Teams: messages in their published formats (chats/), one for all that waits."""
+"""Tests webhooks with real processes.
+
+Every event is signed and is delivered in order at least once, with retries, even after the leader crashes. A hanging receiver delays no other
+receiver. CAEP receivers get signed Security Event Tokens. Slack and Teams get messages in their published formats (chats/), with one message
+for a whole backlog."""
 
 import base64
 import hashlib
@@ -27,7 +30,8 @@ ENDED = "https://schemas.openid.net/secevent/caep/event-type/session-revoked"
 
 
 class Receiver:
-    """Keeps what it was sent. `answer` says with which status, per path and attempt; None: never. `headers` are those of each answer."""
+    """Records the requests that it receives. `answer` returns the status for a path and attempt, or None to never respond. `headers` are added to
+    each response."""
 
     def __init__(self, address="127.0.0.1"):
         self.headers = {}
@@ -90,7 +94,7 @@ class Webhooks(unittest.TestCase):
         self.addCleanup(self.receiver.close)
 
     def cluster(self, settings):
-        """Three nodes with these webhooks."""
+        """Starts three nodes with these webhook settings."""
         cluster = Cluster()
         secret, file, key = cluster.dir / "secret", cluster.dir / "webhooks.conf", cluster.dir / "caep.pem"
         secret.write_text(SECRET + "\n")
@@ -108,13 +112,13 @@ class Webhooks(unittest.TestCase):
         return [e for e in self.receiver.events(path) if e["type"] == f"lapse.v1.{kind}" and e.get("subject") == grant.id]
 
     def counted(self, cluster, what):
-        """By all nodes: leadership may move when the machine is busy, and the next leader counts from 0."""
+        """Returns the counter's sum over all nodes. The leader may change on a busy machine, and the next leader counts from 0."""
         return sum(node.metric(f"lapse_webhook_{what}_total") for node in cluster.nodes)
 
     def end(self, cluster, grant, node=None):
         cluster.grants("operator", "Revoke", node, grant_id=grant.id, reason="laptop lost")
 
-    def test_each_event_is_told_in_order_with_what_happened_and_a_signature(self):
+    def test_each_event_is_delivered_in_order_with_details_and_a_signature(self):
         cluster = self.cluster("[chat]\nurl = {url}/chat\nsecret-file = {secret}\nevents = REQUESTED,APPROVED,REVOKED\n")
         grants = [cluster.request_active() for _ in range(5)]
         for grant in grants:
@@ -122,7 +126,7 @@ class Webhooks(unittest.TestCase):
         eventually("the last end is told", lambda: self.seen("REVOKED", grants[-1]))
         told = self.receiver.events()
         revisions = [int(event["data"]["revision"]) for event in told]
-        self.assertEqual(revisions, sorted(set(revisions)), "in order, each once while nothing fails")
+        self.assertEqual(revisions, sorted(set(revisions)), "without failures, each event must arrive once and in order")
         self.assertEqual({event["type"] for event in told}, {f"lapse.v1.{kind}" for kind in ("REQUESTED", "APPROVED", "REVOKED")})
         end = self.seen("REVOKED", grants[0])[0]
         self.assertEqual((end["data"]["grant"]["reason"], end["data"]["grant"]["subject"]), ("laptop lost", grants[0].subject))
@@ -132,7 +136,7 @@ class Webhooks(unittest.TestCase):
             self.assertEqual(headers["webhook-signature"], "v1," + expected)
             self.assertEqual(headers["webhook-id"], json.loads(body)["id"])
 
-        # Another file, read while all run: what was told isn't told again.
+        # Reloads a different configuration on the running nodes. Events that were already delivered are not sent again.
         settings = "[chat]\nurl = {url}/chat\nevents = REVOKED\n[tickets]\nurl = {url}/tickets\nevents = REVOKED\n"
         cluster.dir.joinpath("webhooks.conf").write_text(settings.format(url=self.receiver.url))
         for node in cluster.nodes:
@@ -143,15 +147,15 @@ class Webhooks(unittest.TestCase):
         eventually("both are told", lambda: self.seen("REVOKED", last) and self.seen("REVOKED", last, "/tickets"))
         self.assertEqual([len(self.seen("REVOKED", grant)) for grant in grants], [1] * len(grants))
         self.assertEqual(len(self.receiver.at("/tickets")), 1)
-        self.assertEqual([node.kill(signal.SIGTERM) for node in cluster.nodes], [0, 0, 0], "a webhook that waits for events lets a node stop")
+        self.assertEqual([node.kill(signal.SIGTERM) for node in cluster.nodes], [0, 0, 0], "an idle webhook must not block the node's shutdown")
 
-    def test_what_a_receiver_refuses_is_tried_again_until_it_takes_it(self):
+    def test_rejected_delivery_is_retried_until_it_succeeds(self):
         self.receiver.answer = lambda path, attempt: 503 if attempt < 2 else 200
         cluster = self.cluster("[chat]\nurl = {url}/chat\nevents = REVOKED\n")
         grant = cluster.request_active()
         self.end(cluster, grant)
         eventually("the third attempt", lambda: len(self.receiver.events()) == 3)
-        self.assertEqual(len({event["id"] for event in self.receiver.events()}), 1, "the same one, under one id")
+        self.assertEqual(len({event["id"] for event in self.receiver.events()}), 1, "all attempts must carry the same event and ID")
         eventually("it is counted", lambda: self.counted(cluster, "delivered") == 1)
         self.assertEqual(self.counted(cluster, "failed"), 2)
 
@@ -170,7 +174,7 @@ class Webhooks(unittest.TestCase):
         for grant in before + after:
             eventually(f"the end of {grant.id} is told", lambda grant=grant: self.seen("REVOKED", grant))
 
-    def test_a_webhook_that_hangs_holds_up_nobody_else(self):
+    def test_hanging_webhook_delays_no_other_webhook(self):
         self.receiver.answer = lambda path, attempt: None if path == "/hangs" else 200
         cluster = self.cluster("[hangs]\nurl = {url}/hangs\nevents = REVOKED\ntimeout = 60s\n\n[chat]\nurl = {url}/chat\nevents = REVOKED\n")
         grants = [cluster.request_active() for _ in range(3)]
@@ -184,8 +188,8 @@ class Webhooks(unittest.TestCase):
         leader.process.terminate()
         eventually("the node stops although it hangs", lambda: leader.process.poll() is not None)
 
-    def test_nothing_is_lost_while_leadership_goes_round(self):
-        """Every other attempt fails, so that each leader leaves something undelivered behind."""
+    def test_no_event_is_lost_during_leader_changes(self):
+        """Every second attempt fails, so each leader leaves some events undelivered."""
         self.receiver.answer = lambda path, attempt: 200 if attempt % 2 else 503
         cluster = self.cluster("[chat]\nurl = {url}/chat\nevents = REVOKED\n")
         grants = []
@@ -198,9 +202,9 @@ class Webhooks(unittest.TestCase):
         for grant in grants:
             eventually(f"the end of {grant.id} is told", lambda grant=grant: self.seen("REVOKED", grant))
         first = list(dict.fromkeys(int(event["data"]["revision"]) for event in self.receiver.events()))
-        self.assertEqual(len(first), len(grants), "nothing else is told")
+        self.assertEqual(len(first), len(grants), "no other event may be delivered")
 
-    def test_what_nobody_takes_is_given_up_and_stays_given_up_under_the_next_leader(self):
+    def test_abandoned_delivery_is_not_retried_by_the_next_leader(self):
         self.receiver.answer = lambda path, attempt: 503 if self.refuses else 200
         self.refuses = True
         cluster = self.cluster("[chat]\nurl = {url}/chat\nevents = REVOKED\ngive-up-after = 1s\n")
@@ -213,14 +217,14 @@ class Webhooks(unittest.TestCase):
         eventually("that is committed", lambda: self.moves_on(cluster, leader))
         self.end(cluster, taken)
         eventually("the next one is told", lambda: self.seen("REVOKED", taken))
-        self.assertEqual(len(self.seen("REVOKED", lost)), attempts, "never again")
+        self.assertEqual(len(self.seen("REVOKED", lost)), attempts, "the delivery must not be retried")
 
     def moves_on(self, cluster, old):
         cluster.call("operator", "Cluster", "TransferLeadership", old, node_id=1 + old.id % 3)
         return cluster.leader() is not old
 
-    def test_a_receiver_that_misbehaves_gets_it_again_only_if_it_has_not_taken_it(self):
-        """302 is no word, and is not followed; 200 is, whatever comes after it."""
+    def test_misbehaving_receiver_gets_a_retry_only_if_it_did_not_accept_the_event(self):
+        """Status 302 is not an acknowledgement, and the redirect is not followed. Status 200 is an acknowledgement, whatever follows it."""
         self.receiver.answer = lambda path, attempt: 302 if attempt == 0 else 200
         cluster = self.cluster("[chat]\nurl = {url}/chat\nevents = REVOKED\n")
         grant = cluster.request_active()
@@ -229,7 +233,7 @@ class Webhooks(unittest.TestCase):
         self.assertEqual([path for path, _, _ in self.receiver.got], ["/chat", "/chat"])
         self.assertTrue(any("the receiver returned HTTP 302" in node.log() for node in cluster.nodes))
 
-    def test_neither_secrets_nor_where_events_go_stand_in_a_log(self):
+    def test_secrets_and_webhook_urls_are_never_logged(self):
         self.receiver.answer = lambda path, attempt: 500 if attempt == 0 else 200
         cluster = self.cluster("[chat]\nurl = {url}/chat-with-a-token-in-it\nsecret-file = {secret}\nevents = REVOKED\n")
         self.end(cluster, cluster.request_active())
@@ -238,7 +242,7 @@ class Webhooks(unittest.TestCase):
             self.assertNotIn("token-in-it", node.log())
             self.assertNotIn(SECRET, node.log())
 
-    def test_caep_tells_the_end_of_a_session_as_a_signed_token(self):
+    def test_caep_reports_the_end_of_a_session_as_a_signed_token(self):
         cluster = self.cluster("[idp]\nkind = caep\nurl = {url}/caep\nissuer = https://lapse.example.org\naudience = https://idp.example.org\n"
                                "signing-key-file = {key}\n")
         grant = cluster.request_active()
@@ -259,7 +263,7 @@ class Webhooks(unittest.TestCase):
         self.assertEqual(subprocess.run(verify, capture_output=True).returncode, 0)
 
     def said(self, chat):
-        """What a chat was told, once each message has its published form."""
+        """Checks that each message to the chat has the published format, and returns the text of the messages."""
         schema = json.loads(pathlib.Path(__file__).with_name("chats").joinpath(f"{chat}.json").read_text())
         for headers, body in self.receiver.at(f"/{chat}"):
             self.assertEqual(headers["Content-Type"], "application/json")
@@ -267,7 +271,7 @@ class Webhooks(unittest.TestCase):
             jsonschema.validate(json.loads(body), schema)
         return "\n".join(body.decode() for _, body in self.receiver.at(f"/{chat}"))
 
-    def test_people_are_told_in_the_forms_of_slack_and_teams_and_where_to_decide(self):
+    def test_slack_and_teams_messages_have_their_formats_and_a_link_to_decide(self):
         cluster = self.cluster("[slack]\nkind = slack\nurl = {url}/slack\nconsole = https://lapse.example.com/\n"
                                "[teams]\nkind = teams\nurl = {url}/teams\nconsole = https://lapse.example.com/\n")
         hostile = "<!channel> <@U123> *now* <http://evil.example|click> [x](http://evil.example) @all `x`\n\u202e\"\\" + "x" * 900
@@ -279,14 +283,14 @@ class Webhooks(unittest.TestCase):
             self.assertIn("<U+202E>" if chat == "teams" else "&lt;U+202E&gt;", self.said(chat))
             self.assertIn("any approver", self.said(chat))
         text = self.receiver.events("/slack")[0]["text"]
-        self.assertEqual(text.replace(f"<{page}|Open in the console>", "").count("<"), 0, "nothing else means anything")
+        self.assertEqual(text.replace(f"<{page}|Open in the console>", "").count("<"), 0, "all other markup must be escaped")
         grant = cluster.grants("oncall", "Approve", grant_id=asked.id, comment="go ahead").grant
         self.end(cluster, grant)
         for chat in ("slack", "teams"):
             for words in ("approved the request", "go ahead", "revoked the access", "laptop lost"):
                 eventually(f"{chat} is told: {words}", lambda chat=chat, words=words: words in self.said(chat))
 
-    def test_a_chat_that_asks_for_time_gets_it_and_then_one_message_for_all(self):
+    def test_rate_limited_chat_gets_a_pause_and_then_one_summary(self):
         refusals = []
         self.receiver.headers = {"Retry-After": "2"}
         self.receiver.answer = lambda path, attempt: refusals.append(time.monotonic()) or 429 if self.busy else 200
@@ -299,16 +303,16 @@ class Webhooks(unittest.TestCase):
         eventually("it has refused what there is now", lambda: len(refusals) >= refused + 3)
         self.busy = False
         eventually("all are told", lambda: self.counted(cluster, "delivered") == len(grants))
-        # Not each: a new leader hasn't been asked for time.
+        # Checks the median, because a new leader has not received the rate limit yet.
         self.assertGreaterEqual(statistics.median(after - before for before, after in zip(refusals, refusals[1:])), 1.9)
         self.assertIn(f"{len(grants)} revocations. See", self.said("slack"))
         cluster.grants("operator", "BulkRevoke", filter={"subject": principal("dev1")}, reason="nobody is left")
         many = [cluster.request_active() for _ in range(3)]
         cluster.grants("operator", "BulkRevoke", filter={"subject": principal("dev1")}, reason="laptop lost")
         eventually("it is told as one", lambda: f"revoked {len(many)} grants at once" in self.said("slack"))
-        self.assertNotIn("nobody is left", self.said("slack"), "that ended none")
+        self.assertNotIn("nobody is left", self.said("slack"), "a bulk revocation that revoked no grant must not be sent")
 
-    def test_what_a_chat_has_not_taken_the_next_leader_tells(self):
+    def test_next_leader_delivers_pending_chat_messages(self):
         self.receiver.answer = lambda path, attempt: 503 if self.refuses else 200
         self.refuses = True
         cluster = self.cluster("[teams]\nkind = teams\nurl = {url}/teams\nevents = REVOKED\n")
@@ -322,7 +326,7 @@ class Webhooks(unittest.TestCase):
         for grant in grants:
             eventually("the next leader tells it", lambda grant=grant: any(grant.id.encode() in body for _, body in self.receiver.at("/teams")[before:]))
 
-    def test_a_node_refuses_to_start_with_webhooks_that_are_wrong(self):
+    def test_node_refuses_to_start_with_invalid_webhooks(self):
         cluster = self.cluster("[chat]\nurl = {url}/chat\n")
         node = cluster.nodes[0]
         node.kill()

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""`lapse audit who` tells everybody who had access in a period, live and from an export: by a subtree, by a grant that began before and ended after."""
+"""Tests `lapse audit who` on a cluster and on an export. It lists every subject that had access in a period, including access through a subtree or
+through a grant that spans the whole period."""
 
 import datetime
 import json
@@ -24,7 +25,7 @@ class Who(unittest.TestCase):
     def subjects(self, answer):
         return [access["grant"]["subject"] for access in answer["access"]]
 
-    def test_everybody_who_had_access_between_two_moments_is_told(self):
+    def test_all_subjects_with_access_in_the_period_are_listed(self):
         with Cluster(nodes=1, settings=LONG_LEASES) as self.cluster:
             earlier = self.cluster.request_active(subject=principal("stranger"))
             self.cluster.lapse("operator", "revoke", earlier.id, "--reason", "over")
@@ -57,7 +58,7 @@ class Who(unittest.TestCase):
 
             query = "audit", "query", "--resource", "db/prod/*", *period, "--output", "id"
             found = self.cluster.said("auditor", *query)
-            self.assertIn(mine["grant"]["id"], found, "it was in force when the period began")
+            self.assertIn(mine["grant"]["id"], found, "the grant was active when the period began")
             self.assertNotIn(earlier.id, found)
             self.assertEqual(self.cluster.said("auditor", *query, "--export", export), found)
 

@@ -1,4 +1,4 @@
-// A SCIM server that we didn't write: scimmy-routers, which keeps users and groups in memory. Usage: node peer.mjs MODULES PORT
+// A third-party SCIM server (scimmy-routers), which keeps users and groups in memory. Usage: node peer.mjs MODULES PORT
 import { randomUUID } from 'node:crypto';
 import { createRequire } from 'node:module';
 

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Usage: tests/e2e/scim/run_peer.sh
 #
-# Whether the SCIM port does with providers' messages what a server that we didn't write does. That one comes from npm, once for
-# each build directory. Ends with 77 (skipped) without a network.
+# Checks that Lapse's SCIM port handles the providers' messages as a third-party SCIM server does. That server is installed from npm, once per build
+# directory. Exits with 77 (skipped) without a network.
 set -eu
 . "$(dirname "$0")/../../../scripts/lib.sh"
 

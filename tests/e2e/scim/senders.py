@@ -1,4 +1,4 @@
-"""SCIM senders, with the messages that the documentation of Entra, Okta and authentik shows; and a cluster that takes them."""
+"""SCIM clients that send the messages shown in the documentation of Entra, Okta and authentik, and a test cluster that accepts them."""
 
 import base64
 import collections
@@ -24,7 +24,7 @@ class ScimCluster(LoginCluster):
         super().__init__(nodes, settings={"listen-scim": lambda node: f"127.0.0.1:{self.scim_ports[node.id - 1]}"} | options.pop("settings", {}), **options)
 
     def sender(self, kind, name, issuer="corp"):
-        """A new sender, which asks the first node."""
+        """Creates a SCIM client, which sends its requests to the first node."""
         token = self.said("operator", "scim", "add", name, "--issuer", issuer).strip()
         return kind(self.scim_ports[0], token, ssl.create_default_context(cafile=self.pki.dir / "ca.pem"))
 
@@ -54,7 +54,7 @@ class Sender:
     __del__ = close
 
     def send(self, method, path, body=None, **query):
-        """On the connection of the request before, unless the server has closed that."""
+        """Sends a request. Reuses the previous connection, unless the server has closed it."""
         path = "/scim/v2" + path + ("?" + urllib.parse.urlencode(query) if query else "")
         text = body if body is None or isinstance(body, str) else json.dumps(body)
         for is_new in self.connection is None, True:
@@ -81,7 +81,7 @@ class Sender:
                 "name": {"givenName": "Dev", "familyName": name}, "emails": [{"primary": True, "type": "work", "value": f"{name}@mail.example"}]}
 
     def create(self, name, **more):
-        """Returns the id."""
+        """Creates a user and returns the user's ID."""
         return self.must("POST", "/Users", self.user(name) | more).body["id"]
 
     def create_group(self, name, **more):
@@ -94,7 +94,7 @@ class Sender:
         return {member["value"] for member in self.must("GET", f"/Groups/{group}").body.get("members", [])}
 
     def receipts(self, answer):
-        """Follows the link in the answer that disabled somebody."""
+        """Follows the link in the response to a request that disabled a user."""
         return self.must("GET", answer.headers["Link"].split("/scim/v2")[1].split(">")[0]).body
 
 
@@ -132,7 +132,7 @@ class Okta(Sender):
 
 
 class OktaWizard(Okta):
-    """An application made with Okta's wizard: it sends back all that it has read."""
+    """An application created with Okta's wizard, which sends back the whole resource that it has read."""
 
     def authorization(self):
         return "Basic " + base64.b64encode(f"okta:{self.token}".encode()).decode()

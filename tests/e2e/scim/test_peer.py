@@ -1,10 +1,11 @@
 #!/usr/bin/python3
-"""Each provider's messages do the same to Lapse as to npm's scimmy-routers, except where that refuses them. Run by tests/e2e/scim/run_peer.sh."""
+"""Checks that each provider's messages have the same effect on Lapse as on npm's scimmy-routers, except for messages that scimmy-routers rejects.
+tests/e2e/scim/run_peer.sh runs this file."""
 
 import pathlib
 import unittest
 
-from senders import PROVIDERS, Entra, Issuer, ScimCluster  # first: it finds the others
+from senders import PROVIDERS, Entra, Issuer, ScimCluster  # First, because it sets the module path.
 
 from harness import BUILD, eventually, free_ports
 from proxies import Process, fetch
@@ -13,7 +14,7 @@ KEPT = "userName", "externalId", "active", "displayName", "name", "emails", "loc
 
 
 def story(sender, prefix):
-    """What a provider does in a person's life, and what it reads after each step. Ids are replaced by names."""
+    """Runs a provider's requests for a user's whole life cycle, and returns the state that it reads after each step. IDs are replaced by names."""
     told, names = {}, {}
 
     def plain(resource):
@@ -65,7 +66,7 @@ class Peer(unittest.TestCase):
                 name = kind.__name__.lower()
                 ours, theirs = story(cluster.sender(kind, name), name), story(kind(port, "any"), name)
                 self.assertEqual((ours["leave"][1]["members"], ours["disable"][1]["active"]), ([f"{name}1", f"{name}3"], False))
-                for what in ("disable", "enable") if kind is Entra else ():  # "False" and "True", as text
+                for what in ("disable", "enable") if kind is Entra else ():  # Entra sends "False" and "True" as strings.
                     self.assertEqual((ours.pop(what)[0], theirs.pop(what)[0]), ("ok", 400))
                 self.assertEqual({what: (ours[what], theirs[what]) for what in ours if ours[what] != theirs[what]}, {})
 

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Providers say by SCIM who has left, to three real nodes; whether access has ended, a real PostgreSQL is asked."""
+"""Tests SCIM deprovisioning on three real nodes. A real PostgreSQL server shows whether access has ended."""
 
 import concurrent.futures
 import contextlib
@@ -12,7 +12,7 @@ import signal
 import sys
 import unittest
 
-from senders import GROUP, PROVIDERS, Authentik, Entra, Issuer, Okta, OktaWizard, Person, ScimCluster  # first: it finds the others
+from senders import GROUP, PROVIDERS, Authentik, Entra, Issuer, Okta, OktaWizard, Person, ScimCluster  # First, because it sets the module path.
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "databases"))
 import documents  # noqa: E402
@@ -24,7 +24,7 @@ from test_watch import Subscriber  # noqa: E402
 
 
 class Scim(unittest.TestCase):
-    """Each case has a sender of its own."""
+    """Each test has its own SCIM client."""
 
     @classmethod
     def setUpClass(cls):
@@ -65,7 +65,7 @@ class Scim(unittest.TestCase):
             eventually("the proxy decides", lambda: "deciding" in cls.proxy.log())
 
     def psql(self, name):
-        """A session of this person through the proxy, under a grant that they have asked for."""
+        """Opens a session for this user through the proxy, under a grant that the user has requested."""
         self.start_proxy()
         self.cluster.request_active(resource=test_proxy.RESOURCE, actions=("read",), subject=principal(name))
         eventually("it is let in", lambda: self.proxy.psql("read", "select 1", person=name).returncode == 0)
@@ -114,7 +114,7 @@ class Scim(unittest.TestCase):
         okta.set_active(user, False)
         self.assertEqual(eventually("it is found", left, pause_s=0.3), [("retired", "is the account of user:retired, who is disabled")])
         okta.set_active(user, True)
-        person.log_in("--issuer", "corp")  # until then they are still shut out
+        person.log_in("--issuer", "corp")  # The user counts as disabled until the next login.
         eventually("it is no leaver's any more", lambda: not left(), pause_s=0.3)
 
     def test_G7_a_watcher_has_a_lock_on_a_person_while_they_are_disabled(self):
@@ -177,7 +177,7 @@ class Scim(unittest.TestCase):
         self.assertIn("is disabled", self.cluster.said("dev2", "list", code=2))
         entra.set_active(user, True)
         self.operator("scim", "enable", "corp", "sub-dev2")
-        self.assertNotEqual(self.proxy.psql("read", "select 1", person="dev2").returncode, 0, "the grant has ended for good")
+        self.assertNotEqual(self.proxy.psql("read", "select 1", person="dev2").returncode, 0, "the grant must stay revoked")
         self.cluster.wait_ready()
         self.cluster.assert_one_history()
 
@@ -194,7 +194,7 @@ class Scim(unittest.TestCase):
         eventually("the grant has ended", lambda: not allowed("mover"))
         self.assertTrue(allowed("stayer"))
 
-    def test_the_guide_holds_too_many_and_finds_a_wrong_mapping(self):
+    def test_guide_steps_hold_a_mass_revocation_and_find_a_wrong_mapping(self):
         self.cluster.apply_issuer(self.issuer, issuer="company", person={"name": "preferred_username"})
         commands = [shlex.split(command)[1:] for block in documents.blocks("docs/guides/lifecycle.md", "sh", "## Leavers") for command in documents.commands(block)]
         add, check, leavers, receipts, limits, holds, show, confirm, enable, rotate, remove = commands
@@ -204,7 +204,7 @@ class Scim(unittest.TestCase):
         names = [f"clerk{i}" for i in range(1, 5)]
         for name in names:
             self.operator("account", "add", f"user:{name}", "company", f"sub-{name}", "--yes")
-        users = [entra.create(name, externalId=name) for name in names]  # Entra's default: mailNickname
+        users = [entra.create(name, externalId=name) for name in names]  # By default, Entra sends mailNickname as the externalId.
         self.assertIn("objectId", self.cluster.lapse("operator", *check, code=5).stdout)
         for user, name in zip(users, names):
             entra.patch(f"/Users/{user}", {"op": "Replace", "path": "externalId", "value": f"sub-{name}"})
@@ -237,7 +237,7 @@ class Scim(unittest.TestCase):
         self.operator(*remove)
         self.assertEqual(third.send("GET", "/Users").status, 401)
 
-    def test_roles_go_after_the_operators_time_and_the_audit_log_has_it(self):
+    def test_roles_are_removed_after_the_configured_delay_with_an_audit_record(self):
         okta = self.sender(Okta, "retires")
         self.operator("account", "add", "user:retiree", "corp", "sub-retiree", "--yes")
         self.operator("cluster", "roles", "set", "user:retiree", "requester", "--yes")
@@ -247,7 +247,7 @@ class Scim(unittest.TestCase):
         eventually("it is on record", lambda: "RETIRED" in self.cluster.lapse("operator", "audit", "query", "--subject", "user:retiree", "--type", "RETIRED", code=None).stdout)
         self.assertNotIn("user:retiree", self.operator("cluster", "roles", "list"))
 
-    def test_the_last_operator_is_not_disabled_and_that_is_said(self):
+    def test_last_operator_is_not_disabled_and_this_is_reported(self):
         sender, node = self.sender(Authentik, "last"), self.cluster.nodes[0]
         self.operator("account", "add", "user:operator", "corp", "sub-operator")
         user = sender.create("operator")
@@ -277,14 +277,14 @@ class Scim(unittest.TestCase):
         self.assertNotIn("members", okta.must("GET", "/Groups", filter='displayName eq "everybody"', excludedAttributes="members").body["Resources"][0])
         self.assertEqual(okta.must("GET", "/Groups", filter=f'id eq "{group}" and members eq "{min(users)}"', attributes="id").body["totalResults"], 1)
         self.assertEqual(okta.send("GET", "/Users", filter="userName is 7").body["scimType"], "invalidFilter")
-        for i in range(8192 // n + 1):  # answers with so many members take turns
+        for i in range(8192 // n + 1):  # Responses with this many members are produced one at a time.
             okta.create_group(f"copy{i}", members=sorted(users))
         with concurrent.futures.ThreadPoolExecutor(3) as pool:
             for answer in pool.map(lambda own: own.must("GET", "/Groups"), [okta.at() for _ in range(3)]):
                 self.assertEqual({len(each["members"]) for each in answer.body["Resources"]}, {n})
         self.assertEqual([okta.send(method, f"/Groups/{group}").status for method in ("DELETE", "GET")], [204, 404])
 
-    def test_senders_see_only_their_own_and_strangers_cost_nothing(self):
+    def test_scim_clients_are_isolated_and_unauthenticated_connections_use_no_capacity(self):
         one, two, node = self.sender(Entra, "one"), self.sender(Okta, "two"), self.cluster.nodes[0]
         user = one.create("private")
         answer = one.set_active(user, False)
@@ -296,7 +296,7 @@ class Scim(unittest.TestCase):
         self.assertEqual([each["endpoint"] for each in one.must("GET", "/ResourceTypes").body["Resources"]], ["/Users", "/Groups"])
 
         def announce(sender, length=1000):
-            """A request whose body never comes."""
+            """Starts a request whose body never arrives."""
             connection = sender.connect()
             self.addCleanup(connection.close)
             connection.request("POST", "/scim/v2/Groups", None, {"Authorization": sender.authorization(), "Content-Length": str(length)})
@@ -315,7 +315,7 @@ class Scim(unittest.TestCase):
             two.tls.minimum_version = two.tls.maximum_version = version
             two.at().must("GET", "/Users")
 
-    def test_nothing_that_people_write_about_themselves_keeps_them_from_being_disabled(self):
+    def test_no_user_supplied_attribute_prevents_disabling(self):
         sender = self.sender(Authentik, "tricks")
         sender.create("taken")
         tricks = {"namesake": {"userName": "TAKEN@corp.example"}, "long": {"userName": "x" * 300}, "tab": {"userName": "a\tb"}, "nameless": {"userName": ""},
@@ -324,18 +324,18 @@ class Scim(unittest.TestCase):
         for name, trick in tricks.items():
             with self.subTest(name):
                 user = sender.create(name)
-                body = json.dumps(sender.user(name) | trick | {"active": False}).replace("LATIN", "\xe9")  # it is sent in Latin-1
+                body = json.dumps(sender.user(name) | trick | {"active": False}).replace("LATIN", "\xe9")  # The body is sent in Latin-1.
                 self.assertIs(sender.must("PUT", f"/Users/{user}", body).body["active"], False)
                 self.assertEqual(sender.must("GET", "/Receipts", externalId=f"sub-{name}").body["state"], "disabled")
         user = sender.create("patched")
         nonsense, disable = {"op": "replace", "path": "emails[", "value": "x"}, {"op": "replace", "path": "active", "value": False}
         self.assertEqual(sender.patch(f"/Users/{user}", nonsense).status, 400)
         self.assertIs(sender.patch(f"/Users/{user}", nonsense, disable).body.get("active"), False)
-        self.assertEqual(sender.patch(f"/Users/{user}", nonsense, disable).status, 200, "it may be repeated")
-        self.assertEqual(sender.patch(f"/Users/{user}", disable | {"value": True}, nonsense).status, 400, "only a whole request enables")
+        self.assertEqual(sender.patch(f"/Users/{user}", nonsense, disable).status, 200, "the request must be idempotent")
+        self.assertEqual(sender.patch(f"/Users/{user}", disable | {"value": True}, nonsense).status, 400, "only a completely valid request may enable a user")
         self.assertEqual(sender.send("POST", "/Users", sender.user("other") | {"externalId": "sub-patched\0"}).status, 400)
 
-    def test_a_thief_neither_fills_the_memory_nor_keeps_the_senders_places_after_a_rotation(self):
+    def test_stolen_token_cannot_fill_memory_or_keep_connection_slots_after_a_rotation(self):
         thief, node = self.sender(Entra, "stolen"), self.cluster.nodes[0]
         self.assertEqual(thief.send("POST", "/Groups", '{"displayName":"wide","x":[' + "{}," * 2_700_000 + "{}]}").status, 413)
         self.assertEqual(thief.send("POST", "/Groups", '{"x":' + "[" * 100_000).status, 400)
@@ -349,7 +349,7 @@ class Scim(unittest.TestCase):
         entra = thief.at(token=self.operator("scim", "rotate", "stolen", "--now", node=node).strip())
         self.assertEqual(entra.send("POST", "/Users", entra.user("after")).status, 201)
 
-    def test_a_node_stops_in_order_while_requests_wait_for_a_leader_and_reloads_its_certificate(self):
+    def test_node_stops_cleanly_while_requests_wait_for_a_leader_and_reloads_its_certificate(self):
         okta, (node, *others) = self.sender(Okta, "stops"), self.cluster.nodes
         user = okta.create("waits")
 

@@ -1,4 +1,4 @@
-"""A real MariaDB server of the test's own, in a directory of its own, on a socket there and nowhere else."""
+"""Runs a real MariaDB server for a test, in a private directory. By default it listens only on a socket in that directory."""
 
 import os
 import shutil
@@ -17,7 +17,7 @@ def is_installed():
 
 
 class Mariadb:
-    """`user`: as whom it runs when the test is root. `settings`: beside SETTINGS."""
+    """`user` is the account that runs the server when the test runs as root. `settings` are added to SETTINGS."""
 
     def __init__(self, user="nobody", settings=()):
         self.user, self.settings = unprivileged(user), [*SETTINGS, *settings]
@@ -58,7 +58,7 @@ class Mariadb:
         if kind is not None and self.log_path.exists():
             print(f"--- MariaDB, end of its log\n{self.log_path.read_text()[-3000:]}", file=sys.stderr)
         if self.process is not None:
-            self.process.send_signal(signal.SIGKILL)  # its data goes anyway
+            self.process.send_signal(signal.SIGKILL)  # The data is discarded, so no clean shutdown is needed.
             self.process.wait(harness.WAIT_TIMEOUT_S)
         shutil.rmtree(self.dir, ignore_errors=True)
 
@@ -66,17 +66,17 @@ class Mariadb:
         return ["mariadb", "--no-defaults", f"--socket={self.socket}", f"--user={user}", "--skip-column-names", "--batch", *options, f"--execute={sql}"]
 
     def query(self, user, sql, *options):
-        """The finished process."""
+        """Runs the SQL as this user, and returns the finished process."""
         return harness.run(*self.client(user, sql, *options), check=False)
 
     def sql(self, text):
-        """What root was answered; it must succeed."""
+        """Runs the SQL as root and returns its output. The SQL must succeed."""
         done = self.query("root", text)
         assert done.returncode == 0, f"{text}: {done.stderr}"
         return done.stdout.strip()
 
     def begin(self, user, sql):
-        """One that goes on."""
+        """Starts a client that runs the SQL in the background, and returns its process."""
         return subprocess.Popen(self.client(user, sql), stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
 
     def connections(self, user):

@@ -1,12 +1,13 @@
-"""A real PostgreSQL server of the test's own, in a directory of its own, on a port of its own on loopback and on a socket in that directory.
+"""Runs a real PostgreSQL server for a test. It has a private directory, a free loopback port, and a socket in that directory.
 
     with Postgres() as server:
         server.sql("CREATE ROLE orders_read")
         done = server.psql("dev1", "SELECT 1")          # the finished process
-        with server.session("dev1") as session:         # a psql that stays, by pipes
+        with server.session("dev1") as session:         # a persistent psql, controlled through pipes
             ...
 
-It is run by an unprivileged user when the test is root, since PostgreSQL refuses root. Nothing is synced to disk: it starts in about a second."""
+When the test runs as root, the server runs as an unprivileged user, because PostgreSQL refuses to run as root. The server never syncs to disk,
+so it starts in about a second."""
 
 import contextlib
 import os
@@ -21,7 +22,7 @@ import tempfile
 import harness
 
 SUPERUSER = "postgres"
-# Whoever comes may in, as whom they say: what a test is about it says itself, with `hba`.
+# By default the server trusts every client. A test that depends on authentication passes its own `hba`.
 TRUST = "local all all trust\nhost all all 127.0.0.1/32 trust\n"
 SETTINGS = {
     "fsync": "off", "synchronous_commit": "off", "full_page_writes": "off", "shared_buffers": "16MB", "max_connections": 200,
@@ -30,18 +31,18 @@ SETTINGS = {
 
 
 def programs():
-    """The newest server's directory; None when there is no server."""
+    """Returns the program directory of the newest installed server, or None if no server is installed."""
     found = sorted(pathlib.Path("/usr/lib/postgresql").glob("*/bin/initdb"), key=lambda path: int(path.parts[-3]))
     return found[-1].parent if found else None
 
 
-# Debian's psql is a Perl script that looks for the real one, which takes twice the time of a short query.
+# Debian's psql is a Perl wrapper that searches for the real program, which takes twice as long as a short query.
 if programs():
     os.environ["PATH"] = f"{programs()}:{os.environ['PATH']}"
 
 
 def unprivileged(name="nobody"):
-    """As whom servers run: arguments of subprocess.Popen."""
+    """Returns the subprocess.Popen arguments that select the user who runs the servers."""
     if os.getuid() != 0:
         return {}
     user = pwd.getpwnam(name)
@@ -49,7 +50,7 @@ def unprivileged(name="nobody"):
 
 
 def private_directory(prefix, user):
-    """One that belongs to that user (of `unprivileged`)."""
+    """Creates a directory that belongs to `user`, which is a result of `unprivileged`."""
     directory = pathlib.Path(tempfile.mkdtemp(prefix=prefix))
     if user:
         os.chown(directory, user["user"], user["group"])
@@ -57,7 +58,7 @@ def private_directory(prefix, user):
 
 
 def copy_fresh(name, user, make, where):
-    """Data of a new server: made once for all tests by `make(directory)`, copied to `where` each time."""
+    """Copies a new server's data to `where`. `make(directory)` creates the data once for all tests."""
     def make_as_user(made):
         directory = private_directory(name, user)
         try:
@@ -69,21 +70,21 @@ def copy_fresh(name, user, make, where):
 
 
 class Session:
-    """A psql that stays connected. It runs statements when told, and answers when they are done."""
+    """A persistent psql session, which runs statements on demand and returns their output."""
 
     def __init__(self, server, user, database="postgres"):
         self.open("psql", "-XAtq", server.conninfo(user, database))
 
     def open(self, *command, **how):
         self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, bufsize=1, **how)
-        self.pid = int(self.ask("SELECT pg_backend_pid()").splitlines()[-1])  # what opens psql may have said something before
+        self.pid = int(self.ask("SELECT pg_backend_pid()").splitlines()[-1])  # The command that starts psql may have printed other lines first.
 
     def send(self, sql):
-        """Without waiting for its answer."""
+        """Sends the SQL without waiting for its result."""
         self.process.stdin.write(f"{sql};\n")
 
     def ask(self, sql):
-        """What a statement answered; AssertionError when the connection is gone."""
+        """Returns the output of a statement. Raises AssertionError if the connection is closed."""
         self.send(sql)
         self.process.stdin.write("\\echo =done=\n")
         lines = []
@@ -94,10 +95,10 @@ class Session:
         raise AssertionError(f"the session has ended: {lines}")
 
     def wait_ended(self):
-        """Waits until the server has ended it, and returns what psql said then."""
+        """Waits until the server has terminated the session, and returns psql's last output."""
         def has_ended():
             try:
-                self.send("SELECT 1")  # an idle psql doesn't notice
+                self.send("SELECT 1")  # An idle psql does not notice a closed connection.
             except OSError:
                 pass
             return self.process.poll() is not None
@@ -112,12 +113,12 @@ class Session:
             self.process.kill()
         self.process.wait()
         self.process.stdout.close()
-        with contextlib.suppress(OSError):  # what was not read
+        with contextlib.suppress(OSError):  # psql may have exited without reading its remaining input.
             self.process.stdin.close()
 
 
 class Postgres:
-    """`settings`: of postgresql.conf, beside SETTINGS. `hba`: pg_hba.conf."""
+    """`settings` are added to SETTINGS in postgresql.conf. `hba` is the content of pg_hba.conf."""
 
     def __init__(self, settings=None, hba=TRUST):
         self.programs = programs()
@@ -141,7 +142,7 @@ class Postgres:
     def _run(self, program, *args):
         return harness.run(self.programs / program, *args, cwd=self.dir, **unprivileged())
 
-    # --- the server
+    # --- server
 
     def configure(self, settings):
         with open(self.data / "postgresql.conf", "a") as file:
@@ -166,7 +167,7 @@ class Postgres:
         return self.psql(SUPERUSER, "SELECT 1").returncode == 0
 
     def stop(self, sig=signal.SIGINT):
-        """SIGINT ends sessions and the server ("fast"); SIGQUIT ends it like a crash."""
+        """Stops the server. SIGINT requests a fast shutdown, and SIGQUIT simulates a crash."""
         if self.process is not None:
             self.process.send_signal(sig)
             self.process.wait(harness.WAIT_TIMEOUT_S)
@@ -188,22 +189,22 @@ class Postgres:
         self.stop()
         shutil.rmtree(self.dir, ignore_errors=True)
 
-    # --- its clients
+    # --- clients
 
     @property
     def socket(self):
         return self.dir / f".s.PGSQL.{self.port}"
 
     def conninfo(self, user=SUPERUSER, database="postgres", host=None):
-        """By the socket, unless a host is named."""
+        """Returns a connection string, which uses the socket unless a host is given."""
         return f"host={host or self.dir} port={self.port} user={user} dbname={database}"
 
     def psql(self, user, sql, database="postgres"):
-        """The finished process: `returncode`, `stdout` (values alone), `stderr`."""
+        """Runs psql and returns the finished process, with `returncode`, `stdout` (values only) and `stderr`."""
         return harness.run("psql", "-XAtqv", "ON_ERROR_STOP=1", self.conninfo(user, database), "-c", sql, check=False)
 
     def sql(self, text, database="postgres"):
-        """What the superuser was answered; it must succeed."""
+        """Runs the SQL as the superuser and returns its output. The SQL must succeed."""
         done = self.psql(SUPERUSER, text, database)
         assert done.returncode == 0, f"{text}: {done.stderr}"
         return done.stdout.strip()
@@ -212,16 +213,16 @@ class Postgres:
         return Session(self, user, database)
 
     def started_at(self):
-        """Changes when the server, or all its backends, were restarted."""
+        """Returns a value that changes when the server or all its backends are restarted."""
         return self.sql("SELECT pg_postmaster_start_time()")
 
     def backends(self, user):
-        """Process numbers of this user's connections, by the server's own list."""
+        """Returns the backend PIDs of this user's connections, as the server lists them."""
         return [int(pid) for pid in self.sql(f"SELECT pid FROM pg_stat_activity WHERE usename = '{user}'").split()]
 
 
 class Standby(Postgres):
-    """It follows `primary`, which must let it: a line "replication" in its pg_hba.conf. Sessions there can read; `promote` makes it a server of its own."""
+    """A read-only standby of `primary`, whose pg_hba.conf must have a "replication" line. `promote` turns the standby into a primary."""
 
     def __init__(self, primary, **more):
         self.primary = primary
@@ -233,7 +234,7 @@ class Standby(Postgres):
 
     def __enter__(self):
         super().__enter__()
-        # It answers before its primary has heard of it.
+        # The standby accepts queries before it has connected to its primary.
         harness.eventually("it follows", lambda: self.sql("SELECT status FROM pg_stat_wal_receiver") == "streaming")
         harness.eventually("its primary lists it", lambda: self.primary.sql("SELECT 1 FROM pg_stat_replication WHERE state = 'streaming'"))
         return self

@@ -1,4 +1,4 @@
-"""Somebody at their desk: `lapse login` opens Chromium, and they type into the pages that come."""
+"""Simulates a user at a workstation. `lapse login` opens Chromium, and the user fills in the provider's pages."""
 
 import contextlib
 import re
@@ -17,7 +17,7 @@ printf %s "$1" >"$HOME/address.new" && mv "$HOME/address.new" "$HOME/address"
 
 
 class Desk(Person):
-    """With a browser of their own, which keeps its cookies."""
+    """A user with a separate browser, which keeps its cookies."""
 
     def __init__(self, cluster, name):
         super().__init__(cluster, name)
@@ -44,15 +44,15 @@ class Desk(Person):
         return super().environment() | {"BROWSER": str(self.opener)}
 
     def goes_on(self, provider):
-        """Does what the page asks for. True on the last one."""
+        """Fills in the current page. Returns True on the last page."""
         if self.browser.current_url.startswith("http://127.0.0.1:7404/"):
             return True
-        with contextlib.suppress(WebDriverException):  # the page is being drawn, or has just gone
+        with contextlib.suppress(WebDriverException):  # The page may still be rendering, or may just have been replaced.
             provider.type_into(self.browser, self.name)
         return False
 
     def log_in_by_code(self, provider, *args):
-        """`lapse login --device` runs on a machine without a browser: the code that it shows is typed into this one."""
+        """Runs `lapse login --device` as on a machine without a browser, and types the displayed code into this user's browser."""
         login = subprocess.Popen([LAPSE, "login", f"127.0.0.1:{self.cluster.login_ports[0]}", "--trust", self.cluster.pki.dir / "ca.pem", "--device", *args],
                                  env=self.environment(), stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
         try:
@@ -66,7 +66,7 @@ class Desk(Person):
             login.wait()
 
     def log_in_at(self, provider, *args, port=None):
-        """What `lapse login` says in the end."""
+        """Logs in, and returns the final output of `lapse login`."""
         with alone():
             return self._log_in(provider, [LAPSE, "login", f"127.0.0.1:{port or self.cluster.login_ports[0]}", "--trust", self.cluster.pki.dir / "ca.pem", *args])
 

@@ -1,9 +1,9 @@
-"""Debian's glewlwyd as the company's provider: a database of its own, set up by its own API.
+"""Runs Debian's glewlwyd as the company's identity provider, with a private database. It is configured through its API.
 
     with Glewlwyd(directory) as provider:
         provider.put_person("dev1", ["dba"])
-        provider.url, provider.client_id    # for the cluster's issuer document
-        provider.type_into(browser, "dev1")  # the next of its pages
+        provider.url, provider.client_id     # for the cluster's issuer document
+        provider.type_into(browser, "dev1")  # fills in the current page
 """
 
 import gzip
@@ -35,7 +35,7 @@ class Glewlwyd(Process):
         super().__init__("glewlwyd", self.dir, PROGRAM, "--config-file", self.dir / "glewlwyd.conf")
         self.root = f"http://127.0.0.1:{self.port}"
         self.url, self.client_id = f"{self.root}/api/oidc", "lapse"
-        self.session = ""  # the administrator's cookie
+        self.session = ""  # The administrator's session cookie.
 
     def __enter__(self):
         self.write()
@@ -49,7 +49,7 @@ class Glewlwyd(Process):
         self.stop()
 
     def write(self):
-        """Its web pages need a config.json beside them, which Debian's package doesn't put there."""
+        """Writes the provider's files. The web pages need a config.json in their directory, which Debian's package does not install there."""
         shutil.copytree(SHARE / "webapp", self.dir / "webapp", ignore=shutil.ignore_patterns("config.json"))
         shutil.copy(SHARE / "templates/config.json", self.dir / "webapp/config.json")
         with sqlite3.connect(self.dir / "glewlwyd.db") as database:
@@ -67,7 +67,7 @@ class Glewlwyd(Process):
             "".join(f"{name} = {setting(value)}\n" for name, value in settings.items())
             + f'database = {{ type = "sqlite3"; path = "{self.dir}/glewlwyd.db"; }};\nstatic_files_mime_types = (\n{types}\n)\n')
 
-    # --- its API
+    # --- administration API
 
     def answers(self):
         assert self.process.poll() is None, self.log()
@@ -113,11 +113,11 @@ class Glewlwyd(Process):
     def remove_person(self, name):
         self.ask("DELETE", f"user/{name}")
 
-    # --- its pages
+    # --- login pages
 
     @staticmethod
     def type_into(browser, name):
-        """Whatever the page that is open now asks for."""
+        """Fills in the page that is currently open."""
         for field in browser.find_elements("css selector", "#password"):
             browser.find_element("css selector", "#username").send_keys(name)
             field.send_keys(PASSWORD)

@@ -1,4 +1,4 @@
-"""npm's oidc-provider as the company's provider. LAPSE_OIDC_PROVIDER names the directory where npm has installed it."""
+"""Runs npm's oidc-provider as the company's identity provider. LAPSE_OIDC_PROVIDER is the directory in which npm installed it."""
 
 import json
 import os
@@ -17,7 +17,7 @@ class OidcProvider(Process):
         port, self.file, self.people = free_ports(1)[0], directory / "people.json", {}
         self.url, self.client_id = f"http://127.0.0.1:{port}", "lapse"
         home = pathlib.Path(os.environ["LAPSE_OIDC_PROVIDER"])
-        # Node looks for packages beside the program.
+        # Node.js resolves packages relative to the script.
         super().__init__("oidc-provider", directory, "node", shutil.copy(SERVER, home), port, self.file)
 
     def __enter__(self):
@@ -55,7 +55,7 @@ class OidcProvider(Process):
 
     @staticmethod
     def type_into(browser, name):
-        """Whatever the page that is open now asks for."""
+        """Fills in the page that is currently open."""
         for field in browser.find_elements("css selector", "input[name=login]"):
             field.send_keys(name)
             browser.find_element("css selector", "input[name=password]").send_keys("any")

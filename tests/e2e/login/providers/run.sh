@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
 # Usage: tests/e2e/login/providers/run.sh [TEST...]
 #
-# People log in with Chromium, by Debian's glewlwyd and by npm's oidc-provider, and work on a database until the provider, or
-# an operator, ends it. Takes what scripts/build has built. It installs what is missing, needs the network for that, and takes
-# some minutes. TEST: test_glewlwyd, test_oidc_provider or test_a_code_that_is_typed_in_elsewhere.
+# Users log in with Chromium through Debian's glewlwyd and npm's oidc-provider. They work on a database until the provider or an operator ends their
+# access. The script uses the output of scripts/build, installs missing dependencies from the network, and takes several minutes. TEST is
+# test_glewlwyd, test_oidc_provider or test_device_code_login.
 set -euo pipefail
 . "$(dirname "$0")/../../../../scripts/lib.sh"
 
@@ -19,7 +19,7 @@ command -v npm >/dev/null || wanted+=(npm)
 mapfile -t missing < <(missing_packages "${wanted[@]}")
 [ ${#missing[@]} -eq 0 ] || install_quietly "${missing[@]}"
 
-# The last one that runs with Debian 12's Node.
+# The version below is the latest that runs on Debian 12's Node.js.
 provider=$build/oidc-provider
 npm_fetch "$build" oidc-provider oidc-provider@8
 LAPSE_BUILD=$build LAPSE_OIDC_PROVIDER=$provider exec /usr/bin/python3 "$root/tests/e2e/login/providers/test_providers.py" "${@/#/Story.}"

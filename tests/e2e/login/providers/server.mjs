@@ -1,5 +1,6 @@
-// npm's oidc-provider with its own pages, which take any password: node server.mjs PORT PEOPLE.json
-// PEOPLE.json has the claims of each person by their name, and is read anew whenever somebody is looked for.
+// Usage: node server.mjs PORT PEOPLE.json
+// Runs npm's oidc-provider with its built-in login pages, which accept any password.
+// PEOPLE.json maps each user name to its claims, and is read again for every lookup.
 import { readFileSync } from 'node:fs'
 import Provider from 'oidc-provider'
 

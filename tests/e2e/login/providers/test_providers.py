@@ -1,7 +1,7 @@
 #!/usr/bin/python3
-"""People log in by real providers, with a real browser, and what they may do ends with what the provider says of them.
+"""Tests logins through real identity providers with a real browser. A user's access ends when the provider withdraws it.
 
-Run by tests/e2e/login/providers/run.sh, which installs what it needs."""
+tests/e2e/login/providers/run.sh installs the dependencies and runs this file."""
 
 import json
 import pathlib
@@ -45,7 +45,7 @@ role.read = orders_read
 
 
 class Connected(Session):
-    """`lapse connect`, with a psql that stays."""
+    """Runs `lapse connect` with a persistent psql session."""
 
     def __init__(self, desk):
         self.open(LAPSE, "connect", RESOURCE, "--action", "read", "--", "-XAtq", env=desk.environment())
@@ -71,7 +71,7 @@ class Story(unittest.TestCase):
         eventually("the proxy is there", lambda: "orders" in self.cluster.said("operator", "points"))
 
     def shown(self, name):
-        """They have had a certificate until now."""
+        """Returns the login options for a user who already has a certificate."""
         certificate, key, _ = self.cluster.pki.files(name)
         return "--with-certificate", "--cert", certificate, "--key", key
 
@@ -79,14 +79,14 @@ class Story(unittest.TestCase):
         return desk.lapse("request", "--resource", RESOURCE, "--action", "read", "--duration", "1h", "--reason", "order 4711 hangs", "--output", "id").strip()
 
     def groups(self, desk):
-        """As the cluster knows them. Any command renews a certificate that is half over."""
+        """Returns the user's groups as the cluster records them. Any command renews a certificate that has passed half of its lifetime."""
         return json.loads(desk.lapse("logins", "--output", "json").splitlines()[-1]).get("groups", [])
 
     def ended(self, session):
         eventually("its server process is gone", lambda: session.pid not in self.server.backends("orders_read"))
 
     def tell(self, provider, **more):
-        """`more`: of the issuer's document."""
+        """Applies the issuer document for the provider. `more` has additional fields of the document."""
         self.cluster.apply_issuer(provider, certificate="10s", **more)
         for name, groups in {"dev1": [], "dba1": ["dba"]}.items():
             provider.put_person(name, groups)
@@ -133,7 +133,7 @@ class Story(unittest.TestCase):
     def test_oidc_provider(self):
         self.tell(self.enterContext(OidcProvider(self.dir)), consent=True)
 
-    def test_a_code_that_is_typed_in_elsewhere(self):
+    def test_device_code_login(self):
         provider = self.enterContext(OidcProvider(self.dir))
         provider.put_person("dev1", ["dba"])
         self.cluster.apply_issuer(provider, certificate="4s", consent=True, device=True)
