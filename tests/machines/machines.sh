@@ -18,7 +18,7 @@
 machines_cache=/var/tmp/lapse-machines
 # The packages that a document may install. They are downloaded in advance, because the machines cannot reach Debian's mirror.
 machine_packages=(curl faketime nginx-light postgresql postgresql-client sudo)
-machine_upgrades=() # packages that come later: what they depend on is fetched, too
+machine_upgrades=() # Packages that are installed later. Their dependencies are also downloaded.
 declare -A machine_pid=() machine_address=()
 
 machines_begin() {
@@ -63,7 +63,7 @@ machines_layer() {
 
 machines_make_debian() {
   local new=$machines_cache/new
-  say "making a disk with Debian"
+  say "creating a Debian disk"
   rm -rf "$new"
   debootstrap --variant=minbase --include=systemd-sysv,dbus,procps,iproute2,openssh-server,openssh-client bookworm "$new" \
     "$(debian_mirror bookworm)" >"$work/log" || die "$(tail -n 5 "$work/log")"
@@ -164,7 +164,7 @@ machine_move() {
 
 machine_boot() {
   local name=$1 alone=()
-  [ -d /run/systemd/system ] || alone=(--register=no --keep-unit) # no systemd here that would give the machine a scope
+  [ -d /run/systemd/system ] || alone=(--register=no --keep-unit) # The host has no systemd to create a scope for the machine.
   (
     [ -d /run/systemd/system ] || machine_enter_cgroup "$name"
     SYSTEMD_NSPAWN_UNIFIED_HIERARCHY=1 exec systemd-nspawn --quiet --machine="$switch-$name" --directory="$work/$name/disk" \

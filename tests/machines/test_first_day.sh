@@ -17,7 +17,7 @@ case ${1:-} in
 esac
 page=docs/operations/install.md
 nodes=(lapse1 lapse2 lapse3)
-before_plans=47df7c6c # the last commit whose documents had no plan
+before_plans=47df7c6c # The last commit whose documents did not use a plan.
 
 # Counts each line as one command, except continuation lines, file contents and loop keywords. The commands in a loop count once.
 count_commands() {
@@ -48,8 +48,8 @@ fresh() {
 
 # refused WORDS <<<SCRIPT
 refused() {
-  ! in_plan >"$work/printed" 2>&1 || die "this has not failed, and should say \"$1\": $(tail -n 5 "$work/printed")"
-  grep -q "$1" "$work/printed" || die "it should say \"$1\": $(tail -n 15 "$work/printed")"
+  ! in_plan >"$work/printed" 2>&1 || die "the command succeeded, but should fail with \"$1\": $(tail -n 5 "$work/printed")"
+  grep -q "$1" "$work/printed" || die "the error should contain \"$1\": $(tail -n 15 "$work/printed")"
 }
 
 # Sets up the company's existing infrastructure: machines, a database and an OpenID provider. The name of a browser identifies its user.
@@ -89,11 +89,11 @@ first_select() {
   runbook $page "Give users access" 3 | as_person dev1 >"$work/dev1" 2>&1 &
   asking=$!
   until grant=$(grep -oE -m 1 '\b[0-9A-Z]{26}\b' "$work/dev1" | head -n 1) && [ -n "$grant" ]; do
-    kill -0 $asking 2>/dev/null || die "dev1 could not ask: $(cat "$work/dev1")"
+    kill -0 $asking 2>/dev/null || die "dev1 could not request access: $(cat "$work/dev1")"
     sleep 0.2
   done
   { echo "GRANT=$grant"; runbook $page "Give users access" 4; } | as_person oncall
-  wait $asking || die "dev1 has no answer: $(cat "$work/dev1")"
+  wait $asking || die "dev1's query returned no result: $(cat "$work/dev1")"
   grep '4711 | new' "$work/dev1"
 }
 
@@ -143,7 +143,7 @@ round_straight() {
   no_key_has_travelled
   on_machine db1 <<<'PGPASSWORD=shop psql -h localhost -U shop orders -c ""' || die "the application is locked out"
 
-  say "again, without the authority's keys: nothing changes"
+  say "a second run without the CA keys changes nothing"
   pids=$(node_pids)
   in_plan <<<'mkdir ../safe; mv pki/*ca.key ../safe; was=$(lapse cluster roles list); ./run.sh >/dev/null; mv ../safe/* pki; [ "$(lapse cluster roles list)" = "$was" ]'
   [ "$(node_pids)" = "$pids" ] || die "a node was restarted without a reason"
@@ -157,14 +157,14 @@ round_straight() {
   say "another plan leaves a node's data alone"
   refused 'has data of another node or cluster' <<<'lapse cluster plan --out ../other lapse1.example.org; ../other/run.sh'
 
-  say "a node that has lost its data doesn't come back under its number"
+  say "a node that has lost its data cannot rejoin with its old ID"
   on_machine lapse2 <<<'systemctl stop lapsed; rm -r /var/lib/lapse/*'
-  refused 'must not rejoin' <<<'rm node2/initialised; ./run.sh nodes' # only the machine knows
+  refused 'must not rejoin' <<<'rm node2/initialised; ./run.sh nodes' # Only the machine records the earlier initialization.
   fresh lapse2
-  refused 'must not rejoin' <<<'touch node2/initialised; ./run.sh' # only the plan knows
+  refused 'must not rejoin' <<<'touch node2/initialised; ./run.sh' # Only the plan records the earlier initialization.
   on_machine lapse2 <<<'[ -z "$(ls /var/lib/lapse)" ]'
   in_plan <<<'lapse cluster plan --out . --replace lapse2.example.org lapse2.example.org; ./run.sh; lapse cluster status' | tail -n 4 | tee "$work/printed"
-  grep -qE '^4 +lapse2.* voter' "$work/printed" && ! grep -q '^2 ' "$work/printed" || die "node 4 has not taken the place of node 2"
+  grep -qE '^4 +lapse2.* voter' "$work/printed" && ! grep -q '^2 ' "$work/printed" || die "node 4 has not replaced node 2"
 }
 
 round_interrupted() {
@@ -188,7 +188,7 @@ END
     cp "$work/interrupt" "$work/$name/disk/root"
     echo 'export BASH_ENV=/root/interrupt' >"$work/$name/disk/root/.bashrc"
   done
-  printf 'ControlMaster auto\nControlPath /run/ssh-%%h\nControlPersist yes\n' >>"$work/admin/disk/root/.ssh/config" # quicker
+  printf 'ControlMaster auto\nControlPath /run/ssh-%%h\nControlPersist yes\n' >>"$work/admin/disk/root/.ssh/config" # Reuses connections.
   # Also kills apt between unpacking and configuring.
   echo 'post-invoke=if [ $DPKG_HOOK_ACTION = unpack ] && mkdir /root/apt-killed; then echo dpkg --configure >/root/interrupted; pkill -KILL apt-get; fi' \
     >"$work/lapse1/disk/etc/dpkg/dpkg.cfg.d/interrupt"
@@ -197,15 +197,15 @@ END
   : >"$work/kills"
   until { echo 'cd; . ./.bashrc'; echo "$(runbook $page "Install the nodes" 3) $steps"; } | in_plan >"$work/printed" 2>&1; do
     (cd "$work" && grep -H '' ./*/disk/root/interrupted) | sed 's,^\./,killed on ,; s,/disk/root/interrupted:,: ,' >"$work/kills.new"
-    grep -vxFf "$work/kills" "$work/kills.new" || die "it has failed by itself: $(tail -n 20 "$work/printed")"
+    grep -vxFf "$work/kills" "$work/kills.new" || die "run.sh failed without an interruption: $(tail -n 20 "$work/printed")"
     mv "$work/kills.new" "$work/kills"
     runs=$((runs + 1)) steps=''
     # Repeating the finished steps takes most of the time, so only every tenth run repeats them. The other runs start at the step that was killed.
     ((runs % 10 == 0)) || steps=$(grep -o "$(<"$work/admin/disk/root/step").*" <<<'keys prepare sign nodes others check')
   done
   [ $runs -gt 40 ] && [ -d "$work/lapse1/disk/root/apt-killed" ] || die "only $runs runs: the interruptions don't work"
-  say "run.sh has finished in its run number $runs"
-  in_plan <<<./run.sh >"$work/printed" 2>&1 || die "all steps once more: $(tail -n 20 "$work/printed")"
+  say "run.sh finished in run $runs"
+  in_plan <<<./run.sh >"$work/printed" 2>&1 || die "repeating all steps failed: $(tail -n 20 "$work/printed")"
   first_select
   no_key_has_travelled
 }
@@ -220,7 +220,7 @@ rm .ssh/authorized_keys
 echo 'deploy ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/deploy
 END
   runbook $page "Install the nodes" 1 | on_machine admin >"$work/log" 2>&1
-  say "the company's authority"
+  say "installing with the company's CA"
   on_machine admin <<'END'
 openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=company -keyout company.key -out company-ca.pem 2>/dev/null
 lapse cluster plan --out prod lapse1.example.org --packages . --external-ca company-ca.pem
@@ -237,7 +237,7 @@ round_adopted() {
   fresh admin "${nodes[@]}"
   began=$SECONDS
   root=$old runbook $page "Do it" | on_machine admin >"$work/log" 2>&1 || die "$(tail -n 5 "$work/log")"
-  say "three nodes by hand, and nothing else: $(root=$old runbook $page "Do it" | count_commands) commands, $((SECONDS - began)) s"
+  say "manual installation of only the three nodes: $(root=$old runbook $page "Do it" | count_commands) commands, $((SECONDS - began)) s"
   pids=$(node_pids)
   on_machine admin <<<'apt-get install --yes openssl' >"$work/log" 2>&1
   runbook $page "Adopt a manually installed cluster" | in_plan

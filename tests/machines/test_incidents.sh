@@ -28,7 +28,7 @@ until_true() {
   local tries=0
   until "$@"; do
     tries=$((tries + 1))
-    [ "$tries" -lt 300 ] || die "never: $*"
+    [ "$tries" -lt 300 ] || die "timed out waiting for: $*"
     sleep 0.5
   done
 }
@@ -41,7 +41,7 @@ resolve_exposures() {
 }
 
 machines_begin "${1:-$root/build-packages}"
-say "a cluster of three"
+say "installing a cluster of three nodes"
 machines_start admin backup lapse1 lapse2 lapse3
 # The file system is small, so that the test can fill it.
 on_machine lapse1 <<<'install -d /var/lib/lapse; mount -t tmpfs -o size=400m tmpfs /var/lib/lapse'
@@ -102,7 +102,7 @@ done
 for node in lapse1 lapse2 lapse3; do on_machine "$node" <<<'systemctl start lapsed'; done
 until_true ready lapse2
 until_true refused_with "cluster time is unverified"
-! may || die "dev1 has access on a guess"
+! may || die "dev1 got access although the cluster time is unverified"
 runbook $incidents "Clocks are wrong" | admin
 for node in lapse1 lapse2; do on_machine "$node" <<<'echo +0 >/etc/lapse/wrong'; done
 until_true may
@@ -112,7 +112,7 @@ say "A majority is gone: from a node that is left"
 machine_kill lapse2
 machine_kill lapse3
 runbook $incidents "A majority is gone" | admin | tee "$work/printed"
-[ "$(grep -c unreachable "$work/printed")" = 2 ] || die "it doesn't show which nodes are gone"
+[ "$(grep -c unreachable "$work/printed")" = 2 ] || die "the status does not show the lost nodes"
 runbook $restore "Restore from a surviving node" | admin
 until_true ready lapse1
 runbook $restore "Review and open the cluster" | admin
@@ -141,4 +141,4 @@ runbook $restore "Add the other nodes" | admin
 ask
 until_true may
 admin <<<./run.sh
-say "out of trouble"
+say "all incidents are resolved"

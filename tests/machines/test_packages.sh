@@ -13,12 +13,12 @@ only=''
 case ${1:-} in
 --help | -h) usage; exit 0 ;;
 --repository | --image) only=$1; shift ;;
--*) die "there is no \"$1\"; try tests/machines/test_packages.sh --help" ;;
+-*) die "unknown option \"$1\"; try tests/machines/test_packages.sh --help" ;;
 esac
 dir=$(realpath "${1:-$root/build-packages}")
 
 machines_begin "$dir" fresh
-[ -e "$dir/apt/InRelease" ] && [ -e "$dir/lapse-image.tar" ] || die "$dir lacks the repository or the image; make them: scripts/package"
+[ -e "$dir/apt/InRelease" ] && [ -e "$dir/lapse-image.tar" ] || die "$dir lacks the repository or the image; build them: scripts/package"
 
 if [ "$only" != --repository ]; then
   say "the image: agent, proxy and gateway under podman"
@@ -34,7 +34,7 @@ if [ "$only" != --repository ]; then
   [ -z "$only" ] || exit 0
 fi
 
-say "what the documents name is in the packages"
+say "the packages contain every file that the documents mention"
 for package in "$work"/packages/*.deb; do
   dpkg-deb --fsys-tarfile "$package" | tar -t
 done | sed 's/^\.//; s/\/$//' | sort -u >"$work/files"
@@ -44,16 +44,16 @@ absent=$(cd "$root" && grep -rhoE '/usr/share/(doc/)?lapse[a-z./-]*[a-z]' docs/{
 say "starting a machine"
 machines_start web1
 
-say "the repository needs no backports, and apt refuses what was changed or signed by somebody else"
+say "the repository needs no backports, and apt rejects modified files and foreign signatures"
 cp -r "$dir/apt" "$work/web1/disk/root"
 mkdir "$work/forged"
 cp "$dir"/lapse_*.deb "$work/forged"
 sign() { XDG_DATA_HOME=$work/$1 "$root/scripts/apt-repository" "${@:2}" "$work/forged"; }
 made=$(sign forger)
-grep -q 'generated a signing key' <<<"$made" || die "nobody was told of the new key: $made"
+grep -q 'generated a signing key' <<<"$made" || die "the new key was not reported: $made"
 [ "$(sign forger)" = "${made##*$'\n'}" ] || die "the second repository has another key than the first"
-! sign other --key nobody@example.org 2>/dev/null || die "a key that doesn't exist has signed"
-GNUPGHOME=$work/forger/lapse/apt-key sign other --key "${made##* }" --url https://apt.example.org/lapse | grep -q "${made##* }" || die "--key has not signed"
+! sign other --key nobody@example.org 2>/dev/null || die "signing succeeded with a nonexistent key"
+GNUPGHOME=$work/forger/lapse/apt-key sign other --key "${made##* }" --url https://apt.example.org/lapse | grep -q "${made##* }" || die "the repository is not signed with --key"
 GNUPGHOME=$work/forger/lapse/apt-key gpgconf --kill gpg-agent
 grep -qx 'URIs: https://apt.example.org/lapse' "$work/forged/apt/lapse.sources" || die "--url is not in lapse.sources"
 cp -r "$work/forged/apt" "$work/web1/disk/root/forged"
@@ -92,9 +92,9 @@ say "docs/guides/tutorial-*.md"
 printed_commands <(cat "$root"/docs/guides/tutorial-{node,postgresql,nginx,ssh}.md) | on_machine web1 | tee "$work/printed"
 # Checks nginx's responses before the approval, after the approval, and after the revocation.
 [ "$(grep -oE 'NO_GRANT|^the reports' "$work/printed" | tr '\n' ' ')" = "NO_GRANT the reports NO_GRANT " ] ||
-  die "nginx doesn't let dev1 in from the approval to the revocation, and only then"
+  die "nginx must admit dev1 only between the approval and the revocation"
 
-say "a wrong configuration is refused, a killed node comes back"
+say "an invalid configuration is rejected, and a killed node restarts"
 on_machine web1 <<'END'
 conf=/etc/lapse/lapsed.conf
 log() { journalctl --quiet --unit lapsed --output cat --since "$since"; }
@@ -130,13 +130,13 @@ systemctl kill --signal=KILL lapsed
 until [ "$(systemctl is-active lapsed)" = active ] && [ "$(systemctl show --value -p MainPID lapsed)" != "$before" ]; do sleep 0.1; done
 
 systemctl reload lapse-agent lapse-pam-agent lapse-proxy
-! systemctl start lapse-provisioner || exit 1 # there is no configuration
+! systemctl start lapse-provisioner || exit 1 # The service has no configuration yet.
 [ "$(systemctl is-failed lapse-provisioner)" = failed ]
 systemd-analyze verify --man=no lapsed.service lapse-{agent,console,pam-agent,probe,proxy,provisioner,archive,backup,mcp@x,mcp-stdio@x}.service lapse-{archive,backup}.timer 2>&1 | tee verified
 [ ! -s verified ]
 END
 
-say "psql only with a grant, and no longer"
+say "psql works only while a grant is active"
 on_machine web1 <<'END'
 connect() { lapse connect db/prod/orders --action read --profile dev1 -- -c "SELECT $1"; }
 ! connect 1 || exit 1
@@ -149,7 +149,7 @@ lapse revoke "$grant" --reason "found it" --profile operator
 [ "$(sessions)" = 0 ]
 END
 
-say "ssh and sudo only with a grant, and no longer"
+say "ssh and sudo work only while a grant is active"
 on_machine web1 <<'END'
 as_root_by_sudo() { runuser -u dev1 -- sudo -n "$@"; }
 ! as_root_by_sudo true || exit 1
@@ -170,7 +170,7 @@ lapse revoke "$grant" --reason "made room" --profile operator
 ! by_ssh true || exit 1
 END
 
-say "a call to an MCP server only with a grant, and no longer: lapse-mcp(5)"
+say "MCP tool calls work only while a grant is active: lapse-mcp(5)"
 sed -n '/^\[cluster\]/,/^\.Ed/{/^\.Ed/q;p}' "$root/docs/man/lapse-mcp.5" >"$work/web1/disk/etc/lapse/mcp-tickets.conf"
 on_machine web1 <<'END'
 lapse pki issue workload/mcp
@@ -218,7 +218,7 @@ say "lapse-bench measures this cluster: docs/guides/benchmark.md"
 } | on_machine web1 | tee "$work/printed"
 grep "received by the last watcher" "$work/printed"
 
-say "an upgrade restarts what runs, and keeps the configuration"
+say "an upgrade restarts the running services and keeps the configuration"
 mkdir "$work/web1/disk/root/next"
 for package in lapse lapse-agent lapse-server libpam-lapse; do
   as_next_release "$work/packages/$package"_*.deb "$work/web1/disk/root/next"
@@ -233,7 +233,7 @@ lapse list --state REVOKED --profile operator | grep host/web1
 tail -n 1 /etc/lapse/lapsed.conf | grep mine
 END
 
-say "removed, then purged"
+say "removing and purging the packages"
 on_machine web1 <<'END'
 ! apt-get remove -q --yes libpam-lapse >refused 2>&1 || exit 1
 grep '/etc/pam.d/sshd /etc/pam.d/sudo' refused

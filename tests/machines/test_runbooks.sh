@@ -20,7 +20,7 @@ follow() {
 }
 
 printed() {
-  grep -qE "$1" "$work/printed" || die "nothing of this was printed: $1"
+  grep -qE "$1" "$work/printed" || die "the expected output is missing: $1"
 }
 
 # Starts a psql session for dev1, which runs three queries per second for as long as it has access.
@@ -81,7 +81,7 @@ find_a_revocation() {
   on_machine db1 <<<"GRANT=$grant; $(runbook docs/guides/tutorial-postgresql.md "Protect the database" 5)"
   on_machine lapse2 <<<"${steps[0]}; ${steps[1]}"
   for machine in lapse1 lapse2 lapse3 db1; do
-    on_machine "$machine" <<<"GRANT=$grant; ${steps[2]}" || true # not all have written of it
+    on_machine "$machine" <<<"GRANT=$grant; ${steps[2]}" || true # Not every machine has logged the grant.
   done | tee "$work/printed"
   printed "method=Grants/Revoke code=OK"
   printed "session ended grant=$grant .*REVOKED: found it"
@@ -114,7 +114,7 @@ printed '^user:oncall +approver,operator'
 follow backup.md "Schedule nightly backups"
 follow backup.md "Verify the backups"
 
-say "a database with a proxy, and dev1 in it"
+say "starting a database with a proxy and a session of dev1"
 runbook docs/guides/databases.md "Deploy the proxy with a cluster plan" | in_plan
 nodes=lapse1.example.org:7400,lapse2.example.org:7400,lapse3.example.org:7400
 in_plan <<END
@@ -129,7 +129,7 @@ dev1_gets_access
 find_a_revocation
 dev1_gets_access
 
-say "the next release"
+say "upgrading to the next release"
 mkdir "$work/admin/disk/root/prod/new"
 for package in lapse lapse-server lapse-agent; do
   as_next_release "$new/$package"_[0-9]*.deb "$work/admin/disk/root/prod/new"
@@ -153,11 +153,11 @@ for who in dev1 oncall; do
 done
 END
 while_revoking follow certificates.md "Replace the CA" 4
-on_machine backup <<<'systemctl start lapse-backup' || die "there is no backup any more"
-in_plan <<'END' || die "the old authority still counts"
+on_machine backup <<<'systemctl start lapse-backup' || die "the backup no longer works"
+in_plan <<'END' || die "the old CA is still trusted"
 lapse whoami --profile oncall
 export LAPSE_ENDPOINTS=lapse1.example.org:7400 LAPSE_CA_FILE=pki/ca.pem LAPSE_CERTIFICATE=pki/before/oncall.pem LAPSE_KEY=pki/before/oncall.key
-for try in {1..20}; do # nodes look at their files every 2 s
+for try in {1..20}; do # Nodes check their files every 2 s.
   lapse whoami --timeout 5s || exit 0
   sleep 0.5
 done
@@ -172,7 +172,7 @@ say "lapse2 is lost"
 machine_kill lapse2
 machines_start lapse4 lapse5 lapse6
 in_plan <<<'lapse cluster plan --out . --packages new' >/dev/null
-runbook docs/operations/replace-node.md "Replace a node" | sed 's/lapse2.example.org/lapse2.example.net/' >"$work/replace" # it has moved
+runbook docs/operations/replace-node.md "Replace a node" | sed 's/lapse2.example.org/lapse2.example.net/' >"$work/replace" # The new machine has another host name.
 while_revoking eval 'in_plan <"$work/replace"'
 follow replace-node.md "Verify the replacement"
 for file in lapse1:/etc/lapse/authorities.pem lapse4:/etc/lapse/authorities.pem db1:/etc/lapse/ca.pem backup:/etc/lapse/ca.pem; do

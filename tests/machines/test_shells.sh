@@ -17,7 +17,7 @@ machines_begin "${1:-$root/build-packages}"
 say "starting a machine"
 machines_start web1
 
-say "a node, then ssh and sudo, as docs/guides/tutorial-ssh.md says"
+say "setting up a node, ssh and sudo as docs/guides/tutorial-ssh.md describes"
 on_machine web1 <<'END'
 apt-get install -q --yes libpam-systemd sudo ./lapse_*.deb ./lapse-server_*.deb >installed
 useradd --create-home --shell /bin/bash dev1
@@ -46,7 +46,7 @@ SH
 END
 { runbook docs/guides/tutorial-node.md "Start a node"; runbook docs/guides/tutorial-ssh.md "Protect ssh and sudo" 1 2; } | on_machine web1 >"$work/printed"
 
-say "a revocation ends all that a login has started, by sudo, too"
+say "a revocation terminates every process of a login, including those under sudo"
 on_machine web1 <<'END'
 . ./functions
 for way in "" "sudo -n" "sudo -n -i" "sudo -n -u games"; do
@@ -61,7 +61,7 @@ for way in "" "sudo -n" "sudo -n -i" "sudo -n -u games"; do
 done
 END
 
-say "what a closed login has left running is named"
+say "processes that outlive a closed login are reported"
 on_machine web1 <<'END'
 . ./functions
 ask
@@ -72,7 +72,7 @@ grep 'kept running after the session was closed' said
 pkill -KILL -f '^sh -c .* marker$'
 END
 
-say "what dev1's own systemd has started is named, unless it ends with the login"
+say "services of dev1's systemd instance are reported, unless they stop with the login"
 on_machine web1 <<'END'
 . ./functions
 by_systemd() { pgrep -fc '^/usr/bin/sleep 601$' || true; }
@@ -94,7 +94,7 @@ revoke
 wait || true
 END
 
-say "nothing is left behind, and systemd is content"
+say "no process remains, and systemd reports no problem"
 on_machine web1 <<'END'
 until [ -z "$(loginctl list-sessions --no-legend)" ]; do sleep 0.1; done
 until [ -z "$(find /sys/fs/cgroup -name 'lapse-????????????????????????????????')" ]; do sleep 0.1; done

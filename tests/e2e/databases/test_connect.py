@@ -107,7 +107,7 @@ class Terminal:
             with contextlib.suppress(BlockingIOError):
                 self.said += os.read(self.fd, 4096).decode()  # OSError means that the command has exited.
             return text in self.said
-        eventually(f"it shows {text}", read)
+        eventually(f"the terminal shows {text}", read)
 
     def __enter__(self):
         return self
@@ -144,7 +144,7 @@ class Connect(unittest.TestCase):
 
     def approved(self, *args, resource=RESOURCE, **how):
         process = self.start(*args, resource=resource, **how)
-        grant = eventually("it has asked", lambda: self.cluster.grants("operator", "List", filter={"resource": resource, "states": [1]}).grants)[0].id
+        grant = eventually("the request is pending", lambda: self.cluster.grants("operator", "List", filter={"resource": resource, "states": [1]}).grants)[0].id
         self.cluster.grants("oncall", "Approve", grant_id=grant)
         return process, grant
 
@@ -172,7 +172,7 @@ class Connect(unittest.TestCase):
                 asks(second, "second")
                 if killed:
                     first.kill()
-                    eventually("its psql has ended", lambda: first.stdout.read() == "")
+                    eventually("the first psql has exited", lambda: first.stdout.read() == "")
                 self.assertIn(f"another of your commands is using grant {grant}", first.communicate()[1])
                 asks(second, "still here")
                 self.assertNotEqual(self.state(grant), 6)
@@ -195,7 +195,7 @@ class Connect(unittest.TestCase):
         proxy = Process("proxy", self.cluster.dir, LAPSE, "proxy", "--config", path).start()
         self.addCleanup(proxy.stop, signal.SIGINT)
         points = lambda: self.cluster.call("operator", "Enforcement", "ListPoints").points  # noqa: E731
-        eventually("the proxy is there", lambda: "real" in [point.id for point in points()])
+        eventually("the proxy is registered", lambda: "real" in [point.id for point in points()])
 
     def test_revocation_through_lapse_proxy_returns_after_the_backend_has_exited(self):
         self.lapse_proxy()
@@ -257,7 +257,7 @@ class Connect(unittest.TestCase):
         self.addCleanup(self.cluster.grants, "dev1", "Complete", grant_id=grant)
         with Terminal(LAPSE, "connect", RESOURCE, "--action", "read", "--", "-XAtqP", "pager=off", env=self.cluster.environment("dev1")) as terminal:
             terminal.types("SELECT pg_sleep(999);\n")
-            eventually("it sleeps", lambda: self.server.sql("SELECT 1 FROM pg_stat_activity WHERE usename = 'read' AND query ~ 'sleep.999' AND state = 'active'"))
+            eventually("the statement is running", lambda: self.server.sql("SELECT 1 FROM pg_stat_activity WHERE usename = 'read' AND query ~ 'sleep.999' AND state = 'active'"))
             terminal.types("\x03")
             terminal.shows("canceling statement")
             terminal.types("SELECT 'goes' || ' on';\n\\q\n")

@@ -47,7 +47,7 @@ class Offers(unittest.TestCase):
         cls.configure()
         cls.proxy = Process("proxy", cluster.dir, LAPSE, "proxy", "--config", cluster.dir / "proxy.conf").start()
         cls.addClassCleanup(cls.proxy.stop, signal.SIGINT)
-        eventually("the proxy has told", cls.offers)
+        eventually("the proxy has reported its offers", cls.offers)
 
     @classmethod
     def configure(cls, more=""):
@@ -124,11 +124,11 @@ class Offers(unittest.TestCase):
         self.proxy.send(signal.SIGHUP)
         eventually("the new action is listed", lambda: ("admin", False) in self.offers())
         self.proxy.stop(signal.SIGINT)
-        eventually("all is listed as away", lambda: self.offers() == [("admin", True), ("read", True), ("write", True)])
+        eventually("all offers are marked as unavailable", lambda: self.offers() == [("admin", True), ("read", True), ("write", True)])
         self.assertIn("is down", self.cluster.said("dev1", "connect"))
         self.configure()
         self.proxy.start()
-        eventually("it is as before", lambda: self.offers() == [("read", False), ("write", False)])
+        eventually("the original offers are listed again", lambda: self.offers() == [("read", False), ("write", False)])
 
     def completed(self, shell, line, user="dev2"):
         script = self.cluster.dir / f"completion.{shell}"
@@ -147,7 +147,7 @@ class Offers(unittest.TestCase):
             for line, expected in (("lapse connect db/", [ORDERS, "db/secret/merger"]), ("lapse connect db/secret/merger --action ", ["read"]),
                                    (f"lapse request --cert {certificate} --key={key} --resource db/", [ORDERS])):
                 with self.subTest(shell=shell, line=line):  # Completion may time out on a busy machine.
-                    self.assertEqual(eventually("it offers some", lambda: self.completed(shell, line)), expected)
+                    self.assertEqual(eventually("the shell offers completions", lambda: self.completed(shell, line)), expected)
 
     @unittest.skipUnless(shutil.which("zsh"), "there is no zsh: install it")
     def test_zsh_completes_at_its_prompt(self):
@@ -160,7 +160,7 @@ class Offers(unittest.TestCase):
                 terminal.shows("done2")
                 said, terminal.said = terminal.said, ""
                 return "db/secret/merger" in said
-            eventually("it completes", completes)
+            eventually("zsh completes the line", completes)
 
     def test_completion_times_out_silently_when_the_cluster_hangs(self):
         node = self.cluster.nodes[0].process

@@ -47,11 +47,11 @@ class BehindTheProxy(Finds, ProxyCase):
         past = {"bypass.past-the-proxy": self.server.conninfo("orders_read", host="127.0.0.1")}
         self.server.set_hba("local all all trust\n")
         self.server.reload()
-        eventually("the server has read it", lambda: self.server.sql("SELECT count(*) FROM pg_hba_file_rules") == "1")
+        eventually("the server has the new pg_hba.conf", lambda: self.server.sql("SELECT count(*) FROM pg_hba_file_rules") == "1")
         self.finds(RIGHT, "orders: OK", orders=self.door(**past))
         self.server.set_hba(TRUST)
         self.server.reload()
-        eventually("the server has read it", lambda: self.server.sql("SELECT count(*) FROM pg_hba_file_rules") == "2")
+        eventually("the server has the new pg_hba.conf", lambda: self.server.sql("SELECT count(*) FROM pg_hba_file_rules") == "2")
         self.finds(FAULT, "orders: FAULT: past-the-proxy is accessible without a grant", orders=self.door(**past))
 
     def test_probe_reports_that_it_cannot_start_a_background_statement(self):
@@ -78,7 +78,7 @@ class Gate:
         self.port = self.listener.getsockname()[1]
         for run in self.follow, self.accept:
             threading.Thread(target=run, daemon=True).start()
-        eventually("the agent knows the gate", lambda: self.program)
+        eventually("the proxy is registered with the agent", lambda: self.program)
 
     def ask(self, path, question):
         status, _, body = fetch(self.agent_port, path, {"Content-Type": "application/json"}, "POST", json.dumps({"program": self.program, **question}))
@@ -140,7 +140,7 @@ class BehindAPooler(Finds, unittest.TestCase):
                           f"[point]\nid = gate\nscope = db/pool/*\ntermination = sessions\nstate-directory = {self.cluster.dir}/agent\n[http]\nlisten = 127.0.0.1:{self.agent_port}\n")
         agent = Process("agent", self.cluster.dir, LAPSE, "agent", "--config", config).start()
         self.addCleanup(agent.stop)
-        eventually("the agent decides", lambda: fetch(self.agent_port, "/readyz")[0] == 200)
+        eventually("the agent is ready", lambda: fetch(self.agent_port, "/readyz")[0] == 200)
 
     def pooler(self):
         directory = private_directory("lapse-pooler-", unprivileged())
@@ -151,7 +151,7 @@ class BehindAPooler(Finds, unittest.TestCase):
         process = subprocess.Popen(["pgbouncer", "-q", directory / "conf"], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, **unprivileged())
         self.addCleanup(process.wait)
         self.addCleanup(process.kill)
-        eventually("PgBouncer answers", (directory / ".s.PGSQL.5432").exists)
+        eventually("PgBouncer is listening", (directory / ".s.PGSQL.5432").exists)
         return directory / ".s.PGSQL.5432"
 
     def test_statement_that_pgbouncer_leaves_running_is_detected_in_the_next_round(self):

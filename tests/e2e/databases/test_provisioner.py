@@ -130,7 +130,7 @@ role.write = orders_write
         self.assertEqual((use()["count"], use()["never_used"]), (0, False), "receiving the role must not count as a use")
         with self.server.session("dev1", "orders") as session:
             session.ask("SELECT 1")
-            self.assertEqual(list(eventually("the connection is seen", lambda: use()["points"], pause_s=0.5)), ["orders"])
+            self.assertEqual(list(eventually("the connection is recorded as a use", lambda: use()["points"], pause_s=0.5)), ["orders"])
         self.assertEqual({point.use_through_ms for point in self.cluster.call("auditor", "Enforcement", "ListPoints").points}, {0})
 
     def test_G5_session_that_exhausts_the_lock_table_is_terminated(self):
@@ -152,10 +152,10 @@ role.write = orders_write
         self.server.sql("ALTER ROLE lapse_provisioner SET idle_in_transaction_session_timeout = 500; ALTER ROLE lapse_provisioner SET default_transaction_isolation = serializable")
         self.addCleanup(self.server.sql, "ALTER ROLE lapse_provisioner RESET ALL")
         grant = self.grant()
-        eventually("it keeps them, without a snapshot", lambda: self.server.sql(keeps + " AND xact_start < now() - interval '1.5 s'") == "1", pause_s=0.2)
+        eventually("the provisioner holds its locks without a snapshot", lambda: self.server.sql(keeps + " AND xact_start < now() - interval '1.5 s'") == "1", pause_s=0.2)
         self.server.sql("vacuum full pg_authid")
         self.revoke(grant)
-        eventually("it has gone", lambda: self.server.sql(keeps) == "0")
+        eventually("the lock-holding connection is closed", lambda: self.server.sql(keeps) == "0")
 
     def test_the_second_of_two_grants_keeps_the_role(self):
         first, second = self.grant(), self.grant()
@@ -184,7 +184,7 @@ role.write = orders_write
 
     def test_grant_expires_at_its_deadline(self):
         self.cluster.request_active(resource=self.resource, actions=["read"], duration_ms=4000)
-        eventually("the role was given, and taken away", lambda: "detail=EXPIRED" in self.provisioner.log())
+        eventually("the grant has expired", lambda: "detail=EXPIRED" in self.provisioner.log())
         self.assertFalse(self.gets_in("dev1"))
 
     def test_lock_removes_the_role_until_it_is_lifted(self):
@@ -192,7 +192,7 @@ role.write = orders_write
         self.cluster.lapse("operator", "lock", "subject", "user:dev1", "--reason", "laptop lost")
         self.assertFalse(self.gets_in("dev1"))
         self.cluster.lapse("operator", "unlock", "subject:user:dev1")
-        eventually("dev1 gets in", lambda: self.gets_in("dev1"))
+        eventually("dev1 can connect", lambda: self.gets_in("dev1"))
 
     @starts_its_own
     def test_all_roles_are_removed_when_the_lease_expires(self):
@@ -203,7 +203,7 @@ role.write = orders_write
             session.wait_ended()
             self.assertFalse(self.gets_in("dev1"))
         self.cluster.nodes[0].resume()
-        eventually("dev1 gets in again", lambda: self.gets_in("dev1"))
+        eventually("dev1 can connect again", lambda: self.gets_in("dev1"))
 
     @starts_its_own
     def test_restarted_provisioner_enforces_the_revocations_that_it_missed(self):
@@ -228,7 +228,7 @@ role.write = orders_write
             grant = self.grant(duration_ms=600_000)
             self.assertEqual(state(), "t|f", "the password must expire with the first grant")
             self.cluster.lapse("dev1", "drop", first.id)
-            eventually("the second grant carries it on", lambda: state() == "t|t")
+            eventually("the second grant extends the password's validity", lambda: state() == "t|t")
             self.assertEqual(session.ask("SELECT 'still here'"), "still here")
             session.ask("BEGIN; ALTER ROLE dev1 PASSWORD 'mine'")  # This open transaction blocks ALTER ROLE ... NOLOGIN.
             self.revoke(grant)
@@ -291,7 +291,7 @@ role.write = orders_write
         self.assertEqual(("regranted" in listed("proxy1"), "regranted" in listed("dev2")), (True, False), "an enforcer sees only its own exposures")
         self.provisioner.stop()
         self.provisioner.start()
-        eventually("the successor has found it", lambda: self.provisioner.log().count("is still usable") == 2)
+        eventually("the successor reports that the role is still usable", lambda: self.provisioner.log().count("is still usable") == 2)
         with self.server.session("dev1", "orders") as session:
             session.ask("SET ROLE orders_read")
             self.assertEqual(outcome(self.cluster, grant), FAILED)
@@ -384,7 +384,7 @@ role.write = orders_write
             self.assertIn("connections of dev1 may still use the role orders_read", self.revoke(grant, code=CONFLICT).stderr)
             self.provisioner.stop()
             self.provisioner.start()
-            eventually("the next process has found it", lambda: self.provisioner.log().count("may still be usable") >= 2)
+            eventually("the next process reports that the role may still be usable", lambda: self.provisioner.log().count("may still be usable") >= 2)
             wait_scanned(self.cluster, self.resource)
             self.assertEqual((outcome(self.cluster, grant), old.ask("SELECT current_user")), (FAILED, "orders_read"))
             with self.server.session("dev1", "orders") as new:
@@ -428,7 +428,7 @@ role.write = orders_write
         with Standby(self.server) as standby:
             self.assertIn("the standby walreceiver (127.0.0.1) is not managed by the provisioner", self.provisioner.check()[0])
             grant = self.grant()
-            eventually("the role has arrived", lambda: standby.psql("dev1", "SELECT 1", "orders").returncode == 0)
+            eventually("the role is replicated to the standby", lambda: standby.psql("dev1", "SELECT 1", "orders").returncode == 0)
             with standby.session("dev1", "orders") as session:
                 self.conflict(grant, "the standby walreceiver (127.0.0.1) is not managed by the provisioner")
                 self.assertEqual(session.ask("SELECT 1"), "1")
@@ -436,7 +436,7 @@ role.write = orders_write
             self.provisioner = self.start_provisioner("copies", f"server.walreceiver = {standby.conninfo('lapse_provisioner', 'orders')}")
             self.assertEqual(self.provisioner.check()[1], 0)
             grant = self.grant()
-            eventually("the role has arrived", lambda: standby.psql("dev1", "SELECT 1", "orders").returncode == 0)
+            eventually("the role is replicated to the standby", lambda: standby.psql("dev1", "SELECT 1", "orders").returncode == 0)
             with standby.session("dev1", "orders") as session:
                 self.revoke(grant)
                 self.assertEqual(standby.backends("dev1"), [])
@@ -462,7 +462,7 @@ role.write = orders_write
             self.assertEqual(session.ask("SELECT 1"), "1")
         self.server.sql("ALTER SYSTEM RESET default_transaction_read_only")
         self.server.sql("SELECT pg_reload_conf()")
-        eventually("the old one takes writes again", lambda: self.server.sql("SHOW default_transaction_read_only") == "off")
+        eventually("the old server accepts writes again", lambda: self.server.sql("SHOW default_transaction_read_only") == "off")
         self.server.sql("REVOKE orders_read FROM dev1 GRANTED BY lapse_provisioner")
 
     def test_replication_client_counts_as_a_standby_until_its_feedback_shows_otherwise(self):
@@ -470,10 +470,10 @@ role.write = orders_write
         with contextlib.closing(psycopg2.connect(address, connection_factory=psycopg2.extras.PhysicalReplicationConnection)) as connection:
             stream = connection.cursor()
             stream.start_replication(start_lsn=self.server.sql("SELECT pg_current_wal_flush_lsn()"))
-            eventually("it streams", lambda: self.server.sql("SELECT state FROM pg_stat_replication WHERE application_name = 'newcomer'") == "streaming")
+            eventually("the client is streaming", lambda: self.server.sql("SELECT state FROM pg_stat_replication WHERE application_name = 'newcomer'") == "streaming")
             self.assertIn("the standby newcomer (127.0.0.1) is not managed by the provisioner", self.provisioner.check()[0])
             stream.send_feedback(force=True)  # Like pg_receivewal, the client reports that it has replayed nothing.
-            eventually("it is not taken for a standby", lambda: "newcomer" not in self.provisioner.check()[0])
+            eventually("the client is no longer reported as a standby", lambda: "newcomer" not in self.provisioner.check()[0])
 
     @unittest.skipUnless(shutil.which("pgbouncer"), "there is no PgBouncer: install pgbouncer")
     @starts_its_own
@@ -486,7 +486,7 @@ role.write = orders_write
         pooler = subprocess.Popen(["pgbouncer", "-q", directory / "conf"], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, **unprivileged())
         self.addCleanup(pooler.wait)
         self.addCleanup(pooler.kill)
-        eventually("it answers", lambda: (directory / ".s.PGSQL.5432").exists())
+        eventually("PgBouncer is listening", lambda: (directory / ".s.PGSQL.5432").exists())
         self.provisioner = self.start_provisioner("pooler", server=f"host={directory} port=5432 user=lapse_provisioner dbname=orders")
         self.assertIn("there is a connection pooler in between", self.provisioner.check()[0])
         self.conflict(self.grant(), "there is a connection pooler in between")
@@ -539,7 +539,7 @@ role.write = orders_write
     def test_application_account_is_never_modified(self):
         with self.server.session("app", "orders") as application:
             grant = self.cluster.request_active(resource=self.resource, subject="user:app")
-            eventually("it is said", lambda: "it may be an application's account" in self.provisioner.log())
+            eventually("the log reports a possible application account", lambda: "it may be an application's account" in self.provisioner.log())
             self.revoke(grant)
             self.assertIn("the role was not granted: app has other privileges", self.cluster.said("operator", "evidence", grant.id))
             self.assertEqual(application.ask("SELECT 'the shop works'"), "the shop works")
@@ -550,14 +550,14 @@ role.write = orders_write
         self.server.sql("CREATE ROLE staff")
         self.provisioner = self.start_provisioner("people", "people-role = staff")
         self.grants.append(self.cluster.request_active(resource=self.resource))
-        eventually("it is said", lambda: "it lacks the role staff" in self.provisioner.log())
+        eventually("the log reports the missing role", lambda: "it lacks the role staff" in self.provisioner.log())
         self.server.sql("GRANT staff TO dev1; GRANT CREATE ON DATABASE orders TO dev1")
         self.grant()
         self.server.sql("DROP ROLE staff; REVOKE CREATE ON DATABASE orders FROM dev1")
 
     def test_grant_for_a_missing_account_is_logged_and_has_no_effect(self):
         self.cluster.request_active(subject=principal("dev2"), actions=["read"], duration_ms=60_000)
-        eventually("it is said", lambda: "has no account dev2" in self.provisioner.log())
+        eventually("the log reports the missing account", lambda: "has no account dev2" in self.provisioner.log())
 
     def test_check_reports_missing_server_setup(self):
         others = ("orders: grants are ignored for these accounts, which have other privileges and may belong to applications: app. For a personal account, add "
@@ -630,7 +630,7 @@ class OnMariadb(unittest.TestCase):
         self.addCleanup(process.communicate)
         self.addCleanup(process.kill)
         find = f"SELECT id FROM information_schema.processlist WHERE info LIKE '%{text}%' AND info NOT LIKE '%processlist%'"
-        eventually("it runs", lambda: self.server.sql(find) != "")
+        eventually("the statement is running", lambda: self.server.sql(find) != "")
         return self.server.sql(find)
 
     def goes_on(self, number):
@@ -678,9 +678,9 @@ class MariadbThatKnowsWhoLoggedIn(OnMariadb):
         self.assertIn("account is locked", self.server.query("dev1", READ).stderr)
         self.assertTrue(self.goes_on(shop))
         asked = self.cluster.request_active(resource=self.resource, actions=["read"], subject="user:shop")
-        eventually("it is said", lambda: "shop already has the role orders_read" in self.provisioner.log())
+        eventually("the log reports the existing role", lambda: "shop already has the role orders_read" in self.provisioner.log())
         self.cluster.lapse("operator", "revoke", asked.id, "--reason", "over", "--until", "committed", code=None)
-        eventually("it has ended", lambda: f"grant ended grant={asked.id}" in self.provisioner.log())
+        eventually("the grant has ended", lambda: f"grant ended grant={asked.id}" in self.provisioner.log())
         self.assertTrue(self.goes_on(shop))
         self.assertEqual(self.server.query("shop", READ).stdout, "0\n")
 
@@ -748,7 +748,7 @@ class MariadbThatKnowsWhoLoggedIn(OnMariadb):
     def test_application_account_is_never_modified(self):
         app = self.begin("app", "SELECT SLEEP(603)", "SLEEP(603)")
         self.revoke(self.cluster.request_active(resource=self.resource, actions=["read"], subject="user:app"))
-        eventually("it is said", lambda: "it may be an application's account" in self.provisioner.log())
+        eventually("the log reports a possible application account", lambda: "it may be an application's account" in self.provisioner.log())
         self.assertTrue(self.goes_on(app))
 
     def test_unconfigured_replica_and_prepared_transaction_are_reported(self):
@@ -761,22 +761,22 @@ class MariadbThatKnowsWhoLoggedIn(OnMariadb):
                                   stdout=subprocess.DEVNULL)
         self.addCleanup(reader.wait)
         self.addCleanup(reader.kill)
-        eventually("it is named", lambda: "the replica localhost is not managed by the provisioner" in self.provisioner.check()[0])
+        eventually("the check reports the replica", lambda: "the replica localhost is not managed by the provisioner" in self.provisioner.check()[0])
         self.assertIn("the replica localhost is not managed by the provisioner", self.revoke(self.grant(), CONFLICT))
 
     def test_sessions_on_a_configured_replica_are_terminated(self):
         self.provisioner.stop()
         replica = self.enterContext(Mariadb(settings=["--server-id=2"]))
         replica.sql(f"CHANGE MASTER TO master_host='127.0.0.1', master_port={self.port}, master_user='copier', master_log_file='binlog.000001', master_log_pos=4; START SLAVE")
-        eventually("the accounts have arrived", lambda: replica.query("lapse_provisioner", "SELECT 1").returncode == 0)
+        eventually("the accounts are replicated", lambda: replica.query("lapse_provisioner", "SELECT 1").returncode == 0)
         self.start_provisioner(f"server.localhost = {self.reach(replica, 'replica')}\n")
         grant = self.grant()
-        eventually("dev1 may read there", lambda: replica.query("dev1", READ).returncode == 0)
+        eventually("dev1 can read on the replica", lambda: replica.query("dev1", READ).returncode == 0)
         theirs = replica.begin("dev1", "CALL orders.report(600)")
         self.addCleanup(theirs.communicate)
         self.addCleanup(theirs.kill)
         hidden = "SELECT COUNT(*) FROM information_schema.processlist WHERE info LIKE '%seconds%' AND info NOT LIKE '%processlist%'"
-        eventually("dev1 is there", lambda: replica.sql(hidden) == "1")
+        eventually("dev1's statement is running on the replica", lambda: replica.sql(hidden) == "1")
         self.assertIn("may belong to dev1", self.revoke(grant, CONFLICT))  # performance_schema is disabled on the replica.
         self.assertIn("account is locked", replica.query("dev1", READ).stderr)
 
@@ -789,7 +789,7 @@ class MariadbAsItComes(OnMariadb):
         hidden = self.begin("dev1", "CALL orders.report(4); SELECT SLEEP(600)", "seconds")
         others = self.begin("app", "SELECT SLEEP(604)", "SLEEP(604)")
         self.assertIn("listed as root, may belong to dev1", self.revoke(grant, CONFLICT))
-        eventually("it has ended", lambda: not self.goes_on(hidden))
+        eventually("the statement is terminated", lambda: not self.goes_on(hidden))
         self.assertTrue(self.goes_on(others))
 
 
@@ -872,7 +872,7 @@ class ScanByAProgram(unittest.TestCase):
     def test_G5_a_scan_does_not_resolve_an_exposure_whose_grants_may_have_been_dropped(self):
         """The sessions that a truncated report omits may be older than the retention of their grants."""
         grants = [self.cluster.request_active(subject=f"user:member{i}", actions=["read"]) for i in range(50)]
-        eventually("all have a session", lambda: len(list(self.sessions.iterdir())) == len(grants))
+        eventually("every subject has a session", lambda: len(list(self.sessions.iterdir())) == len(grants))
         (self.cluster.dir / "broken").touch()
         self.cluster.lapse("operator", "lock", "resource", self.resource, "--reason", "incident", "--until", "committed", "--yes")
         eventually("the report is truncated", lambda: "TRUNCATED" in exposures(self.cluster, self.resource), pause_s=0.2)
@@ -907,10 +907,10 @@ class ByAProgram(unittest.TestCase):
         cluster.lapse("operator", "revoke", grant.id, "--reason", "over", code=CONFLICT)
         self.assertIn("the directory can't be reached", cluster.lapse("operator", "barrier", grant.id, code=CONFLICT).stdout)
         broken.unlink()
-        eventually("it is tried again", lambda: members.read_text() == "stranger on-call team\n")
+        eventually("the removal is retried", lambda: members.read_text() == "stranger on-call team\n")
         provisioner.path.write_text(provisioner.path.read_text().replace("= on-call team", "= nobody") + "[log]\nformat = json\n")
         provisioner.send(signal.SIGHUP)
-        eventually("a reload names what takes a restart", lambda: '"settings":"database directory.role"' in provisioner.log())
+        eventually("the reload lists the settings that require a restart", lambda: '"settings":"database directory.role"' in provisioner.log())
         self.assertEqual((cluster.dir / "ldap-group.members.log").read_text().splitlines()[-1], f"end dev1 on-call team {grant.id} user:dev1 nothing")
         assert_conventional(self, page)
 

@@ -92,7 +92,7 @@ class ProxyCase(unittest.TestCase):
         cls.server.sql(SCHEMA)
         cls.proxy = Proxy(cls).start()
         cls.addClassCleanup(cls.stop_proxy)
-        eventually("the proxy lets people in", lambda: "no access" in cls.proxy.psql("read", "select 1").stderr)
+        eventually("the proxy is checking access", lambda: "no access" in cls.proxy.psql("read", "select 1").stderr)
 
     @classmethod
     def stop_proxy(cls):
@@ -121,7 +121,7 @@ class ProxyCase(unittest.TestCase):
 
     def session(self, user="read", **more):
         """Opens a persistent psql session. Retries, because the proxy may receive a new grant with a short delay."""
-        eventually("it is let in", lambda: self.proxy.psql(user, "select 1", **more).returncode == 0)
+        eventually("the proxy admits the session", lambda: self.proxy.psql(user, "select 1", **more).returncode == 0)
         return self.enterContext(Session(self.proxy, user, "orders"))
 
     def assert_told(self, session, why):
@@ -133,7 +133,7 @@ class ProxyCase(unittest.TestCase):
         return self.server.backends("orders_read") + self.server.backends("orders_write")
 
     def ended(self, session):
-        eventually("its server process is gone", lambda: session.pid not in self.backends())
+        eventually("the backend process has exited", lambda: session.pid not in self.backends())
 
 
 class ProxyTest(ProxyCase):
@@ -157,7 +157,7 @@ class ProxyTest(ProxyCase):
         grant = self.grant()
         self.assertEqual(self.session().ask("select 1"), "1")  # This is the second connection, because session() first makes a test connection.
         self.revoke(grant)
-        used = eventually("both are on record", lambda: (n := self.cluster.grants("auditor", "Get", grant_id=grant).grant.times_used) >= 2 and n)
+        used = eventually("both uses are recorded", lambda: (n := self.cluster.grants("auditor", "Get", grant_id=grant).grant.times_used) >= 2 and n)
         self.assertEqual(used, 2)
 
     def test_every_other_end_of_a_grant_terminates_psql(self):
@@ -181,7 +181,7 @@ class ProxyTest(ProxyCase):
                 grant = self.grant("write")
                 session = self.session("write")
                 session.send("update orders set state = 'gone' || pg_sleep(0.1)")
-                eventually("it is at work", lambda: self.server.sql(f"select state from pg_stat_activity where pid = {session.pid}") == "active")
+                eventually("the statement is running", lambda: self.server.sql(f"select state from pg_stat_activity where pid = {session.pid}") == "active")
                 if kill:
                     self.proxy.stop(signal.SIGKILL)
                     self.ended(session)
@@ -197,7 +197,7 @@ class ProxyTest(ProxyCase):
         grant = self.grant("write")
         session = self.session("write")
         session.send("update orders set state = 'gone' || pg_sleep(1)")
-        eventually("it is at work", lambda: self.server.sql(f"select state from pg_stat_activity where pid = {session.pid}") == "active")
+        eventually("the statement is running", lambda: self.server.sql(f"select state from pg_stat_activity where pid = {session.pid}") == "active")
         self.proxy.send(signal.SIGSTOP)
         try:
             # The outcome is not enforced, because the watchdog might be paused too.
@@ -214,7 +214,7 @@ class ProxyTest(ProxyCase):
         watchdog = int(pathlib.Path(f"/proc/{self.proxy.process.pid}/task/{self.proxy.process.pid}/children").read_text().split()[0])
         os.kill(watchdog, signal.SIGSTOP)
         try:
-            eventually("it is noticed", lambda: "the watchdog process that terminates sessions is not responding" in self.proxy.psql("read", "select 1").stderr)
+            eventually("the proxy logs that the watchdog is not responding", lambda: "the watchdog process that terminates sessions is not responding" in self.proxy.psql("read", "select 1").stderr)
         finally:
             os.kill(watchdog, signal.SIGCONT)
         self.session()
@@ -242,11 +242,11 @@ class ProxyTest(ProxyCase):
             storm.extend(subprocess.Popen(["psql", "-XAtq", self.proxy.conninfo("read"), "-c", "select pg_sleep(600)"], stdin=subprocess.DEVNULL,
                                           stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) for _ in range(40 - len(storm)))
             return len(self.backends()) > 5
-        eventually("some are in", some_are_in)
+        eventually("some clients have connected", some_are_in)
         enforced, said = self.revoked(grant)
         if not enforced:  # A busy server may exceed the proxy's timeout of two seconds. The revocation then does not report success.
             self.assertIn("the session was not terminated in time", said)
-            eventually("the server has ended them", lambda: not self.backends())
+            eventually("the server has terminated all sessions", lambda: not self.backends())
         self.assertEqual(self.backends(), [])
         for client in storm:
             self.assertNotEqual(client.wait(), 0)
@@ -271,7 +271,7 @@ class ProxyTest(ProxyCase):
         def ask(password):
             return subprocess.run(["psql", "-XAtq", conninfo, "-c", "select current_user"], capture_output=True, text=True,
                                   env={**os.environ, "PGPASSWORD": password, "PGSSLCERT": "/none"})
-        eventually("the proxy has heard of the token", lambda: ask(token).stdout == "orders_read\n")
+        eventually("the proxy has received the token", lambda: ask(token).stdout == "orders_read\n")
         denied = ask(token[:-1] + "x")
         self.assertEqual((denied.returncode, denied.stdout), (2, ""), denied.stderr)
 
@@ -296,7 +296,7 @@ class ProxyTest(ProxyCase):
         self.session("write")
         self.assertEqual(self.proxy.psql("dev1", "select current_user").stdout, "orders_write\n")
         self.grant("read")
-        eventually("the smaller one", lambda: self.proxy.psql("dev1", "select current_user").stdout == "orders_read\n")
+        eventually("the less privileged role is selected", lambda: self.proxy.psql("dev1", "select current_user").stdout == "orders_read\n")
 
     def check(self):
         return subprocess.run([LAPSE, "proxy", "--check", "--config", self.proxy.args[-1]], capture_output=True, text=True)
@@ -338,7 +338,7 @@ class ProxyTest(ProxyCase):
         self.assertEqual(past_the_proxy().stdout, "orders_read\n")
         again = self.grant()
         self.assertEqual(self.session().process.communicate("")[0], "")
-        eventually("nobody is in any more", lambda: self.backends() == [])
+        eventually("all sessions are closed", lambda: self.backends() == [])
         self.assertTrue(self.revoked(self.grant("write"))[0], "no session has used this grant")
         further = self.grant()
         self.cluster.grants("dev1", "Complete", grant_id=again)
@@ -352,7 +352,7 @@ class ProxyTest(ProxyCase):
             self.assertEqual("passwords-valid-for=orders_read" in self.cluster.lapse("auditor", "evidence", of, code=None).stdout, told)
         self.assertIn("ALTER ROLE orders_read VALID UNTIL '1970-01-01'", self.check().stdout)
         self.proxy.send(signal.SIGHUP)
-        eventually("a proxy that runs says so, too", lambda: "ALTER ROLE orders_read VALID UNTIL" in self.proxy.log())
+        eventually("the running proxy also logs the remedy", lambda: "ALTER ROLE orders_read VALID UNTIL" in self.proxy.log())
         passwords = self.cluster.dir / "passwords"
         passwords.write_text("*:*:*:orders_read:mine\n")
         passwords.chmod(0o600)
@@ -360,7 +360,7 @@ class ProxyTest(ProxyCase):
         self.server.reload()
         self.addCleanup(self.proxy.write, "proxy", {})
         self.proxy.write("proxy", {"password-file": passwords})
-        eventually("the way in is named", lambda: "logs in as orders_read with a password, which any user of that role can change" in self.check().stdout)
+        eventually("the proxy logs the password login", lambda: "logs in as orders_read with a password, which any user of that role can change" in self.check().stdout)
         self.server.set_hba(TRUST)
         self.server.reload()
         with self.server.session("orders_read"):
@@ -404,7 +404,7 @@ class ProxyTest(ProxyCase):
         other = self.session()
         client = psycopg2.connect(self.proxy.conninfo("read"))
         self.addCleanup(client.close)
-        canceller = threading.Timer(0, lambda: (eventually("it is at work", lambda: self.server.sql(
+        canceller = threading.Timer(0, lambda: (eventually("the statement is running", lambda: self.server.sql(
             f"select state from pg_stat_activity where pid = {client.get_backend_pid()}") == "active"), client.cancel()))
         canceller.start()
         with client.cursor() as cursor:
@@ -498,10 +498,10 @@ class ProxyTest(ProxyCase):
         grant = self.grant()
         session = self.session()
         self.proxy.send(signal.SIGHUP)
-        eventually("it has read its file", lambda: "configuration reloaded" in self.proxy.log())
+        eventually("the proxy has reloaded its configuration", lambda: "configuration reloaded" in self.proxy.log())
         self.assertEqual(session.ask("select 1"), "1")
         self.proxy.send(signal.SIGTERM)
-        eventually("nobody new gets in", lambda: "refused" in self.proxy.psql("read", "select 1").stderr)
+        eventually("new connections are refused", lambda: "refused" in self.proxy.psql("read", "select 1").stderr)
         successor = Proxy(self, "successor", self.proxy.port).start()
         self.addCleanup(successor.stop, signal.SIGINT)
         self.session()

@@ -69,7 +69,7 @@ class Raw:
 
 class AttackTest(ProxyCase):
     def raw(self, **more):
-        eventually("it is let in", lambda: self.proxy.psql("read", "select 1").returncode == 0)
+        eventually("the proxy admits the session", lambda: self.proxy.psql("read", "select 1").returncode == 0)
         client = Raw(self.proxy, **more)
         self.addCleanup(client.close)
         return client
@@ -104,7 +104,7 @@ class AttackTest(ProxyCase):
         for kept in ("no", "yes"):
             self.proxy.write("proxy", {"statement-values": kept})
             self.proxy.send(signal.SIGHUP)
-            eventually("it has read its file", lambda: self.proxy.log().count("configuration reloaded") >= 1 + (kept == "yes"))
+            eventually("the proxy has reloaded its configuration", lambda: self.proxy.log().count("configuration reloaded") >= 1 + (kept == "yes"))
             grant = self.grant()
             client = self.raw(options="-c a.b=" + update.decode().replace(" ", "\\ "))
             client.ask((b"P", b"\0select set_config('a.b', $1, false)\0\0\0"), (b"B", b"\0\0" + value), (b"E", b"\0" * 5), (b"S", b""))
@@ -126,11 +126,11 @@ class AttackTest(ProxyCase):
         grant = self.cluster.grants("oncall", "Approve", grant_id=asked.grant.id, comment="go").grant.id
         stolen = {**os.environ, "PGPASSWORD": self.cluster.lapse("dev2", "token", grant).stdout.strip(), "PGSSLCERT": "/none"}
         conninfo = f"host=127.0.0.1 port={self.proxy.port} user=read dbname=orders sslmode=require"
-        eventually("dev2 is in", lambda: subprocess.run(["psql", "-XAtqc", "select 'by dev2'", conninfo], capture_output=True, text=True,
+        eventually("dev2 can connect", lambda: subprocess.run(["psql", "-XAtqc", "select 'by dev2'", conninfo], capture_output=True, text=True,
                                                         env=stolen).returncode == 0)
         working = [subprocess.Popen(["psql", "-XAtqc", "select pg_sleep(600)", conninfo], stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL,
                                     stderr=subprocess.PIPE, text=True, env=stolen) for _ in range(20)]  # The count reaches person-connections-max.
-        eventually("dev2 has all places", lambda: self.server.sql(
+        eventually("dev2 has reached the connection limit", lambda: self.server.sql(
             "select count(*) from pg_stat_activity where usename = 'orders_read' and query = 'select pg_sleep(600)'") == "20")
         self.assertEqual(self.proxy.psql("read", "select 'by dev1'").stdout, "by dev1\n")
         self.cluster.lapse("operator", "lock", "subject", principal("dev2"), "--reason", "stolen laptop")
@@ -155,7 +155,7 @@ class AttackTest(ProxyCase):
         client.send((b"P", update), (b"B", b"\0" * 8))
         client.socket.sendall(b"E" + struct.pack("!I", 9) + b"\0")
         client.close()
-        eventually("its server process is gone", lambda: len(self.backends()) == 1)
+        eventually("the backend process has exited", lambda: len(self.backends()) == 1)
         self.assertEqual(self.server.sql("select state from orders where id = 7"), "new")
 
     def test_long_pipeline_is_tracked(self):
@@ -202,7 +202,7 @@ class AttackTest(ProxyCase):
             builder.ask(f"set lock_timeout = '{WAIT_TIMEOUT_S} s'; create table indexed (n int)")
             self.assertEqual(builder.ask("create index concurrently on indexed (n); drop table indexed"), "")
         self.assertEqual(session.ask("select 1"), "1")
-        eventually("the watchdog keeps its locks, and holds no vacuum back", lambda: self.server.sql(
+        eventually("the watchdog holds its locks without blocking VACUUM", lambda: self.server.sql(
             "select bool_and(backend_xmin is null) from pg_stat_activity where application_name like 'lapse proxy: watchdog %' and state = 'idle in transaction'") == "t")
 
     def test_G5_a_new_role_requires_a_restart_and_its_sessions_are_terminated(self):
@@ -211,7 +211,7 @@ class AttackTest(ProxyCase):
         self.addCleanup(self.server.sql, 'drop role "orders-Report"')
         self.proxy.write("proxy", {"role.report": "orders-Report"})
         self.proxy.send(signal.SIGHUP)
-        eventually("the role is held", lambda: "database orders.role" in self.proxy.log().partition("take effect only after a restart")[2])
+        eventually("the proxy logs that the new role requires a restart", lambda: "database orders.role" in self.proxy.log().partition("take effect only after a restart")[2])
         grant = self.grant("report")
         self.assertNotIn("orders-Report", self.proxy.psql("report", "select current_user").stdout)
         self.assertEqual(self.proxy.stop(signal.SIGINT), 0)
@@ -225,7 +225,7 @@ class AttackTest(ProxyCase):
         """Logs in concurrently, and returns whether each login succeeded."""
         clients = [subprocess.Popen(["psql", "-XAtqc", "select 1", self.proxy.conninfo(user)], stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL)
                    for user in users]
-        eventually("all have been answered", lambda: all(client.poll() is not None for client in clients))
+        eventually("all clients have exited", lambda: all(client.poll() is not None for client in clients))
         return [client.wait() == 0 for client in clients]
 
     def test_login_succeeds_when_another_login_has_reset_the_role_settings(self):
@@ -251,7 +251,7 @@ class AttackTest(ProxyCase):
         grant = self.grant()
         client = self.raw()
         client.send((b"Q", b"select repeat('x', 1000) from generate_series(1, 1000000)\0"))
-        eventually("the server waits", lambda: self.server.sql(
+        eventually("the server is blocked", lambda: self.server.sql(
             "select count(*) from pg_stat_activity where usename = 'orders_read' and wait_event = 'ClientWrite'") == "1")
         self.revoke(grant)
         self.assertEqual(self.backends(), [])
@@ -263,7 +263,7 @@ class AttackTest(ProxyCase):
         self.session()
         full = Proxy(self, "full", statements="/dev/full").start()
         self.addCleanup(full.stop, signal.SIGINT)
-        eventually("its first statement ends the connection", lambda: "the proxy cannot write the statement log" in full.psql("read", "select 1").stderr)
+        eventually("the first statement closes the connection", lambda: "the proxy cannot write the statement log" in full.psql("read", "select 1").stderr)
         self.assertIn("the proxy rejects new sessions", full.psql("read", "select 1").stderr)
 
     def test_proxy_exits_and_terminates_its_sessions_when_its_watchdog_dies(self):

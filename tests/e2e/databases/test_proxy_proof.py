@@ -64,7 +64,7 @@ class ProofTest(ProxyCase):
         self.addCleanup(process.wait)
         self.addCleanup(process.kill)
         self.relays[directory / ".s.PGSQL.5432"] = process
-        eventually(f"{name} answers", lambda: subprocess.run(["psql", "-XAtqc", "select 1", f"host={directory} port=5432 user=lapse_proxy dbname=postgres"],
+        eventually(f"{name} accepts connections", lambda: subprocess.run(["psql", "-XAtqc", "select 1", f"host={directory} port=5432 user=lapse_proxy dbname=postgres"],
                                                              capture_output=True).returncode == 0)
         return directory / ".s.PGSQL.5432"
 
@@ -107,7 +107,7 @@ balance roundrobin
             with self.subTest(mode):
                 self.lead(self.pooler(mode))
                 proxy = proxy or self.by_address("pooled")
-                eventually("it is noticed", lambda: "there is a connection pooler in between" in proxy.psql("read", "select 1").stderr)
+                eventually("the proxy detects the pooler", lambda: "there is a connection pooler in between" in proxy.psql("read", "select 1").stderr)
                 code, told = self.check(proxy)
                 self.assertEqual(code, 1)
                 self.assertIn("there is a connection pooler in between", told)
@@ -119,7 +119,7 @@ balance roundrobin
     def test_server_is_verified_again_for_each_session(self):
         self.lead(self.server.socket)
         proxy, grant = self.by_address("later"), self.grant()
-        eventually("it lets people in", lambda: proxy.psql("read", "select 1").returncode == 0)
+        eventually("the proxy admits the session", lambda: proxy.psql("read", "select 1").returncode == 0)
         session = self.enterContext(Session(proxy, "read", "orders"))
         self.lead(self.pooler("session"))
         self.assertIn("there is a connection pooler", proxy.psql("read", "select 1").stderr)
@@ -138,7 +138,7 @@ balance roundrobin
         self.assertIn("is a load balancer in front of several servers", told)
         clients = [subprocess.Popen(["psql", "-XAtqc", "select pg_sleep(600)", proxy.conninfo("read")], stdin=subprocess.DEVNULL,
                                     stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) for _ in range(8)]
-        eventually("somebody is in, or all are refused", lambda: self.at_work(self.server) or self.at_work(self.standby) or
+        eventually("a statement is running, or all clients are rejected", lambda: self.at_work(self.server) or self.at_work(self.standby) or
                    all(client.poll() is not None for client in clients))
         enforced, told = self.revoked(grant)
         self.assertFalse(enforced and (self.at_work(self.server) or self.at_work(self.standby)), told)
@@ -160,11 +160,11 @@ balance roundrobin
 
     def test_standby_is_reported_until_it_is_dealt_with(self):
         self.assertIn("the proxy cannot terminate sessions on these standbys, which have the same roles: walreceiver", self.check(self.proxy)[1])
-        eventually("the running proxy has seen it", lambda: 'unmanaged_standbys="walreceiver' in self.proxy.log())
+        eventually("the running proxy logs the standby", lambda: 'unmanaged_standbys="walreceiver' in self.proxy.log())
         grant = self.grant()
         self.session()
         self.revoked(grant)
-        eventually("the evidence names it, too", lambda: "standbys-not-looked-at=(walreceiver" in self.cluster.lapse("auditor", "evidence", grant).stdout)
+        eventually("the evidence also lists the standby", lambda: "standbys-not-looked-at=(walreceiver" in self.cluster.lapse("auditor", "evidence", grant).stdout)
         seen = Proxy(self, "seen", standbys="10.0.0.7, 127.0.0.1, walreceiver")
         self.assertNotIn("standby", self.check(seen)[1])
 
@@ -173,7 +173,7 @@ balance roundrobin
         self.addCleanup(self.server.sql, "drop database sales")
         other = Proxy(self, "other", resource="db/prod/sales", database="sales").start()
         self.addCleanup(other.stop, signal.SIGINT)
-        eventually("it has reached the server", lambda: "ready to terminate sessions on the database server" in other.log())
+        eventually("the other proxy has connected to the server", lambda: "ready to terminate sessions on the database server" in other.log())
         grant = self.grant("write")
         self.work(self.proxy)
         watchdog = int(pathlib.Path(f"/proc/{self.proxy.process.pid}/task/{self.proxy.process.pid}/children").read_text())
@@ -266,7 +266,7 @@ balance roundrobin
         self.prepare(session, "one", 1)
         self.prepare(other, "two", 2)
         session.process.stdin.close()
-        eventually("it is named", lambda: "'one' of orders_write in the database postgres" in self.proxy.log())
+        eventually("the proxy logs the prepared transaction", lambda: "'one' of orders_write in the database postgres" in self.proxy.log())
         self.assertEqual(other.ask("commit prepared 'two'"), "")
         enforced, told = self.revoked(grant)
         self.assertTrue(enforced, told)
@@ -279,36 +279,36 @@ balance roundrobin
         others = self.cluster.grants("oncall", "Approve", grant_id=asked.grant.id, comment="go").grant.id
         grant = self.grant("write")
         self.prepare(self.session("write"), "one", 1)
-        eventually("dev2 is let in", lambda: self.proxy.psql("write", "select 1", person="dev2").returncode == 0)
+        eventually("the proxy admits dev2", lambda: self.proxy.psql("write", "select 1", person="dev2").returncode == 0)
         prepares = "begin; update orders set state = 'prepared' where id = 2; prepare transaction 'two'"
         other = subprocess.Popen(["psql", "-XAtq", self.proxy.conninfo("write", person="dev2")], stdin=subprocess.PIPE, text=True)
         self.addCleanup(other.wait)
         other.stdin.write(f"{prepares};\n")
         other.stdin.flush()
-        eventually("both have prepared one", lambda: self.left()[0] == "2")
+        eventually("both users have prepared a transaction", lambda: self.left()[0] == "2")
         enforced, told = self.revoked(grant)
         self.assertFalse(enforced, told)
         self.revoked(others)
         other.stdin.close()
-        eventually("nothing is left", lambda: self.left() == ("0", "0"))
+        eventually("no prepared transaction remains", lambda: self.left() == ("0", "0"))
 
     def test_killed_proxy_leaves_no_prepared_transaction(self):
         self.grant("write")
         session = self.session("write")
         self.prepare(session, "two")
         self.proxy.stop(signal.SIGKILL)
-        eventually("it is rolled back", lambda: self.left() == ("0", "0"))
+        eventually("the prepared transaction is rolled back", lambda: self.left() == ("0", "0"))
         self.proxy.start()
 
     # --- failovers
 
     def work(self, proxy):
         """Opens a session with a running UPDATE, which would continue after its client disconnects."""
-        eventually("it lets people in", lambda: proxy.psql("write", "select 1").returncode == 0)
+        eventually("the proxy admits the session", lambda: proxy.psql("write", "select 1").returncode == 0)
         session = self.enterContext(Session(proxy, "write", "orders"))
         session.ask("set client_connection_check_interval = 0")
         session.send(SLOW)
-        eventually("it is at work", lambda: self.at_work(self.server))
+        eventually("the statement is running", lambda: self.at_work(self.server))
         return session
 
     def successor(self):
@@ -338,7 +338,7 @@ balance roundrobin
         old = self.work(proxy)
         self.lead(successor.socket)
         self.server.sql("select pg_terminate_backend(pid) from pg_stat_activity where application_name like 'lapse proxy: watchdog %'")
-        eventually("the person is cut off", lambda: "a session may still be open on the database server" in proxy.log() or not self.at_work(self.server))
+        eventually("the user is disconnected", lambda: "a session may still be open on the database server" in proxy.log() or not self.at_work(self.server))
         self.assertTrue(self.at_work(self.server), proxy.log())
         enforced, told = self.revoked(grant)
         self.assertFalse(enforced)
@@ -374,13 +374,13 @@ balance roundrobin
         self.addCleanup(proxy.stop, signal.SIGINT)
         self.assertNotIn("standby", self.check(proxy)[1])
         grant = self.grant("write")
-        eventually("it lets people in", lambda: proxy.psql("write", "select 1").returncode == 0)
+        eventually("the proxy admits the session", lambda: proxy.psql("write", "select 1").returncode == 0)
         old = self.enterContext(Session(proxy, "write", "orders"))
         standby.promote()
         self.set_read_only("on")
         self.addCleanup(self.set_read_only, "off")
         self.server.sql("select pg_terminate_backend(pid) from pg_stat_activity where application_name like 'lapse proxy: watchdog %'")
-        eventually("new ones are at the other", lambda: proxy.psql("write", "show port").stdout.strip() == str(standby.port))
+        eventually("new sessions use the other server", lambda: proxy.psql("write", "show port").stdout.strip() == str(standby.port))
         self.assertEqual(old.ask("show port"), str(self.server.port))
         enforced, told = self.revoked(grant)
         self.assertTrue(enforced, told)

@@ -68,14 +68,14 @@ class WithAPoint(unittest.TestCase):
         """Repeats the scan until the cluster has exactly this list of findings, marked as complete."""
         self.point.send(signal.SIGHUP)
         try:
-            eventually("the list is as it should be", lambda: (scan := scan_of(self.resource)) and not scan.problem and not scan.more and lines(self.resource) == set(wanted))
+            eventually("the cluster has the expected findings", lambda: (scan := scan_of(self.resource)) and not scan.problem and not scan.more and lines(self.resource) == set(wanted))
         except AssertionError:
             self.assertEqual((lines(self.resource), getattr(scan_of(self.resource), "problem", None)), (set(wanted), ""))
             raise
 
     def has_problem(self, words):
         self.point.send(signal.SIGHUP)
-        eventually(f"the cluster hears: {words}", lambda: words in getattr(scan_of(self.resource), "problem", ""))
+        eventually(f"the cluster has the problem: {words}", lambda: words in getattr(scan_of(self.resource), "problem", ""))
 
     def metrics(self):
         return fetch(self.metrics_port, "/metrics")[2]
@@ -151,7 +151,7 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
         self.assertEqual(self.sql(CATALOGS), before, "the scan must not remove anything")
         self.assertRegex(said, r"orders: standing access: superuser: boss: is a superuser \(first seen 20.* UTC\)\n")
         self.assertIn(f"standing access: {len(FOUND)} found, and 3 expected", said)
-        eventually("the metric has them", lambda: 'lapse_standing_findings{database="orders",kind="superuser",expected="no"} 3' in self.metrics())
+        eventually("the metric counts the findings", lambda: 'lapse_standing_findings{database="orders",kind="superuser",expected="no"} 3' in self.metrics())
         self.assertIn('lapse_standing_scan_complete{database="orders"} 1', self.metrics())
         assert_conventional(self, self.metrics())
 
@@ -203,7 +203,7 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
         def is_newer():
             self.point.send(signal.SIGHUP)
             return scan_of(self.resource).complete_ms > first.complete_ms
-        eventually("it says that it is still so", is_newer, pause_s=0.2)
+        eventually("the unchanged findings are reported again", is_newer, pause_s=0.2)
         self.assertEqual((first.interval_ms, scan_of(self.resource).first_ms), (3600_000, first.first_ms))
 
     def test_leaver_is_identified_and_first_seen_survives_restarts(self):
@@ -214,7 +214,7 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
             cluster.call("operator", "Locks", "Offboard", subject=f"user:{name}", reason="has left")
         cluster.call("operator", "Locks", "Lock", lock={"kind": 1, "target": "user:held", "reason": "laptop lost"})
         left = {"leaver p_gone is the account of user:gone, who is offboarded", "leaver p_held is the account of user:held, who is locked"}
-        eventually("the next scan finds them by itself", lambda: lines(self.resource) == left)
+        eventually("the next scheduled scan finds the leaver", lambda: lines(self.resource) == left)
         before, scan = findings_of(self.resource), scan_of(self.resource)
         self.point.stop()
         cluster.nodes[0].kill()
@@ -222,7 +222,7 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
         cluster.wait_ready()
         scans = self.server.log().count("lapse provisioner: scan")
         self.point.start()
-        eventually("it has scanned three times", lambda: self.server.log().count("lapse provisioner: scan") >= scans + 3)
+        eventually("three more scans have run", lambda: self.server.log().count("lapse provisioner: scan") >= scans + 3)
         self.assertEqual((findings_of(self.resource), scan_of(self.resource)), (before, scan), "unchanged findings must not cause a write")
 
     def test_a_scan_that_hangs_delays_no_revocation_and_is_never_an_empty_list(self):
@@ -261,7 +261,7 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
                     (SELECT string_agg('r' || m, ',') FROM generate_series(1, 46) m)); END LOOP; END $$""")
         self.provisioner()
         self.has_problem("the list is truncated")
-        eventually("all that fits is there", lambda: scan_of(self.resource).findings == 2048 and not scan_of(self.resource).more)
+        eventually("the cluster has the maximum number of findings", lambda: scan_of(self.resource).findings == 2048 and not scan_of(self.resource).more)
         self.assertLess({"superuser zz is a superuser", "privilege r1 CREATE on 46 schemas"}, lines(self.resource))
         self.assertEqual(reported(self.resource)["state"], "INCOMPLETE")
         self.sql("DO $$ BEGIN FOR n IN 1..46 LOOP EXECUTE format('DROP SCHEMA s%s CASCADE', n); END LOOP; END $$")
@@ -276,12 +276,12 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
 [point]\nid = proxy\n[metrics]\nlisten = 127.0.0.1:{self.metrics_port}\n[proxy]\nlisten = 127.0.0.1:{free_ports(1)[0]}
 [database orders]\nresource = {self.resource}\nserver = unix:{self.server.socket}\nrole.read = orders_read\n{documents.block("docs/guides/lifecycle.md", "expected-superusers")}""")
         self.start(Process("proxy", cluster.dir, harness.LAPSE, "proxy", "--config", file))
-        eventually("it decides", lambda: "deciding" in self.point.log())
+        eventually("the enforcement point is ready", lambda: "deciding" in self.point.log())
         self.lists([])
         self.sql(PLANTED + "CREATE ROLE quit LOGIN")
         cluster.call("operator", "Locks", "Offboard", subject="user:quit", reason="has left")
         self.lists(FOUND | {"leaver quit is the account of user:quit, who is offboarded"})
-        eventually("the metric has them", lambda: 'kind="leaver",expected="no"} 1' in self.metrics())
+        eventually("the metric counts the findings", lambda: 'kind="leaver",expected="no"} 1' in self.metrics())
         self.assertIn("standing access: leaver: quit: is the account of", harness.run(harness.LAPSE, "proxy", "--check", "--config", file, check=False).stdout)
 
 
@@ -375,7 +375,7 @@ class AtTheCluster(unittest.TestCase):
 
     def test_point_that_stops_reporting_is_not_shown_as_clean(self):
         self.report("proxy1", "db/other/silent", interval_ms=1)
-        entry = eventually("it counts as silent", lambda: (entry := reported("db/other/silent"))["state"] == "STALE" and entry)
+        entry = eventually("the scan is reported as stale", lambda: (entry := reported("db/other/silent"))["state"] == "STALE" and entry)
         self.assertRegex(entry["summary"], "^UNKNOWN: no scan has been reported since")
 
 

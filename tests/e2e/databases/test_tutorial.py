@@ -99,7 +99,7 @@ class TutorialTest(unittest.TestCase):
             self.assertRegex(past, "Peer authentication failed|pg_hba.conf rejects", way)
         self.assertIn("the servers are ready", reader.does("runuser -u lapse-proxy -- lapse proxy --check"))
         log = reader.begins("runuser -u lapse-proxy -- lapse proxy")
-        eventually("people are let in", lambda: " deciding " in log() and "ready to terminate sessions" in log())
+        eventually("the proxy is ready", lambda: " deciding " in log() and "ready to terminate sessions" in log())
 
     def connect_and_revoke(self):
         reader = self.reader
@@ -109,19 +109,19 @@ class TutorialTest(unittest.TestCase):
         reader.commands.insert(0, connect)
         said, type_line = self.typing("lapse connect", "dev1")
         type_line(question)
-        eventually("psql answers", lambda: "4711 | new" in said())
+        eventually("psql prints the result", lambda: "4711 | new" in said())
         self.assertIn("4711 | new", shown)
         self.assertEqual(len(self.sessions()), 1)
         reader.does("lapse revoke")
         self.assertEqual(self.sessions(), [])
         why = documents.block(TUTORIAL, "lapse: access to db", heading=SECTION).strip()
-        eventually("the person reads why", lambda: why in said())
+        eventually("psql prints the reason", lambda: why in said())
 
     def ask_and_connect(self):
         listing = self.reader.take("lapse connect")
         eventually("the database is listed", lambda: re.search(r"db/prod/orders +read", self.reader.shell("dev1", listing)))
         said, type_line = self.typing("lapse connect", "dev1")
-        grant = eventually("it asks", lambda: re.search(r"lapse approve (\w{26})", said()))[1]
+        grant = eventually("the command prints the pending request", lambda: re.search(r"lapse approve (\w{26})", said()))[1]
         self.reader.shell("oncall", f"lapse approve {grant}")
         type_line("SELECT current_user;")
         eventually("psql works", lambda: "orders_read" in said())
@@ -139,12 +139,12 @@ class TutorialTest(unittest.TestCase):
         bound = reader.values["GRANT"] = reader.grant("dev1", "db/prod/orders", "--bind-network 127.0.0.1/32 --bind-network ::1/128", action="read")
         by_token, type_token = self.typing("PGPASSWORD=", "dev1")
         type_token("SELECT current_user;")
-        eventually("psql works by a token", lambda: "orders_read" in by_token())
+        eventually("psql works with a token", lambda: "orders_read" in by_token())
         reader.shell("oncall", f"lapse revoke {bound} --reason 'the token is not needed any more'")
         reader.values["GRANT"] = grant
 
         listens = reader.begins("lapse connect", "dev1")
-        password = eventually("it prints a password", lambda: re.search(r"password +(\w+)", listens()))[1]
+        password = eventually("the command prints a password", lambda: re.search(r"password +(\w+)", listens()))[1]
         other = run("psql", "-Atc", "SELECT current_user", "host=localhost port=5433 dbname=db/prod/orders user=read", env={**os.environ, "PGPASSWORD": password})
         self.assertEqual(other.stdout, "orders_read\n")
 
@@ -152,7 +152,7 @@ class TutorialTest(unittest.TestCase):
         self.assertEqual(self.sessions(), [])
         type_line("SELECT 1;")
         why = documents.block(PAGE, "FATAL:  your access has ended").split(" (grant ")[0]
-        eventually("psql says why", lambda: f"{why} (grant {grant})" in said())
+        eventually("psql prints the reason", lambda: f"{why} (grant {grant})" in said())
         self.assertIn("SELECT current_user", reader.does("grep"))
         self.assertRegex(reader.does("lapse evidence", "auditor"), r"statements=\d+ sha256=")
         reader.does("lapse audit keys", "auditor")

@@ -176,7 +176,7 @@ class Apply(unittest.TestCase):
         self.assertIn("eligibility past: skipped: its `until` has passed", self.apply())
         self.call("Locks", "Offboard", request_id="gone", subject="user:gone", reason="has left")
         self.call("Eligibilities", "StartCampaign", request_id="q1", campaign={"name": "q1", "members": ["user:idle"], "due_ms": -1})
-        eventually("the campaign has ended both", lambda: "idle" not in self.eligible() and "user:idle" not in self.roles())
+        eventually("the campaign has removed both entries", lambda: "idle" not in self.eligible() and "user:idle" not in self.roles())
         said = self.apply()
         for line in ("roles of user:gone: skipped: its member was offboarded", "roles of user:idle: skipped: it expired", "eligibility idle: skipped: it expired", "Nothing to change."):
             self.assertIn(line, said)

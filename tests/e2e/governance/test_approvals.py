@@ -118,7 +118,7 @@ class Approvals(unittest.TestCase):
     def test_undecided_request_times_out_as_its_rule_specifies(self):
         grant = self.request("lapsing", "db/soon/x")
         self.lapse("lead1", "approve", grant)
-        eventually("it lapses", lambda: self.grant(grant)["state"] == "TIMED_OUT")
+        eventually("the request times out", lambda: self.grant(grant)["state"] == "TIMED_OUT")
         self.assertIn("TIMED_OUT", self.lapse("lead2", "approve", grant, code=5))
         self.assertEqual(len(self.grant(grant)["approvals"]), 1)
 

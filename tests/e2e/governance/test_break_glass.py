@@ -98,7 +98,7 @@ class BreakGlass(unittest.TestCase):
 
     def test_an_overdue_review_bars_requester_and_subject_until_it_is_closed(self):
         grant = self.glass("dev3", "--subject", principal("dev4"), resource="db/soon/x")
-        eventually("it is overdue", lambda: self.reviews("--overdue").get(grant))
+        eventually("the review is overdue", lambda: self.reviews("--overdue").get(grant))
         for user, flags in (("dev3", ()), ("dev4", ()), ("dev3", ("--break-glass",)), ("dev1", ("--subject", principal("dev4")))):
             self.assertIn(f"the review of break-glass grant {grant} is overdue", self.request(user, *flags, code=5))
         self.request("dev2")
@@ -115,7 +115,7 @@ class BreakGlass(unittest.TestCase):
             node.start()
         self.cluster.wait_ready()
         self.assertIn(grant, self.reviews())
-        eventually("the other one is overdue", lambda: self.reviews("--overdue").get(late))
+        eventually("the other review is overdue", lambda: self.reviews("--overdue").get(late))
         self.assertIn("is blocked", self.request("dev2", code=5))
         self.close("lead1", late)
         self.close("lead1", grant)

@@ -79,7 +79,7 @@ class Eligibility(unittest.TestCase):
 
     def test_eligibility_expires(self):
         self.put("short", expires="+2s")
-        eventually("it has ended", lambda: "short" not in self.listed())
+        eventually("the eligibility has expired", lambda: "short" not in self.listed())
         self.cluster.assert_one_history()
 
     def test_certification_extends_the_expiry_and_self_certification_is_rejected(self):
@@ -101,7 +101,7 @@ class Eligibility(unittest.TestCase):
         self.lapse("operator", "campaign", "start", "q1", "--due", "+15s", "--resource", "db/prod/*", "--reason", "every quarter")
         self.assertEqual(self.listed("campaign")["q1"]["items"], 2)
         self.lapse("operator", "eligibility", "certify", "a", "--expires", "+60d")
-        eventually("the campaign is over", lambda: "q1" not in self.listed("campaign"))
+        eventually("the campaign has finished", lambda: "q1" not in self.listed("campaign"))
         self.assertEqual(sorted(self.listed()), ["a", "c"])
         self.cluster.assert_one_history()
 

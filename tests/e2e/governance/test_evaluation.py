@@ -66,7 +66,7 @@ class WithAgent(unittest.TestCase):
         self.cluster.__exit__(failure, None, None)
 
     def wait_ready(self):
-        eventually("the agent decides", lambda: fetch(self.port, "/readyz")[0] == 200)
+        eventually("the agent is ready", lambda: fetch(self.port, "/readyz")[0] == 200)
 
     @staticmethod
     def question(action="read", **context):
@@ -86,7 +86,7 @@ class WithAgent(unittest.TestCase):
     def test_AuthZEN_is_served_by_the_agent_and_not_by_nodes(self):
         self.wait_ready()
         grant = self.cluster.request_active(subject="user:dev1", duration_ms=600_000)
-        eventually("the agent permits", lambda: self.agent_says(self.question()) == (True, "ALLOWS"))
+        eventually("the agent allows access", lambda: self.agent_says(self.question()) == (True, "ALLOWS"))
         context = self.evaluate(self.question())["context"]
         self.assertEqual((context["grant"], context["subject"]), (grant.id, "user:dev1"))
         self.assertGreater(context["valid_for_ms"], 0)
@@ -109,7 +109,7 @@ class WithAgent(unittest.TestCase):
         self.assertEqual(done.returncode, 0, done.stderr)
         token = path.read_text().strip()
         ask = lambda text=token: fetch(self.port, "/auth", {"X-Original-URI": "/api/x", "X-Original-Method": "GET", "Authorization": f"Bearer {text}"})
-        eventually("the agent knows the token", lambda: ask()[0] == 200)
+        eventually("the agent has received the token", lambda: ask()[0] == 200)
         self.assertEqual(ask()[1]["X-Lapse-Subject"], principal("dev1"))
         wrong = token[:-1] + ("A" if token[-1] != "A" else "B")
         for text, reason in ((wrong, "UNKNOWN_TOKEN"), ("lps_no", "BAD_TOKEN")):
@@ -135,7 +135,7 @@ class WithAgent(unittest.TestCase):
         self.wait_ready()
         first = self.cluster.request_active()
         question = dict(self.question(), subject={"type": "x", "id": spiffe_id("dev1")})
-        eventually("the agent permits", lambda: self.agent_says(question) == (True, "ALLOWS"))
+        eventually("the agent allows access", lambda: self.agent_says(question) == (True, "ALLOWS"))
         for node in self.cluster.nodes:
             node.process.send_signal(signal.SIGSTOP)  # The node is stopped so that the copy is consistent.
         for node in self.cluster.nodes:
@@ -151,7 +151,7 @@ class WithAgent(unittest.TestCase):
             node.start()
         self.cluster.wait_ready()
         self.assertTrue(self.cluster.grants("operator", "Check", subject=principal("dev1"), resource=first.resource, action="read").allowed, "the cluster must be back in its old state")
-        eventually("the agent has found it out", lambda: self.agent_says(question) == (False, "FAILED"))
+        eventually("the agent detects the rollback", lambda: self.agent_says(question) == (False, "FAILED"))
         self.assertRegex(fetch(self.port, "/readyz")[2], "FAILED.*the cluster was rolled back")
         self.assertIn("lapse_guard_history_mismatch 1\n", fetch(self.metrics, "/metrics")[2])
         self.assertGreaterEqual(int(self.kept()["revision"]), revoked.revision)
@@ -159,7 +159,7 @@ class WithAgent(unittest.TestCase):
         self.assertEqual(os.stat(self.state / "history.json").st_mode & 0o777, 0o600)
         self.agent.stop(signal.SIGKILL)
         self.start_agent()
-        eventually("the next process finds it out, too", lambda: fetch(self.port, "/readyz")[0] == 503 and self.agent_says(question) == (False, "FAILED"))
+        eventually("the next process also detects the rollback", lambda: fetch(self.port, "/readyz")[0] == 503 and self.agent_says(question) == (False, "FAILED"))
         self.assertTrue(any(node.metric("lapse_point_invalid_cursors_total") > 0 for node in self.cluster.nodes))
         self.assertEqual(self.agent.stop(), 0)
         self.start_agent("--accept-new-history")

@@ -65,7 +65,7 @@ class Extend(unittest.TestCase):
         # After a grant expires, the cooldown applies to a new request, but not to an extension.
         first = self.request("db/stock", "2s")
         second = self.extend(first, "--duration", "10m")
-        eventually("the first has ended", lambda: self.grant(first)["state"] == "EXPIRED")
+        eventually("the first grant has expired", lambda: self.grant(first)["state"] == "EXPIRED")
         self.assertEqual(self.grant(self.extend(second))["state"], "ACTIVE")
         self.lapse("drop", second)
         self.lapse("policy", "remove", "databases", "--last", "--reason", "the test is over", user="operator")
@@ -76,7 +76,7 @@ class Extend(unittest.TestCase):
             second = self.extend(first, "--duration", "30m")
             self.assertEqual(self.grant(second)["state"], "PENDING")
             self.lapse("approve", second, user="oncall")
-            eventually("the point has both", lambda: {first, second} <= set(point.grants))
+            eventually("the point has both grants", lambda: {first, second} <= set(point.grants))
             self.assertRegex(self.lapse("get", first), rf"extended by +{second}")
             self.assertRegex(self.lapse("get", second), rf"extends +{first}")
             self.lapse("revoke", first, "--reason", "laptop lost", "--timeout", "60s", user="operator")
@@ -91,10 +91,10 @@ class Extend(unittest.TestCase):
             first = self.cluster.request_active().id
             second = self.extend(first)
             self.lapse("approve", second, user="oncall")
-            eventually("the point has both", lambda: {first, second} <= set(point.grants))
+            eventually("the point has both grants", lambda: {first, second} <= set(point.grants))
             extension, point.enforces = point.grants[second], False
             revoked = threads.submit(self.lapse, "revoke", first, "--timeout", "60s", user="operator", code=5)
-            eventually("the point has heard of both ends", lambda: not {first, second} & set(point.grants))
+            eventually("the point has dropped both grants", lambda: not {first, second} & set(point.grants))
             session = point.fail(extension, "the shell is stuck")
             point.enforces = True
             point.acknowledge()

@@ -175,7 +175,7 @@ class Calls(unittest.TestCase):
         first = self.call("Policies", "Apply", request_id=key, policy=policy)
         again = self.call("Policies", "Apply", request_id=key, policy=policy)
         self.assertEqual((first.revision, again.replayed), (again.revision, True))
-        eventually("it can be removed", lambda: self.removes("ends"))
+        eventually("the policy can be removed", lambda: self.removes("ends"))
 
     def removes(self, name):
         try:

@@ -96,7 +96,7 @@ class Insider(unittest.TestCase):
         self.assertEqual(self.ask("dev2", resource=card).state, ACTIVE)
         self.assertEqual(self.ask(resource=card, actions=["list"]).state, ACTIVE)
 
-    def test_policy_cannot_take_the_name_of_the_built_in_rule(self):
+    def test_removing_the_last_policy_requires_confirmation(self):
         said = self.lapse("operator", "policy", "remove", "insider", code=5)
         for words in ("the last policy", "built-in rule", "--last"):
             self.assertIn(words, said)

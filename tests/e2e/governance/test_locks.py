@@ -91,7 +91,7 @@ class Locks(unittest.TestCase):
         next(watch)
         self.cluster.request_active()
         self.lapse("operator", "lock", "subject", DEV1, "--reason", "for a moment", "--duration", "2s")
-        eventually("the lock is over", lambda: self.locks() == [])
+        eventually("the lock has expired", lambda: self.locks() == [])
         self.assertEqual(self.verdicts(), {"ALLOWS"})
         types, event_types = [], messages("grant").EventType
         for message in watch:
@@ -130,9 +130,9 @@ class Locks(unittest.TestCase):
     def test_locked_point_is_disconnected_and_cannot_register_until_the_lock_is_lifted(self):
         with Point(self.cluster, "edge-9", lease_ms=1000) as edge:
             self.lapse("operator", "lock", "point", "edge-9", "--reason", "key lost")
-            eventually("the point is told", lambda: edge.ended is not None)
+            eventually("the point is disconnected", lambda: edge.ended is not None)
         again = Point(self.cluster, "edge-9")
-        eventually("it is refused", lambda: again.error is not None)
+        eventually("the registration is rejected", lambda: again.error is not None)
         self.assertIn("key lost", str(again.error))
         again.silence()
         self.unlock("point:edge-9")

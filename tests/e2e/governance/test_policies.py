@@ -219,7 +219,7 @@ class Policies(unittest.TestCase):
         self.apply(self.CHANGED)
         self.assertEqual([self.state(g) for g in (kept, affected, pending)], [ACTIVE, ACTIVE, PENDING])
         self.apply("on_change: end\n" + self.CHANGED)
-        eventually("what it does not allow has ended", lambda: [self.state(g) for g in (affected, pending)] == [REVOKED, CANCELLED])
+        eventually("the disallowed grants are revoked or cancelled", lambda: [self.state(g) for g in (affected, pending)] == [REVOKED, CANCELLED])
         self.assertEqual(self.state(kept), ACTIVE)
         ended = self.cluster.grants("operator", "Get", grant_id=affected.id).grant
         self.assertEqual((ended.ended_by, "policy" in ended.reason), (principal("operator"), True))
@@ -261,7 +261,7 @@ class Starter(unittest.TestCase):
         first, told = cluster.nodes[0], "no policy is in force"
         self.assertRegex(cluster.said("auditor", "policy", "list"), r"starter +2 .*at cluster creation +user:operator +lapsed init")
         self.assertIn("starter", cluster.said("auditor", "audit", "query", "--type", "POLICY_APPLIED"))
-        eventually("all nodes have the same", lambda: len({(status.revision, status.digest) for status in map(cluster.status, cluster.nodes)}) == 1)
+        eventually("all nodes have the same state", lambda: len({(status.revision, status.digest) for status in map(cluster.status, cluster.nodes)}) == 1)
         self.assertEqual([*cluster.status(first).warnings], [])
 
         def wide():
@@ -282,7 +282,7 @@ class Starter(unittest.TestCase):
         cluster.lapse("operator", "policy", "remove", "starter", "--last")
         first.start()
         cluster.wait_ready()
-        eventually("log and metric tell", lambda: told in first.log() and first.metric("lapse_no_policy") == 1)
+        eventually("the log and the metric report the missing policy", lambda: told in first.log() and first.metric("lapse_no_policy") == 1)
         old = wide()
         self.assertNotIn(told, cluster.lapse("dev1", "cluster", "status").stderr)
         command = re.search(rf"WARNING: {told}.*: (lapse .*)", cluster.lapse("operator", "cluster", "status").stderr)[1]
@@ -290,7 +290,7 @@ class Starter(unittest.TestCase):
         with refused(self, grpc.StatusCode.FAILED_PRECONDITION, "no wildcard"):
             wide()
         self.assertEqual(cluster.grants("dev1", "Get", grant_id=old.id).grant.state, ACTIVE)
-        eventually("nobody is told any more", lambda: first.metric("lapse_no_policy") == 0 and not cluster.status(first).warnings)
+        eventually("the warning is cleared", lambda: first.metric("lapse_no_policy") == 0 and not cluster.status(first).warnings)
 
 
 if __name__ == "__main__":

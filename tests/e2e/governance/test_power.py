@@ -43,7 +43,7 @@ class Power(unittest.TestCase):
         self.addCleanup(watch.cancel)
         next(watch)
         grant = self.become("operator")
-        eventually("the metric counts it", lambda: self.node.metric("lapse_admin_role_grants") == 1)
+        eventually("the metric counts the grant", lambda: self.node.metric("lapse_admin_role_grants") == 1)
         self.assertIn("temporary operator", cluster.said("dev2", "cluster", "roles", "set", principal("dev2"), "operator", code=2))
         for method, fields in ("AddNode", {"node_id": 9, "address": "127.0.0.1:9"}), ("RemoveNode", {"node_id": 9}):
             with refused(self, DENIED, "temporary operator"):
@@ -96,20 +96,20 @@ class Power(unittest.TestCase):
                 return False
             grant = self.become("auditor", duration_ms=2500)
             cluster.nodes[1].kill()
-            eventually("the role ends without a quorum", is_denied)
+            eventually("the role expires without a quorum", is_denied)
             self.assertGreaterEqual(cluster.status(cluster.nodes[0]).time_ms, grant.deadline_ms)
 
     def test_standing_role_expires_with_an_audit_record(self):
         cluster = self.cluster
         cluster.said("operator", "cluster", "roles", "set", principal("stranger"), "auditor", "requester", "--owner", "OnCall", "--duration", "1s")
-        eventually("it lapses", lambda: "user:stranger" not in self.terms())
+        eventually("the role expires", lambda: "user:stranger" not in self.terms())
         with refused(self, DENIED, "only operators and auditors"):
             cluster.call("stranger", "Cluster", "ListRoles")
 
         def lapsed():
             records = cluster.said("auditor", "audit", "query", "--subject", "user:stranger", "--output", "json")
             return "EXPIRED" in records and records
-        self.assertIn('"owner":"user:oncall"', eventually("it is on record", lapsed).replace(" ", ""))
+        self.assertIn('"owner":"user:oncall"', eventually("the expiry is recorded", lapsed).replace(" ", ""))
 
     def test_standing_roles_are_in_campaigns_metrics_and_the_report_also_after_a_restart(self):
         cluster = self.cluster
@@ -117,10 +117,10 @@ class Power(unittest.TestCase):
         started = cluster.lapse("operator", "campaign", "start", "q1", "--due", "+14d", "--resource", "lapse/roles/approver")
         self.assertIn("cluster roles list --standing", started.stderr)
         self.assertRegex(cluster.said("auditor", "cluster", "roles", "list", "--standing"), r"user:oncall .* campaign q1 requires its certification")
-        eventually("the metric warns", lambda: self.node.metric("lapse_admin_roles_expiring") == 1)
+        eventually("the metric counts the expiring role", lambda: self.node.metric("lapse_admin_roles_expiring") == 1)
         cluster.said("operator", "cluster", "roles", "certify", "user:oncall", "--duration", "90d", "--owner", "user:dev1")
         self.assertNotIn("campaign q1", cluster.said("auditor", "cluster", "roles", "list", "--standing"))
-        eventually("the warning is over", lambda: self.node.metric("lapse_admin_roles_expiring") == 0)
+        eventually("the metric is cleared", lambda: self.node.metric("lapse_admin_roles_expiring") == 0)
         self.assertRegex(cluster.lapse("auditor", "report", code=None).stdout, r"user:oncall +approver +approver +user:dev1 +\d{4}")
         self.assertRegex(cluster.lapse("auditor", "report", "--format", "html", code=None).stdout, r"user:oncall</td>(<td[^>]*>approver</td>){2}<td[^>]*>user:dev1")
         terms = self.terms()

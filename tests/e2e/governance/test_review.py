@@ -42,7 +42,7 @@ class Review(unittest.TestCase):
         self.put("unused", principal("dev1"), "db/prod/orders", "+90d")
         self.put("ending", principal("dev2"), "db/prod/orders", "+2d")
         self.put("everything", f"spiffe://{DOMAIN}/user/*", "db/*", "+90d")
-        dormant = eventually("they are old enough", lambda: self.found("DORMANT", "--dormant", "1ms"))
+        dormant = eventually("the eligibility is dormant", lambda: self.found("DORMANT", "--dormant", "1ms"))
         self.assertEqual(sorted(f["eligibility"] for f in dormant), ["ending", "everything", "unused"])
         self.assertEqual(self.found("DORMANT", "--dormant", "30d"), [])
         self.assertEqual([f["eligibility"] for f in self.found("ENDS_SOON")], ["ending"])
@@ -52,14 +52,14 @@ class Review(unittest.TestCase):
     def test_grants_renewed_back_to_back_are_found_in_the_audit_log(self):
         for _ in range(3):
             self.lapse("dev1", "drop", self.active("db/renewed/x", "10m", "--ticket", "T-1"))
-        found = eventually("all have come into the audit log", lambda: self.found("RENEWED", what="db/renewed/x"))
+        found = eventually("all renewals are in the audit log", lambda: self.found("RENEWED", what="db/renewed/x"))
         self.assertEqual((found[0]["who"], found[0]["number"]), (principal("dev1"), 3))
         self.assertEqual(self.found("RENEWED", "--min-renewals", "4", what="db/renewed/x"), [])
         self.assertEqual(self.found("NO_TICKET", what="db/renewed/x"), [])
 
     def test_standing_long_broad_and_ticketless_grants_are_found(self):
         self.active("web/*", "20h")
-        standing = eventually("it has lasted for most of the last second", lambda: self.found("STANDING", "--since", "1s", what="web/*"))
+        standing = eventually("the grant has covered most of the last second", lambda: self.found("STANDING", "--since", "1s", what="web/*"))
         self.assertGreater(standing[0]["number"], 50)
         self.assertEqual(self.found("STANDING", what="web/*"), [], "the grant covers only a small part of the last 30 days")
         self.assertEqual(len(self.found("LONG", what="web/*")), 1)

@@ -97,7 +97,7 @@ class Tokens(unittest.TestCase):
         self.check(bound, flags=["--address", "192.0.2.7"], code=2)
         self.check(bound, flags=["--address", "10.1.2.3"])
         short = self.token(self.active(duration="3s"))
-        eventually("its deadline has come", lambda: self.attempt(short) == 2)
+        eventually("the grant has expired", lambda: self.attempt(short) == 2)
 
     def attempt(self, token):
         try:

@@ -9,7 +9,7 @@ import sys
 import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "scim"))
-from senders import Issuer, Okta, Person, ScimCluster  # noqa: E402; first: it finds the others
+from senders import Issuer, Okta, Person, ScimCluster  # noqa: E402; first, because it sets the module path
 
 from harness import LAPSED, eventually, principal, run  # noqa: E402
 
@@ -96,7 +96,7 @@ class AfterBackup(unittest.TestCase):
         self.assertEqual(self.roles()["user:operator"], ["operator"], "the operator must keep the role in order to open the cluster")
         self.assertEqual(self.terms()["user:shorter"], terms["user:shorter"])
         self.assertLess(self.terms()["user:longer"], terms["user:longer"], "no expiry may be extended")
-        eventually("what has ended meanwhile is over", lambda: self.roles()["user:over"] == ["requester"])
+        eventually("the expired role is removed", lambda: self.roles()["user:over"] == ["requester"])
         for member in principal("dev1"), "user:boss", "user:operator", "user:longer":
             self.assertIn(f"ROLES_CHANGED {member}", told)
         self.assertNotIn("orders", said("operator", "eligibility", "list"))

@@ -52,11 +52,11 @@ class Check(unittest.TestCase):
             with contextlib.suppress(AssertionError):
                 self.finds(self.check("--timeout", "1s", *args), code, *patterns)
                 return True
-        eventually(f"it finds {patterns}", attempt)
+        eventually(f"the check reports {patterns}", attempt)
 
     def is_well_again(self):
         self.cluster.wait_ready()
-        eventually("all are connected", lambda: all(
+        eventually("all nodes are connected", lambda: all(
             member.link != "unreachable" for node in self.cluster.nodes for member in self.cluster.status(node).nodes))
 
     def test_a_healthy_cluster(self):
@@ -116,7 +116,7 @@ class Check(unittest.TestCase):
                 cluster.signer(node, suffix).unlink()
             run(LAPSE, "pki", "login-signer", node.id, "--dir", cluster.pki.dir, "--days", days)
             node.process.send_signal(signal.SIGHUP)
-            eventually("the node has read it", lambda: days - 1 < node.metric("lapse_certificate_remaining_seconds") / 86400 <= days)
+            eventually("the node has loaded the certificate", lambda: days - 1 < node.metric("lapse_certificate_remaining_seconds") / 86400 <= days)
         self.addCleanup(renew, 300)
         for days, code, result in (20, 0, "warning"), (2, 1, "failed"):
             renew(days)

@@ -52,7 +52,7 @@ class Browser:
         """Follows the login until the issuer redirects the browser back, and returns the parameters of that redirect."""
         issuer = self.test.issuer
         issuer.people[person], issuer.person = {"preferred_username": person, "groups": list(groups)}, person
-        told = eventually("the issuer's address is told", lambda: (answer := self.ask("POST", "/console/login", {}))[0] == 200 and answer[1])
+        told = eventually("the console returns the issuer's address", lambda: (answer := self.ask("POST", "/console/login", {}))[0] == 200 and answer[1])
 
         class Stay(urllib.request.HTTPRedirectHandler):
             def redirect_request(self, *args):
@@ -114,7 +114,7 @@ class Company(unittest.TestCase):
 
     def test_each_user_acts_under_their_own_identity(self):
         dev, dba = Browser(self).log_in("dev1"), Browser(self).log_in("dba1", ["dba"])
-        info = eventually("the cluster says who this is", lambda: (told := dev.ask("GET", "/console/info")[1]) and "name" in told and told)
+        info = eventually("the console returns the user's name", lambda: (told := dev.ask("GET", "/console/info")[1]) and "name" in told and told)
         self.assertEqual((info["name"], info["can_log_out"]), ("user:dev1", True))
         grant = dev.call("Grants/Request", **REQUEST)[1]["grant"]["id"]
         self.assertEqual(dev.call("Grants/Approve", grant_id=grant)[0], 403)
@@ -176,9 +176,9 @@ class Company(unittest.TestCase):
     def test_a_session_lasts_as_long_as_its_login(self):
         dev = Browser(self).log_in("dev5")
         ends = dev.ask("GET", "/console/info")[1]["certificate_expires_ms"]
-        eventually("it is renewed", lambda: dev.ask("GET", "/console/info")[1]["certificate_expires_ms"] > ends)
+        eventually("the certificate is renewed", lambda: dev.ask("GET", "/console/info")[1]["certificate_expires_ms"] > ends)
         self.cluster.said("operator", "logout", "user:dev5", "--reason", "laptop stolen", "--yes")
-        eventually("it has ended", lambda: dev.call("Grants/List")[0] == 401)
+        eventually("the session has ended", lambda: dev.call("Grants/List")[0] == 401)
         self.assertEqual(dev.log_in("dev5").call("Grants/List")[0], 200)
 
     def test_restarted_console_has_no_sessions_and_leaves_no_key(self):

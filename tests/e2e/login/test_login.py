@@ -197,7 +197,7 @@ rules:
                 return None
             except grpc.RpcError as error:
                 return error
-        self.assertEqual(eventually("the connection takes no calls", refused).code(), grpc.StatusCode.UNAVAILABLE)
+        self.assertEqual(eventually("calls on the connection are rejected", refused).code(), grpc.StatusCode.UNAVAILABLE)
         with self.assertRaises(grpc.RpcError):
             grants.Approve(message("Grants", "Approve")(grant_id=grant, request_id="too late"))
         self.assertIn("PENDING", dev.lapse("get", grant))
@@ -214,7 +214,7 @@ rules:
             done = threads.submit(dev.lapse, "run", "--resource", "db/prod/long", "--action", "write", "--duration", "10m", "--reason", "release 4.2",
                                   "--", "sh", "-c", program, timeout=WAIT_TIMEOUT_S)
             pending = ("list", "--resource", "db/prod/long", "--state", "PENDING", "--output", "id")
-            grant = eventually("it is asked for", lambda: self.cluster.said("oncall", *pending).strip())
+            grant = eventually("the request is pending", lambda: self.cluster.said("oncall", *pending).strip())
             self.cluster.said("oncall", "approve", grant)
             done.result()
         self.assertIn("COMPLETED", self.cluster.said("oncall", "get", grant))
@@ -246,7 +246,7 @@ rules:
         with ThreadPoolExecutor() as threads:
             knocks = threads.submit(knock)
             try:
-                eventually("they are there", lambda: len(held) > 100)
+                eventually("more than 100 idle connections are open", lambda: len(held) > 100)
                 self.wait_until_due()
                 self.assertIn("user:dev30", dev.lapse("whoami"))
                 self.assertIn("You are user:dev31", self.person("dev31").log_in("--issuer", "corp"))

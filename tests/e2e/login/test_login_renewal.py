@@ -96,7 +96,7 @@ class Renewal(unittest.TestCase):
                 login = self.newcomer(cluster, node)
                 return (certificates((login / "authorities.pem").read_text()) == list(expected) and
                         certificates((login / "certificate.pem").read_text())[1:] == cluster.certificates(f"login-signer-{node.id}.pem"))
-            eventually(f"node {node.id} gives people what its files say", attempt)
+            eventually(f"node {node.id} serves the certificates in its files", attempt)
 
     def test_cas_are_replaced_without_interrupting_logins(self):
         with Company(nodes=3) as cluster:
@@ -127,7 +127,7 @@ class Renewal(unittest.TestCase):
             cluster.pki.issue("oncall", "user/oncall")
             cluster.said("oncall", "whoami")
             cluster.follow("## An operator's certificate is stolen", 4, page="docs/operations/incidents.md")
-            eventually("the nodes know the list", lambda: "refused the handshake" in cluster.lapse("oncall", "whoami", "--timeout", "2s", code=None).stderr)
+            eventually("the nodes reject the revoked certificate", lambda: "refused the handshake" in cluster.lapse("oncall", "whoami", "--timeout", "2s", code=None).stderr)
             self.wait_given(cluster, new, fresh)
 
             files = {f"LAPSE_{name}": str(cluster.machine("backup") / file)
@@ -144,13 +144,13 @@ class Renewal(unittest.TestCase):
                 for suffix in "pem", "key":
                     cluster.signer(node, suffix).unlink()
                 run(*clock, LAPSE, "pki", "login-signer", node.id, "--dir", cluster.pki.dir)
-            eventually("nothing ends soon", lambda: days_left() > 360)
+            eventually("no certificate expires soon", lambda: days_left() > 360)
             renew("faketime", "-f", "-355d")
-            eventually("the metric says so", lambda: 0 < days_left() < 11)
+            eventually("the metric shows the approaching expiry", lambda: 0 < days_left() < 11)
             eventually("the log names the file", lambda: any(
                 "this node's certificate expires soon" in line and str(cluster.signer(node, "pem")) in line for line in node.log().splitlines()))
             renew()
-            eventually("no alarm is left", lambda: days_left() > 360)
+            eventually("the metric shows the renewed certificate", lambda: days_left() > 360)
 
 
 if __name__ == "__main__":

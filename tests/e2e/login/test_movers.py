@@ -52,7 +52,7 @@ class Movers(unittest.TestCase):
         proxy = Process("proxy", cluster.dir, "env", f"LAPSE_AGENT=http://127.0.0.1:{agent_port}", sys.executable, ROOT / "docs/examples/tcp_proxy.py",
                         self.port, "127.0.0.1", self.target.port, "db/prod/orders", *cluster.pki.files("node1")).start()
         self.addCleanup(proxy.stop, signal.SIGKILL)
-        eventually("the agent decides", lambda: fetch(agent_port, "/readyz")[0] == 200)
+        eventually("the agent is ready", lambda: fetch(agent_port, "/readyz")[0] == 200)
 
     def hooks(self):
         path = self.cluster.dir / "webhooks.conf"
@@ -70,7 +70,7 @@ class Movers(unittest.TestCase):
         person = Person(self.cluster, name)
         person.log_in()
         person.grant = self.request(person, "db/prod/orders")
-        person.connection = eventually(f"{name} gets in", lambda: self.connect(person))
+        person.connection = eventually(f"{name} can connect", lambda: self.connect(person))
         return person
 
     def connect(self, person):
@@ -107,35 +107,35 @@ class Movers(unittest.TestCase):
         self.assertRegex(first.lapse("get", first.grant), r"basis +role requester\n +basis +group:dba\n")
 
         self.move(["staff"], first)
-        eventually("the server has lost this connection alone", lambda: self.target.n == 3)
+        eventually("the server has lost only this connection", lambda: self.target.n == 3)
         self.assertFalse(echoes(first.connection))
         self.assertIsNone(self.connect(first))
         self.assertRegex(first.lapse("get", first.grant), r"(?s)REVOKED.*reason +user:dba1 is no longer in group:dba")
         self.assertIn("ACTIVE", first.lapse("get", logs))
-        eventually("its receipt is there", lambda: "1 enforced" in self.cluster.lapse("operator", "barrier", first.grant, code=None).stdout)
+        eventually("the receipt has arrived", lambda: "1 enforced" in self.cluster.lapse("operator", "barrier", first.grant, code=None).stdout)
         eventually("the audit log has the basis", lambda: '"group":"group:dba"' in said("auditor", "audit", "query", "--type", "REVOKED", "--output", "json"))
         self.assertIn("no longer in group:dba", said("auditor", "evidence", first.grant))
 
         self.move(["staff"], *others)
         eventually("all three are held", lambda: self.held() == {"group:dba": 3})
         self.assertTrue(all(echoes(person.connection) for person in others))
-        eventually("the metric tells", lambda: self.cluster.nodes[0].metric("lapse_holds") == 1)
-        eventually("the chat is told", lambda: "lapse lifecycle show group:dba" in str(self.chat.events()))
+        eventually("the metric counts the hold", lambda: self.cluster.nodes[0].metric("lapse_holds") == 1)
+        eventually("the chat receives the hold", lambda: "lapse lifecycle show group:dba" in str(self.chat.events()))
         self.cluster.lapse("oncall", "lifecycle", "show", "--holds", code=2)
         self.cluster.lapse("operator", "lifecycle", "confirm", "group:dba", "--expect-people", 2, "--reason", "two", code=5)
 
         stays = others.pop()
         self.move(["dba"], stays)
-        eventually("two are left", lambda: self.held() == {"group:dba": 2})
+        eventually("two revocations remain on hold", lambda: self.held() == {"group:dba": 2})
         self.cluster.nodes[0].kill()
         self.cluster.nodes[0].start()
-        eventually("the hold is there after a restart", lambda: "group:dba" in self.cluster.lapse("auditor", "lifecycle", "show", "--holds", code=None).stdout)
+        eventually("the hold survives a restart", lambda: "group:dba" in self.cluster.lapse("auditor", "lifecycle", "show", "--holds", code=None).stdout)
         self.assertRegex(self.follow(0), rf"user:dba2 +1 +{others[0].grant} +db/prod/orders .*\nuser:dba3 ")
         self.assertRegex(self.follow(1), r"ENFORCED\n +grants ended +2\n +points +1: 1 enforced")
         self.assertEqual([echoes(person.connection) for person in (*others, stays)], [False, False, True])
         self.assertEqual(self.held(), {})
         self.assertIn("no longer in group:dba", said("auditor", "evidence", others[0].grant))
-        eventually("the chat is told", lambda: "confirmed the hold" in str(self.chat.events()))
+        eventually("the chat receives the confirmation", lambda: "confirmed the hold" in str(self.chat.events()))
         self.assertRegex(self.follow(2), "movers +20 ")
 
 

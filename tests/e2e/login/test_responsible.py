@@ -59,7 +59,7 @@ class Responsible(unittest.TestCase):
         session = uuid.uuid4().bytes
         self.gateway.send(session_started=self.gateway.m.SessionStarted(session=session, grant_id=grant, description=what))
         self.gateway.send(session_ended=self.gateway.m.SessionEnded(session=session, tool_call_outcome=messages("grant").TOOL_CALL_COMPLETED))
-        eventually("the call is on record", lambda: "SESSION_ENDED" in self.cluster.said("auditor", "audit", "query", "--grant", grant))
+        eventually("the call is recorded", lambda: "SESSION_ENDED" in self.cluster.said("auditor", "audit", "query", "--grant", grant))
 
     def test_responsible_user_is_notified_stops_the_task_and_reads_its_timeline(self):
         agent, helper = self.agent("one"), self.agent("one-helper")
@@ -69,7 +69,7 @@ class Responsible(unittest.TestCase):
         self.ask(helper, "drop_db", code=None)
         held = self.ask(helper, "wipe_db")
         chat = lambda: " ".join(json.loads(body)["text"] for _, body in self.receiver.at("/chat"))
-        eventually("the chat has it", lambda: "wipe_db" in chat())
+        eventually("the chat receives the request", lambda: "wipe_db" in chat())
         for words in ("started a task", "Responsible: `user:dev1`", f"https://console.example.org/#/agents/{task}", "was denied access in its task", "Held: "):
             self.assertIn(words, chat())
         self.assertNotIn("mcp/db/echo", chat(), "a notification for each automatically allowed tool would hide the important ones")
@@ -115,7 +115,7 @@ class Responsible(unittest.TestCase):
         task, other = self.ask(agent, "query"), self.ask(self.agent("three"), "query")
         echo = self.ask(agent, "echo")
         self.addCleanup(self.cluster.said, "dev1", "revoke", other, "--reason", "done")
-        eventually("the gateway has them", lambda: {task, echo, other} <= self.gateway.grants.keys())
+        eventually("the gateway has the grants", lambda: {task, echo, other} <= self.gateway.grants.keys())
         self.cluster.said("operator", "offboard", "user:dev3", "--reason", "left the company", "--timeout", "60s")
         self.assertEqual(self.gateway.grants.keys() & {task, echo, other}, {other})
         self.assertIn("is locked or disabled", self.ask(agent, "echo", code=5))

@@ -40,7 +40,7 @@ class Gateway:
     def __enter__(self):
         with open(self.log_path, "a") as log:
             self.process = subprocess.Popen([LAPSE, "mcp", "--config", self.file, *self.command], stdin=subprocess.DEVNULL, stderr=log)
-        eventually("the gateway decides", lambda: self.process.poll() is not None or ("listening for AI agents" in self.log() and self.metric("lapse_guard_ready")))
+        eventually("the gateway is ready", lambda: self.process.poll() is not None or ("listening for AI agents" in self.log() and self.metric("lapse_guard_ready")))
         assert self.process.poll() is None, self.log()
         return self
 
@@ -79,7 +79,7 @@ class Gateway:
 
     def catch_up(self, grant, user="dev1"):
         revision = self.cluster.grants(user, "Get", grant_id=grant).grant.revision
-        eventually("the gateway has heard all", lambda: self.metric("lapse_guard_revision") >= revision)
+        eventually("the gateway has caught up", lambda: self.metric("lapse_guard_revision") >= revision)
 
 
 class Raw:

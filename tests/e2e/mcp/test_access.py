@@ -69,7 +69,7 @@ def state_of(grant):
 
 
 def pending(agent, tool):
-    return eventually("the request is there", lambda: [grant for grant in grants_of(agent, tool) if state_of(grant) == "PENDING"])[0]
+    return eventually("the request is pending", lambda: [grant for grant in grants_of(agent, tool) if state_of(grant) == "PENDING"])[0]
 
 
 @contextlib.contextmanager
@@ -78,7 +78,7 @@ def settings(lines):
         before = gateway.log().count("reloaded")
         gateway.file.write_text(text)
         gateway.process.send_signal(signal.SIGHUP)
-        eventually("the gateway has read its file", lambda: gateway.log().count("reloaded") > before)
+        eventually("the gateway has reloaded its configuration", lambda: gateway.log().count("reloaded") > before)
     usual = gateway.file.read_text()
     reload(f"{usual}[access]\n{lines}\n")
     try:
@@ -212,7 +212,7 @@ class Access(unittest.TestCase):
             server.wait("cancelled", 2, tag=agent.user)
             server.release(agent.user)
             self.assertEqual(sum(text_of(call.result()) == f"done {agent.user}" for call in calls), 4)
-            eventually("they are used up", lambda: [state_of(grant) for grant in grants_of(agent, "slow")] == ["REVOKED", "EXHAUSTED", "EXHAUSTED"])
+            eventually("the grant's uses are exhausted", lambda: [state_of(grant) for grant in grants_of(agent, "slow")] == ["REVOKED", "EXHAUSTED", "EXHAUSTED"])
 
     def test_a_last_use_that_may_still_run_is_an_exposure(self):
         agent = new_agent("old")

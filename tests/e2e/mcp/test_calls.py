@@ -104,7 +104,7 @@ class Command(unittest.TestCase):
         self.assertEqual(len(text_of(agent.call("large", bytes=300_000, more="y" * 300_000))), 300_000)
         self.assertNotIn(b"LAPSE_", pathlib.Path(f"/proc/{self.server.events('began')[0]['pid']}/environ").read_bytes())
         agent.close()
-        eventually("all its processes are dead", lambda: not self.alive())
+        eventually("all server processes have exited", lambda: not self.alive())
         self.assertRegex(checks_of(self.grant)["Gateway"]["detail"], "as root|as the same user")
 
     def test_G5_all_processes_are_dead_when_the_revocation_returns_and_other_tools_go_on_working(self):
@@ -139,7 +139,7 @@ class Command(unittest.TestCase):
                 eventually("a call runs", runs, pause_s=0.5)
                 gateway.send_signal(how)
                 revoke(self.grant, 7)
-                eventually("the keeper has terminated the server", lambda: not self.alive())
+                eventually("the supervisor has terminated the server", lambda: not self.alive())
 
     def start_kept_call(self, name, tool, point=""):
         """Returns a gateway that keeps its calls without a lease, and has one call in progress."""
@@ -167,7 +167,7 @@ class Command(unittest.TestCase):
 
     def test_supervisor_of_a_frozen_gateway_enforces_the_maximum_and_the_deadline(self):
         self.start_kept_call("maximum", "stubborn", "max-stale-ms = 1000\n").send_signal(signal.SIGSTOP)
-        eventually("the keeper has terminated the server at the maximum", lambda: not self.alive())
+        eventually("the supervisor has terminated the server at the maximum", lambda: not self.alive())
 
         self.prepare("deadline", lease_ms=50000, point="terminate-when-stale = no\n")
 
@@ -181,7 +181,7 @@ class Command(unittest.TestCase):
             eventually("the call runs or is rejected", lambda: self.server.events("began") or select.select([gateway.stdout], [], [], 0)[0])
             return self.server.events("began") and gateway
         eventually("a call runs", start_short_call).send_signal(signal.SIGSTOP)
-        eventually("the keeper has terminated the server at the deadline", lambda: not self.alive())
+        eventually("the supervisor has terminated the server at the deadline", lambda: not self.alive())
 
     def start_stubborn_call(self):
         """Returns the gateway and the PIDs of its two supervisors, the inner one first."""
@@ -414,7 +414,7 @@ class Url(unittest.TestCase):
             task = request("mcp/elsewhere/*")  # This grant is outside the gateway's scope.
             call_and_complete(request("mcp/later/stubborn", "--task-id", task), "task")
             cluster.lapse("operator", "revoke", task, "--until", "committed")  # The task's scope includes gateways that other tests have killed.
-            receipt = eventually("the gateway has answered", lambda: re.search(
+            receipt = eventually("the gateway has confirmed", lambda: re.search(
                 rf"mcp-later +(ENFORCED|RECEIVED +\S.*{ASKED})", cluster.lapse("operator", "barrier", task, code=None).stdout))
             self.assertIn(ASKED, receipt[1])
 
@@ -436,7 +436,7 @@ class Url(unittest.TestCase):
     def test_gateway_verifies_that_the_server_requires_its_secret(self):
         for kind, advisory in ("locked", False), ("plain", True):
             with self.subTest(kind), Gateway(cluster, kind, self.server.url(kind), more=f"[server]\nsecret-file = {self.secret}\n") as gateway:
-                eventually("the gateway has tried", lambda: "without the gateway's secret" in gateway.log())
+                eventually("the gateway has probed the server without the secret", lambda: "without the gateway's secret" in gateway.log())
                 grant, token = gateway.token()
                 self.assertEqual(text_of(Raw(gateway, token).request("tools/call", name="echo", arguments={"tag": kind}).result), kind)
                 self.assertEqual("Gateway" in checks_of(grant), advisory)

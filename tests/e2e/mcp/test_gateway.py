@@ -123,12 +123,12 @@ class Ending(unittest.TestCase):
             server.wait("began", tag=tag)
             # This gives one call its verdict before the revocation.
             raw.post({"jsonrpc": "2.0", "method": "notifications/cancelled", "params": {"requestId": 1}})
-            eventually("it is over", lambda: gateways[kind].metric("lapse_mcp_calls") == 0)
+            eventually("the call has ended", lambda: gateways[kind].metric("lapse_mcp_calls") == 0)
             server.process.send_signal(signal.SIGSTOP)
             wake = threading.Timer(1.5, server.process.send_signal, [signal.SIGCONT])
             try:
                 calls = [first] + [raw.begin(call_of(raw, "slow", tag=tag)) for _ in range(5)]
-                eventually("they are on their way", lambda: gateways[kind].metric("lapse_mcp_calls") == 5)
+                eventually("five calls are in progress", lambda: gateways[kind].metric("lapse_mcp_calls") == 5)
             finally:
                 wake.start()
             asked = time.monotonic()
@@ -139,7 +139,7 @@ class Ending(unittest.TestCase):
             self.assertEqual(Raw(gateways[kind], gateways[kind].token()[1]).initialize().request("ping").result, {})
             if returned - asked < 5:  # Otherwise the gateway has timed out, which can happen on a busy machine.
                 self.assertEqual([each for each in server.events("began", tag=tag) if each["at"] > returned], [])
-            eventually("all that began were cancelled", lambda: len(server.events("ended", tag=tag)) == len(server.events("began", tag=tag)))
+            eventually("all started calls are cancelled", lambda: len(server.events("ended", tag=tag)) == len(server.events("began", tag=tag)))
             for call in calls:
                 call.close()
 
@@ -197,7 +197,7 @@ class Ending(unittest.TestCase):
             first, second = (raw.begin(call_of(raw, "slow", tag=tag)) for tag in ("finishes", "is-stopped"))
             server.wait("began", tag="finishes"), server.wait("began", tag="is-stopped")
             gateway.process.terminate()
-            eventually("it drains", lambda: "rejecting new calls" in gateway.log())
+            eventually("the gateway rejects new calls", lambda: "rejecting new calls" in gateway.log())
             self.assertEqual(raw.request("ping").status, 503)
             server.release("finishes")
             self.assertEqual(text_of(Raw.finish(first).result), "done finishes")
@@ -341,10 +341,10 @@ class Limits(unittest.TestCase):
         cluster.nodes[0].pause()
         try:
             calls = [raw.begin(call_of(raw, "echo")) for _ in range(20)]
-            eventually("they wait", lambda: gateway.metric("lapse_mcp_calls") == 20)
+            eventually("20 calls are waiting", lambda: gateway.metric("lapse_mcp_calls") == 20)
             for call in calls:
                 call.close()
-            eventually("they are given up", lambda: gateway.metric("lapse_mcp_calls") == 0)
+            eventually("the calls are abandoned", lambda: gateway.metric("lapse_mcp_calls") == 0)
         finally:
             cluster.nodes[0].resume()
         self.assertEqual(text_of(raw.post(call_of(raw, "echo", tag="x")).result), "x")
@@ -357,8 +357,8 @@ class Limits(unittest.TestCase):
         with contextlib.ExitStack() as held:
             for _ in range(16):
                 held.callback(raw.begin(b"{", {"Content-Length": str(4 * 1024 * 1024)}).close)
-            eventually("it is refused", lambda: raw.post(large).status == 429)
-        eventually("there is room again", lambda: raw.post(large).status == 200)
+            eventually("the large request is rejected", lambda: raw.post(large).status == 429)
+        eventually("the large request is accepted again", lambda: raw.post(large).status == 200)
 
 
 class Certificates(unittest.TestCase):
@@ -500,7 +500,7 @@ class OddServers(unittest.TestCase):
         connection, request = self.send(call_of(self.raw, "echo"))
         self.assertEqual((request.headers["Mcp-Session-Id"], request.headers["MCP-Protocol-Version"]), ("theirs", "2025-06-18"))
         revoke(self.grant, code=7)
-        eventually("it has come twice", lambda: [note.get("params", {}).get("requestId") for note in self.played.notes].count(request.message["id"]) == 2)
+        eventually("the cancellation has arrived twice", lambda: [note.get("params", {}).get("requestId") for note in self.played.notes].count(request.message["id"]) == 2)
         connection.close()
 
     def test_elicitation_response_passes_only_while_its_call_is_allowed(self):
@@ -511,11 +511,11 @@ class OddServers(unittest.TestCase):
         response = connection.getresponse()
         first, second = (json.loads(b"".join(iter(response.readline, b"\n")).split(b"data: ")[1])["id"] for _ in range(2))
         self.raw.post({"jsonrpc": "2.0", "id": first, "result": {}})
-        eventually("the first has passed", lambda: any(note.get("id") == "first" for note in self.played.notes))
+        eventually("the first response has reached the server", lambda: any(note.get("id") == "first" for note in self.played.notes))
         self.raw.post({"jsonrpc": "2.0", "method": "notifications/cancelled", "params": {"requestId": call["id"]}})
         self.raw.post({"jsonrpc": "2.0", "id": second, "result": {}})
         self.raw.post({"jsonrpc": "2.0", "method": "notifications/initialized"})
-        eventually("what came later has passed", lambda: any("initialized" in note.get("method", "") for note in self.played.notes))
+        eventually("the later notification has reached the server", lambda: any("initialized" in note.get("method", "") for note in self.played.notes))
         self.assertFalse(any(note.get("id") == "second" for note in self.played.notes))
         connection.close()
 
@@ -533,7 +533,7 @@ class OddServers(unittest.TestCase):
         request.events().event(id="roots", method="roots/list")
         request.event(id=request.message["id"], result={})
         self.assertEqual(len(Raw.finish(connection).messages), 1)
-        eventually("the server is told", lambda: any(note.get("id") == "roots" and "error" in note for note in self.played.notes))
+        eventually("the server receives an error", lambda: any(note.get("id") == "roots" and "error" in note for note in self.played.notes))
 
     def test_server_receives_the_initialized_notification_once(self):
         """Each notification uses a connection, and does not count against any limit on calls."""
@@ -557,7 +557,7 @@ class OddServers(unittest.TestCase):
             self.addCleanup(connection.close)
             with contextlib.suppress(ConnectionError):
                 request.say(200, " " * 14_000_000)
-        eventually("one is given up", lambda: b"too many large responses" in b"".join(each.recv(4096) for each in select.select([connection.sock for connection, _ in calls], [], [], 0)[0]))
+        eventually("one response is aborted", lambda: b"too many large responses" in b"".join(each.recv(4096) for each in select.select([connection.sock for connection, _ in calls], [], [], 0)[0]))
 
     def test_server_failure_ends_a_call_with_a_response_and_a_correct_verdict(self):
         for status, headers, said, outcome in ((401, "", "secret-file", "not_sent"), (307, "Location: /else\r\n", "HTTP 307", "not_sent"), (504, "", "HTTP 504", "cancel_requested"),
@@ -570,7 +570,7 @@ class OddServers(unittest.TestCase):
             text = text_of(Raw.finish(connection).result)
             self.assertIn(said, text)
             self.assertNotIn("first", text)
-            eventually(f"it counts as {outcome}", lambda: self.verdicts(outcome) == before + 1)
+            eventually(f"the call is counted as {outcome}", lambda: self.verdicts(outcome) == before + 1)
         self.assertTrue(self.played.requests.empty())
 
     def test_a_call_is_never_sent_twice(self):
@@ -624,7 +624,7 @@ class OddServers(unittest.TestCase):
     def test_sighup_reads_the_secret_again(self):
         self.secret.write_text("first second")
         self.gateway.process.send_signal(signal.SIGHUP)
-        eventually("it is reloaded", lambda: "configuration reloaded" in self.gateway.log())
+        eventually("the gateway has reloaded its configuration", lambda: "configuration reloaded" in self.gateway.log())
         connection, request = self.send(self.raw.message("ping"))
         self.assertEqual((request.headers["X-Api-Key"], request.headers["Authorization"]), ("first second", None))
         connection.close()
@@ -678,7 +678,7 @@ class Usage(unittest.TestCase):
                               stderr=subprocess.DEVNULL) as process:
             try:
                 body = json.dumps({"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": {"name": "echo", "arguments": {"tag": "by flags"}}})
-                eventually("it answers", lambda: "by flags" in run("curl", "-s", "--unix-socket", path, "--oauth2-bearer", token, "--json", body, "http://localhost/mcp", check=False).stdout, 0.1)
+                eventually("the gateway responds", lambda: "by flags" in run("curl", "-s", "--unix-socket", path, "--oauth2-bearer", token, "--json", body, "http://localhost/mcp", check=False).stdout, 0.1)
             finally:
                 process.terminate()
         self.assertEqual((process.returncode, path.exists()), (0, False))

@@ -65,7 +65,7 @@ def connect(version, gateway, token):
     def attempt():
         with contextlib.suppress(McpError):
             return agents.connect(version, url=gateway.url, token=token)
-    return eventually("the gateway knows the token", attempt)
+    return eventually("the gateway has received the token", attempt)
 
 
 def attempt_call(helper, tag):

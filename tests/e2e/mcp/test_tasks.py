@@ -43,7 +43,7 @@ class Member:
         self.grant = request(user, "mcp/db/*", "connect")
         self.raw = Raw(gateway, cluster.said(user, "token", self.grant).strip())
         revision = cluster.grants(user, "Get", grant_id=self.grant).grant.revision
-        eventually("the gateway has heard all", lambda: gateway.metric("lapse_guard_revision") >= revision)
+        eventually("the gateway has caught up", lambda: gateway.metric("lapse_guard_revision") >= revision)
 
     def call(self, tool, tag):
         """Calls the tool, and returns the text that the model would read."""
@@ -85,7 +85,7 @@ class Tasks(unittest.TestCase):
         helper = helper_of("bot2", "helper4")
         self.assertIn("denies this", agent.call("drop_db", "around"))
         waiting = self.enterContext(concurrent.futures.ThreadPoolExecutor()).submit(helper.call, "wipe_db", "around")
-        held = eventually("it is held", lambda: cluster.said("oncall", "list", "--task-id", agent.grant, "--state", "PENDING", "--output", "id").strip())
+        held = eventually("the request awaits manual approval", lambda: cluster.said("oncall", "list", "--task-id", agent.grant, "--state", "PENDING", "--output", "id").strip())
         self.assertEqual(agent.call("echo", "harmless"), "harmless")
 
         why = "mcp/db/drop_db was refused in its task, and this request may serve the same purpose"

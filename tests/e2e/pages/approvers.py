@@ -81,7 +81,7 @@ class Queue(Pages):
         oncall.sees("6 decisions to make", "Unusual 2", "Routine 0", "The request covers everything below db/prod/", "The access lasts 8 h", "The reason contains almost no information")
         cluster.said("operator", "policy", "apply", write_policy(cluster, TOGETHER))
         oncall.press("Unusual 2")
-        eventually("only they are left", lambda: self.lines(oncall) == ["db/prod/*", "db/prod/thin"])
+        eventually("only the unusual requests remain", lambda: self.lines(oncall) == ["db/prod/*", "db/prod/thin"])
         oncall.press("All 6")
         oncall.sees("Routine 3")
         ActionChains(oncall.browser).send_keys("xjxjx*t").perform()
@@ -126,7 +126,7 @@ class Queue(Pages):
         self.assertEqual(self.states(cluster, grants), {"a": "ACTIVE", "b": "DENIED", "c": "DENIED", "d": "CANCELLED", "e": "PENDING", "f": "ACTIVE", "g": "PENDING"})
         self.assertEqual(self.lines(oncall), [f"db/prod/{name}" for name in grants])
         does().send_keys("r").perform()
-        eventually("what is decided has gone", lambda: self.lines(oncall) == ["db/prod/e", "db/prod/g"])
+        eventually("the decided requests have disappeared", lambda: self.lines(oncall) == ["db/prod/e", "db/prod/g"])
 
         oncall.look(NARROW, dark=False)
         oncall.press("dev1", beside="db/prod/g")

@@ -35,7 +35,7 @@ class Accessible(unittest.TestCase):
     def nothing_serious(self, visitor, page):
         """Asserts that axe-core finds no serious violation on the open page, in light and dark mode and in a wide and a narrow window. The page
         must also fit the width of the window."""
-        eventually("the page is there", lambda: visitor.browser.execute_script("return document.querySelector('h1') && !document.querySelector('.loading')"))
+        eventually("the page has loaded", lambda: visitor.browser.execute_script("return document.querySelector('h1') && !document.querySelector('.loading')"))
         visitor.browser.execute_script(f"if (!window.axe) {{ {pathlib.Path(AXE).read_text(encoding='utf-8')} }}")
         for size, dark in ((WIDE, False), (WIDE, True), (NARROW, False), (NARROW, True)):
             visitor.look(size, dark)

@@ -109,7 +109,7 @@ class Outages(Pages):
         operator.sees("1 of 2 enforcement points confirmed, 1 timed out", "Access has ended everywhere in")  # No session can continue without edge-2.
         self.assertEqual({(text or "edge-1").split()[0] for text in operator.browser.execute_script(GREEN)}, {"edge-1"})
         self.nothing_serious(operator, "timed out")
-        eventually("the evidence says so, too", lambda: "1 of 2 confirmed, 1 with an expired lease" in cluster.lapse("auditor", "evidence", grant.id, code=None).stdout)
+        eventually("the evidence also shows the expired lease", lambda: "1 of 2 confirmed, 1 with an expired lease" in cluster.lapse("auditor", "evidence", grant.id, code=None).stdout)
         cluster.grants("oncall", "Revoke", grant_id=other.id, reason="laptop stolen")
         operator.go(f"revoke/{other.id}")
         operator.sees("1 can only deny", "Existing sessions may still be open")

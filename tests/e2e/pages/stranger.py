@@ -89,7 +89,7 @@ class Stranger:
         """Opens the page in a user's browser, which attaches its credentials as usual. Returns the responses that the page could read."""
         browser.switch_to.new_window("tab")
         browser.get(self.address)
-        tried = eventually("it has tried all", lambda: browser.execute_script("return window.tried"))
+        tried = eventually("the attacker's page has tried every call", lambda: browser.execute_script("return window.tried"))
         assert len(tried) >= 5 * len(self.calls) > 200, f"only {len(tried)} attempts"
         return [each for each in tried if each["read"]]
 

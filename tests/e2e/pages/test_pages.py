@@ -70,7 +70,7 @@ class Agents(Pages):
         ask = functools.partial(cluster.grants, method="Request", actions=["call"], duration_ms=600_000, justification="tidy the orders")
         other = ask("dev2", subject="spiffe://example.org/mailer", resource="mcp/mail/send").grant.id
         grants = {ask("proxy1", subject=principal("proxy1"), resource=f"mcp/db/{tool}").grant.id for tool in ("query", "echo")}
-        eventually("the gateway has them", lambda: grants | {other} <= gateway.grants.keys())
+        eventually("the gateway has the grants", lambda: grants | {other} <= gateway.grants.keys())
         operator = self.visitor(cluster, "operator")
         operator.go("revoke/lock")
         operator.types("User", "user:dev1")
@@ -84,7 +84,7 @@ class Agents(Pages):
         dev.sees("Access has ended everywhere", "gateway")
         self.assertEqual(gateway.grants.keys(), {other})
         dev.press("Full timeline")
-        eventually("the story is there", lambda: "Evidence of task" in dev.browser.execute_script("return document.querySelector('iframe')?.srcdoc ?? ''"))
+        eventually("the evidence is shown", lambda: "Evidence of task" in dev.browser.execute_script("return document.querySelector('iframe')?.srcdoc ?? ''"))
         dev.go("agents")
         dev.press("Stop", beside="mailer")
         dev.sees("Access has ended everywhere")
@@ -266,14 +266,14 @@ class Access(Pages):
         cluster.said("operator", "eligibility", "put", "spare", "--member", principal("dev1"), "--resource", "db/*", "--expires", "+30d", "--reason", "on call")
         cluster.said("operator", "campaign", "start", "2026-q1", "--due", "+14d", "--resource", "db/*", "--reason", "each quarter")
         cluster.grants("proxy1", "Check", subject=principal("dev1"), resource="db/prod/orders", action="read")
-        eventually("it is on record", lambda: cluster.grants("auditor", "Get", grant_id=grant.id).grant.times_used)
+        eventually("the use is recorded", lambda: cluster.grants("auditor", "Get", grant_id=grant.id).grant.times_used)
         operator = self.visitor(cluster, "operator")
         operator.go(f"request/{grant.id}")
         operator.sees("1 time, last")
         operator.go("evidence?resource=db/prod/orders&from=-1d")
         operator.sees("1 time, last", "Campaign")
         operator.press("2026-q1")
-        eventually("the list is there", lambda: "NEVER_REQUESTED" in operator.browser.execute_script("return document.querySelector('iframe')?.srcdoc ?? ''"))
+        eventually("the list is shown", lambda: "NEVER_REQUESTED" in operator.browser.execute_script("return document.querySelector('iframe')?.srcdoc ?? ''"))
 
     def test_probes_page_lists_faults_first(self):
         cluster = self.cluster_of(1)
@@ -316,16 +316,16 @@ class Access(Pages):
         oncall.browser.execute_cdp_cmd("Page.addScriptToEvaluateOnNewDocument", {"source": GAP})
         oncall.go("waiting")
         oncall.browser.refresh()
-        eventually("a stream from now on", lambda: oncall.browser.execute_script("return streams") == ["999-1", "now"])
+        eventually("a new stream starts at the current revision", lambda: oncall.browser.execute_script("return streams") == ["999-1", "now"])
         cluster.grants("dev2", "Request", subject="user:dev2", resource="db/prod/orders", actions=["read"], justification="the site is down", duration_ms=60000)
         oncall.sees("1 decision to make", "the site is down")
-        eventually("nobody is left who waits for them", lambda: cluster.status(cluster.nodes[0]).watchers == 1)
+        eventually("only one watch remains", lambda: cluster.status(cluster.nodes[0]).watchers == 1)
 
     def test_all_is_well_requires_a_response_from_every_node(self):
         cluster = self.cluster_of(3, starter=True)
         operator = self.visitor(cluster, "operator")
         operator.go("cluster")
-        eventually("all have told", lambda: operator.text().count("B free") == 3)
+        eventually("all nodes have reported their status", lambda: operator.text().count("B free") == 3)
         operator.sees("All is well")
         few = {**cluster.environment("operator"), "LAPSE_ENDPOINTS": ",".join(node.endpoint for node in cluster.nodes[:2])}
         operator = self.visitor(cluster, "operator", few)
@@ -536,7 +536,7 @@ class AtACompany(Accessible):
             dev.sees("Waiting for approval", "db/prod/orders", "order 4711 of dev2 hangs")
             dev.press("Request access")
             dev.sees("Required approvals")
-            self.assertEqual(dev.typed(), "", "the request must not have been sent")
+            self.assertEqual(dev.typed(), "", "the form must be empty after the request is sent")
 
     def test_page_on_the_same_host_cannot_use_the_cookie(self):
         """The attacker's page uses another port of the same host, so the browser attaches the cookie to all its requests."""
@@ -654,7 +654,7 @@ class Looks(Pages):
         times, nothing = [], []
         for _ in range(10):
             dev.browser.get(f"http://{dev.console.host}/licences.txt")
-            nothing += eventually("it is painted", lambda: dev.browser.execute_script("return performance.getEntriesByType('paint').slice(0, 1).map(it => it.startTime)"))
+            nothing += eventually("the page is painted", lambda: dev.browser.execute_script("return performance.getEntriesByType('paint').slice(0, 1).map(it => it.startTime)"))
             dev.browser.get(f"http://{dev.console.host}/")
             times.append(dev.browser.execute_async_script(SHOWN))
         paint, shown = (min(each) for each in zip(*times))
@@ -694,7 +694,7 @@ class Looks(Pages):
         rows = lambda: operator.browser.execute_script("return [...document.querySelectorAll('.long-list li')].map(row => row.ariaPosInSet)")  # noqa: E731
         self.assertLess(len(rows()), 80)
         operator.browser.execute_script("scrollTo(0, document.body.scrollHeight)")
-        eventually("the last one is there", lambda: "10000" in rows())
+        eventually("the last grant is shown", lambda: "10000" in rows())
         self.assertLess(len(rows()), 80)
         before = operator.worked_ms()
         pictures = operator.browser.execute_async_script(SCROLL)

@@ -76,7 +76,7 @@ class Visitor:
             raise AssertionError(f"{never}, but:\n{self.text()}") from None
 
     def sees_no_more(self, text):
-        eventually(f"{self.name} sees no more: {text}", lambda: text not in self.text())
+        eventually(f"{self.name} no longer sees: {text}", lambda: text not in self.text())
 
     def typed(self):
         """Returns the values of the form's fields."""
@@ -110,7 +110,7 @@ class Visitor:
     # --- performance
 
     def worked_ms(self):
-        """Returns the CPU time of the page's thread, which does not depend on the machine's load."""
+        """Returns the time that the page's thread has spent running tasks, which is not affected by other processes."""
         return 1000 * next(each["value"] for each in self.browser.execute_cdp_cmd("Performance.getMetrics", {})["metrics"] if each["name"] == "TaskDuration")
 
     # --- keyboard

@@ -133,7 +133,7 @@ class Audit(unittest.TestCase):
                 self.fill(cluster, leader, 200, in_flight=3, first=n)
                 n += 200
             behind.start()
-            eventually("it is ready", behind.is_ready)
+            eventually("the node is ready", behind.is_ready)
             fresh = Node(cluster, 4, free_ports(3))
             cluster.pki.issue("node4", "lapse/node/4", ["127.0.0.1", "localhost"])
             run(LAPSED, "join", "--cluster", cluster.status(leader).cluster, "--node-id", 4, "--data-dir", fresh.dir)
@@ -154,7 +154,7 @@ class Audit(unittest.TestCase):
         node.kill(15)
         shutil.rmtree(node.dir / "audit")
         node.start()
-        eventually("it is ready", node.is_ready)
+        eventually("the node is ready", node.is_ready)
 
     def test_changed_byte_is_detected_at_startup_and_repaired_from_a_peer(self):
         with Cluster() as cluster:
@@ -169,8 +169,8 @@ class Audit(unittest.TestCase):
                 event[-1] ^= 1
                 db.execute("UPDATE records SET event = ? WHERE revision = 8", (bytes(event),))
             node.start()
-            eventually("it is ready", node.is_ready)
-            eventually("it is found", lambda: node.metric("lapse_audit_corrupt_total") == 1)
+            eventually("the node is ready", node.is_ready)
+            eventually("the corruption is detected", lambda: node.metric("lapse_audit_corrupt_total") == 1)
             self.assert_equal_databases(cluster)
             self.assertIn("record 8", node.log())
             self.assertEqual(len(list(node.dir.glob("audit/000000000001.db.bad-*[0-9]"))), 1)
@@ -179,7 +179,7 @@ class Audit(unittest.TestCase):
         with Cluster(settings={"raft-snapshot-bytes": "1MiB"}) as cluster:
             self.fill(cluster, cluster.leader(), 1500, in_flight=32)
             node = cluster.followers()[0]
-            eventually("a snapshot", lambda: node.metric("lapse_snapshots_taken_total") > 0)
+            eventually("the node has taken a snapshot", lambda: node.metric("lapse_snapshots_taken_total") > 0)
             self.lose(node)
             self.assert_equal_databases(cluster)
             self.assertGreater(node.metric("lapse_audit_gaps_total"), 0, "records older than the snapshot are not in the node's log")
@@ -315,7 +315,7 @@ class FullDisk(unittest.TestCase):
         self.assertEqual(node.metric("lapse_audit_full"), 0)
         filler = self.disk / "filler"
         self.fill(filler, leave=3 << 20)
-        eventually("it is noticed", lambda: node.metric("lapse_audit_full") == 1)
+        eventually("the node detects the full disk", lambda: node.metric("lapse_audit_full") == 1)
         with refused(self, grpc.StatusCode.RESOURCE_EXHAUSTED, "disk"):
             cluster.call("dev1", "Grants", "Request", timeout=10, subject=principal("dev1"), resource="db/prod/orders", actions=["read"],
                          justification="one more", duration_ms=60_000)
@@ -326,7 +326,7 @@ class FullDisk(unittest.TestCase):
         revoked = cluster.grants("oncall", "Revoke", grant_id=grant.id, reason="the disk is full, access ends all the same")
         self.assertEqual(whole(node, revoked.revision), revoked.revision)
         filler.unlink()
-        eventually("there is room again", lambda: node.metric("lapse_audit_full") == 0)
+        eventually("the disk has free space again", lambda: node.metric("lapse_audit_full") == 0)
         self.assertTrue(cluster.request_active().id)
 
 

@@ -45,7 +45,7 @@ class Doors(unittest.TestCase):
         found = self.cluster.said("auditor", "audit", "query", "--resource", "db/prod/*", "--type", "PROBE_RESULT")
         self.assertIn("a page was still shown", found)
         export, keys = self.cluster.dir / "audit.jsonl", self.cluster.dir / "keys.json"
-        keys.write_text(eventually("the node's key", lambda: self.cluster.said("auditor", "audit", "keys")))
+        keys.write_text(eventually("the node's key is listed", lambda: self.cluster.said("auditor", "audit", "keys")))
         export.write_text(self.cluster.said("auditor", "audit", "export"))
         self.cluster.said("auditor", "audit", "verify", export, "--keys", keys)
         told = [json.loads(line) for line in export.read_text().splitlines() if "EVENT_PROBE_RESULT" in line]

@@ -76,7 +76,7 @@ class Evidence(unittest.TestCase):
         with tempfile.TemporaryDirectory() as temporary:
             export, keys = pathlib.Path(temporary) / "audit.jsonl", pathlib.Path(temporary) / "keys.json"
             export.write_text(self.lapse("audit", "export"))
-            keys.write_text(eventually("all keys", lambda: (text := self.lapse("audit", "keys")).count("\n") == 3 and text))
+            keys.write_text(eventually("the keys of all nodes are listed", lambda: (text := self.lapse("audit", "keys")).count("\n") == 3 and text))
             offline = self.document(grant, "--export", export, "--keys", keys)
             self.assertEqual(offline["timeline"], live["timeline"])
             self.assertTrue(offline["complete"], offline["checks"])
@@ -101,7 +101,7 @@ class Evidence(unittest.TestCase):
         self.assertEqual([entry["type"] for entry in story["timeline"]], [f"EVENT_{word}" for word in ("REQUESTED", "APPROVED", "ACTIVATED", "LOCKED", "UNLOCKED", "REVOKED")])
         with tempfile.TemporaryDirectory() as temporary:
             keys = pathlib.Path(temporary) / "keys.json"
-            keys.write_text(eventually("all keys", lambda: (text := self.lapse("audit", "keys")).count("\n") == 3 and text))
+            keys.write_text(eventually("the keys of all nodes are listed", lambda: (text := self.lapse("audit", "keys")).count("\n") == 3 and text))
             whole = self.document(grant, "--keys", keys)
         self.assertEqual(whole["timeline"], story["timeline"])
         self.assertIn("form one chain", whole["proof"]["text"])
@@ -121,7 +121,7 @@ class Evidence(unittest.TestCase):
         self.assertTrue(story["complete"] and story["proof"]["verified"], story["checks"])
         with tempfile.TemporaryDirectory() as temporary:
             keys = pathlib.Path(temporary) / "keys.json"
-            text = eventually("all keys", lambda: (text := self.lapse("audit", "keys")).count("\n") == 3 and text)
+            text = eventually("the keys of all nodes are listed", lambda: (text := self.lapse("audit", "keys")).count("\n") == 3 and text)
             keys.write_text(text)
             self.document(mine, "--keys", keys, user="dev1")
             keys.write_text(re.sub(r'"node_id":"([123])"', lambda found: f'"node_id":"{int(found[1]) % 3 + 1}"', text))
@@ -139,9 +139,9 @@ class Evidence(unittest.TestCase):
         with Point(self.cluster, "edge-9") as point:
             parent = self.cluster.request_active(resource="db/family/*")
             child = self.cluster.request_active(resource="db/family/x", parent=parent.id, subject=principal("dev2"))
-            eventually("the point has the child", lambda: child.id in point.grants)
+            eventually("the point has the child grant", lambda: child.id in point.grants)
             self.lapse("drop", parent.id, user="dev1")
-            eventually("its evidence is complete", lambda: json.loads(self.lapse("evidence", child.id, "--format", "json", code=None))["complete"])
+            eventually("the child's evidence is complete", lambda: json.loads(self.lapse("evidence", child.id, "--format", "json", code=None))["complete"])
         self.assertIn("edge-9", [receipt["point"] for receipt in self.document(child)["enforcement"]["receipts"]])
         own = self.document(child, user="dev2")
         self.assertTrue(own["complete"], f"the parent is dev1's: {own['checks']}")
@@ -165,7 +165,7 @@ class Outage(unittest.TestCase):
             time.sleep(6)
             cluster.nodes[0].start()
             cluster.wait_ready()
-            got = eventually("its end is recorded", lambda: (g := json.loads(cluster.said("dev1", "get", grant.id, "--output", "json"))["grant"])["state"] == "EXPIRED" and g)
+            got = eventually("the grant's end is recorded", lambda: (g := json.loads(cluster.said("dev1", "get", grant.id, "--output", "json"))["grant"])["state"] == "EXPIRED" and g)
             self.assertEqual(got["ended_ms"], got["deadline_ms"])
             self.assertGreater(got["end_recorded_ms"], got["ended_ms"] + 1000)
             self.assertIn("end recorded", cluster.said("dev1", "get", grant.id))

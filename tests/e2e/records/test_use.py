@@ -81,7 +81,7 @@ class Reporter(Point):
         """Sends a batch and returns the status code of the response."""
         self.results.clear()
         self.send(use_batch=messages("objects").UseBatch(sequence=sequence, uses=[{"grant_id": grant, "count": count}]))
-        return eventually("the batch is answered", lambda: self.results)[0].code
+        return eventually("the batch has a response", lambda: self.results)[0].code
 
 
 class Use(unittest.TestCase):
@@ -111,7 +111,7 @@ class Use(unittest.TestCase):
         nginx = write_nginx(self.dir, site, f"nginx-{name}")
         self.addCleanup(Process(nginx.stem, self.dir, "nginx", "-p", self.dir, "-e", self.dir / "nginx-error.log", "-c", nginx).start().stop)
         agent.port, agent.site = port, site_port
-        eventually("both listen, and the agent decides", lambda: fetch(port, "/readyz")[0] == 200 and fetch(site_port, "/")[0] != 0)
+        eventually("nginx and the agent are ready", lambda: fetch(port, "/readyz")[0] == 200 and fetch(site_port, "/")[0] != 0)
         return agent
 
     def grant(self, resource, **fields):
@@ -120,7 +120,7 @@ class Use(unittest.TestCase):
     def visit(self, agent, path, n):
         """Makes `n` allowed requests. A request is retried if it is denied because the agent lacks the grant or a lease."""
         def once(_):
-            eventually("nginx lets dev1 in", lambda: fetch(agent.site, path, user("dev1"))[0] == 200)
+            eventually("nginx admits dev1", lambda: fetch(agent.site, path, user("dev1"))[0] == 200)
 
         with concurrent.futures.ThreadPoolExecutor(4) as pool:
             list(pool.map(once, range(n)))
@@ -148,12 +148,12 @@ class Use(unittest.TestCase):
         first, revoked, last = self.grant("web/first"), self.grant("web/revoked"), self.grant("web/last")
         self.visit(agent, "/first", 300)
         self.assertEqual(fetch(agent.site, "/first", user("dev2"))[0], 403)
-        eventually("they are on record while the grant goes on", lambda: self.times_used(first) >= 300)
+        eventually("the uses are recorded while the grant is active", lambda: self.times_used(first) >= 300)
         self.visit(agent, "/first", 50)  # The grant is now busy, so each thread counts its uses in a separate cell.
 
         self.visit(agent, "/revoked", 7)
         self.cluster.grants("operator", "Revoke", grant_id=revoked, reason="enough", wait=1)
-        eventually("the last uses follow the end", lambda: self.times_used(revoked) >= 7)
+        eventually("the last uses are recorded after the revocation", lambda: self.times_used(revoked) >= 7)
 
         leader = self.cluster.leader()
         self.visit(agent, "/last", 5)
@@ -216,16 +216,16 @@ class Use(unittest.TestCase):
             export.write_text(self.cluster.said("auditor", "audit", "export"))
             return self.use(planted, "auditor", "--export", export, "--keys", keys)["summary"] == "never used"
 
-        eventually("an export says so", is_proven, pause_s=0.5)
+        eventually("an export proves that the grant was unused", is_proven, pause_s=0.5)
 
     def test_killed_point_makes_usage_unknown_instead_of_never_used(self):
         agent = self.agent("killed")
         self.grant("killed/used")
         unused = self.grant("killed/unused")
-        eventually("it is known", lambda: self.visit(agent, "/used", 1) or self.verdicts("killed/") == [("NEVER_USED", unused)], pause_s=0.5)
+        eventually("the grant is reported as never used", lambda: self.visit(agent, "/used", 1) or self.verdicts("killed/") == [("NEVER_USED", unused)], pause_s=0.5)
         agent.stop(signal.SIGKILL)
         self.cluster.grants("operator", "Revoke", grant_id=unused, reason="enough", wait=1)
-        eventually("it was waited out", lambda: "killed stopped without sending its last usage report" in self.use(unused)["summary"], pause_s=0.5)
+        eventually("the missing usage report is noted", lambda: "killed stopped without sending its last usage report" in self.use(unused)["summary"], pause_s=0.5)
         self.assertEqual(self.verdicts("killed/"), [("NO_USE_ON_RECORD", unused)])
 
     def test_tokens_authzen_and_counted_grants_are_uses_and_a_recheck_is_not(self):
@@ -234,7 +234,7 @@ class Use(unittest.TestCase):
         token = self.cluster.said("dev1", "token", by_token).strip()
         asked = self.cluster.request_active(subject="user:dev1", resource="old/asked", actions=["read"])
         for _ in range(2):  # A denied check does not count as a use.
-            eventually("the agent permits", lambda: self.evaluate(agent.port, "old/asked"))
+            eventually("the agent allows access", lambda: self.evaluate(agent.port, "old/asked"))
         self.assertEqual(fetch(agent.port, "/auth", {"X-Original-URI": "/api/x", "X-Original-Method": "GET", "Authorization": f"Bearer {token}"})[0], 200)
         self.visit(agent, "/counted", 2)
         agent.stop()
@@ -282,7 +282,7 @@ class Use(unittest.TestCase):
         for who in ("operator", "auditor", "proxy1", "proxy1"):
             self.assertTrue(self.cluster.grants(who, "Check", node, subject="user:dev1", resource="node/x", action="read").allowed)
         self.cluster.lapse("auditor", "why", "user:dev1", "node/x", "read", code=None)
-        eventually("the first ones are on record", lambda: self.times_used(grant) > 0)
+        eventually("the first uses are recorded", lambda: self.times_used(grant) > 0)
         self.assertTrue(self.check_as_enforcer(node, "node/x"))
         node.kill(signal.SIGTERM)  # Stops the node before its next usage report is due.
         node.start()
@@ -317,7 +317,7 @@ class Use(unittest.TestCase):
             point.silence()
             point.node, point.to_send, point.registered, point.error, point.pings = self.cluster.nodes[1], type(point.to_send)(), None, None, True
             point.open()
-            eventually("it is back", lambda: point.registered)
+            eventually("the point has registered again", lambda: point.registered)
             self.assertEqual([point.report(1, own, 5), point.report(2, own, 1)], [0, 0])
             self.assertEqual(point.report(3, foreign, 1), grpc.StatusCode.PERMISSION_DENIED.value[0])
         self.assertEqual([self.times_used(own), self.times_used(foreign)], [6, 0])

@@ -217,10 +217,10 @@ class Verify(unittest.TestCase):
             old.wait_ready()
             for _ in range(4):
                 old.request_active()
-            keys = eventually("all keys", lambda: (text := old.lapse("auditor", "audit", "keys").stdout).count("\n") == 3 and text)
+            keys = eventually("the keys of all nodes are listed", lambda: (text := old.lapse("auditor", "audit", "keys").stdout).count("\n") == 3 and text)
             last = old.status(old.nodes[0]).revision
             before = self.archive("before-loss", lapse=lambda *args, code: old.lapse("auditor", *args, code=code))
-            head = eventually("a head of what will be lost", lambda: int(json.loads(text := old.lapse("auditor", "audit", "head").stdout)["head"]["revision"])
+            head = eventually("a head covers the records that will be lost", lambda: int(json.loads(text := old.lapse("auditor", "audit", "head").stdout)["head"]["revision"])
                               >= last and text)
             keys, head = self.save("old-keys.json", keys), self.save("before.json", head)
             for node in old.nodes:

@@ -105,7 +105,7 @@ class Webhooks(unittest.TestCase):
         cluster.settings["webhooks-file"] = str(file)
         cluster.__enter__()
         self.addCleanup(cluster.__exit__, None, None, None)
-        eventually("the webhooks are in place", lambda: cluster.leader().metric("lapse_webhooks") == settings.count("url ="))
+        eventually("the webhooks are loaded", lambda: cluster.leader().metric("lapse_webhooks") == settings.count("url ="))
         return cluster
 
     def seen(self, kind, grant, path="/chat"):
@@ -123,7 +123,7 @@ class Webhooks(unittest.TestCase):
         grants = [cluster.request_active() for _ in range(5)]
         for grant in grants:
             self.end(cluster, grant)
-        eventually("the last end is told", lambda: self.seen("REVOKED", grants[-1]))
+        eventually("the last revocation is delivered", lambda: self.seen("REVOKED", grants[-1]))
         told = self.receiver.events()
         revisions = [int(event["data"]["revision"]) for event in told]
         self.assertEqual(revisions, sorted(set(revisions)), "without failures, each event must arrive once and in order")
@@ -141,10 +141,10 @@ class Webhooks(unittest.TestCase):
         cluster.dir.joinpath("webhooks.conf").write_text(settings.format(url=self.receiver.url))
         for node in cluster.nodes:
             node.process.send_signal(signal.SIGHUP)
-        eventually("the new webhook is in place", lambda: cluster.leader().metric("lapse_webhooks") == 2)
+        eventually("the new webhook is loaded", lambda: cluster.leader().metric("lapse_webhooks") == 2)
         last = cluster.request_active()
         self.end(cluster, last)
-        eventually("both are told", lambda: self.seen("REVOKED", last) and self.seen("REVOKED", last, "/tickets"))
+        eventually("both webhooks receive the event", lambda: self.seen("REVOKED", last) and self.seen("REVOKED", last, "/tickets"))
         self.assertEqual([len(self.seen("REVOKED", grant)) for grant in grants], [1] * len(grants))
         self.assertEqual(len(self.receiver.at("/tickets")), 1)
         self.assertEqual([node.kill(signal.SIGTERM) for node in cluster.nodes], [0, 0, 0], "an idle webhook must not block the node's shutdown")
@@ -154,9 +154,9 @@ class Webhooks(unittest.TestCase):
         cluster = self.cluster("[chat]\nurl = {url}/chat\nevents = REVOKED\n")
         grant = cluster.request_active()
         self.end(cluster, grant)
-        eventually("the third attempt", lambda: len(self.receiver.events()) == 3)
+        eventually("the third attempt arrives", lambda: len(self.receiver.events()) == 3)
         self.assertEqual(len({event["id"] for event in self.receiver.events()}), 1, "all attempts must carry the same event and ID")
-        eventually("it is counted", lambda: self.counted(cluster, "delivered") == 1)
+        eventually("the delivery is counted", lambda: self.counted(cluster, "delivered") == 1)
         self.assertEqual(self.counted(cluster, "failed"), 2)
 
     def test_deliveries_survive_the_leaders_death_at_least_once(self):
@@ -164,7 +164,7 @@ class Webhooks(unittest.TestCase):
         before = [cluster.request_active() for _ in range(10)]
         for grant in before:
             self.end(cluster, grant)
-        eventually("some are told", lambda: len(self.receiver.events()) >= 3)
+        eventually("some events are delivered", lambda: len(self.receiver.events()) >= 3)
         dead = cluster.leader()
         dead.kill()
         alive = cluster.alive()[0]
@@ -172,7 +172,7 @@ class Webhooks(unittest.TestCase):
         for grant in after:
             self.end(cluster, grant, node=alive)
         for grant in before + after:
-            eventually(f"the end of {grant.id} is told", lambda grant=grant: self.seen("REVOKED", grant))
+            eventually(f"the revocation of {grant.id} is delivered", lambda grant=grant: self.seen("REVOKED", grant))
 
     def test_hanging_webhook_delays_no_other_webhook(self):
         self.receiver.answer = lambda path, attempt: None if path == "/hangs" else 200
@@ -181,12 +181,12 @@ class Webhooks(unittest.TestCase):
         for grant in grants:
             self.end(cluster, grant)
         for grant in grants:
-            eventually("the other webhook is told", lambda grant=grant: self.seen("REVOKED", grant))
-        eventually("this one is told, too", lambda: self.receiver.at("/hangs"))
+            eventually("the other webhook receives the event", lambda grant=grant: self.seen("REVOKED", grant))
+        eventually("the hanging webhook also receives a request", lambda: self.receiver.at("/hangs"))
         self.assertEqual(len(self.receiver.at("/hangs")), 1)
         leader = cluster.leader()
         leader.process.terminate()
-        eventually("the node stops although it hangs", lambda: leader.process.poll() is not None)
+        eventually("the node stops although the webhook hangs", lambda: leader.process.poll() is not None)
 
     def test_no_event_is_lost_during_leader_changes(self):
         """Every second attempt fails, so each leader leaves some events undelivered."""
@@ -200,7 +200,7 @@ class Webhooks(unittest.TestCase):
             cluster.call("operator", "Cluster", "TransferLeadership", cluster.leader(), node_id=target)
             cluster.nodes[target - 1].process.send_signal(signal.SIGHUP)
         for grant in grants:
-            eventually(f"the end of {grant.id} is told", lambda grant=grant: self.seen("REVOKED", grant))
+            eventually(f"the revocation of {grant.id} is delivered", lambda grant=grant: self.seen("REVOKED", grant))
         first = list(dict.fromkeys(int(event["data"]["revision"]) for event in self.receiver.events()))
         self.assertEqual(len(first), len(grants), "no other event may be delivered")
 
@@ -210,13 +210,13 @@ class Webhooks(unittest.TestCase):
         cluster = self.cluster("[chat]\nurl = {url}/chat\nevents = REVOKED\ngive-up-after = 1s\n")
         lost, taken = cluster.request_active(), cluster.request_active()
         self.end(cluster, lost)
-        eventually("it is given up", lambda: self.counted(cluster, "dropped") == 1)
+        eventually("the delivery is abandoned", lambda: self.counted(cluster, "dropped") == 1)
         attempts = len(self.receiver.events())
         self.refuses = False
         leader = cluster.leader()
-        eventually("that is committed", lambda: self.moves_on(cluster, leader))
+        eventually("the abandonment is committed", lambda: self.moves_on(cluster, leader))
         self.end(cluster, taken)
-        eventually("the next one is told", lambda: self.seen("REVOKED", taken))
+        eventually("the next event is delivered", lambda: self.seen("REVOKED", taken))
         self.assertEqual(len(self.seen("REVOKED", lost)), attempts, "the delivery must not be retried")
 
     def moves_on(self, cluster, old):
@@ -229,7 +229,7 @@ class Webhooks(unittest.TestCase):
         cluster = self.cluster("[chat]\nurl = {url}/chat\nevents = REVOKED\n")
         grant = cluster.request_active()
         self.end(cluster, grant)
-        eventually("it is taken", lambda: self.counted(cluster, "delivered") == 1)
+        eventually("the delivery is counted", lambda: self.counted(cluster, "delivered") == 1)
         self.assertEqual([path for path, _, _ in self.receiver.got], ["/chat", "/chat"])
         self.assertTrue(any("the receiver returned HTTP 302" in node.log() for node in cluster.nodes))
 
@@ -237,7 +237,7 @@ class Webhooks(unittest.TestCase):
         self.receiver.answer = lambda path, attempt: 500 if attempt == 0 else 200
         cluster = self.cluster("[chat]\nurl = {url}/chat-with-a-token-in-it\nsecret-file = {secret}\nevents = REVOKED\n")
         self.end(cluster, cluster.request_active())
-        eventually("it is taken", lambda: self.counted(cluster, "delivered") == 1)
+        eventually("the delivery is counted", lambda: self.counted(cluster, "delivered") == 1)
         for node in cluster.nodes:
             self.assertNotIn("token-in-it", node.log())
             self.assertNotIn(SECRET, node.log())
@@ -247,7 +247,7 @@ class Webhooks(unittest.TestCase):
                                "signing-key-file = {key}\n")
         grant = cluster.request_active()
         self.end(cluster, grant)
-        eventually("the token has come", lambda: self.receiver.at("/caep"))
+        eventually("the token has arrived", lambda: self.receiver.at("/caep"))
         headers, body = self.receiver.at("/caep")[0]
         self.assertEqual(headers["Content-Type"], "application/secevent+jwt")
         header, payload, signature = body.decode().split(".")
@@ -279,7 +279,7 @@ class Webhooks(unittest.TestCase):
                                justification=hostile, duration_ms=3_600_000).grant
         page = f"https://lapse.example.com/#/request/{asked.id}"
         for chat in ("slack", "teams"):
-            eventually(f"{chat} is told where to decide", lambda chat=chat: page in self.said(chat))
+            eventually(f"{chat} receives the link to the console", lambda chat=chat: page in self.said(chat))
             self.assertIn("<U+202E>" if chat == "teams" else "&lt;U+202E&gt;", self.said(chat))
             self.assertIn("any approver", self.said(chat))
         text = self.receiver.events("/slack")[0]["text"]
@@ -288,7 +288,7 @@ class Webhooks(unittest.TestCase):
         self.end(cluster, grant)
         for chat in ("slack", "teams"):
             for words in ("approved the request", "go ahead", "revoked the access", "laptop lost"):
-                eventually(f"{chat} is told: {words}", lambda chat=chat, words=words: words in self.said(chat))
+                eventually(f"{chat} receives: {words}", lambda chat=chat, words=words: words in self.said(chat))
 
     def test_rate_limited_chat_gets_a_pause_and_then_one_summary(self):
         refusals = []
@@ -300,16 +300,16 @@ class Webhooks(unittest.TestCase):
         for grant in grants:
             self.end(cluster, grant)
         refused = len(refusals)
-        eventually("it has refused what there is now", lambda: len(refusals) >= refused + 3)
+        eventually("the chat has rejected three more attempts", lambda: len(refusals) >= refused + 3)
         self.busy = False
-        eventually("all are told", lambda: self.counted(cluster, "delivered") == len(grants))
+        eventually("all events are delivered", lambda: self.counted(cluster, "delivered") == len(grants))
         # Checks the median, because a new leader has not received the rate limit yet.
         self.assertGreaterEqual(statistics.median(after - before for before, after in zip(refusals, refusals[1:])), 1.9)
         self.assertIn(f"{len(grants)} revocations. See", self.said("slack"))
         cluster.grants("operator", "BulkRevoke", filter={"subject": principal("dev1")}, reason="nobody is left")
         many = [cluster.request_active() for _ in range(3)]
         cluster.grants("operator", "BulkRevoke", filter={"subject": principal("dev1")}, reason="laptop lost")
-        eventually("it is told as one", lambda: f"revoked {len(many)} grants at once" in self.said("slack"))
+        eventually("one summary is delivered", lambda: f"revoked {len(many)} grants at once" in self.said("slack"))
         self.assertNotIn("nobody is left", self.said("slack"), "a bulk revocation that revoked no grant must not be sent")
 
     def test_next_leader_delivers_pending_chat_messages(self):
@@ -319,12 +319,12 @@ class Webhooks(unittest.TestCase):
         grants = [cluster.request_active() for _ in range(3)]
         for grant in grants:
             self.end(cluster, grant)
-        eventually("it is refused", lambda: self.receiver.at("/teams"))
+        eventually("the chat has rejected the message", lambda: self.receiver.at("/teams"))
         cluster.leader().kill()
         before = len(self.receiver.at("/teams"))
         self.refuses = False
         for grant in grants:
-            eventually("the next leader tells it", lambda grant=grant: any(grant.id.encode() in body for _, body in self.receiver.at("/teams")[before:]))
+            eventually("the next leader delivers the message", lambda grant=grant: any(grant.id.encode() in body for _, body in self.receiver.at("/teams")[before:]))
 
     def test_node_refuses_to_start_with_invalid_webhooks(self):
         cluster = self.cluster("[chat]\nurl = {url}/chat\n")

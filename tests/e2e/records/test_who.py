@@ -33,8 +33,8 @@ class Who(unittest.TestCase):
             with Probe(self.cluster, "edge-1") as probe:
                 probe.wait_deciding()
                 grant = self.cluster.request_active(resource="db/prod/*")
-                eventually("it is let in", lambda: probe.ask("session", grant.subject, "db/prod/orders", "read", "psql")["number"])
-                eventually("its session is recorded", lambda: "psql" in self.cluster.said("operator", "sessions"))
+                eventually("the session is admitted", lambda: probe.ask("session", grant.subject, "db/prod/orders", "read", "psql")["number"])
+                eventually("the session is recorded", lambda: "psql" in self.cluster.said("operator", "sessions"))
                 orders = self.cluster.request_active(subject=principal("auditor"))
                 period = "--from", moment(orders.activated_ms), "--to", moment(orders.activated_ms + 1)
                 for ended in grant, orders:

@@ -41,7 +41,7 @@ class Scim(unittest.TestCase):
         sender = self.cluster.sender(kind, name, **more)
         self.addCleanup(self.operator, "scim", "remove", name)
         for port in self.cluster.scim_ports:
-            eventually("each node knows the token", lambda: sender.at(port).send("GET", "/Schemas").status == 200)
+            eventually("each node accepts the token", lambda: sender.at(port).send("GET", "/Schemas").status == 200)
         return sender
 
     def log_in(self, name, *groups):
@@ -62,13 +62,13 @@ class Scim(unittest.TestCase):
             cls.server.sql(test_proxy.SCHEMA)
             cls.proxy = test_proxy.Proxy(cls).start()
             cls.addClassCleanup(cls.proxy.stop)
-            eventually("the proxy decides", lambda: "deciding" in cls.proxy.log())
+            eventually("the proxy is ready", lambda: "deciding" in cls.proxy.log())
 
     def psql(self, name):
         """Opens a session for this user through the proxy, under a grant that the user has requested."""
         self.start_proxy()
         self.cluster.request_active(resource=test_proxy.RESOURCE, actions=("read",), subject=principal(name))
-        eventually("it is let in", lambda: self.proxy.psql("read", "select 1", person=name).returncode == 0)
+        eventually("the proxy admits the session", lambda: self.proxy.psql("read", "select 1", person=name).returncode == 0)
         session = object.__new__(Session)
         session.open("psql", "-XAtq", self.proxy.conninfo("read", person=name))
         return self.enterContext(session)
@@ -112,10 +112,10 @@ class Scim(unittest.TestCase):
         okta = self.sender(Okta, "standing")
         user = okta.create("retired")
         okta.set_active(user, False)
-        self.assertEqual(eventually("it is found", left, pause_s=0.3), [("retired", "is the account of user:retired, who is disabled")])
+        self.assertEqual(eventually("the leaver's account is found", left, pause_s=0.3), [("retired", "is the account of user:retired, who is disabled")])
         okta.set_active(user, True)
         person.log_in("--issuer", "corp")  # The user counts as disabled until the next login.
-        eventually("it is no leaver's any more", lambda: not left(), pause_s=0.3)
+        eventually("the account is no longer listed as a leaver's", lambda: not left(), pause_s=0.3)
 
     def test_G7_a_watcher_has_a_lock_on_a_person_while_they_are_disabled(self):
         def is_locked(subscriber):
@@ -145,7 +145,7 @@ class Scim(unittest.TestCase):
         self.cluster.request_active(resource="absent/db", subject="user:exposed")
         with Point(self.cluster, "absent", scope=["absent/*"], ends="SESSIONS") as point:
             point.goodbye(not_ended=True)
-            eventually("the point has ended", lambda: not point.reader.is_alive())
+            eventually("the point has disconnected", lambda: not point.reader.is_alive())
         answer = okta.set_active(okta.create("exposed"), False)
         self.assertEqual(eventually("the barrier is complete", lambda: (access := okta.receipts(answer)["access"]) != "pending" and access), "not ended")
         self.operator("barrier", "user:exposed", code=7)
@@ -244,7 +244,7 @@ class Scim(unittest.TestCase):
         self.operator("lifecycle", "set", "--keep-leavers", "1s")
         self.addCleanup(self.operator, "lifecycle", "set", "--keep-leavers", "30d")
         okta.set_active(okta.create("retiree"), False)
-        eventually("it is on record", lambda: "RETIRED" in self.cluster.lapse("operator", "audit", "query", "--subject", "user:retiree", "--type", "RETIRED", code=None).stdout)
+        eventually("the removal is recorded", lambda: "RETIRED" in self.cluster.lapse("operator", "audit", "query", "--subject", "user:retiree", "--type", "RETIRED", code=None).stdout)
         self.assertNotIn("user:retiree", self.operator("cluster", "roles", "list"))
 
     def test_last_operator_is_not_disabled_and_this_is_reported(self):
@@ -253,7 +253,7 @@ class Scim(unittest.TestCase):
         user = sender.create("operator")
         self.assertEqual(sender.receipts(sender.set_active(user, False))["state"], "last operator")
         self.assertIn("LAST OPERATOR", self.operator("scim", "leavers"))
-        eventually("log and metric say so", lambda: node.metric("lapse_scim_last_operator_accounts") == 1 and "disabled the last operator" in node.log())
+        eventually("the log and the metric report the last operator", lambda: node.metric("lapse_scim_last_operator_accounts") == 1 and "disabled the last operator" in node.log())
         sender.set_active(user, True)
         self.assertNotIn("sub-operator", self.leavers())
 
@@ -308,7 +308,7 @@ class Scim(unittest.TestCase):
         def is_full():
             announce(one)
             return one.at().send("GET", "/Schemas").status == 429
-        eventually("a greedy sender has used up its places", is_full, pause_s=0)
+        eventually("a greedy SCIM client has used all its slots", is_full, pause_s=0)
         for _ in range(400):
             self.enterContext(socket.create_connection(("127.0.0.1", two.port), source_address=("127.0.0.2", 0)))
         for version in ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3:
@@ -345,7 +345,7 @@ class Scim(unittest.TestCase):
             self.addCleanup(connection.close)
             connection.request("POST", "/scim/v2/Users", None, {"Authorization": thief.authorization(), "Content-Length": "1000"})
             return thief.at().send("GET", "/Schemas").status == 429
-        eventually("the thief has all places", is_full, pause_s=0)
+        eventually("the stolen token has used all slots", is_full, pause_s=0)
         entra = thief.at(token=self.operator("scim", "rotate", "stolen", "--now", node=node).strip())
         self.assertEqual(entra.send("POST", "/Users", entra.user("after")).status, 201)
 
@@ -362,7 +362,7 @@ class Scim(unittest.TestCase):
                 paused.callback(other.resume)
             for _ in range(8):
                 pool.submit(okta.at().set_active, user, False)
-            eventually("each has a thread", lambda: threads() == 8)
+            eventually("each request has a thread", lambda: threads() == 8)
             self.assertEqual(node.kill(signal.SIGTERM), 0)
         node.start()
         self.cluster.wait_ready()
@@ -378,7 +378,7 @@ class Scim(unittest.TestCase):
         for new, old in zip(self.cluster.pki.files("renewed")[:2], self.cluster.pki.files(f"node{node.id}")):
             new.replace(old)
         node.process.send_signal(signal.SIGHUP)
-        eventually("the port shows the new certificate", lambda: shown() != before)
+        eventually("the port presents the new certificate", lambda: shown() != before)
 
 
 if __name__ == "__main__":

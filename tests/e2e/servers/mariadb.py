@@ -39,7 +39,7 @@ class Mariadb:
             with open(self.log_path, "ab") as log:
                 self.process = subprocess.Popen(["/usr/sbin/mariadbd", "--no-defaults", *self.places, f"--socket={self.socket}", *self.settings],
                                                 stdin=subprocess.DEVNULL, stdout=log, stderr=log, cwd=self.dir, **self.user)
-            harness.eventually("MariaDB answers", self._answers)
+            harness.eventually("MariaDB responds", self._answers)
             return self
         except BaseException:
             self.__exit__(*sys.exc_info())

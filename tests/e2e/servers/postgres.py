@@ -159,7 +159,7 @@ class Postgres:
         with open(self.log_path, "ab") as log:
             self.process = subprocess.Popen([self.programs / "postgres", "-D", self.data], stdin=subprocess.DEVNULL, stdout=log, stderr=log,
                                             cwd=self.dir, **unprivileged())
-        harness.eventually("PostgreSQL answers", self._answers)
+        harness.eventually("PostgreSQL responds", self._answers)
         return self
 
     def _answers(self):
@@ -235,8 +235,8 @@ class Standby(Postgres):
     def __enter__(self):
         super().__enter__()
         # The standby accepts queries before it has connected to its primary.
-        harness.eventually("it follows", lambda: self.sql("SELECT status FROM pg_stat_wal_receiver") == "streaming")
-        harness.eventually("its primary lists it", lambda: self.primary.sql("SELECT 1 FROM pg_stat_replication WHERE state = 'streaming'"))
+        harness.eventually("the standby is streaming", lambda: self.sql("SELECT status FROM pg_stat_wal_receiver") == "streaming")
+        harness.eventually("the primary lists the standby", lambda: self.primary.sql("SELECT 1 FROM pg_stat_replication WHERE state = 'streaming'"))
         return self
 
     def promote(self):

@@ -59,7 +59,7 @@ class Desk(Person):
             address, code = re.fullmatch(r"Open (\S+) and enter the code (\S+)\n", login.stdout.readline()).groups()
             self.browser.get(address)
             self.browser.find_element("css selector", "input[name=user_code]").send_keys(code)
-            eventually("they are through the provider's pages", lambda: login.poll() is not None or self.goes_on(provider), pause_s=0.2)
+            eventually("the user has completed the provider's pages", lambda: login.poll() is not None or self.goes_on(provider), pause_s=0.2)
             return login.communicate(timeout=WAIT_TIMEOUT_S)[0]
         finally:
             login.kill()
@@ -78,7 +78,7 @@ class Desk(Person):
             eventually("a browser opens", lambda: address.exists() or login.poll() is not None)
             assert login.poll() is None, login.stdout.read()
             self.browser.get(address.read_text())
-            eventually("they are through the provider's pages", lambda: login.poll() is not None or self.goes_on(provider), pause_s=0.2)
+            eventually("the user has completed the provider's pages", lambda: login.poll() is not None or self.goes_on(provider), pause_s=0.2)
             said = login.communicate(timeout=WAIT_TIMEOUT_S)[0]
         finally:
             login.kill()

@@ -40,7 +40,7 @@ class Glewlwyd(Process):
     def __enter__(self):
         self.write()
         self.start()
-        eventually("glewlwyd answers", self.answers)
+        eventually("glewlwyd responds", self.answers)
         self.ask("POST", "auth", username="admin", password="password")
         self.set_up()
         return self

@@ -23,7 +23,7 @@ class OidcProvider(Process):
     def __enter__(self):
         self.write()
         self.start()
-        eventually("oidc-provider answers", self.answers)
+        eventually("oidc-provider responds", self.answers)
         return self
 
     def __exit__(self, kind, *_):

@@ -68,7 +68,7 @@ class Story(unittest.TestCase):
                                         port=free_ports(1)[0], resource=RESOURCE, socket=self.server.socket))
         proxy = Process("proxy", self.dir, LAPSE, "proxy", "--config", file).start()
         self.addCleanup(proxy.stop, signal.SIGINT)
-        eventually("the proxy is there", lambda: "orders" in self.cluster.said("operator", "points"))
+        eventually("the proxy is registered", lambda: "orders" in self.cluster.said("operator", "points"))
 
     def shown(self, name):
         """Returns the login options for a user who already has a certificate."""
@@ -83,10 +83,10 @@ class Story(unittest.TestCase):
         return json.loads(desk.lapse("logins", "--output", "json").splitlines()[-1]).get("groups", [])
 
     def ended(self, session):
-        eventually("its server process is gone", lambda: session.pid not in self.server.backends("orders_read"))
+        eventually("the backend process has exited", lambda: session.pid not in self.server.backends("orders_read"))
 
     def tell(self, provider, **more):
-        """Applies the issuer document for the provider. `more` has additional fields of the document."""
+        """Runs the scenario with this provider. `more` has additional fields of the issuer document."""
         self.cluster.apply_issuer(provider, certificate="10s", **more)
         for name, groups in {"dev1": [], "dba1": ["dba"]}.items():
             provider.put_person(name, groups)
@@ -107,7 +107,7 @@ class Story(unittest.TestCase):
         dev.log_in_at(provider)
         session = self.enterContext(Connected(dev))
         provider.remove_person("dev1")
-        eventually("the provider's no ends the login", lambda: "log in again" in dev.lapse("whoami", code=None))
+        eventually("the provider's refusal ends the login", lambda: "log in again" in dev.lapse("whoami", code=None))
         self.ended(session)
 
     def stays_open_over_three_renewals(self, desk, session):
@@ -117,13 +117,13 @@ class Story(unittest.TestCase):
             desk.lapse("whoami")
             seen.add(file.read_text())
             return len(seen) == 4
-        eventually("three renewals", renewed, pause_s=0.5)
+        eventually("the certificate is renewed three times", renewed, pause_s=0.5)
         self.assertEqual(session.ask("SELECT current_user"), "orders_read")
 
     def leaves_the_group(self, provider, dev, dba):
         grant = self.request(dev)
         provider.change_groups("dba1", [])
-        eventually("the next renewal brings it", lambda: self.groups(dba) == [])
+        eventually("the next renewal removes the group", lambda: self.groups(dba) == [])
         self.assertIn("approver", dba.lapse("approve", grant, code=None))
         self.assertIn("PENDING", dev.lapse("get", grant))
 
