@@ -61,12 +61,12 @@ may || die "dev1 has no access"
 
 say "An operator's certificate is stolen"
 admin <<'END'
-lapse cluster roles set user:stranger operator --yes --profile oncall
+lapse cluster roles set user:intruder operator --yes --profile oncall
 lapse cluster roles set user:dev1 --remove --profile oncall
 END
 runbook $incidents "An operator's certificate is stolen" | admin
 admin <<'END'
-! lapse cluster roles list | grep stranger
+! lapse cluster roles list | grep intruder
 lapse cluster roles list | grep dev1
 until lapse whoami --profile oncall --timeout 2s 2>&1 | grep 'refused the handshake'; do sleep 0.2; done
 END

@@ -120,7 +120,7 @@ class Terminal:
         os.close(self.fd)
 
 
-@unittest.skipUnless(postgres.programs(), "there is no PostgreSQL server: install postgresql")
+@unittest.skipUnless(postgres.programs(), "PostgreSQL is not installed: install postgresql")
 class Connect(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
@@ -142,7 +142,7 @@ class Connect(unittest.TestCase):
             self.addCleanup(cleanup)
         return process
 
-    def approved(self, *args, resource=RESOURCE, **how):
+    def start_approved(self, *args, resource=RESOURCE, **how):
         process = self.start(*args, resource=resource, **how)
         grant = eventually("the request is pending", lambda: self.cluster.grants("operator", "List", filter={"resource": resource, "states": [1]}).grants)[0].id
         self.cluster.grants("oncall", "Approve", grant_id=grant)
@@ -152,9 +152,9 @@ class Connect(unittest.TestCase):
         return self.cluster.grants("operator", "Get", grant_id=grant).grant.state
 
     def test_psql_logs_in_as_the_action_with_the_callers_certificate_and_its_exit_ends_the_grant(self):
-        process, grant = self.approved("--", "-XAtc", "SELECT current_user, current_database()")
-        said, errors = process.communicate()
-        self.assertEqual((process.returncode, said), (0, f"read|{RESOURCE}\n"), errors)
+        process, grant = self.start_approved("--", "-XAtc", "SELECT current_user, current_database()")
+        output, errors = process.communicate()
+        self.assertEqual((process.returncode, output), (0, f"read|{RESOURCE}\n"), errors)
         self.assertEqual(self.proxy.callers[-1], "spiffe://example.org/user/dev1")
         self.assertEqual(self.state(grant), 6)
 
@@ -166,7 +166,7 @@ class Connect(unittest.TestCase):
 
         for killed in False, True:
             with self.subTest(killed=killed):
-                first, grant = self.approved("--", "-XAtq", stdin=subprocess.PIPE)
+                first, grant = self.start_approved("--", "-XAtq", stdin=subprocess.PIPE)
                 asks(first, "first")
                 second = self.start("--", "-XAtq", asks=False, stdin=subprocess.PIPE)
                 asks(second, "second")
@@ -181,15 +181,15 @@ class Connect(unittest.TestCase):
 
     def test_connection_is_retried_while_the_proxy_lacks_the_grant(self):
         self.proxy.behind = 1
-        process, _ = self.approved("--", "-XAtc", "SELECT 'in'")
+        process, _ = self.start_approved("--", "-XAtc", "SELECT 'in'")
         self.assertEqual(process.communicate()[0], "in\n")
         self.assertEqual(self.proxy.behind, 0)
 
-    def lapse_proxy(self):
+    def start_lapse_proxy(self):
         """Starts a real `lapse proxy` for db/real."""
-        certificate, key, authorities = self.cluster.pki.files("proxy1")
+        certificate, key, ca_file = self.cluster.pki.files("proxy1")
         port, path = free_ports(1)[0], self.cluster.dir / "proxy.conf"
-        path.write_text(f"[cluster]\nendpoints = {self.cluster.nodes[0].endpoint}\ncertificate = {certificate}\nkey = {key}\nca-file = {authorities}\n"
+        path.write_text(f"[cluster]\nendpoints = {self.cluster.nodes[0].endpoint}\ncertificate = {certificate}\nkey = {key}\nca-file = {ca_file}\n"
                         f"[point]\nid = real\n[proxy]\nlisten = 127.0.0.1:{port}\naddress = postgresql://127.0.0.1:{port}\n"
                         f"[database orders]\nresource = db/real\nserver = unix:{self.server.socket}\ndatabase = postgres\nrole.read = read\n")
         proxy = Process("proxy", self.cluster.dir, LAPSE, "proxy", "--config", path).start()
@@ -198,8 +198,8 @@ class Connect(unittest.TestCase):
         eventually("the proxy is registered", lambda: "real" in [point.id for point in points()])
 
     def test_revocation_through_lapse_proxy_returns_after_the_backend_has_exited(self):
-        self.lapse_proxy()
-        process, grant = self.approved("--", "-XAtqc", "SELECT pg_sleep(1000)", resource="db/real")
+        self.start_lapse_proxy()
+        process, grant = self.start_approved("--", "-XAtqc", "SELECT pg_sleep(1000)", resource="db/real")
         session = f"SELECT pid FROM pg_stat_activity WHERE application_name LIKE 'lapse:{grant}:%'"
         eventually("psql is connected", lambda: self.server.sql(session))
         self.cluster.grants("operator", "Revoke", grant_id=grant, reason="laptop lost", wait=2)
@@ -208,26 +208,26 @@ class Connect(unittest.TestCase):
 
     def test_other_database_or_user_is_rejected_with_the_correct_command(self):
         """A client is never connected to a database other than the one it names. Otherwise a cleanup meant for "staging" could run in production."""
-        self.lapse_proxy()
-        process, told, grant = self.listening(resource="db/real")
+        self.start_lapse_proxy()
+        process, reported, grant = self.listening(resource="db/real")
         account = pwd.getpwuid(os.geteuid()).pw_name
         for place in ("user=read", f"user={account}", "user=read dbname=db/real", "user=read dbname=orders", f"user={account} dbname=orders"):
             with self.subTest(place):
-                self.assertEqual(self.client(told, place=place).stdout, "read\n")
+                self.assertEqual(self.client(reported, place=place).stdout, "read\n")
         for place, command in (("user=read dbname=staging", "lapse connect db/staging --action read"), ("user=read dbname=db/other", "lapse connect db/other --action read"),
                                ("user=write", "lapse connect db/real --action write")):
             with self.subTest(place):
-                refused = self.client(told, place=place)
+                refused = self.client(reported, place=place)
                 self.assertEqual((refused.returncode, refused.stdout), (2, ""))
                 self.assertIn(command, refused.stderr)
-        self.assertIn("not the password", self.client(told, "x", place="user=write").stderr)
+        self.assertIn("not the password", self.client(reported, "x", place="user=write").stderr)
 
         typed = "\\c staging\n\\c - write\n\\c orders\nSELECT 'in ' || :'DBNAME';\n"
         for arguments in ["staging"], ["-d", "staging"], ["-U", "write"]:
             with self.subTest(arguments):
                 refused = self.start("--", "-XAtqc", "SELECT 1", *arguments, asks=False, resource="db/real")
-                said, errors = refused.communicate()
-                self.assertEqual((refused.returncode, said), (2, ""))
+                output, errors = refused.communicate()
+                self.assertEqual((refused.returncode, output), (2, ""))
                 self.assertIn("lapse connect db/", errors)
         with Terminal(LAPSE, "connect", "db/real", "--action", "read", "--", "-XAtqP", "pager=off", env=self.cluster.environment("dev1")) as terminal:
             terminal.types(typed)
@@ -239,14 +239,14 @@ class Connect(unittest.TestCase):
         self.cluster.grants("dev1", "Complete", grant_id=grant)
 
     def test_exit_code_of_psql_and_large_transfers_pass_through(self):
-        process, _ = self.approved("--", "-XAtqv", "ON_ERROR_STOP=1", stdin=subprocess.PIPE)
+        process, _ = self.start_approved("--", "-XAtqv", "ON_ERROR_STOP=1", stdin=subprocess.PIPE)
         rows = "".join(f"{i:0100}\n" for i in range(100_000))
-        said, errors = process.communicate(f"CREATE TEMP TABLE t (a text);\nCOPY t FROM STDIN;\n{rows}\\.\nCOPY t TO STDOUT;\nSELECT 1/0;\n")
+        output, errors = process.communicate(f"CREATE TEMP TABLE t (a text);\nCOPY t FROM STDIN;\n{rows}\\.\nCOPY t TO STDOUT;\nSELECT 1/0;\n")
         self.assertEqual(process.returncode, 3, errors)
-        self.assertEqual(said, rows)
+        self.assertEqual(output, rows)
 
     def test_revocation_terminates_psql_and_prints_the_reason(self):
-        process, grant = self.approved("--", "-XAtqc", "SELECT pg_sleep(1000)")
+        process, grant = self.start_approved("--", "-XAtqc", "SELECT pg_sleep(1000)")
         eventually("psql is connected", lambda: self.server.backends("read"))
         self.cluster.grants("operator", "Revoke", grant_id=grant, reason="laptop lost")
         self.assertIn("laptop lost", process.communicate()[1])
@@ -275,17 +275,17 @@ class Connect(unittest.TestCase):
                               env={**os.environ, "PGPASSWORD": password or listening["password"]}, capture_output=True, text=True, timeout=WAIT_TIMEOUT_S)
 
     def test_other_clients_connect_with_the_printed_password_until_ctrl_c(self):
-        process, told, grant = self.listening()
+        process, reported, grant = self.listening()
         for host in "localhost", "127.0.0.1", "::1":
             if host != "::1" or socket.has_dualstack_ipv6():
-                self.assertEqual(self.client(told, host=host).stdout, "read\n", host)
+                self.assertEqual(self.client(reported, host=host).stdout, "read\n", host)
         callers = len(self.proxy.callers)
-        for wrong in "x", told["password"][:-1], told["password"] + "x":
-            self.assertIn("not the password", self.client(told, wrong).stderr)
+        for wrong in "x", reported["password"][:-1], reported["password"] + "x":
+            self.assertIn("not the password", self.client(reported, wrong).stderr)
         self.assertEqual(len(self.proxy.callers), callers, "a connection with a wrong password reached the proxy")
         process.send_signal(signal.SIGINT)
         self.assertEqual(process.wait(WAIT_TIMEOUT_S), 0)
-        self.assertNotEqual(self.client(told).returncode, 0)
+        self.assertNotEqual(self.client(reported).returncode, 0)
         self.assertEqual(self.state(grant), 3, "a grant that existed before the command must stay active")
         self.cluster.grants("dev1", "Complete", grant_id=grant)
 

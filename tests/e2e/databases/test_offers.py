@@ -32,7 +32,7 @@ rules:
 """
 
 
-@unittest.skipUnless(postgres.programs(), "there is no PostgreSQL server: install postgresql")
+@unittest.skipUnless(postgres.programs(), "PostgreSQL is not installed: install postgresql")
 class Offers(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
@@ -51,10 +51,10 @@ class Offers(unittest.TestCase):
 
     @classmethod
     def configure(cls, more=""):
-        certificate, key, authorities = cls.cluster.pki.files("proxy1")
+        certificate, key, ca_file = cls.cluster.pki.files("proxy1")
         server = f"server = unix:{cls.server.socket}\ndatabase = postgres\nrole.read = read\n"
         (cls.cluster.dir / "proxy.conf").write_text(
-            f"[cluster]\nendpoints = {cls.cluster.nodes[0].endpoint}\ncertificate = {certificate}\nkey = {key}\nca-file = {authorities}\n"
+            f"[cluster]\nendpoints = {cls.cluster.nodes[0].endpoint}\ncertificate = {certificate}\nkey = {key}\nca-file = {ca_file}\n"
             f"[point]\nid = orders\n[proxy]\nlisten = 127.0.0.1:{cls.port}\naddress = postgresql://127.0.0.1:{cls.port}\n"
             f"[database merger]\nresource = db/secret/merger\n{server}[database orders]\nresource = {ORDERS}\n{server}role.write = read\n{more}")
 
@@ -149,7 +149,7 @@ class Offers(unittest.TestCase):
                 with self.subTest(shell=shell, line=line):  # Completion may time out on a busy machine.
                     self.assertEqual(eventually("the shell offers completions", lambda: self.completed(shell, line)), expected)
 
-    @unittest.skipUnless(shutil.which("zsh"), "there is no zsh: install it")
+    @unittest.skipUnless(shutil.which("zsh"), "zsh is not installed: install it")
     def test_zsh_completes_at_its_prompt(self):
         with Terminal("zsh", "-f", env=self.cluster.environment("dev2")) as terminal:
             terminal.types("autoload -U compinit; compinit -D -u; source <(lapse completion zsh); echo ready$?\n")
@@ -158,8 +158,8 @@ class Offers(unittest.TestCase):
             def completes():
                 terminal.types("\x15lapse connect db/s\t\x01echo \x05 done$((1+1))\n")
                 terminal.shows("done2")
-                said, terminal.said = terminal.said, ""
-                return "db/secret/merger" in said
+                output, terminal.said = terminal.said, ""
+                return "db/secret/merger" in output
             eventually("zsh completes the line", completes)
 
     def test_completion_times_out_silently_when_the_cluster_hangs(self):

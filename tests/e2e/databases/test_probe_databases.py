@@ -24,22 +24,22 @@ from test_provisioner import OnMariadb  # noqa: E402
 from test_proxy import RESOURCE, ProxyCase  # noqa: E402
 
 
-class Finds:
-    def finds(self, code, *words, **doors):
-        found, said = Prober(self.cluster, doors).once()
-        self.assertEqual(found, code, said)
+class ProbeAssertions:
+    def assert_finds(self, code, *words, **targets):
+        found, output = Prober(self.cluster, targets).once()
+        self.assertEqual(found, code, output)
         for word in words:
-            self.assertIn(word, said)
+            self.assertIn(word, output)
 
-    def raises_no_alarm(self, **doors):
-        prober = Prober(self.cluster, {name: {**door, "max-delay-ms": 3000} for name, door in doors.items()}).start()
+    def raises_no_alarm(self, **targets):
+        prober = Prober(self.cluster, {name: {**probe_target, "max-delay-ms": 3000} for name, probe_target in targets.items()}).start()
         self.addCleanup(prober.stop)
         prober.raises_no_alarm(self, rounds(4, 100))
         self.assertEqual(prober.stop(), 0)
 
 
-class BehindTheProxy(Finds, ProxyCase):
-    def door(self, **more):
+class BehindTheProxy(ProbeAssertions, ProxyCase):
+    def probe_target(self, **more):
         return {"kind": "postgresql", "resource": RESOURCE, "action": "read",
                 "server": f"host=127.0.0.1 port={self.proxy.port} user=read dbname=orders sslmode=verify-ca", **more}
 
@@ -48,27 +48,27 @@ class BehindTheProxy(Finds, ProxyCase):
         self.server.set_hba("local all all trust\n")
         self.server.reload()
         eventually("the server has the new pg_hba.conf", lambda: self.server.sql("SELECT count(*) FROM pg_hba_file_rules") == "1")
-        self.finds(RIGHT, "orders: OK", orders=self.door(**past))
+        self.assert_finds(RIGHT, "orders: OK", orders=self.probe_target(**past))
         self.server.set_hba(TRUST)
         self.server.reload()
         eventually("the server has the new pg_hba.conf", lambda: self.server.sql("SELECT count(*) FROM pg_hba_file_rules") == "2")
-        self.finds(FAULT, "orders: FAULT: past-the-proxy is accessible without a grant", orders=self.door(**past))
+        self.assert_finds(FAULT, "orders: FAULT: past-the-proxy is accessible without a grant", orders=self.probe_target(**past))
 
     def test_probe_reports_that_it_cannot_start_a_background_statement(self):
         self.server.sql("ALTER ROLE orders_read CONNECTION LIMIT 1")
         self.addCleanup(self.server.sql, "ALTER ROLE orders_read CONNECTION LIMIT -1")
-        self.finds(NOT_KNOWN, "cannot test whether running statements are terminated", "too many connections", orders=self.door(**{"access-ms": 60000}))
+        self.assert_finds(NOT_KNOWN, "cannot test whether running statements are terminated", "too many connections", orders=self.probe_target(**{"access-ms": 60000}))
 
     def test_probe_reports_that_it_cannot_observe_statements(self):
         self.server.sql("REVOKE SELECT ON pg_catalog.pg_locks FROM PUBLIC")
         self.addCleanup(self.server.sql, "GRANT SELECT ON pg_catalog.pg_locks TO PUBLIC")
-        self.finds(NOT_KNOWN, "cannot test whether running statements are terminated", "pg_locks", orders=self.door(**{"access-ms": 60000}))
+        self.assert_finds(NOT_KNOWN, "cannot test whether running statements are terminated", "pg_locks", orders=self.probe_target(**{"access-ms": 60000}))
 
     def test_no_alarm_while_nodes_are_killed(self):
-        self.raises_no_alarm(orders=self.door())
+        self.raises_no_alarm(orders=self.probe_target())
 
 
-class Gate:
+class AgentProxy:
     """A database proxy that checks access with the agent, as docs/guides/custom-proxies.md describes. It closes client connections, but does not
     cancel running statements."""
 
@@ -110,16 +110,16 @@ class Gate:
             server = socket.socket(socket.AF_UNIX)
             server.connect(str(self.target))
             self.open[name].append(server)
-            back = threading.Thread(target=self.pass_on, args=(server, client, name), daemon=True)
+            back = threading.Thread(target=self.forward, args=(server, client, name), daemon=True)
             back.start()
-            self.pass_on(client, server, name)
+            self.forward(client, server, name)
             back.join()
             server.close()
         client.close()
         del self.open[name]
         self.ask("/v1/connections", {"ended": name})
 
-    def pass_on(self, one, other, name):
+    def forward(self, one, other, name):
         try:
             while data := one.recv(65536):
                 other.sendall(data)
@@ -129,14 +129,14 @@ class Gate:
 
 
 @unittest.skipUnless(programs() and shutil.which("pgbouncer"), "install postgresql and pgbouncer")
-class BehindAPooler(Finds, unittest.TestCase):
+class BehindAPooler(ProbeAssertions, unittest.TestCase):
     def setUp(self):
         self.cluster = self.enterContext(Cluster(nodes=1, settings=LONG_LEASES))
         self.server = self.enterContext(Postgres())
         self.agent_port, = free_ports(1)
-        certificate, key, authorities = self.cluster.pki.files("proxy1")
+        certificate, key, ca_file = self.cluster.pki.files("proxy1")
         config = self.cluster.dir / "agent.conf"
-        config.write_text(f"[cluster]\nendpoints = {self.cluster.nodes[0].endpoint}\ncertificate = {certificate}\nkey = {key}\nca-file = {authorities}\n"
+        config.write_text(f"[cluster]\nendpoints = {self.cluster.nodes[0].endpoint}\ncertificate = {certificate}\nkey = {key}\nca-file = {ca_file}\n"
                           f"[point]\nid = gate\nscope = db/pool/*\ntermination = sessions\nstate-directory = {self.cluster.dir}/agent\n[http]\nlisten = 127.0.0.1:{self.agent_port}\n")
         agent = Process("agent", self.cluster.dir, LAPSE, "agent", "--config", config).start()
         self.addCleanup(agent.stop)
@@ -155,24 +155,24 @@ class BehindAPooler(Finds, unittest.TestCase):
         return directory / ".s.PGSQL.5432"
 
     def test_statement_that_pgbouncer_leaves_running_is_detected_in_the_next_round(self):
-        gate = Gate(self.agent_port, self.pooler())
-        door = {"kind": "postgresql", "resource": "db/pool/orders", "action": "read", "bound": "no", "refused": "server closed the connection",
+        gate = AgentProxy(self.agent_port, self.pooler())
+        probe_target = {"kind": "postgresql", "resource": "db/pool/orders", "action": "read", "bound": "no", "refused": "server closed the connection",
                 "server": f"host=127.0.0.1 port={gate.port} user=postgres dbname=postgres sslmode=disable gssencmode=disable"}
-        self.finds(RIGHT, orders=door)
-        self.finds(FAULT, "orders: FAULT: a statement is still running on the server after its grant was revoked or expired", orders=door)
+        self.assert_finds(RIGHT, orders=probe_target)
+        self.assert_finds(FAULT, "orders: FAULT: a statement is still running on the server after its grant was revoked or expired", orders=probe_target)
 
 
 @unittest.skipUnless(is_installed(), "MariaDB is not installed: install mariadb-server")
-class AtMariadb(Finds, OnMariadb):
+class ProbeOnMariadb(ProbeAssertions, OnMariadb):
     def test_role_without_a_grant_is_detected(self):
         self.server.sql("CREATE USER probe ACCOUNT LOCK")
         options = self.cluster.dir / "probe.cnf"
         options.write_text(f"[lapse]\nsocket = {self.server.socket}\nuser = probe\n")
-        door = {"kind": "mariadb", "resource": self.resource, "action": "read", "server": options, "query": "SELECT COUNT(*) FROM orders.lines"}
-        self.finds(RIGHT, stock=door)
-        self.raises_no_alarm(stock=door)
+        probe_target = {"kind": "mariadb", "resource": self.resource, "action": "read", "server": options, "query": "SELECT COUNT(*) FROM orders.lines"}
+        self.assert_finds(RIGHT, stock=probe_target)
+        self.raises_no_alarm(stock=probe_target)
         self.server.sql("ALTER USER probe ACCOUNT UNLOCK; GRANT SELECT ON orders.* TO probe")
-        self.finds(FAULT, "stock: FAULT: the target is accessible without a grant", stock=door)
+        self.assert_finds(FAULT, "stock: FAULT: the target is accessible without a grant", stock=probe_target)
 
 
 if __name__ == "__main__":

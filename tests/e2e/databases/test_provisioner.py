@@ -54,9 +54,9 @@ def exceed_exposure_grants(cluster, resource):
         cluster.request_active(resource=resource, subject=principal("dev2"), actions=["connect"])
 
 
-def starts_its_own(test):
+def starts_own_provisioner(test):
     """Marks a test that starts its own provisioner with different settings."""
-    test.starts_its_own = True
+    test.starts_own_provisioner = True
     return test
 
 
@@ -71,7 +71,7 @@ class OnPostgresql(unittest.TestCase):
 
     def setUp(self):
         self.grants = []
-        if not hasattr(getattr(self, self._testMethodName), "starts_its_own"):
+        if not hasattr(getattr(self, self._testMethodName), "starts_own_provisioner"):
             self.provisioner = self.start_provisioner("orders")
 
     def start_provisioner(self, name, more="", lease_ms=60000, server=None):
@@ -94,7 +94,7 @@ role.write = orders_write
         eventually("dev1 has no role", lambda: not self.has_role("dev1", "orders_read") and not self.has_role("dev1", "orders_write"))
         self.provisioner.stop()
 
-    def gets_in(self, user):
+    def can_connect(self, user):
         return self.server.psql(user, "SELECT 1", "orders").returncode == 0
 
     def grant(self, action="read", **fields):
@@ -110,14 +110,14 @@ role.write = orders_write
         return self.cluster.lapse("operator", "revoke", grant.id, "--reason", "over", "--until", until, code=code)
 
     def test_revocation_closes_only_the_subjects_connections_before_it_returns(self):
-        self.assertFalse(self.gets_in("dev1"), "the user must not be able to connect without a grant")
+        self.assertFalse(self.can_connect("dev1"), "the user must not be able to connect without a grant")
         began = self.server.started_at()
         grant = self.grant()
         with self.server.session("app", "orders") as others, self.server.session("dev1", "orders") as idle, self.server.session("dev1", "orders") as busy:
             busy.send("SELECT pg_sleep(600)")
             self.revoke(grant)
             self.assertEqual(self.server.backends("dev1"), [])
-            self.assertFalse(self.gets_in("dev1"))
+            self.assertFalse(self.can_connect("dev1"))
             self.assertIn("terminating connection due to administrator command", busy.wait_ended() + idle.wait_ended())
             self.assertEqual(others.ask("SELECT 'still here'"), "still here")
         self.assertEqual(self.server.started_at(), began)
@@ -145,7 +145,7 @@ role.write = orders_write
             self.assertIn("out of shared memory", self.server.psql("app", "select 1", "orders").stderr)
             self.revoke(grant)
             self.assertEqual(self.server.backends("dev1"), [])
-            self.assertFalse(self.gets_in("dev1"))
+            self.assertFalse(self.can_connect("dev1"))
 
     def test_lock_holding_connection_blocks_nothing_and_closes_with_the_last_role(self):
         keeps = "SELECT count(*) FROM pg_stat_activity WHERE application_name = 'lapse provisioner' AND state = 'idle in transaction' AND backend_xmin IS NULL"
@@ -160,9 +160,9 @@ role.write = orders_write
     def test_the_second_of_two_grants_keeps_the_role(self):
         first, second = self.grant(), self.grant()
         self.revoke(first)
-        self.assertTrue(self.gets_in("dev1"))
+        self.assertTrue(self.can_connect("dev1"))
         self.revoke(second)
-        self.assertFalse(self.gets_in("dev1"))
+        self.assertFalse(self.can_connect("dev1"))
 
     def test_terminating_one_session_leaves_its_grant_active(self):
         self.grant()
@@ -171,7 +171,7 @@ role.write = orders_write
             self.cluster.lapse("operator", "sessions", "terminate", number, "--reason", "it blocks the others")
             self.assertEqual(self.server.backends("dev1"), [])
             session.wait_ended()
-        self.assertTrue(self.gets_in("dev1"))
+        self.assertTrue(self.can_connect("dev1"))
 
     def test_revoking_one_of_two_roles_closes_connections_and_keeps_the_other_role(self):
         writes, _ = self.grant("write"), self.grant("read")
@@ -180,32 +180,32 @@ role.write = orders_write
             self.revoke(writes)
             self.assertFalse(self.has_role("dev1", "orders_write"))
             self.assertIn("terminating connection", session.wait_ended())
-        self.assertTrue(self.gets_in("dev1"))
+        self.assertTrue(self.can_connect("dev1"))
 
     def test_grant_expires_at_its_deadline(self):
         self.cluster.request_active(resource=self.resource, actions=["read"], duration_ms=4000)
         eventually("the grant has expired", lambda: "detail=EXPIRED" in self.provisioner.log())
-        self.assertFalse(self.gets_in("dev1"))
+        self.assertFalse(self.can_connect("dev1"))
 
     def test_lock_removes_the_role_until_it_is_lifted(self):
         self.grant()
         self.cluster.lapse("operator", "lock", "subject", "user:dev1", "--reason", "laptop lost")
-        self.assertFalse(self.gets_in("dev1"))
+        self.assertFalse(self.can_connect("dev1"))
         self.cluster.lapse("operator", "unlock", "subject:user:dev1")
-        eventually("dev1 can connect", lambda: self.gets_in("dev1"))
+        eventually("dev1 can connect", lambda: self.can_connect("dev1"))
 
-    @starts_its_own
+    @starts_own_provisioner
     def test_all_roles_are_removed_when_the_lease_expires(self):
         self.provisioner = self.start_provisioner("silence", lease_ms=3000)
         self.grant()
         with self.server.session("dev1", "orders") as session:
             self.cluster.nodes[0].pause()
             session.wait_ended()
-            self.assertFalse(self.gets_in("dev1"))
+            self.assertFalse(self.can_connect("dev1"))
         self.cluster.nodes[0].resume()
-        eventually("dev1 can connect again", lambda: self.gets_in("dev1"))
+        eventually("dev1 can connect again", lambda: self.can_connect("dev1"))
 
-    @starts_its_own
+    @starts_own_provisioner
     def test_restarted_provisioner_enforces_the_revocations_that_it_missed(self):
         self.provisioner = self.start_provisioner("payments")
         grant = self.grant()
@@ -215,10 +215,10 @@ role.write = orders_write
             self.assertEqual(session.ask("SELECT 1"), "1", "no provisioner was running to terminate the session")
             self.provisioner.start()
             session.wait_ended()
-        self.assertFalse(self.gets_in("dev1"))
+        self.assertFalse(self.can_connect("dev1"))
         self.assertIn("revoking a database role that no active grant allows", self.provisioner.log())
 
-    @starts_its_own
+    @starts_own_provisioner
     def test_dedicated_account_cannot_log_in_without_a_grant(self):
         self.server.sql("ALTER ROLE lapse_provisioner CREATEROLE; ALTER ROLE dev1 NOLOGIN")
         self.provisioner = self.start_provisioner("logins", "login = yes")
@@ -239,8 +239,8 @@ role.write = orders_write
         grant = self.grant()
         self.server.sql("ALTER ROLE dev1 SUPERUSER")  # Only a superuser can terminate a superuser's connections.
         with self.server.session("dev1", "orders") as session:
-            said = self.revoke(grant, code=CONFLICT).stderr
-            self.assertIn("orders", said)
+            output = self.revoke(grant, code=CONFLICT).stderr
+            self.assertIn("orders", output)
             self.assertEqual(session.ask("SELECT 1"), "1")
             self.server.sql("ALTER ROLE dev1 NOSUPERUSER")
             session.wait_ended()  # The provisioner retries the termination.
@@ -254,7 +254,7 @@ role.write = orders_write
         wait_enforced(self.cluster, grant)
         self.assertFalse(self.has_role("dev1", "orders_read"))
 
-    @starts_its_own
+    @starts_own_provisioner
     def test_G5_only_a_successor_with_the_same_resource_server_and_role_resolves_an_absence(self):
         other = self.enterContext(Postgres())
         other.sql("CREATE DATABASE orders")
@@ -274,13 +274,13 @@ role.write = orders_write
             with self.subTest(changed):
                 restart(text)
                 self.revoke(grants[changed], code=ABSENT)
-                self.assertTrue(self.gets_in("dev1"))
+                self.assertTrue(self.can_connect("dev1"))
         restart(original)
         for grant in grants.values():
             wait_enforced(self.cluster, grant)
-        self.assertFalse(self.gets_in("dev1"))
+        self.assertFalse(self.can_connect("dev1"))
 
-    @starts_its_own
+    @starts_own_provisioner
     def test_G5_a_second_grant_of_the_role_is_an_exposure_across_a_restart_until_it_is_removed(self):
         self.provisioner = self.start_provisioner("regranted")
         grant = self.grant()
@@ -299,7 +299,7 @@ role.write = orders_write
             wait_enforced(self.cluster, grant)
             self.assertEqual(self.server.backends("dev1"), [])
 
-    @starts_its_own
+    @starts_own_provisioner
     def test_G5_access_that_a_scan_could_not_terminate_is_an_exposure_across_a_second_restart(self):
         self.provisioner = self.start_provisioner("twice").wait_settled()
         grant, unrelated = self.grant(), self.cluster.request_active(resource=self.resource, actions=["read"], subject=principal("dev2"))
@@ -318,7 +318,7 @@ role.write = orders_write
         self.server.sql("DROP ROLE deputy")
         wait_enforced(self.cluster, grant)
 
-    @starts_its_own
+    @starts_own_provisioner
     def test_G5_a_scan_terminates_the_connections_of_a_role_that_was_revoked_by_hand(self):
         self.provisioner = self.start_provisioner("manual").wait_settled()
         grant, refused = self.grant(), self.cluster.request_active(resource=self.resource, actions=["read"], subject="user:app")
@@ -334,7 +334,7 @@ role.write = orders_write
             self.assertEqual(application.ask("SELECT 1"), "1")
         wait_enforced(self.cluster, refused)
 
-    @starts_its_own
+    @starts_own_provisioner
     def test_G5_a_scan_for_a_widened_exposure_terminates_the_connections_of_an_unlisted_role(self):
         self.provisioner = self.start_provisioner("widened").wait_settled()
         exceed_exposure_grants(self.cluster, self.resource)
@@ -350,7 +350,7 @@ role.write = orders_write
             self.assertEqual(self.server.backends("dev1"), [])
             self.assertEqual(application.ask("SELECT 1"), "1")
 
-    @starts_its_own
+    @starts_own_provisioner
     def test_G5_a_scan_finds_a_second_grant_of_a_role_that_the_absent_instance_has_revoked(self):
         self.provisioner = self.start_provisioner("unreported").wait_settled()
         grant = self.grant()
@@ -368,7 +368,7 @@ role.write = orders_write
             wait_enforced(self.cluster, grant)
             self.assertEqual(self.server.backends("dev1"), [])
 
-    @starts_its_own
+    @starts_own_provisioner
     def test_G5_an_old_connection_of_a_possible_application_is_an_exposure_and_is_not_terminated(self):
         self.provisioner = self.start_provisioner("lookalike").wait_settled()
         grant = self.grant()
@@ -392,7 +392,7 @@ role.write = orders_write
                 wait_enforced(self.cluster, grant)
                 self.assertEqual(new.ask("SELECT 1"), "1")
 
-    @starts_its_own
+    @starts_own_provisioner
     def test_G5_a_locked_provisioner_removes_its_roles_and_a_replaced_one_keeps_them(self):
         self.cluster = self.enterContext(Cluster(nodes=1, settings=LONG_LEASES))  # the exposure would match other tests' locks
         replaced = self.start_provisioner("locked")
@@ -419,10 +419,10 @@ role.write = orders_write
             self.assertIn("of a dropped account may still use the role", self.revoke(grant, code=CONFLICT).stderr)
         wait_enforced(self.cluster, grant)
 
-    def conflict(self, grant, reason):
+    def assert_conflict(self, grant, reason):
         """Revokes the grant. Access must be denied, and the revocation must report `reason` as the cause of its incomplete enforcement."""
         self.assertIn(reason, self.revoke(grant, code=CONFLICT).stderr)
-        self.assertFalse(self.gets_in("dev1"))
+        self.assertFalse(self.can_connect("dev1"))
 
     def test_standby_sessions_are_terminated_if_configured_and_otherwise_reported(self):
         with Standby(self.server) as standby:
@@ -430,7 +430,7 @@ role.write = orders_write
             grant = self.grant()
             eventually("the role is replicated to the standby", lambda: standby.psql("dev1", "SELECT 1", "orders").returncode == 0)
             with standby.session("dev1", "orders") as session:
-                self.conflict(grant, "the standby walreceiver (127.0.0.1) is not managed by the provisioner")
+                self.assert_conflict(grant, "the standby walreceiver (127.0.0.1) is not managed by the provisioner")
                 self.assertEqual(session.ask("SELECT 1"), "1")
             self.provisioner.stop()
             self.provisioner = self.start_provisioner("copies", f"server.walreceiver = {standby.conninfo('lapse_provisioner', 'orders')}")
@@ -444,7 +444,7 @@ role.write = orders_write
             self.assertNotEqual(standby.psql("dev1", "SELECT 1", "orders").returncode, 0)
             standby.stop()
             self.assertIn("copies: server.walreceiver: PostgreSQL: connection", self.provisioner.check()[0])
-            self.conflict(self.grant(), "the server walreceiver is unreachable")
+            self.assert_conflict(self.grant(), "the server walreceiver is unreachable")
             standby.start()
             self.fail_over_to(standby)
 
@@ -475,8 +475,8 @@ role.write = orders_write
             stream.send_feedback(force=True)  # Like pg_receivewal, the client reports that it has replayed nothing.
             eventually("the client is no longer reported as a standby", lambda: "newcomer" not in self.provisioner.check()[0])
 
-    @unittest.skipUnless(shutil.which("pgbouncer"), "there is no PgBouncer: install pgbouncer")
-    @starts_its_own
+    @unittest.skipUnless(shutil.which("pgbouncer"), "PgBouncer is not installed: install pgbouncer")
+    @starts_own_provisioner
     def test_pooler_in_front_of_the_server_is_reported(self):
         directory = private_directory("lapse-pooler-", unprivileged())
         self.addCleanup(shutil.rmtree, directory)
@@ -489,14 +489,14 @@ role.write = orders_write
         eventually("PgBouncer is listening", lambda: (directory / ".s.PGSQL.5432").exists())
         self.provisioner = self.start_provisioner("pooler", server=f"host={directory} port=5432 user=lapse_provisioner dbname=orders")
         self.assertIn("there is a connection pooler in between", self.provisioner.check()[0])
-        self.conflict(self.grant(), "there is a connection pooler in between")
+        self.assert_conflict(self.grant(), "there is a connection pooler in between")
 
     def test_role_that_can_log_in_directly_prevents_an_enforced_outcome(self):
         self.server.sql("ALTER ROLE orders_read LOGIN")
         self.addCleanup(self.server.sql, "ALTER ROLE orders_read NOLOGIN")
         self.assertIn("any former member of the role orders_read may be able to log in as that role: ALTER ROLE orders_read NOLOGIN", self.provisioner.check()[0])
         grant = self.grant()
-        self.conflict(grant, "may be able to log in as that role")
+        self.assert_conflict(grant, "may be able to log in as that role")
         self.server.sql("ALTER ROLE orders_read VALID UNTIL '1970-01-01'")  # This invalidates any password of the role.
         wait_enforced(self.cluster, grant)
         self.assertEqual(self.provisioner.check()[1], 0)
@@ -505,11 +505,11 @@ role.write = orders_write
         grant = self.grant("write")
         with self.server.session("dev1", "orders") as session:
             session.ask("SET ROLE orders_write; BEGIN; SELECT pg_advisory_xact_lock(1); PREPARE TRANSACTION 'order 4711'")
-        self.conflict(grant, "the prepared transaction 'order 4711'")
+        self.assert_conflict(grant, "the prepared transaction 'order 4711'")
         self.server.sql("ROLLBACK PREPARED 'order 4711'", "orders")
         wait_enforced(self.cluster, grant)
 
-    @starts_its_own
+    @starts_own_provisioner
     def test_access_that_persists_without_a_connection_is_reported(self):
         """dev1 owns a schema."""
         self.server.sql("CREATE SCHEMA dev1 AUTHORIZATION dev1; GRANT CONNECT ON DATABASE orders TO dev1; CREATE TABLE ledger (id INT); ALTER TABLE ledger OWNER TO orders_write; "
@@ -545,7 +545,7 @@ role.write = orders_write
             self.assertEqual(application.ask("SELECT 'the shop works'"), "the shop works")
             self.assertFalse(self.has_role("app", "orders_read"))
 
-    @starts_its_own
+    @starts_own_provisioner
     def test_people_role_selects_the_managed_accounts(self):
         self.server.sql("CREATE ROLE staff")
         self.provisioner = self.start_provisioner("people", "people-role = staff")
@@ -564,11 +564,11 @@ role.write = orders_write
                   "account.NAME = user:NAME to [database orders], or see people-role in lapse-provisioner(5)\n")
         self.assertEqual(self.provisioner.check(), (others + "the configuration is valid, and the servers are ready\n", 0))
         self.server.sql("REVOKE pg_signal_backend, pg_read_all_stats FROM lapse_provisioner; REVOKE ADMIN OPTION FOR orders_read FROM lapse_provisioner; GRANT orders_write TO app")
-        said, code = self.provisioner.check()
-        for line in said.replace(others, "").splitlines():
+        output, code = self.provisioner.check()
+        for line in output.replace(others, "").splitlines():
             self.server.sql(line.split(": ")[-1])  # Runs the SQL exactly as it is printed.
         self.assertEqual(self.provisioner.check()[1], 0)
-        self.assertEqual(said.replace(others, "").splitlines(), [
+        self.assertEqual(output.replace(others, "").splitlines(), [
             "orders: lapse_provisioner cannot terminate sessions: GRANT pg_signal_backend TO lapse_provisioner",
             "orders: lapse_provisioner cannot see session activity or standby addresses: GRANT pg_read_all_stats TO lapse_provisioner",
             "orders: lapse_provisioner cannot grant the role orders_read to other accounts: GRANT orders_read TO lapse_provisioner WITH ADMIN OPTION",
@@ -633,16 +633,16 @@ class OnMariadb(unittest.TestCase):
         eventually("the statement is running", lambda: self.server.sql(find) != "")
         return self.server.sql(find)
 
-    def goes_on(self, number):
+    def is_running(self, number):
         return self.server.sql(f"SELECT COUNT(*) FROM information_schema.processlist WHERE id = {number}") == "1"
 
 
-class MariadbThatKnowsWhoLoggedIn(OnMariadb):
+class MariadbWithPerformanceSchema(OnMariadb):
     def test_grant_gives_a_role_and_revocation_closes_all_connections(self):
         grant = self.grant()
         others, theirs = self.begin("app", "SELECT SLEEP(600)", "SLEEP(600)"), self.begin("dev1", READ + "; SELECT SLEEP(601)", "SLEEP(601)")
         self.revoke(grant)
-        self.assertEqual((self.goes_on(theirs), self.goes_on(others)), (False, True))
+        self.assertEqual((self.is_running(theirs), self.is_running(others)), (False, True))
         self.assertEqual(self.server.sql("SELECT User FROM mysql.roles_mapping WHERE Admin_option = 'N'"), "shop")
         self.assertIn("account is locked", self.server.query("dev1", READ).stderr)
         self.assertEqual(self.server.sql("SELECT @@init_connect"), "")
@@ -665,7 +665,7 @@ class MariadbThatKnowsWhoLoggedIn(OnMariadb):
             hidden = self.begin("dev1", sql, "seconds" if "report" in sql else "notes")
             self.assertEqual(self.server.connections("dev1"), "0", "the server lists the routine's owner")
             self.revoke(grant)
-            self.assertFalse(self.goes_on(hidden))
+            self.assertFalse(self.is_running(hidden))
 
     def test_foreign_role_stays_and_role_from_a_killed_provisioner_is_removed(self):
         shop, grant = self.begin("shop", READ + "; SELECT SLEEP(602)", "SLEEP(602)"), self.grant()
@@ -676,12 +676,12 @@ class MariadbThatKnowsWhoLoggedIn(OnMariadb):
             "orders: shop has the role orders_read, which does not come from a Lapse grant; it remains until you revoke it manually"])
         self.provisioner.start().wait_settled(2)
         self.assertIn("account is locked", self.server.query("dev1", READ).stderr)
-        self.assertTrue(self.goes_on(shop))
-        asked = self.cluster.request_active(resource=self.resource, actions=["read"], subject="user:shop")
+        self.assertTrue(self.is_running(shop))
+        requested = self.cluster.request_active(resource=self.resource, actions=["read"], subject="user:shop")
         eventually("the log reports the existing role", lambda: "shop already has the role orders_read" in self.provisioner.log())
-        self.cluster.lapse("operator", "revoke", asked.id, "--reason", "over", "--until", "committed", code=None)
-        eventually("the grant has ended", lambda: f"grant ended grant={asked.id}" in self.provisioner.log())
-        self.assertTrue(self.goes_on(shop))
+        self.cluster.lapse("operator", "revoke", requested.id, "--reason", "over", "--until", "committed", code=None)
+        eventually("the grant has ended", lambda: f"grant ended grant={requested.id}" in self.provisioner.log())
+        self.assertTrue(self.is_running(shop))
         self.assertEqual(self.server.query("shop", READ).stdout, "0\n")
 
     def test_G5_a_scan_verifies_a_role_that_the_server_does_not_list(self):
@@ -699,7 +699,7 @@ class MariadbThatKnowsWhoLoggedIn(OnMariadb):
         self.assertEqual(outcome(self.cluster, grant), FAILED)
         self.server.sql("DROP ROLE team")
         wait_enforced(self.cluster, grant)
-        self.assertFalse(self.goes_on(theirs))
+        self.assertFalse(self.is_running(theirs))
 
     def test_access_that_persists_without_a_connection_is_reported(self):
         """dev1 owns a schema."""
@@ -738,18 +738,18 @@ class MariadbThatKnowsWhoLoggedIn(OnMariadb):
 
     def test_check_prints_the_sql_for_what_is_missing(self):
         self.server.sql("REVOKE ALL, GRANT OPTION FROM lapse_provisioner")
-        said = self.provisioner.check()[0]
-        self.assertIn("the provisioner cannot see which accounts have a role: GRANT SELECT ON mysql.roles_mapping TO 'lapse_provisioner'@'%'\n", said)
-        while "GRANT" in said:
-            self.server.sql("; ".join(line.split(": ")[-1] for line in said.splitlines() if ": GRANT" in line))
-            said = self.provisioner.check()[0]
-        self.assertIn("the role orders_write can create events, triggers or privileges", said)  # This finding is unrelated to the missing privileges.
+        output = self.provisioner.check()[0]
+        self.assertIn("the provisioner cannot see which accounts have a role: GRANT SELECT ON mysql.roles_mapping TO 'lapse_provisioner'@'%'\n", output)
+        while "GRANT" in output:
+            self.server.sql("; ".join(line.split(": ")[-1] for line in output.splitlines() if ": GRANT" in line))
+            output = self.provisioner.check()[0]
+        self.assertIn("the role orders_write can create events, triggers or privileges", output)  # This finding is unrelated to the missing privileges.
 
     def test_application_account_is_never_modified(self):
         app = self.begin("app", "SELECT SLEEP(603)", "SLEEP(603)")
         self.revoke(self.cluster.request_active(resource=self.resource, actions=["read"], subject="user:app"))
         eventually("the log reports a possible application account", lambda: "it may be an application's account" in self.provisioner.log())
-        self.assertTrue(self.goes_on(app))
+        self.assertTrue(self.is_running(app))
 
     def test_unconfigured_replica_and_prepared_transaction_are_reported(self):
         grant = self.grant()
@@ -781,7 +781,7 @@ class MariadbThatKnowsWhoLoggedIn(OnMariadb):
         self.assertIn("account is locked", replica.query("dev1", READ).stderr)
 
 
-class MariadbAsItComes(OnMariadb):
+class MariadbWithDefaults(OnMariadb):
     settings = []
 
     def test_session_inside_a_routine_is_not_reported_as_terminated_without_evidence(self):
@@ -789,8 +789,8 @@ class MariadbAsItComes(OnMariadb):
         hidden = self.begin("dev1", "CALL orders.report(4); SELECT SLEEP(600)", "seconds")
         others = self.begin("app", "SELECT SLEEP(604)", "SLEEP(604)")
         self.assertIn("listed as root, may belong to dev1", self.revoke(grant, CONFLICT))
-        eventually("the statement is terminated", lambda: not self.goes_on(hidden))
-        self.assertTrue(self.goes_on(others))
+        eventually("the statement is terminated", lambda: not self.is_running(hidden))
+        self.assertTrue(self.is_running(others))
 
 
 PROGRAM = """#!/usr/bin/python3
@@ -892,12 +892,12 @@ class ByAProgram(unittest.TestCase):
         port, = free_ports(1)
         program.write_text(PROGRAM)
         program.chmod(0o755)
-        members.write_text("stranger on-call team\n")
+        members.write_text("outsider on-call team\n")
         provisioner = Provisioner(cluster, "directory", f"[database directory]\nkind = exec\nresource = db/prod/orders\ncommand = {program}\nrole.read = on-call team\n[metrics]\nlisten = 127.0.0.1:{port}\n")
         self.addCleanup(provisioner.stop)
         provisioner.start().wait_settled()
         self.assertIn("found a database role that was granted outside Lapse; it is left in place", provisioner.log())
-        self.assertEqual(provisioner.check(), ("directory: stranger has the role on-call team, which does not come from a Lapse grant; it remains until you revoke it manually\n", 1))
+        self.assertEqual(provisioner.check(), ("directory: outsider has the role on-call team, which does not come from a Lapse grant; it remains until you revoke it manually\n", 1))
         grant = cluster.request_active(actions=["read"])
         eventually("dev1 is a member", lambda: "dev1 on-call team\n" in members.read_text())
         page = fetch(port, "/metrics")[2]
@@ -907,7 +907,7 @@ class ByAProgram(unittest.TestCase):
         cluster.lapse("operator", "revoke", grant.id, "--reason", "over", code=CONFLICT)
         self.assertIn("the directory can't be reached", cluster.lapse("operator", "barrier", grant.id, code=CONFLICT).stdout)
         broken.unlink()
-        eventually("the removal is retried", lambda: members.read_text() == "stranger on-call team\n")
+        eventually("the removal is retried", lambda: members.read_text() == "outsider on-call team\n")
         provisioner.path.write_text(provisioner.path.read_text().replace("= on-call team", "= nobody") + "[log]\nformat = json\n")
         provisioner.send(signal.SIGHUP)
         eventually("the reload lists the settings that require a restart", lambda: '"settings":"database directory.role"' in provisioner.log())

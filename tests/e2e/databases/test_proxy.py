@@ -24,7 +24,7 @@ from harness import LAPSE, Cluster, assert_conventional, eventually, free_ports,
 from postgres import TRUST, Postgres, Session, programs, unprivileged  # noqa: E402
 from proxies import Process, fetch  # noqa: E402
 
-WAITED = {"wait": 2}  # The value 2 means ENFORCED.
+WAIT_ENFORCED = {"wait": 2}  # The value 2 means ENFORCED.
 RESOURCE = "db/prod/orders"
 SCHEMA = """
 CREATE ROLE lapse_proxy LOGIN; GRANT pg_signal_backend, pg_read_all_stats TO lapse_proxy;
@@ -45,7 +45,7 @@ class Proxy(Process):
         super().__init__(name, self.dir, LAPSE, "proxy", "--config", self.write(name, settings))
 
     def write(self, name, settings):
-        certificate, key, authorities = self.cluster.pki.files("proxy1")
+        certificate, key, ca_file = self.cluster.pki.files("proxy1")
         lines = {"resource": RESOURCE, "server": f"unix:{self.server.socket}", "database": "postgres", "role.read": "orders_read",
                  "role.write": "orders_write", "statements": self.statements, **settings}
         if "ca_file" in lines:
@@ -55,7 +55,7 @@ class Proxy(Process):
 endpoints = {",".join(node.endpoint for node in self.cluster.nodes)}
 certificate = {certificate}
 key = {key}
-ca-file = {authorities}
+ca-file = {ca_file}
 [point]
 id = {name}
 {self.lease}
@@ -70,8 +70,8 @@ listen = 127.0.0.1:{self.port}
 
     # The Session class calls this method.
     def conninfo(self, user, database="orders", person="dev1"):
-        certificate, key, authorities = self.cluster.pki.files(person)
-        return (f"host=127.0.0.1 port={self.port} user={user} dbname={database} sslmode=verify-ca sslrootcert={authorities} "
+        certificate, key, ca_file = self.cluster.pki.files(person)
+        return (f"host=127.0.0.1 port={self.port} user={user} dbname={database} sslmode=verify-ca sslrootcert={ca_file} "
                 f"sslcert={certificate} sslkey={key}")
 
     def psql(self, user, sql, **more):
@@ -79,7 +79,7 @@ listen = 127.0.0.1:{self.port}
                               capture_output=True, text=True)
 
 
-@unittest.skipUnless(programs(), "there is no PostgreSQL server: install postgresql")
+@unittest.skipUnless(programs(), "PostgreSQL is not installed: install postgresql")
 class ProxyCase(unittest.TestCase):
     """Provides a cluster, a PostgreSQL server and a proxy in front of the server."""
 
@@ -106,7 +106,7 @@ class ProxyCase(unittest.TestCase):
         return granted.id
 
     def revoke(self, grant):
-        return self.cluster.grants("oncall", "Revoke", grant_id=grant, reason="seen enough", **WAITED)
+        return self.cluster.grants("oncall", "Revoke", grant_id=grant, reason="seen enough", **WAIT_ENFORCED)
 
     def revoked(self, grant):
         """Revokes the grant. Returns whether the revocation was reported as enforced, and the command's output."""
@@ -243,9 +243,9 @@ class ProxyTest(ProxyCase):
                                           stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) for _ in range(40 - len(storm)))
             return len(self.backends()) > 5
         eventually("some clients have connected", some_are_in)
-        enforced, said = self.revoked(grant)
+        enforced, output = self.revoked(grant)
         if not enforced:  # A busy server may exceed the proxy's timeout of two seconds. The revocation then does not report success.
-            self.assertIn("the session was not terminated in time", said)
+            self.assertIn("the session was not terminated in time", output)
             eventually("the server has terminated all sessions", lambda: not self.backends())
         self.assertEqual(self.backends(), [])
         for client in storm:
@@ -278,16 +278,16 @@ class ProxyTest(ProxyCase):
     def test_rejected_user_gets_the_next_step(self):
         self.grant()
         self.session()
-        for user, database, more, told in (("write", "orders", "", "lapse request --resource db/prod/orders --action write"),
+        for user, database, more, reported in (("write", "orders", "", "lapse request --resource db/prod/orders --action write"),
                                            ("read", "sales", "", 'database "sales" is not configured'),
                                            ("read", "orders", " replication=database", "the proxy does not support replication connections"),
                                            ("read", "orders", " options=-cpost_auth_delay=60", "SET it after connecting"),
                                            ("read", "orders", " options=-S", "may contain only settings"),
                                            ("read", "orders", " options=-csession_replication_role=replica", "permission denied to set parameter")):
-            with self.subTest(told):
+            with self.subTest(reported):
                 done = subprocess.run(["psql", "-XAtq", self.proxy.conninfo(user, database) + more, "-c", "select 1"], capture_output=True, text=True)
                 self.assertNotEqual(done.returncode, 0)
-                self.assertIn(told, done.stderr)
+                self.assertIn(reported, done.stderr)
         plain = subprocess.run(["psql", self.proxy.conninfo("read").replace("verify-ca", "disable")], capture_output=True, text=True)
         self.assertIn("the proxy requires TLS", plain.stderr)
 
@@ -344,12 +344,12 @@ class ProxyTest(ProxyCase):
         self.cluster.grants("dev1", "Complete", grant_id=again)
         locked = self.cluster.lapse("operator", "lock", "subject", principal("dev1"), "--reason", "stolen laptop", code=None)
         self.cluster.lapse("operator", "unlock", f"subject:{principal('dev1')}")
-        for enforced, told in ((locked.returncode == 0, locked.stdout + locked.stderr), self.revoked(further)):
-            self.assertFalse(enforced, told)
-            self.assertIn("ALTER ROLE orders_read VALID UNTIL '1970-01-01'", told)
+        for enforced, reported in ((locked.returncode == 0, locked.stdout + locked.stderr), self.revoked(further)):
+            self.assertFalse(enforced, reported)
+            self.assertIn("ALTER ROLE orders_read VALID UNTIL '1970-01-01'", reported)
         self.assertEqual(past_the_proxy().stdout, "orders_read\n")
-        for of, told in ((grant, False), (again, True)):
-            self.assertEqual("passwords-valid-for=orders_read" in self.cluster.lapse("auditor", "evidence", of, code=None).stdout, told)
+        for of, reported in ((grant, False), (again, True)):
+            self.assertEqual("passwords-valid-for=orders_read" in self.cluster.lapse("auditor", "evidence", of, code=None).stdout, reported)
         self.assertIn("ALTER ROLE orders_read VALID UNTIL '1970-01-01'", self.check().stdout)
         self.proxy.send(signal.SIGHUP)
         eventually("the running proxy also logs the remedy", lambda: "ALTER ROLE orders_read VALID UNTIL" in self.proxy.log())
@@ -373,12 +373,12 @@ class ProxyTest(ProxyCase):
         self.addCleanup(self.server.sql, "drop table if exists mine; revoke create on schema public from orders_read; "
                         "revoke all on orders from orders_write; grant select, update on orders to orders_write")
         self.server.psql("orders_read", "create table mine as select 1 id")
-        told = self.check()
-        self.assertEqual(told.returncode, 1)
+        reported = self.check()
+        self.assertEqual(reported.returncode, 1)
         for text in ("other can become orders_write without the proxy: REVOKE orders_write FROM other",
                      "objects created as orders_read remain after the grant expires, in schema public", "objects created as orders_read still exist: table public.mine",
                      "orders_write can create triggers, which outlast the grant and run for every writer, on public.orders: REVOKE TRIGGER"):
-            self.assertIn(text, told.stdout)
+            self.assertIn(text, reported.stdout)
         self.server.sql("revoke orders_write from other")
         self.assertEqual(self.check().returncode, 0)
 
@@ -395,9 +395,9 @@ class ProxyTest(ProxyCase):
             self.assertEqual(self.proxy.psql("read", f"show {name}").stdout.strip(), value)
         own = {"options": "-c search_path=mine,\\\\ yours --statement-timeout=3s", "application_name": "orders desk"}
         conninfo = self.proxy.conninfo("read") + "".join(f" {name}='{value}'" for name, value in own.items())
-        told = subprocess.run(["psql", "-XAtq", conninfo, "-c", "show search_path", "-c", "show statement_timeout", "-c", "show application_name", "-c",
+        reported = subprocess.run(["psql", "-XAtq", conninfo, "-c", "show search_path", "-c", "show statement_timeout", "-c", "show application_name", "-c",
                                "show timezone"], capture_output=True, text=True, env={**os.environ, "PGTZ": "Asia/Tokyo"})
-        self.assertRegex(told.stdout, r"^mine, yours\n3s\nlapse:\w{26}:orders desk:\w{16}\nAsia/Tokyo\n$", told.stderr)
+        self.assertRegex(reported.stdout, r"^mine, yours\n3s\nlapse:\w{26}:orders desk:\w{16}\nAsia/Tokyo\n$", reported.stderr)
 
     def test_cancelling_stops_a_statement_and_leaves_the_connection(self):
         self.grant()
@@ -449,8 +449,8 @@ class ProxyTest(ProxyCase):
         self.server.configure({"ssl": "on", "ssl_cert_file": "postgres.pem", "ssl_key_file": "postgres.key", "ssl_ca_file": "ca.pem"})
         self.server.set_hba(TRUST.replace("host all all 127.0.0.1/32 trust", "hostssl all all 127.0.0.1/32 trust clientcert=verify-ca"))
         self.server.reload()
-        certificate, key, authorities = self.cluster.pki.files("proxy1")
-        there = {"server": f"localhost:{self.server.port}", "certificate": certificate, "key": key, "ca-file": authorities}
+        certificate, key, ca_file = self.cluster.pki.files("proxy1")
+        there = {"server": f"localhost:{self.server.port}", "certificate": certificate, "key": key, "ca-file": ca_file}
         self.proxy.stop()
         near, self.__class__.proxy = self.proxy, Proxy(self, "remote", **there).start()
         try:

@@ -23,8 +23,8 @@ class Raw:
     """A client that sends arbitrary protocol messages."""
 
     def __init__(self, proxy, user="read", person="dev1", options=""):
-        certificate, key, authorities = proxy.cluster.pki.files(person)
-        context = ssl.create_default_context(cafile=authorities)
+        certificate, key, ca_file = proxy.cluster.pki.files(person)
+        context = ssl.create_default_context(cafile=ca_file)
         context.check_hostname = False
         context.load_cert_chain(certificate, key)
         plain = socket.create_connection(("127.0.0.1", proxy.port))
@@ -55,8 +55,8 @@ class Raw:
     def ask(self, *messages):
         """Sends the messages and reads until the server is ready for the next query. No error may occur."""
         self.send(*messages)
-        while (answer := self.read())[0] != b"Z":
-            assert answer[0] != b"E", answer
+        while (response := self.read())[0] != b"Z":
+            assert response[0] != b"E", response
 
     def cancel(self, port):
         with socket.create_connection(("127.0.0.1", port)) as plain:
@@ -122,8 +122,8 @@ class AttackTest(ProxyCase):
             self.assertIn("The evidence is complete" if kept == "yes" else "The evidence is not complete", evidence)
 
     def test_user_of_another_users_token_is_identified(self):
-        asked = self.cluster.grants("dev2", "Request", subject=principal("dev1"), resource=RESOURCE, actions=["read"], justification="x", duration_ms=600_000)
-        grant = self.cluster.grants("oncall", "Approve", grant_id=asked.grant.id, comment="go").grant.id
+        requested = self.cluster.grants("dev2", "Request", subject=principal("dev1"), resource=RESOURCE, actions=["read"], justification="x", duration_ms=600_000)
+        grant = self.cluster.grants("oncall", "Approve", grant_id=requested.grant.id, comment="go").grant.id
         stolen = {**os.environ, "PGPASSWORD": self.cluster.lapse("dev2", "token", grant).stdout.strip(), "PGSSLCERT": "/none"}
         conninfo = f"host=127.0.0.1 port={self.proxy.port} user=read dbname=orders sslmode=require"
         eventually("dev2 can connect", lambda: subprocess.run(["psql", "-XAtqc", "select 'by dev2'", conninfo], capture_output=True, text=True,
@@ -279,19 +279,19 @@ class AttackTest(ProxyCase):
         """The connection is already reset when the proxy responds to the first packet, and more bytes follow that packet in place of a TLS
         handshake."""
         for _ in range(300):
-            with socket.create_connection(("127.0.0.1", self.proxy.port)) as stranger:
-                stranger.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
-                stranger.sendall(struct.pack("!II", 8, 80877103) + b"no TLS")
+            with socket.create_connection(("127.0.0.1", self.proxy.port)) as client_socket:
+                client_socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+                client_socket.sendall(struct.pack("!II", 8, 80877103) + b"no TLS")
         self.assertIn("no access", self.proxy.psql("read", "select 1").stderr)
 
     def test_unauthenticated_connections_do_not_block_other_clients(self):
         self.grant()
         self.session()
-        strangers = [socket.create_connection(("127.0.0.1", self.proxy.port)) for _ in range(300)]
-        for n, stranger in enumerate(strangers):
-            self.addCleanup(stranger.close)
+        client_sockets = [socket.create_connection(("127.0.0.1", self.proxy.port)) for _ in range(300)]
+        for n, client_socket in enumerate(client_sockets):
+            self.addCleanup(client_socket.close)
             if n % 2 == 0:
-                stranger.sendall(struct.pack("!II", 8, 80877104 if n % 4 == 0 else 80877103))
+                client_socket.sendall(struct.pack("!II", 8, 80877104 if n % 4 == 0 else 80877103))
         self.assertEqual(self.proxy.psql("read", "select 1").stdout, "1\n")
 
 

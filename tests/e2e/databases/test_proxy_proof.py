@@ -37,13 +37,13 @@ class ProofTest(ProxyCase):
         cls.relays = {}
         cls.standby = cls.enterClassContext(Standby(cls.server))
 
-    def lead(self, socket):
+    def redirect_to(self, socket):
         """Redirects new connections to this socket."""
         link = self.dir / "new"
         link.symlink_to(socket)
         link.rename(self.dir / ".s.PGSQL.5432")
 
-    def by_address(self, name):
+    def start_linked_proxy(self, name):
         """Starts a proxy that uses the symbolic link. Its lease is long, because an expired lease would terminate the sessions."""
         proxy = Proxy(self, name, lease_ms=10000, server=f"unix:{self.dir}/.s.PGSQL.5432").start()
         self.addCleanup(proxy.stop, signal.SIGINT)
@@ -93,70 +93,70 @@ bind unix@{{dir}}/.s.PGSQL.5432
 balance roundrobin
 {servers}""", "haproxy", "-db", "-f")
 
-    def at_work(self, server):
+    def has_running_statement(self, server):
         return server.sql("select count(*) from pg_stat_activity where usename like 'orders%' and state = 'active'") != "0"
 
     # --- intermediaries
 
-    @unittest.skipUnless(shutil.which("pgbouncer"), "there is no PgBouncer: install pgbouncer")
+    @unittest.skipUnless(shutil.which("pgbouncer"), "PgBouncer is not installed: install pgbouncer")
     def test_pooler_prevents_all_sessions_and_check_reports_it(self):
         self.grant()
         self.session()
         proxy = None
         for mode in ("session", "transaction"):
             with self.subTest(mode):
-                self.lead(self.pooler(mode))
-                proxy = proxy or self.by_address("pooled")
+                self.redirect_to(self.pooler(mode))
+                proxy = proxy or self.start_linked_proxy("pooled")
                 eventually("the proxy detects the pooler", lambda: "there is a connection pooler in between" in proxy.psql("read", "select 1").stderr)
-                code, told = self.check(proxy)
+                code, reported = self.check(proxy)
                 self.assertEqual(code, 1)
-                self.assertIn("there is a connection pooler in between", told)
-        door = {"kind": "postgresql", "resource": RESOURCE, "action": "read", "server": f"host=127.0.0.1 port={proxy.port} user=read dbname=orders sslmode=verify-ca"}
-        code, told = Prober(self.cluster, {"orders": door}).once()
-        self.assertEqual((code, "there is a connection pooler in between" in told), (NOT_KNOWN, True), told)
+                self.assertIn("there is a connection pooler in between", reported)
+        target = {"kind": "postgresql", "resource": RESOURCE, "action": "read", "server": f"host=127.0.0.1 port={proxy.port} user=read dbname=orders sslmode=verify-ca"}
+        code, reported = Prober(self.cluster, {"orders": target}).once()
+        self.assertEqual((code, "there is a connection pooler in between" in reported), (NOT_KNOWN, True), reported)
 
-    @unittest.skipUnless(shutil.which("pgbouncer"), "there is no PgBouncer: install pgbouncer")
+    @unittest.skipUnless(shutil.which("pgbouncer"), "PgBouncer is not installed: install pgbouncer")
     def test_server_is_verified_again_for_each_session(self):
-        self.lead(self.server.socket)
-        proxy, grant = self.by_address("later"), self.grant()
+        self.redirect_to(self.server.socket)
+        proxy, grant = self.start_linked_proxy("later"), self.grant()
         eventually("the proxy admits the session", lambda: proxy.psql("read", "select 1").returncode == 0)
         session = self.enterContext(Session(proxy, "read", "orders"))
-        self.lead(self.pooler("session"))
+        self.redirect_to(self.pooler("session"))
         self.assertIn("there is a connection pooler", proxy.psql("read", "select 1").stderr)
         self.assertEqual(session.ask("select 2"), "2")
-        enforced, told = self.revoked(grant)
-        self.assertTrue(enforced, told)
+        enforced, reported = self.revoked(grant)
+        self.assertTrue(enforced, reported)
         self.assertNotIn(session.pid, self.backends())
 
-    @unittest.skipUnless(shutil.which("haproxy"), "there is no HAProxy: install haproxy")
+    @unittest.skipUnless(shutil.which("haproxy"), "HAProxy is not installed: install haproxy")
     def test_no_statement_survives_on_either_server_behind_a_balancer(self):
         """Both the primary and its standby accept sessions."""
-        self.lead(self.balancer(self.server.socket, self.standby.socket))
-        proxy, grant = self.by_address("balanced"), self.grant()
-        code, told = self.check(proxy)
+        self.redirect_to(self.balancer(self.server.socket, self.standby.socket))
+        proxy, grant = self.start_linked_proxy("balanced"), self.grant()
+        code, reported = self.check(proxy)
         self.assertEqual(code, 1)
-        self.assertIn("is a load balancer in front of several servers", told)
+        self.assertIn("is a load balancer in front of several servers", reported)
         clients = [subprocess.Popen(["psql", "-XAtqc", "select pg_sleep(600)", proxy.conninfo("read")], stdin=subprocess.DEVNULL,
                                     stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) for _ in range(8)]
-        eventually("a statement is running, or all clients are rejected", lambda: self.at_work(self.server) or self.at_work(self.standby) or
+        eventually("a statement is running, or all clients are rejected", lambda: self.has_running_statement(self.server) or self.has_running_statement(self.standby) or
                    all(client.poll() is not None for client in clients))
-        enforced, told = self.revoked(grant)
-        self.assertFalse(enforced and (self.at_work(self.server) or self.at_work(self.standby)), told)
+        enforced, reported = self.revoked(grant)
+        self.assertFalse(enforced and (self.has_running_statement(self.server) or self.has_running_statement(self.standby)), reported)
         for client in clients:
             self.assertNotEqual(client.wait(), 0)
 
-    @unittest.skipUnless(shutil.which("haproxy"), "there is no HAProxy: install haproxy")
+    @unittest.skipUnless(shutil.which("haproxy"), "HAProxy is not installed: install haproxy")
     def test_a_connection_that_breaks_does_not_prove_that_its_statement_has_ended(self):
         relay = self.balancer(self.server.socket)
-        self.lead(relay)
-        proxy, grant = self.by_address("relayed"), self.grant("write")
+        self.redirect_to(relay)
+        proxy, grant = self.start_linked_proxy("relayed"), self.grant("write")
         session = self.work(proxy)
-        self.lead(self.server.socket)
+        self.redirect_to(self.server.socket)
         self.relays[relay].kill()
         self.assertNotEqual(session.process.wait(), 0)
-        enforced, told = self.revoked(grant)
-        self.assertTrue(enforced, told)
-        self.assertFalse(self.at_work(self.server))
+        enforced, reported = self.revoked(grant)
+        self.assertTrue(enforced, reported)
+        self.assertFalse(self.has_running_statement(self.server))
 
     def test_standby_is_reported_until_it_is_dealt_with(self):
         self.assertIn("the proxy cannot terminate sessions on these standbys, which have the same roles: walreceiver", self.check(self.proxy)[1])
@@ -180,51 +180,51 @@ balance roundrobin
         os.kill(watchdog, signal.SIGSTOP)
         self.proxy.stop(signal.SIGKILL)
         os.kill(watchdog, signal.SIGKILL)
-        self.assertTrue(self.at_work(self.server))
+        self.assertTrue(self.has_running_statement(self.server))
         self.proxy.start()
         self.revoked(grant)
         self.wait_enforced(grant)
-        self.assertFalse(self.at_work(self.server))
+        self.assertFalse(self.has_running_statement(self.server))
 
     def test_G5_the_statement_of_a_frozen_proxy_is_an_exposure_until_a_scan_finds_it_gone(self):
-        self.lead(self.server.socket)
-        frozen, grant = self.by_address("frozen"), self.grant("write")
+        self.redirect_to(self.server.socket)
+        frozen, grant = self.start_linked_proxy("frozen"), self.grant("write")
         self.work(frozen)
         pids = [frozen.process.pid, int(pathlib.Path(f"/proc/{frozen.process.pid}/task/{frozen.process.pid}/children").read_text())]
         for pid in pids:
             os.kill(pid, signal.SIGSTOP)
         try:
-            successor = self.by_address("successor")
+            successor = self.start_linked_proxy("successor")
             self.cluster.lapse("oncall", "revoke", grant, "--reason", "laptop stolen", code=7)
             eventually("the scan waits", lambda: "backends of another proxy are still running" in successor.log())
             self.assertFalse(self.is_enforced(grant))
-            self.assertTrue(self.at_work(self.server))
+            self.assertTrue(self.has_running_statement(self.server))
         finally:
             for pid in reversed(pids):
                 os.kill(pid, signal.SIGKILL)
         self.server.sql("select pg_terminate_backend(pid) from pg_stat_activity where usename = 'orders_write'")
         self.wait_enforced(grant)
-        self.assertFalse(self.at_work(self.server))
+        self.assertFalse(self.has_running_statement(self.server))
 
     # --- prepared transactions, which outlive their session and keep their locks
 
     def prepare(self, session, name, row=1):
         self.assertEqual(session.ask(f"begin; update orders set state = 'prepared' where id = {row}; prepare transaction '{name}'"), "")
 
-    def left(self):
+    def prepared_leftovers(self):
         return self.server.sql("select count(*) from pg_prepared_xacts"), self.server.sql("select count(*) from orders where state <> 'new'")
 
     def test_prepared_transaction_is_rolled_back_with_its_session(self):
         grant = self.grant("write")
         session = self.session("write")
         self.prepare(session, "it''s 4711")
-        code, told = self.check(self.proxy)
+        code, reported = self.check(self.proxy)
         self.assertEqual(code, 1)
-        self.assertIn("'it''s 4711' of orders_write in the database postgres", told)
-        self.assertIn("max_prepared_transactions", told)
-        enforced, told = self.revoked(grant)
-        self.assertTrue(enforced, told)
-        self.assertEqual(self.left(), ("0", "0"))
+        self.assertIn("'it''s 4711' of orders_write in the database postgres", reported)
+        self.assertIn("max_prepared_transactions", reported)
+        enforced, reported = self.revoked(grant)
+        self.assertTrue(enforced, reported)
+        self.assertEqual(self.prepared_leftovers(), ("0", "0"))
 
     def test_prepared_transaction_is_rolled_back_despite_hostile_role_settings(self):
         """The settings would make a login fail, wait for the prepared transaction itself, or wait for a standby that no longer exists."""
@@ -242,10 +242,10 @@ balance roundrobin
                 for setting in settings:
                     session.ask(f"alter role current_user set {setting}")
                 set_standby("nobody")
-                enforced, told = self.revoked(grant)
+                enforced, reported = self.revoked(grant)
                 set_standby("")
-                self.assertTrue(enforced, told)
-                self.assertEqual(self.left(), ("0", "0"))
+                self.assertTrue(enforced, reported)
+                self.assertEqual(self.prepared_leftovers(), ("0", "0"))
 
     def test_transaction_prepared_as_another_role_is_reported(self):
         self.server.sql("create role chief; grant select, update on orders to chief; grant chief to orders_write")
@@ -254,9 +254,9 @@ balance roundrobin
         session = self.session("write")
         session.ask("set role chief")
         self.prepare(session, "his")
-        enforced, told = self.revoked(grant)
-        self.assertFalse(enforced, told)
-        self.assertIn("'his' of chief in the database postgres", told)
+        enforced, reported = self.revoked(grant)
+        self.assertFalse(enforced, reported)
+        self.assertIn("'his' of chief in the database postgres", reported)
         self.server.sql("rollback prepared 'his'")
         self.wait_enforced(grant)
 
@@ -268,15 +268,15 @@ balance roundrobin
         session.process.stdin.close()
         eventually("the proxy logs the prepared transaction", lambda: "'one' of orders_write in the database postgres" in self.proxy.log())
         self.assertEqual(other.ask("commit prepared 'two'"), "")
-        enforced, told = self.revoked(grant)
-        self.assertTrue(enforced, told)
-        self.assertEqual(self.left(), ("0", "1"))
+        enforced, reported = self.revoked(grant)
+        self.assertTrue(enforced, reported)
+        self.assertEqual(self.prepared_leftovers(), ("0", "1"))
         self.server.sql("update orders set state = 'new'")
 
     def test_failed_rollback_of_a_prepared_transaction_is_retried(self):
         """The revocation does not wait for the other user's session, which started later."""
-        asked = self.cluster.grants("dev2", "Request", subject=principal("dev2"), resource=RESOURCE, actions=["write"], justification="x", duration_ms=600_000)
-        others = self.cluster.grants("oncall", "Approve", grant_id=asked.grant.id, comment="go").grant.id
+        requested = self.cluster.grants("dev2", "Request", subject=principal("dev2"), resource=RESOURCE, actions=["write"], justification="x", duration_ms=600_000)
+        others = self.cluster.grants("oncall", "Approve", grant_id=requested.grant.id, comment="go").grant.id
         grant = self.grant("write")
         self.prepare(self.session("write"), "one", 1)
         eventually("the proxy admits dev2", lambda: self.proxy.psql("write", "select 1", person="dev2").returncode == 0)
@@ -285,19 +285,19 @@ balance roundrobin
         self.addCleanup(other.wait)
         other.stdin.write(f"{prepares};\n")
         other.stdin.flush()
-        eventually("both users have prepared a transaction", lambda: self.left()[0] == "2")
-        enforced, told = self.revoked(grant)
-        self.assertFalse(enforced, told)
+        eventually("both users have prepared a transaction", lambda: self.prepared_leftovers()[0] == "2")
+        enforced, reported = self.revoked(grant)
+        self.assertFalse(enforced, reported)
         self.revoked(others)
         other.stdin.close()
-        eventually("no prepared transaction remains", lambda: self.left() == ("0", "0"))
+        eventually("no prepared transaction remains", lambda: self.prepared_leftovers() == ("0", "0"))
 
     def test_killed_proxy_leaves_no_prepared_transaction(self):
         self.grant("write")
         session = self.session("write")
         self.prepare(session, "two")
         self.proxy.stop(signal.SIGKILL)
-        eventually("the prepared transaction is rolled back", lambda: self.left() == ("0", "0"))
+        eventually("the prepared transaction is rolled back", lambda: self.prepared_leftovers() == ("0", "0"))
         self.proxy.start()
 
     # --- failovers
@@ -308,7 +308,7 @@ balance roundrobin
         session = self.enterContext(Session(proxy, "write", "orders"))
         session.ask("set client_connection_check_interval = 0")
         session.send(SLOW)
-        eventually("the statement is running", lambda: self.at_work(self.server))
+        eventually("the statement is running", lambda: self.has_running_statement(self.server))
         return session
 
     def successor(self):
@@ -319,36 +319,36 @@ balance roundrobin
         return successor
 
     def test_sessions_are_terminated_on_their_own_server_after_a_failover(self):
-        self.lead(self.server.socket)
-        successor, proxy, grant = self.successor(), self.by_address("moving"), self.grant("write")
+        self.redirect_to(self.server.socket)
+        successor, proxy, grant = self.successor(), self.start_linked_proxy("moving"), self.grant("write")
         self.work(proxy)
-        self.lead(successor.socket)
+        self.redirect_to(successor.socket)
         new = self.enterContext(Session(proxy, "write", "orders"))
         self.assertEqual(successor.backends("orders_write"), [new.pid])
-        self.assertTrue(self.at_work(self.server), proxy.log())
-        enforced, told = self.revoked(grant)
-        self.assertTrue(enforced, told)
+        self.assertTrue(self.has_running_statement(self.server), proxy.log())
+        enforced, reported = self.revoked(grant)
+        self.assertTrue(enforced, reported)
         self.assertEqual(self.server.backends("orders_write") + successor.backends("orders_write"), [])
         self.assertEqual(self.server.sql("select count(*) from orders where state <> 'new'"), "0")
 
     def test_unreachable_session_is_not_reported_as_enforced(self):
         """The proxy has lost its connection to the old server and cannot reconnect."""
-        self.lead(self.server.socket)
-        successor, proxy, grant = self.successor(), self.by_address("lost"), self.grant("write")
+        self.redirect_to(self.server.socket)
+        successor, proxy, grant = self.successor(), self.start_linked_proxy("lost"), self.grant("write")
         old = self.work(proxy)
-        self.lead(successor.socket)
+        self.redirect_to(successor.socket)
         self.server.sql("select pg_terminate_backend(pid) from pg_stat_activity where application_name like 'lapse proxy: watchdog %'")
-        eventually("the user is disconnected", lambda: "a session may still be open on the database server" in proxy.log() or not self.at_work(self.server))
-        self.assertTrue(self.at_work(self.server), proxy.log())
-        enforced, told = self.revoked(grant)
+        eventually("the user is disconnected", lambda: "a session may still be open on the database server" in proxy.log() or not self.has_running_statement(self.server))
+        self.assertTrue(self.has_running_statement(self.server), proxy.log())
+        enforced, reported = self.revoked(grant)
         self.assertFalse(enforced)
-        self.assertIn("the address now points to a different server", told)
-        self.assertTrue(self.at_work(self.server))
+        self.assertIn("the address now points to a different server", reported)
+        self.assertTrue(self.has_running_statement(self.server))
         scans = proxy.log().count("left by earlier processes")
         proxy.stop(signal.SIGINT)
         proxy.start()
         eventually("the successor has scanned the new server", lambda: proxy.log().count("left by earlier processes") > scans)
-        self.assertTrue(self.at_work(self.server))
+        self.assertTrue(self.has_running_statement(self.server))
         self.assertFalse(self.is_enforced(grant))
         self.server.sql(f"select pg_terminate_backend({old.pid}, 60000)")
 
@@ -382,8 +382,8 @@ balance roundrobin
         self.server.sql("select pg_terminate_backend(pid) from pg_stat_activity where application_name like 'lapse proxy: watchdog %'")
         eventually("new sessions use the other server", lambda: proxy.psql("write", "show port").stdout.strip() == str(standby.port))
         self.assertEqual(old.ask("show port"), str(self.server.port))
-        enforced, told = self.revoked(grant)
-        self.assertTrue(enforced, told)
+        enforced, reported = self.revoked(grant)
+        self.assertTrue(enforced, reported)
         self.assertNotIn(old.pid, self.server.backends("orders_write"))
 
 

@@ -64,7 +64,7 @@ class WithAPoint(unittest.TestCase):
         self.point = point.start()
         self.addCleanup(point.stop)
 
-    def lists(self, wanted):
+    def wait_for_findings(self, wanted):
         """Repeats the scan until the cluster has exactly this list of findings, marked as complete."""
         self.point.send(signal.SIGHUP)
         try:
@@ -73,7 +73,7 @@ class WithAPoint(unittest.TestCase):
             self.assertEqual((lines(self.resource), getattr(scan_of(self.resource), "problem", None)), (set(wanted), ""))
             raise
 
-    def has_problem(self, words):
+    def wait_for_problem(self, words):
         self.point.send(signal.SIGHUP)
         eventually(f"the cluster has the problem: {words}", lambda: words in getattr(scan_of(self.resource), "problem", ""))
 
@@ -140,23 +140,23 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
     def test_clean_database_has_no_findings_and_each_kind_is_reported_but_not_removed(self):
         self.provisioner()
         self.grant(self.has_role)
-        self.lists([])
+        self.wait_for_findings([])
         self.assertEqual(lines(self.resource, expected=True), {"superuser postgres is a superuser", "login app may log in", "privilege app SELECT on table public.orders"})
         self.assertIn("0 unexpected, 3 expected", reported(self.resource)["summary"])
 
         self.sql(PLANTED)
         before = self.sql(CATALOGS)
-        self.lists(FOUND)  # dev1 can connect only through the role from Lapse, so the login is not a finding.
-        said, code = self.point.check(standing=True)
+        self.wait_for_findings(FOUND)  # dev1 can connect only through the role from Lapse, so the login is not a finding.
+        output, code = self.point.check(standing=True)
         self.assertEqual(self.sql(CATALOGS), before, "the scan must not remove anything")
-        self.assertRegex(said, r"orders: standing access: superuser: boss: is a superuser \(first seen 20.* UTC\)\n")
-        self.assertIn(f"standing access: {len(FOUND)} found, and 3 expected", said)
+        self.assertRegex(output, r"orders: standing access: superuser: boss: is a superuser \(first seen 20.* UTC\)\n")
+        self.assertIn(f"standing access: {len(FOUND)} found, and 3 expected", output)
         eventually("the metric counts the findings", lambda: 'lapse_standing_findings{database="orders",kind="superuser",expected="no"} 3' in self.metrics())
         self.assertIn('lapse_standing_scan_complete{database="orders"} 1', self.metrics())
         assert_conventional(self, self.metrics())
 
         self.sql("DROP ROLE boss")
-        self.lists(FOUND - {"superuser boss is a superuser"})
+        self.wait_for_findings(FOUND - {"superuser boss is a superuser"})
         entry = reported(self.resource)
         self.assertEqual((entry["state"], entry["found"], [gone["account"] for gone in entry["removed"]]), ("COMPLETE", len(FOUND) - 1, ["boss"]))
         for form in ("text", "html"):
@@ -170,7 +170,7 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
         self.sql("""CREATE ROLE eve; CREATE ROLE "PUBLIC"; CREATE ROLE "e\x1b[2J\u202e<b>" CREATEROLE; GRANT SELECT ON orders TO "PUBLIC";
                     GRANT pg_read_all_data TO eve GRANTED BY lapse_provisioner; GRANT lapse_provisioner TO dev1; GRANT DELETE ON orders TO lapse_provisioner;
                     ALTER ROLE orders_write LOGIN; ALTER ROLE app BYPASSRLS""")
-        self.lists({"membership eve is a member of pg_read_all_data", "privilege lapse_provisioner DELETE on table public.orders", "superuser app has BYPASSRLS",
+        self.wait_for_findings({"membership eve is a member of pg_read_all_data", "privilege lapse_provisioner DELETE on table public.orders", "superuser app has BYPASSRLS",
                     'privilege "PUBLIC" SELECT on table public.orders', "superuser e<U+001B>[2J<U+202E><b> has CREATEROLE", "login dev1 may log in",
                     "login orders_write is a role that Lapse manages, and may log in with a password", "membership orders_write is a member of orders_read",
                     "membership dev1 is a member of lapse_provisioner",
@@ -194,11 +194,11 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
         if int(self.sql("SHOW server_version_num")) >= 150000:
             self.sql("GRANT ALTER SYSTEM ON PARAMETER archive_command TO app; GRANT SET ON PARAMETER lo_compat_privileges TO dev1")
             wanted |= {"superuser app has ALTER SYSTEM on parameter archive_command", "superuser dev1 has SET on parameter lo_compat_privileges"}
-        self.lists(wanted)
+        self.wait_for_findings(wanted)
 
     def test_unchanged_findings_are_reported_again_within_an_hour(self):
         self.provisioner("standing-interval-ms = 3599900\n")  # With this interval, the next regular scan would be too late.
-        self.lists([])
+        self.wait_for_findings([])
         first = scan_of(self.resource)
         def is_newer():
             self.point.send(signal.SIGHUP)
@@ -209,7 +209,7 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
     def test_leaver_is_identified_and_first_seen_survives_restarts(self):
         self.sql("CREATE ROLE p_gone LOGIN; CREATE ROLE p_held LOGIN; CREATE ROLE p_cleaned; CREATE ROLE p_stays LOGIN; CREATE ROLE held LOGIN")
         self.provisioner("user = p_${name}\nstanding-interval-ms = 200\n")
-        self.lists([])
+        self.wait_for_findings([])
         for name in ("gone", "cleaned"):
             cluster.call("operator", "Locks", "Offboard", subject=f"user:{name}", reason="has left")
         cluster.call("operator", "Locks", "Lock", lock={"kind": 1, "target": "user:held", "reason": "laptop lost"})
@@ -228,12 +228,12 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
     def test_a_scan_that_hangs_delays_no_revocation_and_is_never_an_empty_list(self):
         self.sql("CREATE ROLE boss SUPERUSER")
         self.provisioner()
-        self.lists({"superuser boss is a superuser"})
+        self.wait_for_findings({"superuser boss is a superuser"})
         grant = cluster.request_active(resource=self.resource, actions=["read"])
         eventually("dev1 has the role", self.has_role)
         with self.server.session("dev1", "orders"), self.server.session("postgres", "orders") as holder:
             holder.ask("BEGIN; LOCK pg_largeobject_metadata")
-            self.has_problem("the scan failed: PostgreSQL")
+            self.wait_for_problem("the scan failed: PostgreSQL")
             def freeze_a_scan():
                 """Freezes the scan's backend process, so that the server's own timeouts cannot cancel it."""
                 for pid in self.sql("SELECT pid FROM pg_stat_activity WHERE application_name = 'lapse provisioner: scan' AND wait_event_type = 'Lock'").split():
@@ -253,34 +253,34 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
             self.assertEqual(lines(self.resource), {"superuser boss is a superuser"})
             self.assertRegex(reported(self.resource)["summary"], "^UNKNOWN: the scan failed")
         self.point.start().wait_settled(2)
-        self.lists({"superuser boss is a superuser"})
+        self.wait_for_findings({"superuser boss is a superuser"})
 
     def test_truncated_list_is_marked_and_keeps_the_most_urgent_findings(self):
         self.sql("""CREATE ROLE zz SUPERUSER; DO $$ BEGIN FOR n IN 1..46 LOOP EXECUTE format('CREATE ROLE r%s', n);
                     END LOOP; FOR n IN 1..46 LOOP EXECUTE format('CREATE SCHEMA s%s; GRANT CREATE ON SCHEMA s%1$s TO r1; CREATE TABLE s%1$s.t (); GRANT SELECT ON s%1$s.t TO %s', n,
                     (SELECT string_agg('r' || m, ',') FROM generate_series(1, 46) m)); END LOOP; END $$""")
         self.provisioner()
-        self.has_problem("the list is truncated")
+        self.wait_for_problem("the list is truncated")
         eventually("the cluster has the maximum number of findings", lambda: scan_of(self.resource).findings == 2048 and not scan_of(self.resource).more)
         self.assertLess({"superuser zz is a superuser", "privilege r1 CREATE on 46 schemas"}, lines(self.resource))
         self.assertEqual(reported(self.resource)["state"], "INCOMPLETE")
         self.sql("DO $$ BEGIN FOR n IN 1..46 LOOP EXECUTE format('DROP SCHEMA s%s CASCADE', n); END LOOP; END $$")
-        self.lists({"superuser zz is a superuser"})
+        self.wait_for_findings({"superuser zz is a superuser"})
 
     def test_proxy_reports_the_same_findings(self):
         self.sql("""DROP OWNED BY lapse_provisioner; DROP ROLE lapse_provisioner; REVOKE orders_read FROM orders_write; ALTER ROLE orders_read LOGIN VALID UNTIL '1970-01-01';
                     CREATE ROLE lapse_proxy LOGIN; GRANT pg_signal_backend, pg_read_all_stats TO lapse_proxy; GRANT CONNECT ON DATABASE orders TO lapse_proxy""")
-        certificate, key, authorities = cluster.pki.files("proxy1")
+        certificate, key, ca_file = cluster.pki.files("proxy1")
         file = cluster.dir / "proxy.conf"
-        file.write_text(f"""[cluster]\nendpoints = {cluster.nodes[0].endpoint}\ncertificate = {certificate}\nkey = {key}\nca-file = {authorities}
+        file.write_text(f"""[cluster]\nendpoints = {cluster.nodes[0].endpoint}\ncertificate = {certificate}\nkey = {key}\nca-file = {ca_file}
 [point]\nid = proxy\n[metrics]\nlisten = 127.0.0.1:{self.metrics_port}\n[proxy]\nlisten = 127.0.0.1:{free_ports(1)[0]}
 [database orders]\nresource = {self.resource}\nserver = unix:{self.server.socket}\nrole.read = orders_read\n{documents.block("docs/guides/lifecycle.md", "expected-superusers")}""")
         self.start(Process("proxy", cluster.dir, harness.LAPSE, "proxy", "--config", file))
         eventually("the enforcement point is ready", lambda: "deciding" in self.point.log())
-        self.lists([])
+        self.wait_for_findings([])
         self.sql(PLANTED + "CREATE ROLE quit LOGIN")
         cluster.call("operator", "Locks", "Offboard", subject="user:quit", reason="has left")
-        self.lists(FOUND | {"leaver quit is the account of user:quit, who is offboarded"})
+        self.wait_for_findings(FOUND | {"leaver quit is the account of user:quit, who is offboarded"})
         eventually("the metric counts the findings", lambda: 'kind="leaver",expected="no"} 1' in self.metrics())
         self.assertIn("standing access: leaver: quit: is the account of", harness.run(harness.LAPSE, "proxy", "--check", "--config", file, check=False).stdout)
 
@@ -297,14 +297,14 @@ class OnMariadb(WithAPoint):
         self.start(Provisioner(cluster, "maria", f"[database orders]\nkind = mariadb\nresource = {self.resource}\nserver = {options}\nrole.read = orders_read\n"
                                "expected = app\nexpected-superusers = root\n"))
         self.point.wait_settled()
-        self.has_problem("STANDING ACCESS")
-        said = self.point.check(standing=True)[0]
-        self.assertIn("standing access: the scan failed: MariaDB", said)
-        self.assertNotIn("0 found", said)
+        self.wait_for_problem("STANDING ACCESS")
+        output = self.point.check(standing=True)[0]
+        self.assertIn("standing access: the scan failed: MariaDB", output)
+        self.assertNotIn("0 found", output)
 
         server.sql(documents.block("docs/man/lapse-provisioner.5", "CREATE VIEW lapse.accounts"))
         self.grant(lambda: server.sql("SELECT 1 FROM mysql.roles_mapping WHERE User = 'dev1'"))
-        self.lists([])
+        self.wait_for_findings([])
         self.assertLess({"privilege app SELECT on database orders (from host %)", "superuser root is a superuser (from host localhost)"}, lines(self.resource, expected=True))
 
         server.sql("""CREATE USER boss, files, analyst, by_hand@'10.%', fired, ''@'10.%', frozen ACCOUNT LOCK; ALTER USER boss, files, analyst, by_hand@'10.%', fired, ''@'10.%' ACCOUNT UNLOCK;
@@ -315,7 +315,7 @@ class OnMariadb(WithAPoint):
         cluster.call("operator", "Locks", "Offboard", subject="user:fired", reason="has left")
         catalogs = "CHECKSUM TABLE mysql.global_priv, mysql.db, mysql.tables_priv, mysql.columns_priv, mysql.procs_priv, mysql.roles_mapping, mysql.proxies_priv"
         before = server.sql(catalogs)
-        self.lists({"leaver fired is the account of user:fired, who is offboarded", "privilege PUBLIC INSERT on database orders", "membership analysts is a member of orders_read",
+        self.wait_for_findings({"leaver fired is the account of user:fired, who is offboarded", "privilege PUBLIC INSERT on database orders", "membership analysts is a member of orders_read",
                     "login by_hand may log in (from host 10.%)", "membership by_hand is a member of orders_read (from host 10.%)", 'login "" may log in (from host 10.%)',
                     *(f"{line} (from host %)" for line in (
                         "privilege no_account SELECT on database orders", "superuser boss is a superuser", "superuser files has FILE", "privilege files SELECT on all databases", "login files may log in", "login analyst may log in",
@@ -329,7 +329,7 @@ class OnMariadb(WithAPoint):
         server.sql("REVOKE PROXY ON app FROM frozen; CREATE ROLE dba; GRANT SUPER ON *.* TO dba; GRANT dba TO app; GRANT PROXY ON boss TO app; GRANT UPDATE ON `my%`.* TO app; REVOKE dba FROM root@localhost")
         found |= {"superuser dba has SUPER", *(f"superuser app {what} (from host %)" for what in (
             "is a member of dba", "may log in as boss@% by PROXY", "may change the privilege tables in the database mysql"))}
-        self.lists(found)
+        self.wait_for_findings(found)
 
         # A manually granted role stays on the list, even if its user has had a grant and a restart has erased the server's record of which roles
         # Lapse granted.
@@ -338,7 +338,7 @@ class OnMariadb(WithAPoint):
         eventually("a second has passed", lambda: int(server.sql("SELECT UNIX_TIMESTAMP()")) * 1000 > grant.activated_ms + 1000)
         server.restart()
         server.sql("DROP USER files")
-        self.lists({line for line in found if " files " not in line})
+        self.wait_for_findings({line for line in found if " files " not in line})
 
 
 class AtTheCluster(unittest.TestCase):

@@ -44,7 +44,7 @@ def enter_private_machine():
         print("PostgreSQL 15 is not installed: install postgresql")
         sys.exit(77)
     if os.geteuid() != 0 or subprocess.run([*unshare, "true"], stderr=subprocess.DEVNULL).returncode != 0:
-        print("only root can give itself a private machine (CAP_SYS_ADMIN)")
+        print("creating the private namespaces requires root (CAP_SYS_ADMIN)")
         sys.exit(77)
     with tempfile.TemporaryDirectory(prefix="lapse-tutorial-") as directory:
         command = [*unshare, "bash", "-c", PRIVATE, directory, sys.executable, *sys.argv]
@@ -140,7 +140,7 @@ class TutorialTest(unittest.TestCase):
         by_token, type_token = self.typing("PGPASSWORD=", "dev1")
         type_token("SELECT current_user;")
         eventually("psql works with a token", lambda: "orders_read" in by_token())
-        reader.shell("oncall", f"lapse revoke {bound} --reason 'the token is not needed any more'")
+        reader.shell("oncall", f"lapse revoke {bound} --reason 'the token is no longer needed'")
         reader.values["GRANT"] = grant
 
         listens = reader.begins("lapse connect", "dev1")

@@ -30,24 +30,24 @@ class Agents(unittest.TestCase):
     def grant(self, grant):
         return json.loads(self.cluster.said("auditor", "get", grant, "--output", "json"))["grant"]
 
-    def is_let_in(self, subject, resource, shown):
+    def is_allowed(self, subject, resource, shown):
         return self.cluster.grants("proxy1", "Check", subject=principal(subject), resource=resource, action="read", spiffe_id=principal(shown)).allowed
 
     def test_grant_is_bound_to_its_requester(self):
         grant = self.request("bot", "repo/own")
         self.assertEqual(self.grant(grant)["binding"]["spiffe_id"], principal("bot"))
-        self.assertTrue(self.is_let_in("bot", "repo/own", "bot"))
-        self.assertFalse(self.is_let_in("bot", "repo/own", "other"))
+        self.assertTrue(self.is_allowed("bot", "repo/own", "bot"))
+        self.assertFalse(self.is_allowed("bot", "repo/own", "other"))
         self.assertIn("not to another's", self.request("bot", "repo/foreign", "--bind-spiffe-id", principal("other"), code=5))
 
     def test_delegated_grant_works_for_the_helper_and_ends_with_the_agents_grant(self):
         parent = self.request("bot", "repo/shop")
         child = self.request("bot", "repo/shop", "--parent", parent, "--subject", principal("helper"))
         self.assertEqual(self.grant(child)["binding"]["spiffe_id"], principal("helper"))
-        self.assertTrue(self.is_let_in("helper", "repo/shop", "helper"))
-        self.assertFalse(self.is_let_in("helper", "repo/shop", "bot"), "only the helper may use the grant")
+        self.assertTrue(self.is_allowed("helper", "repo/shop", "helper"))
+        self.assertFalse(self.is_allowed("helper", "repo/shop", "bot"), "only the helper may use the grant")
         self.cluster.lapse("bot", "drop", parent)
-        self.assertFalse(self.is_let_in("helper", "repo/shop", "helper"))
+        self.assertFalse(self.is_allowed("helper", "repo/shop", "helper"))
 
     def test_agent_delegates_only_its_own_access_to_helpers_who_cannot_delegate(self):
         self.request("bot", "repo/none", "--subject", principal("helper"), code=2)

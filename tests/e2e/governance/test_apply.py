@@ -77,13 +77,13 @@ class Apply(unittest.TestCase):
         shell = lambda text: run("bash", "-ec", text, env=env, cwd=self.dir).stdout
         shell(first)
         (self.dir / "access/orders.yaml").write_text(re.sub(r"2027-\d\d-\d\d", day(90), documents.block(PAGE, "orders-dba1")))
-        said = shell(second)
-        self.assertIn("roles of user:dba1: new\n+   - member: user:dba1\n+     roles: [requester, approver]\n", said)
-        self.assertRegex(said, r"CHANGES_APPLIED.*user:operator.*access@1f3c9a2  dba1 joins the team")
+        output = shell(second)
+        self.assertIn("roles of user:dba1: new\n+   - member: user:dba1\n+     roles: [requester, approver]\n", output)
+        self.assertRegex(output, r"CHANGES_APPLIED.*user:operator.*access@1f3c9a2  dba1 joins the team")
         self.assertEqual(self.roles()["user:dba1"], ["requester", "approver"])
         self.assertEqual(list(self.eligible()["orders-dba1"].actions), ["read", "write"])
         revision = self.revision()
-        self.assertIn(f"4 changes are applied, at revision {revision}.", said)
+        self.assertIn(f"4 changes are applied, at revision {revision}.", output)
         self.assertEqual(shell(nightly) + shell("lapse apply access --prune --reason again"), "Nothing to change.\n" * 2)
         self.assertEqual(self.revision(), revision)
         self.cluster.assert_one_history()
@@ -107,8 +107,8 @@ class Apply(unittest.TestCase):
     def test_one_rejected_change_rejects_all_and_diff_predicts_it(self):
         self.write(a="roles:\n  - {member: user:never, roles: [approver]}\neligibility:\n" + eligibility("a-good", "user:dev1") + eligibility("mine", "user:operator"))
         revision = self.revision()
-        for said in (self.lapse("diff", "f", code=2), self.apply(code=2)):
-            self.assertIn("eligibility mine: you cannot make yourself eligible", said)
+        for output in (self.lapse("diff", "f", code=2), self.apply(code=2)):
+            self.assertIn("eligibility mine: you cannot make yourself eligible", output)
         self.assertIn("only an operator's diff", self.lapse("diff", "f", "--exit-code", user="auditor", code=8))
         self.apply(user="auditor", code=2)
         self.write(a="eligibility:\n" + eligibility("typo", "user:dve1"))
@@ -177,9 +177,9 @@ class Apply(unittest.TestCase):
         self.call("Locks", "Offboard", request_id="gone", subject="user:gone", reason="has left")
         self.call("Eligibilities", "StartCampaign", request_id="q1", campaign={"name": "q1", "members": ["user:idle"], "due_ms": -1})
         eventually("the campaign has removed both entries", lambda: "idle" not in self.eligible() and "user:idle" not in self.roles())
-        said = self.apply()
+        output = self.apply()
         for line in ("roles of user:gone: skipped: its member was offboarded", "roles of user:idle: skipped: it expired", "eligibility idle: skipped: it expired", "Nothing to change."):
-            self.assertIn(line, said)
+            self.assertIn(line, output)
         self.write(**files(day(60)))
         self.apply()
         self.assertIn("idle", self.eligible())
@@ -190,11 +190,11 @@ class Apply(unittest.TestCase):
         ask = lambda name: self.cluster.grants("dev1", "Request", request_id=name, subject=principal("dev1"), resource=f"k8s/{name}/x", actions=["read"],
                                                duration_ms=600_000, justification="a test").grant
         first, second = ask("a"), ask("b")
-        with Point(self.cluster, "door", scope=["k8s/*"]) as point:
+        with Point(self.cluster, "ingress", scope=["k8s/*"]) as point:
             self.write(p=POLICY % ("ends", "k8s/b/*"))
-            said = self.apply("--timeout", "3m")
-            self.assertIn(f"! {first.id} of user:dev1 on k8s/a/x: no longer allowed; will be revoked", said)
-            self.assertIn("1: 1 enforced", said)
+            output = self.apply("--timeout", "3m")
+            self.assertIn(f"! {first.id} of user:dev1 on k8s/a/x: no longer allowed; will be revoked", output)
+            self.assertIn("1: 1 enforced", output)
             self.assertEqual([self.cluster.grants("operator", "Get", grant_id=grant.id).grant.state for grant in (first, second)], [REVOKED, ACTIVE])
         with Point(self.cluster, "weak", scope=["k8s/*"], ends="NOTHING"):
             self.write(p=POLICY % ("ends", "k8s/c/*"))

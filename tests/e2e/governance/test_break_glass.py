@@ -59,7 +59,7 @@ class BreakGlass(unittest.TestCase):
         return self.lapse(user, "request", "--resource", resource, "--action", "read", "--duration", "10m", "--reason", why,
                           "--output", "id", *flags, code=code).strip()
 
-    def glass(self, user="dev1", *flags, **kwargs):
+    def break_glass(self, user="dev1", *flags, **kwargs):
         return self.request(user, "--break-glass", *flags, **kwargs)
 
     def close(self, user, grant, verdict="justified", comment="restored 14 orders", **kwargs):
@@ -69,7 +69,7 @@ class BreakGlass(unittest.TestCase):
         return {r["name"]: r for r in map(json.loads, self.lapse("auditor", "break-glass", "list", "--output", "json", *flags).splitlines())}
 
     def test_grant_is_active_immediately_marked_and_awaits_review(self):
-        grant = self.glass()
+        grant = self.break_glass()
         got = json.loads(self.lapse("dev1", "get", grant, "--output", "json"))["grant"]
         self.assertEqual((got["state"], got["break_glass"], got["rule"]), ("ACTIVE", True, "within-a-day"))
         review = self.reviews()[grant]
@@ -81,15 +81,15 @@ class BreakGlass(unittest.TestCase):
         self.assertIn("no review of grant", self.close("lead1", grant, code=3))
 
     def test_grant_requires_a_rule_a_reason_a_short_duration_and_an_immediate_start(self):
-        self.assertIn("justification", self.glass(why="help", code=5))
-        self.assertIn("must start immediately", self.glass("dev1", "--not-before", "+10m", code=1))
-        said = self.lapse("dev1", "request", "--break-glass", "--resource", "db/prod/orders", "--action", "read", "--duration", "2h",
+        self.assertIn("justification", self.break_glass(why="help", code=5))
+        self.assertIn("must start immediately", self.break_glass("dev1", "--not-before", "+10m", code=1))
+        output = self.lapse("dev1", "request", "--break-glass", "--resource", "db/prod/orders", "--action", "read", "--duration", "2h",
                           "--reason", "the orders are lost", code=5)
-        self.assertIn("30", said)
-        self.glass(resource="host/web1", code=2)
+        self.assertIn("30", output)
+        self.break_glass(resource="host/web1", code=2)
 
     def test_requester_and_unrelated_user_cannot_close_the_review(self):
-        grant = self.glass("lead1")
+        grant = self.break_glass("lead1")
         self.assertIn("cannot review it", self.close("lead1", grant, code=2))
         self.assertIn("may close the review: user:lead*", self.close("oncall", grant, code=2))
         self.assertIn("only an approver", self.close("dev2", grant, code=2))
@@ -97,7 +97,7 @@ class BreakGlass(unittest.TestCase):
         self.close("lead2", grant, verdict="misused", comment="there was no incident")
 
     def test_an_overdue_review_bars_requester_and_subject_until_it_is_closed(self):
-        grant = self.glass("dev3", "--subject", principal("dev4"), resource="db/soon/x")
+        grant = self.break_glass("dev3", "--subject", principal("dev4"), resource="db/soon/x")
         eventually("the review is overdue", lambda: self.reviews("--overdue").get(grant))
         for user, flags in (("dev3", ()), ("dev4", ()), ("dev3", ("--break-glass",)), ("dev1", ("--subject", principal("dev4")))):
             self.assertIn(f"the review of break-glass grant {grant} is overdue", self.request(user, *flags, code=5))
@@ -107,8 +107,8 @@ class BreakGlass(unittest.TestCase):
             self.request(user, *flags)
 
     def test_a_review_is_still_open_and_still_due_after_all_nodes_have_died(self):
-        grant = self.glass()
-        late = self.glass("dev2", resource="db/soon/y")
+        grant = self.break_glass()
+        late = self.break_glass("dev2", resource="db/soon/y")
         for node in self.cluster.nodes:
             node.kill()
         for node in self.cluster.nodes:
@@ -121,7 +121,7 @@ class BreakGlass(unittest.TestCase):
         self.close("lead1", grant)
 
     def test_invalid_usage_is_explained(self):
-        grant = self.glass()
+        grant = self.break_glass()
         self.assertIn("verdict", self.lapse("lead1", "break-glass", "close", grant, "--verdict", "perhaps", "--reason", "x", code=64))
         self.assertIn("requires --reason", self.lapse("lead1", "break-glass", "close", grant, "--verdict", "justified", code=64))
         self.assertIn("id", self.close("lead1", "nonsense", code=1))

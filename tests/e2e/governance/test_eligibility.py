@@ -85,8 +85,8 @@ class Eligibility(unittest.TestCase):
     def test_certification_extends_the_expiry_and_self_certification_is_rejected(self):
         self.put("orders", member="dev2")
         before = self.listed()["orders"]["expires_ms"]
-        said = self.lapse("dev2", "eligibility", "certify", "orders", "--expires", "+60d", code=2)
-        self.assertIn("cannot certify your own", said)
+        output = self.lapse("dev2", "eligibility", "certify", "orders", "--expires", "+60d", code=2)
+        self.assertIn("cannot certify your own", output)
         self.assertIn("cannot extend your own", self.put("orders", member=principal("dev2") + "*", by="dev2", expires="+60d", code=2))
         self.assertIn("you cannot make yourself eligible", self.put("mine", member="dev2", by="dev2", code=2))
         self.lapse("operator", "eligibility", "certify", "orders", "--expires", "+60d", "--reason", "still on call")

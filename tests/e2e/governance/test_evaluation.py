@@ -77,23 +77,23 @@ class WithAgent(unittest.TestCase):
         self.assertEqual((status, headers["X-Request-ID"]), (200, "42"), body)
         return json.loads(body)
 
-    def agent_says(self, question):
-        answer = self.evaluate(question)
-        return answer["decision"], answer["context"]["reason"]
+    def agent_verdict(self, question):
+        response = self.evaluate(question)
+        return response["decision"], response["context"]["reason"]
 
     # --- AuthZEN
 
     def test_AuthZEN_is_served_by_the_agent_and_not_by_nodes(self):
         self.wait_ready()
         grant = self.cluster.request_active(subject="user:dev1", duration_ms=600_000)
-        eventually("the agent allows access", lambda: self.agent_says(self.question()) == (True, "ALLOWS"))
+        eventually("the agent allows access", lambda: self.agent_verdict(self.question()) == (True, "ALLOWS"))
         context = self.evaluate(self.question())["context"]
         self.assertEqual((context["grant"], context["subject"]), (grant.id, "user:dev1"))
         self.assertGreater(context["valid_for_ms"], 0)
-        self.assertFalse(self.agent_says(self.question("drop"))[0])
+        self.assertFalse(self.agent_verdict(self.question("drop"))[0])
         done = cli(self.cluster, "operator", "lock", "subject", "user:dev1", "--reason", "stolen", "--until", "received")
         self.assertEqual(done.returncode, 0, done.stderr)
-        self.assertEqual(self.agent_says(self.question()), (False, "LOCKED"))
+        self.assertEqual(self.agent_verdict(self.question()), (False, "LOCKED"))
         for type_, body, status in (("application/json", "{", 400), ("application/json", "{}", 400), ("text/plain", "{}", 415), ("application/json", " " * 20000, 413)):
             self.assertEqual(fetch(self.port, "/access/v1/evaluation", {"Content-Type": type_}, "POST", body)[0], status, (type_, body[:20]))
         self.assertEqual(fetch(self.port, "/access/v1/evaluation")[0], 405)
@@ -117,7 +117,7 @@ class WithAgent(unittest.TestCase):
             self.assertEqual((status, headers["X-Lapse-Reason"]), (401, reason))
             self.assertIn("invalid_token", headers["WWW-Authenticate"])
         by_token = dict(self.question(), subject={"type": "token", "id": token})
-        self.assertEqual(self.agent_says(by_token), (True, "ALLOWS"))
+        self.assertEqual(self.agent_verdict(by_token), (True, "ALLOWS"))
         self.assertEqual(self.evaluate(by_token)["context"]["subject"], principal("dev1"))
         self.cluster.grants("operator", "Revoke", grant_id=grant.id, reason="over", wait="RECEIVED")
         self.assertEqual((ask()[0], ask()[1]["X-Lapse-Reason"]), (401, "UNKNOWN_TOKEN"))
@@ -135,7 +135,7 @@ class WithAgent(unittest.TestCase):
         self.wait_ready()
         first = self.cluster.request_active()
         question = dict(self.question(), subject={"type": "x", "id": spiffe_id("dev1")})
-        eventually("the agent allows access", lambda: self.agent_says(question) == (True, "ALLOWS"))
+        eventually("the agent allows access", lambda: self.agent_verdict(question) == (True, "ALLOWS"))
         for node in self.cluster.nodes:
             node.process.send_signal(signal.SIGSTOP)  # The node is stopped so that the copy is consistent.
         for node in self.cluster.nodes:
@@ -143,7 +143,7 @@ class WithAgent(unittest.TestCase):
             node.process.send_signal(signal.SIGCONT)
         self.cluster.wait_ready()
         revoked = self.cluster.grants("operator", "Revoke", grant_id=first.id, reason="over", wait="RECEIVED")
-        self.assertFalse(self.agent_says(question)[0])
+        self.assertFalse(self.agent_verdict(question)[0])
         for node in self.cluster.nodes:
             node.kill()
             node.put_back(self.cluster.dir / f"backup-{node.id}")
@@ -151,7 +151,7 @@ class WithAgent(unittest.TestCase):
             node.start()
         self.cluster.wait_ready()
         self.assertTrue(self.cluster.grants("operator", "Check", subject=principal("dev1"), resource=first.resource, action="read").allowed, "the cluster must be back in its old state")
-        eventually("the agent detects the rollback", lambda: self.agent_says(question) == (False, "FAILED"))
+        eventually("the agent detects the rollback", lambda: self.agent_verdict(question) == (False, "FAILED"))
         self.assertRegex(fetch(self.port, "/readyz")[2], "FAILED.*the cluster was rolled back")
         self.assertIn("lapse_guard_history_mismatch 1\n", fetch(self.metrics, "/metrics")[2])
         self.assertGreaterEqual(int(self.kept()["revision"]), revoked.revision)
@@ -159,12 +159,12 @@ class WithAgent(unittest.TestCase):
         self.assertEqual(os.stat(self.state / "history.json").st_mode & 0o777, 0o600)
         self.agent.stop(signal.SIGKILL)
         self.start_agent()
-        eventually("the next process also detects the rollback", lambda: fetch(self.port, "/readyz")[0] == 503 and self.agent_says(question) == (False, "FAILED"))
+        eventually("the next process also detects the rollback", lambda: fetch(self.port, "/readyz")[0] == 503 and self.agent_verdict(question) == (False, "FAILED"))
         self.assertTrue(any(node.metric("lapse_point_invalid_cursors_total") > 0 for node in self.cluster.nodes))
         self.assertEqual(self.agent.stop(), 0)
         self.start_agent("--accept-new-history")
         self.wait_ready()
-        self.assertEqual(self.agent_says(question), (True, "ALLOWS"))
+        self.assertEqual(self.agent_verdict(question), (True, "ALLOWS"))
         self.assertEqual(len(list(self.state.glob("history.json.before-*"))), 1)
 
 

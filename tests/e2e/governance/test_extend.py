@@ -82,8 +82,8 @@ class Extend(unittest.TestCase):
             self.lapse("revoke", first, "--reason", "laptop lost", "--timeout", "60s", user="operator")
             self.assertEqual([self.grant(grant)["state"] for grant in (first, second)], ["REVOKED", "REVOKED"])
             self.assertFalse({first, second} & set(point.grants))
-        story = self.lapse("evidence", first, user="auditor")
-        self.assertRegex(story, rf"Extended until .*{second}")
+        timeline = self.lapse("evidence", first, user="auditor")
+        self.assertRegex(timeline, rf"Extended until .*{second}")
         self.assertRegex(self.lapse("evidence", second, user="auditor"), rf"Extends +{first}")
 
     def test_revoking_the_original_grant_reports_an_open_session_of_its_extension(self):

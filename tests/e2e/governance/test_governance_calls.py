@@ -16,7 +16,7 @@ from harness import Cluster, eventually, grpc, message, messages, principal, ref
 C = grpc.StatusCode
 USERS = ("operator", "auditor", "oncall", "dev1")
 # The status codes that a client may receive. INTERNAL, UNKNOWN and UNAVAILABLE are never acceptable.
-DECENT = {C.OK, C.INVALID_ARGUMENT, C.OUT_OF_RANGE, C.NOT_FOUND, C.FAILED_PRECONDITION, C.ALREADY_EXISTS, C.PERMISSION_DENIED, C.RESOURCE_EXHAUSTED}
+ACCEPTABLE_CODES = {C.OK, C.INVALID_ARGUMENT, C.OUT_OF_RANGE, C.NOT_FOUND, C.FAILED_PRECONDITION, C.ALREADY_EXISTS, C.PERMISSION_DENIED, C.RESOURCE_EXHAUSTED}
 
 
 def field(number, value):
@@ -96,9 +96,9 @@ class Calls(unittest.TestCase):
         for service, method, fields, other in self.changes("again"):
             with self.subTest(call=f"{service}.{method}"):
                 key = str(uuid.uuid4())
-                answers = [self.call(service, method, node=node, request_id=key, **fields) for node in self.cluster.nodes]
-                self.assertEqual([answer.replayed for answer in answers], [False, True, True])
-                self.assertEqual(len({answer.revision for answer in answers}), 1, "all responses must have the revision of the same event")
+                responses = [self.call(service, method, node=node, request_id=key, **fields) for node in self.cluster.nodes]
+                self.assertEqual([response.replayed for response in responses], [False, True, True])
+                self.assertEqual(len({response.revision for response in responses}), 1, "all responses must have the revision of the same event")
                 for node in self.cluster.nodes:
                     with refused(self, C.ALREADY_EXISTS, "request_id"):
                         self.call(service, method, node=node, request_id=key, **other)
@@ -245,7 +245,7 @@ class Calls(unittest.TestCase):
                         del broken[at:at + dice.randint(1, 8)]
                 with self.subTest(path=path, seed=seed, i=i):
                     code, words = self.raw(path, bytes(broken))
-                    self.assertIn(code, DECENT, words)
+                    self.assertIn(code, ACCEPTABLE_CODES, words)
         self.cluster.assert_one_history()
 
 

@@ -96,10 +96,10 @@ class Insider(unittest.TestCase):
         self.assertEqual(self.ask("dev2", resource=card).state, ACTIVE)
         self.assertEqual(self.ask(resource=card, actions=["list"]).state, ACTIVE)
 
-    def test_removing_the_last_policy_requires_confirmation(self):
-        said = self.lapse("operator", "policy", "remove", "insider", code=5)
+    def test_built_in_rule_does_not_serve_requests_for_a_removed_policy(self):
+        output = self.lapse("operator", "policy", "remove", "insider", code=5)
         for words in ("the last policy", "built-in rule", "--last"):
-            self.assertIn(words, said)
+            self.assertIn(words, output)
         self.lapse("operator", "policy", "remove", "insider", "--last")
         with refused(self, grpc.StatusCode.PERMISSION_DENIED, "policy insider not found"):
             self.ask(policy="insider")
@@ -129,17 +129,17 @@ class Insider(unittest.TestCase):
 
     def test_grant_shows_its_conditions_and_pending_approvers(self):
         version = self.cluster.call("auditor", "Policies", "List").policies[0].version
-        said = self.lapse("dev1", "get", self.ask().id)
-        self.assertRegex(said, rf"\n  policy +insider, version {version}, rule read\n  approved by +the rule, automatically\n")
-        self.assertNotIn("waits for", said)
+        output = self.lapse("dev1", "get", self.ask().id)
+        self.assertRegex(output, rf"\n  policy +insider, version {version}, rule read\n  approved by +the rule, automatically\n")
+        self.assertNotIn("waits for", output)
         self.lapse("operator", "cluster", "roles", "set", "user:dba*", "approver")
         self.addCleanup(self.lapse, "operator", "cluster", "roles", "set", "user:dba*", "--remove")
         grant = self.ask(resource="stage/x").id
-        said = self.lapse("dev1", "get", grant)
-        self.assertRegex(said, r"\n  waits for +step 1 of 2: 1 more of user:oncall user:lead\*\n  waits for +step 2 of 2: 2 more of user:dba\*\n")
+        output = self.lapse("dev1", "get", grant)
+        self.assertRegex(output, r"\n  waits for +step 1 of 2: 1 more of user:oncall user:lead\*\n  waits for +step 2 of 2: 2 more of user:dba\*\n")
         self.lapse("oncall", "approve", grant)
-        said = self.lapse("dev1", "get", grant)
-        self.assertEqual(re.findall(r"waits for +(.*)", said), ["step 2 of 2: 2 more of user:dba*"])
+        output = self.lapse("dev1", "get", grant)
+        self.assertEqual(re.findall(r"waits for +(.*)", output), ["step 2 of 2: 2 more of user:dba*"])
 
     # --- self-granted eligibility
 

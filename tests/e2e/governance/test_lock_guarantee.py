@@ -23,8 +23,8 @@ class LockGuarantee(WithProbes):
         """Makes one attempt to lock. Returns the response and the time at which the caller received it."""
         body = messages("objects").Lock(kind=kind, target=target, reason="stolen", until_ms=fields.pop("until_ms", 0))
         request = messages("governance").LockRequest(request_id=request_id or str(uuid.uuid4()), lock=body, wait=2, **fields)
-        answer = self.cluster.stub("operator", "Locks", node).Lock(request, timeout=timeout)
-        return answer, time.monotonic_ns()
+        response = self.cluster.stub("operator", "Locks", node).Lock(request, timeout=timeout)
+        return response, time.monotonic_ns()
 
     def unlock(self, kind, target, node=None):
         name = {SUBJECT: "subject:", RESOURCE: "resource:"}[kind] + target
@@ -57,8 +57,8 @@ class LockGuarantee(WithProbes):
             if i % 5 == 4:
                 returned_ns, how = self.lock_by_command(kind, target), "lapse lock"
             else:
-                answer, returned_ns = self.lock(kind, target, self.cluster.nodes[i % 3])
-                self.assertEqual((answer.barrier.done, answer.barrier.points, answer.barrier.enforced), (True, 3, 3))
+                response, returned_ns = self.lock(kind, target, self.cluster.nodes[i % 3])
+                self.assertEqual((response.barrier.done, response.barrier.points, response.barrier.enforced), (True, 3, 3))
                 how = "grpcio"
             took[how].append(returned_ns - began_ns)
             self.assert_denied_since(grant, returned_ns, probes)
@@ -86,15 +86,15 @@ class LockGuarantee(WithProbes):
         self.assertEqual(probe.check(grant)["verdict"], "LOCKED", "access must be denied nevertheless")
         self.assertEqual(probe.session(grant), 0)
         probe.ask("release")
-        answer, _ = self.lock(SUBJECT, "user:dev1", request_id=request_id)
-        self.assertEqual((answer.replayed, answer.barrier.done, answer.barrier.enforced), (True, True, 1))
+        response, _ = self.lock(SUBJECT, "user:dev1", request_id=request_id)
+        self.assertEqual((response.replayed, response.barrier.done, response.barrier.enforced), (True, True, 1))
 
     def test_G5_lock_waits_for_the_lease_of_a_frozen_guard_which_resumes_locked(self):
         probes = self.one_per_node(lease_ms=2000)
         grant = self.grant(probes)
         probes[0].pause()
-        answer, returned_ns = self.lock(RESOURCE, "db/prod/*")
-        self.assertEqual((answer.barrier.enforced, answer.barrier.lease_expired), (2, 1))
+        response, returned_ns = self.lock(RESOURCE, "db/prod/*")
+        self.assertEqual((response.barrier.enforced, response.barrier.lease_expired), (2, 1))
         self.assert_denied_since(grant, returned_ns, probes[1:])
         resumed_ns = probes[0].resume()
         probes[0].wait_deciding()
@@ -104,8 +104,8 @@ class LockGuarantee(WithProbes):
 
     def test_late_guard_and_restarted_node_receive_the_lock(self):
         grant = self.cluster.request_active()
-        answer, _ = self.lock(SUBJECT, "user:dev1")
-        self.assertEqual((answer.barrier.done, answer.barrier.points), (True, 0), "no enforcement point had to confirm")
+        response, _ = self.lock(SUBJECT, "user:dev1")
+        self.assertEqual((response.barrier.done, response.barrier.points), (True, 0), "no enforcement point had to confirm")
         node = self.cluster.followers()[0]
         node.kill()
         node.start()

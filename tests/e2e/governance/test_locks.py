@@ -59,9 +59,9 @@ class Locks(unittest.TestCase):
         next(watch)
         waiting = self.lapse("dev1", "request", "--resource", "db/waits", "--action", "read", "--duration", "1h", "--reason", "now", "--output", "id").stdout.strip()
         self.lapse("operator", "lock", "subject", DEV1, "--reason", "laptop stolen")
-        asked = self.lapse("dev1", "request", "--resource", "db/x", "--action", "read", "--duration", "1h", "--reason", "now", code=None)
-        self.assertEqual(asked.returncode, DENIED, asked.stderr)
-        self.assertIn("locked", asked.stderr)
+        requested = self.lapse("dev1", "request", "--resource", "db/x", "--action", "read", "--duration", "1h", "--reason", "now", code=None)
+        self.assertEqual(requested.returncode, DENIED, requested.stderr)
+        self.assertIn("locked", requested.stderr)
         self.assertEqual(self.lapse("dev1", "list", code=None).returncode, DENIED)
         with refused(self, grpc.StatusCode.PERMISSION_DENIED, "locked"):
             for _ in watch:
@@ -81,9 +81,9 @@ class Locks(unittest.TestCase):
         self.lapse("operator", "lock", "resource", "db/prod/*", "--reason", "restoring a backup")
         self.assertEqual(self.verdicts(resource="db/prod/orders"), {"LOCKED"})
         self.assertEqual(self.verdicts(resource="db/test/orders"), {"ALLOWS"})
-        asked = self.lapse("dev1", "request", "--resource", "db/*", "--action", "read", "--duration", "1h", "--reason", "all", code=None)
-        self.assertEqual(asked.returncode, CONFLICT, asked.stderr)
-        self.assertIn("restoring a backup", asked.stderr)
+        requested = self.lapse("dev1", "request", "--resource", "db/*", "--action", "read", "--duration", "1h", "--reason", "all", code=None)
+        self.assertEqual(requested.returncode, CONFLICT, requested.stderr)
+        self.assertIn("restoring a backup", requested.stderr)
         self.unlock("resource:db/prod/*")
 
     def test_timed_lock_expires_with_an_event(self):

@@ -11,11 +11,11 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 from harness import DOMAIN, Cluster, messages, principal
 from point import Point
 
-DENIED, NOT_FOUND, NOBODY = 2, 3, 6
+DENIED, NOT_FOUND, NO_MATCH = 2, 3, 6
 WHY = ("--reason", "a test")
 
 
-class Nobody(unittest.TestCase):
+class NoMatch(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         cls.cluster = Cluster(nodes=1)
@@ -35,12 +35,12 @@ class Nobody(unittest.TestCase):
     def refused(self, *args, near=None):
         """Asserts that the command exits with the code for no match, suggests the intended name and changes nothing."""
         before = self.revision()
-        said = self.lapse(*args, code=NOBODY).stderr
-        self.assertEqual(self.revision(), before, f"{args} has changed something")
-        self.assertIn(f"did you mean {near}" if near else "yet\n", said)
-        self.assertIn("--yes", said)
+        output = self.lapse(*args, code=NO_MATCH).stderr
+        self.assertEqual(self.revision(), before, f"{args} changed the cluster's state")
+        self.assertIn(f"did you mean {near}" if near else "yet\n", output)
+        self.assertIn("--yes", output)
 
-    def may(self, user="dev1", resource="db/prod/orders"):
+    def is_allowed(self, user="dev1", resource="db/prod/orders"):
         return self.lapse("check", principal(user), resource, "read", code=None, user="oncall").returncode != DENIED
 
     def lock_names(self):
@@ -49,17 +49,17 @@ class Nobody(unittest.TestCase):
     def test_lock_of_a_mistyped_name_fails_and_suggests_the_intended_name(self):
         self.cluster.request_active()
         self.refused("lock", "subject", "user:dve1", *WHY, near="user:dev1")
-        self.assertTrue(self.may())
+        self.assertTrue(self.is_allowed())
         self.assertEqual(self.lock_names(), [])
 
     def test_each_spelling_of_a_name_locks_the_user(self):
         self.cluster.request_active()
         for name in f"dev1@{DOMAIN}", "user:Dev1", f"spiffe://{DOMAIN}/user/dev1":
-            said = self.lapse("lock", "subject", name, *WHY).stdout
-            self.assertIn(f"{principal('dev1')} is locked", said)
-            self.assertFalse(self.may(), name)
+            output = self.lapse("lock", "subject", name, *WHY).stdout
+            self.assertIn(f"{principal('dev1')} is locked", output)
+            self.assertFalse(self.is_allowed(), name)
             self.lapse("unlock", f"subject:{name}")
-            self.assertTrue(self.may(), name)
+            self.assertTrue(self.is_allowed(), name)
 
     def test_unknown_user_is_locked_with_yes(self):
         self.lapse("lock", "subject", "user:newcomer", "--yes", *WHY)
@@ -71,14 +71,14 @@ class Nobody(unittest.TestCase):
         self.cluster.request_active()
         with Point(self.cluster, "edge-1", scope=["*"]), Point(self.cluster, "edge-2", scope=["db/*", "web/*"]):
             self.refused("lock", "resource", "db/prdo/orders", *WHY, near="db/prod/orders")
-            self.assertTrue(self.may())
+            self.assertTrue(self.is_allowed())
             self.lapse("lock", "resource", "db/prod/*", *WHY)
-            self.assertFalse(self.may())
+            self.assertFalse(self.is_allowed())
             self.lapse("unlock", "resource:db/prod/*")
             self.lapse("lock", "resource", "web/*", *WHY) # An enforcement point covers this resource, although it has never been requested.
             self.lapse("unlock", "resource:web/*")
             self.lapse("lock", "resource", "*", *WHY)
-            self.assertFalse(self.may())
+            self.assertFalse(self.is_allowed())
             self.lapse("unlock", "resource:*")
 
     def test_a_mistyped_point_is_not_locked_and_a_lock_can_be_repeated(self):
@@ -91,12 +91,12 @@ class Nobody(unittest.TestCase):
     def test_offboarding_a_mistyped_name_changes_nothing(self):
         self.cluster.request_active()
         self.refused("offboard", "user:dve1", *WHY, near="user:dev1")
-        self.assertTrue(self.may())
+        self.assertTrue(self.is_allowed())
 
     def test_offboarding_finds_its_evidence_by_any_name(self):
         self.lapse("cluster", "roles", "set", "user:dev3", "requester")
-        said = self.lapse("offboard", f"Dev3@{DOMAIN}", *WHY).stdout
-        self.assertIn("user:dev3 is offboarded: 0 grants revoked", said)
+        output = self.lapse("offboard", f"Dev3@{DOMAIN}", *WHY).stdout
+        self.assertIn("user:dev3 is offboarded: 0 grants revoked", output)
         self.assertEqual(self.lock_names(), ["subject:user:dev3"])
         self.lapse("unlock", "subject:user:dev3")
 
@@ -106,25 +106,25 @@ class Nobody(unittest.TestCase):
         self.refused("eligibility", "put", "orders", "--member", "user:lead-*", *put)
         self.cluster.request_active()
         self.assertEqual(self.lapse("eligibility", "put", "orders", "--member", "user:dev*", *put).stderr, "")
-        said = self.lapse("eligibility", "put", "orders", "--member", "user:dev*", "--resource", "db/prdo/orders", *put[2:]).stderr
-        self.assertIn("did you mean db/prod/orders", said)
+        output = self.lapse("eligibility", "put", "orders", "--member", "user:dev*", "--resource", "db/prdo/orders", *put[2:]).stderr
+        self.assertIn("did you mean db/prod/orders", output)
         for command in ("eligibility", "certify", "ordres", "--expires", "+60d"), ("eligibility", "remove", "ordres"):
             self.assertIn("Did you mean orders?", self.lapse(*command, code=NOT_FOUND).stderr)
-        self.assertIn("no eligibility is in the campaign's scope", self.lapse("campaign", "start", "quarter", "--due", "+1d", "--member", "user:dve1", code=NOBODY).stderr)
+        self.assertIn("no eligibility is in the campaign's scope", self.lapse("campaign", "start", "quarter", "--due", "+1d", "--member", "user:dve1", code=NO_MATCH).stderr)
         self.assertIn("Did you mean quarter?", self.lapse("campaign", "close", "quartre", code=NOT_FOUND).stderr)
         self.lapse("campaign", "close", "quarter")
         self.lapse("eligibility", "remove", "orders")
 
     def test_a_revocation_that_matches_nothing_revokes_nothing(self):
         self.cluster.request_active()
-        done = self.lapse("revoke", "--person", "user:dve1", *WHY, code=NOBODY)
+        done = self.lapse("revoke", "--person", "user:dve1", *WHY, code=NO_MATCH)
         self.assertIn("nothing was revoked", done.stderr)
         self.assertIn("did you mean user:dev1", done.stderr)
         self.assertEqual(done.stdout, "")
-        self.assertTrue(self.may())
+        self.assertTrue(self.is_allowed())
         self.lapse("revoke", "--person", "user:dev1", *WHY)
-        self.assertFalse(self.may())
-        self.lapse("revoke", "--person", "user:dev1", *WHY, code=NOBODY)
+        self.assertFalse(self.is_allowed())
+        self.lapse("revoke", "--person", "user:dev1", *WHY, code=NO_MATCH)
 
     def test_empty_list_reports_the_unknown_name_in_its_filter(self):
         for command in "list", "sessions":
@@ -137,7 +137,7 @@ class Nobody(unittest.TestCase):
         self.assertIn("user:dev11", members())
         self.lapse("cluster", "roles", "set", "user:dev11", "--remove")
         self.assertNotIn("user:dev11", members())
-        self.lapse("cluster", "roles", "set", "user:dev11", "--remove", code=NOBODY)
+        self.lapse("cluster", "roles", "set", "user:dev11", "--remove", code=NO_MATCH)
         self.refused("cluster", "roles", "set", "user:lead-*", "approver")
         self.assertNotIn("user:lead-*", members())
         self.assertIn("group:dbaa yet", self.lapse("cluster", "roles", "set", "group:dbaa", "approver", "--yes").stderr)
@@ -146,12 +146,12 @@ class Nobody(unittest.TestCase):
         file = pathlib.Path(self.cluster.dir) / "policy.yaml"
         file.write_text("policy: databases\nrules:\n  - name: all\n    requesters: ['user:dev*', 'user:dve1']\n    subjects: ['*']\n"
                         "    resources: ['db/*']\n    approval: {steps: [{approvers: ['oncall@%s', 'user:lead-*']}]}\n" % DOMAIN)
-        said = self.lapse("policy", "apply", file).stderr
-        self.assertEqual(said, "databases: requesters: no principal with a role is named user:dve1\n"
+        output = self.lapse("policy", "apply", file).stderr
+        self.assertEqual(output, "databases: requesters: no principal with a role is named user:dve1\n"
                                "databases: approvers: no principal with a role is named user:lead-*\n")
         self.assertIn("Did you mean databases?", self.lapse("policy", "show", "database", code=NOT_FOUND).stderr)
         self.assertIn("Did you mean databases?", self.lapse("policy", "remove", "database", code=NOT_FOUND).stderr)
-        self.assertIn("Did you mean databases?", self.lapse("revoke", "--policy", "database", *WHY, code=NOBODY).stderr)
+        self.assertIn("Did you mean databases?", self.lapse("revoke", "--policy", "database", *WHY, code=NO_MATCH).stderr)
         self.lapse("policy", "remove", "databases", "--last")
 
     def test_every_user_can_run_whoami(self):

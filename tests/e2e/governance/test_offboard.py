@@ -57,8 +57,8 @@ class Offboard(unittest.TestCase):
         self.assertEqual((last["barrier"]["points"], last["barrier"]["enforced"], last["barrier"]["grants"]), (1, 1, "3"))
         self.assertTrue(self.state(others.id).endswith("PENDING"))
         self.assertTrue(self.state(own.id).endswith("REVOKED"))
-        asked = cluster.lapse("dev1", "request", "--resource", "db/x", "--action", "read", "--duration", "1h", "--reason", "back", code=None)
-        self.assertEqual(asked.returncode, DENIED, asked.stderr)
+        requested = cluster.lapse("dev1", "request", "--resource", "db/x", "--action", "read", "--duration", "1h", "--reason", "back", code=None)
+        self.assertEqual(requested.returncode, DENIED, requested.stderr)
         roles = cluster.lapse("operator", "cluster", "roles", "list").stdout
         self.assertNotIn(DEV1, roles)
         self.assertIn(DEV2, roles)

@@ -80,8 +80,8 @@ class Policies(unittest.TestCase):
 
     def test_applied_policy_is_shown_as_a_file_that_applies_without_changes(self):
         for name in ("production.yaml", "agents.yaml"):
-            said = self.lapse("policy", "apply", ROOT / "dist" / "policies" / name, "--source", "policies@1f3c9a2").stdout
-            self.assertRegex(said, r"^(production|agents): new, version \d+\n$")
+            output = self.lapse("policy", "apply", ROOT / "dist" / "policies" / name, "--source", "policies@1f3c9a2").stdout
+            self.assertRegex(output, r"^(production|agents): new, version \d+\n$")
         for node_list in [self.cluster.call("auditor", "Policies", "List", node).policies for node in self.cluster.nodes]:
             self.assertEqual([p.name for p in node_list], ["agents", "production"])
             self.assertEqual({(p.source, p.applied_by, p.version == p.revision) for p in node_list}, {("policies@1f3c9a2", principal("operator"), True)})
@@ -123,9 +123,9 @@ class Policies(unittest.TestCase):
         for right, (wrong, place, words) in faults.items():
             bad = self.write("bad.yaml", DATABASES.replace(right, wrong))
             for command in (["apply"], ["apply", "--dry-run"], ["diff"]):
-                said = self.lapse("policy", *command, good, bad, code=1).stderr
-                self.assertIn(f"bad.yaml:{place}: ", said)
-                self.assertIn(words, said)
+                output = self.lapse("policy", *command, good, bad, code=1).stderr
+                self.assertIn(f"bad.yaml:{place}: ", output)
+                self.assertIn(words, output)
         self.assertEqual(self.json("policy", "list"), [])
         self.assertIn("No such file", self.lapse("policy", "apply", "missing.yaml", code=3).stderr)
         self.assertIn("defines the same policy", self.lapse("policy", "apply", good, good, code=1).stderr)
@@ -202,13 +202,13 @@ class Policies(unittest.TestCase):
     def test_diff_shows_the_rules_that_change_and_the_live_grants_that_are_affected(self):
         self.assertIn("databases: new", self.lapse("policy", "diff", self.write("p.yaml", DATABASES)).stdout)
         kept, affected, pending = self.two_grants()
-        said = self.lapse("policy", "diff", self.write("changed.yaml", self.CHANGED)).stdout
+        output = self.lapse("policy", "diff", self.write("changed.yaml", self.CHANGED)).stdout
         for line in ("databases: compared with version", "  rule read\n-     resources: [db/prod/*]\n+     resources: [db/prod/orders]\n",
                      "3 live grants and requests under it, 2 that it would not allow:"):
-            self.assertIn(line, said)
-        self.assertRegex(said, rf"{affected.id} +ACTIVE .*stays active until its deadline")
-        self.assertRegex(said, rf"{pending.id} +PENDING .*can still be approved")
-        self.assertNotIn(kept.id, said)
+            self.assertIn(line, output)
+        self.assertRegex(output, rf"{affected.id} +ACTIVE .*stays active until its deadline")
+        self.assertRegex(output, rf"{pending.id} +PENDING .*can still be approved")
+        self.assertNotIn(kept.id, output)
         ending = self.json("policy", "diff", self.write("ending.yaml", "on_change: end\n" + self.CHANGED))[0]
         self.assertEqual({(a["grant"]["id"], a["fate"]) for a in ending["affected"]}, {(affected.id, "ENDS"), (pending.id, "ENDS")})
         self.assertEqual((ending["grants"], ending["changed"]), (3, True))
@@ -232,8 +232,8 @@ class Policies(unittest.TestCase):
     def test_offline_tests_agree_with_the_cluster(self):
         policies = ROOT / "dist" / "policies"
         for name in ("production", "agents"):
-            said = run(LAPSE, "policy", "test", policies / f"{name}-tests.yaml", policies / f"{name}.yaml").stdout
-            self.assertRegex(said, r"^\d+ passed, 0 failed\n$")
+            output = run(LAPSE, "policy", "test", policies / f"{name}-tests.yaml", policies / f"{name}.yaml").stdout
+            self.assertRegex(output, r"^\d+ passed, 0 failed\n$")
         tests = """\
 request: {{requester: "{who}", resource: db/prod/orders, actions: [read], duration: 30m, justification: look at order 4711}}
 tests:
@@ -244,12 +244,12 @@ tests:
         self.assertEqual(self.lapse("policy", "test", file, policy).stdout, "2 passed, 0 failed\n")
         self.assertEqual([(t["test"], t["passed"]) for t in self.json("policy", "test", file, policy)], [("reads", True), ("too long", True)])
         red = self.write("red.yaml", tests.format(who=principal("dev1"), verdict="allow"))
-        said = self.lapse("policy", "test", red, policy, code=1).stdout
-        self.assertIn("red.yaml:4: FAILED: too long: should be allowed, but is refused: ", said)
-        self.assertIn("1 passed, 1 failed", said)
+        output = self.lapse("policy", "test", red, policy, code=1).stdout
+        self.assertIn("red.yaml:4: FAILED: too long: should be allowed, but is refused: ", output)
+        self.assertIn("1 passed, 1 failed", output)
         # The cluster returns the same messages.
         self.apply(DATABASES)
-        refusal = re.search(r"but is refused: (.*)", said).group(1)
+        refusal = re.search(r"but is refused: (.*)", output).group(1)
         with refused(self, grpc.StatusCode.FAILED_PRECONDITION, refusal):
             self.ask(actions=["read"], duration_ms=7_200_000)
         self.assertIn("t.yaml:1:", self.lapse("policy", "test", self.write("t.yaml", "test: []\n"), policy, code=1).stderr)
@@ -258,7 +258,7 @@ tests:
 class Starter(unittest.TestCase):
     def test_new_cluster_is_restrictive_and_a_missing_policy_causes_a_warning(self):
         cluster = self.enterContext(Cluster(starter=True))
-        first, told = cluster.nodes[0], "no policy is in force"
+        first, reported = cluster.nodes[0], "no policy is in force"
         self.assertRegex(cluster.said("auditor", "policy", "list"), r"starter +2 .*at cluster creation +user:operator +lapsed init")
         self.assertIn("starter", cluster.said("auditor", "audit", "query", "--type", "POLICY_APPLIED"))
         eventually("all nodes have the same state", lambda: len({(status.revision, status.digest) for status in map(cluster.status, cluster.nodes)}) == 1)
@@ -277,15 +277,15 @@ class Starter(unittest.TestCase):
         cluster.lapse("dev1", "token", cluster.request_active(binding={"networks": ["192.0.2.0/24"]}).id)
 
         # A restart does not restore a removed starter policy.
-        self.assertNotIn(told, first.log())
+        self.assertNotIn(reported, first.log())
         first.kill()
         cluster.lapse("operator", "policy", "remove", "starter", "--last")
         first.start()
         cluster.wait_ready()
-        eventually("the log and the metric report the missing policy", lambda: told in first.log() and first.metric("lapse_no_policy") == 1)
+        eventually("the log and the metric report the missing policy", lambda: reported in first.log() and first.metric("lapse_no_policy") == 1)
         old = wide()
-        self.assertNotIn(told, cluster.lapse("dev1", "cluster", "status").stderr)
-        command = re.search(rf"WARNING: {told}.*: (lapse .*)", cluster.lapse("operator", "cluster", "status").stderr)[1]
+        self.assertNotIn(reported, cluster.lapse("dev1", "cluster", "status").stderr)
+        command = re.search(rf"WARNING: {reported}.*: (lapse .*)", cluster.lapse("operator", "cluster", "status").stderr)[1]
         run("bash", "-c", command, env=cluster.environment("operator"), cwd=cluster.dir)
         with refused(self, grpc.StatusCode.FAILED_PRECONDITION, "no wildcard"):
             wide()

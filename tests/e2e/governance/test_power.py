@@ -15,7 +15,7 @@ RULES = [{"name": "roles", "requesters": ["user:dev*"], "resources": [f"lapse/ro
          {"name": "all", "requesters": ["user:dev*"], "resources": ["*"]}]
 
 
-class Power(unittest.TestCase):
+class AdminRoles(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         cls.cluster = Cluster(nodes=1)
@@ -27,10 +27,10 @@ class Power(unittest.TestCase):
     def tearDownClass(cls):
         cls.cluster.__exit__(None, None, None)
 
-    def become(self, role, duration_ms=600_000):
-        asked = self.cluster.grants("dev2", "Request", subject=principal("dev2"), resource=f"lapse/roles/{role}", actions=["use"],
+    def acquire_role(self, role, duration_ms=600_000):
+        requested = self.cluster.grants("dev2", "Request", subject=principal("dev2"), resource=f"lapse/roles/{role}", actions=["use"],
                                     justification="INC-7", duration_ms=duration_ms)
-        return self.cluster.grants("oncall", "Approve", grant_id=asked.grant.id).grant
+        return self.cluster.grants("oncall", "Approve", grant_id=requested.grant.id).grant
 
     def terms(self):
         return {term["member"]: term for term in map(json.loads, self.cluster.said("auditor", "cluster", "roles", "list", "--standing", "--output", "json").splitlines())}
@@ -42,7 +42,7 @@ class Power(unittest.TestCase):
         watch = cluster.watch("dev2")
         self.addCleanup(watch.cancel)
         next(watch)
-        grant = self.become("operator")
+        grant = self.acquire_role("operator")
         eventually("the metric counts the grant", lambda: self.node.metric("lapse_admin_role_grants") == 1)
         self.assertIn("temporary operator", cluster.said("dev2", "cluster", "roles", "set", principal("dev2"), "operator", code=2))
         for method, fields in ("AddNode", {"node_id": 9, "address": "127.0.0.1:9"}), ("RemoveNode", {"node_id": 9}):
@@ -53,32 +53,32 @@ class Power(unittest.TestCase):
         self.addCleanup(tail.cancel)
         next(tail)
         before = cluster.request_active(resource="db/before")
-        next(told for told in watch if told.event.grant.id == before.id)
+        next(reported for reported in watch if reported.event.grant.id == before.id)
 
         revoked = cluster.grants("oncall", "Revoke", grant_id=grant.id, reason="done")
         after = cluster.request_active(resource="db/after")
         with refused(self, DENIED, "only operators"):
             cluster.call("dev2", "Cluster", "Backup", backup_id=backup.backup_id)
         with refused(self, DENIED, "only operators and auditors"):
-            for told in tail:
-                self.assertLess(told.record.revision, revoked.revision)
+            for reported in tail:
+                self.assertLess(reported.record.revision, revoked.revision)
         own = cluster.grants("dev2", "Request", subject=principal("dev2"), resource="db/own", actions=["read"], justification="mine", duration_ms=1000)
-        for told in watch:
-            self.assertNotEqual(told.event.grant.id, after.id)
-            if told.event.grant.id == own.grant.id:
+        for reported in watch:
+            self.assertNotEqual(reported.event.grant.id, after.id)
+            if reported.event.grant.id == own.grant.id:
                 break
 
     def test_bulk_revocation_ends_the_watch_of_a_temporary_auditor_before_the_grants_event(self):
         cluster = self.cluster
         others = cluster.request_active(resource="lapse/other")
-        grant = self.become("auditor")
+        grant = self.acquire_role("auditor")
         watch = cluster.watch("dev2")
         self.addCleanup(watch.cancel)
         next(watch)
         cluster.grants("operator", "BulkRevoke", filter={"resource": "lapse/*"}, reason="incident")
-        for told in watch:
-            self.assertNotEqual(told.event.grant.id, others.id)
-            if told.event.grant.id == grant.id:
+        for reported in watch:
+            self.assertNotEqual(reported.event.grant.id, others.id)
+            if reported.event.grant.id == grant.id:
                 break
 
     def test_G3_partitioned_node_expires_the_role_by_its_own_clock(self):
@@ -94,7 +94,7 @@ class Power(unittest.TestCase):
                 except grpc.RpcError as error:
                     return error.code() == DENIED
                 return False
-            grant = self.become("auditor", duration_ms=2500)
+            grant = self.acquire_role("auditor", duration_ms=2500)
             cluster.nodes[1].kill()
             eventually("the role expires without a quorum", is_denied)
             self.assertGreaterEqual(cluster.status(cluster.nodes[0]).time_ms, grant.deadline_ms)

@@ -33,7 +33,7 @@ class Provenance(unittest.TestCase):
         name = messages("grant").GrantState.Name(self.cluster.grants("oncall", "Get", grant_id=grant.id).grant.state)
         return name.rsplit("_", 1)[-1]
 
-    def may(self):
+    def is_allowed(self):
         ask = messages("grants").CheckRequest(subject=DEV1, resource="db/prod/orders", action="read", spiffe_id="spiffe://example.org/ci/deploy")
         return self.cluster.stub("oncall", "Grants").Check(ask, timeout=30).allowed
 
@@ -56,9 +56,9 @@ class Provenance(unittest.TestCase):
             self.assertEqual(listed, [marked.id], flags)
             self.revoke(*flags)
             self.assertEqual((self.state(marked), self.state(other)), ("REVOKED", "ACTIVE"), flags)
-            self.assertTrue(self.may(), flags)
+            self.assertTrue(self.is_allowed(), flags)
             self.revoke("--ticket", "INC-2")
-            self.assertFalse(self.may(), flags)
+            self.assertFalse(self.is_allowed(), flags)
 
     def test_by_person_under_all_names_by_subject_approver_and_subtree(self):
         cluster = self.cluster
@@ -80,8 +80,8 @@ class Provenance(unittest.TestCase):
         mine = cluster.request_active()
         cluster.grants("dev2", "Request", subject=DEV2, resource="db/prod/orders", actions=["read"], justification="look", duration_ms=60_000)
         epoch = cluster.grants("oncall", "List").epoch
-        told = cluster.lapse("oncall", "watch", "--person", "user:dev1", "--from", f"{epoch}/{before}", "--limit", "3", "--output", "id").stdout
-        self.assertEqual(told.split(), [mine.id] * 3)
+        reported = cluster.lapse("oncall", "watch", "--person", "user:dev1", "--from", f"{epoch}/{before}", "--limit", "3", "--output", "id").stdout
+        self.assertEqual(reported.split(), [mine.id] * 3)
 
     def test_invalid_usage_is_explained(self):
         for args, code, words in (

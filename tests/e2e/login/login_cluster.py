@@ -50,8 +50,8 @@ class LoginCluster(Cluster):
         run(LAPSE, "pki", "login-authority", "--dir", self.pki.dir, "--domain", DOMAIN)
         for node in self.nodes:
             run(LAPSE, "pki", "login-signer", node.id, "--dir", self.pki.dir)
-        with open(self.pki.dir / "ca.pem", "a") as authorities:
-            authorities.write((self.pki.dir / "login-ca.pem").read_text())
+        with open(self.pki.dir / "ca.pem", "a") as ca_file:
+            ca_file.write((self.pki.dir / "login-ca.pem").read_text())
         self.browser = self.dir / "browser"
         self.browser.write_text(BROWSER)
         self.browser.chmod(self.browser.stat().st_mode | stat.S_IXUSR)
@@ -63,10 +63,10 @@ class LoginCluster(Cluster):
                     "person": {"name": "preferred_username", "groups": "groups"}} | more
         file = self.dir / f"{document['issuer']}.yaml"
         file.write_text(json.dumps({key: value for key, value in document.items() if value is not None}))
-        said = self.said("operator", "issuer", "apply", file)
+        output = self.said("operator", "issuer", "apply", file)
         for name in ("dev1", "dev2") if document["person"] else ():
             self.lapse("operator", "account", "add", f"user:{name}", document["issuer"], f"sub-{name}", code=None)
-        return said
+        return output
 
 
 class Person:

@@ -46,49 +46,49 @@ class AfterBackup(unittest.TestCase):
         return {each["member"]: (int(each["expires_ms"]), each["owner"]) for each in map(json.loads, listed.splitlines())}
 
     def test_access_removed_after_the_backup_is_removed_again(self):
-        cluster, said, kept, export = self.cluster, self.said, self.cluster.dir / "lapse.backup", self.cluster.dir / "export.jsonl"
+        cluster, lapse_output, kept, export = self.cluster, self.said, self.cluster.dir / "lapse.backup", self.cluster.dir / "export.jsonl"
         cluster.apply_issuer(self.issuer)
         cluster.apply_issuer(self.issuer, issuer="partner")
-        said("operator", "cluster", "roles", "set", principal("dev2"), "requester", "approver", "operator")
-        said("operator", "eligibility", "put", "orders", "--member", principal("dev2"), "--resource", "db/*", "--expires", "+30d", "--reason", "a test")
+        lapse_output("operator", "cluster", "roles", "set", principal("dev2"), "requester", "approver", "operator")
+        lapse_output("operator", "eligibility", "put", "orders", "--member", principal("dev2"), "--resource", "db/*", "--expires", "+30d", "--reason", "a test")
         keys = self.log_in("dev6", "dev7", "dev8")
         for subject in keys:
             cluster.request_active(resource="db/orders", subject=subject)
         used, _ = (cluster.request_active(resource=f"db/{name}", max_uses=uses) for name, uses in (("used", 2), ("stays", 0)))
         for target in ("subject", "user:dev6"), ("resource", "api/*"):
-            said("operator", "lock", *target, "--reason", "for good", "--yes")
+            lapse_output("operator", "lock", *target, "--reason", "permanent", "--yes")
         okta = cluster.sender(Okta, "directory")
         for member in "user:shorter", "user:longer", "user:over":
-            said("operator", "cluster", "roles", "set", member, "requester", "auditor", "--duration", "90d", "--yes")
+            lapse_output("operator", "cluster", "roles", "set", member, "requester", "auditor", "--duration", "90d", "--yes")
         cluster.lapse("operator", "cluster", "backup", kept)
 
-        said("operator", "account", "add", "user:dev9", "corp", "sub-dev9", "--yes")
+        lapse_output("operator", "account", "add", "user:dev9", "corp", "sub-dev9", "--yes")
         dev9 = okta.create("dev9")
         for active in False, True:  # A SCIM client alone cannot re-enable a user.
             okta.set_active(dev9, active)
         for subject in "user:dev6", "user:dev7":
             cluster.lapse("operator", "logout", subject, "--reason", "laptop stolen")
-        said("operator", "unlock", "resource:api/*")
-        said("operator", "lock", "point", "edge1", "--reason", "its machine was taken over", "--yes")
-        said("operator", "lock", "resource", "web/*", "--reason", "broken into", "--yes")
-        said("operator", "cluster", "roles", "set", principal("dev2"), "requester")
-        said("operator", "cluster", "roles", "set", principal("dev1"), "requester", "auditor")
-        said("operator", "eligibility", "remove", "orders")
-        said("operator", "issuer", "remove", "partner", "--accounts", "--reason", "its provider was broken into")
+        lapse_output("operator", "unlock", "resource:api/*")
+        lapse_output("operator", "lock", "point", "edge1", "--reason", "its machine was taken over", "--yes")
+        lapse_output("operator", "lock", "resource", "web/*", "--reason", "broken into", "--yes")
+        lapse_output("operator", "cluster", "roles", "set", principal("dev2"), "requester")
+        lapse_output("operator", "cluster", "roles", "set", principal("dev1"), "requester", "auditor")
+        lapse_output("operator", "eligibility", "remove", "orders")
+        lapse_output("operator", "issuer", "remove", "partner", "--accounts", "--reason", "its provider was broken into")
         cluster.grants("proxy1", "Use", grant_id=used.id)
         for member, time in ("user:shorter", "2d"), ("user:longer", "200d"), ("user:over", "1s"):
-            said("operator", "cluster", "roles", "certify", member, "--duration", time, "--owner", "user:dev1")
+            lapse_output("operator", "cluster", "roles", "certify", member, "--duration", time, "--owner", "user:dev1")
         terms = self.terms()
         for member, role in ("user:boss", "operator"), ("user:operator", "auditor"):
-            said("operator", "cluster", "roles", "set", member, role, "--yes")
-        export.write_text(said("auditor", "audit", "export"))
+            lapse_output("operator", "cluster", "roles", "set", member, role, "--yes")
+        export.write_text(lapse_output("auditor", "audit", "export"))
 
         self.restore(kept)
-        told = cluster.lapse("operator", "cluster", "open", "--old-nodes-stopped", "--export", export).stderr
-        locks = {line.split()[0]: line for line in said("operator", "locks").splitlines()[1:]}
+        reported = cluster.lapse("operator", "cluster", "open", "--old-nodes-stopped", "--export", export).stderr
+        locks = {line.split()[0]: line for line in lapse_output("operator", "locks").splitlines()[1:]}
         self.assertEqual(set(locks), {"point:edge1", "resource:web/*", "resource:api/*", "subject:user:dev6", "subject:user:dev7", "subject:user:dev9"})
         self.assertIn("until it is lifted", locks["subject:user:dev6"])
-        self.assertIn("UNLOCKED resource:api/*", told)
+        self.assertIn("UNLOCKED resource:api/*", reported)
         self.assertEqual({subject: self.allows("db/orders", subject=subject, key_sha256=bytes.fromhex(key)) for subject, key in keys.items()},
                          {"user:dev6": False, "user:dev7": False, "user:dev8": True})
         self.assertEqual(self.roles()[principal("dev2")], ["requester"])
@@ -98,9 +98,9 @@ class AfterBackup(unittest.TestCase):
         self.assertLess(self.terms()["user:longer"], terms["user:longer"], "no expiry may be extended")
         eventually("the expired role is removed", lambda: self.roles()["user:over"] == ["requester"])
         for member in principal("dev1"), "user:boss", "user:operator", "user:longer":
-            self.assertIn(f"ROLES_CHANGED {member}", told)
-        self.assertNotIn("orders", said("operator", "eligibility", "list"))
-        self.assertNotIn("partner", said("operator", "issuer", "list"))
+            self.assertIn(f"ROLES_CHANGED {member}", reported)
+        self.assertNotIn("orders", lapse_output("operator", "eligibility", "list"))
+        self.assertNotIn("partner", lapse_output("operator", "issuer", "list"))
         self.assertFalse(self.allows("db/used", subject=principal("dev1")))
         self.assertTrue(self.allows("db/stays", subject=principal("dev1")))
 

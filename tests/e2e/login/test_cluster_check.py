@@ -46,7 +46,7 @@ class Check(unittest.TestCase):
             self.assertRegex(checked[1], f"(?m)^{pattern}")
         self.assertEqual(checked[0], code, checked[1])
 
-    def finds_soon(self, code, patterns, *args):
+    def wait_for_findings(self, code, patterns, *args):
         """Retries the check with a short --timeout, which a healthy node may exceed on a busy machine."""
         def attempt():
             with contextlib.suppress(AssertionError):
@@ -54,7 +54,7 @@ class Check(unittest.TestCase):
                 return True
         eventually(f"the check reports {patterns}", attempt)
 
-    def is_well_again(self):
+    def wait_until_healthy(self):
         self.cluster.wait_ready()
         eventually("all nodes are connected", lambda: all(
             member.link != "unreachable" for node in self.cluster.nodes for member in self.cluster.status(node).nodes))
@@ -124,14 +124,14 @@ class Check(unittest.TestCase):
 
     def test_nodes_that_are_gone_or_hang(self):
         one, two, three = self.cluster.nodes
-        self.addCleanup(self.is_well_again)
+        self.addCleanup(self.wait_until_healthy)
         three.kill()
         self.addCleanup(three.start)
-        self.finds_soon(1, [f"failed node {three.endpoint}: .* -- The port is closed", "failed peers node 1: cannot reach node 3 .*closed from here",
+        self.wait_for_findings(1, [f"failed node {three.endpoint}: .* -- The port is closed", "failed peers node 1: cannot reach node 3 .*closed from here",
                             "warning voters : 2 of 3 are available: if one fails", f"failed login .*directs users to {three.endpoint}"], self.plan)
         two.pause()
         self.addCleanup(two.resume)
-        self.finds_soon(1, [f"failed node {one.endpoint}: .*cannot perform a quorum read", f"failed node {two.endpoint}: .* -- The port is open",
+        self.wait_for_findings(1, [f"failed node {one.endpoint}: .*cannot perform a quorum read", f"failed node {two.endpoint}: .* -- The port is open",
                             "failed voters : 0 of 3"], "--endpoints", f"{one.endpoint},{two.endpoint}")
 
     @long_run_only  # It starts a second cluster.

@@ -33,17 +33,17 @@ class Browser:
         if cookie and self.cookie:
             headers["Cookie"] = self.cookie
         connection.request(method, path, None if body is None else json.dumps(body), {k: v for k, v in headers.items() if v is not None})
-        answer = connection.getresponse()
-        given = answer.headers["Set-Cookie"]
+        response = connection.getresponse()
+        given = response.headers["Set-Cookie"]
         if given:
             self.cookie = given.split(";")[0]
             self.test.assertEqual(set(given.split("; ")[1:]), {"Path=/", "Secure", "HttpOnly", "SameSite=Strict"})
-        return answer
+        return response
 
     def ask(self, method, path, body=None, **headers):
-        with self.send(method, path, body, Connection="close", **headers) as answer:
-            text = answer.read().decode()
-        return answer.status, json.loads(text) if answer.headers["Content-Type"] == "application/json" else text
+        with self.send(method, path, body, Connection="close", **headers) as response:
+            text = response.read().decode()
+        return response.status, json.loads(text) if response.headers["Content-Type"] == "application/json" else text
 
     def call(self, method, **message):
         return self.ask("POST", f"/lapse.v1.{method}", message)
@@ -52,13 +52,13 @@ class Browser:
         """Follows the login until the issuer redirects the browser back, and returns the parameters of that redirect."""
         issuer = self.test.issuer
         issuer.people[person], issuer.person = {"preferred_username": person, "groups": list(groups)}, person
-        told = eventually("the console returns the issuer's address", lambda: (answer := self.ask("POST", "/console/login", {}))[0] == 200 and answer[1])
+        reported = eventually("the console returns the issuer's address", lambda: (response := self.ask("POST", "/console/login", {}))[0] == 200 and response[1])
 
         class Stay(urllib.request.HTTPRedirectHandler):
             def redirect_request(self, *args):
                 return None
         with self.test.assertRaises(urllib.error.HTTPError) as redirected:
-            urllib.request.build_opener(Stay).open(told["url"])
+            urllib.request.build_opener(Stay).open(reported["url"])
         with redirected.exception as redirect:
             back = urllib.parse.urlsplit(redirect.headers["Location"])
         self.test.assertEqual(f"{back.scheme}://{back.netloc}{back.path}", f"{self.test.url}/")
@@ -114,7 +114,7 @@ class Company(unittest.TestCase):
 
     def test_each_user_acts_under_their_own_identity(self):
         dev, dba = Browser(self).log_in("dev1"), Browser(self).log_in("dba1", ["dba"])
-        info = eventually("the console returns the user's name", lambda: (told := dev.ask("GET", "/console/info")[1]) and "name" in told and told)
+        info = eventually("the console returns the user's name", lambda: (reported := dev.ask("GET", "/console/info")[1]) and "name" in reported and reported)
         self.assertEqual((info["name"], info["can_log_out"]), ("user:dev1", True))
         grant = dev.call("Grants/Request", **REQUEST)[1]["grant"]["id"]
         self.assertEqual(dev.call("Grants/Approve", grant_id=grant)[0], 403)

@@ -99,7 +99,7 @@ class IntermediateCa(unittest.TestCase):
         log_in("default")  # Without --trust, the system's CA certificates apply.
         self.assertNotEqual(requests, [])
 
-    @unittest.skipUnless(programs(), "there is no PostgreSQL server: install postgresql")
+    @unittest.skipUnless(programs(), "PostgreSQL is not installed: install postgresql")
     def test_psql_and_the_proxy_authenticate_each_other(self):
         self.server = self.enterContext(Postgres())
         self.server.sql(SCHEMA)

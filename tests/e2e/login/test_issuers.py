@@ -86,8 +86,8 @@ def code_from_browser(issuer, nonce=NONCE, redirect=REDIRECT):
                                     "nonce": nonce, "code_challenge": challenge, "code_challenge_method": "S256"})
     try:
         urllib.request.build_opener(NoRedirect).open(f"{issuer.url}/authorize?{query}")
-    except urllib.error.HTTPError as answer:
-        code = dict(urllib.parse.parse_qsl(urllib.parse.urlsplit(answer.headers["Location"]).query))["code"]
+    except urllib.error.HTTPError as response:
+        code = dict(urllib.parse.parse_qsl(urllib.parse.urlsplit(response.headers["Location"]).query))["code"]
         return {"code": code, "code_verifier": verifier, "redirect_uri": redirect}
     raise AssertionError("no redirect")
 
@@ -140,10 +140,10 @@ class Issuers(unittest.TestCase):
     def log_in(self, node, **what):
         return node.ask("code", self.issuer, **{**code_from_browser(self.issuer), **what})
 
-    def check(self, answer, fault, code, words=""):
-        self.assertEqual((answer["fault"], answer["code"]), (fault, code), answer)
-        self.assertIn(words, answer["message"])
-        return answer
+    def check(self, response, fault, code, words=""):
+        self.assertEqual((response["fault"], response["code"]), (fault, code), response)
+        self.assertIn(words, response["message"])
+        return response
 
     def test_a_person_logs_in_and_leaves_a_group(self):
         node = self.node()
@@ -217,18 +217,18 @@ class Issuers(unittest.TestCase):
         node = self.node(timeout="2s")
         self.issuer.silent = True
         begin = time.monotonic()
-        answers = node.ask_all(*[question("refresh", self.issuer, refresh_token="r", sub="sub-dev1") for _ in range(50)])
+        responses = node.ask_all(*[question("refresh", self.issuer, refresh_token="r", sub="sub-dev1") for _ in range(50)])
         self.assertLess(time.monotonic() - begin, 60, "the 50 timeouts of 2 s must not add up")
-        for answer in answers:
-            self.check(answer, "silent", "UNAVAILABLE", "Retry")
+        for response in responses:
+            self.check(response, "silent", "UNAVAILABLE", "Retry")
 
     def test_requests_to_a_provider_run_concurrently(self):
         """The codes are invalid. The provider sends its first response only after it has received all four requests."""
         node = self.node(timeout="20s")
         self.issuer.token_barrier = threading.Barrier(4)
         made_up = [question("code", self.issuer, code=f"made-up-{i}", code_verifier="v" * 43, redirect_uri=REDIRECT) for i in range(4)]
-        for answer in node.ask_all(*made_up):
-            self.check(answer, "refused", "UNAUTHENTICATED")
+        for response in node.ask_all(*made_up):
+            self.check(response, "refused", "UNAUTHENTICATED")
 
     def test_a_provider_is_reached_by_the_companys_proxy(self):
         """Unencrypted requests never use the proxy, so the provider of the other tests is contacted directly."""
@@ -240,7 +240,7 @@ class Issuers(unittest.TestCase):
         self.issuer.at("login.example", *pki.files("provider")[:2])
         node = self.node(environment=environment, ca_file=pki.dir / "ca.pem")
         self.check(node.ask("code", self.issuer, code="made-up", code_verifier="v" * 43, redirect_uri=REDIRECT), "refused", "UNAUTHENTICATED")
-        self.assertEqual({tuple(asked) for asked in tunnel.asked}, {("CONNECT", "login.example:443")})
+        self.assertEqual({tuple(requested) for requested in tunnel.asked}, {("CONNECT", "login.example:443")})
 
     def test_node_shutdown_does_not_wait_for_the_provider(self):
         node = self.node(timeout="60s")
@@ -311,10 +311,10 @@ class Issuers(unittest.TestCase):
             for line, words in [(f"client-secret-file = {secret}", "chmod 600"), ("timeout = 61s", "at most 60s"), ("url = https://a", "url: unknown setting"),
                                 (f"ca-file = {secret}", "no certificate")]:
                 config.write_text(f"[corp]\n{line}\n")
-                said = subprocess.run([BUILD / "tests" / "e2e" / "oidc-probe", config], input="", capture_output=True, text=True)
-                self.assertEqual(said.returncode, 1)
-                self.assertIn(f"{config}:2: ", said.stderr)
-                self.assertIn(words, said.stderr)
+                output = subprocess.run([BUILD / "tests" / "e2e" / "oidc-probe", config], input="", capture_output=True, text=True)
+                self.assertEqual(output.returncode, 1)
+                self.assertIn(f"{config}:2: ", output.stderr)
+                self.assertIn(words, output.stderr)
 
     def test_client_secret_is_sent_to_the_provider(self):
         self.issuer.client_secret = "s3cret: +/%"

@@ -139,7 +139,7 @@ rules:
         self.assertNotIn("approver", dba.lapse("whoami"), "leaving a group must still remove its role")
         self.assertIn("only_groups", dba.log_in("--issuer", "corp", code=None))
 
-    @unittest.skipUnless(os.geteuid() == 0, "only root can be somebody else")
+    @unittest.skipUnless(os.geteuid() == 0, "running as another user requires root")
     def test_another_user_of_the_machine_cannot_log_a_person_in_as_themselves(self):
         browser = self.cluster.dir / "patient-browser"
         browser.write_text(PATIENT_BROWSER)
@@ -237,14 +237,14 @@ rules:
         self.issuer.slow_s = 0.2
         self.addCleanup(setattr, self.issuer, "slow_s", 0)
 
-        def knock():
+        def open_idle_connections():
             while not over.wait(0.005):
                 if len(held) == held.maxlen:
                     held.popleft().close()
                 held.append(socket.create_connection(("127.0.0.1", self.cluster.login_ports[0]), source_address=("127.0.0.2", 0)))
                 held[-1].send(b"\x16\x03\x01"[:len(held) % 2 * 3])
         with ThreadPoolExecutor() as threads:
-            knocks = threads.submit(knock)
+            attempts = threads.submit(open_idle_connections)
             try:
                 eventually("more than 100 idle connections are open", lambda: len(held) > 100)
                 self.wait_until_due()
@@ -254,7 +254,7 @@ rules:
                 self.assertIn("user:dev30", dev.lapse("whoami"), "the user's refresh token must not be lost")
             finally:
                 over.set()
-            knocks.result()
+            attempts.result()
         for connection in held:
             connection.close()
 
@@ -275,12 +275,12 @@ rules:
                     reader, writer = await asyncio.open_connection("127.0.0.1", self.cluster.login_ports[0], ssl=trust, local_addr=(address, 0))
                     while True:
                         writer.write((head.format(method, len(body)) + body).encode())
-                        answer = await reader.readuntil(b"\r\n\r\n")
-                        await reader.readexactly(int(re.search(rb"(?i)content-length: (\d+)", answer)[1]))
-                        if answer.split()[1] == b"401":
+                        response = await reader.readuntil(b"\r\n\r\n")
+                        await reader.readexactly(int(re.search(rb"(?i)content-length: (\d+)", response)[1]))
+                        if response.split()[1] == b"401":
                             refused.add(address)
 
-        async def strangers():
+        async def log_in_under_load():
             shown = [asyncio.create_task(ask(f"127.0.1.{n}", "LogIn", json.dumps(issuer | code))) for n in range(1, 151)]
             shown += [asyncio.create_task(ask(f"127.0.2.{n}", "BeginDevice", json.dumps(issuer))) for n in range(1, 151)]
             await asyncio.to_thread(eventually, "most have shown one", lambda: len(refused) > 100)
@@ -289,7 +289,7 @@ rules:
             finally:
                 for task in shown:
                     task.cancel()
-        self.assertIn("You are user:dev36", asyncio.run(strangers()))
+        self.assertIn("You are user:dev36", asyncio.run(log_in_under_load()))
 
     def test_login_port_returns_errors_in_the_api_format(self):
         trust = ssl.create_default_context(cafile=self.cluster.pki.dir / "ca.pem")
@@ -298,8 +298,8 @@ rules:
             connection = http.client.HTTPSConnection("127.0.0.1", self.cluster.login_ports[0], context=trust)
             self.addCleanup(connection.close)
             connection.request("POST", "/lapse.v1.Authentication/" + method, "{", {"Content-Type": "application/json"})
-            answer = connection.getresponse()
-            return answer.status, json.load(answer)["code"]
+            response = connection.getresponse()
+            return response.status, json.load(response)["code"]
         self.assertEqual(ask("LogIn"), (400, "invalid_argument"))
         self.assertEqual(ask("Nothing"), (404, "unimplemented"))
 
@@ -333,7 +333,7 @@ rules:
         self.assertIn("offboarded", dev.log_in("--issuer", "corp", code=None) or "offboarded")
         dev.lapse("list", code=ENDED)
 
-    def called(self, who, name):
+    def rename_user(self, who, name):
         """Changes the user's name at the provider."""
         self.issuer.person, self.issuer.people[who]["preferred_username"] = who, name
 
@@ -341,11 +341,11 @@ rules:
         dev, newcomer = self.person("dev6"), self.person("newcomer")
         self.issuer.person = "dev6"
         dev.log_in("--issuer", "corp")
-        self.called("dev6", "renamed")
+        self.rename_user("dev6", "renamed")
         self.assertIn("You are user:dev6", dev.log_in("--issuer", "corp"))
         self.wait_until_due()
         self.assertEqual(dev.lapse("whoami", "--output", "id").strip(), "user:dev6")
-        self.called("newcomer", "dev6")
+        self.rename_user("newcomer", "dev6")
         self.assertIn("already in use", newcomer.log_in("--issuer", "corp", code=REFUSED))
 
     def test_name_with_roles_is_unclaimed_until_an_operator_assigns_it(self):
@@ -354,10 +354,10 @@ rules:
         for member, role in ("user:boss", "operator"), ("user:lead-*", "approver"):
             said("operator", "cluster", "roles", "set", member, role, "--yes")
             self.addCleanup(said, "operator", "cluster", "roles", "set", member, "--remove")
-        stranger = self.person("stranger")
+        impostor = self.person("impostor")
         for name in "boss", "Boss", "BOSS", "lead-7":
-            self.called("stranger", name)
-            self.assertIn("already in use", stranger.log_in("--issuer", "corp", code=REFUSED))
+            self.rename_user("impostor", name)
+            self.assertIn("already in use", impostor.log_in("--issuer", "corp", code=REFUSED))
         self.assertNotIn("boss", said("operator", "logins"))
 
         # A user is waiting. An operator finds the login by name, confirms the user's identity, and adds the account.
@@ -368,8 +368,8 @@ rules:
         said("operator", "account", "add", "user:boss", *account.groups())
         boss.log_in("--issuer", "corp")
         self.assertIn("operator", boss.lapse("whoami"))
-        self.called("stranger", "boss")
-        self.assertIn("already in use", stranger.log_in("--issuer", "corp", code=REFUSED))
+        self.rename_user("impostor", "boss")
+        self.assertIn("already in use", impostor.log_in("--issuer", "corp", code=REFUSED))
 
         # The operator added the account by mistake.
         self.assertRegex(said("operator", "account", "list", "user:boss"), r"user:boss +corp +sub-boss +user:boss .* added")

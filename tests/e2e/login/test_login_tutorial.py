@@ -27,13 +27,13 @@ class Tutorial(unittest.TestCase):
 
     def test_documented_commands_work(self):
         self.set_up_the_node()
-        self.name_the_provider()
-        self.let_people_in()
+        self.configure_provider()
+        self.admit_users()
         self.log_in_every_day()
         role = self.reader.take("lapse cluster roles set").replace("example.org", "dev.lapse")
         self.reader.shell("operator", role)
         self.assertIn("spiffe://dev.lapse/ci/*", self.reader.shell("operator", "lapse cluster roles list"))
-        self.something_happens()
+        self.handle_incidents()
         self.reader.is_through()
 
     def set_up_the_node(self):
@@ -52,15 +52,15 @@ class Tutorial(unittest.TestCase):
         for command in "stop", "run":
             run(DEV_CLUSTER, command, reader.dir / "cluster", env=reader.env)
 
-    def name_the_provider(self):
+    def configure_provider(self):
         reader = self.reader
         document = documents.block(PAGE, "only_groups")
         self.assertIn("https://login.corp.example", document)
         (reader.work / "corp.yaml").write_text(document.replace("https://login.corp.example", self.issuer.url))
         (reader.work / "claims.json").write_text((ROOT / "dist/issuers/claims.json").read_text())
-        said = reader.does("lapse issuer test")
-        self.assertIn("user:dev1", said)
-        self.assertIn("group:dba", said)
+        output = reader.does("lapse issuer test")
+        self.assertIn("user:dev1", output)
+        self.assertIn("group:dba", output)
         reader.does("lapse issuer apply")
         self.assertIn("corp", reader.shell("operator", "lapse issuer list"))
         for _ in range(2):
@@ -82,7 +82,7 @@ class Tutorial(unittest.TestCase):
         self.assertIn(done.returncode, (done.returncode if code is None else code,), f"{command}\n{done.stdout}{done.stderr}")
         return done.stdout + done.stderr
 
-    def let_people_in(self):
+    def admit_users(self):
         """One user presents an existing certificate, and an operator adds the account of the other user."""
         reader, take = self.reader, self.reader.take
         first = take("lapse login login.example.com")
@@ -105,7 +105,7 @@ class Tutorial(unittest.TestCase):
         self.person(take("lapse logout"))
         self.assertIn("log in again", self.person("lapse whoami", code=None))
 
-    def something_happens(self):
+    def handle_incidents(self):
         reader, first = self.reader, "lapse login login.example.com"
         reader.shell("operator", "lapse account add user:dev2 corp sub-dev2 --yes")
         self.person(first, "dev2")

@@ -64,7 +64,7 @@ class Movers(unittest.TestCase):
         return person.lapse("request", "--resource", resource, "--action", "connect", "--duration", "1h", "--reason", "a slow query",
                             "--output", "id").strip()
 
-    def at_work(self, name):
+    def connected_member(self, name):
         """Creates a member of the group, with a grant and a connection under that grant."""
         self.issuer.people[name], self.issuer.person = {"preferred_username": name, "groups": ["dba", "staff"]}, name
         person = Person(self.cluster, name)
@@ -101,8 +101,8 @@ class Movers(unittest.TestCase):
         return run("bash", "-euc", commands[block], env=self.cluster.environment("operator")).stdout
 
     def test_mover_is_disconnected_and_many_movers_wait_for_an_operator(self):
-        said = self.cluster.said
-        first, *others = [self.at_work(f"dba{i}") for i in range(1, 5)]
+        lapse_output = self.cluster.said
+        first, *others = [self.connected_member(f"dba{i}") for i in range(1, 5)]
         logs = self.request(first, "logs/orders")
         self.assertRegex(first.lapse("get", first.grant), r"basis +role requester\n +basis +group:dba\n")
 
@@ -113,8 +113,8 @@ class Movers(unittest.TestCase):
         self.assertRegex(first.lapse("get", first.grant), r"(?s)REVOKED.*reason +user:dba1 is no longer in group:dba")
         self.assertIn("ACTIVE", first.lapse("get", logs))
         eventually("the receipt has arrived", lambda: "1 enforced" in self.cluster.lapse("operator", "barrier", first.grant, code=None).stdout)
-        eventually("the audit log has the basis", lambda: '"group":"group:dba"' in said("auditor", "audit", "query", "--type", "REVOKED", "--output", "json"))
-        self.assertIn("no longer in group:dba", said("auditor", "evidence", first.grant))
+        eventually("the audit log has the basis", lambda: '"group":"group:dba"' in lapse_output("auditor", "audit", "query", "--type", "REVOKED", "--output", "json"))
+        self.assertIn("no longer in group:dba", lapse_output("auditor", "evidence", first.grant))
 
         self.move(["staff"], *others)
         eventually("all three are held", lambda: self.held() == {"group:dba": 3})
@@ -134,7 +134,7 @@ class Movers(unittest.TestCase):
         self.assertRegex(self.follow(1), r"ENFORCED\n +grants ended +2\n +points +1: 1 enforced")
         self.assertEqual([echoes(person.connection) for person in (*others, stays)], [False, False, True])
         self.assertEqual(self.held(), {})
-        self.assertIn("no longer in group:dba", said("auditor", "evidence", others[0].grant))
+        self.assertIn("no longer in group:dba", lapse_output("auditor", "evidence", others[0].grant))
         eventually("the chat receives the confirmation", lambda: "confirmed the hold" in str(self.chat.events()))
         self.assertRegex(self.follow(2), "movers +20 ")
 

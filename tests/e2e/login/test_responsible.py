@@ -52,7 +52,7 @@ class Responsible(unittest.TestCase):
         return agent.lapse("request", "--resource", f"mcp/db/{tool}", "--action", "call", "--duration", "10m", "--reason", f"needs <b>{tool}",
                            "--output", "id", *more, code=code).strip()
 
-    def story(self, task, *more, user="auditor", code=0):
+    def task_timeline(self, task, *more, user="auditor", code=0):
         return json.loads(self.cluster.lapse(user, "evidence", task, "--format", "json", *more, code=code).stdout)
 
     def call(self, grant, what):
@@ -79,7 +79,7 @@ class Responsible(unittest.TestCase):
         self.assertRegex(self.cluster.said("dev1", "get", task), r"responsible +user:dev1\n +login claim +ref=main\n +login claim +image=agent@sha256:1\n +[^l ]")
         for command in ("get", task), ("evidence", task), ("revoke", task, "--reason", "mine?"):
             self.assertNotEqual(self.cluster.lapse("dev2", *command, code=None).returncode, 0)
-        self.assertFalse(self.story(task, code=5)["complete"])
+        self.assertFalse(self.task_timeline(task, code=5)["complete"])
         self.cluster.said("dev1", "revoke", task, "--reason", "it went astray", "--timeout", "60s")
         self.assertEqual(self.gateway.grants.keys() & {task, echo}, set())
         self.assertIn("gateway", self.cluster.said("dev1", "barrier", task))
@@ -88,20 +88,20 @@ class Responsible(unittest.TestCase):
         export, keys = self.cluster.dir / "audit.jsonl", self.cluster.dir / "keys.json"
         export.write_text(self.cluster.said("auditor", "audit", "export"))
         keys.write_text(self.cluster.said("auditor", "audit", "keys"))
-        for story in self.story(task), self.story(task, user="dev1"), self.story(task, "--export", export, "--keys", keys):
-            self.assertTrue(story["complete"] and story["proof"]["verified"], story["checks"])
-            self.assertEqual([story["task"][name] for name in ("agent", "responsible", "state")], [AGENTS + "one", "user:dev1", "TASK_REVOKED"])
-            self.assertEqual([(each["id"], each["state"], each["sessions"]) for each in story["task"]["grants"]],
+        for task_timeline in self.task_timeline(task), self.task_timeline(task, user="dev1"), self.task_timeline(task, "--export", export, "--keys", keys):
+            self.assertTrue(task_timeline["complete"] and task_timeline["proof"]["verified"], task_timeline["checks"])
+            self.assertEqual([task_timeline["task"][name] for name in ("agent", "responsible", "state")], [AGENTS + "one", "user:dev1", "TASK_REVOKED"])
+            self.assertEqual([(each["id"], each["state"], each["sessions"]) for each in task_timeline["task"]["grants"]],
                              [(task, "REVOKED", 0), (echo, "REVOKED", 1), (held, "CANCELLED", 0)])
-            self.assertEqual([(each["what"], each["resource"]) for each in story["task"]["refused"]], [("refused", "mcp/db/drop_db"), ("manual_approval", "mcp/db/wipe_db")])
-            self.assertEqual([(each["subject"], each["tool_call_outcome"]) for each in story["sessions"]], [(AGENTS + "one-helper", "TOOL_CALL_COMPLETED")])
-            self.assertEqual([(each["point"], each["level"]) for each in story["enforcement"]["receipts"]], [("gateway", "RECEIPT_ENFORCED")])
-            self.assertEqual(sum(each["type"] == "EVENT_RECEIPTS" for each in story["timeline"]), 1)
+            self.assertEqual([(each["what"], each["resource"]) for each in task_timeline["task"]["refused"]], [("refused", "mcp/db/drop_db"), ("manual_approval", "mcp/db/wipe_db")])
+            self.assertEqual([(each["subject"], each["tool_call_outcome"]) for each in task_timeline["sessions"]], [(AGENTS + "one-helper", "TOOL_CALL_COMPLETED")])
+            self.assertEqual([(each["point"], each["level"]) for each in task_timeline["enforcement"]["receipts"]], [("gateway", "RECEIPT_ENFORCED")])
+            self.assertEqual(sum(each["type"] == "EVENT_RECEIPTS" for each in task_timeline["timeline"]), 1)
         for form in "text", "html":
-            told = self.cluster.said("auditor", "evidence", task, "--format", form)
+            reported = self.cluster.said("auditor", "evidence", task, "--format", form)
             for words in ("user:dev1 (named by the login)", "ref=main", "tidy the orders", "tools/call echo", "mcp/db/drop_db", "it went astray"):
-                self.assertIn(words, told)
-        self.assertNotIn("needs <b>", told)
+                self.assertIn(words, reported)
+        self.assertNotIn("needs <b>", reported)
         export.write_text(export.read_text().replace("drop_db", "drop_xx"))
         self.cluster.lapse("auditor", "evidence", task, "--export", export, "--keys", keys, code=2)
 
@@ -119,8 +119,8 @@ class Responsible(unittest.TestCase):
         self.cluster.said("operator", "offboard", "user:dev3", "--reason", "left the company", "--timeout", "60s")
         self.assertEqual(self.gateway.grants.keys() & {task, echo, other}, {other})
         self.assertIn("is locked or disabled", self.ask(agent, "echo", code=5))
-        story = eventually("the task has ended", lambda: (told := self.story(task, code=None))["complete"] and told)
-        self.assertEqual([each["reason"] for each in story["task"]["grants"]], ["left the company"] * 2)
+        task_timeline = eventually("the task has ended", lambda: (reported := self.task_timeline(task, code=None))["complete"] and reported)
+        self.assertEqual([each["reason"] for each in task_timeline["task"]["grants"]], ["left the company"] * 2)
 
     def test_a_token_from_another_branch_or_without_a_person_gets_nothing(self):
         refusal = self.agent("four", ref="try-this").lapse("request", "--resource", "mcp/db/query", "--action", "call", "--duration", "1m", "--reason", "x", code=5)

@@ -134,13 +134,13 @@ class Agents:
         self.process.stdout.close()
 
     def read(self):
-        for answer in map(json.loads, self.process.stdout):
-            if "heard" in answer:
-                self.heard[answer["agent"]].append(answer["heard"])
-            elif "error" in answer:
-                self.waiting.pop(answer["id"]).set_exception(McpError(answer["error"], answer.get("code")))
+        for response in map(json.loads, self.process.stdout):
+            if "heard" in response:
+                self.heard[response["agent"]].append(response["heard"])
+            elif "error" in response:
+                self.waiting.pop(response["id"]).set_exception(McpError(response["error"], response.get("code")))
             else:
-                self.waiting.pop(answer["id"]).set_result(answer.get("result"))
+                self.waiting.pop(response["id"]).set_result(response.get("result"))
         for future in self.waiting.values():
             future.set_exception(McpError("the agents' process has ended", None))
 

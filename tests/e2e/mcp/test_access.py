@@ -173,7 +173,7 @@ class Access(unittest.TestCase):
         agent.call("echo")
         cluster.lapse("operator", "revoke", grants_of(agent, "echo")[0].id, "--reason", "it loops")
         self.assert_refused(agent.call("echo", tag=agent.user), "revoked by user:operator: it loops")
-        call = agent.begin("echo", tag=agent.user, lapse_reason="the loop is mended")
+        call = agent.begin("echo", tag=agent.user, lapse_reason="the loop is fixed")
         request = pending(agent, "echo")
         self.assertTrue(request.needs_manual_approval)
         self.assertEqual(server.events("began", tag=agent.user), [])

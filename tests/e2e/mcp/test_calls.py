@@ -16,7 +16,7 @@ from peers import Agents, Server, is_alive, text_of
 from gateway import INITIALIZE, Gateway, Raw
 from harness import LAPSE, LONG_LEASES, WAIT_TIMEOUT_S, ROOT, Cluster, eventually
 
-SOMEBODY_ELSE = 54321
+OTHER_USER = 54321
 ASKED = "cancellation was requested"
 
 
@@ -107,7 +107,7 @@ class Command(unittest.TestCase):
         eventually("all server processes have exited", lambda: not self.alive())
         self.assertRegex(checks_of(self.grant)["Gateway"]["detail"], "as root|as the same user")
 
-    def test_G5_all_processes_are_dead_when_the_revocation_returns_and_other_tools_go_on_working(self):
+    def test_G5_all_processes_are_dead_when_the_revocation_returns_and_other_tools_keep_working(self):
         self.prepare("kills")
         revoke(self.grant, 0)
         (_, token), (grant, _) = grant_on("kills/echo"), grant_on("kills/stubborn")
@@ -187,10 +187,10 @@ class Command(unittest.TestCase):
         """Returns the gateway and the PIDs of its two supervisors, the inner one first."""
         gateway, _ = self.start()
         self.say("tools/call", name="stubborn", arguments={})
-        keeper = parent_of(parent_of(self.server.wait("began")[0]["pid"]))
-        keepers = keeper, parent_of(keeper)
-        self.addCleanup(lambda: [kill(pid, signal.SIGKILL) for pid in (*self.alive(), *filter(is_alive, keepers))])
-        return gateway, keepers
+        supervisor = parent_of(parent_of(self.server.wait("began")[0]["pid"]))
+        supervisors = supervisor, parent_of(supervisor)
+        self.addCleanup(lambda: [kill(pid, signal.SIGKILL) for pid in (*self.alive(), *filter(is_alive, supervisors))])
+        return gateway, supervisors
 
     def start_successor(self):
         """Starts a successor of the gateway, which writes its standard error to self.log."""
@@ -200,8 +200,8 @@ class Command(unittest.TestCase):
 
     def test_G5_only_a_successor_with_the_same_state_directory_resolves_a_paused_gateway(self):
         self.prepare("paused", lease_ms=3000)
-        gateway, keepers = self.start_stubborn_call()
-        for pid in *keepers, gateway.pid:
+        gateway, supervisors = self.start_stubborn_call()
+        for pid in *supervisors, gateway.pid:
             kill(pid, signal.SIGSTOP)
         # A paused gateway keeps its instance number reserved, so the test gives the same ID to a gateway that listens on a port.
         elsewhere = Gateway(cluster, "paused", self.shell)
@@ -221,12 +221,12 @@ class Command(unittest.TestCase):
         self.prepare("three", lease_ms=3000)
         self.file.write_text(self.file.read_text().replace("level = error", "level = warn"))
         cgroup = self.enter_new_cgroup()
-        gateway, keepers = self.start_stubborn_call()
+        gateway, supervisors = self.start_stubborn_call()
         self.command = self.command[self.command.index(LAPSE):]
         server = self.server.events("began")[0]["pid"]
         self.addCleanup(os.close, os.open(f"/proc/{server}/fd/0", os.O_WRONLY))  # Keeps the server's input open, because the server would exit at its end.
         for how in signal.SIGSTOP, signal.SIGKILL:
-            for pid in *keepers, gateway.pid:
+            for pid in *supervisors, gateway.pid:
                 kill(pid, how)
         gateway.wait()
         eventually("the server dies with its process group", lambda: not is_alive(server))
@@ -272,8 +272,8 @@ class Command(unittest.TestCase):
 
     def test_G5_a_call_is_an_exposure_until_a_retry_has_terminated_its_processes(self):
         self.prepare("stuck")
-        _, (keeper, _) = self.start_stubborn_call()
-        os.kill(keeper, signal.SIGSTOP)
+        _, (supervisor, _) = self.start_stubborn_call()
+        os.kill(supervisor, signal.SIGSTOP)
         cluster.lapse("dev1", "revoke", self.grant, "--until", "committed")
         exposure, = eventually("the gateway reports the call", lambda: cluster.exposures("stuck-1"))
         self.assertEqual((exposure.reason, len(self.alive())), ("some of the server's processes may still be running", 2))
@@ -283,8 +283,8 @@ class Command(unittest.TestCase):
     def test_gateways_share_a_configuration_file_and_a_failed_server_start_returns_an_error(self):
         self.prepare("many")
         for _ in range(2):
-            _, answer = self.start([LAPSE, "mcp", "--config", self.file, "--", "sh", "-c", "exit 3"])
-            self.assertIn("exited with code 3", answer["error"]["message"])
+            _, response = self.start([LAPSE, "mcp", "--config", self.file, "--", "sh", "-c", "exit 3"])
+            self.assertIn("exited with code 3", response["error"]["message"])
         self.assertEqual(re.findall(r"^(many-\d) .* while-running +registered", cluster.lapse("operator", "points").stdout, re.M), ["many-1", "many-2"])
 
     def test_invalid_usage_is_explained(self):
@@ -309,7 +309,7 @@ class Command(unittest.TestCase):
     @unittest.skipUnless(os.geteuid() == 0, "only root can give a pipe to another user")
     def test_access_is_enforced_for_an_agent_that_runs_as_another_user(self):
         self.prepare("other")
-        gateway, _ = self.start(user=SOMEBODY_ELSE)
+        gateway, _ = self.start(user=OTHER_USER)
         self.say("tools/call", name="echo", arguments={})
         self.assertIn("result", json.loads(gateway.stdout.readline()))
         self.assertNotIn("Gateway", checks_of(self.grant))

@@ -131,13 +131,13 @@ class Ending(unittest.TestCase):
                 eventually("five calls are in progress", lambda: gateways[kind].metric("lapse_mcp_calls") == 5)
             finally:
                 wake.start()
-            asked = time.monotonic()
+            requested = time.monotonic()
             with refused(self, grpc.StatusCode.ABORTED, "NOT ENDED"):
                 cluster.grants("dev1", "Revoke", grant_id=grant, wait="ENFORCED")
             returned = time.monotonic()
             wake.join()
             self.assertEqual(Raw(gateways[kind], gateways[kind].token()[1]).initialize().request("ping").result, {})
-            if returned - asked < 5:  # Otherwise the gateway has timed out, which can happen on a busy machine.
+            if returned - requested < 5:  # Otherwise the gateway has timed out, which can happen on a busy machine.
                 self.assertEqual([each for each in server.events("began", tag=tag) if each["at"] > returned], [])
             eventually("all started calls are cancelled", lambda: len(server.events("ended", tag=tag)) == len(server.events("began", tag=tag)))
             for call in calls:
@@ -395,7 +395,7 @@ class Certificates(unittest.TestCase):
             self.assertEqual(text_of(agent.call("echo", tag="z")), "z")
 
 
-class Played(http.server.BaseHTTPRequestHandler):
+class ScriptedServer(http.server.BaseHTTPRequestHandler):
     """A scripted server for behavior that no official server has. The test reads each request from `requests` and writes the response bytes."""
 
     def do_POST(self):
@@ -427,9 +427,9 @@ class Played(http.server.BaseHTTPRequestHandler):
 class OddServers(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.played = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Played)
+        cls.played = http.server.ThreadingHTTPServer(("127.0.0.1", 0), ScriptedServer)
         cls.played.requests, cls.played.notes = queue.Queue(), []
-        Played.log_message = lambda *_: None
+        ScriptedServer.log_message = lambda *_: None
         threading.Thread(target=cls.played.serve_forever, daemon=True).start()
         cls.addClassCleanup(cls.played.server_close)
         cls.addClassCleanup(cls.played.shutdown)
@@ -560,7 +560,7 @@ class OddServers(unittest.TestCase):
         eventually("one response is aborted", lambda: b"too many large responses" in b"".join(each.recv(4096) for each in select.select([connection.sock for connection, _ in calls], [], [], 0)[0]))
 
     def test_server_failure_ends_a_call_with_a_response_and_a_correct_verdict(self):
-        for status, headers, said, outcome in ((401, "", "secret-file", "not_sent"), (307, "Location: /else\r\n", "HTTP 307", "not_sent"), (504, "", "HTTP 504", "cancel_requested"),
+        for status, headers, output, outcome in ((401, "", "secret-file", "not_sent"), (307, "Location: /else\r\n", "HTTP 307", "not_sent"), (504, "", "HTTP 504", "cancel_requested"),
                                                (408, "", "may have had an effect", "cancel_requested"), (303, "Location: /done\r\n", "may have had an effect", "cancel_requested"),
                                                (200, "Content-Type: text/event-stream\r\n", "may have had an effect", "cancel_requested")):
             before = self.verdicts(outcome)
@@ -568,7 +568,7 @@ class OddServers(unittest.TestCase):
             request.say(status, "the key first is wrong", headers)
             request.over.set()
             text = text_of(Raw.finish(connection).result)
-            self.assertIn(said, text)
+            self.assertIn(output, text)
             self.assertNotIn("first", text)
             eventually(f"the call is counted as {outcome}", lambda: self.verdicts(outcome) == before + 1)
         self.assertTrue(self.played.requests.empty())
@@ -606,8 +606,8 @@ class OddServers(unittest.TestCase):
             request.event(method=method, params={"_meta": {key: request.message["id"]}})
         response = connection.getresponse()
         revoke(self.grant, code=0)
-        told, end = (json.loads(line[6:]) for line in response.read().decode().splitlines() if line.startswith("data: "))
-        self.assertEqual((told["method"], told["params"]["_meta"][key], end["id"]), ("notifications/tools/list_changed", "mine", "mine"))
+        reported, end = (json.loads(line[6:]) for line in response.read().decode().splitlines() if line.startswith("data: "))
+        self.assertEqual((reported["method"], reported["params"]["_meta"][key], end["id"]), ("notifications/tools/list_changed", "mine", "mine"))
         connection.close()
 
     def test_retry_for_a_missing_header_costs_no_second_use(self):
@@ -638,7 +638,7 @@ class ServersWithTls(unittest.TestCase):
             grant, token = gateway.token()
             raw = Raw(gateway, token)
 
-            def what_arrives(shown, before_the_handshake=lambda: None):
+            def received_by_server(shown, before_the_handshake=lambda: None):
                 call, context = raw.begin(call_of(raw, "drop_db")), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
                 context.load_cert_chain(*cluster.pki.files(shown)[:2])
                 arrived = b""
@@ -648,12 +648,12 @@ class ServersWithTls(unittest.TestCase):
                         while b"drop_db" not in arrived and (more := secured.recv(4096)):
                             arrived += more
                 return b"drop_db" in arrived, text_of(Raw.finish(call).result)
-            self.assertTrue(what_arrives("node1")[0])
+            self.assertTrue(received_by_server("node1")[0])
             grant, token = gateway.token()
             raw = Raw(gateway, token)
-            arrived, said = what_arrives("dev1")  # This certificate has no host name.
-            self.assertEqual((arrived, "was not made" in said), (False, True))
-            self.assertFalse(what_arrives("node1", lambda: revoke(grant, code=0))[0])
+            arrived, output = received_by_server("dev1")  # This certificate has no host name.
+            self.assertEqual((arrived, "was not made" in output), (False, True))
+            self.assertFalse(received_by_server("node1", lambda: revoke(grant, code=0))[0])
 
 
 class Usage(unittest.TestCase):
@@ -664,12 +664,12 @@ class Usage(unittest.TestCase):
         open_secret = cluster.dir / "open.secret"
         open_secret.write_text("x")
         open_secret.chmod(0o644)
-        for flags, code, said in ((["--endpoints", ""], 64, "--endpoints"), ([*reach, "--to", "http://x/"], 64, "--name"), ([*reach, "--name", "x"], 64, "--to or server.url"),
+        for flags, code, output in ((["--endpoints", ""], 64, "--endpoints"), ([*reach, "--to", "http://x/"], 64, "--name"), ([*reach, "--name", "x"], 64, "--to or server.url"),
                                   ([*reach, "--name", "a/b"], 64, "letters, digits"), ([*reach, "--to", "http://u:p@x/"], 64, "without a user"),
                                   ([*good, "--listen", "http://0.0.0.0:1"], 64, "unencrypted"), ([*good, "--listen", "127.0.0.1:1"], 64, "https://ADDRESS:PORT"),
                                   ([*good, "--secret-file", open_secret], 5, "server.secret-file"),
                                   ([*good, "--listen", f"http://127.0.0.1:{gateways['old'].port}"], 4, str(gateways["old"].port))):
-            self.assertIn(said, cluster.said("proxy1", "mcp", *flags, code=code))
+            self.assertIn(output, cluster.said("proxy1", "mcp", *flags, code=code))
 
     def test_flags_alone_start_a_gateway_and_it_listens_on_a_socket(self):
         path = cluster.dir / "mcp.sock"

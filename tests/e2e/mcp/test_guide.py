@@ -45,9 +45,9 @@ class Guide(unittest.TestCase):
         """Types a command, and returns the terminal's output up to the next prompt."""
         before = len(self.output.read_text())
         print(f'{command}\necho "[exit $?]"', file=self.shell.stdin)
-        said = eventually(command, lambda: re.match(r"(.*)\[exit (\d+)\]", self.output.read_text()[before:], re.S))
-        self.assertEqual(int(said[2]), code, f"{command}\n{said[1]}")
-        return said[1]
+        output = eventually(command, lambda: re.match(r"(.*)\[exit (\d+)\]", self.output.read_text()[before:], re.S))
+        self.assertEqual(int(output[2]), code, f"{command}\n{output[1]}")
+        return output[1]
 
     def until(self, start):
         """Types the guide's commands up to the next one that begins with `start`, and returns that command."""

@@ -48,13 +48,13 @@ def setUpModule():
     gateways = [stack.enter_context(Gateway(cluster, kind, server.url(kind))) for kind in ("new", "old")]
 
 
-def begin_task(agent, doors, helpers):
+def begin_task(agent, task_gateways, helpers):
     """Starts a task, and returns its ID and the client of each helper. Client and server versions alternate, so that every combination occurs. The
     gateway requests the grants for the tools."""
     def request(subject, resource, action):
         return cluster.grants(agent, "Request", subject=subject, resource=resource, actions=[action], justification="tidy up", duration_ms=1_800_000).grant.id
     task, clients = request(principal(agent), "mcp/*", "begin"), []
-    for i, version, gateway in zip(range(helpers), itertools.cycle(reversed(CLIENTS)), itertools.cycle(doors)):
+    for i, version, gateway in zip(range(helpers), itertools.cycle(reversed(CLIENTS)), itertools.cycle(task_gateways)):
         grant, token = request(f"spiffe://example.org/helper/{agent}-{i}", f"mcp/{gateway.name}/*", "connect"), f"lps_{secrets.token_urlsafe(32)}"
         cluster.grants(agent, "SetToken", grant_id=grant, token_sha256=hashlib.sha256(token.encode()).digest())
         clients.append((version, gateway, token))
@@ -74,9 +74,9 @@ def attempt_call(helper, tag):
 
 
 class Helpers(unittest.TestCase):
-    def revoke_under_load(self, agent, doors, server, n_helpers, code, verdict, words):
+    def revoke_under_load(self, agent, task_gateways, server, n_helpers, code, verdict, words):
         """Returns the server processes that were still alive when the revocation returned."""
-        task, helpers = begin_task(agent, doors, n_helpers)
+        task, helpers = begin_task(agent, task_gateways, n_helpers)
         self.assertEqual({helper.connected["version"] for helper in helpers}, {"2025-11-25", "2026-07-28"})
         running = [helpers[i % n_helpers].begin("slow" if i < CALLS // 2 else "stubborn", tag=agent) for i in range(CALLS)]
         self.addCleanup(server.release, agent)
@@ -85,19 +85,19 @@ class Helpers(unittest.TestCase):
         # Some helpers keep making calls, one after another, until the revocation returns.
         answered = threading.Event()
 
-        def insist(helper):
+        def keep_calling(helper):
             while not answered.wait(0.05):
                 attempt_call(helper, f"{agent}-more")
         with concurrent.futures.ThreadPoolExecutor(4) as pool:
             try:
-                insisting = [pool.submit(insist, helper) for helper in helpers[:4]]
+                insisting = [pool.submit(keep_calling, helper) for helper in helpers[:4]]
                 server.wait("began", count=8, tag=f"{agent}-more")
                 self.assertEqual(server.events("ended", tag=agent), [])
                 leader = cluster.leader()
                 leader.kill()
                 self.addCleanup(lambda: (leader.start(), cluster.wait_ready()))
                 asked_at = time.monotonic()
-                said = cluster.lapse("operator", "revoke", task, "--reason", "enough", code=code)
+                output = cluster.lapse("operator", "revoke", task, "--reason", "enough", code=code)
                 answered_at, alive = time.monotonic(), [each["pid"] for each in server.events("started") if is_alive(each["pid"])]
             finally:
                 answered.set()
@@ -108,10 +108,10 @@ class Helpers(unittest.TestCase):
         for call in running:
             self.assertTrue(call.result()["isError"])
             self.assertIn("access has ended", text_of(call.result()))
-        self.assertIn(f"task {task} has ended, with", said.stdout)
-        for door in doors if code == NOT_ENDED else []:
-            self.assertIn(f"mcp-{door.name}", said.stderr)
-            self.assertRegex(said.stdout, rf"mcp/{door.name}/.* cancellation requested")
+        self.assertIn(f"task {task} has ended, with", output.stdout)
+        for each_gateway in task_gateways if code == NOT_ENDED else []:
+            self.assertIn(f"mcp-{each_gateway.name}", output.stderr)
+            self.assertRegex(output.stdout, rf"mcp/{each_gateway.name}/.* cancellation requested")
 
         report = [json.loads(line) for line in cluster.lapse("operator", "sessions", "--terminated-by", task, "--output", "json", code=code).stdout.splitlines()]
         calls = [each for each in report if not each["description"].endswith("/echo")]
@@ -125,10 +125,10 @@ class Helpers(unittest.TestCase):
         self.assertLessEqual(set(late), {f"{agent}-more"})
         self.assertLessEqual(len(late), sum(each["tool_call_outcome"] == "TOOL_CALL_CANCEL_REQUESTED" for each in report if each not in calls))
 
-        story = json.loads(cluster.lapse("auditor", "evidence", task, "--output", "json", code=code).stdout)
-        told = {each["id"]: each for each in story["sessions"]}
-        self.assertEqual([(told[each["id"]]["verdict"], told[each["id"]]["after_ms"]) for each in calls], [(words, each["after_ms"]) for each in calls])
-        self.assertEqual(len({told[each["id"]]["subject"] for each in calls}), n_helpers)
+        timeline = json.loads(cluster.lapse("auditor", "evidence", task, "--output", "json", code=code).stdout)
+        reported = {each["id"]: each for each in timeline["sessions"]}
+        self.assertEqual([(reported[each["id"]]["verdict"], reported[each["id"]]["after_ms"]) for each in calls], [(words, each["after_ms"]) for each in calls])
+        self.assertEqual(len({reported[each["id"]]["subject"] for each in calls}), n_helpers)
         for user, command in ("operator", ("sessions", "--terminated-by")), ("auditor", ("evidence",)):
             text = cluster.lapse(user, *command, task, code=code).stdout
             self.assertEqual(len(re.findall(rf"/(slow|stubborn) .* {words} +[\d.]+ m?s ", text)), CALLS, text[-3000:])
@@ -143,8 +143,8 @@ class Helpers(unittest.TestCase):
     def test_G5_command_server_calls_are_terminated_and_none_starts_afterwards(self):
         """When the leader is killed, the gateways of the previous test may report their failures again. Those reports must not affect this test."""
         started = Server(cluster.dir, "started")
-        doors = [self.enterContext(Gateway(cluster, f"{kind}-command", started.command(kind))) for kind in ("new", "old")]
-        self.assertEqual(self.revoke_under_load("command", doors, started, rounds(2, HELPERS), 0, "TOOL_CALL_KILLED", "ended"), [])
+        task_gateways = [self.enterContext(Gateway(cluster, f"{kind}-command", started.command(kind))) for kind in ("new", "old")]
+        self.assertEqual(self.revoke_under_load("command", task_gateways, started, rounds(2, HELPERS), 0, "TOOL_CALL_KILLED", "ended"), [])
 
 
 if __name__ == "__main__":

@@ -47,8 +47,8 @@ class Member:
 
     def call(self, tool, tag):
         """Calls the tool, and returns the text that the model would read."""
-        answer = self.raw.new("tools/call", name=tool, arguments={"tag": tag})
-        return text_of(answer.result) if answer.result else answer.text
+        response = self.raw.new("tools/call", name=tool, arguments={"tag": tag})
+        return text_of(response.result) if response.result else response.text
 
 
 def helper_of(agent, user):
@@ -108,8 +108,8 @@ class Tasks(unittest.TestCase):
         self.assertIn("26 characters", cluster.said("dev1", "task", "show", "nightly", code=USAGE))
         cluster.lapse("helper5", "revoke", agent.grant, code=DENIED)
 
-        said = cluster.said("operator", "revoke", agent.grant, "--reason", "enough")
-        self.assertRegex(said, rf"(?s)task {agent.grant} has ended, with 4 grants.*1 enforced")
+        output = cluster.said("operator", "revoke", agent.grant, "--reason", "enough")
+        self.assertRegex(output, rf"(?s)task {agent.grant} has ended, with 4 grants.*1 enforced")
         for member in agent, helper:
             member.call("echo", "after")
         self.assertEqual(server.events("began", tag="after"), [])

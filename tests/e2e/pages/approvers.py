@@ -61,7 +61,7 @@ class Queue(Pages):
         presses = oncall.browser.execute_script("return presses")
         took = [press["ms"] for press in presses]
         print(f"{len(took)} keys with 500 requests: drawn after {statistics.median(took):.0f} ms, {max(took):.0f} at most; "
-              f"{statistics.median(work):.0f} ms of a processor's time, {max(work):.0f} at most")
+              f"{statistics.median(work):.0f} ms of CPU time, {max(work):.0f} at most")
         self.assertEqual([press["key"] for press in presses if not press["shows"]], [], "the next frame did not show the effect of these keys")
         self.assertLess(max(took if is_machine_quiet() else work), 100)
         oncall.press("Close")

@@ -49,7 +49,7 @@ def every_call():
                 yield f"{service.name}/{method.name}"
 
 
-class Stranger:
+class AttackerPage:
     """`console` is the console's address. Calls that need a grant use the given one. `certificate` is (certificate, key, CA file) for serving the
     page over HTTPS."""
 
@@ -57,7 +57,7 @@ class Stranger:
         worth_it = {"Grants/Revoke": {"grant_id": grant_id, "reason": "x"}, "Grants/Complete": {"grant_id": grant_id, "reason": "x"},
                     "Grants/Cancel": {"grant_id": grant_id, "reason": "x"},
                     "Locks/Lock": {"lock": {"kind": "LOCK_SUBJECT", "target": "user:dev1", "reason": "x"}},
-                    "Cluster/SetRoles": {"binding": {"member": "user:stranger", "roles": ["operator"]}}}
+                    "Cluster/SetRoles": {"binding": {"member": "user:attacker", "roles": ["operator"]}}}
         own = {f"/console/{path}": {} for path in ("info", "login", "logout", "report", "who", f"evidence/{grant_id}")} | {"/console/session": {"login": "0" * 32}}
         self.calls = {f"/lapse.v1.{call}": worth_it.get(call, {}) for call in every_call()} | own
         self.page, self.certificate = (PAGE % {"console": json.dumps(console), "calls": json.dumps(self.calls)}).encode(), certificate
@@ -85,7 +85,7 @@ class Stranger:
         threading.Thread(target=self.server.serve_forever, daemon=True).start()
         return self
 
-    def tempt(self, browser):
+    def open_in(self, browser):
         """Opens the page in a user's browser, which attaches its credentials as usual. Returns the responses that the page could read."""
         browser.switch_to.new_window("tab")
         browser.get(self.address)

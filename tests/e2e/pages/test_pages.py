@@ -23,7 +23,7 @@ from login_cluster import Issuer, LoginCluster, Person, alone
 from exposures import Exposures  # noqa: F401
 from outages import Outages  # noqa: F401
 from point import Point
-from stranger import Stranger
+from stranger import AttackerPage
 from visitor import NARROW, WIDE, Visitor
 
 MANY = {"policy": "many", "rules": [{"name": "load", "requesters": ["user:dev1"], "subjects": ["user:*"], "resources": ["db/*"], "approval": {"automatic": True}}]}
@@ -46,7 +46,7 @@ CUT_WORDS = r"""return [...document.querySelectorAll('th, td')].map(cell => cell
     return new Set([...range.getClientRects()].map(part => part.top)).size > 1;
   }).map(String))"""
 # Makes the cluster appear to list no grants, as it does an hour after they have ended.
-FORGETFUL = "const ask = fetch; fetch = (path, ...more) => (path.endsWith('Grants/List') ? Promise.resolve(new Response('{}')) : ask(path, ...more))"
+HIDE_GRANTS = "const ask = fetch; fetch = (path, ...more) => (path.endsWith('Grants/List') ? Promise.resolve(new Response('{}')) : ask(path, ...more))"
 
 # Makes the first event stream resume from an event ID that the cluster never issued. Records where each stream starts.
 GAP = """const ask = fetch; window.streams = []; fetch = (path, options) => {
@@ -118,10 +118,10 @@ class Access(Pages):
         dev.sees("Revoked")
         cluster.leader()
         leader.start()
-        self.come_back(cluster, points)
+        self.reconnect_points(cluster, points)
         operator.sees("Access has ended everywhere in", *[f"edge-{i}" for i in range(4)], "ms")
 
-    def come_back(self, cluster, points):
+    def reconnect_points(self, cluster, points):
         """Reconnects the points that were connected to the killed node, and the point that did not acknowledge."""
         for point in points:
             point.acknowledges = True
@@ -243,7 +243,7 @@ class Access(Pages):
         grant = cluster.request_active()
         cluster.grants("dev1", "Complete", grant_id=grant.id, reason="done")
         dev = self.visitor(cluster, "dev1")
-        dev.browser.execute_cdp_cmd("Page.addScriptToEvaluateOnNewDocument", {"source": FORGETFUL})
+        dev.browser.execute_cdp_cmd("Page.addScriptToEvaluateOnNewDocument", {"source": HIDE_GRANTS})
         dev.browser.refresh()
         dev.sees("You have no access", "Recently ended", "db/prod/orders", "Completed")
 
@@ -474,7 +474,7 @@ class Access(Pages):
         dev.sees_no_more("Your login has ended")
 
 
-class AtACompany(Accessible):
+class BehindNginx(Accessible):
     """Tests the same pages behind nginx, where users log in through the browser."""
     setUpClass = classmethod(company.Company.setUpClass.__func__)
     start_console = classmethod(company.Company.start_console.__func__)
@@ -547,8 +547,8 @@ class AtACompany(Accessible):
             self.cluster.said("operator", "cluster", "roles", "set", "user:dev5", "requester", "operator", "--yes")
             grant = self.cluster.grants("operator", "Request", subject="user:dev5", resource="db/prod/orders", actions=["read"], justification="x", duration_ms=60000).grant
             before = self.changes()
-            with Stranger(self.url, grant.id, self.cluster.pki.files("web")) as stranger:
-                self.assertEqual(stranger.tempt(dev.browser), [], "the attacker's page could read a response")
+            with AttackerPage(self.url, grant.id, self.cluster.pki.files("web")) as attacker:
+                self.assertEqual(attacker.open_in(dev.browser), [], "the attacker's page could read a response")
             self.assertEqual(self.changes(), before, "the attacker's page changed the cluster's state")
             dev.browser.get(self.url)
             dev.sees("My access", "dev5")
@@ -568,18 +568,18 @@ class AtACompany(Accessible):
             self.assertNotIn("4711", dev.browser.execute_script("return JSON.stringify(sessionStorage)"))
 
 
-class Strangers(Pages):
+class CrossOrigin(Pages):
     def test_a_page_of_another_origin_that_tries_every_call(self):
         cluster = self.cluster_of(1)
         grant = cluster.request_active()
         operator = self.visitor(cluster, "operator")
         before = cluster.status(cluster.nodes[0]).revision
-        with Stranger(f"http://{operator.console.host}", grant.id) as stranger:
-            self.assertEqual(stranger.tempt(operator.browser), [], "the attacker's page could read a response")
+        with AttackerPage(f"http://{operator.console.host}", grant.id) as attacker:
+            self.assertEqual(attacker.open_in(operator.browser), [], "the attacker's page could read a response")
         self.assertEqual(cluster.status(cluster.nodes[0]).revision, before, "the attacker's page changed the cluster's state")
 
 
-class Looks(Pages):
+class Appearance(Pages):
     def routes(self, grant, barrier):
         return {"dev1": ["", "request", f"request/{grant.id}"], "oncall": ["waiting"],
                 "operator": ["revoke", f"revoke/{grant.id}", "revoke/lock", "revoke/offboard", f"revoke/progress/{barrier}", "exposures", "cluster", "probes",
@@ -658,13 +658,13 @@ class Looks(Pages):
             dev.browser.get(f"http://{dev.console.host}/")
             times.append(dev.browser.execute_async_script(SHOWN))
         paint, shown = (min(each) for each in zip(*times))
-        print(f"the first page: painted after {paint:.0f} ms (a file of plain text: {min(nothing):.0f} ms), with what one has after {shown:.0f} ms")
+        print(f"the first page: painted after {paint:.0f} ms (a file of plain text: {min(nothing):.0f} ms), with the user's grants after {shown:.0f} ms")
 
     def request_many(self, cluster, n, subjects=1):
         stub, request = cluster.stub("dev1", "Grants"), messages("grants").RequestRequest
-        asked = [stub.Request.future(request(request_id=str(i), subject=f"user:dev{i % subjects + 1}", resource=f"db/table-{i:04}", actions=["read"],
+        requested = [stub.Request.future(request(request_id=str(i), subject=f"user:dev{i % subjects + 1}", resource=f"db/table-{i:04}", actions=["read"],
                                              justification="load", duration_ms=3600_000)) for i in range(n)]
-        for each in asked:
+        for each in requested:
             each.result()
 
     def test_thousand_requests_of_one_user_hide_no_other_request(self):
@@ -699,7 +699,7 @@ class Looks(Pages):
         before = operator.worked_ms()
         pictures = operator.browser.execute_async_script(SCROLL)
         took_ms = operator.worked_ms() - before
-        print(f"scrolling 10,000 grants: {took_ms / pictures:.1f} ms of a processor's time a picture, of the 16 ms that there are")
+        print(f"scrolling 10,000 grants: {took_ms / pictures:.1f} ms of CPU time per frame, of a budget of 16 ms")
         operator.types("Search", "dev43 table-0042")
         operator.sees("1 of 10,000 grants")
 

@@ -69,9 +69,9 @@ class Visitor:
     def text(self):
         return self.browser.execute_script("return document.body.innerText")
 
-    def sees(self, *texts):
+    def sees(self, *strings):
         try:
-            eventually(f"{self.name} sees {texts}", lambda: all(text in self.text() for text in texts))
+            eventually(f"{self.name} sees {strings}", lambda: all(text in self.text() for text in strings))
         except AssertionError as never:
             raise AssertionError(f"{never}, but:\n{self.text()}") from None
 

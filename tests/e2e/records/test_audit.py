@@ -28,7 +28,7 @@ def rows(node):
     return found
 
 
-def whole(node, at_least=1):
+def wait_for_complete_audit(node, at_least=1):
     """Waits until the node's audit database has caught up with its store, and returns that revision."""
     def attempt():
         revision, store = node.metric("lapse_audit_revision"), node.metric("lapse_revision")
@@ -49,17 +49,17 @@ class Audit(unittest.TestCase):
     def tail(self, cluster, node, **fields):
         """Returns everything that a bounded Tail call sends, as (records, heads)."""
         stub = cluster.stub("auditor", "Audit", node)
-        told = list(stub.Tail(messages("audit").TailRequest(**fields), timeout=120))
-        return [m.record for m in told if m.HasField("record")], [m.head for m in told if m.HasField("head")]
+        reported = list(stub.Tail(messages("audit").TailRequest(**fields), timeout=120))
+        return [m.record for m in reported if m.HasField("record")], [m.head for m in reported if m.HasField("head")]
 
     def assert_equal_databases(self, cluster):
         status = cluster.assert_one_history()
         for node in cluster.alive():
-            whole(node, status.revision)
+            wait_for_complete_audit(node, status.revision)
         first = rows(cluster.alive()[0])
         self.assertEqual([row[0] for row in first], list(range(1, len(first) + 1)), "revisions must have no gaps")
         for node in cluster.alive()[1:]:
-            self.assertTrue(rows(node) == first, f"node {node.id} has other records")
+            self.assertTrue(rows(node) == first, f"node {node.id} has different records")
         return first
 
     def test_after_kills_all_nodes_have_the_same_records_and_none_is_missing(self):
@@ -78,15 +78,15 @@ class Audit(unittest.TestCase):
             records = self.assert_equal_databases(cluster)
             self.assertLessEqual(set(acknowledged), {row[0] for row in records})
             status = cluster.status(cluster.nodes[0])
-            told, heads = self.tail(cluster, cluster.nodes[1], from_revision=1, to_revision=status.revision)
-            self.assertEqual(len(told), status.revision)
-            head = chain(told)
+            reported, heads = self.tail(cluster, cluster.nodes[1], from_revision=1, to_revision=status.revision)
+            self.assertEqual(len(reported), status.revision)
+            head = chain(reported)
             self.assertEqual(heads[-1].revision, status.revision)
             self.assertEqual(heads[-1].hash, head)
             self.check_signature(heads[-1], cluster.nodes[1])
             # A part of the log can also be verified on its own.
-            told, heads = self.tail(cluster, cluster.nodes[1], from_revision=1, to_revision=20)
-            self.assertEqual((heads[-1].revision, heads[-1].hash), (20, chain(told)))
+            reported, heads = self.tail(cluster, cluster.nodes[1], from_revision=1, to_revision=20)
+            self.assertEqual((heads[-1].revision, heads[-1].hash), (20, chain(reported)))
             self.check_signature(heads[-1], cluster.nodes[1])
 
     def check_signature(self, head, node):
@@ -161,7 +161,7 @@ class Audit(unittest.TestCase):
             for i in range(10):
                 cluster.request_active(resource=f"flip/{i}")
             node = cluster.followers()[0]
-            whole(node)
+            wait_for_complete_audit(node)
             node.kill()
             # A careful attacker would use SQL, which leaves the database file valid.
             with sqlite3.connect(node.dir / "audit/000000000001.db") as db:
@@ -238,12 +238,12 @@ class Audit(unittest.TestCase):
             grant = cluster.request_active(cluster.nodes[0])
             revision, head = 1, None
             while head is None or head.revision < grant.revision:
-                told = next(stream)
-                if told.HasField("record"):
+                reported = next(stream)
+                if reported.HasField("record"):
                     revision += 1
-                    self.assertEqual(told.record.revision, revision)
+                    self.assertEqual(reported.record.revision, revision)
                 else:
-                    head = told.head
+                    head = reported.head
                     self.assertLessEqual(head.revision, revision, "a head must follow its records")
             stream.cancel()
 
@@ -259,19 +259,19 @@ class Audit(unittest.TestCase):
 
             def evidence(grant_id):
                 stub = cluster.stub("auditor", "Audit", cluster.nodes[2])
-                told = list(stub.Evidence(messages("audit").EvidenceRequest(grant_id=grant_id), timeout=60))
-                self.assertTrue(told[-1].HasField("head"))
+                reported = list(stub.Evidence(messages("audit").EvidenceRequest(grant_id=grant_id), timeout=60))
+                self.assertTrue(reported[-1].HasField("head"))
                 events = []
-                for message in told[:-1]:
+                for message in reported[:-1]:
                     event = messages("grant").Event()
                     event.ParseFromString(message.record.event)
                     events.append(event)
                 self.assertEqual(sorted(e.revision for e in events), [e.revision for e in events])
-                self.assertGreaterEqual(told[-1].head.revision, events[-1].revision)
+                self.assertGreaterEqual(reported[-1].head.revision, events[-1].revision)
                 return events
-            story = evidence(parent.id)
-            self.assertEqual({e.grant.id for e in story}, {parent.id})
-            self.assertEqual(story[-1].revision, revoked.grant.ended_revision)
+            timeline = evidence(parent.id)
+            self.assertEqual({e.grant.id for e in timeline}, {parent.id})
+            self.assertEqual(timeline[-1].revision, revoked.grant.ended_revision)
             # The child ended because its parent ended, so the parent's end is part of the child's timeline.
             ends = [e for e in evidence(child.grant.id) if e.grant.id == parent.id]
             self.assertEqual([e.revision for e in ends], [revoked.grant.ended_revision])
@@ -296,7 +296,7 @@ class FullDisk(unittest.TestCase):
         self.disk.mkdir()
         mounted = subprocess.run(["mount", "-t", "tmpfs", "-o", "size=40m", "tmpfs", self.disk], capture_output=True)
         if mounted.returncode != 0:
-            self.skipTest("mounting takes root")
+            self.skipTest("mounting requires root")
         self.addCleanup(subprocess.run, ["umount", "-l", self.disk])
         self.node = self.cluster.nodes[0]
         self.node.dir = self.disk / "node1"
@@ -324,7 +324,7 @@ class FullDisk(unittest.TestCase):
         # Reducing access is always possible.
         cluster.call("operator", "Cluster", "SetRoles", binding={"member": principal("dev2"), "roles": []})
         revoked = cluster.grants("oncall", "Revoke", grant_id=grant.id, reason="the disk is full, access ends all the same")
-        self.assertEqual(whole(node, revoked.revision), revoked.revision)
+        self.assertEqual(wait_for_complete_audit(node, revoked.revision), revoked.revision)
         filler.unlink()
         eventually("the disk has free space again", lambda: node.metric("lapse_audit_full") == 0)
         self.assertTrue(cluster.request_active().id)

@@ -14,11 +14,11 @@ from harness import Cluster, eventually, grpc, principal, refused
 PROBE_RESULT = 52
 
 
-def report(door="orders-db", **found):
-    return {"target": door, "kind": "postgresql", "resource": "db/prod/orders", "rounds": 60, "revoked_ms_max": 9, **found}
+def report(target="orders-db", **found):
+    return {"target": target, "kind": "postgresql", "resource": "db/prod/orders", "rounds": 60, "revoked_ms_max": 9, **found}
 
 
-class Doors(unittest.TestCase):
+class ProbeResults(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         cls.cluster = Cluster(nodes=1)
@@ -31,7 +31,7 @@ class Doors(unittest.TestCase):
     def tearDownClass(cls):
         cls.cluster.__exit__(None, None, None)
 
-    def asked(self, user, **more):
+    def query_results(self, user, **more):
         return list(self.cluster.call(user, "Audit", "Query", filter={"types": [PROBE_RESULT]}, **more).records)
 
     def test_report_lists_faults_first_and_sets_its_exit_code(self):
@@ -48,8 +48,8 @@ class Doors(unittest.TestCase):
         keys.write_text(eventually("the node's key is listed", lambda: self.cluster.said("auditor", "audit", "keys")))
         export.write_text(self.cluster.said("auditor", "audit", "export"))
         self.cluster.said("auditor", "audit", "verify", export, "--keys", keys)
-        told = [json.loads(line) for line in export.read_text().splitlines() if "EVENT_PROBE_RESULT" in line]
-        self.assertEqual(len(told), 2)
+        reported = [json.loads(line) for line in export.read_text().splitlines() if "EVENT_PROBE_RESULT" in line]
+        self.assertEqual(len(reported), 2)
 
     def test_only_probers_submit_results(self):
         for user in ("operator", "proxy1", "dev1"):
@@ -59,9 +59,9 @@ class Doors(unittest.TestCase):
     def test_approvers_see_results_and_no_other_records(self):
         """Results are restricted, because they reveal which targets are accessible without a grant."""
         self.cluster.request_active()
-        self.assertEqual(len(self.asked("oncall")), 2)
-        self.assertEqual(self.asked("dev1"), [])
-        self.assertEqual(self.asked("dev2"), [])
+        self.assertEqual(len(self.query_results("oncall")), 2)
+        self.assertEqual(self.query_results("dev1"), [])
+        self.assertEqual(self.query_results("dev2"), [])
         begun = self.cluster.call("oncall", "Audit", "Query", filter={"types": [PROBE_RESULT], "from_ms": -1}, in_force=True).records
         self.assertEqual(list(begun), [], "an approver must not receive the grants of other users")
 

@@ -45,30 +45,30 @@ class Evidence(unittest.TestCase):
 
     def test_timeline_has_request_approval_end_and_each_points_receipt(self):
         grant = self.revoked_at_two_points()
-        story = self.document(grant)
-        self.assertTrue(story["complete"], story["checks"])
-        self.assertEqual([entry["type"] for entry in story["timeline"]][:4], [f"EVENT_{word}" for word in ("REQUESTED", "APPROVED", "ACTIVATED", "REVOKED")])
+        timeline = self.document(grant)
+        self.assertTrue(timeline["complete"], timeline["checks"])
+        self.assertEqual([entry["type"] for entry in timeline["timeline"]][:4], [f"EVENT_{word}" for word in ("REQUESTED", "APPROVED", "ACTIVATED", "REVOKED")])
         # The barrier may also include instances from the previous test whose leases have not expired yet.
-        self.assertLessEqual({("edge-1", "RECEIPT_ENFORCED"), ("edge-2", "RECEIPT_ENFORCED")}, {(r["point"], r["level"]) for r in story["enforcement"]["receipts"]})
-        self.assertEqual((story["end"]["reason"], story["approvals"][0]["comment"]), ("laptop lost", "go ahead"))
-        self.assertEqual(self.standing(story)["Chain"], "PRESENT")
+        self.assertLessEqual({("edge-1", "RECEIPT_ENFORCED"), ("edge-2", "RECEIPT_ENFORCED")}, {(r["point"], r["level"]) for r in timeline["enforcement"]["receipts"]})
+        self.assertEqual((timeline["end"]["reason"], timeline["approvals"][0]["comment"]), ("laptop lost", "go ahead"))
+        self.assertEqual(self.standing(timeline)["Chain"], "PRESENT")
         text = self.lapse("evidence", grant.id)
         for word in ("laptop lost", "go ahead", "edge-1: ENFORCED", "The evidence is complete."):
             self.assertIn(word, text)
 
     def test_html_page_loads_no_resources_and_escapes_user_input(self):
-        asked = self.cluster.grants("dev1", "Request", subject="user:dev1@example.com", resource="db/x", actions=["read"],
+        requested = self.cluster.grants("dev1", "Request", subject="user:dev1@example.com", resource="db/x", actions=["read"],
                                     justification="<script>alert(1)</script>", duration_ms=60000).grant
-        page = self.lapse("evidence", asked.id, "--format", "html", code=5)
+        page = self.lapse("evidence", requested.id, "--format", "html", code=5)
         self.assertNotRegex(page, re.compile(r"<script|<img|<link|https?:|@import|url\(", re.I))
         self.assertIn("&lt;script&gt;alert(1)", page)
         self.assertIn("default-src 'none'", page)
 
     def test_unfinished_grant_is_reported_as_such(self):
         grant = self.cluster.request_active()
-        story = self.document(grant, code=5)
-        self.assertFalse(story["complete"])
-        self.assertEqual(self.standing(story)["End"], "OPEN")
+        timeline = self.document(grant, code=5)
+        self.assertFalse(timeline["complete"])
+        self.assertEqual(self.standing(timeline)["End"], "OPEN")
 
     def test_export_gives_the_same_timeline_without_a_cluster(self):
         grant = self.revoked_at_two_points()
@@ -91,19 +91,19 @@ class Evidence(unittest.TestCase):
         self.lapse("unlock", "resource:db/long", user="operator")
         roles = self.cluster.stub("operator", "Cluster").SetRoles
         for batch in range(0, 2400, 48):
-            for answer in [roles.future(message("Cluster", "SetRoles")(request_id=f"between-{i}", binding={"member": f"user:between{i}", "roles": ["requester"]}))
+            for response in [roles.future(message("Cluster", "SetRoles")(request_id=f"between-{i}", binding={"member": f"user:between{i}", "roles": ["requester"]}))
                            for i in range(batch, batch + 48)]:
-                answer.result()
+                response.result()
         self.lapse("revoke", grant.id, "--reason", "over", user="operator")
-        story = self.document(grant)
-        self.assertTrue(story["complete"], story["checks"])
-        self.assertIn("signed each of these 6 records", story["proof"]["text"])
-        self.assertEqual([entry["type"] for entry in story["timeline"]], [f"EVENT_{word}" for word in ("REQUESTED", "APPROVED", "ACTIVATED", "LOCKED", "UNLOCKED", "REVOKED")])
+        timeline = self.document(grant)
+        self.assertTrue(timeline["complete"], timeline["checks"])
+        self.assertIn("signed each of these 6 records", timeline["proof"]["text"])
+        self.assertEqual([entry["type"] for entry in timeline["timeline"]], [f"EVENT_{word}" for word in ("REQUESTED", "APPROVED", "ACTIVATED", "LOCKED", "UNLOCKED", "REVOKED")])
         with tempfile.TemporaryDirectory() as temporary:
             keys = pathlib.Path(temporary) / "keys.json"
             keys.write_text(eventually("the keys of all nodes are listed", lambda: (text := self.lapse("audit", "keys")).count("\n") == 3 and text))
             whole = self.document(grant, "--keys", keys)
-        self.assertEqual(whole["timeline"], story["timeline"])
+        self.assertEqual(whole["timeline"], timeline["timeline"])
         self.assertIn("form one chain", whole["proof"]["text"])
         had = json.loads(self.lapse("audit", "who", "db/long", "--format", "json"))["access"]
         self.assertEqual([(one["grant"]["id"], one["grant"]["reason"]) for one in had], [(grant.id, "over")])
@@ -116,9 +116,9 @@ class Evidence(unittest.TestCase):
         other = self.cluster.grants("dev2", "Request", subject=principal("dev2"), resource="db/own/other", actions=["read"],
                                     justification="dev2 alone knows", duration_ms=60000).grant
         self.lapse("revoke", mine.id, "--reason", "left", user="operator")
-        story = self.document(mine, user="dev1")
-        self.assertEqual([entry["type"] for entry in story["timeline"]][:4], [f"EVENT_{word}" for word in ("REQUESTED", "APPROVED", "ACTIVATED", "REVOKED")])
-        self.assertTrue(story["complete"] and story["proof"]["verified"], story["checks"])
+        timeline = self.document(mine, user="dev1")
+        self.assertEqual([entry["type"] for entry in timeline["timeline"]][:4], [f"EVENT_{word}" for word in ("REQUESTED", "APPROVED", "ACTIVATED", "REVOKED")])
+        self.assertTrue(timeline["complete"] and timeline["proof"]["verified"], timeline["checks"])
         with tempfile.TemporaryDirectory() as temporary:
             keys = pathlib.Path(temporary) / "keys.json"
             text = eventually("the keys of all nodes are listed", lambda: (text := self.lapse("audit", "keys")).count("\n") == 3 and text)
@@ -152,9 +152,9 @@ class Evidence(unittest.TestCase):
             grant = self.cluster.request_active(resource="many/x")
             self.lapse("revoke", *terms, "--reason", "key leaked", user="operator")
             for user in ("dev1", "auditor"):
-                story = self.document(grant, user=user)
-                self.assertEqual(story["enforcement"]["via"], "a bulk revocation")
-                self.assertIn("points", story["enforcement"], "the key must be present even if the list is empty")
+                timeline = self.document(grant, user=user)
+                self.assertEqual(timeline["enforcement"]["via"], "a bulk revocation")
+                self.assertIn("points", timeline["enforcement"], "the key must be present even if the list is empty")
 
 
 class Outage(unittest.TestCase):
@@ -169,8 +169,8 @@ class Outage(unittest.TestCase):
             self.assertEqual(got["ended_ms"], got["deadline_ms"])
             self.assertGreater(got["end_recorded_ms"], got["ended_ms"] + 1000)
             self.assertIn("end recorded", cluster.said("dev1", "get", grant.id))
-            story = json.loads(cluster.lapse("auditor", "evidence", grant.id, "--format", "json").stdout)
-            self.assertEqual((story["end"]["time_ms"], story["end"]["recorded_ms"]), (got["ended_ms"], got["end_recorded_ms"]))
+            timeline = json.loads(cluster.lapse("auditor", "evidence", grant.id, "--format", "json").stdout)
+            self.assertEqual((timeline["end"]["time_ms"], timeline["end"]["recorded_ms"]), (got["ended_ms"], got["end_recorded_ms"]))
             report = json.loads(cluster.said("auditor", "report", "--format", "json"))
             self.assertLessEqual(report["durations"]["max_ms"], 3000)
 

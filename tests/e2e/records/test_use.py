@@ -232,13 +232,13 @@ class Use(unittest.TestCase):
         agent = self.agent("old")
         by_token, counted = self.grant("old/api"), self.grant("old/counted", max_uses=2)
         token = self.cluster.said("dev1", "token", by_token).strip()
-        asked = self.cluster.request_active(subject="user:dev1", resource="old/asked", actions=["read"])
+        requested = self.cluster.request_active(subject="user:dev1", resource="old/asked", actions=["read"])
         for _ in range(2):  # A denied check does not count as a use.
             eventually("the agent allows access", lambda: self.evaluate(agent.port, "old/asked"))
         self.assertEqual(fetch(agent.port, "/auth", {"X-Original-URI": "/api/x", "X-Original-Method": "GET", "Authorization": f"Bearer {token}"})[0], 200)
         self.visit(agent, "/counted", 2)
         agent.stop()
-        self.assertEqual([self.times_used(grant) for grant in (by_token, asked.id, counted)], [1, 2, 2])
+        self.assertEqual([self.times_used(grant) for grant in (by_token, requested.id, counted)], [1, 2, 2])
 
     def test_a_session_under_another_grant_than_its_account_check_is_a_use_of_that_one(self):
         agent = self.agent("login")

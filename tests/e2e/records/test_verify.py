@@ -199,10 +199,10 @@ class Verify(unittest.TestCase):
         last = 5 * len(self.archive("before"))
         grant = self.cluster.request_active(resource="db/prod/later")
         self.cluster.grants("operator", "Revoke", grant_id=grant.id, reason="over")
-        told = json.loads(self.cluster.lapse("auditor", "evidence", grant.id, "--archive", self.dir / "before", "--format", "json", code=None).stdout)
+        reported = json.loads(self.cluster.lapse("auditor", "evidence", grant.id, "--archive", self.dir / "before", "--format", "json", code=None).stdout)
         alone = json.loads(self.cluster.lapse("auditor", "evidence", grant.id, "--format", "json", code=None).stdout)
-        self.assertEqual(told["timeline"], alone["timeline"])
-        self.assertIn("records 1 to ", told["proof"]["text"])
+        self.assertEqual(reported["timeline"], alone["timeline"])
+        self.assertIn("records 1 to ", reported["proof"]["text"])
         self.assertGreater(alone["timeline"][-1]["revision"], last)
         self.assertIn("user:dev1", self.lapse("audit", "who", "db/prod/later", "--archive", self.dir / "before"))
 

@@ -124,10 +124,10 @@ class Webhooks(unittest.TestCase):
         for grant in grants:
             self.end(cluster, grant)
         eventually("the last revocation is delivered", lambda: self.seen("REVOKED", grants[-1]))
-        told = self.receiver.events()
-        revisions = [int(event["data"]["revision"]) for event in told]
+        reported = self.receiver.events()
+        revisions = [int(event["data"]["revision"]) for event in reported]
         self.assertEqual(revisions, sorted(set(revisions)), "without failures, each event must arrive once and in order")
-        self.assertEqual({event["type"] for event in told}, {f"lapse.v1.{kind}" for kind in ("REQUESTED", "APPROVED", "REVOKED")})
+        self.assertEqual({event["type"] for event in reported}, {f"lapse.v1.{kind}" for kind in ("REQUESTED", "APPROVED", "REVOKED")})
         end = self.seen("REVOKED", grants[0])[0]
         self.assertEqual((end["data"]["grant"]["reason"], end["data"]["grant"]["subject"]), ("laptop lost", grants[0].subject))
         for headers, body in self.receiver.at("/chat"):
@@ -214,12 +214,12 @@ class Webhooks(unittest.TestCase):
         attempts = len(self.receiver.events())
         self.refuses = False
         leader = cluster.leader()
-        eventually("the abandonment is committed", lambda: self.moves_on(cluster, leader))
+        eventually("the abandonment is committed", lambda: self.leader_has_changed(cluster, leader))
         self.end(cluster, taken)
         eventually("the next event is delivered", lambda: self.seen("REVOKED", taken))
         self.assertEqual(len(self.seen("REVOKED", lost)), attempts, "the delivery must not be retried")
 
-    def moves_on(self, cluster, old):
+    def leader_has_changed(self, cluster, old):
         cluster.call("operator", "Cluster", "TransferLeadership", old, node_id=1 + old.id % 3)
         return cluster.leader() is not old
 
@@ -275,16 +275,16 @@ class Webhooks(unittest.TestCase):
         cluster = self.cluster("[slack]\nkind = slack\nurl = {url}/slack\nconsole = https://lapse.example.com/\n"
                                "[teams]\nkind = teams\nurl = {url}/teams\nconsole = https://lapse.example.com/\n")
         hostile = "<!channel> <@U123> *now* <http://evil.example|click> [x](http://evil.example) @all `x`\n\u202e\"\\" + "x" * 900
-        asked = cluster.grants("dev1", "Request", subject=principal("dev1"), resource="db/prod/orders", actions=["read"],
+        requested = cluster.grants("dev1", "Request", subject=principal("dev1"), resource="db/prod/orders", actions=["read"],
                                justification=hostile, duration_ms=3_600_000).grant
-        page = f"https://lapse.example.com/#/request/{asked.id}"
+        page = f"https://lapse.example.com/#/request/{requested.id}"
         for chat in ("slack", "teams"):
             eventually(f"{chat} receives the link to the console", lambda chat=chat: page in self.said(chat))
             self.assertIn("<U+202E>" if chat == "teams" else "&lt;U+202E&gt;", self.said(chat))
             self.assertIn("any approver", self.said(chat))
         text = self.receiver.events("/slack")[0]["text"]
         self.assertEqual(text.replace(f"<{page}|Open in the console>", "").count("<"), 0, "all other markup must be escaped")
-        grant = cluster.grants("oncall", "Approve", grant_id=asked.id, comment="go ahead").grant
+        grant = cluster.grants("oncall", "Approve", grant_id=requested.id, comment="go ahead").grant
         self.end(cluster, grant)
         for chat in ("slack", "teams"):
             for words in ("approved the request", "go ahead", "revoked the access", "laptop lost"):
@@ -331,10 +331,10 @@ class Webhooks(unittest.TestCase):
         node = cluster.nodes[0]
         node.kill()
         (cluster.dir / "webhooks.conf").write_text("[chat]\nurl = http://example.org/\n")
-        told = subprocess.run([LAPSED, *node.flags()], capture_output=True, text=True)
-        self.assertNotEqual(told.returncode, 0)
-        self.assertIn("webhooks.conf:2", told.stderr)
-        self.assertIn("https://", told.stderr)
+        reported = subprocess.run([LAPSED, *node.flags()], capture_output=True, text=True)
+        self.assertNotEqual(reported.returncode, 0)
+        self.assertIn("webhooks.conf:2", reported.stderr)
+        self.assertIn("https://", reported.stderr)
 
 
 if __name__ == "__main__":

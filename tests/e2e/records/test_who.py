@@ -22,8 +22,8 @@ class Who(unittest.TestCase):
     def who(self, resource, *args, user="auditor", code=0):
         return json.loads(self.cluster.lapse(user, "audit", "who", resource, *args, "--format", "json", code=code).stdout)
 
-    def subjects(self, answer):
-        return [access["grant"]["subject"] for access in answer["access"]]
+    def subjects(self, response):
+        return [access["grant"]["subject"] for access in response["access"]]
 
     def test_all_subjects_with_access_in_the_period_are_listed(self):
         with Cluster(nodes=1, settings=LONG_LEASES) as self.cluster:
@@ -40,10 +40,10 @@ class Who(unittest.TestCase):
                 for ended in grant, orders:
                     self.cluster.lapse("operator", "revoke", ended.id, "--reason", "over", code=None)
 
-            answer = self.who("db/prod/orders", *period)
-            self.assertEqual(self.subjects(answer), ["user:auditor", "user:dev1"])
-            self.assertEqual(answer["missing"], [])
-            mine = answer["access"][1]
+            response = self.who("db/prod/orders", *period)
+            self.assertEqual(self.subjects(response), ["user:auditor", "user:dev1"])
+            self.assertEqual(response["missing"], [])
+            mine = response["access"][1]
             self.assertEqual((mine["grant"]["justification"], mine["grant"]["approvals"][0]["approver"]), ("look at order 4711", "user:oncall"))
             self.assertEqual([receipt["point"] for receipt in mine["enforcement"]["receipts"]], ["edge-1"])
             self.assertEqual(self.subjects(self.who("db/prod/*", *period)), ["user:auditor", "user:dev1", "user:dev2"])
@@ -54,7 +54,7 @@ class Who(unittest.TestCase):
             export, keys = self.cluster.dir / "audit.jsonl", self.cluster.dir / "keys.json"
             export.write_text(self.cluster.said("auditor", "audit", "export"))
             keys.write_text(self.cluster.said("auditor", "audit", "keys"))
-            self.assertEqual(self.who("db/prod/orders", *period, "--export", export, "--keys", keys)["access"], answer["access"])
+            self.assertEqual(self.who("db/prod/orders", *period, "--export", export, "--keys", keys)["access"], response["access"])
 
             query = "audit", "query", "--resource", "db/prod/*", *period, "--output", "id"
             found = self.cluster.said("auditor", *query)

@@ -13,20 +13,20 @@ from proxies import Process, fetch
 KEPT = "userName", "externalId", "active", "displayName", "name", "emails", "locale"
 
 
-def story(sender, prefix):
+def run_life_cycle(sender, prefix):
     """Runs a provider's requests for a user's whole life cycle, and returns the state that it reads after each step. IDs are replaced by names."""
-    told, names = {}, {}
+    reported, names = {}, {}
 
     def plain(resource):
         return {key: resource[key] for key in KEPT if key in resource} | {"members": sorted(names[each["value"]] for each in resource.get("members", []))}
 
-    def step(what, answer, path):
+    def step(what, response, path):
         after = sender.send("GET", path)
-        told[what] = "ok" if answer.status < 300 else answer.status, plain(after.body) if after.status == 200 else after.status
+        reported[what] = "ok" if response.status < 300 else response.status, plain(after.body) if after.status == 200 else after.status
 
     def search(endpoint, text):
         found = sender.must("GET", endpoint, filter=text).body
-        told[text] = found["totalResults"], [plain(each) for each in found["Resources"]]
+        reported[text] = found["totalResults"], [plain(each) for each in found["Resources"]]
 
     search("/Users", f'userName eq "{prefix}1@corp.example"')
     names.update({sender.create(name): name for name in (f"{prefix}1", f"{prefix}2", f"{prefix}3")})
@@ -49,7 +49,7 @@ def story(sender, prefix):
     step("delete", sender.send("DELETE", user), user)
     step("delete again", sender.send("DELETE", user), user)
     step("delete group", sender.send("DELETE", group), group)
-    return told
+    return reported
 
 
 class Peer(unittest.TestCase):
@@ -64,7 +64,7 @@ class Peer(unittest.TestCase):
         for kind in PROVIDERS:
             with self.subTest(kind.__name__):
                 name = kind.__name__.lower()
-                ours, theirs = story(cluster.sender(kind, name), name), story(kind(port, "any"), name)
+                ours, theirs = run_life_cycle(cluster.sender(kind, name), name), run_life_cycle(kind(port, "any"), name)
                 self.assertEqual((ours["leave"][1]["members"], ours["disable"][1]["active"]), ([f"{name}1", f"{name}3"], False))
                 for what in ("disable", "enable") if kind is Entra else ():  # Entra sends "False" and "True" as strings.
                     self.assertEqual((ours.pop(what)[0], theirs.pop(what)[0]), ("ok", 400))

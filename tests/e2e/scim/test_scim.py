@@ -56,7 +56,7 @@ class Scim(unittest.TestCase):
     def start_proxy(self):
         cls = type(self)
         if not programs():
-            self.skipTest("there is no PostgreSQL server: install postgresql")
+            self.skipTest("PostgreSQL is not installed: install postgresql")
         if cls.server is None:
             cls.server = cls.enterClassContext(Postgres())
             cls.server.sql(test_proxy.SCHEMA)
@@ -146,12 +146,12 @@ class Scim(unittest.TestCase):
         with Point(self.cluster, "absent", scope=["absent/*"], ends="SESSIONS") as point:
             point.goodbye(not_ended=True)
             eventually("the point has disconnected", lambda: not point.reader.is_alive())
-        answer = okta.set_active(okta.create("exposed"), False)
-        self.assertEqual(eventually("the barrier is complete", lambda: (access := okta.receipts(answer)["access"]) != "pending" and access), "not ended")
+        response = okta.set_active(okta.create("exposed"), False)
+        self.assertEqual(eventually("the barrier is complete", lambda: (access := okta.receipts(response)["access"]) != "pending" and access), "not ended")
         self.operator("barrier", "user:exposed", code=7)
         self.operator("lock", "subject", "user:exposed", "--reason", "test", code=7)
         self.operator("exposures", "resolve", "--point", "absent", "--reason", "checked")
-        eventually("the receipt has changed", lambda: okta.receipts(answer)["access"] == "ended")
+        eventually("the receipt has changed", lambda: okta.receipts(response)["access"] == "ended")
         self.operator("lock", "subject", "user:exposed", "--reason", "test")
 
     def test_a_disable_ends_a_real_psql_with_receipts_although_the_leader_is_killed(self):
@@ -163,13 +163,13 @@ class Scim(unittest.TestCase):
         entra = entra.at(self.cluster.scim_ports[self.cluster.followers()[0].id - 1])
         leader.pause()
         with concurrent.futures.ThreadPoolExecutor() as pool:
-            asked = pool.submit(entra.set_active, user, False)
+            requested = pool.submit(entra.set_active, user, False)
             leader.kill()
-            answer = asked.result()
+            response = requested.result()
         leader.start()
-        self.assertEqual(answer.status, 200, answer.body)
+        self.assertEqual(response.status, 200, response.body)
         self.assertEqual(self.leavers()["sub-dev2"], "LEAVER_DISABLED")
-        receipts = eventually("the proxy has confirmed", lambda: (got := entra.receipts(answer))["access"] != "pending" and got)
+        receipts = eventually("the proxy has confirmed", lambda: (got := entra.receipts(response))["access"] != "pending" and got)
         self.assertEqual([pid in self.server.backends("orders_read") for pid in (leaver.pid, stays.pid)], [False, True])
         self.assertEqual((receipts["access"], receipts["grants"], [(each["point"], each["level"]) for each in receipts["receipts"]]),
                          ("ended", 1, [("proxy", "ENFORCED")]))
@@ -213,9 +213,9 @@ class Scim(unittest.TestCase):
         self.operator(*limits)
         self.operator("lifecycle", "set", limits[2], "2")
         self.addCleanup(self.operator, *limits)
-        answers = [entra.set_active(user, False) for user in users]
-        self.assertEqual([(answer.status, answer.body["active"]) for answer in answers], [(200, False)] * 4)
-        self.assertEqual([entra.receipts(answer)["state"] for answer in answers], ["disabled", "disabled", "held", "held"])
+        responses = [entra.set_active(user, False) for user in users]
+        self.assertEqual([(response.status, response.body["active"]) for response in responses], [(200, False)] * 4)
+        self.assertEqual([entra.receipts(response)["state"] for response in responses], ["disabled", "disabled", "held", "held"])
         self.assertIn("HELD", self.operator(*leavers))
         self.assertIn("leavers:directory", self.operator(*holds))
         self.assertIn("user:clerk4", self.operator(*show))
@@ -280,17 +280,17 @@ class Scim(unittest.TestCase):
         for i in range(8192 // n + 1):  # Responses with this many members are produced one at a time.
             okta.create_group(f"copy{i}", members=sorted(users))
         with concurrent.futures.ThreadPoolExecutor(3) as pool:
-            for answer in pool.map(lambda own: own.must("GET", "/Groups"), [okta.at() for _ in range(3)]):
-                self.assertEqual({len(each["members"]) for each in answer.body["Resources"]}, {n})
+            for response in pool.map(lambda own: own.must("GET", "/Groups"), [okta.at() for _ in range(3)]):
+                self.assertEqual({len(each["members"]) for each in response.body["Resources"]}, {n})
         self.assertEqual([okta.send(method, f"/Groups/{group}").status for method in ("DELETE", "GET")], [204, 404])
 
     def test_scim_clients_are_isolated_and_unauthenticated_connections_use_no_capacity(self):
         one, two, node = self.sender(Entra, "one"), self.sender(Okta, "two"), self.cluster.nodes[0]
         user = one.create("private")
-        answer = one.set_active(user, False)
+        response = one.set_active(user, False)
         self.assertEqual([two.send(method, f"/Users/{user}").status for method in ("GET", "DELETE")], [404, 404])
         self.assertEqual((two.must("GET", "/Users").body["Resources"], two.send("GET", "/Receipts", externalId="sub-private").status), ([], 404))
-        self.assertEqual(one.receipts(answer)["access"], "no account")
+        self.assertEqual(one.receipts(response)["access"], "no account")
         self.assertEqual([one.send(*request).status for request in (("POST", "/Users", "{"), ("PUT", "/Users"), ("POST", "/Bulk"), ("GET", "/Nothing"))], [400, 405, 501, 404])
         self.assertTrue(one.must("GET", "/ServiceProviderConfig").body["patch"]["supported"])
         self.assertEqual([each["endpoint"] for each in one.must("GET", "/ResourceTypes").body["Resources"]], ["/Users", "/Groups"])

@@ -122,7 +122,7 @@ class Postgres:
 
     def __init__(self, settings=None, hba=TRUST):
         self.programs = programs()
-        assert self.programs is not None, "there is no PostgreSQL server: install postgresql"
+        assert self.programs is not None, "PostgreSQL is not installed: install postgresql"
         self.dir = private_directory("lapse-postgres-", unprivileged())
         self.data, self.log_path = self.dir / "data", self.dir / "log"
         self.port = harness.free_ports(1)[0]

@@ -43,7 +43,7 @@ class Desk(Person):
     def environment(self):
         return super().environment() | {"BROWSER": str(self.opener)}
 
-    def goes_on(self, provider):
+    def advance_page(self, provider):
         """Fills in the current page. Returns True on the last page."""
         if self.browser.current_url.startswith("http://127.0.0.1:7404/"):
             return True
@@ -59,7 +59,7 @@ class Desk(Person):
             address, code = re.fullmatch(r"Open (\S+) and enter the code (\S+)\n", login.stdout.readline()).groups()
             self.browser.get(address)
             self.browser.find_element("css selector", "input[name=user_code]").send_keys(code)
-            eventually("the user has completed the provider's pages", lambda: login.poll() is not None or self.goes_on(provider), pause_s=0.2)
+            eventually("the user has completed the provider's pages", lambda: login.poll() is not None or self.advance_page(provider), pause_s=0.2)
             return login.communicate(timeout=WAIT_TIMEOUT_S)[0]
         finally:
             login.kill()
@@ -78,10 +78,10 @@ class Desk(Person):
             eventually("a browser opens", lambda: address.exists() or login.poll() is not None)
             assert login.poll() is None, login.stdout.read()
             self.browser.get(address.read_text())
-            eventually("the user has completed the provider's pages", lambda: login.poll() is not None or self.goes_on(provider), pause_s=0.2)
-            said = login.communicate(timeout=WAIT_TIMEOUT_S)[0]
+            eventually("the user has completed the provider's pages", lambda: login.poll() is not None or self.advance_page(provider), pause_s=0.2)
+            output = login.communicate(timeout=WAIT_TIMEOUT_S)[0]
         finally:
             login.kill()
             login.wait()
-        assert login.returncode == 0, said
-        return said
+        assert login.returncode == 0, output
+        return output

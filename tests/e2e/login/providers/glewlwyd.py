@@ -80,9 +80,9 @@ class Glewlwyd(Process):
         request = urllib.request.Request(f"{self.root}/api/{path}", method=method, data=json.dumps(body).encode(),
                                          headers={"Content-Type": "application/json", "Cookie": self.session})
         try:
-            with urllib.request.urlopen(request, timeout=60) as answer:
-                self.session = (answer.headers["Set-Cookie"] or self.session).split(";")[0]
-                return answer.read()
+            with urllib.request.urlopen(request, timeout=60) as response:
+                self.session = (response.headers["Set-Cookie"] or self.session).split(";")[0]
+                return response.read()
         except urllib.error.HTTPError as error:
             raise AssertionError(f"glewlwyd: {method} {path}: HTTP {error.code} {error.read().decode()}\n{self.log()[-2000:]}") from None
 

@@ -51,7 +51,7 @@ class Connected(Session):
         self.open(LAPSE, "connect", RESOURCE, "--action", "read", "--", "-XAtq", env=desk.environment())
 
 
-class Story(unittest.TestCase):
+class Scenario(unittest.TestCase):
     def setUp(self):
         self.dir = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="lapse-login-")))
         self.cluster = self.enterContext(LoginCluster())
@@ -62,15 +62,15 @@ class Story(unittest.TestCase):
         self.start_proxy()
 
     def start_proxy(self):
-        certificate, key, authorities = self.cluster.pki.files("proxy1")
+        certificate, key, ca_file = self.cluster.pki.files("proxy1")
         file = self.dir / "proxy.conf"
-        file.write_text(SETTINGS.format(endpoint=self.cluster.nodes[0].endpoint, certificate=certificate, key=key, authorities=authorities,
+        file.write_text(SETTINGS.format(endpoint=self.cluster.nodes[0].endpoint, certificate=certificate, key=key, authorities=ca_file,
                                         port=free_ports(1)[0], resource=RESOURCE, socket=self.server.socket))
         proxy = Process("proxy", self.dir, LAPSE, "proxy", "--config", file).start()
         self.addCleanup(proxy.stop, signal.SIGINT)
         eventually("the proxy is registered", lambda: "orders" in self.cluster.said("operator", "points"))
 
-    def shown(self, name):
+    def certificate_options(self, name):
         """Returns the login options for a user who already has a certificate."""
         certificate, key, _ = self.cluster.pki.files(name)
         return "--with-certificate", "--cert", certificate, "--key", key
@@ -85,13 +85,13 @@ class Story(unittest.TestCase):
     def ended(self, session):
         eventually("the backend process has exited", lambda: session.pid not in self.server.backends("orders_read"))
 
-    def tell(self, provider, **more):
+    def run_scenario(self, provider, **more):
         """Runs the scenario with this provider. `more` has additional fields of the issuer document."""
         self.cluster.apply_issuer(provider, certificate="10s", **more)
         for name, groups in {"dev1": [], "dba1": ["dba"]}.items():
             provider.put_person(name, groups)
         dev, dba = (self.enterContext(Desk(self.cluster, name)) for name in ("dev1", "dba1"))
-        self.assertIn("You are user:dev1", dev.log_in_at(provider, *self.shown("dev1")))
+        self.assertIn("You are user:dev1", dev.log_in_at(provider, *self.certificate_options("dev1")))
         self.assertIn("Groups: group:dba", dba.log_in_at(provider))
         grant = self.request(dev)
         dba.lapse("approve", grant)
@@ -128,17 +128,17 @@ class Story(unittest.TestCase):
         self.assertIn("PENDING", dev.lapse("get", grant))
 
     def test_glewlwyd(self):
-        self.tell(self.enterContext(Glewlwyd(self.dir)))
+        self.run_scenario(self.enterContext(Glewlwyd(self.dir)))
 
     def test_oidc_provider(self):
-        self.tell(self.enterContext(OidcProvider(self.dir)), consent=True)
+        self.run_scenario(self.enterContext(OidcProvider(self.dir)), consent=True)
 
     def test_device_code_login(self):
         provider = self.enterContext(OidcProvider(self.dir))
         provider.put_person("dev1", ["dba"])
         self.cluster.apply_issuer(provider, certificate="4s", consent=True, device=True)
         dev = self.enterContext(Desk(self.cluster, "dev1"))
-        self.assertIn("You are user:dev1", dev.log_in_by_code(provider, *self.shown("dev1")))
+        self.assertIn("You are user:dev1", dev.log_in_by_code(provider, *self.certificate_options("dev1")))
         provider.change_groups("dev1", [])
         eventually("the login is renewed", lambda: self.groups(dev) == [])
 
