@@ -17,13 +17,13 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "login"))
 import test_console_company as company
 from approvers import Queue  # noqa: F401
+from attacker import AttackerPage
 from case import Accessible, Pages, write_policy
 from harness import LAPSE, LONG_LEASES, ROOT, eventually, grpc, messages, principal, refused
 from login_cluster import Issuer, LoginCluster, Person, alone
 from exposures import Exposures  # noqa: F401
 from outages import Outages  # noqa: F401
 from point import Point
-from stranger import AttackerPage
 from visitor import NARROW, WIDE, Visitor
 
 MANY = {"policy": "many", "rules": [{"name": "load", "requesters": ["user:dev1"], "subjects": ["user:*"], "resources": ["db/*"], "approval": {"automatic": True}}]}
