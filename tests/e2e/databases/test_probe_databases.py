@@ -20,7 +20,7 @@ from mariadb import is_installed  # noqa: E402
 from postgres import TRUST, Postgres, private_directory, programs, unprivileged  # noqa: E402
 from prober import FAULT, NOT_KNOWN, RIGHT, Prober  # noqa: E402
 from proxies import Process, fetch  # noqa: E402
-from test_provisioner import OnMariadb  # noqa: E402
+from test_provisioner_mariadb import OnMariadb  # noqa: E402
 from test_proxy import RESOURCE, ProxyCase  # noqa: E402
 
 

@@ -1,0 +1,237 @@
+#!/usr/bin/python3
+"""Tests `lapse provisioner` on a real MariaDB server."""
+
+import pathlib
+import signal
+import subprocess
+import sys
+import unittest
+
+E2E = pathlib.Path(__file__).resolve().parents[1]
+sys.path[:0] = [str(E2E), str(E2E / "servers")]
+
+import documents
+from harness import LONG_LEASES, Cluster, eventually, free_ports
+from mariadb import Mariadb, is_installed
+from provisioner import Provisioner
+from test_provisioner import ABSENT, CONFLICT, FAILED, exceed_exposure_grants, outcome, wait_enforced, wait_scanned
+
+MARIADB = """
+CREATE ROLE orders_read; CREATE ROLE orders_write; CREATE USER dev1 ACCOUNT LOCK; CREATE USER dev1@'10.%' ACCOUNT LOCK; CREATE USER app; CREATE USER shop; CREATE USER copier;
+CREATE DATABASE orders; CREATE TABLE orders.lines (id INT); CREATE TABLE orders.notes (id INT);
+GRANT SELECT, INSERT, EXECUTE ON orders.* TO orders_read; GRANT SELECT ON orders.* TO app; GRANT REPLICATION SLAVE ON *.* TO copier;
+CREATE PROCEDURE orders.report(seconds INT) SELECT SLEEP(seconds); CREATE TRIGGER orders.slow BEFORE INSERT ON orders.notes FOR EACH ROW SET NEW.id = SLEEP(600);
+GRANT orders_read TO shop; SET DEFAULT ROLE orders_read FOR shop; GRANT ALL ON orders.* TO orders_write;
+"""
+READ = "SELECT COUNT(*) FROM orders.lines"
+
+
+@unittest.skipUnless(is_installed(), "MariaDB is not installed: install the package mariadb-server")
+class OnMariadb(unittest.TestCase):
+    port, = free_ports(1)
+    settings = ["--performance-schema=ON", "--log-bin=binlog", "--server-id=1", "--skip-networking=0", "--bind-address=127.0.0.1", f"--port={port}"]
+
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = cls.enterClassContext(Cluster(nodes=1, settings=LONG_LEASES))
+        cls.server = cls.enterClassContext(Mariadb(settings=cls.settings))
+        rights = documents.block("docs/man/lapse-provisioner.5", "CREATE USER lapse_provisioner")
+        cls.server.sql(MARIADB + rights.replace(" IDENTIFIED VIA unix_socket", "") + "GRANT CREATE USER ON *.* TO lapse_provisioner;"  # The additional privilege is required for login = yes.
+                       "GRANT orders_write TO lapse_provisioner WITH ADMIN OPTION;")
+
+    def reach(self, server, name):
+        """Writes the option file that the provisioner uses to connect to the server, and returns its path."""
+        options = self.cluster.dir / f"{name}.cnf"
+        options.write_text(f"[lapse]\nsocket = {server.socket}\nuser = lapse_provisioner\n")
+        return options
+
+    def setUp(self):
+        self.start_provisioner()
+
+    def start_provisioner(self, more=""):
+        name = self._testMethodName[-30:].strip("_") + "2" * (more != "")
+        self.resource = f"db/prod/{name}"  # Each test has its own resource, so that no revocation waits for a provisioner that another test has killed.
+        self.provisioner = Provisioner(self.cluster, name, f"[database orders]\nkind = mariadb\nresource = {self.resource}\n"
+                                       f"server = {self.reach(self.server, 'orders')}\nrole.read = orders_read\nrole.write = orders_write\nlogin = yes\n{more}").start().wait_settled()
+        self.addCleanup(self.provisioner.stop)
+
+    def grant(self):
+        self.assertIn("account is locked", self.server.query("dev1", READ).stderr)
+        grant = self.cluster.request_active(resource=self.resource, actions=["read"])
+        eventually("dev1 may read", lambda: self.server.query("dev1", READ).stdout == "0\n")
+        return grant
+
+    def revoke(self, grant, code=0):
+        return self.cluster.lapse("operator", "revoke", grant.id, "--reason", "over", code=code).stderr
+
+    def begin(self, user, sql, text):
+        """Starts a statement and waits until it runs. Returns the server's ID of its connection."""
+        process = self.server.begin(user, sql)
+        self.addCleanup(process.communicate)
+        self.addCleanup(process.kill)
+        find = f"SELECT id FROM information_schema.processlist WHERE info LIKE '%{text}%' AND info NOT LIKE '%processlist%'"
+        eventually("the statement is running", lambda: self.server.sql(find) != "")
+        return self.server.sql(find)
+
+    def is_running(self, number):
+        return self.server.sql(f"SELECT COUNT(*) FROM information_schema.processlist WHERE id = {number}") == "1"
+
+
+class MariadbWithPerformanceSchema(OnMariadb):
+    def test_grant_gives_a_role_and_revocation_closes_all_connections(self):
+        grant = self.grant()
+        others, theirs = self.begin("app", "SELECT SLEEP(600)", "SLEEP(600)"), self.begin("dev1", READ + "; SELECT SLEEP(601)", "SLEEP(601)")
+        self.revoke(grant)
+        self.assertEqual((self.is_running(theirs), self.is_running(others)), (False, True))
+        self.assertEqual(self.server.sql("SELECT User FROM mysql.roles_mapping WHERE Admin_option = 'N'"), "shop")
+        self.assertIn("account is locked", self.server.query("dev1", READ).stderr)
+        self.assertEqual(self.server.sql("SELECT @@init_connect"), "")
+
+    def test_most_recently_granted_role_is_active_at_login(self):
+        role = lambda: self.server.query("dev1", "SELECT CURRENT_ROLE()").stdout.strip()
+        first, second = self.grant(), self.cluster.request_active(resource=self.resource, actions=["read"])
+        writes = self.cluster.request_active(resource=self.resource, actions=["write"])
+        eventually("dev1 may write", lambda: role() == "orders_write")
+        self.revoke(writes)
+        self.assertEqual(role(), "orders_read")
+        self.revoke(first)
+        eventually("the second grant keeps the role", lambda: role() == "orders_read")
+        self.revoke(second)
+        self.assertIn("account is locked", self.server.query("dev1", READ).stderr)
+
+    def test_session_inside_a_routine_or_trigger_is_terminated(self):
+        for sql in "CALL orders.report(600)", "INSERT INTO orders.notes VALUES (1)":
+            grant = self.grant()
+            hidden = self.begin("dev1", sql, "seconds" if "report" in sql else "notes")
+            self.assertEqual(self.server.connections("dev1"), "0", "the server lists the routine's owner")
+            self.revoke(grant)
+            self.assertFalse(self.is_running(hidden))
+
+    def test_foreign_role_stays_and_role_from_a_killed_provisioner_is_removed(self):
+        shop, grant = self.begin("shop", READ + "; SELECT SLEEP(602)", "SLEEP(602)"), self.grant()
+        self.provisioner.stop(signal.SIGKILL)
+        self.cluster.lapse("operator", "revoke", grant.id, "--reason", "over", "--until", "committed", code=None)
+        self.assertEqual(self.provisioner.check()[0].splitlines()[:2], [
+            "orders: a user with the role orders_write can create events, triggers or privileges that outlast the grant: REVOKE EVENT, TRIGGER ON orders.* FROM orders_write",
+            "orders: shop has the role orders_read, which does not come from a Lapse grant; it remains until you revoke it manually"])
+        self.provisioner.start().wait_settled(2)
+        self.assertIn("account is locked", self.server.query("dev1", READ).stderr)
+        self.assertTrue(self.is_running(shop))
+        requested = self.cluster.request_active(resource=self.resource, actions=["read"], subject="user:shop")
+        eventually("the log reports the existing role", lambda: "shop already has the role orders_read" in self.provisioner.log())
+        self.cluster.lapse("operator", "revoke", requested.id, "--reason", "over", "--until", "committed", code=None)
+        eventually("the grant has ended", lambda: f"grant ended grant={requested.id}" in self.provisioner.log())
+        self.assertTrue(self.is_running(shop))
+        self.assertEqual(self.server.query("shop", READ).stdout, "0\n")
+
+    def test_G5_a_scan_verifies_a_role_that_the_server_does_not_list(self):
+        self.provisioner.stop()
+        self.start_provisioner("account.dev1 = user:dev1\n")
+        exceed_exposure_grants(self.cluster, self.resource)
+        grant = self.grant()
+        theirs = self.begin("dev1", READ + "; SELECT SLEEP(605)", "SLEEP(605)")
+        self.provisioner.stop()
+        self.revoke(grant, ABSENT)
+        self.addCleanup(self.server.sql, "DROP ROLE IF EXISTS team")
+        self.server.sql("CREATE ROLE team; GRANT orders_read TO team; GRANT team TO dev1; REVOKE orders_read FROM dev1, dev1@'10.%'")
+        self.provisioner.start()
+        wait_scanned(self.cluster, self.resource)
+        self.assertEqual(outcome(self.cluster, grant), FAILED)
+        self.server.sql("DROP ROLE team")
+        wait_enforced(self.cluster, grant)
+        self.assertFalse(self.is_running(theirs))
+
+    def test_access_that_persists_without_a_connection_is_reported(self):
+        """dev1 owns a schema."""
+        self.provisioner.stop()
+        self.server.sql("CREATE DATABASE scratch; GRANT ALL ON scratch.* TO dev1")
+        self.start_provisioner("account.dev1 = user:dev1\n")
+        for user, does, reason, undo in [
+            ("dev1", "CREATE DEFINER=CURRENT_ROLE VIEW scratch.`s\npy` AS SELECT * FROM orders.lines", "the view scratch.s<U+000A>py still runs with the privileges of the role orders_read", "DROP VIEW scratch.`s\npy`"),
+            ("dev1", "CREATE DEFINER=CURRENT_ROLE PROCEDURE scratch.p() " + READ, "the procedure scratch.p still runs", "DROP PROCEDURE scratch.p"),
+            ("dev1", "CREATE DEFINER=CURRENT_ROLE EVENT scratch.e ON SCHEDULE EVERY 1 DAY DO DELETE FROM orders.lines", "the event scratch.e still runs", "DROP EVENT scratch.e"),
+            ("root", "CREATE ROLE team; GRANT orders_read TO team; GRANT team TO dev1", "dev1 already has the role orders_read", "DROP ROLE team"),
+            ("root", "RENAME USER dev1 TO dev9, dev1@'10.%' TO dev9@'10.%'", "dev1 may have been renamed to dev9",
+             "RENAME USER dev9 TO dev1, dev9@'10.%' TO dev1@'10.%'; REVOKE orders_read FROM dev1, dev1@'10.%'; ALTER USER dev1, dev1@'10.%' ACCOUNT LOCK"),
+        ]:
+            with self.subTest(reason):
+                grant = self.grant()
+                done = self.server.query(user, does)
+                self.assertEqual(done.returncode, 0, done.stderr)
+                self.assertIn(reason, self.revoke(grant, CONFLICT))
+                self.server.sql(undo)
+                wait_enforced(self.cluster, grant)
+        self.server.sql("DROP DATABASE scratch; REVOKE ALL ON scratch.* FROM dev1")
+
+    def test_login_hook_locks_no_user_out(self):
+        self.server.sql("SET GLOBAL init_connect = 'SET @company = 1'")
+        grant = self.grant()
+        self.assertEqual(self.server.query("dev1", "SELECT CURRENT_ROLE(), @company").stdout, "orders_read\t1\n")
+        for settings in "sql_mode = 'ORACLE'", "max_prepared_stmt_count = 0", "collation_connection = 'ucs2_general_ci'":
+            with self.subTest(settings):
+                self.server.sql(f"SET GLOBAL {settings}")
+                app = self.server.query("app", "SELECT 1")
+                self.server.sql(f"SET GLOBAL {settings.split()[0]} = DEFAULT")
+                self.assertEqual((app.stdout, app.stderr), ("1\n", ""))
+        self.revoke(grant)
+        self.assertEqual(self.server.sql("SELECT @@init_connect; SET GLOBAL init_connect = ''"), "SET @company = 1")
+
+    def test_check_prints_the_sql_for_what_is_missing(self):
+        self.server.sql("REVOKE ALL, GRANT OPTION FROM lapse_provisioner")
+        output = self.provisioner.check()[0]
+        self.assertIn("the provisioner cannot see which accounts have a role: GRANT SELECT ON mysql.roles_mapping TO 'lapse_provisioner'@'%'\n", output)
+        while "GRANT" in output:
+            self.server.sql("; ".join(line.split(": ")[-1] for line in output.splitlines() if ": GRANT" in line))
+            output = self.provisioner.check()[0]
+        self.assertIn("the role orders_write can create events, triggers or privileges", output)  # This finding is unrelated to the missing privileges.
+
+    def test_application_account_is_never_modified(self):
+        app = self.begin("app", "SELECT SLEEP(603)", "SLEEP(603)")
+        self.revoke(self.cluster.request_active(resource=self.resource, actions=["read"], subject="user:app"))
+        eventually("the log reports a possible application account", lambda: "it may be an application's account" in self.provisioner.log())
+        self.assertTrue(self.is_running(app))
+
+    def test_unconfigured_replica_and_prepared_transaction_are_reported(self):
+        grant = self.grant()
+        self.server.query("dev1", "XA START 'order 4711'; INSERT INTO orders.lines VALUES (1); XA END 'order 4711'; XA PREPARE 'order 4711'")
+        self.assertIn("the prepared transaction 'order 4711' may belong to this account", self.revoke(grant, CONFLICT))
+        self.server.sql("XA ROLLBACK 'order 4711'")
+        wait_enforced(self.cluster, grant)
+        reader = subprocess.Popen(["mariadb-binlog", "--no-defaults", "--read-from-remote-server", "--stop-never", f"--socket={self.server.socket}", "--user=copier", "binlog.000001"],
+                                  stdout=subprocess.DEVNULL)
+        self.addCleanup(reader.wait)
+        self.addCleanup(reader.kill)
+        eventually("the check reports the replica", lambda: "the replica localhost is not managed by the provisioner" in self.provisioner.check()[0])
+        self.assertIn("the replica localhost is not managed by the provisioner", self.revoke(self.grant(), CONFLICT))
+
+    def test_sessions_on_a_configured_replica_are_terminated(self):
+        self.provisioner.stop()
+        replica = self.enterContext(Mariadb(settings=["--server-id=2"]))
+        replica.sql(f"CHANGE MASTER TO master_host='127.0.0.1', master_port={self.port}, master_user='copier', master_log_file='binlog.000001', master_log_pos=4; START SLAVE")
+        eventually("the accounts are replicated", lambda: replica.query("lapse_provisioner", "SELECT 1").returncode == 0)
+        self.start_provisioner(f"server.localhost = {self.reach(replica, 'replica')}\n")
+        grant = self.grant()
+        eventually("dev1 can read on the replica", lambda: replica.query("dev1", READ).returncode == 0)
+        theirs = replica.begin("dev1", "CALL orders.report(600)")
+        self.addCleanup(theirs.communicate)
+        self.addCleanup(theirs.kill)
+        hidden = "SELECT COUNT(*) FROM information_schema.processlist WHERE info LIKE '%seconds%' AND info NOT LIKE '%processlist%'"
+        eventually("dev1's statement is running on the replica", lambda: replica.sql(hidden) == "1")
+        self.assertIn("may belong to dev1", self.revoke(grant, CONFLICT))  # performance_schema is disabled on the replica.
+        self.assertIn("account is locked", replica.query("dev1", READ).stderr)
+
+
+class MariadbWithDefaults(OnMariadb):
+    settings = []
+
+    def test_session_inside_a_routine_is_not_reported_as_terminated_without_evidence(self):
+        grant = self.grant()
+        hidden = self.begin("dev1", "CALL orders.report(4); SELECT SLEEP(600)", "seconds")
+        others = self.begin("app", "SELECT SLEEP(604)", "SLEEP(604)")
+        self.assertIn("listed as root, may belong to dev1", self.revoke(grant, CONFLICT))
+        eventually("the statement is terminated", lambda: not self.is_running(hidden))
+        self.assertTrue(self.is_running(others))
+
+
+if __name__ == "__main__":
+    unittest.main(verbosity=2)

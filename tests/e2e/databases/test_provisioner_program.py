@@ -1,0 +1,140 @@
+#!/usr/bin/python3
+"""Tests `lapse provisioner` with an external program that manages the access."""
+
+import pathlib
+import signal
+import sys
+import unittest
+
+E2E = pathlib.Path(__file__).resolve().parents[1]
+sys.path[:0] = [str(E2E), str(E2E / "servers")]
+
+from harness import LONG_LEASES, Cluster, assert_conventional, eventually, free_ports, principal
+from provisioner import Provisioner
+from proxies import fetch
+from test_provisioner import ABSENT, CONFLICT, ENFORCED, exposures, outcome, wait_enforced
+
+PROGRAM = """#!/usr/bin/python3
+import os, pathlib, sys
+members = pathlib.Path(__file__).with_suffix(".members")
+lines = set(members.read_text().splitlines()) if members.exists() else set()
+if sys.argv[1] == "list":
+    print("\\n".join(sorted(lines)))
+    sys.exit()
+if os.path.exists(str(members) + ".broken"):
+    sys.exit("the directory can't be reached")
+member = " ".join(sys.argv[2:])
+(lines.add if sys.argv[1] == "begin" else lines.discard)(member)
+with open(str(members) + ".log", "a") as log:
+    print(sys.argv[1], member, os.environ["LAPSE_GRANT"], os.environ["LAPSE_SUBJECT"], os.environ["LAPSE_KEEPS"], file=log)
+members.write_text("".join(line + "\\n" for line in sorted(lines)))
+"""
+
+
+# A member's session is a file that `begin` creates and only `end` removes.
+SESSIONS_PROGRAM = """#!/bin/sh
+cd "${0%/*}"
+case $1 in
+begin) : >"members/$2 $3"; : >"sessions/$2" ;;
+end) if [ -e broken ]; then printf '%0200d' 0 >&2; exit 1; fi; rm -f "members/$2 $3" "sessions/$2" ;;
+list) ls members ;;
+esac
+"""
+
+
+class ScanByAProgram(unittest.TestCase):
+    resource = "db/prod/orders"
+
+    def setUp(self):
+        self.cluster = self.enterContext(Cluster(nodes=1, settings=LONG_LEASES))
+        self.members, self.sessions, program = (self.cluster.dir / name for name in ("members", "sessions", "switch"))
+        self.members.mkdir()
+        self.sessions.mkdir()
+        program.write_text(SESSIONS_PROGRAM)
+        program.chmod(0o755)
+        self.provisioner = Provisioner(self.cluster, "directory", f"[database directory]\nkind = exec\nresource = {self.resource}\ncommand = {program}\nrole.read = readers\n")
+        self.addCleanup(self.provisioner.stop)
+        self.provisioner.start().wait_settled()
+
+    def test_G5_a_scan_terminates_the_sessions_of_a_member_that_was_removed_by_hand(self):
+        grant = self.cluster.request_active(actions=["read"])
+        eventually("dev1 has a session", (self.sessions / "dev1").exists)
+        self.provisioner.stop()
+        self.cluster.lapse("operator", "revoke", grant.id, "--reason", "over", code=ABSENT)
+        (self.members / "dev1 readers").unlink()
+        self.provisioner.start()
+        wait_enforced(self.cluster, grant)
+        self.assertEqual(list(self.sessions.iterdir()), [])
+
+    def test_G5_a_scan_with_another_mapping_of_grants_to_accounts_is_no_evidence(self):
+        grant = self.cluster.request_active(actions=["read"])
+        eventually("dev1 has a session", (self.sessions / "dev1").exists)
+        self.provisioner.stop()
+        self.cluster.lapse("operator", "revoke", grant.id, "--reason", "over", code=ABSENT)
+        original = self.provisioner.path.read_text()
+        changed = [original + "user = staff_${name}\n", original + f"account.other = {principal('dev1')}\n", original.replace("role.read", "role.select")]
+        (self.members / "dev1 readers").unlink()
+        for text in changed:
+            scans = self.provisioner.log().count("left by earlier processes")
+            self.provisioner.path.write_text(text)
+            self.provisioner.start().wait_settled(scans + 1)
+            # A confirmation follows the report of the scan.
+            self.cluster.lapse("operator", "revoke", self.cluster.request_active(subject=principal("dev2"), actions=["connect"]).id, "--reason", "over")
+            eventually("the scan has no termination in progress", lambda: "SESSION" not in exposures(self.cluster, self.resource), pause_s=0.2)
+            self.assertEqual(self.provisioner.stop(), 0)
+            self.assertTrue((self.sessions / "dev1").exists())
+            self.assertNotEqual(outcome(self.cluster, grant), ENFORCED, text)
+        unrelated = original[original.index("[database"):].replace("directory]", "other]").replace(self.resource, "db/prod/other").replace("readers", "others")
+        self.provisioner.path.write_text(original + f"account.dev1 = {principal('dev1')}\n" + unrelated + "user = staff_${name}\n")
+        self.provisioner.start()
+        wait_enforced(self.cluster, grant)
+        self.assertEqual(list(self.sessions.iterdir()), [])
+
+    def test_G5_a_scan_does_not_resolve_an_exposure_whose_grants_may_have_been_dropped(self):
+        """The sessions that a truncated report omits may be older than the retention of their grants."""
+        grants = [self.cluster.request_active(subject=f"user:member{i}", actions=["read"]) for i in range(50)]
+        eventually("every subject has a session", lambda: len(list(self.sessions.iterdir())) == len(grants))
+        (self.cluster.dir / "broken").touch()
+        self.cluster.lapse("operator", "lock", "resource", self.resource, "--reason", "incident", "--until", "committed", "--yes")
+        eventually("the report is truncated", lambda: "TRUNCATED" in exposures(self.cluster, self.resource), pause_s=0.2)
+        self.provisioner.stop()
+        (self.cluster.dir / "broken").unlink()
+        self.provisioner.start()
+        eventually("the scan has stopped", lambda: "cannot complete the scan" in self.provisioner.log())
+        eventually("the sessions are terminated", lambda: not list(self.sessions.iterdir()))
+        self.assertEqual(self.provisioner.stop(), 0)
+        self.assertEqual((self.provisioner.log().count("left by earlier processes"), "ABSENT" in exposures(self.cluster, self.resource)), (1, True))
+
+
+class ByAProgram(unittest.TestCase):
+    def test_external_program_manages_access_to_an_unsupported_system(self):
+        cluster = self.enterContext(Cluster(nodes=1, settings=LONG_LEASES))
+        program, members = cluster.dir / "ldap-group", cluster.dir / "ldap-group.members"
+        port, = free_ports(1)
+        program.write_text(PROGRAM)
+        program.chmod(0o755)
+        members.write_text("outsider on-call team\n")
+        provisioner = Provisioner(cluster, "directory", f"[database directory]\nkind = exec\nresource = db/prod/orders\ncommand = {program}\nrole.read = on-call team\n[metrics]\nlisten = 127.0.0.1:{port}\n")
+        self.addCleanup(provisioner.stop)
+        provisioner.start().wait_settled()
+        self.assertIn("found a database role that was granted outside Lapse; it is left in place", provisioner.log())
+        self.assertEqual(provisioner.check(), ("directory: outsider has the role on-call team, which does not come from a Lapse grant; it remains until you revoke it manually\n", 1))
+        grant = cluster.request_active(actions=["read"])
+        eventually("dev1 is a member", lambda: "dev1 on-call team\n" in members.read_text())
+        page = fetch(port, "/metrics")[2]
+        self.assertIn("\nlapse_guard_sessions 1\n", page)
+        broken = cluster.dir / "ldap-group.members.broken"
+        broken.touch()
+        cluster.lapse("operator", "revoke", grant.id, "--reason", "over", code=CONFLICT)
+        self.assertIn("the directory can't be reached", cluster.lapse("operator", "barrier", grant.id, code=CONFLICT).stdout)
+        broken.unlink()
+        eventually("the removal is retried", lambda: members.read_text() == "outsider on-call team\n")
+        provisioner.path.write_text(provisioner.path.read_text().replace("= on-call team", "= nobody") + "[log]\nformat = json\n")
+        provisioner.send(signal.SIGHUP)
+        eventually("the reload lists the settings that require a restart", lambda: '"settings":"database directory.role"' in provisioner.log())
+        self.assertEqual((cluster.dir / "ldap-group.members.log").read_text().splitlines()[-1], f"end dev1 on-call team {grant.id} user:dev1 nothing")
+        assert_conventional(self, page)
+
+
+if __name__ == "__main__":
+    unittest.main(verbosity=2)
