@@ -71,7 +71,7 @@ class Apply(unittest.TestCase):
     def revision(self):
         return self.call("Cluster", "ListRoles").revision
 
-    def test_documented_steps_lead_from_an_export_to_one_audit_record(self):
+    def test_the_documented_steps_lead_from_an_export_to_one_audit_record(self):
         first, second, nightly = documents.blocks(PAGE, "sh")
         env = {**self.cluster.environment("operator"), "PATH": f"{LAPSE.parent}:{os.environ['PATH']}"}
         shell = lambda text: run("bash", "-ec", text, env=env, cwd=self.dir).stdout
@@ -115,7 +115,7 @@ class Apply(unittest.TestCase):
         self.assertIn("did you mean user:dev1", self.apply(code=6))
         self.assertEqual(self.revision(), revision)
 
-    def test_concurrent_change_since_the_review_is_rejected(self):
+    def test_intervening_change_since_the_review_is_rejected(self):
         self.set_roles("user:same", "requester")
         self.write(a="roles:\n  - {member: user:same, roles: [requester, approver]}\n")
         reviewed = json.loads(self.lapse("diff", "f", "--output", "json"))
@@ -153,7 +153,7 @@ class Apply(unittest.TestCase):
         self.assertIn("lock yourself out", self.cluster.lapse("operator", "cluster", "domains", "remove", DOMAIN, code=5).stderr)
         self.assertEqual(self.roles(), roles)
 
-    def test_past_until_date_removes_the_existing_entry(self):
+    def test_an_until_date_in_the_past_removes_the_existing_entry(self):
         files = lambda until: dict(a=f"roles:\n  - {{member: user:soon, roles: [requester, approver], until: {until}}}\n"
                                    f"  - {{member: user:sooner, roles: [auditor], until: {until}}}\neligibility:\n" + eligibility("soon", "user:soon", until))
         self.write(**files(day(30)))
@@ -200,7 +200,7 @@ class Apply(unittest.TestCase):
             self.write(p=POLICY % ("ends", "k8s/c/*"))
             self.assertIn("NOT ENDED: the change is committed", self.apply("--timeout", "3m", code=7))
 
-    def test_oversized_change_requires_split(self):
+    def test_too_large_change_requires_split(self):
         self.write(a="roles:\n" + "".join(f"  - {{member: user:many{n}, roles: [requester]}}\n" for n in range(520)))
         self.assertIn("520 changes are too many for one step, which takes the first 500", self.apply("--yes", code=1))
         self.assertNotIn("user:many0", self.roles())
@@ -208,7 +208,7 @@ class Apply(unittest.TestCase):
         self.lapse("export", "out")
         self.lapse("diff", "out", "--prune", "--exit-code")
 
-    def test_invalid_file_is_reported_with_its_line(self):
+    def test_an_invalid_file_is_reported_with_its_line(self):
         for text, words in {
             "role: []": 'f/a.yaml:1:1: unknown key "role"; did you mean "roles"?',
             "roles:\n  - {member: x, roles: [admin]}": 'f/a.yaml:2:25: "admin" is not one of',

@@ -167,7 +167,7 @@ class Calls(unittest.TestCase):
         locked = self.call("Locks", "Lock", lock={"kind": self.objects.LOCK_RESOURCE, "target": "web/none", "reason": "x"}, wait=2, wait_ms=1000)
         self.assertTrue(locked.barrier.done, "no enforcement point covers the resource")
 
-    def test_retry_of_a_policy_that_revokes_grants_has_the_same_outcome(self):
+    def test_a_retried_policy_that_revokes_grants_has_the_same_outcome(self):
         grant = self.cluster.request_active(resource="ends/x")
         del grant
         key = str(uuid.uuid4())

@@ -86,7 +86,7 @@ class Locks(unittest.TestCase):
         self.assertIn("restoring a backup", requested.stderr)
         self.unlock("resource:db/prod/*")
 
-    def test_timed_lock_expires_with_an_event(self):
+    def test_a_lock_for_a_limited_time_expires_with_an_event(self):
         watch = self.cluster.watch("auditor")
         next(watch)
         self.cluster.request_active()

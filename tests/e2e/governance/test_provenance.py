@@ -74,7 +74,7 @@ class Provenance(unittest.TestCase):
             self.assertEqual(self.state(beside), "ACTIVE" if others else "REVOKED", flags)
         self.revoke("--person", "user:dev1")
 
-    def test_watch_of_a_user_delivers_only_their_events(self):
+    def test_a_watch_of_a_user_delivers_only_their_events(self):
         cluster = self.cluster
         before = cluster.grants("oncall", "List").revision
         mine = cluster.request_active()

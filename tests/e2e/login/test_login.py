@@ -418,7 +418,7 @@ rules:
         self.cluster.apply_issuer(issuer, issuer="jobs", person=None, workloads=[release, anybody])
         self.assertIn("operator", self.job(issuer, "given", **claims)[0].lapse("whoami"))
 
-    def test_login_settings_are_restored_after_an_operator_account_is_compromised(self):
+    def test_when_an_operator_is_compromised_login_settings_are_restored(self):
         self.cluster.apply_issuer(self.issuer, issuer="backdoor")
         self.assertIn("lapse issuer remove backdoor --accounts", self.cluster.said("operator", "audit", "undo", "user:operator"))
         self.cluster.said("operator", "issuer", "remove", "backdoor", "--accounts")

@@ -88,15 +88,15 @@ class Responsible(unittest.TestCase):
         export, keys = self.cluster.dir / "audit.jsonl", self.cluster.dir / "keys.json"
         export.write_text(self.cluster.said("auditor", "audit", "export"))
         keys.write_text(self.cluster.said("auditor", "audit", "keys"))
-        for task_timeline in self.task_timeline(task), self.task_timeline(task, user="dev1"), self.task_timeline(task, "--export", export, "--keys", keys):
-            self.assertTrue(task_timeline["complete"] and task_timeline["proof"]["verified"], task_timeline["checks"])
-            self.assertEqual([task_timeline["task"][name] for name in ("agent", "responsible", "state")], [AGENTS + "one", "user:dev1", "TASK_REVOKED"])
-            self.assertEqual([(each["id"], each["state"], each["sessions"]) for each in task_timeline["task"]["grants"]],
+        for timeline in self.task_timeline(task), self.task_timeline(task, user="dev1"), self.task_timeline(task, "--export", export, "--keys", keys):
+            self.assertTrue(timeline["complete"] and timeline["proof"]["verified"], timeline["checks"])
+            self.assertEqual([timeline["task"][name] for name in ("agent", "responsible", "state")], [AGENTS + "one", "user:dev1", "TASK_REVOKED"])
+            self.assertEqual([(each["id"], each["state"], each["sessions"]) for each in timeline["task"]["grants"]],
                              [(task, "REVOKED", 0), (echo, "REVOKED", 1), (held, "CANCELLED", 0)])
-            self.assertEqual([(each["what"], each["resource"]) for each in task_timeline["task"]["refused"]], [("refused", "mcp/db/drop_db"), ("manual_approval", "mcp/db/wipe_db")])
-            self.assertEqual([(each["subject"], each["tool_call_outcome"]) for each in task_timeline["sessions"]], [(AGENTS + "one-helper", "TOOL_CALL_COMPLETED")])
-            self.assertEqual([(each["point"], each["level"]) for each in task_timeline["enforcement"]["receipts"]], [("gateway", "RECEIPT_ENFORCED")])
-            self.assertEqual(sum(each["type"] == "EVENT_RECEIPTS" for each in task_timeline["timeline"]), 1)
+            self.assertEqual([(each["what"], each["resource"]) for each in timeline["task"]["refused"]], [("refused", "mcp/db/drop_db"), ("manual_approval", "mcp/db/wipe_db")])
+            self.assertEqual([(each["subject"], each["tool_call_outcome"]) for each in timeline["sessions"]], [(AGENTS + "one-helper", "TOOL_CALL_COMPLETED")])
+            self.assertEqual([(each["point"], each["level"]) for each in timeline["enforcement"]["receipts"]], [("gateway", "RECEIPT_ENFORCED")])
+            self.assertEqual(sum(each["type"] == "EVENT_RECEIPTS" for each in timeline["timeline"]), 1)
         for form in "text", "html":
             reported = self.cluster.said("auditor", "evidence", task, "--format", form)
             for words in ("user:dev1 (named by the login)", "ref=main", "tidy the orders", "tools/call echo", "mcp/db/drop_db", "it went astray"):
@@ -119,8 +119,8 @@ class Responsible(unittest.TestCase):
         self.cluster.said("operator", "offboard", "user:dev3", "--reason", "left the company", "--timeout", "60s")
         self.assertEqual(self.gateway.grants.keys() & {task, echo, other}, {other})
         self.assertIn("is locked or disabled", self.ask(agent, "echo", code=5))
-        task_timeline = eventually("the task has ended", lambda: (reported := self.task_timeline(task, code=None))["complete"] and reported)
-        self.assertEqual([each["reason"] for each in task_timeline["task"]["grants"]], ["left the company"] * 2)
+        timeline = eventually("the task has ended", lambda: (reported := self.task_timeline(task, code=None))["complete"] and reported)
+        self.assertEqual([each["reason"] for each in timeline["task"]["grants"]], ["left the company"] * 2)
 
     def test_a_token_from_another_branch_or_without_a_person_gets_nothing(self):
         refusal = self.agent("four", ref="try-this").lapse("request", "--resource", "mcp/db/query", "--action", "call", "--duration", "1m", "--reason", "x", code=5)

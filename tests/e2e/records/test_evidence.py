@@ -70,7 +70,7 @@ class Evidence(unittest.TestCase):
         self.assertFalse(timeline["complete"])
         self.assertEqual(self.standing(timeline)["End"], "OPEN")
 
-    def test_export_gives_the_same_timeline_without_a_cluster(self):
+    def test_offline_export_gives_the_same_timeline_without_a_cluster(self):
         grant = self.revoked_at_two_points()
         live = self.document(grant)
         with tempfile.TemporaryDirectory() as temporary:
@@ -85,7 +85,7 @@ class Evidence(unittest.TestCase):
             export.write_text(text.replace("laptop lost", "laptop sold"))
             self.lapse("evidence", grant.id, "--export", export, "--keys", keys, code=2)
 
-    def test_records_that_are_far_apart_are_each_signed(self):
+    def test_widely_separated_records_are_each_signed(self):
         grant = self.cluster.request_active(resource="db/long")
         self.lapse("lock", "resource", "db/long", "--reason", "a restart", user="operator")
         self.lapse("unlock", "resource:db/long", user="operator")
@@ -108,10 +108,10 @@ class Evidence(unittest.TestCase):
         had = json.loads(self.lapse("audit", "who", "db/long", "--format", "json"))["access"]
         self.assertEqual([(one["grant"]["id"], one["grant"]["reason"]) for one in had], [(grant.id, "over")])
 
-    def test_unknown_grant_has_no_timeline(self):
+    def test_an_unknown_grant_has_no_timeline(self):
         self.lapse("evidence", "01JD8Z5M3N0V6Q2R4T8W9X1Y7Z", code=3)
 
-    def test_requester_reads_only_their_own_timeline(self):
+    def test_with_the_requester_role_only_own_timelines_are_readable(self):
         mine = self.cluster.request_active(resource="db/own/mine")
         other = self.cluster.grants("dev2", "Request", subject=principal("dev2"), resource="db/own/other", actions=["read"],
                                     justification="dev2 alone knows", duration_ms=60000).grant

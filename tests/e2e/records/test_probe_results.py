@@ -56,7 +56,7 @@ class ProbeResults(unittest.TestCase):
             with refused(self, grpc.StatusCode.PERMISSION_DENIED, "prober"):
                 self.cluster.call(user, "Cluster", "ReportProbe", report=report("mine"))
 
-    def test_approvers_see_results_and_no_other_records(self):
+    def test_users_who_approve_see_results_and_no_other_records(self):
         """Results are restricted, because they reveal which targets are accessible without a grant."""
         self.cluster.request_active()
         self.assertEqual(len(self.query_results("oncall")), 2)

@@ -194,7 +194,7 @@ class Scim(unittest.TestCase):
         eventually("the grant has ended", lambda: not allowed("mover"))
         self.assertTrue(allowed("stayer"))
 
-    def test_guide_steps_hold_a_mass_revocation_and_find_a_wrong_mapping(self):
+    def test_the_guide_steps_hold_a_mass_revocation_and_find_a_wrong_mapping(self):
         self.cluster.apply_issuer(self.issuer, issuer="company", person={"name": "preferred_username"})
         commands = [shlex.split(command)[1:] for block in documents.blocks("docs/guides/lifecycle.md", "sh", "## Leavers") for command in documents.commands(block)]
         add, check, leavers, receipts, limits, holds, show, confirm, enable, rotate, remove = commands
@@ -247,7 +247,7 @@ class Scim(unittest.TestCase):
         eventually("the removal is recorded", lambda: "RETIRED" in self.cluster.lapse("operator", "audit", "query", "--subject", "user:retiree", "--type", "RETIRED", code=None).stdout)
         self.assertNotIn("user:retiree", self.operator("cluster", "roles", "list"))
 
-    def test_last_operator_is_not_disabled_and_this_is_reported(self):
+    def test_the_last_operator_is_not_disabled_and_this_is_reported(self):
         sender, node = self.sender(Authentik, "last"), self.cluster.nodes[0]
         self.operator("account", "add", "user:operator", "corp", "sub-operator")
         user = sender.create("operator")
@@ -335,7 +335,7 @@ class Scim(unittest.TestCase):
         self.assertEqual(sender.patch(f"/Users/{user}", disable | {"value": True}, nonsense).status, 400, "only a completely valid request may enable a user")
         self.assertEqual(sender.send("POST", "/Users", sender.user("other") | {"externalId": "sub-patched\0"}).status, 400)
 
-    def test_stolen_token_cannot_fill_memory_or_keep_connection_slots_after_a_rotation(self):
+    def test_a_stolen_token_cannot_fill_memory_or_keep_connection_slots_after_a_rotation(self):
         thief, node = self.sender(Entra, "stolen"), self.cluster.nodes[0]
         self.assertEqual(thief.send("POST", "/Groups", '{"displayName":"wide","x":[' + "{}," * 2_700_000 + "{}]}").status, 413)
         self.assertEqual(thief.send("POST", "/Groups", '{"x":' + "[" * 100_000).status, 400)
@@ -349,7 +349,7 @@ class Scim(unittest.TestCase):
         entra = thief.at(token=self.operator("scim", "rotate", "stolen", "--now", node=node).strip())
         self.assertEqual(entra.send("POST", "/Users", entra.user("after")).status, 201)
 
-    def test_node_stops_cleanly_while_requests_wait_for_a_leader_and_reloads_its_certificate(self):
+    def test_a_node_stops_cleanly_while_requests_wait_for_a_leader_and_reloads_its_certificate(self):
         okta, (node, *others) = self.sender(Okta, "stops"), self.cluster.nodes
         user = okta.create("waits")
 
