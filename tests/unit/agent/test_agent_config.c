@@ -24,7 +24,7 @@ static lapse_result load(const char *text, struct lapse_error *error)
     return agent_config_load(file, &config, error);
 }
 
-Test(agent_config, the_least_that_is_needed_gets_defaults)
+Test(agent_config, a_minimal_configuration_gets_defaults)
 {
     struct lapse_error error;
     expect(lapse_is_ok(load(HEAD, &error)), "%s", error.message);
@@ -51,7 +51,7 @@ Test(agent_config, a_boolean_setting_accepts_yes_no_on_and_off)
     }
 }
 
-Test(agent_config, the_example_is_right_and_names_every_default)
+Test(agent_config, the_example_is_valid_and_lists_every_default)
 {
     struct lapse_error error;
     struct buf text;
@@ -64,7 +64,7 @@ Test(agent_config, the_example_is_right_and_names_every_default)
     buf_free(&text);
 }
 
-Test(agent_config, machines_that_share_a_file_have_ids_of_their_own)
+Test(agent_config, hosts_that_share_a_file_get_distinct_ids)
 {
     struct lapse_error error;
     char host[256] = "", expected[512];
@@ -103,7 +103,7 @@ Test(agent_config, only_local_addresses_are_listened_on)
     }
 }
 
-Test(agent_config, metrics_are_for_this_machine_and_those_who_are_named)
+Test(agent_config, metrics_are_served_to_localhost_and_to_listed_clients)
 {
     struct lapse_error error;
     struct sockaddr_in6 from = {.sin6_family = AF_INET6};
@@ -131,7 +131,7 @@ Test(agent_config, metrics_are_for_this_machine_and_those_who_are_named)
     }
 }
 
-Test(agent_config, services_may_ask_and_people_when_they_are_named)
+Test(agent_config, services_may_send_checks_and_users_only_when_listed)
 {
     struct lapse_error error;
     expect(lapse_is_ok(load(HEAD, &error)), "%s", error.message);
@@ -145,7 +145,7 @@ Test(agent_config, services_may_ask_and_people_when_they_are_named)
     assert_refused(HEAD "uids = system, haproxy\n", "list of \"system\" and at most 8 numeric user IDs");
 }
 
-Test(agent_config, faults_are_reported_with_file_and_line)
+Test(agent_config, errors_are_reported_with_file_and_line)
 {
     assert_refused(HEAD "[point]\nlease-ms = 10\n",
                    ":12: point.lease-ms: \"10\" is not accepted; accepted: a number from 1000 to 60000");
@@ -163,7 +163,7 @@ Test(agent_config, faults_are_reported_with_file_and_line)
     assert_refused(HEAD "nonsense\n", ":11: is neither [section] nor key = value");
 }
 
-Test(agent_config, an_agent_that_ends_sessions_lets_nobody_in_beside_them)
+Test(agent_config, an_agent_that_terminates_sessions_admits_no_untracked_access)
 {
     struct lapse_error error;
     const char ends[] = HEAD "[point]\ntermination = sessions\n", remembers[] = "state-directory = /var/lib/x\n";
@@ -191,7 +191,7 @@ Test(agent_config, only_an_agent_for_programs_terminates_sessions_without_a_leas
     expect_not_null(strstr(error.message, "point.max-stale-ms has no effect"));
 }
 
-Test(agent_config, what_must_be_set_is_named)
+Test(agent_config, missing_required_settings_are_reported)
 {
     assert_refused("[point]\nid = x\n", "cluster.endpoints must be set");
     assert_refused(
@@ -224,7 +224,7 @@ Test(agent_config, maps_are_kept_in_their_order_and_checked)
                    ":11: the line is too long");
 }
 
-Test(agent_config, a_failure_leaves_what_was_there)
+Test(agent_config, a_failed_load_keeps_the_previous_configuration)
 {
     struct lapse_error error;
     expect(lapse_is_ok(load(HEAD, &error)));

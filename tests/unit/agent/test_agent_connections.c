@@ -150,7 +150,7 @@ Test(agent_connections, touches_no_listener_and_no_later_connection_from_the_sam
     expect(is_open(&next), "the listener is there still");
 }
 
-Test(agent_connections, what_waits_to_be_sent_is_counted_and_not_sent)
+Test(agent_connections, unsent_data_is_counted_and_discarded)
 {
     static char bytes[1 << 20];
     uint16_t port;
@@ -170,7 +170,7 @@ Test(agent_connections, what_waits_to_be_sent_is_counted_and_not_sent)
     expect_eq(errno, ECONNRESET);
 }
 
-Test(agent_connections, knows_a_connection_that_is_gone_from_one_that_never_was_here)
+Test(agent_connections, distinguishes_a_closed_connection_from_an_unknown_one)
 {
     uint16_t port;
     int listener = listen_on("::1", &port);
@@ -190,7 +190,7 @@ static void count(void *arg, const struct agent_connection *connection, uint64_t
     }
 }
 
-Test(agent_connections, lists_what_is_there)
+Test(agent_connections, lists_open_connections)
 {
     uint16_t port;
     int listener = listen_on("::", &port);
@@ -201,7 +201,7 @@ Test(agent_connections, lists_what_is_there)
     expect_eq(sockets_lookup(&sockets, &first, &pair.found), SOCKET_OPEN, "no answer is left over");
 }
 
-Test(agent_connections, says_what_is_missing)
+Test(agent_connections, reports_missing_prerequisites)
 {
     const struct closer_ports ports = {.n = 0};
     expect(lapse_is_ok(closer_drop_capability(&error)), "%s", error.message);
@@ -260,7 +260,7 @@ Test(agent_connections, over_http_1_only_the_newest_request_counts)
     expect_str_eq(guard.sessions[1].failure, "");
 }
 
-Test(agent_connections, a_request_may_be_over_while_the_guard_ends_it, .timeout = 120)
+Test(agent_connections, a_request_may_complete_while_the_guard_terminates_it, .timeout = 120)
 {
     struct pair pair = open_all();
     expect(let_in(&pair.connection, "web/a"));
@@ -271,7 +271,7 @@ Test(agent_connections, a_request_may_be_over_while_the_guard_ends_it, .timeout 
     expect(is_open(&pair), "nothing of it flows any more");
 }
 
-Test(agent_connections, what_the_client_has_not_taken_yet_counts_too)
+Test(agent_connections, data_that_the_client_has_not_read_counts_too)
 {
     struct pair pair = open_all();
     static const char bytes[1 << 20];
@@ -297,7 +297,7 @@ Test(agent_connections, over_http_2_all_requests_count)
     expect_eq(guard.n_open, 0);
 }
 
-Test(agent_connections, who_is_not_known_is_let_in_and_reported)
+Test(agent_connections, an_unknown_connection_is_allowed_and_reported)
 {
     struct pair pair = open_all();
     struct agent_connection quic = told_as("HTTP/3.0", "::1", pair.connection.client_port, 443);
@@ -308,7 +308,7 @@ Test(agent_connections, who_is_not_known_is_let_in_and_reported)
                   "the agent allowed a request without knowing its TCP connection, and so cannot close it");
 }
 
-Test(agent_connections, who_has_gone_is_not_let_in)
+Test(agent_connections, a_closed_connection_is_not_allowed)
 {
     struct pair pair = open_all();
     struct agent_connection other = told("::1", 1, pair.connection.server_port);
@@ -334,7 +334,7 @@ Test(agent_connections, the_last_use_may_finish)
     expect_str_eq(guard.sessions[0].failure, "", "the session is verified, not abandoned");
 }
 
-Test(agent_connections, those_that_are_gone_are_forgotten)
+Test(agent_connections, closed_connections_are_forgotten)
 {
     struct pair pair = open_all();
     expect(let_in(&pair.connection, "web/a"));

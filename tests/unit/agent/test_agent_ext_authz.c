@@ -97,7 +97,7 @@ Test(ext_authz, a_check_request_is_read_by_its_field_numbers)
     expect(slice_equal(user, slice_str("dev1")));
 }
 
-Test(ext_authz, no_cut_or_changed_message_harms)
+Test(ext_authz, truncated_or_corrupted_messages_are_harmless)
 {
     struct agent_request request;
     make_check("/reports/q3", "dev1");
@@ -259,7 +259,7 @@ Test(ext_authz_call, a_grant_permits_with_headers_for_the_application)
     expect(slice_equal(FIELD(3, 5), slice_str("x-original-url")), "the application would answer another path");
 }
 
-Test(ext_authz_call, people_of_this_machine_are_not_listened_to)
+Test(ext_authz_call, local_users_are_rejected)
 {
     const struct sockaddr_in address = {.sin_family = AF_INET,
                                         .sin_port = htons(ext_authz_port(t.ext_authz)),
@@ -278,7 +278,7 @@ Test(ext_authz_call, people_of_this_machine_are_not_listened_to)
     expect_eq(status, 0, "HTTP/2 was spoken with them");
 }
 
-Test(ext_authz_call, a_denial_says_403_and_why)
+Test(ext_authz_call, a_denial_returns_403_with_the_reason)
 {
     uint64_t number = 0;
     make_check("/reports/q3", "dev1");
@@ -293,7 +293,7 @@ Test(ext_authz_call, a_denial_says_403_and_why)
     expect_not_null(memmem(body.data, body.len, why, strlen(why)), "%.*s", (int)body.len, (const char *)body.data);
 }
 
-Test(ext_authz_call, nobody_presented_says_401)
+Test(ext_authz_call, a_missing_subject_returns_401)
 {
     uint64_t number = 0;
     make_check("/reports/q3", NULL);
@@ -305,7 +305,7 @@ Test(ext_authz_call, nobody_presented_says_401)
     expect(answer_has("www-authenticate"));
 }
 
-Test(ext_authz_call, a_connection_that_is_no_http_is_denied)
+Test(ext_authz_call, a_non_http_connection_is_denied)
 {
     make_check(NULL, "dev1");
     call(buf_slice(&message));
@@ -313,7 +313,7 @@ Test(ext_authz_call, a_connection_that_is_no_http_is_denied)
     expect(answer_has("BAD_REQUEST"));
 }
 
-Test(ext_authz_call, what_is_no_check_request_gets_an_error)
+Test(ext_authz_call, an_invalid_check_request_gets_an_error)
 {
     call(slice_str("\x0a\xff"));
     expect_eq(t.code, LAPSE_INVALID_ARGUMENT);
@@ -339,7 +339,7 @@ Test(ext_authz_call, a_use_waits_without_holding_up_others)
     expect(answer_has("permit"));
 }
 
-Test(ext_authz_call, a_caller_that_gives_up_while_waiting_harms_nobody)
+Test(ext_authz_call, a_caller_may_cancel_while_waiting)
 {
     struct fake_grant *grant = fake_guard_grant(&t.guard, "user:dev1", "web/counted", "read");
     grant->counts = true;

@@ -140,7 +140,7 @@ static void assert_says(const char *answer, const char *text)
 
 #define ASKED "X-Original-URI: /reports/q3?x=1\r\nX-Original-Method: GET\r\nX-Forwarded-User: dev1\r\n"
 
-Test(agent_http, a_grant_permits_and_the_headers_say_which)
+Test(agent_http, a_grant_permits_and_the_headers_identify_it)
 {
     fake_guard_grant(&guard, "user:dev1", "web/reports/q3", "get");
     const char *answer = auth(ASKED);
@@ -161,7 +161,7 @@ Test(agent_http, without_a_grant_it_denies_with_the_reason)
     assert_says(answer, "X-Lapse-Reason: NO_GRANT\r\n");
 }
 
-Test(agent_http, nobody_presented_is_401)
+Test(agent_http, a_missing_subject_returns_401)
 {
     const char *answer = auth("X-Original-URI: /reports/q3\r\nX-Original-Method: GET\r\n");
     assert_says(answer, "HTTP/1.1 401 ");
@@ -178,7 +178,7 @@ Test(agent_http, a_guard_that_may_not_decide_denies)
     assert_says(answer, "X-Lapse-Reason: STALE\r\n");
 }
 
-Test(agent_http, what_the_proxy_says_twice_is_refused)
+Test(agent_http, duplicate_proxy_headers_are_rejected)
 {
     fake_guard_grant(&guard, "user:dev1", "web/reports/q3", "get");
     assert_says(auth(ASKED "x-original-uri: /reports/q4\r\n"), "X-Lapse-Reason: BAD_REQUEST\r\n");
@@ -209,7 +209,7 @@ Test(agent_http, a_grant_that_counts_its_uses_is_used)
     assert_says(answer, "X-Lapse-Reason: CLUSTER_TIMEOUT\r\n");
 }
 
-Test(agent_http, a_use_that_waits_holds_up_nobody_else)
+Test(agent_http, a_pending_use_blocks_no_other_request)
 {
     struct fake_grant *grant = fake_guard_grant(&guard, "user:dev1", "web/counted", "get");
     grant->counts = true;
@@ -230,7 +230,7 @@ Test(agent_http, a_use_that_waits_holds_up_nobody_else)
         assert_says(read_all(waiting[i]), "HTTP/1.1 200 ");
 }
 
-Test(agent_http, stopping_answers_what_waits)
+Test(agent_http, stopping_responds_to_pending_requests)
 {
     struct fake_grant *grant = fake_guard_grant(&guard, "user:dev1", "web/reports/q3", "get");
     grant->counts = true;
@@ -263,7 +263,7 @@ Test(agent_http, connections_are_kept)
 
 /* ---- Programs */
 
-Test(agent_http, programs_ask_in_json)
+Test(agent_http, programs_send_checks_as_json)
 {
     fake_guard_grant(&guard, "user:dev1", "db/orders", "read");
     const char *answer = check("{\"subject\":\"user:dev1\",\"resource\":\"db/orders\",\"action\":\"read\"}");
@@ -275,7 +275,7 @@ Test(agent_http, programs_ask_in_json)
     assert_says(answer, "\"permit\":false,\"reason\":\"NO_GRANT\"");
 }
 
-Test(agent_http, what_is_presented_in_json_reaches_the_guard)
+Test(agent_http, json_credentials_reach_the_guard)
 {
     uint8_t hash[32];
     memset(hash, 0xAB, sizeof hash);
@@ -291,7 +291,7 @@ Test(agent_http, what_is_presented_in_json_reaches_the_guard)
         "\"permit\":true");
 }
 
-Test(agent_http, an_answer_can_be_asked_for_at_a_revision)
+Test(agent_http, a_check_can_require_a_minimum_revision)
 {
     fake_guard_grant(&guard, "user:dev1", "db/orders", "read");
     assert_says(check("{\"subject\":\"user:dev1\",\"resource\":\"db/orders\",\"action\":\"read\",\"revision\":12}"),
@@ -301,7 +301,7 @@ Test(agent_http, an_answer_can_be_asked_for_at_a_revision)
     assert_says(answer, "\"permit\":false,\"reason\":\"BEHIND\"");
 }
 
-Test(agent_http, wrong_questions_are_told_what_is_wrong)
+Test(agent_http, invalid_requests_get_a_specific_error)
 {
     static char long_question[LIMIT_AGENT_BODY + 100];
     assert_says(check("nonsense"), "HTTP/1.1 400 ");
@@ -359,7 +359,7 @@ Test(agent_http, a_foreign_web_page_neither_uses_a_grant_nor_reads_an_answer)
     assert_says(post("/v1/check", "Host: localhost\r\n" IS_JSON), "\"permit\":true");
 }
 
-Test(agent_http, programs_call_it_by_loopbacks_names_and_by_those_that_are_set)
+Test(agent_http, the_host_must_be_a_loopback_name_or_a_configured_name)
 {
     fake_guard_grant(&guard, "user:dev1", "db/orders", "read");
     (void)snprintf(config.hosts, sizeof config.hosts, "pdp.example.org, agent");
@@ -391,7 +391,7 @@ static const char *ask_as(uid_t uid, const char *request)
     return reply;
 }
 
-Test(agent_http, people_of_this_machine_may_ask_only_when_they_are_named)
+Test(agent_http, local_users_may_send_checks_only_when_listed)
 {
     static const char question[] = "GET /auth HTTP/1.1\r\n" ASKED END;
     if (getuid() != 0)
@@ -408,7 +408,7 @@ Test(agent_http, people_of_this_machine_may_ask_only_when_they_are_named)
     assert_says(ask_as(33, question), "X-Lapse-Reason: FOREIGN_CALLER\r\n");
 }
 
-Test(agent_http, a_proxy_may_hand_on_the_clients_origin_but_not_its_host)
+Test(agent_http, a_proxy_may_forward_the_client_origin_but_not_its_host)
 {
     fake_guard_grant(&guard, "user:dev1", "web/reports/q3", "get");
     assert_says(auth(ASKED "Origin: https://app.example.org\r\nSec-Fetch-Site: cross-site\r\n"), "HTTP/1.1 200 ");
@@ -442,7 +442,7 @@ static void take_tokens(void)
 
 #define ASKED_BY_TOKEN "X-Original-URI: /reports/q3\r\nX-Original-Method: GET\r\nAuthorization: "
 
-Test(agent_http, a_token_stands_for_its_grants_subject_whatever_else_is_named)
+Test(agent_http, a_token_overrides_any_other_subject_in_the_request)
 {
     take_tokens();
     grant_with_token("web/reports/q3");
@@ -457,7 +457,7 @@ Test(agent_http, a_token_stands_for_its_grants_subject_whatever_else_is_named)
     assert_says(answer, "X-Lapse-Reason: LOCKED\r\n");
 }
 
-Test(agent_http, a_token_that_is_none_or_that_nobody_knows_is_401)
+Test(agent_http, a_malformed_or_unknown_token_returns_401)
 {
     take_tokens();
     grant_with_token("web/reports/q3");
@@ -497,7 +497,7 @@ Test(agent_http, other_credentials_are_left_to_the_subject)
     assert_says(auth(longer), "HTTP/1.1 200 ");
 }
 
-Test(agent_http, without_the_setting_no_token_counts)
+Test(agent_http, tokens_are_ignored_unless_enabled)
 {
     grant_with_token("web/reports/q3");
     const char *answer = auth(ASKED_BY_TOKEN "Bearer " TOKEN "\r\n");
@@ -505,7 +505,7 @@ Test(agent_http, without_the_setting_no_token_counts)
     assert_says(answer, "X-Lapse-Reason: NO_SUBJECT\r\n");
 }
 
-Test(agent_http, programs_may_ask_with_a_token)
+Test(agent_http, programs_may_send_checks_with_a_token)
 {
     grant_with_token("db/orders");
     const char *answer = check("{\"token\":\"" TOKEN "\",\"resource\":\"db/orders\",\"action\":\"get\"}");
@@ -538,7 +538,7 @@ static const char *evaluate(const char *json)
     "\"action\":{\"name\":\"" action "\"}" more "}"
 #define EVALUATION(action) EVALUATION_WITH("db/orders", action, "")
 
-Test(agent_http, an_evaluation_is_decided_as_authzen_has_it)
+Test(agent_http, an_evaluation_follows_the_authzen_specification)
 {
     fake_guard_grant(&guard, "user:dev1", "db/orders", "read");
     const char *answer = evaluate(EVALUATION("read"));
@@ -578,7 +578,7 @@ Test(agent_http, an_evaluation_waits_for_a_use_as_any_check)
     assert_says(evaluate(EVALUATION("read")), "\"reason\":\"USED_UP\"");
 }
 
-Test(agent_http, an_evaluation_that_is_none_gets_the_right_status)
+Test(agent_http, an_invalid_evaluation_gets_the_right_status)
 {
     static char long_question[LIMIT_AGENT_BODY + 100];
     assert_says(evaluate("nonsense"), "HTTP/1.1 400 ");

@@ -16,7 +16,7 @@ static bool parse(const char *text, struct local_request *request, struct lapse_
     return lapse_is_ok(local_request_parse(slice_str(text), request, error));
 }
 
-Test(agent_local, a_session_is_begun_with_all_that_is_said)
+Test(agent_local, a_session_starts_with_all_fields_of_the_request)
 {
     struct local_request request;
     struct lapse_error error;
@@ -32,7 +32,7 @@ Test(agent_local, a_session_is_begun_with_all_that_is_said)
     expect(request.end_processes);
 }
 
-Test(agent_local, what_is_not_understood_is_refused)
+Test(agent_local, a_malformed_request_is_rejected)
 {
     static const char *const wrong[] = {
         "",
@@ -75,7 +75,7 @@ Test(agent_local, descendants_are_found_at_any_depth)
     expect_not(is_marked(&table, 5) || is_marked(&table, 6));
 }
 
-Test(agent_local, a_child_that_is_older_than_its_parent_is_none)
+Test(agent_local, a_process_older_than_its_parent_is_not_a_child)
 {
     struct process rows[] = {{.pid = 5, .parent = 1, .start = 9}, {.pid = 6, .parent = 5, .start = 8}};
     struct process_table table = {.rows = rows, .n = 2, .capacity = 2};
@@ -113,7 +113,7 @@ Test(agent_local, a_handle_is_of_this_process_and_no_other)
     expect_not(process_open(&process, &handle));
 }
 
-Test(agent_local, the_table_has_children_and_says_who_is_dead)
+Test(agent_local, the_process_table_lists_children_and_dead_processes)
 {
     struct process_table table = {0};
     struct lapse_error error;

@@ -113,7 +113,7 @@ Test(agent_map, actions_come_from_a_table_by_method)
     expect_str_eq(question.action, "write");
 }
 
-Test(agent_map, what_is_public_is_asked_about_by_nobody)
+Test(agent_map, a_public_path_needs_no_check)
 {
     set("preflights", "match.method", "OPTIONS");
     set("preflights", "match.path", "/api/*");
@@ -132,7 +132,7 @@ Test(agent_map, what_is_public_is_asked_about_by_nobody)
 
 /* ---- Normalization */
 
-Test(agent_map, paths_are_decoded_once_and_have_one_spelling)
+Test(agent_map, paths_are_decoded_once_into_a_canonical_form)
 {
     add_map("all", "/*", "web/${path}");
     const char *const same[] = {"/a-b/c", "/a%2Db/c", "/%61-b/%63", "/a-b/c/", "/a-b/c?x=/../y"};
@@ -165,7 +165,7 @@ Test(agent_map, ordinary_names_of_files_are_resources)
     }
 }
 
-Test(agent_map, nobody_reaches_another_resource_by_spelling)
+Test(agent_map, path_encoding_cannot_reach_another_resource)
 {
     add_map("public", "/public/*", "web/public");
     add_map("all", "/*", "web/${path}");
@@ -221,7 +221,7 @@ Test(agent_map, nobody_reaches_another_resource_by_spelling)
         expect_eq(ask(refused[i]), AGENT_BAD_REQUEST, "%s was taken", refused[i]);
 }
 
-Test(agent_map, a_path_that_can_not_be_a_resource_is_refused)
+Test(agent_map, a_path_that_cannot_be_a_resource_is_refused)
 {
     char longest[LIMIT_AGENT_PATH + 10];
     add_map("all", "/*", "web/${path}");
@@ -235,7 +235,7 @@ Test(agent_map, a_path_that_can_not_be_a_resource_is_refused)
     expect_eq(ask(longest), AGENT_MAPPED, "below a subtree names may be long");
 }
 
-Test(agent_map, methods_hosts_and_addresses_are_refused_when_they_are_none)
+Test(agent_map, invalid_methods_hosts_and_addresses_are_rejected)
 {
     add_map("all", "/*", "web/x");
     const char *const methods[] = {"get", "GET ", "G\tET", "GETGETGETGETGETGETGETGETGETGETGETGET"};
@@ -256,7 +256,7 @@ Test(agent_map, methods_hosts_and_addresses_are_refused_when_they_are_none)
     expect_eq(agent_maps_apply(&maps, &request, &question, detail), AGENT_BAD_REQUEST);
 }
 
-Test(agent_map, a_host_is_exactly_one)
+Test(agent_map, a_request_must_have_exactly_one_host)
 {
     static const char *const refused[] = {
         "a/b",           "a.example,b.example", "a.example:80,b.example", "a.example b.example",
@@ -327,7 +327,7 @@ Test(agent_map, missing_values_are_denials_that_name_them)
     expect_eq(ask_resource("q/${path}", "/"), AGENT_NO_VALUE);
 }
 
-Test(agent_map, nobody_presented_is_its_own_denial)
+Test(agent_map, a_missing_subject_has_its_own_denial_reason)
 {
     add_map("all", "/*", "web/x");
     ask_for("/x");
@@ -335,7 +335,7 @@ Test(agent_map, nobody_presented_is_its_own_denial)
     expect_eq(agent_maps_apply(&maps, &request, &question, detail), AGENT_NO_SUBJECT);
 }
 
-Test(agent_map, parameters_that_some_applications_take_for_another_are_refused_beside_it)
+Test(agent_map, ambiguous_parameter_aliases_are_rejected)
 {
     static const char *const alike[] = {"%20a_b", "++a_b", "a_b[]", "a_b%5B0%5D", "a_b%00c",
                                         "a.b",    "a%20b", "a%5bb", "A_B"};
@@ -351,7 +351,7 @@ Test(agent_map, parameters_that_some_applications_take_for_another_are_refused_b
     }
 }
 
-Test(agent_map, values_that_stand_there_twice_are_refused)
+Test(agent_map, duplicate_values_are_rejected)
 {
     expect_eq(ask_resource("q/${query:name}", "/a?name=x&name=y"), AGENT_AMBIGUOUS_VALUE);
     expect_eq(ask_resource("q/${query:name}", "/a?name=x&n%61me=y"), AGENT_AMBIGUOUS_VALUE);
@@ -361,7 +361,7 @@ Test(agent_map, values_that_stand_there_twice_are_refused)
     expect_eq(agent_maps_apply(&maps, &request, &question, detail), AGENT_AMBIGUOUS_VALUE);
 }
 
-Test(agent_map, a_value_among_others_is_one_segment)
+Test(agent_map, an_embedded_value_is_one_path_segment)
 {
     expect_eq(ask_resource("q/${query:name}/x", "/a?name=b%2Fc"), AGENT_AMBIGUOUS_VALUE);
     expect_eq(ask_resource("q/${query:name}", "/a?name=.."), AGENT_BAD_VALUE);
@@ -376,7 +376,7 @@ Test(agent_map, a_value_among_others_is_one_segment)
     expect_eq(ask_resource("q/${query:name}", "/a?name=..%20"), AGENT_BAD_VALUE);
 }
 
-Test(agent_map, templates_that_are_none_are_refused_with_what_is_accepted)
+Test(agent_map, invalid_templates_are_rejected_with_the_accepted_syntax)
 {
     struct lapse_error error;
     const char *const wrong[] = {"${pth}", "${path:0}", "${path:99}", "${path:x}", "${header:}", "${path", "", "${}"};
@@ -408,7 +408,7 @@ static void escape(const char *text, char *out)
     *out = '\0';
 }
 
-Test(agent_map, the_clients_certificate_tells_who_it_is)
+Test(agent_map, the_client_certificate_identifies_the_subject)
 {
     struct lapse_error error;
     static char dir[] = "/tmp/lapse-test-agent-XXXXXX", path[64], pem[8192], escaped[3 * sizeof pem], command[128];
@@ -455,7 +455,7 @@ static enum agent_refusal tell_connection(const char *text)
     return agent_maps_apply(&maps, &request, &question, detail);
 }
 
-Test(agent_map, the_connection_is_taken_as_the_proxy_tells_it)
+Test(agent_map, the_connection_is_the_one_that_the_proxy_reports)
 {
     add_map("all", "/*", "web/x");
     expect_eq(tell_connection("::ffff:10.2.0.7 51123 10.0.0.1 443 HTTP/1.1"), AGENT_MAPPED, "%s", detail);

@@ -158,7 +158,7 @@ static void end_access(uint32_t session)
 
 /* ---- The tests */
 
-Test(agent_programs, a_connection_ends_when_the_program_says_so_and_not_before)
+Test(agent_programs, a_connection_ends_only_when_the_program_reports_it)
 {
     char id[33];
     struct reader stream = open_stream("", id);
@@ -175,7 +175,7 @@ Test(agent_programs, a_connection_ends_when_the_program_says_so_and_not_before)
     (void)close(stream.fd);
 }
 
-Test(agent_programs, a_broken_stream_goes_on_where_it_was)
+Test(agent_programs, a_broken_stream_resumes_at_its_position)
 {
     char id[33], again[33];
     struct reader stream = open_stream("", id);
@@ -194,7 +194,7 @@ Test(agent_programs, a_broken_stream_goes_on_where_it_was)
     (void)close(stream.fd);
 }
 
-Test(agent_programs, a_new_run_answers_for_what_the_last_one_left_behind)
+Test(agent_programs, a_new_run_is_responsible_for_sessions_of_the_previous_run)
 {
     char id[33], fresh[33];
     struct reader stream = open_stream("", id);
@@ -239,7 +239,7 @@ Test(agent_programs, the_next_agent_confirms_nothing_before_the_program_is_back)
     (void)close(late.fd);
 }
 
-Test(agent_programs, nobody_gets_in_without_a_connection_that_can_be_ended)
+Test(agent_programs, access_requires_a_connection_that_can_be_terminated)
 {
     char id[33];
     struct reader stream = open_stream("", id);

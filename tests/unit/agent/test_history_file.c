@@ -42,7 +42,7 @@ static lapse_result open_file(bool accept_new)
     return history_file_open(directory, accept_new, &file, &error);
 }
 
-Test(history_file, a_directory_that_it_makes_can_be_entered_whatever_the_umask)
+Test(history_file, a_created_directory_is_accessible_with_any_umask)
 {
     struct stat there;
     expect_eq(rmdir(directory), 0);
@@ -85,7 +85,7 @@ static void assert_kept(uint64_t revision)
     buf_free(&head);
 }
 
-Test(history_file, what_is_kept_is_there_for_the_next_process_byte_by_byte)
+Test(history_file, saved_data_is_read_back_exactly_by_the_next_process)
 {
     struct stat status;
     expect(lapse_is_ok(open_file(false)), "%s", error.message);
@@ -99,7 +99,7 @@ Test(history_file, what_is_kept_is_there_for_the_next_process_byte_by_byte)
     expect_eq(status.st_mode & 0777, 0600);
 }
 
-Test(history_file, what_is_there_and_no_head_is_refused)
+Test(history_file, a_file_without_a_valid_head_is_rejected)
 {
     FILE *made = fopen(path, "w");
     fputs("{\"key\":{}}\n", made);
@@ -108,7 +108,7 @@ Test(history_file, what_is_there_and_no_head_is_refused)
     expect_not_null(strstr(error.message, path));
 }
 
-Test(history_file, a_new_history_puts_the_old_head_aside)
+Test(history_file, a_new_history_archives_the_old_head)
 {
     expect(lapse_is_ok(open_file(false)));
     keep(9);
@@ -126,7 +126,7 @@ Test(history_file, a_new_history_puts_the_old_head_aside)
     expect(lapse_is_ok(open_file(true)), "nothing is there to put aside: %s", error.message);
 }
 
-Test(history_file, without_a_directory_nothing_is_kept_and_nobody_can_put_it_aside)
+Test(history_file, without_a_directory_nothing_is_saved_or_archived)
 {
     expect(lapse_is_ok(history_file_open("", false, &file, &error)));
     keep(1);
@@ -134,7 +134,7 @@ Test(history_file, without_a_directory_nothing_is_kept_and_nobody_can_put_it_asi
     expect_eq(history_file_open("", true, &file, &error).code, LAPSE_FAILED_PRECONDITION);
 }
 
-Test(history_file, a_directory_that_can_not_be_is_said)
+Test(history_file, an_unusable_directory_is_reported)
 {
     expect_eq(history_file_open("/proc/nowhere", false, &file, &error).code, LAPSE_UNAVAILABLE);
     expect_not_null(strstr(error.message, "state-directory"));
@@ -146,7 +146,7 @@ static struct lapse_guard_history some_history(uint64_t revision)
         .epoch = (1ull << 32) | 5, .revision = revision, .hash = {1}, .recovery_key = {2, 3}};
 }
 
-Test(history_file, how_far_it_has_seen_is_there_for_the_next_process)
+Test(history_file, the_last_seen_revision_is_saved_for_the_next_process)
 {
     expect(lapse_is_ok(open_file(false)), "%s", error.message);
     expect_null(history_file_known(file));
@@ -164,7 +164,7 @@ Test(history_file, how_far_it_has_seen_is_there_for_the_next_process)
     expect_null(history_file_known(file), "put aside");
 }
 
-Test(history_file, a_file_that_was_cut_is_not_taken_for_no_history)
+Test(history_file, a_truncated_file_is_not_treated_as_an_empty_history)
 {
     char known[160];
     snprintf(known, sizeof known, "%s/" HISTORY_FILE_NAME, directory);

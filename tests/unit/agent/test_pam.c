@@ -41,7 +41,7 @@ Test(pam, arguments_have_defaults_that_are_safe)
     expect_gt(out.timeout_ms, LIMIT_AGENT_WAIT_MS);
 }
 
-Test(pam, arguments_that_are_wrong_are_refused)
+Test(pam, invalid_arguments_are_rejected)
 {
     static const char *const wrong[] = {
         "terminate_session=no", "terminate_sessions=maybe", "timeout_ms=", "timeout_ms=-1",
@@ -61,7 +61,7 @@ Test(pam, arguments_without_a_subject_or_an_action_are_refused)
     expect_not(lapse_is_ok(pam_arguments_parse(1, action, &out, &error)));
 }
 
-Test(pam, templates_draw_from_what_pam_knows)
+Test(pam, templates_use_pam_items)
 {
     expect_str_eq(expand(PAM_TEXT_SUBJECT, "user:%u@example.com", &attributes), "user:dev1@example.com");
     expect_str_eq(expand(PAM_TEXT_RESOURCE, "host/%h/%s/%t", &attributes), "host/web1.example.org/sshd/pts-3");
@@ -79,7 +79,7 @@ Test(pam, templates_fail_when_a_value_is_missing)
     expect_null(expand(PAM_TEXT_SUBJECT, "user:%", &attributes));
 }
 
-Test(pam, people_are_called_as_they_are)
+Test(pam, user_names_are_used_unchanged)
 {
     expect_str_eq(subject_of("dev7@corp.example.com"), "user:dev7@corp.example.com");
     expect_str_eq(subject_of("o'dev"), "user:o'dev");
@@ -87,7 +87,7 @@ Test(pam, people_are_called_as_they_are)
     expect_str_eq(subject_of("d\xc3\xa9v"), "user:d\xc3\xa9v");
 }
 
-Test(pam, a_name_that_can_not_be_used_is_refused_with_what_to_do)
+Test(pam, an_unusable_name_is_rejected_with_the_next_step)
 {
     expect_null(subject_of("CORP\\dev7"));
     expect(strstr(refusal.message, "NAME@DOMAIN") != NULL && strstr(refusal.message, "winbind") != NULL);
@@ -115,7 +115,7 @@ Test(pam, a_name_does_not_lead_to_another_resource)
     }
 }
 
-Test(pam, a_text_is_cut_nowhere)
+Test(pam, strings_are_never_truncated)
 {
     char name[80];
     memset(name, 'a', sizeof name);

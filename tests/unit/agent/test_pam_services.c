@@ -60,7 +60,7 @@ static uint32_t check(void)
 
 TestSuite(pam_services, .init = begin, .fini = end);
 
-Test(pam_services, who_asks_is_not_named_wherever_the_line_stands)
+Test(pam_services, a_service_with_the_module_is_not_reported_wherever_the_line_appears)
 {
     write_service(ours, "common-lapse", LAPSE("account") LAPSE("session"));
     write_service(ours, "sudo-i", "@include common-lapse\n" UNIX);
@@ -71,7 +71,7 @@ Test(pam_services, who_asks_is_not_named_wherever_the_line_stands)
     expect_str_eq(named, "");
 }
 
-Test(pam_services, each_other_way_in_is_named)
+Test(pam_services, each_service_without_the_module_is_reported)
 {
     write_service(ours, "su", "auth sufficient pam_rootok.so\n" UNIX);
     write_service(ours, "some-door", "@include common-auth\n");
@@ -82,7 +82,7 @@ Test(pam_services, each_other_way_in_is_named)
     expect_str_eq(named, "some-door su polkit-1 ");
 }
 
-Test(pam_services, a_line_that_can_be_passed_by_does_not_count)
+Test(pam_services, a_line_that_can_be_bypassed_does_not_count)
 {
     write_service(ours, "a", "account optional pam_lapse.so\n" LAPSE("session"));
     write_service(ours, "b", "account sufficient pam_localuser.so\n" LAPSE("account") LAPSE("session"));
@@ -93,7 +93,7 @@ Test(pam_services, a_line_that_can_be_passed_by_does_not_count)
     expect_str_eq(named, "a b c d e ");
 }
 
-Test(pam_services, what_is_left_to_root_needs_no_grant)
+Test(pam_services, root_only_services_need_no_grant)
 {
     write_service(ours, "su", "auth sufficient pam_rootok.so\nauth requisite pam_deny.so\n" UNIX);
     write_service(ours, "su-l", "auth include su\n");
@@ -102,7 +102,7 @@ Test(pam_services, what_is_left_to_root_needs_no_grant)
     expect_eq(check(), 0, "%s", named);
 }
 
-Test(pam_services, a_service_that_opens_sessions_without_telling_is_named)
+Test(pam_services, a_service_that_opens_untracked_sessions_is_reported)
 {
     write_service(ours, "sshd", LAPSE("account") UNIX);
     write_service(ours, "mariadb", LAPSE("auth") LAPSE("account"));
@@ -110,14 +110,14 @@ Test(pam_services, a_service_that_opens_sessions_without_telling_is_named)
     expect_str_eq(named, "sshd ");
 }
 
-Test(pam_services, the_console_may_be_meant_to_stay_open)
+Test(pam_services, the_console_may_be_left_open_on_purpose)
 {
     write_service(ours, "login", UNIX);
     expect_eq(check(), 0);
     expect_str_eq(named, "login ");
 }
 
-Test(pam_services, where_nobody_asks_that_is_said)
+Test(pam_services, reports_when_no_service_uses_the_module)
 {
     write_service(ours, "sudo", UNIX);
     expect_eq(check(), 1);

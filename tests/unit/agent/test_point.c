@@ -100,7 +100,7 @@ static void run_turns(struct fixture *f, int n)
         (void)uv_run(&f->point.loop, UV_RUN_ONCE);
 }
 
-Test(point, a_certificate_that_changed_is_read_anew)
+Test(point, a_changed_certificate_is_reloaded)
 {
     struct fixture f;
     begin(&f);
@@ -128,7 +128,7 @@ Test(point, a_key_that_comes_later_is_not_missed)
     end(&f);
 }
 
-Test(point, files_that_are_gone_for_a_moment_are_waited_for)
+Test(point, waits_for_temporarily_missing_files)
 {
     struct fixture f;
     begin(&f);
@@ -156,7 +156,7 @@ Test(point, a_signal_to_reload_reads_settings_and_certificate_and_another_one_st
     end(&f);
 }
 
-Test(point, one_whose_id_another_process_takes_ends_and_says_what_to_set)
+Test(point, exits_with_advice_when_another_process_takes_its_id)
 {
     struct fixture f;
     begin(&f);
@@ -166,7 +166,7 @@ Test(point, one_whose_id_another_process_takes_ends_and_says_what_to_set)
     end(&f);
 }
 
-Test(point, what_the_guard_tells_last_is_there_for_the_next_process)
+Test(point, the_final_guard_state_is_saved_for_the_next_process)
 {
     struct fixture f;
     struct history_file *kept;
@@ -180,7 +180,7 @@ Test(point, what_the_guard_tells_last_is_there_for_the_next_process)
     clean(&f);
 }
 
-Test(point, nobody_keeps_a_connection_to_its_metrics_with_a_body_that_does_not_come)
+Test(point, a_stalled_request_body_cannot_hold_a_metrics_connection)
 {
     static const char request[] = "POST /metrics HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1000000\r\n\r\n";
     const struct timeval patience = {.tv_sec = 5};
@@ -204,7 +204,7 @@ Test(point, nobody_keeps_a_connection_to_its_metrics_with_a_body_that_does_not_c
     end(&f);
 }
 
-Test(point, one_that_can_not_begin_says_goodbye_and_leaves_nothing_to_end)
+Test(point, a_failed_start_sends_a_goodbye_and_leaves_no_session)
 {
     struct fixture f;
     prepare(&f);
@@ -215,7 +215,7 @@ Test(point, one_that_can_not_begin_says_goodbye_and_leaves_nothing_to_end)
     clean(&f);
 }
 
-Test(point, one_that_may_keep_nothing_opens_no_guard)
+Test(point, opens_no_guard_without_writable_state)
 {
     struct fixture f;
     prepare(&f);

@@ -13,7 +13,7 @@ static lapse_result load(const char *text, struct lapse_error *error)
     return probe_config_load(file, &config, error);
 }
 
-Test(probe_config, the_example_is_right)
+Test(probe_config, the_example_is_valid)
 {
     struct lapse_error error;
     expect(lapse_is_ok(load(probe_config_example, &error)), "%s", error.message);
@@ -31,7 +31,7 @@ Test(probe_config, a_grant_is_bound_only_where_lapse_sees_a_certificate)
     expect_not(config.targets[0].bound);
 }
 
-Test(probe_config, what_is_missing_is_named_with_its_door)
+Test(probe_config, a_missing_setting_is_reported_with_its_target)
 {
     assert_refused(CLUSTER, "add a [target NAME] section");
     assert_refused(CLUSTER DOOR "kind = ssh\n", "target web1: server must be set");

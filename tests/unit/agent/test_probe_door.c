@@ -40,7 +40,7 @@ static struct visit *attempt(const char *text)
     return probe_driver_exec.attempt(&target, command, &nobody, &answer);
 }
 
-Test(probe_target, a_program_that_repeats_lets_in_as_often_as_it_is_asked)
+Test(probe_target, a_repeating_program_is_allowed_on_every_attempt)
 {
     struct visit *visit = attempt("echo welcome; exec cat");
     expect_not_null(visit, "%s", answer.message);
@@ -51,7 +51,7 @@ Test(probe_target, a_program_that_repeats_lets_in_as_often_as_it_is_asked)
     probe_driver_exec.leave(visit);
 }
 
-Test(probe_target, exit_code_77_or_the_door_s_own_words_say_that_lapse_has_refused)
+Test(probe_target, exit_code_77_or_a_configured_message_means_a_denial)
 {
     expect(attempt("exit 77") == NULL);
     expect_eq(answer.outcome, PROBE_DENIED, "%s", answer.message);
@@ -62,7 +62,7 @@ Test(probe_target, exit_code_77_or_the_door_s_own_words_say_that_lapse_has_refus
     expect_eq(answer.outcome, PROBE_DENIED, "%s", answer.message);
 }
 
-Test(probe_target, a_program_that_ends_while_somebody_is_inside_lets_nobody_in)
+Test(probe_target, a_program_that_exits_during_a_session_is_not_allowed)
 {
     struct visit *visit = attempt("read line; echo $line; read line; exit 77");
     expect_not_null(visit, "%s", answer.message);
@@ -73,7 +73,7 @@ Test(probe_target, a_program_that_ends_while_somebody_is_inside_lets_nobody_in)
     probe_driver_exec.leave(visit);
 }
 
-Test(probe_target, what_is_silent_or_not_there_is_not_known)
+Test(probe_target, a_silent_or_missing_program_has_an_unknown_result)
 {
     target.timeout_ms = 100;
     expect(attempt("exec sleep 1000") == NULL);
@@ -82,7 +82,7 @@ Test(probe_target, what_is_silent_or_not_there_is_not_known)
     expect_eq(answer.outcome, PROBE_UNKNOWN, "%s", answer.message);
 }
 
-Test(probe_target, what_a_server_says_becomes_one_line_of_text)
+Test(probe_target, server_output_becomes_one_line)
 {
     probe_response(&answer, PROBE_UNKNOWN, "%s", "no\n\"r\xc3\xb6les\"\t\xff here\n");
     expect_str_eq(answer.message, "no \"r\xc3\xb6les\"   here");

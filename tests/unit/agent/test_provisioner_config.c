@@ -27,7 +27,7 @@ static void assert_account(const char *subject, const char *expected)
     expect_str_eq(account, expected);
 }
 
-Test(provisioner_config, the_example_is_right)
+Test(provisioner_config, the_example_is_valid)
 {
     struct lapse_error error;
     expect(lapse_is_ok(load(provisioner_config_example, &error)), "%s", error.message);
@@ -43,7 +43,7 @@ Test(provisioner_config, sessions_cannot_be_kept_without_a_lease)
     expect_not_null(strstr(error.message, "the provisioner cannot keep sessions"));
 }
 
-Test(provisioner_config, a_person_has_the_account_of_their_name_and_a_workload_of_that_name_has_not)
+Test(provisioner_config, a_user_maps_to_the_account_of_that_name_but_a_workload_does_not)
 {
     struct lapse_error error;
     expect(lapse_is_ok(load(HEAD ORDERS "account.migrate = spiffe://example.org/ci/migrate\n", &error)), "%s",
@@ -78,7 +78,7 @@ Test(provisioner_config, an_account_leads_back_to_its_principal)
     expect_not(provisioner_names_account(database, "jit_dev1_ro"));
 }
 
-Test(provisioner_config, other_servers_are_named_and_none_says_that_nobody_can_log_in_there)
+Test(provisioner_config, other_servers_are_listed_and_none_disables_logins_elsewhere)
 {
     struct lapse_error error;
     expect(lapse_is_ok(load(HEAD ORDERS "server.10.0.0.7 = host=db2\nserver.archive = none\n", &error)), "%s",
@@ -90,7 +90,7 @@ Test(provisioner_config, other_servers_are_named_and_none_says_that_nobody_can_l
     assert_refused(HEAD ORDERS "kind = exec\npeople-role = staff\n", "apply only to PostgreSQL and MariaDB");
 }
 
-Test(provisioner_config, what_is_missing_or_unknown_is_named)
+Test(provisioner_config, missing_or_unknown_settings_are_reported)
 {
     assert_refused(HEAD, "add a [database NAME] section");
     assert_refused(HEAD "[database orders]\nresource = db/prod/orders\n", "server must be set");
@@ -103,7 +103,7 @@ Test(provisioner_config, what_is_missing_or_unknown_is_named)
     assert_refused("[point]\nid = orders-db\n" ORDERS, "cluster.endpoints must be set");
 }
 
-Test(provisioner_config, a_server_that_is_too_long_is_refused_without_telling_its_password)
+Test(provisioner_config, an_overlong_server_is_rejected_without_printing_its_password)
 {
     char text[1024];
     struct lapse_error error;

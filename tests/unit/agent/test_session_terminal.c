@@ -60,7 +60,7 @@ static void finish(pid_t pid, int terminal)
     close(terminal);
 }
 
-Test(session_terminal, who_is_inside_reads_why_it_ended_and_hidden_characters_do_nothing)
+Test(session_terminal, the_user_sees_the_termination_reason_without_control_characters)
 {
     int terminal;
     const struct lapse_guard_termination ending = {.reason = "REVOKED", .detail = "laptop lost\x1b[2J\n"};
@@ -75,7 +75,7 @@ Test(session_terminal, who_is_inside_reads_why_it_ended_and_hidden_characters_do
     finish(pid, terminal);
 }
 
-Test(session_terminal, a_warning_says_how_long_it_is)
+Test(session_terminal, a_warning_shows_the_remaining_time)
 {
     char *notice = session_notice(
         &question, &(struct lapse_guard_termination){.grant = "01JD", .reason = "EXPIRED", .left_ms = 299000});
@@ -93,7 +93,7 @@ Test(session_terminal, nothing_is_written_to_a_terminal_that_no_process_of_the_s
     finish(pid, terminal);
 }
 
-Test(session_terminal, a_terminal_that_nobody_reads_holds_nobody_up)
+Test(session_terminal, an_unread_terminal_does_not_block)
 {
     int terminal;
     static char long_notice[LIMIT_LOCAL_MESSAGE];

@@ -22,7 +22,7 @@
 
 /* ---- result ---- */
 
-Test(result, a_long_message_is_cut_at_a_character)
+Test(result, a_long_message_is_truncated_at_a_character_boundary)
 {
     struct lapse_error error;
     char text[LAPSE_ERROR_MESSAGE_SIZE + 10];
@@ -104,7 +104,7 @@ Test(bytes, a_buffer_never_passes_its_bound)
 
 /* ---- wire ---- */
 
-Test(wire, what_is_written_is_read_back)
+Test(wire, written_fields_are_read_back)
 {
     struct buf out;
     struct wire_field field;
@@ -183,7 +183,7 @@ static const char *shown(const char *raw)
     return all;
 }
 
-Test(text, what_hides_or_turns_text_round_is_shown_by_its_number)
+Test(text, invisible_and_bidi_characters_are_shown_as_code_points)
 {
     expect_str_eq(shown("gr\u00fcn \U0001F512"), "gr\u00fcn \U0001F512");
     expect_str_eq(shown("a\u202eb\u2066c\u200bd\ufeffe"), "a<U+202E>b<U+2066>c<U+200B>d<U+FEFF>e");
@@ -191,7 +191,7 @@ Test(text, what_hides_or_turns_text_round_is_shown_by_its_number)
     expect_str_eq(shown("\U000E0041\xff"), "<U+E0041><0xFF>");
 }
 
-Test(text, blanks_of_any_kind_are_nothing_to_read)
+Test(text, whitespace_only_strings_are_blank)
 {
     static const char *const blank[] = {"",       "   ",          "\t\n",          "\u00a0\u2003\u3000",
                                         "\u200b", "\u2800\u3164", "\u200d \ufe0f", "\U000E0041"};
@@ -244,7 +244,7 @@ Test(log, a_value_cannot_forge_a_line)
         line);
 }
 
-Test(log, a_huge_value_is_cut_and_json_still_closes)
+Test(log, a_huge_value_is_truncated_and_the_json_stays_valid)
 {
     static char huge[20000];
     memset(huge, '"', sizeof huge);
@@ -283,7 +283,7 @@ Test(log, the_journal_gets_priorities_and_no_time)
     expect_str_eq(read_log(ends), "<7>DEBUG one\n<6>INFO  two\n<4>WARN  three n=3\n<3>ERROR four\n");
 }
 
-Test(log, who_redirects_a_services_output_gets_the_time)
+Test(log, redirected_service_output_has_timestamps)
 {
     int journal[2], ends[2];
     expect(pipe(journal) == 0 && pipe(ends) == 0);
@@ -301,7 +301,7 @@ static void *log_a_hundred(void *arg)
     return NULL;
 }
 
-Test(log, queued_lines_are_all_written_each_whole)
+Test(log, queued_lines_are_all_written_intact)
 {
     pthread_t threads[2];
     int ends[2], n = 0;
@@ -486,7 +486,7 @@ static int compare_ids(const void *left, const void *right)
     return memcmp(left, right, 16);
 }
 
-Test(random, no_piece_is_given_out_twice)
+Test(random, no_random_bytes_are_returned_twice)
 {
     static uint8_t ids[IDS][16];
     for (int i = 0; i < IDS; i++)
@@ -540,7 +540,7 @@ Test(random, a_child_does_not_repeat_what_its_parent_draws)
 /* ---- sha256 ---- */
 
 /* FIPS 180-2, B.1 and B.2. */
-Test(sha256, hashes_pieces_as_if_they_stood_one_behind_the_other)
+Test(sha256, hashes_pieces_as_their_concatenation)
 {
     static const uint8_t abc[4] = {0xBA, 0x78, 0x16, 0xBF}, alphabet[4] = {0x24, 0x8D, 0x6A, 0x61};
     const struct slice pieces[] = {slice_str("abcdbcdecdefdefgefghfghighijhijk"), slice_of(NULL, 0),
@@ -619,7 +619,7 @@ static void *name_itself(void *arg)
     return NULL;
 }
 
-Test(thread, the_kernel_shows_its_name_cut_to_what_it_keeps)
+Test(thread, the_kernel_shows_the_truncated_thread_name)
 {
     pthread_t thread;
     char name[32] = "";
@@ -665,7 +665,7 @@ Test(fair_queue, owners_in_one_hash_bucket_have_separate_turns)
     expect(fair_queue_is_empty(&queue));
 }
 
-Test(fair_queue, an_owner_is_always_the_same)
+Test(fair_queue, an_owner_has_a_stable_identity)
 {
     expect_eq(fair_queue_owner(slice_str("user:dev1")), fair_queue_owner(slice_str("user:dev1")));
     expect_neq(fair_queue_owner(slice_str("user:dev1")), fair_queue_owner(slice_str("user:dev2")));

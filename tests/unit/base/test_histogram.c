@@ -10,7 +10,7 @@ static const char *text_of(struct buf *text)
     return (const char *)text->data;
 }
 
-Test(histogram, a_bound_counts_what_took_just_as_long)
+Test(histogram, a_bucket_includes_its_upper_bound)
 {
     struct histogram histogram = {0};
     const int64_t took_us[] = {-5, 0, 1, 2, 3, 100000000, 100000001};
@@ -23,7 +23,7 @@ Test(histogram, a_bound_counts_what_took_just_as_long)
     expect_eq(histogram.buckets[HISTOGRAM_BOUNDS], 1, "what takes longer than all bounds isn't lost");
 }
 
-Test(histogram, its_page_has_cumulative_buckets_from_a_bound_on)
+Test(histogram, renders_cumulative_buckets_from_a_given_bound)
 {
     struct buf text;
     struct histogram histogram = {0};
@@ -50,7 +50,7 @@ static double value_of(const char *page, const char *name)
     return strtod(line + strlen(name), NULL);
 }
 
-Test(exposition, a_process_tells_of_itself)
+Test(exposition, process_metrics_are_exported)
 {
     struct buf text;
     buf_init(&text, 4096);

@@ -55,7 +55,7 @@ static struct machine machine_started(void)
     return machine;
 }
 
-Test(pause, what_was_missed_is_added_at_the_first_look_and_stays)
+Test(pause, missed_time_is_added_at_the_first_read_and_persists)
 {
     struct machine machine = machine_started();
     run(&machine, 1.4 * SECOND, 0);
@@ -97,7 +97,7 @@ Test(pause, suspended_time_is_not_counted_twice)
     expect_eq(machine.mark.missed_us, 0);
 }
 
-Test(pause, a_counter_that_is_faster_from_now_on_is_soon_believed_again)
+Test(pause, a_counter_that_becomes_faster_is_soon_trusted_again)
 {
     struct machine machine = machine_started();
     machine.per_us *= 1.3;

@@ -24,7 +24,7 @@ static struct samples samples_of(int64_t n)
     return samples;
 }
 
-Test(bench, a_percentile_is_the_smallest_sample_that_so_many_do_not_exceed)
+Test(bench, a_percentile_is_the_nearest_rank_sample)
 {
     struct samples hundred = samples_of(100), ten = samples_of(10), thousand = samples_of(1000);
     expect_eq(samples_percentile(&hundred, 50), 50);
@@ -91,7 +91,7 @@ static struct report *a_report(void)
     return report;
 }
 
-Test(bench, a_report_says_what_was_measured_of_what_and_where)
+Test(bench, a_report_identifies_the_measurement_system_and_host)
 {
     struct report *report = a_report();
     json_t *json = written(report), *system = json_object_get(json, "system");
@@ -160,7 +160,7 @@ Test(bench, a_run_that_ended_early_is_marked_with_the_reason)
     report_free(report);
 }
 
-Test(bench, a_report_that_cannot_be_written_says_where_and_why)
+Test(bench, a_failed_report_write_returns_the_path_and_the_cause)
 {
     struct report *report = report_new("floor", NULL);
     struct lapse_error error;
@@ -183,7 +183,7 @@ static struct process a_process(char path[64])
     return process;
 }
 
-Test(bench, a_process_that_fails_is_named_with_its_last_words)
+Test(bench, a_failed_process_is_reported_with_its_last_output)
 {
     char path[64];
     struct process process = a_process(path);
@@ -195,7 +195,7 @@ Test(bench, a_process_that_fails_is_named_with_its_last_words)
     unlink(path);
 }
 
-Test(bench, a_process_that_somebody_else_killed_is_noticed)
+Test(bench, an_externally_killed_process_is_detected)
 {
     char path[64];
     struct process process = a_process(path);

@@ -74,7 +74,7 @@ static const char nats_talk[] = "INFO {\"server_name\":\"n1\"}\r\nPONG\r\n"
                                 "HMSG _INBOX.x.6 1 16 16\r\nNATS/1.0 503\r\n\r\n\r\n"
                                 "MSG _INBOX.x.7 1 24\r\n{\"error\":{\"code\": 503}}}\r\n";
 
-Test(nats_link, takes_messages_apart_wherever_they_are_cut)
+Test(nats_link, parses_messages_split_at_any_offset)
 {
     struct slice talk = slice_str(nats_talk);
     for (size_t cut = 0; cut <= talk.len; cut++) {
@@ -96,7 +96,7 @@ Test(nats_link, stores_the_stream_sequence_from_which_a_watch_resumes)
     finish(&link);
 }
 
-Test(nats_link, refuses_messages_that_are_none)
+Test(nats_link, rejects_malformed_messages)
 {
     static const char *const bad[] = {"MSG a 1\r\n", "MSG a b 4\r\nabcd\r\n", "HMSG a 1 9 4\r\nabcd\r\n",
                                       "MSG a 1 99999999999\r\n", "-ERR 'Authorization Violation'\r\n"};
@@ -125,7 +125,7 @@ static void on_done(void *arg, const struct lapse_error *error)
     }
 }
 
-Test(peer_pending, each_is_done_once_in_whatever_order_answers_come)
+Test(peer_pending, each_request_completes_once_in_any_response_order)
 {
     for (uint32_t i = 0; i < 1000; i++)
         expect(peer_pending_add(&pending, on_done, NULL) == i);
@@ -139,7 +139,7 @@ Test(peer_pending, each_is_done_once_in_whatever_order_answers_come)
     peer_pending_free(&pending);
 }
 
-Test(peer_pending, ending_all_leaves_what_is_asked_meanwhile)
+Test(peer_pending, completing_all_keeps_requests_that_are_added_meanwhile)
 {
     const struct lapse_error error = {LAPSE_UNAVAILABLE, "gone"};
     for (uint32_t i = 0; i < 100; i++)

@@ -11,7 +11,7 @@
 
 /* --- items -------------------------------------------------------------------------------------------------------- */
 
-Test(bench_peers, a_key_says_which_item_it_is)
+Test(bench_peers, a_key_identifies_its_item)
 {
     static const uint32_t items[] = {0, 42, 99999999, 100000000, UINT32_MAX};
     for (size_t i = 0; i < sizeof items / sizeof items[0]; i++) {
@@ -81,7 +81,7 @@ Test(bench_peers, endpoints_and_tunings_are_checked)
     }
 }
 
-Test(bench_peers, a_program_that_is_not_here_is_named_with_its_package)
+Test(bench_peers, a_missing_program_is_reported_with_its_package)
 {
     struct peer peer = {0};
     struct lapse_error error;
@@ -92,7 +92,7 @@ Test(bench_peers, a_program_that_is_not_here_is_named_with_its_package)
     peer_end(&peer);
 }
 
-Test(bench_peers, the_report_has_the_flags_but_not_the_places)
+Test(bench_peers, the_report_has_the_flags_but_not_the_locations)
 {
     struct peer_args args = {0};
     peer_add_location_arg(&args, "--data-dir=%s", "/somewhere");
@@ -148,7 +148,7 @@ Test(etcd_messages, a_lease_has_an_id)
     expect(!etcd_parse_lease_response(BYTES(0x10), &lease));
 }
 
-Test(etcd_messages, a_status_says_who_leads)
+Test(etcd_messages, a_status_identifies_the_leader)
 {
     struct etcd_status status;
     expect(etcd_parse_status_response(
@@ -191,7 +191,7 @@ static void on_canceled(void *arg, struct slice reason)
 
 static const struct etcd_watch_handler handler = {on_created, on_deleted, on_canceled};
 
-Test(etcd_messages, a_watch_tells_deletions_only)
+Test(etcd_messages, a_watch_reports_only_deletions)
 {
     struct heard heard = {0};
     expect(etcd_parse_watch_response(BYTES(0x0a, 2, 0x18, 5, 0x18, 1), &handler, &heard));
@@ -222,7 +222,7 @@ Test(etcd_messages, a_refused_watch_is_canceled_and_not_created)
 static const char pushes[] =
     "*3\r\n$9\r\nsubscribe\r\n$3\r\ndel\r\n:12\r\n*3\r\n$7\r\nmessage\r\n$3\r\ndel\r\n$5\r\nitems\r\n";
 
-Test(redis_push, pushes_are_taken_one_by_one)
+Test(redis_push, pushes_are_parsed_one_by_one)
 {
     struct redis_push push;
     struct slice bytes = slice_str(pushes);
@@ -234,7 +234,7 @@ Test(redis_push, pushes_are_taken_one_by_one)
     expect(slice_equal(push.key, slice_str("items")));
 }
 
-Test(redis_push, what_is_not_whole_is_waited_for)
+Test(redis_push, waits_for_an_incomplete_push)
 {
     struct redis_push push;
     size_t first = redis_push_take(slice_str(pushes), &push);

@@ -28,7 +28,7 @@ static int64_t longest(struct standstill_item items[N])
     return standstill_longest(items, N, 0, INT64_MAX);
 }
 
-Test(standstill, a_stream_that_nothing_disturbs_has_none_beyond_its_own_latency)
+Test(standstill, an_undisturbed_stream_stalls_no_longer_than_its_latency)
 {
     struct standstill_item items[N];
     make_steady(items);
@@ -36,7 +36,7 @@ Test(standstill, a_stream_that_nothing_disturbs_has_none_beyond_its_own_latency)
     expect_eq(standstill_longest(items, 0, 0, INT64_MAX), 0);
 }
 
-Test(standstill, it_lasts_from_the_first_that_waits_to_the_next_that_is_done)
+Test(standstill, a_stall_lasts_from_the_first_waiting_item_to_the_next_completion)
 {
     struct standstill_item items[N];
     make_steady(items);
@@ -47,7 +47,7 @@ Test(standstill, it_lasts_from_the_first_that_waits_to_the_next_that_is_done)
     expect_eq(standstill_longest(items, N, BEGIN + 800 * MS, INT64_MAX), MS, "and after it");
 }
 
-Test(standstill, what_goes_on_until_a_fault_takes_hold_does_not_hide_it)
+Test(standstill, progress_before_a_fault_takes_effect_does_not_hide_the_stall)
 {
     struct standstill_item items[N];
     make_steady(items);
@@ -56,7 +56,7 @@ Test(standstill, what_goes_on_until_a_fault_takes_hold_does_not_hide_it)
     expect_eq(standstill_longest(items, N, BEGIN + 500 * MS, INT64_MAX) / MS, 240);
 }
 
-Test(standstill, nobody_waits_while_nothing_is_due)
+Test(standstill, idle_time_is_not_a_stall)
 {
     struct standstill_item items[] = {{BEGIN, BEGIN + MS}, {BEGIN + 900 * MS, BEGIN + 902 * MS}, {BEGIN + 5 * MS, 0}};
     expect_eq(standstill_longest(items, ARRAY_LEN(items), 0, INT64_MAX), 2 * MS);

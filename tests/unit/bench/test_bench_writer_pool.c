@@ -77,14 +77,14 @@ Test(bench_pool, tries_the_next_node_when_one_is_dead)
     expect_eq(fake_system_calls(fake, 3), 2 * ITEMS / NODES, "what node 2 refused goes to node 3");
 }
 
-Test(bench_pool, asks_another_node_when_one_hangs)
+Test(bench_pool, tries_another_node_when_one_hangs)
 {
     fake_system_set(fake, 1, FAKE_HANGS);
     send_all();
     assert_each_ended();
 }
 
-Test(bench_pool, goes_on_when_all_nodes_were_dead_for_a_while)
+Test(bench_pool, resumes_after_all_nodes_were_down)
 {
     for (uint32_t node = 1; node <= NODES; node++)
         fake_system_set(fake, node, FAKE_DEAD);
@@ -104,7 +104,7 @@ Test(bench_pool, gives_up_when_nothing_is_acknowledged)
     expect_eq(writer_pool_stop(pool), 8, "no more than are allowed in flight");
 }
 
-Test(bench_pool, says_why_nothing_was_acknowledged)
+Test(bench_pool, reports_why_nothing_was_acknowledged)
 {
     for (uint32_t node = 1; node <= NODES; node++)
         fake_system_set(fake, node, FAKE_DEAD);
@@ -113,7 +113,7 @@ Test(bench_pool, says_why_nothing_was_acknowledged)
     expect_neq(strstr(error.message, "dead"), NULL, "%s", error.message);
 }
 
-Test(bench_pool, says_what_was_refused)
+Test(bench_pool, reports_rejected_writes)
 {
     fake_system_set(fake, 1, FAKE_REFUSES);
     writer_pool_send_closed(pool, writes, ITEMS, 8, NULL, NULL);
@@ -180,7 +180,7 @@ Test(bench_pool, resends_a_write_that_its_node_has_lost)
     expect_eq(fake_system_calls(fake, 1) + fake_system_calls(fake, 3), 0);
 }
 
-Test(bench_pool, stops_before_what_is_not_due_yet)
+Test(bench_pool, stops_before_writes_that_are_not_due)
 {
     send_paced(3600 * 1000 * MS / ITEMS);
     uint32_t sent = writer_pool_stop(pool);
@@ -190,7 +190,7 @@ Test(bench_pool, stops_before_what_is_not_due_yet)
         expect_eq(writes[i].acked_ns != 0, i < sent);
 }
 
-Test(bench_pool, closes_while_writes_are_under_way)
+Test(bench_pool, closes_while_writes_are_in_flight)
 {
     for (uint32_t node = 1; node <= NODES; node++)
         fake_system_set(fake, node, FAKE_HANGS);
@@ -200,7 +200,7 @@ Test(bench_pool, closes_while_writes_are_under_way)
     expect_eq(writes[0].acked_ns, 0);
 }
 
-Test(bench_pool, asks_no_node_again_while_it_closes)
+Test(bench_pool, does_not_retry_while_closing)
 {
     for (uint32_t node = 1; node <= NODES; node++)
         fake_system_set(fake, node, FAKE_HANGS);
@@ -241,7 +241,7 @@ Test(bench_pool, the_record_waits_for_every_watcher)
     watcher_times_close(times);
 }
 
-Test(bench_pool, the_record_counts_what_a_watcher_was_not_told)
+Test(bench_pool, the_record_counts_events_that_a_watcher_missed)
 {
     struct watcher_times *times = watcher_times_of(2);
     fake_system_deafen(fake, 3, true);
@@ -265,7 +265,7 @@ Test(bench_pool, the_record_does_not_wait_for_a_node_that_is_left_out)
     watcher_times_close(times);
 }
 
-Test(bench_pool, the_record_keeps_when_each_watcher_was_told_first)
+Test(bench_pool, the_record_keeps_the_first_delivery_time_of_each_watcher)
 {
     struct watcher_times *times = watcher_times_of(1);
     fake_system_deafen(fake, 2, true);
@@ -284,7 +284,7 @@ Test(bench_pool, the_record_keeps_when_each_watcher_was_told_first)
     watcher_times_close(times);
 }
 
-Test(bench_pool, the_record_waits_for_what_is_still_to_come)
+Test(bench_pool, the_record_waits_for_outstanding_events)
 {
     struct watcher_times *times = watcher_times_of(1);
     send_paced(MS);
@@ -320,7 +320,7 @@ static void alarm_close(void *arg)
     pacer_close(((struct alarm *)arg)->pacer);
 }
 
-Test(bench_pool, pacer_calls_once_not_before_its_newest_moment)
+Test(bench_pool, pacer_fires_once_and_not_before_its_latest_deadline)
 {
     const int64_t from_now_ns[] = {30 * MS, -30 * MS, INT64_MIN};
     for (size_t i = 0; i < ARRAY_LEN(from_now_ns); i++) {

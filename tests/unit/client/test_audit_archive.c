@@ -92,7 +92,7 @@ static bool read_span(uint64_t from, uint64_t to, bool *is_whole)
     return lapse_is_ok(result);
 }
 
-Test(audit_archive, is_read_as_one_story)
+Test(audit_archive, is_read_as_one_timeline)
 {
     struct audit_verify *verify = audit_verify_new(keys, NULL, NULL);
     expect(lapse_is_ok(audit_archive_read(verify, directory, &error)), "%s", error.message);
@@ -103,7 +103,7 @@ Test(audit_archive, is_read_as_one_story)
     audit_verify_free(verify);
 }
 
-Test(audit_archive, gives_what_a_time_needs_and_leaves_out_most_of_the_rest)
+Test(audit_archive, returns_the_records_of_a_period_and_skips_most_others)
 {
     bool is_whole = true;
     expect(read_span(3, 4, &is_whole), "%s", error.message);
@@ -118,7 +118,7 @@ Test(audit_archive, gives_what_a_time_needs_and_leaves_out_most_of_the_rest)
     expect_eq(verdict.records, FILES * RECORDS);
 }
 
-Test(audit_archive, finds_a_file_that_lies_about_its_time_to_be_left_out)
+Test(audit_archive, detects_a_file_that_falsifies_its_time_range)
 {
     bool is_whole;
     for (uint64_t file = 3; file <= 4; file++) {

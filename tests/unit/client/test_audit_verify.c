@@ -113,7 +113,7 @@ static void number_put(size_t line, const char *member, json_int_t number)
 #define HEAD_LINE (lines.n - 2)
 #define TRAILER_LINE (lines.n - 1)
 
-Test(audit_verify, takes_what_a_cluster_has_written)
+Test(audit_verify, accepts_a_genuine_export)
 {
     expect(verify_with(NULL), "%s", error.message);
     expect_eq(verdict.records, fixture.n);
@@ -125,7 +125,7 @@ Test(audit_verify, takes_what_a_cluster_has_written)
     expect_eq(verdict.newer, 0u);
 }
 
-Test(audit_verify, takes_a_range_and_says_where_it_begins)
+Test(audit_verify, accepts_a_range_and_reports_its_start)
 {
     fixture_lines_free(&lines);
     lines = fixture_export(&fixture, &node1, 4, 8);
@@ -176,7 +176,7 @@ Test(audit_verify, finds_a_dropped_record)
 }
 
 /* An attacker can renumber records, but the hashes then no longer match. */
-Test(audit_verify, finds_a_dropped_record_whose_successors_were_numbered_anew)
+Test(audit_verify, finds_a_dropped_record_whose_successors_were_renumbered)
 {
     line_drop(4);
     for (size_t line = 4; line < fixture.n; line++)
@@ -205,7 +205,7 @@ Test(audit_verify, finds_an_inserted_record)
 }
 
 /* An attacker can compute a new hash chain, but cannot sign its head. */
-Test(audit_verify, finds_a_history_that_was_hashed_anew)
+Test(audit_verify, finds_a_rehashed_history)
 {
     struct chain_head head = {{0}};
     for (size_t i = 0; i < fixture.n; i++) {
@@ -239,7 +239,7 @@ Test(audit_verify, finds_records_under_other_numbers_than_their_own)
     must_be_bad(NULL, "record 5: its encoded event has revision 6");
 }
 
-Test(audit_verify, finds_a_cut_end_by_the_trailer)
+Test(audit_verify, finds_a_truncated_end_by_the_trailer)
 {
     line_drop(TRAILER_LINE);
     must_be_bad(NULL, "truncated");
@@ -282,7 +282,7 @@ Test(audit_verify, finds_a_restored_backup_by_a_head_from_elsewhere)
     export_fixture_free(&restored);
 }
 
-Test(audit_verify, finds_a_cluster_that_was_set_up_anew)
+Test(audit_verify, finds_a_reinitialized_cluster)
 {
     fixture_sign(&node1, &fixture, 3);
     node1.head.epoch = 6;
@@ -298,7 +298,7 @@ Test(audit_verify, finds_the_head_of_another_cluster)
     must_be_bad(&node1.head, "belongs to cluster \"other\"");
 }
 
-Test(audit_verify, takes_heads_from_elsewhere_that_fit)
+Test(audit_verify, accepts_matching_external_heads)
 {
     struct fixture_signer kept = node1;
     expect(verify_with(fixture_sign(&kept, &fixture, 3)), "%s", error.message);
@@ -309,13 +309,13 @@ Test(audit_verify, takes_heads_from_elsewhere_that_fit)
     expect_eq(verdict.expected_before, 1u);
 }
 
-Test(audit_verify, finds_a_head_whose_signature_is_not_good)
+Test(audit_verify, finds_a_head_with_an_invalid_signature)
 {
     text_flip(HEAD_LINE, "signature", 3, other(HEAD_LINE, "signature", 3));
     must_be_bad(NULL, "has an invalid signature for node 1");
 }
 
-Test(audit_verify, finds_a_head_that_says_another_time_than_was_signed)
+Test(audit_verify, finds_a_head_whose_time_differs_from_the_signed_time)
 {
     number_put(HEAD_LINE, "time_ms", T0 - 1);
     must_be_bad(NULL, "has an invalid signature for node 1");
@@ -342,7 +342,7 @@ Test(audit_verify, finds_a_head_that_names_another_node)
     must_be_bad(&node1.head, "not a trusted key of node 2");
 }
 
-Test(audit_verify, says_how_far_signatures_reach)
+Test(audit_verify, reports_how_far_signatures_reach)
 {
     char *head = lines.lines[HEAD_LINE];
     memmove(&lines.lines[5], &lines.lines[4], (HEAD_LINE - 4) * sizeof *lines.lines);
@@ -361,13 +361,13 @@ Test(audit_verify, says_how_far_signatures_reach)
     expect_eq(verdict.signed_to, 0u);
 }
 
-Test(audit_verify, finds_heads_that_were_taken_out)
+Test(audit_verify, finds_removed_heads)
 {
     line_drop(HEAD_LINE);
     must_be_bad(NULL, "signed heads: found 0, but the trailer declares 1");
 }
 
-Test(audit_verify, refuses_what_is_no_line_of_an_export)
+Test(audit_verify, rejects_invalid_export_lines)
 {
     static const struct {
         const char *line, *what;
@@ -397,7 +397,7 @@ Test(audit_verify, refuses_what_is_no_line_of_an_export)
     }
 }
 
-Test(audit_verify, refuses_lines_in_wrong_places)
+Test(audit_verify, rejects_misplaced_lines)
 {
     char *header = lines.lines[0];
     lines.lines[0] = lines.lines[1];
@@ -413,7 +413,7 @@ Test(audit_verify, refuses_lines_in_wrong_places)
     must_be_bad(NULL, "1");
 }
 
-Test(audit_verify, refuses_headers_that_can_not_be)
+Test(audit_verify, rejects_invalid_headers)
 {
     number_put(0, "format", 2);
     must_be_bad(NULL, "has format 2, but this program supports format 1; upgrade lapse");
@@ -427,7 +427,7 @@ Test(audit_verify, refuses_headers_that_can_not_be)
 
 /* An event from a newer cluster is hashed unchanged. It is not compared with its readable form, which this build cannot
  * generate. */
-Test(audit_verify, takes_records_of_a_newer_cluster)
+Test(audit_verify, accepts_records_of_a_newer_cluster)
 {
     static const uint8_t more[] = {0xF8, 0x06, 1}; /* field 111 */
     struct chain_head head = fixture.records[fixture.n - 2].hash;
@@ -476,7 +476,7 @@ static bool verify_ranges(const uint64_t ranges[][2], size_t n, size_t changed)
 
 #define NONE SIZE_MAX
 
-Test(audit_verify, takes_exports_that_join_as_one_story)
+Test(audit_verify, accepts_adjacent_exports_as_one_timeline)
 {
     const uint64_t ranges[][2] = {{3, 5}, {6, 6}, {7, fixture.n}};
     expect(verify_ranges(ranges, 3, NONE), "%s", error.message);
@@ -496,7 +496,7 @@ Test(audit_verify, passes_each_record_on_once_when_exports_overlap)
     expect_not_null(strstr(error.message, "pass the files oldest first"), "%s", error.message);
 }
 
-Test(audit_verify, finds_what_is_missing_between_exports)
+Test(audit_verify, finds_gaps_between_exports)
 {
     const uint64_t ranges[][2] = {{1, 4}, {7, fixture.n}};
     expect(!verify_ranges(ranges, 2, NONE));
@@ -560,7 +560,7 @@ Test(audit_verify, reads_a_nodes_own_key_file)
     unlink(path);
 }
 
-Test(audit_verify, refuses_a_line_without_end)
+Test(audit_verify, rejects_an_unterminated_line)
 {
     char *text = malloc((2u << 20) + 1);
     memset(text, 'x', 2u << 20);
@@ -597,7 +597,7 @@ Test(audit_verify, knows_the_types_of_events_by_name)
     expect_eq(audit_event_type(""), 0);
 }
 
-Test(audit_verify, takes_no_bytes_that_are_no_event)
+Test(audit_verify, rejects_bytes_that_are_not_an_event)
 {
     static const uint8_t bad[][3] = {{0x08}, {0x22, 0x05, 0x00}, {0x0A, 0x01, 0x00}};
     for (size_t i = 0; i < 3; i++)
@@ -613,7 +613,7 @@ Test(audit_verify, finds_a_header_that_names_an_earlier_epoch)
     must_be_bad(NULL, "record 1: its epoch 7 is later than epoch 6 in the export's header");
 }
 
-Test(audit_verify, finds_records_of_another_epoch_behind_those_of_this_one)
+Test(audit_verify, finds_appended_records_of_another_epoch)
 {
     struct chain_head head = fixture.records[fixture.n - 2].hash;
     fixture.records[fixture.n - 1].epoch = 8;
@@ -624,7 +624,7 @@ Test(audit_verify, finds_records_of_another_epoch_behind_those_of_this_one)
     must_be_bad(NULL, "its epoch 8 is later than epoch 7 in the export's header");
 }
 
-Test(audit_verify, finds_a_changed_word_beside_bytes_of_a_newer_cluster)
+Test(audit_verify, finds_a_changed_word_in_a_record_of_a_newer_cluster)
 {
     static const uint8_t more[] = {0xF8, 0x06, 1}; /* field 111 */
     struct chain_head head = fixture.records[fixture.n - 2].hash;
@@ -640,7 +640,7 @@ Test(audit_verify, finds_a_changed_word_beside_bytes_of_a_newer_cluster)
     must_be_bad(NULL, "its readable form does not match its encoded event");
 }
 
-Test(audit_verify, takes_no_number_for_another_and_no_member_twice)
+Test(audit_verify, rejects_altered_numbers_and_duplicate_members)
 {
     static const char *const bad[] = {
         "{\"trailer\":{\"records\":18446744073709551617,\"heads\":0}}",
@@ -659,7 +659,7 @@ Test(audit_verify, takes_no_number_for_another_and_no_member_twice)
 }
 
 /* Data after a NUL byte must not be ignored, or a file could show more than was verified. */
-Test(audit_verify, refuses_what_hides_behind_a_zero)
+Test(audit_verify, rejects_data_hidden_after_a_nul_byte)
 {
     char text[256];
     int len = snprintf(text, sizeof text, "{\"key\":{\"node_id\":1,\"public_key\":\"%064d\"}}", 7);

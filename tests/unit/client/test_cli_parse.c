@@ -60,7 +60,7 @@ Test(cli, reads_flags_before_between_and_after_the_commands_words)
     }
 }
 
-Test(cli, refuses_a_timeout_that_it_could_not_keep)
+Test(cli, rejects_a_timeout_that_is_out_of_range)
 {
     struct cli cli;
     struct lapse_error error;
@@ -72,7 +72,7 @@ Test(cli, refuses_a_timeout_that_it_could_not_keep)
     expect_eq(parse(&cli, "lapse console --timeout 2h" REMOTE, &error).code, LAPSE_INVALID_ARGUMENT);
 }
 
-Test(cli, takes_what_no_flag_says_from_the_environment_and_then_the_default)
+Test(cli, unset_flags_fall_back_to_the_environment_and_then_the_default)
 {
     struct cli cli;
     struct lapse_error error;
@@ -93,7 +93,7 @@ Test(cli, takes_what_no_flag_says_from_the_environment_and_then_the_default)
     clear_environment();
 }
 
-Test(cli, says_what_is_wrong_and_what_to_do)
+Test(cli, errors_give_the_cause_and_the_next_step)
 {
     static const struct {
         const char *line, *says;
@@ -164,7 +164,7 @@ Test(cli, each_concept_has_one_flag)
                    "lapse %s has --%s", (*each)->name, synonyms[i]);
 }
 
-Test(cli, help_is_shown_whatever_else_is_missing)
+Test(cli, help_is_shown_even_if_arguments_are_missing)
 {
     struct cli cli;
     struct lapse_error error;
@@ -272,7 +272,7 @@ Test(cli, times_are_rfc_3339_or_relative)
         expect(!time_parse_moment(bad[i], '+', &ms), "\"%s\"", bad[i]);
 }
 
-Test(cli, what_it_says_about_time_reads_well)
+Test(cli, times_are_formatted_readably)
 {
     static const struct {
         int64_t ms;
@@ -320,7 +320,7 @@ static void print_text(FILE *out, const void *arg)
     output_text(out, arg);
 }
 
-Test(cli, nothing_from_outside_reaches_the_terminal_unescaped)
+Test(cli, untrusted_input_is_escaped_for_the_terminal)
 {
     char *text = captured(print_text, "a\033[2Jb\nc\xC2\x9B"
                                       "d\xC3\xA4");
@@ -352,7 +352,7 @@ static void print_json(FILE *out, const void *arg)
     output_json_message(out, &schema_grant, arg);
 }
 
-Test(cli, json_has_what_is_set_under_its_name_in_the_api)
+Test(cli, json_has_each_set_field_under_its_api_name)
 {
     const char *actions[] = {"read"};
     struct lapse_grant grant = {.id = "G",
@@ -389,7 +389,7 @@ static void print_grant(FILE *out, const void *arg)
     output_grant(out, arg, 0);
 }
 
-Test(cli, each_text_of_a_grant_can_be_given_with_request_and_extend_and_is_shown)
+Test(cli, each_grant_string_is_accepted_by_request_and_extend_and_is_shown)
 {
     struct cli cli;
     struct lapse_error error;

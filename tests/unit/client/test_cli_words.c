@@ -111,7 +111,7 @@ Test(words, a_wrong_suggestion_is_noticed)
         expect_not_null(fault_of_line(lines[i]), "%s", lines[i]);
 }
 
-Test(words, a_value_is_one_word_of_a_shell_or_stays_a_placeholder)
+Test(words, a_value_is_one_shell_word_or_stays_a_placeholder)
 {
     char text[REASON_MESSAGE_SIZE], quotes[257] = "";
     expect(reason_advice("OTHER_ACTION", &(struct reason_case){"db/*", "ACTION", .subject = "user:o'x;id"}, text));
@@ -139,7 +139,7 @@ Test(words, a_value_is_one_word_of_a_shell_or_stays_a_placeholder)
     }
 }
 
-Test(words, a_code_of_a_newer_version_is_still_told)
+Test(words, a_code_of_a_newer_version_is_still_printed)
 {
     char text[REASON_MESSAGE_SIZE];
     expect_str_eq(reason_explain("NEWER", &(struct reason_case){"db/a", "read"}, text),

@@ -55,7 +55,7 @@ static enum lapse_code revoke_now(struct lapse_client *client, uint32_t timeout_
 
 /* ---- Outcomes */
 
-Test(client, a_call_returns_what_the_node_answers)
+Test(client, a_call_returns_the_response_of_the_node)
 {
     struct fake_cluster *cluster = fake_cluster_new();
     fake_node_start(cluster, 0);
@@ -78,7 +78,7 @@ Test(client, a_call_returns_what_the_node_answers)
     fake_cluster_free(cluster);
 }
 
-Test(client, clients_that_share_a_thread_come_and_go_while_the_others_work)
+Test(client, clients_that_share_a_thread_start_and_stop_independently)
 {
     struct fake_cluster *cluster = fake_cluster_new();
     struct client_thread *thread;
@@ -99,7 +99,7 @@ Test(client, clients_that_share_a_thread_come_and_go_while_the_others_work)
     fake_cluster_free(cluster);
 }
 
-Test(client, a_refusal_of_the_node_is_not_repeated_and_keeps_its_message)
+Test(client, a_rejected_call_is_not_retried_and_keeps_its_message)
 {
     struct fake_cluster *cluster = fake_cluster_new();
     struct fake_node *node = fake_node_start(cluster, 0);
@@ -114,7 +114,7 @@ Test(client, a_refusal_of_the_node_is_not_repeated_and_keeps_its_message)
     fake_cluster_free(cluster);
 }
 
-Test(client, a_message_of_any_type_goes_through_as_it_is)
+Test(client, a_message_of_any_type_passes_unchanged)
 {
     static const struct call_method method = {"/lapse.v1.Grants/Revoke", &call_message_codec, &call_message_codec,
                                               CALL_MESSAGE_REQUEST_ID, true};
@@ -174,7 +174,7 @@ static void on_call_end(void *arg, const struct lapse_call_info *end)
     ended->n++;
 }
 
-Test(client, each_call_tells_its_end_once_with_the_id_by_which_the_node_knows_it)
+Test(client, each_call_reports_its_completion_once_with_its_id)
 {
     struct fake_cluster *cluster = fake_cluster_new();
     struct fake_node *node = fake_node_start(cluster, 0);
@@ -195,7 +195,7 @@ Test(client, each_call_tells_its_end_once_with_the_id_by_which_the_node_knows_it
     fake_cluster_free(cluster);
 }
 
-Test(client, an_answer_that_is_no_message_is_an_internal_error)
+Test(client, a_malformed_response_is_an_internal_error)
 {
     struct fake_cluster *cluster = fake_cluster_new();
     struct fake_node *node = fake_node_start(cluster, 0);
@@ -269,7 +269,7 @@ static lapse_result back_up(enum fake_mode mode, struct pieces *pieces)
     return result;
 }
 
-Test(client, a_backup_that_a_node_has_lost_begins_anew)
+Test(client, a_backup_that_a_node_has_lost_restarts)
 {
     struct pieces pieces = {.wanted = 8};
     const uint64_t expected[] = {0, FAKE_PIECE, 0, FAKE_PIECE, 2 * FAKE_PIECE};
@@ -278,7 +278,7 @@ Test(client, a_backup_that_a_node_has_lost_begins_anew)
     expect_arr_eq(pieces.offsets, expected, sizeof expected);
 }
 
-Test(client, a_backup_that_cannot_be_written_down_brings_no_more_pieces)
+Test(client, a_backup_stops_when_it_cannot_be_written)
 {
     struct pieces pieces = {.wanted = 2};
     expect_eq(back_up(FAKE_SERVES, &pieces).code, LAPSE_CANCELLED);
@@ -287,7 +287,7 @@ Test(client, a_backup_that_cannot_be_written_down_brings_no_more_pieces)
 
 /* ---- Retries */
 
-Test(client, a_write_whose_answer_was_lost_is_repeated_with_the_same_request_id_and_done_once)
+Test(client, a_write_with_a_lost_response_is_retried_and_applied_once)
 {
     struct fake_cluster *cluster = fake_cluster_new();
     struct fake_node *broken = fake_node_start(cluster, 0);
@@ -330,7 +330,7 @@ Test(client, a_call_moves_on_when_a_node_cannot_serve)
 }
 
 /* The node's edge is alive, so the connection appears healthy. */
-Test(client, a_node_that_never_answers_costs_a_call_half_of_its_time)
+Test(client, an_unresponsive_node_costs_a_call_half_of_its_timeout)
 {
     struct fake_cluster *cluster = fake_cluster_new();
     struct fake_node *silent = fake_node_start(cluster, 0);
@@ -375,7 +375,7 @@ Test(client, calls_survive_the_death_of_each_node_in_turn)
     fake_cluster_free(cluster);
 }
 
-Test(client, a_revocation_that_is_pending_says_who_has_not_confirmed)
+Test(client, a_pending_revocation_lists_the_unconfirmed_points)
 {
     struct fake_cluster *cluster = fake_cluster_new();
     struct fake_node *node = fake_node_start(cluster, 0);
@@ -404,7 +404,7 @@ Test(client, a_call_waits_for_a_node_that_is_not_there_yet)
     fake_cluster_free(cluster);
 }
 
-Test(client, a_change_of_the_cluster_is_repeated_until_its_deadline)
+Test(client, a_membership_change_is_retried_until_its_deadline)
 {
     struct fake_cluster *cluster = fake_cluster_new();
     struct fake_node *node = fake_node_start(cluster, 0);
@@ -420,7 +420,7 @@ Test(client, a_change_of_the_cluster_is_repeated_until_its_deadline)
     fake_cluster_free(cluster);
 }
 
-Test(client, a_deadline_ends_a_call_that_nobody_answers_and_says_that_the_outcome_is_open)
+Test(client, an_unanswered_call_times_out_with_an_unknown_outcome)
 {
     struct fake_cluster *cluster = fake_cluster_new();
     struct fake_node *node = fake_node_start(cluster, 0);
@@ -435,7 +435,7 @@ Test(client, a_deadline_ends_a_call_that_nobody_answers_and_says_that_the_outcom
     fake_cluster_free(cluster);
 }
 
-Test(client, a_client_that_no_node_trusts_is_told_so_without_waiting)
+Test(client, an_untrusted_client_fails_immediately)
 {
     struct fake_cluster *cluster = fake_cluster_new(), *other = fake_cluster_new();
     fake_node_start(cluster, 0);
@@ -504,7 +504,7 @@ Test(client, a_thousand_calls_at_once_all_end_once)
     fake_cluster_free(cluster);
 }
 
-Test(client, more_open_calls_than_allowed_are_refused_at_once)
+Test(client, more_open_calls_than_allowed_are_refused_immediately)
 {
     struct fake_cluster *cluster = fake_cluster_new();
     struct fake_node *node = fake_node_start(cluster, 0);
@@ -592,7 +592,7 @@ Test(client, a_blocking_call_from_a_callback_is_refused)
     fake_cluster_free(cluster);
 }
 
-Test(client, bad_options_are_refused_with_what_to_do)
+Test(client, invalid_options_are_rejected_with_the_next_step)
 {
     struct fake_cluster *cluster = fake_cluster_new();
     struct tls_files files = fixture_files(cluster->pki, "dev1");
@@ -725,7 +725,7 @@ Test(client, an_encoded_grant_decodes_to_the_same_and_so_does_its_copy)
     buf_free(&second);
 }
 
-Test(client, a_zero_that_was_told_stays_told)
+Test(client, an_explicit_zero_stays_present)
 {
     static const struct {
         struct lapse_event event;

@@ -173,7 +173,7 @@ Test(watch, begins_now_and_sees_each_event_once)
     expect_eq(f.seen.end, LAPSE_CANCELLED);
 }
 
-Test(watch, resumes_behind_a_given_point)
+Test(watch, resumes_after_a_given_revision)
 {
     struct fixture f;
     setup(&f, 1);
@@ -262,7 +262,7 @@ Test(watch, leaves_a_node_that_changes_the_epoch_without_a_resync)
     teardown(&f);
 }
 
-Test(watch, begins_with_a_snapshot_when_asked)
+Test(watch, begins_with_a_snapshot_on_request)
 {
     struct fixture f;
     setup(&f, 1);
@@ -277,7 +277,7 @@ Test(watch, begins_with_a_snapshot_when_asked)
     teardown(&f);
 }
 
-Test(watch, a_snapshot_that_breaks_off_is_announced_and_begun_anew)
+Test(watch, an_interrupted_snapshot_is_announced_and_restarted)
 {
     struct fixture f;
     setup(&f, 1);
@@ -290,7 +290,7 @@ Test(watch, a_snapshot_that_breaks_off_is_announced_and_begun_anew)
     teardown(&f);
 }
 
-Test(watch, a_point_that_the_cluster_no_longer_has_leads_to_a_resync)
+Test(watch, a_compacted_revision_causes_a_resync)
 {
     struct fixture f;
     setup(&f, 1);
@@ -363,7 +363,7 @@ Test(watch, may_be_stopped_after_its_client_was_freed)
     teardown(&f);
 }
 
-Test(watch, options_that_cannot_be_are_refused)
+Test(watch, invalid_options_are_rejected)
 {
     struct fixture f;
     struct lapse_watch_options bad[] = {

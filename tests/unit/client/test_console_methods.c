@@ -56,7 +56,7 @@ Test(console_methods, a_change_gets_a_request_id_and_keeps_one_that_it_has)
     json_decref(given.told);
 }
 
-Test(console_methods, a_change_that_is_followed_has_its_request_id_further_in)
+Test(console_methods, a_streamed_change_has_a_nested_request_id)
 {
     struct read read = read_arguments("/lapse.v1.Grants/RevokeAndFollow", "{\"revoke\": {\"grant_id\": \"G\"}}");
     const json_t *revoke = json_object_get(read.told, "revoke");
@@ -68,7 +68,7 @@ Test(console_methods, a_change_that_is_followed_has_its_request_id_further_in)
     json_decref(read.told);
 }
 
-Test(console_methods, what_only_reads_is_passed_on_as_it_is)
+Test(console_methods, read_only_calls_are_forwarded_unchanged)
 {
     struct read read = read_arguments("/lapse.v1.Grants/List", "");
     expect(lapse_is_ok(read.result), "%s", read.error.message);
@@ -77,7 +77,7 @@ Test(console_methods, what_only_reads_is_passed_on_as_it_is)
     json_decref(read.told);
 }
 
-Test(console_methods, wrong_arguments_are_refused_and_not_mended)
+Test(console_methods, invalid_arguments_are_rejected_and_not_corrected)
 {
     const char *const wrong[][2] = {{"{", "invalid JSON"},
                                     {"[]", "object"},
@@ -91,7 +91,7 @@ Test(console_methods, wrong_arguments_are_refused_and_not_mended)
     }
 }
 
-Test(console_methods, there_are_no_others)
+Test(console_methods, no_other_methods_exist)
 {
     struct methods methods = STAILQ_HEAD_INITIALIZER(methods);
     expect_null(methods_find(&methods, "/lapse.v1.Grants/Nothing"));

@@ -89,7 +89,7 @@ Test(evidence, receipts_without_the_event_enforced_need_the_outcome_from_a_node)
 
 /* One command ends a limited number of descendants. The others are ended later, possibly after the barrier has
  * completed. */
-Test(evidence, what_ended_later_than_the_grant_above_has_that_ones_barrier)
+Test(evidence, a_descendant_that_ended_later_has_the_barrier_of_its_ancestor)
 {
     struct evidence *evidence = evidence_new("g1", false);
     json_t *request = grant_event("EVENT_REQUESTED", ""), *above = named_end("done", 13, 1),
@@ -106,7 +106,7 @@ Test(evidence, what_ended_later_than_the_grant_above_has_that_ones_barrier)
     evidence_free(evidence);
 }
 
-Test(evidence, nobody_had_to_confirm_is_something_else_than_not_known)
+Test(evidence, no_required_confirmations_differs_from_unknown)
 {
     struct evidence *evidence = evidence_new("g1", false);
     tell(evidence, 10, grant_event("EVENT_REQUESTED", ""));
@@ -119,7 +119,7 @@ Test(evidence, nobody_had_to_confirm_is_something_else_than_not_known)
     evidence_free(evidence);
 }
 
-Test(evidence, of_two_sweeps_at_work_the_one_that_is_named_must_be_confirmed)
+Test(evidence, of_two_concurrent_bulk_revocations_the_named_one_must_be_confirmed)
 {
     struct evidence *evidence = evidence_new("g1", false);
     tell(evidence, 10, grant_event("EVENT_REQUESTED", ""));
@@ -200,7 +200,7 @@ Test(evidence, a_repeated_start_does_not_reopen_a_session)
     evidence_free(evidence);
 }
 
-Test(evidence, statements_that_are_not_all_written_down_are_missing)
+Test(evidence, incompletely_logged_statements_are_reported_as_missing)
 {
     static const char form[] = "{s:s, s:{s:s, s:s, s:s, s:s, s:I, s:I}}";
     const char *const records[] = {"backend=7 session=1 statements=3 sha256=0",
@@ -220,7 +220,7 @@ Test(evidence, statements_that_are_not_all_written_down_are_missing)
 }
 
 /* Points choose their own session IDs. */
-Test(evidence, a_point_can_not_end_the_session_of_another)
+Test(evidence, a_point_cannot_end_the_session_of_another)
 {
     struct evidence *evidence = evidence_new("g1", true);
     tell(evidence, 10, grant_event("EVENT_REQUESTED", ""));
@@ -241,7 +241,7 @@ Test(evidence, a_point_can_not_end_the_session_of_another)
     evidence_free(evidence);
 }
 
-Test(evidence, of_more_records_than_it_shows_it_says_so)
+Test(evidence, reports_when_records_are_omitted)
 {
     struct evidence *evidence = evidence_new("g1", true);
     tell(evidence, 1, grant_event("EVENT_REQUESTED", ""));
@@ -256,7 +256,7 @@ Test(evidence, of_more_records_than_it_shows_it_says_so)
 }
 
 /* snprintf truncates at a byte, but JSON requires complete characters. */
-Test(evidence, a_name_that_is_cut_in_a_character_loses_no_step)
+Test(evidence, a_name_truncated_inside_a_character_loses_no_step)
 {
     char long_name[1200] = "x";
     for (size_t at = 1; at + 2 < sizeof long_name; at += 2)

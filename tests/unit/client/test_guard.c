@@ -6,7 +6,7 @@
 
 /* ---- Startup */
 
-Test(guard, denies_everything_until_its_cache_is_complete_and_promised)
+Test(guard, denies_everything_until_it_has_a_complete_cache_and_a_lease)
 {
     struct fixture f;
     prepare(&f);
@@ -25,7 +25,7 @@ Test(guard, denies_everything_until_its_cache_is_complete_and_promised)
     end(&f);
 }
 
-Test(guard, decides_as_the_nodes_do_and_says_how_long_it_holds)
+Test(guard, decides_like_the_nodes_and_reports_the_validity_period)
 {
     struct fixture f;
     begin(&f);
@@ -50,7 +50,7 @@ Test(guard, decides_as_the_nodes_do_and_says_how_long_it_holds)
     end(&f);
 }
 
-Test(guard, registers_with_its_terms_and_says_goodbye)
+Test(guard, registers_with_its_parameters_and_sends_a_goodbye)
 {
     struct fixture f;
     prepare(&f);
@@ -66,7 +66,7 @@ Test(guard, registers_with_its_terms_and_says_goodbye)
     fake_edge_free(f.edge);
 }
 
-Test(guard, grants_that_are_there_at_the_start_are_told_and_those_that_went_unseen_too)
+Test(guard, reports_initial_grants_and_grants_that_ended_unobserved)
 {
     struct fixture f;
     prepare(&f);
@@ -86,7 +86,7 @@ Test(guard, grants_that_are_there_at_the_start_are_told_and_those_that_went_unse
     end(&f);
 }
 
-Test(guard, refuses_options_that_no_cluster_would_take)
+Test(guard, rejects_options_that_no_cluster_accepts)
 {
     struct fixture f;
     struct lapse_error error;
@@ -136,7 +136,7 @@ Test(guard, marks_are_confirmed_too)
     end(&f);
 }
 
-Test(guard, a_mark_in_a_pong_is_confirmed_by_the_next_ping_and_an_event_at_once)
+Test(guard, a_mark_in_a_pong_is_confirmed_by_the_next_ping_and_an_event_immediately)
 {
     struct fixture f;
     begin(&f);
@@ -151,7 +151,7 @@ Test(guard, a_mark_in_a_pong_is_confirmed_by_the_next_ping_and_an_event_at_once)
     end(&f);
 }
 
-Test(guard, what_is_below_an_ended_grant_is_denied_with_it)
+Test(guard, descendants_of_an_ended_grant_are_denied)
 {
     struct fixture f;
     begin(&f);
@@ -193,7 +193,7 @@ Test(guard, G3_a_deadline_needs_no_network)
     fake_edge_free(f.edge);
 }
 
-Test(guard, G3_where_clocks_may_stand_still_deadlines_come_early)
+Test(guard, G3_deadlines_come_early_where_clocks_may_pause)
 {
     struct fixture f;
     prepare(&f);
@@ -208,7 +208,7 @@ Test(guard, G3_where_clocks_may_stand_still_deadlines_come_early)
     end(&f);
 }
 
-Test(guard, one_whose_machine_s_clock_is_slow_knows_that_new_certificates_have_begun)
+Test(guard, accepts_new_certificates_although_the_local_clock_is_slow)
 {
     struct fixture f;
     prepare(&f);
@@ -232,7 +232,7 @@ Test(guard, without_cluster_time_nothing_with_a_deadline_is_permitted)
 
 /* ---- Connections */
 
-Test(guard, goes_on_deciding_while_its_promise_lasts_and_resumes_where_it_was)
+Test(guard, decides_while_its_lease_lasts_and_resumes_at_its_position)
 {
     struct fixture f;
     begin(&f);
@@ -256,7 +256,7 @@ Test(guard, goes_on_deciding_while_its_promise_lasts_and_resumes_where_it_was)
     end(&f);
 }
 
-Test(guard, sees_on_the_next_stream_what_ended_meanwhile)
+Test(guard, receives_missed_revocations_on_the_next_stream)
 {
     struct fixture f;
     begin(&f);
@@ -271,7 +271,7 @@ Test(guard, sees_on_the_next_stream_what_ended_meanwhile)
     end(&f);
 }
 
-Test(guard, a_snapshot_takes_the_place_of_the_cache_at_once)
+Test(guard, a_snapshot_replaces_the_cache_atomically)
 {
     struct fixture f;
     begin(&f);
@@ -313,7 +313,7 @@ Test(guard, another_epoch_begins_with_a_snapshot)
     end(&f);
 }
 
-Test(guard, leaves_a_node_that_makes_no_promises)
+Test(guard, leaves_a_node_that_does_not_renew_the_lease)
 {
     struct fixture f;
     prepare(&f);
@@ -348,7 +348,7 @@ static void begin_in_a_crowd(struct fixture *f, uint32_t reconnect_window_ms)
     ready(f);
 }
 
-Test(guard, waits_for_its_turn_when_its_node_has_failed_and_decides_meanwhile)
+Test(guard, delays_its_reconnect_after_a_node_failure_and_keeps_deciding)
 {
     struct fixture f;
     begin_in_a_crowd(&f, 400);
@@ -360,7 +360,7 @@ Test(guard, waits_for_its_turn_when_its_node_has_failed_and_decides_meanwhile)
     end(&f);
 }
 
-Test(guard, makes_no_handshake_before_its_turn_unless_it_is_told_to_reload)
+Test(guard, delays_its_handshake_unless_a_reload_is_requested)
 {
     struct fixture f;
     begin_in_a_crowd(&f, 40000);
@@ -376,7 +376,7 @@ Test(guard, makes_no_handshake_before_its_turn_unless_it_is_told_to_reload)
     end(&f);
 }
 
-Test(guard, asks_seldom_again_after_a_pong_without_a_promise_while_it_has_time)
+Test(guard, pings_slowly_after_a_pong_without_a_renewal_while_its_lease_lasts)
 {
     struct fixture f;
     prepare(&f);
@@ -391,7 +391,7 @@ Test(guard, asks_seldom_again_after_a_pong_without_a_promise_while_it_has_time)
     end(&f);
 }
 
-Test(guard, does_not_leave_its_node_for_having_been_late_itself)
+Test(guard, does_not_leave_its_node_because_of_its_own_delay)
 {
     struct fixture f;
     begin(&f);
@@ -403,7 +403,7 @@ Test(guard, does_not_leave_its_node_for_having_been_late_itself)
     end(&f);
 }
 
-Test(guard, gives_a_crowded_node_more_time_after_an_event_and_leaves_it_then)
+Test(guard, gives_an_overloaded_node_more_time_after_an_event_and_then_leaves)
 {
     struct fixture f;
     prepare(&f);
@@ -446,7 +446,7 @@ Test(guard, a_suspended_machine_wakes_up_denying)
 
 /* ---- The cluster's decisions about the instance */
 
-Test(guard, an_instance_that_was_waited_out_begins_anew_with_nothing)
+Test(guard, an_instance_whose_lease_expired_restarts_with_an_empty_cache)
 {
     struct fixture f;
     begin(&f);
@@ -465,7 +465,7 @@ Test(guard, an_instance_that_was_waited_out_begins_anew_with_nothing)
     end(&f);
 }
 
-Test(guard, a_fenced_one_denies_for_good)
+Test(guard, a_fenced_guard_denies_permanently)
 {
     struct fixture f;
     begin(&f);
@@ -480,7 +480,7 @@ Test(guard, a_fenced_one_denies_for_good)
     end(&f);
 }
 
-Test(guard, what_waiting_will_not_mend_is_named)
+Test(guard, permanent_errors_are_reported)
 {
     struct fixture f;
     prepare(&f);
@@ -508,7 +508,7 @@ Test(guard, a_node_of_a_preview_release_is_reported_with_the_migration)
     end(&f);
 }
 
-Test(guard, a_history_that_the_cluster_lost_is_begun_anew)
+Test(guard, restarts_when_the_cluster_has_lost_its_history)
 {
     struct fixture f;
     begin(&f);
@@ -534,7 +534,7 @@ static void expect_left(struct fixture *f)
     expect_not(ask(f, "write").permit);
 }
 
-Test(guard, an_event_of_the_past_ends_the_stream)
+Test(guard, an_outdated_event_ends_the_stream)
 {
     struct fixture f;
     begin(&f);
@@ -547,7 +547,7 @@ Test(guard, an_event_of_the_past_ends_the_stream)
     end(&f);
 }
 
-Test(guard, a_mark_of_the_past_ends_the_stream)
+Test(guard, an_outdated_mark_ends_the_stream)
 {
     struct fixture f;
     begin(&f);
@@ -567,7 +567,7 @@ Test(guard, an_event_of_another_epoch_ends_the_stream)
     end(&f);
 }
 
-Test(guard, a_snapshot_of_the_past_is_not_taken)
+Test(guard, an_outdated_snapshot_is_rejected)
 {
     struct fixture f;
     begin(&f);
@@ -577,7 +577,7 @@ Test(guard, a_snapshot_of_the_past_is_not_taken)
     end(&f);
 }
 
-Test(guard, bytes_that_are_no_message_end_the_stream)
+Test(guard, a_malformed_message_ends_the_stream)
 {
     struct fixture f;
     begin(&f);
@@ -586,7 +586,7 @@ Test(guard, bytes_that_are_no_message_end_the_stream)
     end(&f);
 }
 
-Test(guard, a_grant_that_can_not_be_empties_the_cache)
+Test(guard, an_invalid_grant_empties_the_cache)
 {
     struct fixture f;
     char subject[600];
@@ -611,7 +611,7 @@ static void write_file(const char *path, const char *text)
     expect_eq(fclose(file), 0);
 }
 
-Test(guard, goes_over_to_a_renewed_certificate_and_decides_meanwhile)
+Test(guard, switches_to_a_renewed_certificate_and_keeps_deciding)
 {
     struct fixture f;
     struct lapse_error error = {0};
@@ -631,7 +631,7 @@ Test(guard, goes_over_to_a_renewed_certificate_and_decides_meanwhile)
     end(&f);
 }
 
-Test(guard, keeps_the_certificate_that_it_has_when_the_renewed_one_is_none)
+Test(guard, keeps_its_certificate_when_the_renewed_one_is_invalid)
 {
     struct fixture f;
     struct lapse_error error = {0};

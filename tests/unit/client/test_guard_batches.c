@@ -6,7 +6,7 @@ static void use(struct fixture *f)
     WAIT_UNTIL(permits(f));
 }
 
-Test(guard_batches, one_that_is_not_answered_holds_up_no_confirmation_and_comes_again_unchanged)
+Test(guard_batches, an_unanswered_batch_blocks_no_confirmation_and_is_resent_unchanged)
 {
     struct fixture f;
     const struct fake_messages *said;
@@ -58,7 +58,7 @@ Test(guard_batches, a_use_that_the_application_records_is_reported)
     end(&f);
 }
 
-Test(guard_batches, a_question_is_no_use_a_session_that_moves_is_one_and_the_last_batch_comes_before_the_goodbye)
+Test(guard_batches, a_moved_session_is_a_use_but_a_query_is_not_and_the_last_batch_precedes_the_goodbye)
 {
     const struct lapse_guard_query query = {
         .subject = "user:dev1@example.com", .resource = "db/prod/orders", .action = "read", .dry_run = true};

@@ -155,7 +155,7 @@ static void compare(const struct guard_cache *cache, const struct model *model, 
               (const char *)query.resource.data, (long long)now_ms);
 }
 
-Test(guard_cache, says_what_grant_allows_says_of_all_grants)
+Test(guard_cache, agrees_with_grant_allows_for_all_grants)
 {
     static struct model model;
     uint64_t random = 88172645463325252ULL;
@@ -178,7 +178,7 @@ Test(guard_cache, says_what_grant_allows_says_of_all_grants)
 
 /* ---- Paths */
 
-Test(guard_cache, a_path_can_not_climb_out_of_a_subtree)
+Test(guard_cache, a_path_cannot_climb_out_of_a_subtree)
 {
     struct guard_cache *cache = guard_cache_new(NULL, 10);
     struct lapse_grant grant = make(1, LAPSE_STATE_ACTIVE);
@@ -231,7 +231,7 @@ static struct lapse_grant child(uint32_t number, uint32_t parent, char text[GRAN
     return grant;
 }
 
-Test(guard_cache, a_family_is_in_sight_when_its_head_is_and_goes_with_it)
+Test(guard_cache, descendants_are_visible_only_while_their_root_is)
 {
     struct guard_cache *cache = guard_cache_new(NULL, 10);
     char parents[3][GRANT_ID_TEXT_SIZE];
@@ -252,7 +252,7 @@ Test(guard_cache, a_family_is_in_sight_when_its_head_is_and_goes_with_it)
     guard_cache_free(cache);
 }
 
-Test(guard_cache, a_circle_of_parents_is_never_in_sight)
+Test(guard_cache, a_cycle_of_parents_is_never_visible)
 {
     struct guard_cache *cache = guard_cache_new(NULL, 10);
     char parents[3][GRANT_ID_TEXT_SIZE];
@@ -284,7 +284,7 @@ Test(guard_cache, uses_that_were_spent_outlive_a_change_of_their_grant)
     guard_cache_free(cache);
 }
 
-Test(guard_cache, what_can_not_be_a_grant_changes_nothing)
+Test(guard_cache, an_invalid_grant_changes_nothing)
 {
     struct guard_cache *cache = guard_cache_new(NULL, 10);
     struct lapse_grant grant = make(1, LAPSE_STATE_ACTIVE), bad;
@@ -352,7 +352,7 @@ Test(guard_cache, a_token_finds_its_grant_and_no_other)
     guard_cache_free(cache);
 }
 
-Test(guard_cache, a_token_comes_with_a_change_of_its_grant_and_goes_with_its_family)
+Test(guard_cache, a_token_is_added_by_a_grant_update_and_removed_with_its_ancestors)
 {
     struct guard_cache *cache = guard_cache_new(NULL, 5000);
     char parent[GRANT_ID_TEXT_SIZE];

@@ -186,7 +186,7 @@ Test(guard_exposures, G5_a_failed_session_does_not_confirm_for_one_that_is_still
     end(&f);
 }
 
-Test(guard_exposures, G5_a_report_is_repeated_after_an_error_and_on_the_next_stream)
+Test(guard_exposures, G5_a_report_is_retried_after_an_error_and_on_the_next_stream)
 {
     struct fixture f;
     begin_point(&f, 60000);

@@ -28,7 +28,7 @@ static int check_in_child(struct fixture *f)
     return strcmp(decision.verdict, "FAILED") == 0 ? DENIED : BAD_VERDICT;
 }
 
-Test(guard_fork, a_child_permits_nothing_by_the_promise_that_it_inherited)
+Test(guard_fork, a_child_permits_nothing_under_the_inherited_lease)
 {
     struct fixture f;
     begin(&f);
@@ -163,7 +163,7 @@ static void *read_for_good(void *arg)
 }
 
 /* At the fork, the parent's threads are inside a check and the reaper is inside a grace period. */
-Test(guard_fork, a_child_of_a_busy_process_is_denied_at_once)
+Test(guard_fork, a_child_of_a_busy_process_is_denied_immediately)
 {
     struct fixture f;
     pthread_t reader;

@@ -40,7 +40,7 @@ Test(guard_history, g5_a_revoked_grant_does_not_come_back_with_an_earlier_state)
     end(&f);
 }
 
-Test(guard_history, g5_a_restore_that_nobody_signed_closes_it_until_somebody_has)
+Test(guard_history, g5_an_unsigned_restore_makes_the_guard_deny_until_it_is_signed)
 {
     struct fixture f;
     begin(&f);
@@ -66,7 +66,7 @@ Test(guard_history, g5_another_clusters_recovery_key_signs_nothing)
     end(&f);
 }
 
-Test(guard_history, the_next_process_knows_what_this_one_has_seen)
+Test(guard_history, the_next_process_knows_the_history_of_this_one)
 {
     struct fixture f;
     begin(&f);

@@ -51,7 +51,7 @@ static bool any_denies(const struct lapse_lock *from, size_t n, const struct gra
     return denied;
 }
 
-Test(guard_locks, say_what_lock_denies_says_of_each_of_them)
+Test(guard_locks, agree_with_lock_denies_for_every_lock)
 {
     uint64_t random = 88172645463325252;
     uint32_t n_denied = 0;
@@ -84,7 +84,7 @@ Test(guard_locks, say_what_lock_denies_says_of_each_of_them)
     expect_gt(n_denied, 3000);
 }
 
-Test(guard_locks, what_is_older_than_what_is_known_changes_nothing)
+Test(guard_locks, an_outdated_lock_changes_nothing)
 {
     struct guard_locks *locks = guard_locks_new();
     const struct grant_query query = {.subject = slice_str("user:dev1")};
@@ -102,7 +102,7 @@ Test(guard_locks, what_is_older_than_what_is_known_changes_nothing)
     guard_locks_free(locks);
 }
 
-Test(guard_locks, what_is_none_is_refused_and_what_is_not_for_guards_is_left_out)
+Test(guard_locks, invalid_locks_are_rejected_and_irrelevant_ones_are_skipped)
 {
     struct guard_locks *locks = guard_locks_new();
     char longer[LIMIT_OBJECT_NAME + 2];
@@ -211,7 +211,7 @@ Test(guard_locks, a_locked_resource_is_denied_to_everybody_and_others_are_not)
     end(&f);
 }
 
-Test(guard_locks, come_with_a_snapshot_and_go_with_the_next_one)
+Test(guard_locks, are_replaced_by_each_snapshot)
 {
     struct fixture f;
     prepare(&f);
@@ -226,7 +226,7 @@ Test(guard_locks, come_with_a_snapshot_and_go_with_the_next_one)
     end(&f);
 }
 
-Test(guard_locks, G5_a_sessions_end_is_waited_for_before_a_lock_is_confirmed)
+Test(guard_locks, G5_a_lock_is_confirmed_only_after_its_sessions_have_ended)
 {
     struct fixture f;
     struct lapse_guard_decision decision;
@@ -285,7 +285,7 @@ Test(guard_locks, a_session_that_outlives_its_lock_stays_reported_when_its_grant
     end(&f);
 }
 
-Test(guard_locks, one_that_can_not_be_makes_the_guard_deny_until_a_snapshot_has_come)
+Test(guard_locks, an_invalid_lock_makes_the_guard_deny_until_the_next_snapshot)
 {
     struct fixture f;
     begin(&f);
@@ -313,7 +313,7 @@ static void *crowd_main(void *arg)
     return NULL;
 }
 
-Test(guard_locks, come_and_go_under_many_readers)
+Test(guard_locks, can_be_added_and_removed_under_concurrent_readers)
 {
     struct fixture f;
     pthread_t threads[4];
@@ -338,7 +338,7 @@ Test(guard_locks, come_and_go_under_many_readers)
 
 /* ---- Heads of the audit log */
 
-Test(guard_heads, the_newest_is_kept_and_brought_along)
+Test(guard_heads, the_newest_head_is_saved_and_sent_at_registration)
 {
     struct fixture f;
     begin(&f);
@@ -356,7 +356,7 @@ Test(guard_heads, the_newest_is_kept_and_brought_along)
     end(&f);
 }
 
-Test(guard_heads, what_an_earlier_process_kept_is_brought_along)
+Test(guard_heads, a_head_saved_by_an_earlier_process_is_sent_at_registration)
 {
     struct fixture f;
     struct buf head;
@@ -376,7 +376,7 @@ Test(guard_heads, what_an_earlier_process_kept_is_brought_along)
     end(&f);
 }
 
-Test(guard_heads, a_cluster_that_has_lost_what_it_signed_is_believed_nothing_until_it_has_it)
+Test(guard_heads, a_cluster_that_lost_a_signed_head_is_not_trusted_until_it_has_it_again)
 {
     struct fixture f;
     begin(&f);
@@ -396,7 +396,7 @@ Test(guard_heads, a_cluster_that_has_lost_what_it_signed_is_believed_nothing_unt
     end(&f);
 }
 
-Test(guard_heads, what_is_none_is_refused)
+Test(guard_heads, an_invalid_head_is_rejected)
 {
     static const uint8_t garbage[] = {0xff, 0xff, 0xff};
     struct fixture f;

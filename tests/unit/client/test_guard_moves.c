@@ -44,7 +44,7 @@ static void finish(struct fixture *f, struct lapse_guard_session *session)
     end(f);
 }
 
-Test(guard_moves, at_its_deadline_a_session_goes_on_under_another_grant_and_the_record_says_so)
+Test(guard_moves, at_its_deadline_a_session_moves_to_another_grant_and_the_move_is_recorded)
 {
     struct fixture f;
     struct lapse_guard_session *session = begin_soon_over(&f, 0);
@@ -63,7 +63,7 @@ Test(guard_moves, at_its_deadline_a_session_goes_on_under_another_grant_and_the_
     finish(&f, session);
 }
 
-Test(guard_moves, a_completed_grant_lets_its_sessions_go_on_under_another)
+Test(guard_moves, sessions_of_a_completed_grant_move_to_another_grant)
 {
     struct fixture f;
     struct lapse_guard_session *session = begin_soon_over(&f, 0);
@@ -76,7 +76,7 @@ Test(guard_moves, a_completed_grant_lets_its_sessions_go_on_under_another)
     finish(&f, session);
 }
 
-Test(guard_moves, G5_a_revocation_ends_sessions_whatever_other_grants_there_are)
+Test(guard_moves, G5_a_revocation_terminates_sessions_despite_other_grants)
 {
     struct fixture f;
     struct lapse_guard_session *session = begin_soon_over(&f, 0);
@@ -87,7 +87,7 @@ Test(guard_moves, G5_a_revocation_ends_sessions_whatever_other_grants_there_are)
     finish(&f, session);
 }
 
-Test(guard_moves, a_session_does_not_go_on_under_a_grant_that_counts_its_uses_or_allows_something_else)
+Test(guard_moves, a_session_does_not_move_to_a_counted_or_different_grant)
 {
     struct fixture f;
     struct lapse_guard_decision decision;
@@ -107,7 +107,7 @@ Test(guard_moves, a_session_does_not_go_on_under_a_grant_that_counts_its_uses_or
     finish(&f, session);
 }
 
-Test(guard_moves, a_session_that_shall_stay_under_its_grant_ends_with_it)
+Test(guard_moves, a_pinned_session_ends_with_its_grant)
 {
     struct fixture f;
     struct lapse_guard_decision decision;
@@ -160,7 +160,7 @@ Test(guard_moves, G5_a_late_revocation_reaches_a_session_that_has_moved_twice)
     finish(&f, session);
 }
 
-Test(guard_moves, G5_a_session_ends_when_nobody_can_tell_any_more_how_its_first_grant_ended)
+Test(guard_moves, G5_a_session_ends_when_the_outcome_of_its_first_grant_is_unknown)
 {
     struct fixture f;
     struct lapse_guard_session *session = begin_soon_over(&f, 0);
@@ -193,7 +193,7 @@ static struct lapse_guard_session *begin_with_minutes_left(struct fixture *f, in
     return begin_session(f, "db/prod/orders", "write", &decision);
 }
 
-Test(guard_moves, who_is_inside_is_warned_five_minutes_before_the_end)
+Test(guard_moves, the_user_is_warned_five_minutes_before_expiry)
 {
     struct fixture f;
     struct lapse_guard_session *session = begin_with_minutes_left(&f, 5 * 60000 + SOON_MS);
@@ -202,7 +202,7 @@ Test(guard_moves, who_is_inside_is_warned_five_minutes_before_the_end)
     finish(&f, session);
 }
 
-Test(guard_moves, nobody_is_warned_whom_another_grant_carries_on)
+Test(guard_moves, no_warning_is_sent_if_another_grant_continues_the_session)
 {
     struct fixture f;
     struct lapse_guard_session *session = begin_with_minutes_left(&f, 60000 + SOON_MS), *warned;

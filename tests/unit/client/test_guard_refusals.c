@@ -20,7 +20,7 @@ static bool take(struct guard_refusals *refusals, struct guard_refusal *refusal)
     return false;
 }
 
-Test(guard_refusals, one_row_for_a_flood_and_it_is_told_once)
+Test(guard_refusals, a_flood_is_one_row_and_is_reported_once)
 {
     struct guard_refusals *refusals = guard_refusals_new();
     struct guard_refusal refusal;
@@ -37,7 +37,7 @@ Test(guard_refusals, one_row_for_a_flood_and_it_is_told_once)
     guard_refusals_free(refusals);
 }
 
-Test(guard_refusals, G8_one_subject_pushes_out_nobody_else)
+Test(guard_refusals, G8_one_subject_evicts_no_other)
 {
     struct guard_refusals *refusals = guard_refusals_new();
     struct guard_refusal refusal;

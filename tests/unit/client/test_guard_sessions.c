@@ -41,7 +41,7 @@ Test(guard_sessions, a_session_is_reported_and_holds_back_the_confirmation)
     end(&f);
 }
 
-Test(guard_sessions, sessions_below_an_ended_grant_end_too)
+Test(guard_sessions, sessions_of_descendants_of_an_ended_grant_end_too)
 {
     struct fixture f;
     begin(&f);
@@ -72,7 +72,7 @@ Test(guard_sessions, sessions_end_at_the_deadline_without_a_network)
     fake_edge_free(f.edge);
 }
 
-Test(guard_sessions, a_session_that_a_snapshot_does_not_know_is_ended_before_anything_above_it_is_confirmed)
+Test(guard_sessions, a_session_missing_from_a_snapshot_ends_before_later_revisions_are_confirmed)
 {
     struct fixture f;
     begin(&f);
@@ -88,7 +88,7 @@ Test(guard_sessions, a_session_that_a_snapshot_does_not_know_is_ended_before_any
     end(&f);
 }
 
-Test(guard_sessions, an_end_without_a_network_is_told_later_with_its_time)
+Test(guard_sessions, an_offline_session_end_is_reported_later_with_its_time)
 {
     struct fixture f;
     begin(&f);
@@ -105,7 +105,7 @@ Test(guard_sessions, an_end_without_a_network_is_told_later_with_its_time)
     end(&f);
 }
 
-Test(guard_sessions, a_session_begins_only_under_a_grant_that_allows_its_question_or_under_the_named_one)
+Test(guard_sessions, a_session_starts_only_under_a_grant_that_allows_it_or_under_the_named_one)
 {
     struct fixture f;
     struct lapse_guard_decision decision;
@@ -133,7 +133,7 @@ Test(guard_sessions, a_session_begins_only_under_a_grant_that_allows_its_questio
     end(&f);
 }
 
-Test(guard_sessions, the_cluster_is_not_told_of_unrecorded_sessions_but_waits_for_them)
+Test(guard_sessions, unrecorded_sessions_are_not_reported_but_delay_the_confirmation)
 {
     struct fixture f;
     struct lapse_guard_decision decision;
@@ -157,7 +157,7 @@ Test(guard_sessions, the_cluster_is_not_told_of_unrecorded_sessions_but_waits_fo
     end(&f);
 }
 
-Test(guard_sessions, what_the_application_says_at_the_end_goes_into_the_record)
+Test(guard_sessions, the_end_reason_of_the_application_is_recorded)
 {
     struct fixture f;
     char longer[600];
@@ -173,7 +173,7 @@ Test(guard_sessions, what_the_application_says_at_the_end_goes_into_the_record)
     end(&f);
 }
 
-Test(guard_sessions, a_call_that_began_and_ended_without_a_network_is_told_whole)
+Test(guard_sessions, an_offline_call_is_reported_with_its_start_and_end)
 {
     struct fixture f;
     begin(&f);
@@ -188,7 +188,7 @@ Test(guard_sessions, a_call_that_began_and_ended_without_a_network_is_told_whole
     end(&f);
 }
 
-Test(guard_sessions, a_point_says_what_it_ends_and_how_long_that_takes)
+Test(guard_sessions, a_point_declares_what_it_terminates_and_how_long_that_takes)
 {
     struct fixture f;
     struct lapse_error error;
@@ -205,7 +205,7 @@ Test(guard_sessions, a_point_says_what_it_ends_and_how_long_that_takes)
     end(&f);
 }
 
-Test(guard_sessions, a_point_says_where_programs_reach_what_it_guards)
+Test(guard_sessions, a_point_declares_the_address_of_its_resources)
 {
     struct fixture f;
     struct lapse_error error;
@@ -262,7 +262,7 @@ Test(guard_sessions, G3_nothing_passes_at_the_deadline_or_after_a_revocation)
     end(&f);
 }
 
-Test(guard_sessions, stale_sessions_are_ended_if_asked_for)
+Test(guard_sessions, stale_sessions_are_terminated_if_configured)
 {
     struct fixture f;
     prepare(&f);
@@ -406,7 +406,7 @@ Test(guard_sessions, a_share_of_uses_costs_one_round_trip)
     end(&f);
 }
 
-Test(guard_sessions, a_use_is_repeated_until_its_outcome_is_known)
+Test(guard_sessions, a_use_is_retried_until_its_outcome_is_known)
 {
     struct fixture f;
     struct lapse_guard_decision decision;
@@ -454,7 +454,7 @@ Test(guard_sessions, confirms_nothing_to_a_node_with_another_history)
 
 /* ---- Limits and concurrency */
 
-Test(guard_sessions, grants_beyond_its_bound_are_denied_and_it_says_so)
+Test(guard_sessions, grants_beyond_its_limit_are_denied_and_reported)
 {
     struct fixture f;
     prepare(&f);
@@ -515,7 +515,7 @@ Test(guard_sessions, G5_no_check_that_begins_after_the_confirmation_permits)
     end(&f);
 }
 
-Test(guard_sessions, checks_and_sessions_of_many_threads_go_on_while_snapshots_come)
+Test(guard_sessions, concurrent_checks_and_sessions_continue_during_snapshots)
 {
     struct fixture f;
     pthread_t threads[3];

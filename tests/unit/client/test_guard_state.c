@@ -33,7 +33,7 @@ static struct guard_state deciding_from(int64_t sent_us, uint32_t ttl_ms)
     return state;
 }
 
-Test(guard_state, nothing_is_decided_before_a_snapshot_and_a_promise)
+Test(guard_state, nothing_is_decided_before_a_snapshot_and_a_lease)
 {
     struct guard_state state = fresh();
     expect_eq(guard_state_phase(&state, SECOND), GUARD_STARTING);
@@ -46,7 +46,7 @@ Test(guard_state, nothing_is_decided_before_a_snapshot_and_a_promise)
     expect_eq(guard_state_phase(&state, SECOND), GUARD_STARTING, "a snapshot alone");
 }
 
-Test(guard_state, g6_a_promise_counts_from_the_sending_of_the_ping_however_late_the_pong_is)
+Test(guard_state, g6_a_lease_counts_from_the_ping_however_late_the_pong_is)
 {
     struct guard_state state = deciding_from(10 * SECOND, 3000);
     expect_eq(guard_state_phase(&state, 13 * SECOND - 1), GUARD_DECIDING);
@@ -55,7 +55,7 @@ Test(guard_state, g6_a_promise_counts_from_the_sending_of_the_ping_however_late_
     expect_eq(guard_state_valid_for_ms(&state, 13 * SECOND), 0);
 }
 
-Test(guard_state, g6_a_promise_brings_a_stale_point_back)
+Test(guard_state, g6_a_renewal_reactivates_a_stale_point)
 {
     struct guard_state state = deciding_from(10 * SECOND, 3000);
     guard_state_pong(&state, guard_state_ping(&state, 20 * SECOND), 1000, 0);
@@ -63,7 +63,7 @@ Test(guard_state, g6_a_promise_brings_a_stale_point_back)
     expect_eq(guard_state_phase(&state, 21 * SECOND), GUARD_STALE);
 }
 
-Test(guard_state, a_pong_without_a_promise_leaves_the_earlier_promise_as_it_was)
+Test(guard_state, a_pong_without_a_renewal_keeps_the_earlier_lease)
 {
     struct guard_state state = deciding_from(10 * SECOND, 3000);
     guard_state_pong(&state, guard_state_ping(&state, 12 * SECOND), 0, 0);
@@ -72,14 +72,14 @@ Test(guard_state, a_pong_without_a_promise_leaves_the_earlier_promise_as_it_was)
     expect_eq(guard_state_staleness_ms(&state, 12 * SECOND), 2000, "the cluster did not say it");
 }
 
-Test(guard_state, a_shorter_promise_does_not_take_back_a_longer_one)
+Test(guard_state, a_shorter_renewal_does_not_shorten_the_lease)
 {
     struct guard_state state = deciding_from(10 * SECOND, 3000);
     guard_state_pong(&state, guard_state_ping(&state, 11 * SECOND), 1000, 0);
     expect_eq(guard_state_phase(&state, 13 * SECOND - 1), GUARD_DECIDING);
 }
 
-Test(guard_state, a_pong_counts_once_and_only_for_a_ping_that_is_under_way)
+Test(guard_state, a_pong_counts_once_and_only_for_a_ping_in_flight)
 {
     struct guard_state state = complete_at(10);
     uint64_t first = guard_state_ping(&state, SECOND);
@@ -94,7 +94,7 @@ Test(guard_state, a_pong_counts_once_and_only_for_a_ping_that_is_under_way)
     expect_eq(state.valid_until_us, 3 * SECOND);
 }
 
-Test(guard_state, pongs_of_a_lost_stream_promise_nothing_but_what_was_promised_holds)
+Test(guard_state, pongs_of_a_lost_stream_renew_nothing_but_the_lease_remains)
 {
     struct guard_state state = deciding_from(10 * SECOND, 3000);
     uint64_t sequence = guard_state_ping(&state, 11 * SECOND);
@@ -106,7 +106,7 @@ Test(guard_state, pongs_of_a_lost_stream_promise_nothing_but_what_was_promised_h
     expect_neq(guard_state_ping(&state, 12 * SECOND), sequence, "sequences are never used again");
 }
 
-Test(guard_state, staleness_is_told_since_the_last_promise)
+Test(guard_state, staleness_is_measured_from_the_last_renewal)
 {
     struct guard_state state = complete_at(10);
     expect_eq(guard_state_staleness_ms(&state, SECOND), -1);
@@ -117,7 +117,7 @@ Test(guard_state, staleness_is_told_since_the_last_promise)
 
 /* --- cluster time ------------------------------------------------------------------------------------------------- */
 
-Test(guard_state, g3_without_a_word_on_cluster_time_every_deadline_has_passed)
+Test(guard_state, g3_without_cluster_time_every_deadline_has_passed)
 {
     struct guard_state state = complete_at(10);
     expect_eq(guard_state_time_ms(&state, SECOND), INT64_MAX);
@@ -126,7 +126,7 @@ Test(guard_state, g3_without_a_word_on_cluster_time_every_deadline_has_passed)
 }
 
 /* If the leader's clock is 1 % fast and the point's is 1 % slow, cluster time advances by 101/99 of the local time. */
-Test(guard_state, g3_cluster_time_is_never_taken_for_earlier_than_it_is)
+Test(guard_state, g3_cluster_time_is_never_underestimated)
 {
     struct guard_state state = deciding_from(10 * SECOND, 3000);
     for (int64_t ours = 0; ours < 100 * SECOND; ours += 333333) {
@@ -195,7 +195,7 @@ Test(guard_state, g5_a_snapshot_older_than_the_cache_is_refused)
     expect_not(state.resyncing);
 }
 
-Test(guard_state, a_point_goes_on_deciding_while_it_resyncs)
+Test(guard_state, a_point_keeps_deciding_while_it_resyncs)
 {
     struct guard_state state = deciding_from(10 * SECOND, 3000);
     guard_state_resync(&state);
@@ -204,7 +204,7 @@ Test(guard_state, a_point_goes_on_deciding_while_it_resyncs)
     expect_eq(state.received, 10, "the old cache denies no more than it did");
 }
 
-Test(guard_state, a_snapshot_that_breaks_off_counts_for_nothing)
+Test(guard_state, an_interrupted_snapshot_is_discarded)
 {
     struct guard_state state = complete_at(10);
     guard_state_resync(&state);
@@ -216,7 +216,7 @@ Test(guard_state, a_snapshot_that_breaks_off_counts_for_nothing)
 
 /* --- histories ---------------------------------------------------------------------------------------------------- */
 
-Test(guard_state, g5_a_new_instance_takes_no_snapshot_from_before_what_an_earlier_one_has_seen)
+Test(guard_state, g5_a_new_instance_rejects_a_snapshot_older_than_the_state_of_its_predecessor)
 {
     struct guard_state state = deciding_from(10 * SECOND, 3000);
     guard_state_ended(&state, false);
@@ -226,7 +226,7 @@ Test(guard_state, g5_a_new_instance_takes_no_snapshot_from_before_what_an_earlie
     expect(guard_state_snapshot_end(&state, EPOCH, 10));
 }
 
-Test(guard_state, g5_a_later_epoch_is_taken_only_when_it_is_signed_and_with_an_empty_cache)
+Test(guard_state, g5_a_later_epoch_is_accepted_only_when_signed_and_empties_the_cache)
 {
     struct guard_state state = deciding_from(10 * SECOND, 3000);
     expect_eq(guard_state_epoch(&state, EPOCH, false), GUARD_HISTORY_CONTINUES);
@@ -252,7 +252,7 @@ Test(guard_state, g5_a_snapshot_of_another_epoch_is_refused_whatever_was_announc
     expect_eq(state.epoch, EPOCH);
 }
 
-Test(guard_state, who_knows_no_history_takes_what_there_is)
+Test(guard_state, a_guard_without_a_history_accepts_any)
 {
     struct guard_state state = fresh();
     expect_eq(guard_state_epoch(&state, EPOCH, false), GUARD_HISTORY_CONTINUES);
@@ -303,7 +303,7 @@ Test(guard_state, a_new_instance_begins_with_nothing)
     expect_eq(guard_state_phase(&state, 11 * SECOND), GUARD_STARTING, "the promise went with the old one");
 }
 
-Test(guard_state, a_fenced_point_denies_for_good)
+Test(guard_state, a_fenced_point_denies_permanently)
 {
     struct guard_state state = deciding_from(10 * SECOND, 3000);
     guard_state_ended(&state, true);
@@ -315,7 +315,7 @@ Test(guard_state, a_fenced_point_denies_for_good)
 
 /* --- timeouts and backoff ----------------------------------------------------------------------------------------- */
 
-Test(guard_timeouts, a_point_with_a_short_lease_gets_in_where_an_admission_takes_longer)
+Test(guard_timeouts, a_point_with_a_short_lease_is_admitted_even_if_admission_takes_longer)
 {
     struct guard_timeouts patience = {0};
     expect_eq(guard_admission_timeout_us(&patience, SECOND), SECOND);
@@ -325,7 +325,7 @@ Test(guard_timeouts, a_point_with_a_short_lease_gets_in_where_an_admission_takes
     expect_eq(guard_admission_timeout_us(&patience, SECOND), 3 * SECOND, "the next time it knows");
 }
 
-Test(guard_timeouts, but_no_node_is_waited_for_without_end)
+Test(guard_timeouts, the_wait_for_a_node_is_bounded)
 {
     struct guard_timeouts patience = {.given_up = UINT32_MAX, .took_us = 100 * SECOND};
     expect_eq(guard_admission_timeout_us(&patience, SECOND), GUARD_TIMEOUT_US_MAX);
@@ -358,7 +358,7 @@ Test(guard_timeouts, the_points_of_a_failed_node_return_at_a_limited_rate_and_th
     expect_lt(urgent_until_us, relaxed_from_us);
 }
 
-Test(guard_timeouts, no_node_makes_a_point_wait_for_the_last_third_of_its_lease_or_the_time_it_needs_to_get_in)
+Test(guard_timeouts, a_reconnect_delay_leaves_a_third_of_the_lease_and_the_admission_time)
 {
     expect_eq(guard_reconnect_delay_us(&(struct guard_timeouts){0}, 60 * SECOND, 60 * SECOND, 99 * SECOND, 255),
               48 * SECOND, "of a long lease a fifth is enough");

@@ -116,7 +116,7 @@ Test(guard_tally, each_permission_of_many_threads_is_counted_once_while_the_gran
     buf_free(&uses);
 }
 
-Test(guard_tally, says_that_its_record_is_whole_only_when_no_first_use_waits)
+Test(guard_tally, reports_a_complete_record_only_when_no_first_use_is_pending)
 {
     struct guard_tally *tally = guard_tally_new();
     struct use_batch batch;
@@ -134,7 +134,7 @@ Test(guard_tally, says_that_its_record_is_whole_only_when_no_first_use_waits)
     buf_free(&uses);
 }
 
-Test(use_ledger, a_grant_in_constant_use_costs_few_records_and_its_end_is_due_at_once)
+Test(use_ledger, a_grant_in_constant_use_costs_few_records_and_its_end_is_due_immediately)
 {
     struct use_ledger *ledger = use_ledger_new();
     struct buf uses;

@@ -32,7 +32,7 @@ static void takes(const char *pattern, const char *text, bool taken)
     issuer_file_free(&file);
 }
 
-Test(issuer_yaml, a_pattern_is_a_text_or_a_beginning_and_an_asterisk)
+Test(issuer_yaml, a_pattern_is_a_literal_or_a_prefix_with_an_asterisk)
 {
     takes("shop/*", "shop/web", true);
     takes("shop/*", "shop", false);
@@ -57,7 +57,7 @@ Test(issuer_yaml, a_regular_expression_is_rejected_with_its_position)
     }
 }
 
-Test(issuer_yaml, an_asterisk_in_the_middle_is_refused_with_its_place)
+Test(issuer_yaml, an_asterisk_in_the_middle_is_rejected_with_its_position)
 {
     struct issuer_file file = {0};
     struct lapse_error error = {.message = ""};

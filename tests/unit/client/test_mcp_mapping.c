@@ -130,7 +130,7 @@ Test(mcp_mapping, all_spellings_of_a_uri_are_one_resource)
     expect_all(MCP_RESOURCE, false, examples, ARRAY_LEN(examples));
 }
 
-Test(mcp_mapping, an_entry_of_a_list_stands_for_all_that_it_can_become)
+Test(mcp_mapping, a_list_entry_covers_all_of_its_expansions)
 {
     static const struct example tools[] = {
         {"{'name':'echo'}", "echo"}, {"{'name':'query'}", "query/*"}, {"{'name':'a b'}"}, {"[]"}};
@@ -146,7 +146,7 @@ Test(mcp_mapping, an_entry_of_a_list_stands_for_all_that_it_can_become)
     expect_all(MCP_RESOURCE, true, resources, ARRAY_LEN(resources));
 }
 
-Test(mcp_mapping, a_template_that_is_not_understood_is_refused)
+Test(mcp_mapping, an_unsupported_template_is_rejected)
 {
     static const char *const wrong[] = {"${a",  "x${a}", "${}", "${a b}",    "${a:path}/b",
                                         "a//b", "..",    "*",   "${a:other}"};

@@ -20,7 +20,7 @@ static int parse(const char *text, struct mcp_message *message)
 
 #define REQUEST(method, params) "{'jsonrpc':'2.0','id':1,'method':'" method "','params':{" params "}}"
 
-Test(mcp_message, what_reads_or_acts_is_guarded_by_its_decoded_name)
+Test(mcp_message, reads_and_tool_calls_are_checked_by_their_decoded_name)
 {
     static const char *const cases[][2] = {
         {REQUEST("tools\\/call", "'name':'dr\\u006fp_db'"), "drop_db"},
@@ -36,7 +36,7 @@ Test(mcp_message, what_reads_or_acts_is_guarded_by_its_decoded_name)
     }
 }
 
-Test(mcp_message, what_could_be_read_in_two_ways_is_refused)
+Test(mcp_message, ambiguous_messages_are_rejected)
 {
     static const struct {
         const char *text;
@@ -73,7 +73,7 @@ Test(mcp_message, what_could_be_read_in_two_ways_is_refused)
     }
 }
 
-Test(mcp_message, a_server_may_cut_an_emoji_in_half_and_count_beyond_64_bits)
+Test(mcp_message, a_server_may_send_unpaired_surrogates_and_numbers_beyond_64_bits)
 {
     json_t *message = mcp_message_read(slice_str("{\"a\":\"\\ud83d\\ude00 \\\\ud83d \\ude00\\ud83d\"}"));
     expect_str_eq(json_string_value(json_object_get(message, "a")), "\U0001f600 \\ud83d \ufffd\ufffd");

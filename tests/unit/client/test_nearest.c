@@ -264,7 +264,7 @@ static void on_event(void *arg, uint64_t epoch, const struct lapse_watch_event *
     expect_eq(event->revision, ++*revision);
 }
 
-Test(nearest, calls_and_watches_return_to_the_near_node_once_it_has_a_quorum_and_room)
+Test(nearest, calls_and_watches_return_to_the_near_node_once_it_has_a_quorum_and_capacity)
 {
     struct site site = site_new(NEAR_US, FAR_US, FAR_US);
     struct lapse_watch *watch;
@@ -320,7 +320,7 @@ static struct fake_edge_node *begin_far(struct fixture *f, int64_t far_us, uint3
     return near;
 }
 
-Test(nearest, a_guard_returns_to_the_near_node_and_decides_all_the_while)
+Test(nearest, a_guard_returns_to_the_near_node_and_keeps_deciding)
 {
     struct fixture f;
     struct fake_edge_node *near = begin_far(&f, FAR_US, 12000, false);
@@ -333,7 +333,7 @@ Test(nearest, a_guard_returns_to_the_near_node_and_decides_all_the_while)
     end(&f);
 }
 
-Test(nearest, a_guard_goes_back_in_time_from_a_near_node_that_promises_nothing_and_avoids_it)
+Test(nearest, a_guard_leaves_and_avoids_a_near_node_that_does_not_renew_before_its_lease_expires)
 {
     struct fixture f;
     struct fake_edge_node *near = begin_far(&f, FAR_US, 8000, true);
@@ -345,7 +345,7 @@ Test(nearest, a_guard_goes_back_in_time_from_a_near_node_that_promises_nothing_a
     end(&f);
 }
 
-Test(nearest, a_guard_stays_where_its_promise_is_too_short_for_a_move)
+Test(nearest, a_guard_stays_if_its_lease_is_too_short_for_a_move)
 {
     struct fixture f;
     struct fake_edge_node *near = begin_far(&f, 2000000, 10000, false);
@@ -354,7 +354,7 @@ Test(nearest, a_guard_stays_where_its_promise_is_too_short_for_a_move)
     end(&f);
 }
 
-Test(nearest, a_guard_leaves_a_near_node_that_keeps_saying_that_it_has_too_much_to_do)
+Test(nearest, a_guard_leaves_a_near_node_that_keeps_reporting_overload)
 {
     struct fixture f;
     prepare(&f);
@@ -372,7 +372,7 @@ Test(nearest, a_guard_leaves_a_near_node_that_keeps_saying_that_it_has_too_much_
     end(&f);
 }
 
-Test(nearest, a_guard_gets_past_two_near_nodes_that_admit_it_and_promise_nothing)
+Test(nearest, a_guard_skips_two_near_nodes_that_admit_it_but_do_not_renew)
 {
     struct fixture f;
     prepare(&f);

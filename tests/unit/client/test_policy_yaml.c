@@ -75,7 +75,7 @@ static const char everything[] =
 
 /* ---- Reading */
 
-Test(policy_yaml, every_key_gets_where_it_belongs)
+Test(policy_yaml, every_key_sets_its_field)
 {
 
     struct policy_file file = parse(everything);
@@ -117,7 +117,7 @@ Test(policy_yaml, every_key_gets_where_it_belongs)
     policy_file_free(&file);
 }
 
-Test(policy_yaml, what_is_left_out_is_the_schemas_default)
+Test(policy_yaml, omitted_keys_get_the_schema_default)
 {
     struct policy_file file =
         parse(RULE "    token: allowed\n    eligibility: optional\n    limits: {excess: refuse}\n");
@@ -130,7 +130,7 @@ Test(policy_yaml, what_is_left_out_is_the_schemas_default)
     policy_file_free(&file);
 }
 
-Test(policy_yaml, a_fault_of_form_is_told_with_line_and_column)
+Test(policy_yaml, a_syntax_error_is_reported_with_line_and_column)
 {
     static const struct {
         const char *text, *place, *words;
@@ -186,7 +186,7 @@ Test(policy_yaml, a_fault_of_form_is_told_with_line_and_column)
         assert_refused(faults[i].text, faults[i].place, faults[i].words);
 }
 
-Test(policy_yaml, a_contradiction_is_told_with_line_and_column_in_the_words_of_the_file)
+Test(policy_yaml, a_contradiction_is_reported_with_its_position_and_yaml_keys)
 {
     static const struct {
         const char *text, *place, *words;
@@ -224,7 +224,7 @@ static char *repeated(const char *head, size_t n, const char *each, const char *
     return text;
 }
 
-Test(policy_yaml, what_is_too_much_is_refused)
+Test(policy_yaml, oversized_input_is_rejected)
 {
     char *text = repeated("policy: p #", LIMIT_YAML_FILE, "%1.0zu", "\n");
     assert_refused(text, "p.yaml: ", "longer than 524288 bytes");
@@ -241,7 +241,7 @@ Test(policy_yaml, what_is_too_much_is_refused)
     free(text);
 }
 
-Test(policy_yaml, a_file_that_is_not_there_is_not_found)
+Test(policy_yaml, a_missing_file_is_not_found)
 {
     struct policy_file file = {0};
     struct lapse_error error;
@@ -281,14 +281,14 @@ static char *assert_round_trip(const struct policy *policy)
     return (char *)text.data;
 }
 
-Test(policy_yaml, what_is_shown_is_what_was_applied)
+Test(policy_yaml, the_printed_policy_equals_the_applied_one)
 {
     struct policy_file file = parse(everything);
     free(assert_round_trip(&file.policy));
     policy_file_free(&file);
 }
 
-Test(policy_yaml, texts_come_back_whatever_is_in_them)
+Test(policy_yaml, any_string_survives_a_round_trip)
 {
     static const char *const texts[] = {
         "plain",
@@ -333,7 +333,7 @@ Test(policy_yaml, texts_come_back_whatever_is_in_them)
     }
 }
 
-Test(policy_yaml, long_lists_and_durations_come_back)
+Test(policy_yaml, long_lists_and_durations_survive_a_round_trip)
 {
     char *text = repeated(RULE "    actions: [", 12, "some-long-action-%zu, ", "]\n    max_duration: 1d1h1m1s1ms\n");
     struct policy_file file = parse(text);
@@ -345,7 +345,7 @@ Test(policy_yaml, long_lists_and_durations_come_back)
     free(text);
 }
 
-Test(policy_yaml, what_the_store_adds_is_a_comment)
+Test(policy_yaml, fields_added_by_the_store_are_printed_as_comments)
 {
     struct policy_file file = parse(RULE);
     struct buf out;
@@ -374,7 +374,7 @@ static void assert_tests_refused(const char *text, const char *place, const char
 
 #define ASKS "request: {requester: user:a, resource: db/x, actions: [read], duration: 1h, justification: because}\n"
 
-Test(policy_test, a_test_that_makes_no_sense_is_refused_with_line_and_column)
+Test(policy_test, an_invalid_test_is_rejected_with_line_and_column)
 {
     assert_tests_refused("tests: []\n", "t.yaml:1:8: ", "at least one test");
     assert_tests_refused("test: []\n", "t.yaml:1:1: ", "did you mean \"tests\"?");
@@ -460,7 +460,7 @@ Test(policy_test, the_outcome_is_compared_with_what_is_expected)
     }
 }
 
-Test(policy_test, groups_and_the_login_are_said_in_the_request)
+Test(policy_test, groups_and_the_login_are_specified_in_the_request)
 {
     static const char groups[] = "policy: p\nrules:\n  - {name: r, requesters: [group:dba], resources: ['*']}\n",
                       subjects[] = "policy: p\nrules:\n"
@@ -559,7 +559,7 @@ static void assert_diff(const char *before, const char *after, const char *wante
 #define R(name, more) "  - {name: " name ", requesters: [user:" name "], resources: [x]" more "}\n"
 #define P "policy: p\nrules:\n"
 
-Test(policy_diff, says_which_lines_differ_and_nothing_else)
+Test(policy_diff, prints_only_the_lines_that_differ)
 {
     assert_diff(P R("a", ""), P R("a", ""), "");
     assert_diff(P R("a", ""), "source: here\n" P R("a", ""), "+ source: here\n");
@@ -604,7 +604,7 @@ static struct lapse_grant grant_like(enum lapse_grant_state state)
                                 .deadline_ms = state == LAPSE_STATE_ACTIVE ? 3601000 : 0};
 }
 
-Test(policy_diff, a_live_grant_fares_as_the_policy_says)
+Test(policy_diff, predicts_the_effect_on_a_live_grant)
 {
     struct policy_file same = parse(P R("a", "")), other = parse(P R("b", "")),
                        end = parse("on_change: end\n" P R("b", "")), shorter = parse(P R("a", ", max_duration: 30m"));

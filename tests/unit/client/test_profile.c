@@ -70,7 +70,7 @@ static lapse_result add(const char *name, const char *endpoints, struct lapse_er
     return result;
 }
 
-Test(profile, what_is_added_is_there_for_its_owner_alone)
+Test(profile, an_added_profile_is_readable_only_by_its_owner)
 {
     struct profiles profiles;
     struct profile *prod;
@@ -111,7 +111,7 @@ Test(profile, a_change_that_fails_leaves_the_file_as_it_was)
     profiles_close(&profiles);
 }
 
-Test(profile, a_file_that_others_can_read_or_that_is_wrong_is_refused_with_what_to_do)
+Test(profile, an_invalid_or_world_readable_file_is_rejected_with_the_next_step)
 {
     static const struct {
         const char *text;
@@ -146,7 +146,7 @@ static void whoami(struct cli *cli, int n, char *const *words)
     expect(lapse_is_ok(cli_parse(cli, 2 + n, argv, &error)), "%s", error.message);
 }
 
-Test(profile, flags_win_over_variables_and_these_over_the_profile_in_use)
+Test(profile, flags_override_variables_and_variables_override_the_profile)
 {
     struct cli cli;
     struct lapse_error error;
@@ -181,7 +181,7 @@ Test(profile, one_that_is_named_on_the_command_line_wins_over_variables)
     profiles_close(&cli.profiles);
 }
 
-Test(profile, who_says_everything_does_not_need_the_file)
+Test(profile, complete_flags_make_the_file_unnecessary)
 {
     struct cli cli;
     static const char *const names[] = {"LAPSE_ENDPOINTS", "LAPSE_CERTIFICATE", "LAPSE_KEY", "LAPSE_CA_FILE",

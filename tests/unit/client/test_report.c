@@ -134,7 +134,7 @@ static json_t *report_of(int64_t from_ms, int64_t to_ms, uint64_t from)
 
 /* ---- Evidence */
 
-Test(evidence, tells_a_grant_from_its_request_to_its_end)
+Test(evidence, covers_a_grant_from_its_request_to_its_end)
 {
     export_fixture_grant(&fixture, 1);
     export_fixture_grant(&fixture, 2);
@@ -155,7 +155,7 @@ Test(evidence, tells_a_grant_from_its_request_to_its_end)
     json_decref(document);
 }
 
-Test(evidence, says_that_a_live_grant_is_not_over)
+Test(evidence, reports_that_a_live_grant_has_not_ended)
 {
     export_fixture_grant(&fixture, 1);
     json_t *document = document_from(1, 1);
@@ -166,7 +166,7 @@ Test(evidence, says_that_a_live_grant_is_not_over)
     json_decref(document);
 }
 
-Test(evidence, says_when_an_enforcement_point_has_not_confirmed)
+Test(evidence, reports_a_missing_confirmation)
 {
     export_fixture_grant(&fixture, 1);
     revoke_at_point(1, 5, 40, 0);
@@ -175,7 +175,7 @@ Test(evidence, says_when_an_enforcement_point_has_not_confirmed)
     json_decref(document);
 }
 
-Test(evidence, says_when_an_enforcement_point_could_not_end_a_session)
+Test(evidence, reports_a_session_that_could_not_be_terminated)
 {
     export_fixture_grant(&fixture, 1);
     revoke_at_point(1, 5, 40, RECEIPT_FAILED);
@@ -186,7 +186,7 @@ Test(evidence, says_when_an_enforcement_point_could_not_end_a_session)
     json_decref(document);
 }
 
-Test(evidence, needs_no_receipts_where_nobody_enforces)
+Test(evidence, needs_no_receipts_without_enforcement_points)
 {
     export_fixture_grant(&fixture, 1);
     export_fixture_do(&fixture, fixture_about(COMMAND_REVOKE, 1, "user:ops"));
@@ -198,7 +198,7 @@ Test(evidence, needs_no_receipts_where_nobody_enforces)
 
 /* The registrations are in earlier records, but the revocation's record has the number of points that had to
  * confirm. */
-Test(evidence, knows_who_had_to_confirm_when_the_records_begin_later)
+Test(evidence, knows_the_required_confirmations_when_the_records_begin_later)
 {
     export_fixture_grant(&fixture, 1);
     uint64_t from = fixture.n - 2;
@@ -228,7 +228,7 @@ static void must_stand_with(const struct lapse_barrier *barrier, uint64_t from, 
 }
 
 /* A node's claim is no substitute for proof in the records. */
-Test(evidence, does_not_take_a_nodes_word_for_receipts)
+Test(evidence, does_not_accept_a_node_assertion_instead_of_receipts)
 {
     export_fixture_grant(&fixture, 1);
     uint64_t later = fixture.n - 2;
@@ -245,7 +245,7 @@ Test(evidence, does_not_take_a_nodes_word_for_receipts)
     must_stand_with(&said, later, "MISSING");
 }
 
-Test(evidence, finds_the_revocation_of_many_that_ended_it)
+Test(evidence, finds_the_bulk_revocation_that_ended_the_grant)
 {
     struct command sweep = {.type = COMMAND_REVOKE_MATCHING,
                             .principal = slice_str("user:ops"),
@@ -269,7 +269,7 @@ Test(evidence, finds_the_revocation_of_many_that_ended_it)
     json_decref(document);
 }
 
-Test(evidence, tells_sessions_and_which_outlived_the_grant)
+Test(evidence, lists_sessions_and_marks_those_that_outlived_the_grant)
 {
     export_fixture_grant(&fixture, 1);
     export_fixture_do(&fixture, fixture_register("edge-5", 5, "db/*"));
@@ -288,7 +288,7 @@ Test(evidence, tells_sessions_and_which_outlived_the_grant)
     json_decref(document);
 }
 
-Test(evidence, gives_a_point_its_lease_to_end_a_session)
+Test(evidence, allows_a_point_one_lease_to_terminate_a_session)
 {
     export_fixture_grant(&fixture, 1);
     export_fixture_do(&fixture, fixture_register("edge-5", 5, "db/*"));
@@ -313,7 +313,7 @@ static void expire_in_an_outage(uint64_t number)
     export_fixture_do(&fixture, fixture_advance(10));
 }
 
-Test(evidence, tells_the_deadline_as_the_end_and_when_it_was_recorded)
+Test(evidence, reports_both_the_deadline_and_the_time_it_was_recorded)
 {
     expire_in_an_outage(1);
     json_t *document = document_from(1, 1);
@@ -383,7 +383,7 @@ Test(report, counts_the_parents_barrier_for_children_that_are_revoked_later)
     json_decref(document);
 }
 
-Test(evidence, misses_a_request_that_is_not_among_the_records)
+Test(evidence, reports_a_request_that_is_missing_from_the_records)
 {
     export_fixture_grant(&fixture, 1);
     json_t *document = document_from(1, fixture.n);
@@ -392,7 +392,7 @@ Test(evidence, misses_a_request_that_is_not_among_the_records)
     json_decref(document);
 }
 
-Test(evidence, knows_nothing_of_a_grant_that_is_not_there)
+Test(evidence, an_unknown_grant_is_not_found)
 {
     struct evidence *evidence = gather(77, 1);
     expect(!evidence_found(evidence));
@@ -425,7 +425,7 @@ static char *escaped(const char *raw)
     return text;
 }
 
-Test(html, escapes_what_html_gives_a_meaning_and_shows_what_hides)
+Test(html, escapes_special_and_invisible_characters)
 {
     static const struct {
         const char *raw, *shown;
@@ -461,7 +461,7 @@ static void must_be_harmless(const char *page)
         expect_null(strstr(page, banned[i]), "the page has %s", banned[i]);
 }
 
-Test(evidence, makes_a_page_that_loads_and_runs_nothing_whatever_people_write)
+Test(evidence, user_input_cannot_make_the_page_load_or_run_anything)
 {
     struct command request = fixture_request(1);
     request.request.terms.justification = slice_str(hostile);
@@ -486,7 +486,7 @@ static void must_count(const json_t *document, const char *name, int64_t number)
               (long long)audit_number(audit_member(document, "counts"), name));
 }
 
-Test(report, counts_what_happened_in_the_period)
+Test(report, counts_the_events_of_the_period)
 {
     export_fixture_grant(&fixture, 1);
     int64_t middle = fixture.now_ms;
@@ -516,7 +516,7 @@ Test(report, counts_what_happened_in_the_period)
     json_decref(document);
 }
 
-Test(report, finds_what_was_in_force_though_it_began_before_and_ended_after)
+Test(report, finds_grants_that_span_the_whole_period)
 {
     export_fixture_grant(&fixture, 1);
     fixture.now_ms += 1000;
@@ -540,7 +540,7 @@ Test(report, finds_what_was_in_force_though_it_began_before_and_ended_after)
     json_decref(document);
 }
 
-Test(report, counts_an_end_when_it_was_not_when_it_was_recorded)
+Test(report, counts_an_end_at_its_effective_time)
 {
     expire_in_an_outage(1);
     json_t *document = report_of(0, fixture.now_ms - 300000, 1);
@@ -658,7 +658,7 @@ Test(report, counts_sessions_without_a_reason_or_an_owner)
 }
 
 /* Unknown facts do not count as evidence, or a share of 100 % would be meaningless. */
-Test(report, calls_nothing_complete_that_its_records_can_not_show)
+Test(report, is_not_complete_beyond_its_records)
 {
     export_fixture_grant(&fixture, 1);
     revoke_at_point(1, 5, 10, RECEIPT_FAILED);
@@ -692,7 +692,7 @@ static json_t *by_rule(json_t *event)
     return with(with(event, "automatic", json_true()), "rule", json_string("short"));
 }
 
-Test(report, misses_a_break_glass_review_that_was_never_opened)
+Test(report, reports_a_break_glass_review_that_was_never_opened)
 {
     struct report *report = report_new(0, INT64_MAX);
     add_event(report, grant_event("EVENT_REQUESTED", ""));
@@ -706,7 +706,7 @@ Test(report, misses_a_break_glass_review_that_was_never_opened)
 }
 
 /* A parent that ended without a revocation opened no barrier, so no point had to confirm the end of the child. */
-Test(report, takes_no_confirmation_from_a_parent_that_asked_for_none)
+Test(report, infers_no_confirmation_from_a_parent_without_a_barrier)
 {
     struct report *report = report_new(0, INT64_MAX);
     add_event(report, json_pack("{s:s, s:{s:s, s:[s]}}", "type", "EVENT_POINT_REGISTERED", "point", "id", "edge-1",
@@ -719,7 +719,7 @@ Test(report, takes_no_confirmation_from_a_parent_that_asked_for_none)
     report_free(report);
 }
 
-Test(report, blames_nobody_for_what_earlier_records_would_tell)
+Test(report, reports_no_gap_for_facts_that_precede_its_records)
 {
     struct report *report = report_new(0, INT64_MAX);
     add_odd(report,
@@ -784,7 +784,7 @@ Test(report, shows_standing_access)
     report_free(report);
 }
 
-Test(report, makes_percentiles_by_nearest_rank)
+Test(report, computes_percentiles_by_nearest_rank)
 {
     static const int64_t sorted[] = {1, 2, 3, 4, 5, 6, 7, 8, 9, 10};
     expect_eq(report_percentile(sorted, 10, 50), 5);
@@ -817,7 +817,7 @@ static json_t *ocsf_of(uint64_t revision)
     return ocsf;
 }
 
-Test(ocsf, gives_every_record_what_the_schema_requires)
+Test(ocsf, every_record_has_the_required_fields)
 {
     export_fixture_grant(&fixture, 1);
     export_fixture_do(&fixture, fixture_register("edge-5", 5, "db/*"));
@@ -837,7 +837,7 @@ Test(ocsf, gives_every_record_what_the_schema_requires)
     }
 }
 
-Test(ocsf, says_who_got_and_lost_which_privileges)
+Test(ocsf, reports_granted_and_revoked_privileges)
 {
     export_fixture_grant(&fixture, 1);
     json_t *ocsf = ocsf_of(fixture.n);
@@ -853,7 +853,7 @@ Test(ocsf, says_who_got_and_lost_which_privileges)
     json_decref(ocsf);
 }
 
-Test(ocsf, tells_locks_of_subjects_as_changes_of_accounts)
+Test(ocsf, reports_subject_locks_as_account_changes)
 {
     static const struct {
         const char *event;

@@ -93,7 +93,7 @@ static void says(const json_t *document, const char *list, size_t i, const char 
     expect_str_eq(audit_text(row, "summary"), summary, "%s %zu: %s", list, i, audit_text(row, "summary"));
 }
 
-Test(report_doors, names_faults_first)
+Test(report_doors, lists_failures_first)
 {
     struct probe_report open = sound("b-open"), broken = sound("c-broken"), unknown = sound("d-unknown");
     open.bypasses = 1;
@@ -117,7 +117,7 @@ Test(report_doors, names_faults_first)
 }
 
 /* Another prober's reports on the same target neither clear a violation nor replace missing reports. */
-Test(report_doors, lets_nobody_speak_for_another_probe)
+Test(report_doors, a_prober_cannot_report_for_another_prober)
 {
     struct probe_report broken = sound("orders-db");
     broken.violations = 1;
@@ -133,7 +133,7 @@ Test(report_doors, lets_nobody_speak_for_another_probe)
     json_decref(document);
 }
 
-Test(report_doors, says_when_a_door_is_not_tested_any_more)
+Test(report_doors, reports_a_target_that_is_no_longer_probed)
 {
     report("user:probe", sound("orders-db"));
     json_t *document = document_until(fixture.now_ms + REPORT_PROBE_STALE_MS);
@@ -221,7 +221,7 @@ Test(report_doors, hides_no_break_glass_behind_a_probe)
     json_decref(document);
 }
 
-Test(report_doors, says_when_a_probe_had_more_grants_than_rounds)
+Test(report_doors, reports_a_probe_with_more_grants_than_rounds)
 {
     struct probe_report two = sound("orders-db");
     two.rounds = 2;

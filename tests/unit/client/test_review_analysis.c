@@ -73,7 +73,7 @@ static struct review_span span(const char *subject, const char *resource, int64_
                                 .length_ms = length_ms};
 }
 
-Test(review_analysis, what_is_in_order_is_not_named)
+Test(review_analysis, compliant_access_has_no_finding)
 {
     struct review review = of_eligibility(fine());
     expect_eq(review.n, 0);
@@ -107,7 +107,7 @@ Test(review_analysis, eligibility_that_was_never_or_long_not_used_is_dormant)
     review_free(&review);
 }
 
-Test(review_analysis, eligibility_that_ends_soon_is_named)
+Test(review_analysis, eligibility_that_expires_soon_is_reported)
 {
     struct lapse_eligibility e = fine();
     e.expires_ms = NOW + 14 * DAY;
@@ -137,7 +137,7 @@ Test(review_analysis, eligibility_is_broad_by_its_resource_or_its_member)
     review_free(&review);
 }
 
-Test(review_analysis, patterns_are_broad_or_wide_where_they_stop_at_the_top)
+Test(review_analysis, top_level_patterns_are_broad_or_wide)
 {
     static const char *const broad[] = {"*", "db/*"}, *const narrow[] = {"db/prod/*", "db", "db/prod/orders", ""};
     static const char *const wide[] = {
@@ -155,7 +155,7 @@ Test(review_analysis, patterns_are_broad_or_wide_where_they_stop_at_the_top)
         expect_not(review_member_is_wide(named[i]), "%s", named[i]);
 }
 
-Test(review_analysis, broad_and_long_grants_and_such_without_a_ticket_are_counted_by_subject_and_resource)
+Test(review_analysis, broad_long_and_ticketless_grants_are_counted_by_subject_and_resource)
 {
     const struct review_finding *found;
     struct review_span spans[] = {
@@ -174,7 +174,7 @@ Test(review_analysis, broad_and_long_grants_and_such_without_a_ticket_are_counte
     review_free(&review);
 }
 
-Test(review_analysis, grants_back_to_back_are_a_run_whatever_order_they_come_in)
+Test(review_analysis, consecutive_grants_form_a_run_in_any_order)
 {
     const struct review_finding *found;
     struct review_span spans[] = {
@@ -195,7 +195,7 @@ Test(review_analysis, grants_back_to_back_are_a_run_whatever_order_they_come_in)
     review_free(&review);
 }
 
-Test(review_analysis, a_run_is_told_by_its_longest_grant_not_its_last)
+Test(review_analysis, a_run_is_reported_by_its_longest_grant)
 {
     const struct review_finding *found;
     struct review_span spans[] = {span("user:dev1", "a", NOW - 9 * HOUR, 5 * HOUR),

@@ -112,7 +112,7 @@ static enum lapse_code read_records(bool own)
     return signed_records_read(&asked, on_record, NULL, &proof, &error).code;
 }
 
-Test(signed_records, each_is_passed_on_once_and_proven)
+Test(signed_records, each_record_is_delivered_once_and_verified)
 {
     for (int own = 0; own <= 1; own++) {
         expect_eq(read_records(own), LAPSE_OK, "%s", error.message);
@@ -127,7 +127,7 @@ Test(signed_records, each_is_passed_on_once_and_proven)
     }
 }
 
-Test(signed_records, one_that_is_not_what_was_signed_is_found)
+Test(signed_records, a_record_that_differs_from_the_signed_one_is_detected)
 {
     for (size_t i = 0; i < 2 * ARRAY_LEN(wanted); i++) {
         forged = wanted[i / 2];

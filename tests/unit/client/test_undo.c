@@ -50,7 +50,7 @@ static void expect_commands(const char *const *commands)
 #define EXPECT(...) expect_commands((const char *const[]){__VA_ARGS__, NULL})
 #define EXPECT_NOTHING() expect_commands((const char *const[]){NULL})
 
-Test(undo, puts_back_what_others_had_left_before_the_first_of_their_changes)
+Test(undo, restores_the_state_before_the_first_change_of_the_actor)
 {
     sets_role("user:ops", 500, "user:dev1", "requester");
     sets_role("user:thief", 1000, "user:dev1", "approver");
@@ -59,7 +59,7 @@ Test(undo, puts_back_what_others_had_left_before_the_first_of_their_changes)
     EXPECT("lapse cluster roles set user:friend --remove", "lapse cluster roles set user:dev1 requester --yes");
 }
 
-Test(undo, what_they_did_at_another_time_is_what_was_there_before)
+Test(undo, changes_outside_the_period_count_as_the_previous_state)
 {
     sets_role("user:thief", 999, "user:dev1", "requester");
     sets_role("user:thief", 1999, "user:dev1", "");
@@ -67,7 +67,7 @@ Test(undo, what_they_did_at_another_time_is_what_was_there_before)
     EXPECT("lapse cluster roles set user:dev1 requester --yes");
 }
 
-Test(undo, what_others_have_changed_since_is_left_alone_and_so_is_what_they_took_back)
+Test(undo, skips_changes_that_others_overwrote_or_the_actor_reverted)
 {
     sets_role("user:thief", 1000, "user:dev1", "operator");
     sets_role("user:ops", 1001, "user:dev1", "auditor");
@@ -88,7 +88,7 @@ static void sets_term(const char *actor, int64_t time_ms, const char *member, in
     json_decref(event);
 }
 
-Test(undo, roles_come_back_with_their_owner_and_end_and_a_later_end_is_taken_back)
+Test(undo, roles_are_restored_with_owner_and_expiry_and_extensions_are_reverted)
 {
     sets_term("user:ops", 500, "user:removed", 2);
     sets_term("user:ops", 500, "user:friend", 3);
@@ -98,7 +98,7 @@ Test(undo, roles_come_back_with_their_owner_and_end_and_a_later_end_is_taken_bac
            "lapse cluster roles set user:removed auditor --owner user:boss --expires 1970-01-02T00:00:00.000Z --yes");
 }
 
-Test(undo, the_first_term_of_a_binding_is_nobodys_change_and_hides_none)
+Test(undo, the_initial_expiry_of_a_binding_is_no_change_and_hides_none)
 {
     sets_role("user:ops", 500, "user:old", "auditor");
     sets_role("user:thief", 1000, "user:friend", "auditor");
@@ -107,7 +107,7 @@ Test(undo, the_first_term_of_a_binding_is_nobodys_change_and_hides_none)
     EXPECT("lapse cluster roles set user:friend --remove");
 }
 
-Test(undo, no_text_of_a_record_reaches_the_shell_unquoted)
+Test(undo, no_record_string_reaches_the_shell_unquoted)
 {
     json_t *lock = json_pack("{s:s, s:s, s:s}", "name", "subject:user:dev1", "target", "user:dev1", "reason",
                              "it's $(reboot)\n; reboot");
@@ -141,7 +141,7 @@ static json_t *issuer(const char *name, const char *url)
 }
 
 /* With an issuer of their own, an attacker could log in again as any user. */
-Test(undo, who_can_log_in_is_as_before)
+Test(undo, issuers_are_restored)
 {
     happens("user:thief", 1000, "EVENT_ISSUER_PUT", "issuer", issuer("mine", "https://thief.example"));
     EXPECT("lapse issuer remove mine --accounts");
@@ -159,7 +159,7 @@ static json_t *account(const char *id, const char *person, const char *origin, c
 }
 
 /* This includes an account that was bound by a login with the stolen certificate. */
-Test(undo, accounts_are_whose_they_were)
+Test(undo, account_owners_are_restored)
 {
     happens("", 900, "EVENT_ACCOUNT_BOUND", "account", account("1", "user:boss", "ACCOUNT_FIRST_LOGIN", "user:boss"));
     happens("user:thief", 1000, "EVENT_ACCOUNT_REMOVED", "account",

@@ -48,7 +48,7 @@ static void expect_says(struct use_gaps *gaps, struct use_span span, const char 
     use_gaps_free(gaps);
 }
 
-Test(use_gaps, never_used_takes_the_word_of_each_point_in_scope_up_to_the_grants_end)
+Test(use_gaps, never_used_requires_a_report_from_each_point_until_the_grant_ends)
 {
     struct use_span revoked = expired, elsewhere = expired;
     revoked.ended_ms = 15 * HOUR;
@@ -62,7 +62,7 @@ Test(use_gaps, never_used_takes_the_word_of_each_point_in_scope_up_to_the_grants
     expect_says(gaps_with(point(NOW - HOUR), 0), active, "edge-1 has not reported since");
 }
 
-Test(use_gaps, an_old_point_or_a_provisioner_knows_nothing)
+Test(use_gaps, an_old_point_or_a_provisioner_provides_no_usage_data)
 {
     expect_says(gaps_with(point(0), 0), expired, "edge-1 has not declared that it reports all use");
     expect_says(gaps_with(point(0), 12 * HOUR), active, "edge-1 has not declared that it reports all use");
@@ -71,7 +71,7 @@ Test(use_gaps, an_old_point_or_a_provisioner_knows_nothing)
                 "use of a Lapse role");
 }
 
-Test(use_gaps, a_point_that_lapsed_or_dropped_uses_leaves_a_gap_and_one_that_left_in_order_none)
+Test(use_gaps, an_expired_lease_or_dropped_uses_leave_a_gap_but_a_clean_exit_does_not)
 {
     struct lapse_point left = point(12 * HOUR), dropped = point(NOW);
     left.use_complete = true;

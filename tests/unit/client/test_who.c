@@ -67,7 +67,7 @@ static void grant_for(uint64_t number, const char *resource)
     export_fixture_do(&fixture, fixture_about(COMMAND_APPROVE, number, "user:app1"));
 }
 
-Test(who, had_access_though_it_began_before_the_period_and_ended_after_it)
+Test(who, lists_a_grant_that_spans_the_whole_period)
 {
     int64_t began = fixture.now_ms;
     grant_for(1, "db/prod/orders");
@@ -79,7 +79,7 @@ Test(who, had_access_though_it_began_before_the_period_and_ended_after_it)
 }
 
 /* An access period includes its start and excludes its end. */
-Test(who, did_not_have_access_when_its_time_only_touches_the_period)
+Test(who, omits_a_grant_that_only_touches_the_period)
 {
     int64_t began = fixture.now_ms, ended = began + 30000;
     grant_for(1, "db/prod/orders");
@@ -91,7 +91,7 @@ Test(who, did_not_have_access_when_its_time_only_touches_the_period)
     must_tell(ended - 1, ended + 1000, ONLY(1), "its last millisecond");
 }
 
-Test(who, had_access_until_it_ended_not_until_its_deadline)
+Test(who, access_lasts_until_the_grant_ended_and_not_until_its_deadline)
 {
     int64_t began = fixture.now_ms;
     grant_for(1, "db/prod/orders");
@@ -100,7 +100,7 @@ Test(who, had_access_until_it_ended_not_until_its_deadline)
     must_tell(began + 10000, began + 20000, NONE, "revoked before");
 }
 
-Test(who, had_access_until_the_deadline_though_that_was_recorded_later)
+Test(who, access_lasts_until_the_deadline_even_if_recorded_later)
 {
     int64_t began = fixture.now_ms;
     grant_for(1, "db/prod/orders");
@@ -112,14 +112,14 @@ Test(who, had_access_until_the_deadline_though_that_was_recorded_later)
     must_tell(began + 60000, began + 70000, NONE, "recorded in the period, ended before it");
 }
 
-Test(who, never_had_access_by_what_was_not_approved)
+Test(who, omits_unapproved_requests)
 {
     export_fixture_do(&fixture, fixture_request(1));
     export_fixture_do(&fixture, fixture_about(COMMAND_DENY, 1, "user:app1"));
     must_tell(0, INT64_MAX, NONE, "denied");
 }
 
-Test(who, had_access_by_a_subtree_and_to_anything_in_one)
+Test(who, matches_subtree_grants_and_subtree_queries)
 {
     static const struct {
         const char *resource;
@@ -136,7 +136,7 @@ Test(who, had_access_by_a_subtree_and_to_anything_in_one)
     }
 }
 
-Test(who, had_access_by_a_derived_grant_and_by_the_one_that_extends_it)
+Test(who, lists_derived_grants_and_extensions)
 {
     struct command derived = fixture_request(2);
     struct command more = {
@@ -162,7 +162,7 @@ static struct command session(enum command_type type, uint64_t grant, uint64_t n
     return fixture_session(type, number, 5, starts ? grant : 0, starts ? "psql" : "statements=3");
 }
 
-Test(who, is_told_with_the_sessions_of_the_period_and_the_points_that_stopped)
+Test(who, lists_the_sessions_of_the_period_and_stopped_points)
 {
     export_fixture_do(&fixture, fixture_register("edge-5", 5, "db/*"));
     grant_for(1, "db/prod/orders");
@@ -189,7 +189,7 @@ Test(who, is_told_with_the_sessions_of_the_period_and_the_points_that_stopped)
 }
 
 /* No subject may be omitted without a warning. */
-Test(who, is_not_told_as_complete_when_records_are_missing)
+Test(who, is_not_complete_when_records_are_missing)
 {
     int64_t began = fixture.now_ms;
     grant_for(1, "db/prod/orders");
@@ -211,7 +211,7 @@ Test(who, is_not_told_as_complete_when_records_are_missing)
 }
 
 /* If the nodes have dropped the earliest records, the grants that are still in force are queried instead. */
-Test(who, is_complete_without_beginnings_when_those_in_force_are_known)
+Test(who, is_complete_without_start_records_if_the_active_grants_are_known)
 {
     struct who *who = who_new("db/prod/orders", T0 + 1000, INT64_MAX);
     json_t *live = json_pack("{s:s, s:{s:s, s:s, s:I, s:I}}", "type", "EVENT_ACTIVATED", "grant", "id", "g1",

@@ -260,7 +260,7 @@ static struct record traced(const char *trace, const char *message)
     return record;
 }
 
-Test(grpc, an_answer_names_its_call)
+Test(grpc, a_response_identifies_its_call)
 {
     static const char trace[] = "4bf92f3577b34da6a3ce929d0e0e4736";
     begin(0, NULL);
@@ -272,7 +272,7 @@ Test(grpc, an_answer_names_its_call)
     end();
 }
 
-Test(grpc, a_name_that_the_application_gives_survives_whatever_is_in_it)
+Test(grpc, a_call_name_set_by_the_application_survives_any_content)
 {
     begin(0, NULL);
     expect_str_eq(unary("=ticket-4711").id, "ticket-4711");
@@ -363,7 +363,7 @@ Test(grpc, a_paused_reader_stops_the_sender_and_loses_nothing)
     end();
 }
 
-Test(grpc, the_end_of_a_paused_call_waits_behind_its_messages)
+Test(grpc, a_paused_call_ends_after_its_messages)
 {
     begin(0, NULL);
     struct record record = {.pause_at = 1};
@@ -379,7 +379,7 @@ Test(grpc, the_end_of_a_paused_call_waits_behind_its_messages)
     end();
 }
 
-Test(grpc, a_streaming_client_is_told_when_to_wait)
+Test(grpc, a_streaming_client_receives_backpressure)
 {
     begin(0, NULL);
     struct record record = {0};
@@ -565,7 +565,7 @@ Test(grpc, a_connection_that_the_application_refuses_is_closed)
 }
 
 /* The server never sends anything, because its side of the pair has no handler. */
-Test(grpc, a_silent_server_is_given_up)
+Test(grpc, a_silent_server_times_out)
 {
     static const struct grpc_channel_handler client = {.on_close = on_channel_close};
     const struct grpc_channel_options options = {.authority = "x", .keepalive_ms = 20, .keepalive_timeout_ms = 20};
@@ -653,7 +653,7 @@ Test(grpc_wire, a_message_is_cut_between_characters)
     expect_str_eq(encoded, "?%zz%");
 }
 
-Test(grpc_wire, only_grpc_content_types_are_ours)
+Test(grpc_wire, only_grpc_content_types_are_accepted)
 {
     expect(grpc_content_type_is_ours(slice_str("application/grpc")));
     expect(grpc_content_type_is_ours(slice_str("application/grpc+proto")));

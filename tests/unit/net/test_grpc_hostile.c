@@ -183,7 +183,7 @@ Test(grpc_hostile, two_timeouts_are_an_invalid_argument)
     expect_answer(fields, "grpc-status: 3\n");
 }
 
-Test(grpc_hostile, an_answer_of_one_status_is_trailers_only)
+Test(grpc_hostile, a_status_only_response_is_trailers_only)
 {
     begin_server(NULL);
     greet();
@@ -457,7 +457,7 @@ Test(grpc_hostile, a_header_bomb_is_stopped_while_it_is_decompressed)
     end_server();
 }
 
-Test(grpc_hostile, headers_that_go_on_and_on_are_stopped)
+Test(grpc_hostile, endless_headers_are_stopped)
 {
     begin_server(NULL);
     greet();
@@ -491,7 +491,7 @@ Test(grpc_hostile, trailers_of_a_request_are_bounded_too)
 
 /* --- slow peers --------------------------------------------------------------------------------------------------- */
 
-Test(grpc_hostile, half_a_request_does_not_stay)
+Test(grpc_hostile, a_partial_request_times_out)
 {
     begin_server(&(struct grpc_server_limits){.request_timeout_ms = 30});
     greet();
@@ -501,7 +501,7 @@ Test(grpc_hostile, half_a_request_does_not_stay)
     end_server();
 }
 
-Test(grpc_hostile, a_stream_that_never_says_anything_does_not_stay)
+Test(grpc_hostile, a_silent_stream_times_out)
 {
     begin_server(&(struct grpc_server_limits){.request_timeout_ms = 30});
     greet();
@@ -510,7 +510,7 @@ Test(grpc_hostile, a_stream_that_never_says_anything_does_not_stay)
     end_server();
 }
 
-Test(grpc_hostile, half_a_message_on_a_stream_does_not_stay)
+Test(grpc_hostile, a_partial_message_on_a_stream_times_out)
 {
     begin_server(&(struct grpc_server_limits){.request_timeout_ms = 30});
     greet();
@@ -537,7 +537,7 @@ Test(grpc_hostile, a_stream_may_be_silent_between_its_messages)
     end_server();
 }
 
-Test(grpc_hostile, half_a_header_block_does_not_stay)
+Test(grpc_hostile, a_partial_header_block_times_out)
 {
     begin_server(&(struct grpc_server_limits){.request_timeout_ms = 30});
     greet();
@@ -546,7 +546,7 @@ Test(grpc_hostile, half_a_header_block_does_not_stay)
     end_server();
 }
 
-Test(grpc_hostile, a_refused_request_must_still_get_complete)
+Test(grpc_hostile, a_rejected_request_must_still_complete)
 {
     const char *const fields[] = {
         REQUEST_FIELDS("/nothing"), "content-type", "application/grpc", "te", "trailers", NULL};
@@ -557,14 +557,14 @@ Test(grpc_hostile, a_refused_request_must_still_get_complete)
     end_server();
 }
 
-Test(grpc_hostile, a_peer_that_says_nothing_does_not_stay)
+Test(grpc_hostile, a_silent_peer_times_out)
 {
     begin_server(&(struct grpc_server_limits){.request_timeout_ms = 30});
     expect_calm_down();
     end_server();
 }
 
-Test(grpc_hostile, a_peer_that_does_not_speak_http2_is_turned_away)
+Test(grpc_hostile, a_peer_without_http2_is_rejected)
 {
     begin_server(NULL);
     raw_send(&raw, "GET / HTTP/1.1\r\nHost: x\r\n\r\n", 27);
@@ -575,7 +575,7 @@ Test(grpc_hostile, a_peer_that_does_not_speak_http2_is_turned_away)
     end_server();
 }
 
-Test(grpc_hostile, a_deadline_passes_also_where_the_answer_is_not_read)
+Test(grpc_hostile, a_deadline_expires_even_if_the_response_is_not_read)
 {
     const char *const fields[] = {
         REQUEST_FIELDS(ECHO_COUNT), "content-type", "application/grpc", "te", "trailers", "grpc-timeout", "30m", NULL};
@@ -590,7 +590,7 @@ Test(grpc_hostile, a_deadline_passes_also_where_the_answer_is_not_read)
     end_server();
 }
 
-Test(grpc_hostile, answers_that_wait_on_a_connection_are_bounded)
+Test(grpc_hostile, pending_responses_on_a_connection_are_bounded)
 {
     begin_server(&(struct grpc_server_limits){.call_queue_max = LIMIT_CONNECTION_QUEUE + LIMIT_CALL_QUEUE});
     raw_send(&raw, RAW_PREFACE, strlen(RAW_PREFACE));
@@ -678,7 +678,7 @@ static void answer(const char *const *headers, const char *message, const char *
     raw_headers(&raw, END_HEADERS | END_STREAM, 1, trailers);
 }
 
-Test(grpc_answers, a_plain_answer_by_hand_works)
+Test(grpc_answers, a_plain_handwritten_response_works)
 {
     begin_client();
     expect(answered(":method: POST\n") && answered("te: trailers\n") && answered(":path: " ECHO_UNARY "\n"), "%s",
@@ -696,7 +696,7 @@ Test(grpc_answers, http_errors_are_mapped)
     expect_end(LAPSE_UNAVAILABLE);
 }
 
-Test(grpc_answers, a_web_page_is_not_an_answer)
+Test(grpc_answers, a_web_page_is_not_a_response)
 {
     const char *const fields[] = {":status", "200", "content-type", "text/html", NULL};
     begin_client();
@@ -704,7 +704,7 @@ Test(grpc_answers, a_web_page_is_not_an_answer)
     expect_end(LAPSE_UNKNOWN);
 }
 
-Test(grpc_answers, an_answer_without_a_status_is_unknown)
+Test(grpc_answers, a_response_without_a_status_is_unknown)
 {
     begin_client();
     raw_headers(&raw, END_HEADERS, 1, answer_fields);
@@ -729,7 +729,7 @@ Test(grpc_answers, an_ok_inside_of_a_message_is_an_error)
     expect_end(LAPSE_INTERNAL);
 }
 
-Test(grpc_answers, a_message_that_claims_too_much_is_refused_by_its_prefix)
+Test(grpc_answers, an_oversized_message_is_rejected_by_its_prefix)
 {
     begin_client();
     raw_headers(&raw, END_HEADERS, 1, answer_fields);
@@ -753,7 +753,7 @@ Test(grpc_answers, a_refused_stream_was_not_sent)
     expect_not(end_sent);
 }
 
-Test(grpc_answers, a_reset_stream_was_perhaps_done)
+Test(grpc_answers, a_reset_stream_has_an_unknown_outcome)
 {
     begin_client();
     raw_frame(&raw, F_RST_STREAM, 0, 1, "\0\0\0\10", 4);
@@ -769,7 +769,7 @@ Test(grpc_answers, a_goaway_below_the_call_refuses_it)
     expect_not(end_sent);
 }
 
-Test(grpc_answers, a_flood_of_informational_answers_is_stopped)
+Test(grpc_answers, a_flood_of_informational_responses_is_stopped)
 {
     const char *const fields[] = {":status", "103", NULL};
     begin_client();
@@ -784,7 +784,7 @@ Test(grpc_answers, a_flood_of_informational_answers_is_stopped)
     expect_eq(why.code, LAPSE_RESOURCE_EXHAUSTED);
 }
 
-Test(grpc_answers, a_server_that_floods_a_client_is_left)
+Test(grpc_answers, a_server_that_floods_a_client_is_disconnected)
 {
     begin_client();
     for (unsigned i = 0; i < 100000 && !channel_closed; i++) {

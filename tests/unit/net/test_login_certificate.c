@@ -82,7 +82,7 @@ static void log_in_as(const char *principal, int64_t certificate_ms, int64_t log
     EVP_PKEY_free(key);
 }
 
-Test(login_certificate, whoever_logged_in_is_let_in_by_name_and_key_until_the_login_ends)
+Test(login_certificate, a_logged_in_user_is_accepted_by_name_and_key_until_the_login_ends)
 {
     struct end client = {0};
     uint8_t hash[LOGIN_KEY_BYTES];
@@ -103,7 +103,7 @@ Test(login_certificate, whoever_logged_in_is_let_in_by_name_and_key_until_the_lo
     close_both(&client);
 }
 
-Test(login_certificate, a_name_that_no_spiffe_id_can_hold_is_let_in_too)
+Test(login_certificate, a_name_that_does_not_fit_a_spiffe_id_is_accepted_too)
 {
     struct end client = {0};
     log_in_as("user:j\xC3\xBCrgen@partner.example", HOUR_MS, HOUR_MS);
@@ -115,7 +115,7 @@ Test(login_certificate, a_name_that_no_spiffe_id_can_hold_is_let_in_too)
     close_both(&client);
 }
 
-Test(login_certificate, it_is_for_clients_and_ends_with_the_login_or_the_signer)
+Test(login_certificate, is_a_client_certificate_that_expires_with_the_login_or_the_signer)
 {
     struct login_terms terms;
     EVP_PKEY *key = EVP_EC_gen("P-384");
@@ -162,7 +162,7 @@ Test(login_certificate, weak_keys_and_those_of_others_are_refused)
     EVP_PKEY_free(mine);
 }
 
-Test(login_certificate, strong_keys_are_taken)
+Test(login_certificate, strong_keys_are_accepted)
 {
     uint8_t hash[LOGIN_KEY_BYTES];
     EVP_PKEY *keys[] = {EVP_PKEY_Q_keygen(NULL, NULL, "ED25519"), EVP_RSA_gen(2048), EVP_EC_gen("P-384")};
@@ -173,7 +173,7 @@ Test(login_certificate, strong_keys_are_taken)
     }
 }
 
-Test(login_certificate, what_is_not_a_request_is_refused)
+Test(login_certificate, an_invalid_signing_request_is_rejected)
 {
     uint8_t hash[LOGIN_KEY_BYTES] = {0}, longer[4097] = {0}, none[LOGIN_KEY_BYTES] = {0};
     EVP_PKEY *key = EVP_EC_gen("P-256");
@@ -202,7 +202,7 @@ static void refuse_terms(const char *principal, int64_t login_ms, enum lapse_cod
     EVP_PKEY_free(key);
 }
 
-Test(login_certificate, a_signer_signs_for_nobody_else)
+Test(login_certificate, a_signer_signs_only_login_names)
 {
     refuse_terms("spiffe://example.org/lapse/node/2", HOUR_MS, LAPSE_INVALID_ARGUMENT, "not below lapse/");
     refuse_terms("spiffe://example.org/user/dev1", HOUR_MS, LAPSE_INVALID_ARGUMENT, "not below lapse/ or user/");
@@ -222,7 +222,7 @@ static void refuse_signer(const char *certificate, const char *key, const char *
     expect_not_null(strstr(error.message, message), "%s", error.message);
 }
 
-Test(login_certificate, only_a_signer_is_taken_for_one)
+Test(login_certificate, only_a_signer_certificate_is_accepted_as_a_signer)
 {
     refuse_signer("node.pem", "node.key", "not a login signer's");
     refuse_signer("ca.pem", "ca.key", "not a login signer's");
@@ -282,7 +282,7 @@ Test(login_certificate, each_name_has_one_uri_and_no_two_have_the_same)
         expect_not(login_uri_is_made(slice_str(others[i]), "example.org"), "\"%s\"", others[i]);
 }
 
-Test(login_certificate, names_are_taken_up_to_the_longest_that_fits)
+Test(login_certificate, names_are_accepted_up_to_the_maximum_length)
 {
     char principal[LIMIT_PRINCIPAL + 1] = "user:", uri[LIMIT_PRINCIPAL + 1], expected[LIMIT_PRINCIPAL + 1];
     size_t max = LIMIT_PRINCIPAL - strlen("spiffe://example.org/user/");
@@ -314,34 +314,34 @@ static struct fixture_leaf server_leaf(const char *by)
     return (struct fixture_leaf){.names = NODE1, .signer = by, .usage = "serverAuth", .login_end_s = 7200};
 }
 
-Test(login_certificate, a_signer_makes_no_node)
+Test(login_certificate, a_signer_cannot_issue_a_node_certificate)
 {
     refuse_crafted(leaf("URI:spiffe://example.org/lapse/node/2", SIGNER), "cannot certify");
 }
 
-Test(login_certificate, a_signer_makes_no_second_spelling_of_a_name)
+Test(login_certificate, a_signer_cannot_issue_a_noncanonical_name)
 {
     refuse_crafted(leaf("URI:lapse:user:dev1", SIGNER), "not a SPIFFE ID");
 }
 
-Test(login_certificate, a_signer_makes_nobody_whom_the_deny_list_misses)
+Test(login_certificate, a_signer_cannot_bypass_the_deny_list)
 {
     refuse_crafted(leaf("URI:spiffe://example.org/user/Dev1", SIGNER), "cannot certify");
 }
 
-Test(login_certificate, a_signer_makes_no_server)
+Test(login_certificate, a_signer_cannot_issue_a_server_certificate)
 {
     refuse_server(server_leaf(SIGNER), NULL, "not valid for this purpose");
 }
 
-Test(login_certificate, a_signer_makes_no_certificate_without_the_logins_end)
+Test(login_certificate, a_signer_cannot_omit_the_login_expiry)
 {
     struct fixture_leaf endless = leaf(DEV1, SIGNER);
     endless.login_end_s = 0;
     refuse_crafted(endless, "lacks the login's expiry time");
 }
 
-Test(login_certificate, a_signer_makes_no_signer)
+Test(login_certificate, a_signer_cannot_issue_a_signer)
 {
     struct fixture_leaf second = leaf("URI:spiffe://example.org", SIGNER);
     second.constraints = "critical,CA:TRUE";
@@ -349,12 +349,12 @@ Test(login_certificate, a_signer_makes_no_signer)
     refuse_crafted(leaf(DEV1, "second"), "path length");
 }
 
-Test(login_certificate, the_authority_signs_signers_only)
+Test(login_certificate, the_login_ca_signs_only_signers)
 {
     refuse_crafted(leaf(DEV1, "login-ca"), "signed by a node's signer");
 }
 
-Test(login_certificate, another_authority_makes_no_names_of_logins)
+Test(login_certificate, another_ca_cannot_issue_login_names)
 {
     refuse_crafted((struct fixture_leaf){.signer = "ca", .names = "URI:lapse:user:a%40b"}, "only a login CA");
 }
@@ -396,7 +396,7 @@ Test(login_certificate, the_mark_alone_is_enough_to_refuse_a_longer_chain)
     refuse_crafted(leaf(DEV1, "second"), "signed by a node's signer");
 }
 
-Test(login_certificate, a_login_authority_that_another_one_signed_stays_one)
+Test(login_certificate, a_cross_signed_login_ca_stays_a_login_ca)
 {
     craft_bare_authority("bare", false);
     craft_bare_signer("marked", "bare", true);

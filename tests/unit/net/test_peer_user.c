@@ -49,7 +49,7 @@ static bool find(int family, uid_t uid, bool closes, uid_t *found)
     return known;
 }
 
-Test(peer_user, is_whoever_connected)
+Test(peer_user, is_the_user_who_connected)
 {
     uid_t found = 1;
     expect(find(AF_INET, getuid(), false, &found));
@@ -80,7 +80,7 @@ static int bound_to(struct sockaddr_in *address)
 }
 
 /* The peer chooses its port, closes the socket, and makes the kernel discard it after a second. */
-Test(peer_user, is_not_who_listens_where_the_peer_has_been)
+Test(peer_user, is_not_the_user_who_listens_on_the_former_port_of_the_peer)
 {
     const int forget_s = 1;
     uid_t found;

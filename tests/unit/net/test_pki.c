@@ -41,7 +41,7 @@ static unsigned mode_of(const char *file)
     return status.st_mode & 07777;
 }
 
-Test(pki, a_leaf_verifies_under_its_authority_and_carries_its_names)
+Test(pki, a_leaf_verifies_under_its_ca_and_carries_its_names)
 {
     static const char *const hosts[] = {"127.0.0.1", "::1", "node1.example.org", "*.example.org", NULL};
     struct lapse_error error = {0};
@@ -69,7 +69,7 @@ Test(pki, a_leaf_verifies_under_its_authority_and_carries_its_names)
     X509_free(authority);
 }
 
-Test(pki, a_leaf_is_an_identity_that_tls_takes)
+Test(pki, tls_accepts_a_leaf_as_an_identity)
 {
     struct lapse_error error = {0};
     expect(lapse_is_ok(issue("user/dev1", "short", NULL, 1, &error)), "%s", error.message);
@@ -98,7 +98,7 @@ Test(pki, a_fresh_directory_is_private)
     expect_eq(status.st_mode & 07777, 0700);
 }
 
-Test(pki, certificates_began_five_minutes_ago_and_a_leaf_ends_with_its_authority)
+Test(pki, certificates_are_backdated_five_minutes_and_a_leaf_expires_with_its_ca)
 {
     struct lapse_error error = {0};
     int days = 0, seconds = 0;
@@ -157,7 +157,7 @@ Test(pki, a_trust_domain_is_checked)
     }
 }
 
-Test(pki, without_an_authority_nothing_is_issued)
+Test(pki, without_a_ca_nothing_is_issued)
 {
     struct lapse_error error = {0};
     struct pki_request request = {"user/dev1", "dev1", NULL, 1};
@@ -166,7 +166,7 @@ Test(pki, without_an_authority_nothing_is_issued)
     expect_refused("user/dev1", "dev1", NULL, 1, LAPSE_FAILED_PRECONDITION, "ca.key");
 }
 
-Test(pki, what_was_revoked_stays_so_and_only_the_own_leafs_can_be)
+Test(pki, revocation_is_permanent_and_limited_to_leaves_of_the_ca)
 {
     struct lapse_error error = {0};
     char *other = fixture_authority("example.org");
@@ -185,7 +185,7 @@ Test(pki, what_was_revoked_stays_so_and_only_the_own_leafs_can_be)
     fixture_remove(other);
 }
 
-Test(pki, another_authoritys_key_is_noticed)
+Test(pki, the_key_of_another_ca_is_detected)
 {
     char *other = fixture_authority("example.org");
     expect_eq(rename(fixture_path(other, "ca.key"), fixture_path(dir, "ca.key")), 0);

@@ -41,7 +41,7 @@ static bool verifies(const struct epoch_statement *statement, const uint8_t sign
     return epoch_signature_verifies(statement, slice_of(signature, EPOCH_SIGNATURE_BYTES), slice_of(key, sizeof key));
 }
 
-Test(recovery_key, signs_one_beginning_of_one_epoch_of_one_cluster)
+Test(recovery_key, a_signature_covers_one_start_of_one_epoch_of_one_cluster)
 {
     const struct epoch_statement statement = a_statement();
     uint8_t signature[EPOCH_SIGNATURE_BYTES];
@@ -61,7 +61,7 @@ Test(recovery_key, signs_one_beginning_of_one_epoch_of_one_cluster)
     expect(!verifies(&other, signature), "another history");
 }
 
-Test(recovery_key, what_nobody_signed_does_not_verify)
+Test(recovery_key, unsigned_data_does_not_verify)
 {
     const struct epoch_statement statement = a_statement();
     uint8_t key[RECOVERY_KEY_BYTES] = {0}, zeros[EPOCH_SIGNATURE_BYTES] = {0};
@@ -89,7 +89,7 @@ Test(recovery_key, the_private_half_is_for_its_owner_and_never_overwritten)
     expect_eq(recovery_key_make(dir, NULL, &error).code, LAPSE_ALREADY_EXISTS, "%s", error.message);
 }
 
-Test(recovery_key, the_other_half_is_refused_by_name)
+Test(recovery_key, the_wrong_half_of_the_key_pair_is_rejected_by_name)
 {
     const struct epoch_statement statement = a_statement();
     uint8_t signature[EPOCH_SIGNATURE_BYTES], key[RECOVERY_KEY_BYTES];
@@ -102,7 +102,7 @@ Test(recovery_key, the_other_half_is_refused_by_name)
     expect_not_null(strstr(error.message, "No such file"), "%s", error.message);
 }
 
-Test(recovery_key, under_a_passphrase_signs_only_with_it)
+Test(recovery_key, an_encrypted_key_signs_only_with_its_passphrase)
 {
     const struct epoch_statement statement = a_statement();
     uint8_t signature[EPOCH_SIGNATURE_BYTES];

@@ -157,7 +157,7 @@ Test(tcp_stream, echoes_megabytes_over_a_unix_socket)
     expect_str_eq(server.peer.address, "unix");
 }
 
-Test(tcp_stream, what_was_written_before_an_orderly_close_arrives)
+Test(tcp_stream, data_written_before_an_orderly_close_arrives)
 {
     connect_to(listen_on("127.0.0.1:0", accept_one, false));
     while (!client.open)
@@ -189,7 +189,7 @@ Test(tcp_stream, more_than_the_limit_is_not_queued)
     end_all();
 }
 
-Test(tcp_stream, what_is_sent_at_once_is_with_the_kernel_when_the_call_returns)
+Test(tcp_stream, an_immediate_send_reaches_the_kernel_before_the_call_returns)
 {
     connect_to(listen_on("127.0.0.1:0", accept_one, false));
     while (!client.open)
@@ -205,7 +205,7 @@ Test(tcp_stream, what_is_sent_at_once_is_with_the_kernel_when_the_call_returns)
     end_all();
 }
 
-Test(tcp_stream, a_peer_that_does_not_read_is_left)
+Test(tcp_stream, a_peer_that_does_not_read_is_disconnected)
 {
     const struct tcp_options impatient = {.stall_timeout_ms = 50};
     const char *address = listen_on("127.0.0.1:0", accept_one, false);
@@ -223,7 +223,7 @@ Test(tcp_stream, a_peer_that_does_not_read_is_left)
     end_all();
 }
 
-Test(tcp_stream, nobody_listening_is_unavailable)
+Test(tcp_stream, a_closed_port_is_unavailable)
 {
     char address[64];
     (void)snprintf(address, sizeof address, "%s", listen_on("127.0.0.1:0", accept_one, false));

@@ -8,7 +8,7 @@ TestSuite(tls, .init = set_up, .fini = tear_down, .timeout = TEST_TIMEOUT_S);
 
 /* ---- handshakes ---- */
 
-Test(tls, two_sides_of_one_domain_meet_and_know_each_other)
+Test(tls, two_peers_of_one_domain_authenticate_each_other)
 {
     struct end client = {0};
     listen_as("node", NULL);
@@ -37,7 +37,7 @@ Test(tls, a_name_is_resolved_and_its_addresses_are_tried)
     close_both(&client);
 }
 
-Test(tls, a_port_where_nobody_listens_is_unavailable)
+Test(tls, a_closed_port_is_unavailable)
 {
     struct end client = {0};
     listen_as("node", NULL);
@@ -57,7 +57,7 @@ Test(tls, a_client_without_a_certificate_is_refused)
     refuse_client((struct raw){.alpn = ALPN}, LAPSE_UNAUTHENTICATED, "presented no certificate");
 }
 
-Test(tls, a_client_of_another_authority_is_refused)
+Test(tls, a_client_of_another_ca_is_refused)
 {
     char *mine = dir;
     listen_as("node", NULL);
@@ -81,7 +81,7 @@ Test(tls, a_client_from_the_future_is_refused)
                    "not valid yet");
 }
 
-Test(tls, a_machine_whose_clock_may_be_slow_lets_in_who_has_a_new_certificate)
+Test(tls, a_host_whose_clock_may_be_slow_accepts_a_new_certificate)
 {
     struct raw raw = {.certificate = "crafted", .alpn = ALPN, .socket = -1};
     struct fixture_leaf leaf = {.names = "URI:spiffe://example.org/user/a", .from_s = 3600, .until_s = 14400};
@@ -104,7 +104,7 @@ Test(tls, a_machine_whose_clock_may_be_slow_lets_in_who_has_a_new_certificate)
     refuse_client((struct raw){.certificate = "crafted", .alpn = ALPN}, LAPSE_UNAUTHENTICATED, "not valid yet");
 }
 
-Test(tls, whose_own_certificate_begins_later_has_a_slow_clock_and_takes_others_of_that_day)
+Test(tls, a_future_own_certificate_implies_a_slow_clock_and_peers_of_that_day_are_accepted)
 {
     struct end client = {0};
     struct fixture_leaf leaf = {.names = "URI:spiffe://example.org/user/a", .from_s = 3600, .until_s = 20 * 86400};
@@ -119,7 +119,7 @@ Test(tls, whose_own_certificate_begins_later_has_a_slow_clock_and_takes_others_o
     refuse_client((struct raw){.certificate = "crafted", .alpn = ALPN}, LAPSE_UNAUTHENTICATED, "not valid yet");
 }
 
-Test(tls, a_machine_whose_clock_may_be_slow_lets_nobody_in_whose_certificate_has_ended_by_it)
+Test(tls, a_host_whose_clock_may_be_slow_rejects_expired_certificates)
 {
     tls_set_latest(tls_time_ms() + 7200 * 1000);
     refuse_crafted((struct fixture_leaf){.names = "URI:spiffe://example.org/user/a", .from_s = -7200, .until_s = -60},
@@ -148,7 +148,7 @@ Test(tls, a_client_of_a_foreign_trust_domain_is_refused)
                    "not in the trust domain example.org");
 }
 
-Test(tls, an_authority_posing_as_a_client_is_refused)
+Test(tls, a_ca_posing_as_a_client_is_refused)
 {
     refuse_crafted((struct fixture_leaf){.names = "URI:spiffe://example.org/user/a", .constraints = "critical,CA:TRUE"},
                    "needs a leaf");
@@ -266,7 +266,7 @@ Test(tls, a_silent_client_is_cut_off_by_the_handshake_timeout)
     expect_eq(server.why.code, LAPSE_DEADLINE_EXCEEDED);
 }
 
-Test(tls, a_crowd_is_let_in_a_few_a_turn)
+Test(tls, a_connection_burst_is_accepted_a_few_per_iteration)
 {
     enum { CROWD = 60 };
     static struct end clients[CROWD];
@@ -379,7 +379,7 @@ Test(tls, a_reloaded_identity_finds_old_streams_invalid_and_refuses_new_ones)
     expect_eq(second.why.code, LAPSE_UNAUTHENTICATED);
 }
 
-Test(tls, a_withdrawn_authority_makes_old_streams_invalid)
+Test(tls, a_removed_ca_invalidates_old_streams)
 {
     struct end client = {0};
     char *other = fixture_authority("example.org");
@@ -414,7 +414,7 @@ Test(tls, an_identity_knows_its_principal_and_domain)
     tls_identity_unref(NULL);
 }
 
-Test(tls, the_root_is_not_sent_but_an_intermediate_among_the_authorities_is)
+Test(tls, the_root_is_not_sent_but_an_intermediate_in_the_ca_file_is)
 {
     struct end client = {0};
     struct fixture_leaf authority = {.constraints = "critical,CA:TRUE", .usage = ""};
@@ -461,7 +461,7 @@ Test(tls, files_are_parsed_again_only_when_they_have_changed)
 }
 
 /* The expired CA may be in the chain that is sent, and its successor may be in the same file. */
-Test(tls, files_are_parsed_again_once_when_an_authority_has_expired)
+Test(tls, files_are_parsed_again_once_when_a_ca_has_expired)
 {
     fixture_craft_root(dir, "brief", &(struct fixture_leaf){.constraints = "critical,CA:TRUE", .usage = ""});
     fixture_append(dir, "ca.pem", "brief.pem");
@@ -560,7 +560,7 @@ static bool was_sent_away(int fd)
     return recv(fd, &byte, 1, MSG_DONTWAIT) == 0 || errno != EAGAIN;
 }
 
-Test(tls, G8_silent_strangers_keep_nobody_out_and_make_place_for_each_other)
+Test(tls, G8_silent_unauthenticated_connections_evict_each_other_and_block_no_client)
 {
     struct end client = {0};
     int silent[3 * STRANGERS];
@@ -587,7 +587,7 @@ Test(tls, G8_silent_strangers_keep_nobody_out_and_make_place_for_each_other)
     (void)close(other);
 }
 
-Test(tls, who_waits_for_a_place_gets_it_also_when_the_loop_is_late_and_nothing_else_happens)
+Test(tls, a_waiting_connection_gets_a_slot_even_if_the_loop_is_late_and_idle)
 {
     int silent[2];
     options.pending_max = 1;
@@ -605,7 +605,7 @@ Test(tls, who_waits_for_a_place_gets_it_also_when_the_loop_is_late_and_nothing_e
     (void)close(silent[1]);
 }
 
-Test(tls, of_two_strangers_from_one_address_the_one_with_a_certificate_stays)
+Test(tls, of_two_pending_connections_from_one_address_the_one_with_a_certificate_stays)
 {
     struct end client = {0};
     int silent[2 * STRANGERS];
@@ -626,7 +626,7 @@ Test(tls, of_two_strangers_from_one_address_the_one_with_a_certificate_stays)
         (void)close(silent[i]);
 }
 
-Test(tls, clients_that_come_all_at_once_do_not_push_each_other_out)
+Test(tls, simultaneous_clients_do_not_evict_each_other)
 {
     static struct end clients[6 * STRANGERS];
     options.pending_max = STRANGERS;
@@ -645,7 +645,7 @@ Test(tls, clients_that_come_all_at_once_do_not_push_each_other_out)
     }
 }
 
-Test(tls, in_a_crowd_slow_clients_have_more_time_and_no_client_makes_it_last)
+Test(tls, in_a_burst_slow_clients_get_more_time_but_cannot_prolong_it)
 {
     struct end client = {0};
     int silent[STRANGERS + 1];

@@ -57,7 +57,7 @@ static int option_of(const struct stream *stream, int level, int name)
     return value;
 }
 
-Test(tls_stream, the_kernel_probes_no_peer_that_is_going_to_talk_and_one_lost_probe_ends_nothing)
+Test(tls_stream, the_kernel_does_not_probe_active_peers_and_one_lost_probe_is_tolerated)
 {
     struct end client = {0};
     listen_as("node", NULL);
@@ -107,7 +107,7 @@ Test(tls_stream, a_write_is_flushed_from_wherever_it_was_made)
     close_both(&client);
 }
 
-Test(tls_stream, what_was_queued_before_an_orderly_close_arrives)
+Test(tls_stream, data_queued_before_an_orderly_close_arrives)
 {
     struct end client = {0};
     static uint8_t block[3u << 20];
@@ -123,7 +123,7 @@ Test(tls_stream, what_was_queued_before_an_orderly_close_arrives)
     expect_eq(client.why.code, LAPSE_OK, "%s", client.why.message);
 }
 
-Test(tls_stream, what_the_other_side_sends_meanwhile_does_not_reset_an_orderly_close)
+Test(tls_stream, incoming_data_does_not_reset_an_orderly_close)
 {
     struct end client = {0};
     static uint8_t block[400000]; /* Larger than the idle reader's window, but smaller than a socket's send buffer. */
@@ -145,7 +145,7 @@ Test(tls_stream, what_the_other_side_sends_meanwhile_does_not_reset_an_orderly_c
     expect_eq(client.received, 0);
 }
 
-Test(tls_stream, an_error_close_drops_what_was_queued)
+Test(tls_stream, an_error_close_drops_queued_data)
 {
     struct end client = {0};
     struct lapse_error why;
@@ -231,7 +231,7 @@ static size_t most_records_in_a_turn(const struct end *end, size_t bytes)
     return most;
 }
 
-Test(tls_stream, who_sends_what_takes_long_is_read_over_many_turns_and_others_are_heard_between)
+Test(tls_stream, expensive_input_is_read_over_many_iterations_and_other_streams_are_served)
 {
     struct end client = {0};
     static uint8_t block[400000];
@@ -284,7 +284,7 @@ Test(tls_stream, G8_a_principal_has_its_turn_however_many_connections_another_on
     close_both(&modest);
 }
 
-Test(tls_stream, those_who_are_in_go_before_a_crowd_of_handshakes_which_still_gets_in)
+Test(tls_stream, established_streams_precede_a_handshake_burst_which_still_completes)
 {
     enum { CROWD = 24 };
     static struct end clients[CROWD];
@@ -319,7 +319,7 @@ Test(tls_stream, those_who_are_in_go_before_a_crowd_of_handshakes_which_still_ge
     close_both(&client);
 }
 
-Test(tls_stream, an_urgent_stream_waits_for_nobodys_turn)
+Test(tls_stream, an_urgent_stream_bypasses_the_queue)
 {
     struct end client = {0};
     static uint8_t block[400000];
@@ -349,7 +349,7 @@ Test(tls_stream, a_close_while_its_input_waits_for_a_turn_calls_back_once)
 
 /* ---- closing ---- */
 
-Test(tls_stream, connections_that_end_at_once_are_ended_over_many_turns)
+Test(tls_stream, simultaneous_closes_are_spread_over_many_iterations)
 {
     enum { N = 20 };
     static struct end clients[N];

@@ -32,7 +32,7 @@ static void change(uv_timer_t *timer)
 }
 
 /* The first poll is in progress when the files are set again. libuv must not continue the old poll. */
-Test(tls_watch, files_that_are_set_again_at_once_are_looked_at, .timeout = 60)
+Test(tls_watch, files_that_are_replaced_again_immediately_are_checked, .timeout = 60)
 {
     struct watched watched = {0};
     uv_timer_t changes = {.data = &watched};

@@ -44,7 +44,7 @@ static bool is_out(const struct client *client)
     return recv(client->far, &byte, 1, MSG_DONTWAIT) == 0;
 }
 
-Test(visitors, silent_ones_of_one_network_push_out_each_other)
+Test(visitors, silent_connections_of_one_network_evict_each_other)
 {
     visitors_init(&visitors, MAX, MAX);
     struct client honest = come(1), waits = come(1), silent[2 * MAX];
@@ -59,7 +59,7 @@ Test(visitors, silent_ones_of_one_network_push_out_each_other)
         visitors_leave(&visitors, silent[i].visitor);
 }
 
-Test(visitors, one_network_leaves_places_at_work_to_others)
+Test(visitors, one_network_leaves_active_slots_to_others)
 {
     int n = 0;
     visitors_init(&visitors, MAX, MAX);
@@ -76,7 +76,7 @@ static uint32_t network_of(const char *address)
     return peer_network((const struct sockaddr *)&in6);
 }
 
-Test(visitors, who_has_a_site_of_ipv6_is_one_client)
+Test(visitors, an_ipv6_site_is_one_client)
 {
     expect_eq(network_of("2001:db8:1:1::1"), network_of("2001:db8:1:ffff::2"));
     expect_neq(network_of("2001:db8:1::1"), network_of("2001:db8:2::1"));

@@ -28,7 +28,7 @@ static uint32_t fill(struct admission *admission, const char *principal, enum pl
     return n;
 }
 
-Test(admission, G8_bounded_connections_of_each)
+Test(admission, G8_bounded_connections_per_principal)
 {
     struct admission *admission = admission_new(&limits);
     struct lapse_error error;
@@ -47,7 +47,7 @@ Test(admission, G8_bounded_connections_of_each)
     admission_free(admission);
 }
 
-Test(admission, G8_nobody_takes_the_places_of_operators_and_enforcement_points)
+Test(admission, G8_slots_of_operators_and_enforcement_points_are_reserved)
 {
     struct admission *admission = admission_new(&limits);
     char name[16];
@@ -67,7 +67,7 @@ Test(admission, G8_nobody_takes_the_places_of_operators_and_enforcement_points)
     admission_free(admission);
 }
 
-Test(admission, who_gets_another_role_goes_to_its_places_if_there_are_any)
+Test(admission, a_principal_with_a_new_role_moves_to_its_slots_if_any_are_free)
 {
     const struct admission_limits few = {.connections_max = 8, .connections_per_principal = 8};
     struct admission *admission = admission_new(&few);
@@ -133,7 +133,7 @@ Test(admission, G8_bounded_writes_of_one_principal_wait_for_their_turn)
     admission_free(admission);
 }
 
-Test(admission, G8_bounded_memory_for_answers_of_each_and_of_all)
+Test(admission, G8_bounded_response_memory_per_principal_and_in_total)
 {
     struct admission *admission = admission_new(&limits);
     struct admission_entry *a = admission_enter(admission, "a"), *b = admission_enter(admission, "b");

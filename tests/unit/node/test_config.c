@@ -214,19 +214,19 @@ Test(config, numbers_outside_their_range_are_refused)
     assert_refused("[raft]\nsnapshot-bytes = 18446744073709551615GiB\n", "accepted");
 }
 
-Test(config, a_setting_that_stands_twice_is_refused)
+Test(config, a_duplicate_setting_is_rejected)
 {
     assert_refused("[node]\nid = 1\n[log]\nlevel = info\n[node]\nid = 2\n",
                    "lapsed.conf:6: node.id: is set twice, first in line 2");
 }
 
-Test(config, a_comment_behind_a_value_is_refused_rather_than_guessed_at)
+Test(config, a_comment_after_a_value_is_rejected)
 {
     assert_refused("[log]\nlevel = info ; quiet\n", "lapsed.conf:2: a comment must be on a line of its own");
     assert_refused("[log]\nlevel = info # quiet\n", "a comment must be on a line of its own");
 }
 
-Test(config, lines_that_are_no_settings_are_refused_with_their_number)
+Test(config, malformed_lines_are_rejected_with_their_number)
 {
     assert_refused("[node]\nid = 1\nwhatever\n", "lapsed.conf:3: is neither");
     assert_refused("[node\nid = 1\n", "lapsed.conf:1: is neither");
@@ -273,7 +273,7 @@ Test(config, a_nul_byte_in_the_file_is_refused)
     expect_not_null(strstr(error.message, ":2:"), "%s", error.message);
 }
 
-Test(config, a_missing_file_is_named)
+Test(config, a_missing_file_is_reported)
 {
     struct config config;
     struct lapse_error error;
@@ -293,7 +293,7 @@ Test(config, wrong_variables_are_refused_by_name)
     expect_not_null(strstr(error.message, "LAPSED_NODE_ID: \"x\""), "%s", error.message);
 }
 
-Test(config, wrong_flags_are_refused_as_wrong_use)
+Test(config, invalid_flags_are_a_usage_error)
 {
     struct config config;
     struct lapse_error error;
@@ -367,7 +367,7 @@ static char *read_source(const char *name)
     return text;
 }
 
-Test(config, the_manual_page_says_of_every_setting_its_name_its_default_and_whether_it_is_live)
+Test(config, the_manual_page_gives_the_name_default_and_reloadability_of_every_setting)
 {
     char *page = read_source("docs/man/lapsed.conf.5");
     for (size_t i = 0; i < n_settings; i++) {
@@ -395,7 +395,7 @@ Test(config, the_example_file_holds_every_setting)
 
 /* ---- live reload ---- */
 
-Test(config, only_live_settings_are_taken_over_and_the_others_are_named)
+Test(config, only_live_settings_are_reloaded_and_the_others_are_reported)
 {
     struct config config, fresh;
     struct lapse_error error;
@@ -446,7 +446,7 @@ Test(config, a_complete_configuration_passes)
     expect(lapse_is_ok(config_check(&config, &error)), "%s", error.message);
 }
 
-Test(config, what_must_hold_between_settings_is_checked)
+Test(config, constraints_between_settings_are_checked)
 {
     struct config good, config;
     make_checked(&good);

@@ -275,7 +275,7 @@ static void tell(uint64_t barrier, struct lease_progress_point *points, uint32_t
 
 /* --- Revoke ------------------------------------------------------------------------------------------------------- */
 
-Test(core_barrier, without_points_a_revocation_is_enforced_at_once)
+Test(core_barrier, without_points_a_revocation_is_enforced_immediately)
 {
     bool answered;
     struct core_call *call = ask(revoked(active_grant()), ENFORCED, &answered);
@@ -285,7 +285,7 @@ Test(core_barrier, without_points_a_revocation_is_enforced_at_once)
     core_call_free(call);
 }
 
-Test(core_barrier, a_wait_ends_with_the_last_receipt_and_tells_the_barrier)
+Test(core_barrier, a_wait_ends_with_the_last_receipt_and_returns_the_barrier)
 {
     struct random_id one = point("edge-1"), two = point("edge-2");
     struct store_outcome outcome = revoked(active_grant());
@@ -311,7 +311,7 @@ Test(core_barrier, a_wait_ends_with_the_last_receipt_and_tells_the_barrier)
     core_call_free(call);
 }
 
-Test(core_barrier, a_session_that_could_not_be_ended_aborts_the_wait_and_is_named)
+Test(core_barrier, a_session_that_could_not_be_ended_aborts_the_wait_and_is_reported)
 {
     struct random_id one = point("edge-1"), two = point("edge-2");
     struct store_outcome outcome = revoked(active_grant());
@@ -329,7 +329,7 @@ Test(core_barrier, a_session_that_could_not_be_ended_aborts_the_wait_and_is_name
     core_call_free(modest);
 }
 
-Test(core_barrier, of_a_reason_that_is_too_long_for_the_message_there_is_the_beginning)
+Test(core_barrier, an_overlong_reason_is_truncated_in_the_message)
 {
     char reason[LIMIT_RECEIPT_REASON + 1] = "the server db2 is silent: ";
     struct random_id one = point("edge-1");
@@ -345,7 +345,7 @@ Test(core_barrier, of_a_reason_that_is_too_long_for_the_message_there_is_the_beg
     core_call_free(call);
 }
 
-Test(core_barrier, points_that_can_t_end_what_they_let_in_are_named_and_that_is_no_success)
+Test(core_barrier, points_that_cannot_terminate_sessions_are_listed_and_the_wait_fails)
 {
     struct random_id one = point_that_ends("edge-1", TERMINATION_NONE), two = point("edge-2");
     struct store_outcome outcome = revoked(active_grant());
@@ -363,7 +363,7 @@ Test(core_barrier, points_that_can_t_end_what_they_let_in_are_named_and_that_is_
     core_call_free(modest);
 }
 
-Test(core_barrier, when_its_time_is_over_a_wait_names_who_is_waited_for)
+Test(core_barrier, a_wait_that_times_out_lists_the_pending_points)
 {
     point("edge-1");
     point("edge-2");
@@ -400,7 +400,7 @@ Test(core_barrier, all_have_received_before_their_receipts_are_committed)
     core_call_free(enforced);
 }
 
-Test(core_barrier, whoever_is_not_known_by_name_is_counted)
+Test(core_barrier, unnamed_points_are_counted)
 {
     for (int i = 0; i < 20; i++) {
         char id[LIMIT_POINT_ID + 1];
@@ -429,7 +429,7 @@ Test(core_barrier, whoever_is_not_known_by_name_is_counted)
     core_call_free(call);
 }
 
-Test(core_barrier, received_is_reached_when_no_point_is_waited_for_any_more)
+Test(core_barrier, received_is_reached_when_no_point_is_pending)
 {
     point("edge-1");
     point("edge-2");
@@ -450,7 +450,7 @@ Test(core_barrier, received_is_reached_when_no_point_is_waited_for_any_more)
     core_call_free(strict);
 }
 
-Test(core_barrier, a_replayed_waits_for_the_first_ones_barrier)
+Test(core_barrier, a_replayed_request_waits_for_the_original_barrier)
 {
     struct random_id one = point("edge-1");
     uint64_t number = active_grant();
@@ -465,7 +465,7 @@ Test(core_barrier, a_replayed_waits_for_the_first_ones_barrier)
     core_call_free(call);
 }
 
-Test(core_barrier, of_a_barrier_that_is_no_longer_known_nothing_is_claimed)
+Test(core_barrier, a_forgotten_barrier_has_an_unknown_outcome)
 {
     const struct store_outcome outcome = {.revision = 1, .repeated = true}; /* No revocation has this revision. */
     bool answered;
@@ -492,7 +492,7 @@ Test(core_barrier, another_store_may_hold_the_end_of_a_wait)
 
 /* --- BulkRevoke ----------------------------------------------------------------------------------------------- */
 
-Test(core_barrier, a_revocation_of_many_is_done_when_its_bulk_revocation_and_its_points_are)
+Test(core_barrier, a_bulk_revocation_completes_after_its_scan_and_its_points)
 {
     struct random_id one = point("edge-1");
     for (int i = 0; i < 3; i++)
@@ -554,7 +554,7 @@ static void ask_on(struct core_call *call, bool *answered)
     core_barrier_follow(call);
 }
 
-Test(core_barrier, a_follower_hears_committed_then_changes_then_the_last)
+Test(core_barrier, a_follower_receives_the_commit_then_changes_then_the_final_state)
 {
     struct random_id one = point("edge-1"), two = point("edge-2");
     struct store_outcome outcome = revoked(active_grant());
@@ -663,7 +663,7 @@ Test(core_barrier, a_client_that_went_away_before_the_commit_does_not_wait)
     core_call_free(call);
 }
 
-Test(core_barrier, beyond_the_limit_a_revocation_takes_effect_and_is_pending_at_once)
+Test(core_barrier, beyond_the_limit_a_revocation_takes_effect_and_is_pending_immediately)
 {
     static bool answered[LIMIT_BARRIER_WAITS + 1];
     static struct core_call *calls[LIMIT_BARRIER_WAITS + 1];
@@ -681,7 +681,7 @@ Test(core_barrier, beyond_the_limit_a_revocation_takes_effect_and_is_pending_at_
     }
 }
 
-Test(core_barrier, past_the_stores_limit_a_barrier_is_pending_at_once)
+Test(core_barrier, past_the_stores_limit_a_barrier_is_pending_immediately)
 {
     point("edge-1");
     for (uint32_t i = 0; i < LIMIT_BARRIERS_OPEN; i++)
@@ -693,7 +693,7 @@ Test(core_barrier, past_the_stores_limit_a_barrier_is_pending_at_once)
     core_call_free(call);
 }
 
-Test(core_barrier, a_node_that_stops_sends_those_who_wait_elsewhere)
+Test(core_barrier, a_stopping_node_redirects_waiting_clients)
 {
     point("edge-1");
     struct store_outcome outcome = revoked(active_grant());

@@ -221,7 +221,7 @@ static bool ping(struct core_point *point, uint64_t sequence)
 
 /* --- tests -------------------------------------------------------------------------------------------------------- */
 
-Test(core_point, an_admission_is_told_when_the_store_has_applied_its_revision)
+Test(core_point, an_admission_is_reported_when_the_store_has_applied_its_revision)
 {
     struct core_point *point = opened();
     applied = 9;
@@ -256,7 +256,7 @@ Test(core_point, a_later_admission_replaces_one_that_still_waits)
     closed(point);
 }
 
-Test(core_point, nothing_is_promised_before_the_admissions_revision_is_applied)
+Test(core_point, nothing_is_renewed_before_the_admission_revision_is_applied)
 {
     struct core_point *point = opened();
     core_point_on_admitted(point, 10);
@@ -271,7 +271,7 @@ Test(core_point, nothing_is_promised_before_the_admissions_revision_is_applied)
     closed(point);
 }
 
-Test(core_point, what_a_point_says_arrives_in_order)
+Test(core_point, messages_of_a_point_arrive_in_order)
 {
     struct core_point *point = opened();
     expect(core_point_notify(point, &(struct core_point_notice){.type = POINT_ACK, .received = 5, .enforced = 4}));
@@ -281,7 +281,7 @@ Test(core_point, what_a_point_says_arrives_in_order)
     said_is("received 5; enforced 4; goodbye 0; close 0; ");
 }
 
-Test(core_point, the_edge_promises_only_while_nothing_is_on_its_way_to_the_core)
+Test(core_point, the_edge_renews_only_while_no_message_to_the_core_is_in_flight)
 {
     struct core_point *point = opened();
     renewal_source_set(&core.points.renewals, now_us + 500000, 42000, now_us);
@@ -300,7 +300,7 @@ Test(core_point, the_edge_promises_only_while_nothing_is_on_its_way_to_the_core)
     closed(point);
 }
 
-Test(core_point, after_its_close_a_stream_hears_nothing)
+Test(core_point, a_closed_stream_receives_nothing)
 {
     struct core_point *point = opened();
     expect(ping(point, 1));
@@ -312,7 +312,7 @@ Test(core_point, after_its_close_a_stream_hears_nothing)
     expect_null(core.points.first);
 }
 
-Test(core_point, an_ended_stream_is_told_once_and_its_words_are_dropped)
+Test(core_point, an_ended_stream_is_notified_once_and_its_messages_are_dropped)
 {
     struct core_point *point = opened();
     core_point_on_admitted(point, 99);
@@ -328,7 +328,7 @@ Test(core_point, an_ended_stream_is_told_once_and_its_words_are_dropped)
     said_is(""); /* lease_node has dropped the stream, so no close is sent. */
 }
 
-Test(core_point, a_core_with_too_much_waiting_refuses_words_but_not_a_close)
+Test(core_point, an_overloaded_core_rejects_messages_but_not_a_close)
 {
     struct core_point *point = opened();
     for (uint32_t i = 0; i < CORE_MAILBOX_MAX; i++)
@@ -349,7 +349,7 @@ Test(core_point, streams_that_outlive_the_leases_are_closed_without_them)
     said_is("");
 }
 
-Test(core_point, each_of_many_that_wait_is_told)
+Test(core_point, each_of_many_waiting_streams_is_notified)
 {
     struct core_point *points[6];
     for (size_t i = 0; i < ARRAY_LEN(points); i++) {

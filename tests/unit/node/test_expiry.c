@@ -11,21 +11,21 @@ static bool is_near(int64_t life_s, int64_t now_s)
     return expiry_is_near((struct validity){.from_s = 0, .until_s = life_s}, now_s);
 }
 
-Test(expiry, a_year_s_certificate_is_near_its_end_for_30_days)
+Test(expiry, a_one_year_certificate_is_near_expiry_for_30_days)
 {
     expect_not(is_near(365 * DAY_S, 334 * DAY_S));
     expect(is_near(365 * DAY_S, 336 * DAY_S));
     expect(is_near(365 * DAY_S, 400 * DAY_S), "and when it has ended");
 }
 
-Test(expiry, one_that_lives_for_an_hour_is_near_its_end_in_the_last_20_minutes)
+Test(expiry, a_one_hour_certificate_is_near_expiry_for_20_minutes)
 {
     expect_not(is_near(3600, 0));
     expect_not(is_near(3600, 2300));
     expect(is_near(3600, 2500));
 }
 
-Test(expiry, the_client_whose_certificate_ends_first_is_known_and_none_is_0)
+Test(expiry, the_earliest_client_expiry_is_tracked_and_is_0_without_clients)
 {
     expect_eq(expiry_clients_left_s(), 0);
     expiry_warn_if_near(EXPIRY_CLIENT, "spiffe://example.org/a",
@@ -46,7 +46,7 @@ Test(expiry, the_client_whose_certificate_ends_first_is_known_and_none_is_0)
 /* A one-year certificate that is six months old. */
 static const struct validity own = {.from_s = NOW_MS / 1000 - 180 * DAY_S, .until_s = NOW_MS / 1000 + 185 * DAY_S};
 
-Test(expiry, a_wall_clock_that_was_stepped_by_years_ends_no_certificate)
+Test(expiry, a_wall_clock_step_of_years_expires_no_certificate)
 {
     expect_eq(expiry_time_ms(own, NOW_MS, NOW_MS + 20 * YEAR_MS), NOW_MS);
     expect_eq(expiry_time_ms(own, NOW_MS, NOW_MS - 20 * YEAR_MS), NOW_MS);
@@ -58,7 +58,7 @@ Test(expiry, a_cluster_that_began_with_wrong_clocks_locks_nobody_out)
     expect_eq(expiry_time_ms(own, NOW_MS + 7200000, NOW_MS), NOW_MS, "certificates may live for an hour");
 }
 
-Test(expiry, a_node_that_does_not_know_cluster_time_yet_goes_by_its_wall_clock)
+Test(expiry, a_node_without_cluster_time_uses_its_wall_clock)
 {
     expect_eq(expiry_time_ms(own, 0, NOW_MS), NOW_MS);
 }

@@ -16,7 +16,7 @@ Test(forced_exit, a_process_that_hangs_ends_in_time_with_the_code_for_disk_fault
 }
 
 /* Another process still holds the same socket, as a thread that hangs in the kernel would. */
-Test(forced_exit, whoever_is_connected_learns_of_it_although_the_socket_stays_open, .timeout = 60)
+Test(forced_exit, connected_peers_notice_the_exit_although_the_socket_stays_open, .timeout = 60)
 {
     int pair[2], status = 0;
     char byte;

@@ -72,7 +72,7 @@ static const char *of_grant(const char *type, const char *actor, const char *mor
 
 #define PENDING ",\"state\":\"PENDING\",\"duration_ms\":3600000"
 
-Test(hook_chat, a_request_says_who_what_how_long_why_who_can_approve_and_where)
+Test(hook_chat, a_request_message_has_the_subject_resource_duration_reason_approvers_and_link)
 {
     add(&slack, of_grant("REQUESTED", "user:dev1",
                          PENDING ",\"justification\":\"the nightly export failed\",\"ticket\":\"OPS-12\""));
@@ -83,7 +83,7 @@ Test(hook_chat, a_request_says_who_what_how_long_why_who_can_approve_and_where)
                         "<https://lapse.example.com/#/request/" GRANT "|Open in the console>");
 }
 
-Test(hook_chat, without_a_console_a_request_says_what_to_type)
+Test(hook_chat, without_a_console_a_request_message_shows_the_command)
 {
     add(&bare, of_grant("REQUESTED", "user:lead", PENDING));
     expect_text(&bare, "`user:lead` requested access for `user:dev1`: `insert`, `select` on `db/prod/orders` for 1h\n"
@@ -91,7 +91,7 @@ Test(hook_chat, without_a_console_a_request_says_what_to_type)
                        "Decide: `lapse approve " GRANT "` or `lapse deny " GRANT "`");
 }
 
-Test(hook_chat, who_can_approve_is_the_step_whose_turn_it_is)
+Test(hook_chat, the_listed_approvers_are_those_of_the_current_step)
 {
     add(&slack,
         of_grant("APPROVED", "user:lead",
@@ -110,7 +110,7 @@ Test(hook_chat, who_can_approve_is_the_step_whose_turn_it_is)
 #define HOSTILE "<!channel> <@U123> *b* _i_ `c` <http://evil.example|click> [x](http://evil.example) @all & \\n\\u202e!"
 #define SHOWN "<!channel> <@U123> *b* _i_ `c` <http://evil.example|click> [x](http://evil.example) @all & <U+202E>!"
 
-Test(hook_chat, what_others_wrote_has_no_meaning_in_slack)
+Test(hook_chat, user_input_is_escaped_for_slack)
 {
     add(&slack, of_grant("REVOKED", "user:oncall", ",\"reason\":\"" HOSTILE "\""));
     json_t *value = message(&slack), *element;
@@ -136,7 +136,7 @@ static const json_t *card_of(const json_t *value)
     return json_object_get(json_array_get(json_object_get(value, "attachments"), 0), "content");
 }
 
-Test(hook_chat, what_others_wrote_has_no_meaning_in_teams)
+Test(hook_chat, user_input_is_escaped_for_teams)
 {
     add(&teams, of_grant("REVOKED", "user:oncall", ",\"reason\":\"" HOSTILE "\""));
     json_t *value = message(&teams);
@@ -213,7 +213,7 @@ Test(hook_chat, each_event_has_its_sentence)
     }
 }
 
-Test(hook_chat, what_nobody_needs_to_know_is_not_told)
+Test(hook_chat, irrelevant_events_are_not_posted)
 {
     add(&slack, of_grant("REQUESTED", "user:dev1", ",\"automatic\":true")); /* APPROVED follows */
     add(&slack,
@@ -234,7 +234,7 @@ static int count_of(const char *text, const char *words)
     return n;
 }
 
-Test(hook_chat, a_thousand_events_are_one_message_and_only_what_there_is_to_do_has_a_note)
+Test(hook_chat, a_thousand_events_are_one_message_with_notes_only_for_actions)
 {
     for (int i = 0; i < 1000; i++)
         add(&slack, i == 500 ? of_grant("REQUESTED", "user:dev2", PENDING) : of_grant("REVOKED", "user:oncall", ""));
@@ -248,7 +248,7 @@ Test(hook_chat, a_thousand_events_are_one_message_and_only_what_there_is_to_do_h
 }
 
 /* Each string has its maximum length and consists of the characters with the longest encoding. */
-Test(hook_chat, a_message_is_never_longer_than_a_chat_takes)
+Test(hook_chat, a_message_never_exceeds_the_chat_limit)
 {
     char long_text[6 * 320 + 1] = "", more[3 * sizeof long_text + 256];
     for (int i = 0; i < 320; i++)
@@ -268,7 +268,7 @@ Test(hook_chat, a_message_is_never_longer_than_a_chat_takes)
     }
 }
 
-Test(hook_chat, of_roles_only_the_lapse_is_told)
+Test(hook_chat, only_the_expiry_of_a_role_is_posted)
 {
 #define OF_TERM(more)                                                                                                  \
     "{\"type\":\"EVENT_ROLES_CHANGED\",\"role_expiry\":{\"member\":\"user:lead1\",\"roles\":[\"approver\","            \
@@ -283,7 +283,7 @@ Test(hook_chat, of_roles_only_the_lapse_is_told)
                        "`user:boss`");
 }
 
-Test(hook_chat, of_leavers_those_are_told_who_had_access)
+Test(hook_chat, only_leavers_who_had_access_are_posted)
 {
 #define OF_LEAVER(type, state, person)                                                                                 \
     "{\"type\":\"EVENT_" type "\",\"leaver\":{\"scim_client\":\"hr\",\"state\":\"LEAVER_" state                        \

@@ -174,7 +174,7 @@ static void end(struct receiver *receiver, struct asker *asker)
 
 /* --- tests -------------------------------------------------------------------------------------------------------- */
 
-Test(hook_deliver, a_2xx_is_the_receivers_word_whatever_becomes_of_its_body)
+Test(hook_deliver, a_2xx_status_is_success_regardless_of_the_body)
 {
     static const struct {
         const char *name, *answer, *more;
@@ -207,7 +207,7 @@ static void expect_way(struct receiver *proxy, const char *url, int connections,
     asker_stop(&asker);
 }
 
-Test(hook_deliver, a_proxy_is_told_where_to_and_nothing_else)
+Test(hook_deliver, a_proxy_receives_only_the_destination)
 {
     struct receiver proxy = {.answer = "HTTP/1.1 403 Forbidden\r\nContent-Length: 0\r\n\r\n"};
     char url[64];
@@ -226,7 +226,7 @@ Test(hook_deliver, a_proxy_is_told_where_to_and_nothing_else)
     receiver_stop(&proxy);
 }
 
-Test(hook_deliver, anything_else_is_not_and_says_why)
+Test(hook_deliver, any_other_status_is_a_failure_with_a_reason)
 {
     static const struct {
         const char *answer, *more, *words;
@@ -253,7 +253,7 @@ Test(hook_deliver, anything_else_is_not_and_says_why)
     }
 }
 
-Test(hook_deliver, a_receiver_may_ask_to_be_left_alone)
+Test(hook_deliver, a_receiver_may_request_a_delay)
 {
 #define BUSY(header) "HTTP/1.1 429 Too Many Requests\r\nContent-Length: 0\r\n" header "\r\n"
     static const struct {
@@ -277,7 +277,7 @@ Test(hook_deliver, a_receiver_may_ask_to_be_left_alone)
     }
 }
 
-Test(hook_deliver, it_posts_what_it_was_given_and_nothing_of_its_own)
+Test(hook_deliver, posts_the_given_request_unchanged)
 {
     struct receiver receiver = {.answer = "HTTP/1.1 204 No Content\r\n\r\n"};
     struct asker asker;
@@ -290,7 +290,7 @@ Test(hook_deliver, it_posts_what_it_was_given_and_nothing_of_its_own)
     end(&receiver, &asker);
 }
 
-Test(hook_deliver, a_receiver_that_hangs_does_not_hold_up_the_end)
+Test(hook_deliver, a_hung_receiver_does_not_delay_shutdown)
 {
     struct receiver receiver = {.answer = "", .hangs = true};
     struct asker asker;
@@ -310,7 +310,7 @@ Test(hook_deliver, a_receiver_that_hangs_does_not_hold_up_the_end)
 }
 
 /* The test completes only if hook_thread_stop returns, because the name server is released afterwards. */
-Test(hook_deliver, a_name_server_that_is_silent_does_not_hold_up_the_end, .timeout = 120)
+Test(hook_deliver, a_silent_name_server_does_not_delay_shutdown, .timeout = 120)
 {
     struct asker asker;
     asker_start(&asker, "http://receiver.example.org/hook", 60000);

@@ -226,7 +226,7 @@ Test(hooks, a_caep_delivery_is_a_signed_security_event_token)
     EVP_MD_CTX_free(context);
 }
 
-Test(hooks, a_lock_is_told_as_caep_only_when_it_is_somebodys)
+Test(hooks, only_a_lock_on_a_subject_is_sent_as_caep)
 {
     struct buf value;
     buf_init(&value, LIMIT_OBJECT_BYTES);
@@ -246,7 +246,7 @@ Test(hooks, a_lock_is_told_as_caep_only_when_it_is_somebodys)
 }
 
 /* Records come from the store, but a damaged or newer one must not crash the leader and then each of its successors. */
-Test(hooks, a_record_that_is_no_event_is_impossible_not_fatal)
+Test(hooks, an_invalid_record_is_undeliverable_but_not_fatal)
 {
     static const struct {
         const char *bytes;
@@ -264,7 +264,7 @@ Test(hooks, a_record_that_is_no_event_is_impossible_not_fatal)
                   i);
 }
 
-Test(hooks, words_that_do_not_fit_are_impossible_not_fatal)
+Test(hooks, oversized_strings_are_undeliverable_but_not_fatal)
 {
     struct grant grant = some_grant();
     make_event(STORE_EVENT_REVOKED, &grant, NULL);
@@ -283,7 +283,7 @@ Test(hooks, words_that_do_not_fit_are_impossible_not_fatal)
     }
 }
 
-Test(hooks, a_time_that_no_calendar_has_is_told_as_the_beginning)
+Test(hooks, an_out_of_range_time_is_sent_as_the_epoch)
 {
     read_config("[chat]\nurl = https://chat.example.org/hook\n");
     expect_eq(make_of(slice_str("\x10\xFF\xFF\xFF\xFF\xFF\xFF\xFF\xFF\x7F\x18\x01")), HOOK_BODY_READY);
@@ -292,7 +292,7 @@ Test(hooks, a_time_that_no_calendar_has_is_told_as_the_beginning)
     json_decref(value);
 }
 
-Test(hooks, a_url_is_what_will_be_called)
+Test(hooks, a_url_is_parsed_as_it_will_be_requested)
 {
     static const char *const good[] = {"https://example.org", "https://chat.example.org/hooks/@team?to=a@b",
                                        "http://127.0.0.1:8080/x", "http://[::1]/x"};
@@ -305,13 +305,13 @@ Test(hooks, a_url_is_what_will_be_called)
     }
 }
 
-Test(hooks, what_is_for_other_kinds_may_stand_there_empty)
+Test(hooks, settings_of_other_hook_kinds_may_be_present_if_empty)
 {
     read_config("[a]\nurl = https://x\nissuer =\naudience =\n");
     expect_str_eq(config.hooks[0].issuer, "");
 }
 
-Test(hooks, people_are_told_of_many_revocations_when_they_are_of_one)
+Test(hooks, revocation_subscribers_also_receive_bulk_revocations)
 {
     read_config("[a]\nurl = https://x\nkind = slack\nevents = REVOKED\nconsole = https://lapse.example.org/x//\n");
     expect_eq(config.hooks[0].types.words[0],

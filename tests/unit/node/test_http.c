@@ -134,7 +134,7 @@ Test(http, other_paths_are_not_found)
         assert_status(request("GET", paths[i]), "404");
 }
 
-Test(http, other_methods_are_refused_and_told_the_right_ones)
+Test(http, other_methods_are_rejected_with_the_allowed_ones)
 {
     const char *const methods[] = {"POST", "PUT", "DELETE", "OPTIONS", "PATCH", "TRACE"};
     for (size_t i = 0; i < ARRAY_LEN(methods); i++) {
@@ -144,7 +144,7 @@ Test(http, other_methods_are_refused_and_told_the_right_ones)
     }
 }
 
-Test(http, answers_carry_the_headers_that_keep_browsers_from_guessing)
+Test(http, responses_have_headers_that_disable_content_sniffing)
 {
     const char *answer = request("GET", "/healthz");
     expect_not_null(strstr(answer, "X-Content-Type-Options: nosniff\r\n"));
@@ -167,7 +167,7 @@ Test(http, a_body_is_not_read_and_its_connection_is_closed)
     assert_status(request("GET", "/healthz"), "200");
 }
 
-Test(http, nonsense_and_huge_headers_are_refused_and_the_server_goes_on)
+Test(http, malformed_and_huge_headers_are_rejected_and_the_server_continues)
 {
     char *huge = mem_calloc(1, 4 * LIMIT_HTTP_CONNECTION_BYTES);
     (void)snprintf(huge, 64, "GET /healthz HTTP/1.1\r\nHost: x\r\nX: ");
@@ -182,7 +182,7 @@ Test(http, nonsense_and_huge_headers_are_refused_and_the_server_goes_on)
     free(huge);
 }
 
-Test(http, G8_silent_connections_keep_nobody_out)
+Test(http, G8_silent_connections_block_no_client)
 {
     int silent[LIMIT_HTTP_CONNECTIONS + 2 * VISITORS_LEAVING], scraper = dial();
     for (size_t i = 0; i < ARRAY_LEN(silent); i++) {
@@ -210,7 +210,7 @@ Test(http, a_port_in_use_is_named_in_the_error)
     expect_null(second);
 }
 
-Test(http, a_host_that_is_none_is_refused)
+Test(http, an_invalid_host_is_rejected)
 {
     struct http_server *second = NULL;
     struct lapse_error error;

@@ -47,7 +47,7 @@ static void end(void)
 
 TestSuite(mailbox, .init = begin, .fini = end);
 
-Test(mailbox, mail_that_takes_long_is_spread_over_many_turns)
+Test(mailbox, slow_messages_are_spread_over_many_iterations)
 {
     post(0, MAILS);
     while (run < MAILS) {
@@ -58,7 +58,7 @@ Test(mailbox, mail_that_takes_long_is_spread_over_many_turns)
 }
 
 /* The loop sleeps unless it is woken, so a missing wake-up would make this test hang. */
-Test(mailbox, what_is_posted_behind_mail_that_is_left_is_not_forgotten)
+Test(mailbox, a_message_posted_after_deferred_ones_is_not_lost)
 {
     post(0, 3);
     (void)uv_run(&loop, UV_RUN_ONCE);
@@ -68,7 +68,7 @@ Test(mailbox, what_is_posted_behind_mail_that_is_left_is_not_forgotten)
         (void)uv_run(&loop, UV_RUN_ONCE);
 }
 
-Test(mailbox, a_close_runs_what_is_left)
+Test(mailbox, a_close_runs_the_remaining_messages)
 {
     post(0, 10);
     (void)uv_run(&loop, UV_RUN_ONCE);

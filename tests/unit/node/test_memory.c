@@ -54,7 +54,7 @@ static struct memory_use look(uint64_t setting)
 
 TestSuite(memory, .init = begin, .fini = end);
 
-Test(memory, without_other_bounds_the_machine_s_counts)
+Test(memory, without_other_limits_the_host_memory_applies)
 {
     struct memory_use use = look(0);
     expect_eq(use.max, 8192 * MIB);
@@ -116,7 +116,7 @@ static uint64_t own_pages(void)
     return memory_of_process(&memory);
 }
 
-Test(heap, what_was_freed_is_unused_and_goes_back_to_the_system)
+Test(heap, freed_memory_is_unused_and_returned_to_the_system)
 {
     static void *pieces[PIECES];
     uint64_t resident = own_pages(), used = heap_used(), unused;

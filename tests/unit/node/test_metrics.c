@@ -38,7 +38,7 @@ Test(metrics, every_metric_is_rendered_with_help_type_and_value)
     buf_free(&text);
 }
 
-Test(metrics, what_is_kept_in_milliseconds_is_shown_in_seconds)
+Test(metrics, milliseconds_are_exported_as_seconds)
 {
     struct buf text;
     metric_set(METRIC_BARRIER_OLDEST_MS, 1250);

@@ -57,7 +57,7 @@ Test(oidc_line, one_network_takes_turns_with_the_others_and_renewals_go_first, .
     expect_eq(oidc_line_take(&line, 1), &other);
 }
 
-Test(oidc_line, whoever_keeps_the_provider_busy_leaves_threads_to_others, .init = begin, .fini = finish)
+Test(oidc_line, a_client_that_keeps_the_provider_busy_leaves_threads_to_others, .init = begin, .fini = finish)
 {
     struct oidc_request greedy[LIMIT_OIDC_THREADS], other = ask(OIDC_CODE, 2), renews = renewal(3, "a");
     for (uint32_t i = 0; i < LIMIT_OIDC_THREADS; i++) {
@@ -78,7 +78,7 @@ Test(oidc_line, whoever_keeps_the_provider_busy_leaves_threads_to_others, .init 
     expect_eq(oidc_line_take(&line, 1), &greedy[n]);
 }
 
-Test(oidc_line, a_client_that_never_got_the_answer_goes_on_with_its_old_token, .init = begin, .fini = finish)
+Test(oidc_line, a_client_that_missed_the_response_continues_with_its_old_token, .init = begin, .fini = finish)
 {
     struct oidc_request first = renewal(1, "a"), again = renewal(1, "a"), later = renewal(1, "c"),
                         thief = renewal(2, "a");

@@ -37,7 +37,7 @@ static void subscribe_with_head(void)
     fixture_run();
 }
 
-Test(point_heads, what_it_has_kept_is_asked_about_before_it_is_served)
+Test(point_heads, a_saved_head_is_verified_before_the_point_is_served)
 {
     subscribe_with_head();
     expect_eq(f.n_checks, 1);
@@ -76,7 +76,7 @@ Test(point_heads, a_forged_head_proves_nothing_and_is_refused)
     expect_eq(f.code, LAPSE_INVALID_ARGUMENT);
 }
 
-Test(point_heads, what_the_audit_can_not_say_keeps_nobody_out)
+Test(point_heads, an_inconclusive_audit_blocks_no_point)
 {
     subscribe_with_head();
     answer_check(AUDIT_UNKNOWN, LAPSE_OK);
@@ -84,7 +84,7 @@ Test(point_heads, what_the_audit_can_not_say_keeps_nobody_out)
     expect_not(f.ended);
 }
 
-Test(point_heads, a_database_that_is_away_keeps_nobody_out)
+Test(point_heads, an_unavailable_database_blocks_no_point)
 {
     subscribe_with_head();
     answer_check(0, LAPSE_UNAVAILABLE);
@@ -92,14 +92,14 @@ Test(point_heads, a_database_that_is_away_keeps_nobody_out)
     expect_not(f.ended);
 }
 
-Test(point_heads, an_audit_that_is_busy_keeps_nobody_out)
+Test(point_heads, a_busy_audit_blocks_no_point)
 {
     f.audit_is_busy = true;
     subscribe_with_head();
     expect_eq(count_seen(KIND(registered)), 1);
 }
 
-Test(point_heads, an_answer_that_takes_long_holds_nobody_up_and_counts_all_the_same)
+Test(point_heads, a_slow_response_blocks_no_point_and_still_applies)
 {
     subscribe_with_head();
     fixture_tick();
@@ -113,7 +113,7 @@ Test(point_heads, an_answer_that_takes_long_holds_nobody_up_and_counts_all_the_s
     expect_eq(f.code, LAPSE_DATA_LOSS);
 }
 
-Test(point_heads, a_stream_that_ends_before_its_answer_waits_for_nothing)
+Test(point_heads, a_stream_that_ends_before_its_response_waits_for_nothing)
 {
     subscribe_with_head();
     f.point->on_ended(f.owner, LEASE_END_REPLACED);
@@ -122,7 +122,7 @@ Test(point_heads, a_stream_that_ends_before_its_answer_waits_for_nothing)
     expect_eq(f.n_checks, 0, "abandoned");
 }
 
-Test(point_heads, a_malformed_head_is_refused_before_the_core_hears_of_it)
+Test(point_heads, a_malformed_head_is_rejected_before_it_reaches_the_core)
 {
     lapse_v1_SubscribeRequest first = with_head(77);
     first.kind.registration.head.hash.size = 31;
@@ -148,7 +148,7 @@ static void make_head(uint64_t revision)
     f.head_revision = revision;
 }
 
-Test(point_heads, the_newest_is_sent_once_and_another_one_not_before_half_a_minute)
+Test(point_heads, the_newest_head_is_sent_once_and_at_most_every_30_seconds)
 {
     f.has_audit = true;
     be_served();

@@ -91,7 +91,7 @@ Test(point_reports, the_end_of_a_session_never_overtakes_its_beginning)
     expect_eq(f.written[f.n_written - 1].type, COMMAND_REPORT_SESSION_END);
 }
 
-Test(point_reports, a_session_that_is_not_recorded_is_counted_and_the_stream_goes_on)
+Test(point_reports, an_unrecorded_session_is_counted_and_the_stream_continues)
 {
     int64_t refused = metric_get(METRIC_POINT_REPORTS_REFUSED);
     be_served();
@@ -116,7 +116,7 @@ Test(point_reports, a_session_without_16_bytes_ends_the_stream)
     expect_eq(f.code, LAPSE_INVALID_ARGUMENT);
 }
 
-Test(point_reports, G8_bounded_reports_are_few_at_the_core_and_wait_in_line)
+Test(point_reports, G8_bounded_reports_are_queued_and_few_reach_the_core_at_once)
 {
     be_served();
     f.holds_writes = true;
@@ -155,7 +155,7 @@ Test(point_reports, G8_bounded_reports_of_all_streams_share_the_core_and_each_ha
     f.edge.reports.asked = 2;
 }
 
-Test(point_reports, a_point_that_returns_waits_for_nobodys_reports)
+Test(point_reports, a_returning_point_does_not_wait_for_reports_of_others)
 {
     f.edge.reports.asked = LIMIT_EDGE_POINT_WRITES; /* As if other streams held the slots. */
     f.registered = true;
@@ -166,7 +166,7 @@ Test(point_reports, a_point_that_returns_waits_for_nobodys_reports)
     f.edge.reports.asked = 0;
 }
 
-Test(point_reports, a_pong_tells_how_long_all_points_of_the_node_take_to_return)
+Test(point_reports, a_pong_reports_the_reconnect_window_of_the_node)
 {
     be_served();
     metric_add(METRIC_POINT_STREAMS, 6699);
@@ -235,7 +235,7 @@ Test(point_reports, no_principal_can_name_the_key_of_a_registration)
     expect(f.ended, "a control character is refused");
 }
 
-Test(point_reports, G8_bounded_results_that_nobody_reads_stop_the_line)
+Test(point_reports, G8_bounded_unread_results_pause_the_queue)
 {
     char request_id[LIMIT_REQUEST_ID + 1];
     be_served();
@@ -254,7 +254,7 @@ Test(point_reports, G8_bounded_results_that_nobody_reads_stop_the_line)
     expect_eq(f.n_written, 1 + 100, "until they are read");
 }
 
-Test(point_reports, a_stream_that_closes_with_reports_under_way_leaves_nothing_behind)
+Test(point_reports, a_stream_that_closes_with_reports_in_flight_leaks_nothing)
 {
     be_served();
     f.holds_writes = true;
@@ -267,7 +267,7 @@ Test(point_reports, a_stream_that_closes_with_reports_under_way_leaves_nothing_b
     expect_eq(f.n_asked, LIMIT_POINT_WRITES, "they come back, and nobody is told");
 }
 
-Test(point_reports, G8_what_people_have_a_point_refuse_takes_nothing_from_its_reports)
+Test(point_reports, G8_user_triggered_refusals_do_not_use_the_report_budget_of_a_point)
 {
     lapse_v1_SubscribeRequest message = {.which_kind = SAYS(refusal),
                                          .kind.refusal = {.reason = "NO_GRANT", .count = 1}};

@@ -69,7 +69,7 @@ Test(point_stream, a_new_point_is_checked_registered_admitted_and_gets_a_snapsho
     expect_eq(metric_get(METRIC_POINT_STREAMS), 1);
 }
 
-Test(point_stream, the_same_instance_registers_with_the_same_key_and_another_one_with_another)
+Test(point_stream, the_registration_key_is_stable_per_instance_and_differs_between_instances)
 {
     lapse_v1_SubscribeRequest first = registration();
     for (int i = 0; i < 3; i++) {
@@ -82,7 +82,7 @@ Test(point_stream, the_same_instance_registers_with_the_same_key_and_another_one
     expect_arr_neq(&f.written[0].key, &f.written[2].key, sizeof f.written[0].key);
 }
 
-Test(point_stream, P1_who_comes_back_after_another_took_its_id_is_fenced_and_does_not_register)
+Test(point_stream, P1_an_instance_whose_id_was_taken_is_fenced_and_does_not_register)
 {
     lapse_v1_SubscribeRequest first = registration();
     subscribe(&first);
@@ -100,7 +100,7 @@ Test(point_stream, P1_who_comes_back_after_another_took_its_id_is_fenced_and_doe
     expect_eq(f.n_written, written);
 }
 
-Test(point_stream, P2_it_is_served_only_from_a_ring_that_holds_what_it_was_admitted_at)
+Test(point_stream, P2_a_point_is_served_only_from_a_ring_that_has_its_admission_revision)
 {
     const lapse_v1_SubscribeRequest first = registration();
     subscribe(&first);
@@ -146,7 +146,7 @@ static const struct bad_registration {
     {"an instance of zeros", "edge-1", "a/*", "instance", 0, 16, true, LAPSE_INVALID_ARGUMENT},
 };
 
-Test(point_stream, a_malformed_registration_is_refused_before_the_core_hears_of_it)
+Test(point_stream, a_malformed_registration_is_rejected_before_it_reaches_the_core)
 {
     for (size_t i = 0; i < sizeof bad_registrations / sizeof bad_registrations[0]; i++) {
         const struct bad_registration *bad = &bad_registrations[i];
@@ -216,7 +216,7 @@ Test(point_stream, a_scope_that_its_principal_may_not_guard_is_refused_without_a
     expect_eq(f.n_written, 0);
 }
 
-Test(point_stream, what_the_store_says_about_the_registration_is_what_the_point_hears)
+Test(point_stream, the_registration_result_of_the_store_is_sent_to_the_point)
 {
     const lapse_v1_SubscribeRequest first = registration();
     (void)lapse_fail(&f.write, LAPSE_RESOURCE_EXHAUSTED, "too many instances of this id");
@@ -225,7 +225,7 @@ Test(point_stream, what_the_store_says_about_the_registration_is_what_the_point_
     expect_eq(f.n_opened, 0);
 }
 
-Test(point_stream, an_instance_that_was_over_before_it_connected_is_told_so)
+Test(point_stream, an_instance_that_ended_before_it_connected_is_notified)
 {
     const lapse_v1_SubscribeRequest first = registration();
     (void)lapse_fail(&f.write, LAPSE_FAILED_PRECONDITION, "this instance has ended");
@@ -260,7 +260,7 @@ static void resume(uint64_t epoch, uint64_t revision)
     fixture_run();
 }
 
-Test(point_stream, G7_gapless_a_point_resumes_behind_its_cursor)
+Test(point_stream, G7_gapless_a_point_resumes_after_its_cursor)
 {
     (void)append_event(STORE_EVENT_ACTIVATED, GRANT_ACTIVE, "db/prod/a");
     (void)append_event(STORE_EVENT_REVOKED, GRANT_REVOKED, "db/prod/a");
@@ -281,7 +281,7 @@ Test(point_stream, a_cursor_of_another_epoch_gets_resync_and_a_snapshot)
     assert_ended(LAPSE_INVALID_ARGUMENT, "101"); /* State that it received from another node does not count here. */
 }
 
-Test(point_stream, a_cursor_that_fell_off_gets_resync_and_a_snapshot)
+Test(point_stream, an_evicted_cursor_gets_resync_and_a_snapshot)
 {
     int64_t resyncs = metric_get(METRIC_POINT_RESYNCS);
     resume(EPOCH, 99);
@@ -352,13 +352,13 @@ Test(point_stream, a_point_that_has_seen_this_history_is_registered)
     expect_eq(f.n_written, 1);
 }
 
-Test(point_stream, it_is_told_by_which_key_a_restore_is_signed)
+Test(point_stream, a_point_receives_the_key_that_signed_a_restore)
 {
     be_served();
     expect_eq(strncmp(last_seen(KIND(registered))->text, "ab00", 4), 0, "%s", last_seen(KIND(registered))->text);
 }
 
-Test(point_stream, a_point_of_a_later_epoch_is_sent_on)
+Test(point_stream, a_point_of_a_later_epoch_is_redirected)
 {
     f.quorum_revision = 100;
     subscribe_knowing(EPOCH + 1, 3, NULL);
@@ -367,7 +367,7 @@ Test(point_stream, a_point_of_a_later_epoch_is_sent_on)
 
 /* --- messages to the point ---------------------------------------------------------------------------------------- */
 
-Test(point_stream, it_gets_what_happens_to_usable_grants_in_its_scope_and_nothing_else)
+Test(point_stream, a_point_receives_only_events_of_usable_grants_in_its_scope)
 {
     const struct grant counted = {
         .id = some_grant(), .state = GRANT_ACTIVE, .resource = slice_str("db/prod/a"), .max_uses = 3};
@@ -407,7 +407,7 @@ static void put_lock_in_snapshot(struct buf *slice, const char *target)
     buf_free(&bytes);
 }
 
-Test(point_stream, a_snapshot_shows_the_locks_behind_the_grants)
+Test(point_stream, a_snapshot_has_the_locks_after_the_grants)
 {
     lapse_v1_SubscribeRequest first = registration();
     put_in_snapshot("db/prod/orders");
@@ -440,7 +440,7 @@ static uint64_t append_lock(enum store_event_type type, enum lock_kind kind, con
     return revision;
 }
 
-Test(point_stream, it_gets_every_lock_on_a_subject_or_resource_and_no_points)
+Test(point_stream, a_point_receives_subject_and_resource_locks_but_no_point_locks)
 {
     be_served();
     f.n_seen = 0;
@@ -461,7 +461,7 @@ Test(point_stream, it_gets_every_lock_on_a_subject_or_resource_and_no_points)
         expect_eq(f.seen[i].revision, expected[i]);
 }
 
-Test(point_stream, it_gets_a_grant_that_has_got_a_token)
+Test(point_stream, a_point_receives_a_grant_when_its_token_is_set)
 {
     be_served();
     f.n_seen = 0;
@@ -477,7 +477,7 @@ static uint64_t append_end(enum store_event_type type, enum grant_state state, c
     return append(&(struct store_event){.type = type, .grant = &grant, .barrier_id = barrier});
 }
 
-Test(point_stream, a_point_hears_nothing_of_a_revocation_out_of_its_scope)
+Test(point_stream, a_point_receives_no_revocation_outside_its_scope)
 {
     be_served();
     (void)append_end(STORE_EVENT_REVOKED, GRANT_REVOKED, "db/prod/a", newest() + 1);
@@ -489,7 +489,7 @@ Test(point_stream, a_point_hears_nothing_of_a_revocation_out_of_its_scope)
     expect_eq(f.n_seen, 0);
 }
 
-Test(point_stream, a_mark_tells_of_a_revocation_whose_beginning_the_stream_has_not_seen)
+Test(point_stream, a_mark_covers_a_revocation_that_started_before_the_stream)
 {
     be_served();
     f.n_seen = 0;
@@ -502,7 +502,7 @@ Test(point_stream, a_mark_tells_of_a_revocation_whose_beginning_the_stream_has_n
     expect_eq(f.told[0].received, revision);
 }
 
-Test(point_stream, a_mark_tells_of_an_expiry_that_may_be_the_rest_of_a_revocation_before_the_stream)
+Test(point_stream, a_mark_covers_an_expiry_that_may_belong_to_an_earlier_revocation)
 {
     be_served();
     f.n_seen = 0;
@@ -512,7 +512,7 @@ Test(point_stream, a_mark_tells_of_an_expiry_that_may_be_the_rest_of_a_revocatio
     expect_eq(f.seen[0].revision, revision);
 }
 
-Test(point_stream, a_mark_tells_when_a_revocation_ended_others_below_it_out_of_scope)
+Test(point_stream, a_mark_covers_revoked_descendants_outside_the_scope)
 {
     be_served();
     f.n_seen = 0;
@@ -530,7 +530,7 @@ Test(point_stream, a_mark_tells_when_a_revocation_ended_others_below_it_out_of_s
     expect_eq(f.n_seen, 2, "nobody waits for these");
 }
 
-Test(point_stream, a_mark_tells_of_the_end_of_a_bulk_revocation)
+Test(point_stream, a_mark_covers_the_end_of_a_bulk_revocation)
 {
     be_served();
     f.n_seen = 0;
@@ -540,7 +540,7 @@ Test(point_stream, a_mark_tells_of_the_end_of_a_bulk_revocation)
     expect_eq(f.seen[0].revision, revision);
 }
 
-Test(point_stream, a_mark_comes_every_second_when_nothing_is_sent_whatever_the_pongs)
+Test(point_stream, an_idle_stream_gets_a_mark_every_second_regardless_of_pongs)
 {
     be_served();
     f.n_seen = 0;
@@ -556,7 +556,7 @@ Test(point_stream, a_mark_comes_every_second_when_nothing_is_sent_whatever_the_p
     expect_eq(last_seen(KIND(progress))->revision, revision);
 }
 
-Test(point_stream, roles_that_change_are_looked_at_again)
+Test(point_stream, changed_roles_are_checked_again)
 {
     be_served();
     (void)append(&(struct store_event){.type = STORE_EVENT_ROLES_CHANGED});
@@ -579,7 +579,7 @@ Test(point_stream, roles_that_change_are_looked_at_again)
 
 /* --- pings -------------------------------------------------------------------------------------------------------- */
 
-Test(point_stream, P3_a_ping_is_answered_as_the_leases_say)
+Test(point_stream, P3_a_ping_is_answered_according_to_the_leases)
 {
     be_served();
     send_ping(41);
@@ -598,7 +598,7 @@ static void ping_confirming(uint64_t sequence, uint64_t confirmed)
     say(&(lapse_v1_SubscribeRequest){.which_kind = SAYS(ping), .kind.ping = {sequence, confirmed}});
 }
 
-Test(point_stream, a_point_at_rest_costs_the_core_nothing_and_gets_its_marks_in_pongs)
+Test(point_stream, an_idle_point_costs_the_core_nothing_and_gets_its_marks_in_pongs)
 {
     be_served();
     f.renewal = (struct renewal){3000, 5};
@@ -631,7 +631,7 @@ Test(point_stream, G5_a_ping_confirms_nothing_that_was_not_sent)
     expect_eq(count_seen(KIND(pong)), 0);
 }
 
-Test(point_stream, a_point_need_not_read_what_other_points_do)
+Test(point_stream, a_point_need_not_read_events_of_other_points)
 {
     be_served();
     for (int i = 0; i < 200; i++) /* more than the ring holds */
@@ -699,7 +699,7 @@ Test(point_stream, G8_bounded_pongs_do_not_pile_up_for_a_point_that_does_not_rea
     expect_eq(last_seen(KIND(pong))->revision, 1000, "the newest");
 }
 
-Test(point_stream, G7_gapless_a_point_that_does_not_read_falls_off_and_resyncs)
+Test(point_stream, G7_gapless_a_point_that_does_not_read_loses_its_cursor_and_resyncs)
 {
     be_served();
     stop_reading();
@@ -713,7 +713,7 @@ Test(point_stream, G7_gapless_a_point_that_does_not_read_falls_off_and_resyncs)
 
 /* If each of thousands of streams were woken by the events of all others, a simultaneous start would take quadratic
  * time. */
-Test(point_stream, what_other_points_do_is_read_at_the_next_look_and_a_revocation_at_once)
+Test(point_stream, events_of_other_points_are_read_at_the_next_poll_and_revocations_immediately)
 {
     be_served();
     const struct subscription *subscription = first_subscription();
@@ -882,7 +882,7 @@ static const struct ending {
                {LEASE_END_UNKNOWN, LAPSE_ABORTED, true},
                {LEASE_END_REPLACED, LAPSE_ABORTED, false}};
 
-Test(point_stream, an_instance_that_is_over_is_told_why)
+Test(point_stream, an_ended_instance_receives_the_reason)
 {
     for (size_t i = 0; i < sizeof endings / sizeof endings[0]; i++) {
         f.n_seen = 0;
@@ -937,7 +937,7 @@ Test(point_stream, a_goodbye_that_is_not_confirmed_ends_after_a_while)
     assert_ended(LAPSE_OK, "");
 }
 
-Test(point_stream, a_goodbye_before_the_registration_is_committed_is_told_behind_it)
+Test(point_stream, a_goodbye_during_registration_is_submitted_after_it)
 {
     const lapse_v1_SubscribeRequest first = registration();
     f.holds_writes = true;
@@ -949,7 +949,7 @@ Test(point_stream, a_goodbye_before_the_registration_is_committed_is_told_behind
     expect_eq(f.told[0].type, POINT_DEREGISTER);
 }
 
-Test(point_stream, a_point_that_stops_talking_without_goodbye_is_let_go)
+Test(point_stream, a_point_that_goes_silent_without_a_goodbye_is_disconnected)
 {
     be_served();
     grpc_request_half_close(f.request);
@@ -958,7 +958,7 @@ Test(point_stream, a_point_that_stops_talking_without_goodbye_is_let_go)
     expect_eq(f.n_closed, 1);
 }
 
-Test(point_stream, a_node_that_stops_sends_its_points_away)
+Test(point_stream, a_stopping_node_disconnects_its_points)
 {
     be_served();
     subscription_end_all(&f.edge);
@@ -967,7 +967,7 @@ Test(point_stream, a_node_that_stops_sends_its_points_away)
     expect_eq(f.n_closed, 1);
 }
 
-Test(point_stream, a_core_that_has_too_much_waiting_ends_the_stream)
+Test(point_stream, an_overloaded_core_ends_the_stream)
 {
     be_served();
     f.is_busy = true;

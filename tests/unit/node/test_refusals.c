@@ -57,7 +57,7 @@ Test(refusals, G8_a_flood_of_one_refusal_is_one_row)
     refusals_free(refusals);
 }
 
-Test(refusals, G8_who_is_refused_much_keeps_nobody_else_from_being_remembered)
+Test(refusals, G8_a_frequently_refused_principal_evicts_no_other)
 {
     struct refusals *refusals = refusals_new(ROWS);
     struct refusal found[LIMIT_REFUSALS_FOUND];
@@ -72,7 +72,7 @@ Test(refusals, G8_who_is_refused_much_keeps_nobody_else_from_being_remembered)
     refusals_free(refusals);
 }
 
-Test(refusals, G8_neither_do_many_strangers_nor_the_subjects_of_one_enforcement_point)
+Test(refusals, G8_many_unknown_principals_or_subjects_of_one_point_evict_no_other)
 {
     struct refusals *refusals = refusals_new(ROWS);
     struct refusal found[LIMIT_REFUSALS_FOUND], refusal;
@@ -96,7 +96,7 @@ Test(refusals, G8_neither_do_many_strangers_nor_the_subjects_of_one_enforcement_
     refusals_free(refusals);
 }
 
-Test(refusals, those_around_the_moment_come_first_and_old_ones_are_forgotten)
+Test(refusals, the_closest_refusals_come_first_and_old_ones_are_forgotten)
 {
     struct refusals *refusals = refusals_new(ROWS);
     struct refusal found[LIMIT_REFUSALS_FOUND];
@@ -115,7 +115,7 @@ Test(refusals, those_around_the_moment_come_first_and_old_ones_are_forgotten)
     refusals_free(refusals);
 }
 
-Test(refusals, who_has_no_role_is_told_so_whatever_was_asked_for)
+Test(refusals, a_principal_without_a_role_gets_that_reason_for_any_request)
 {
     struct refusals *refusals = refusals_new(ROWS);
     struct refusal found[LIMIT_REFUSALS_FOUND], refusal = refused("user:dev9", "", 1000);
@@ -127,7 +127,7 @@ Test(refusals, who_has_no_role_is_told_so_whatever_was_asked_for)
     refusals_free(refusals);
 }
 
-Test(refusals, they_survive_as_bytes_and_a_torn_end_costs_only_itself)
+Test(refusals, refusals_are_serialized_and_a_torn_tail_loses_only_its_entry)
 {
     struct refusals *refusals = refusals_new(ROWS), *again = refusals_new(ROWS), *torn = refusals_new(ROWS);
     struct refusal found[LIMIT_REFUSALS_FOUND];
@@ -149,7 +149,7 @@ Test(refusals, they_survive_as_bytes_and_a_torn_end_costs_only_itself)
     refusals_free(torn);
 }
 
-Test(refusals, long_texts_are_cut_between_characters)
+Test(refusals, long_strings_are_truncated_at_a_character_boundary)
 {
     struct refusals *refusals = refusals_new(ROWS);
     struct refusal found[LIMIT_REFUSALS_FOUND];

@@ -55,7 +55,7 @@ Test(ring, G7_gapless_a_cursor_reads_every_event_once_in_order)
     ring_free(ring);
 }
 
-Test(ring, G7_gapless_a_cursor_that_fell_off_is_told_so)
+Test(ring, G7_gapless_an_evicted_cursor_is_notified)
 {
     struct ring *ring = ring_with(4, 10);
     struct ring_event *events[4];
@@ -68,7 +68,7 @@ Test(ring, G7_gapless_a_cursor_that_fell_off_is_told_so)
     ring_free(ring);
 }
 
-Test(ring, a_cursor_of_another_epoch_or_from_the_future_is_told_to_resync)
+Test(ring, a_cursor_of_another_epoch_or_from_the_future_must_resync)
 {
     struct ring *ring = ring_with(16, 10);
     struct ring_event *events[1];

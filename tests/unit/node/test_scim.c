@@ -71,7 +71,7 @@ Test(scim, a_remove_of_one_member_leaves_the_others)
     }
 }
 
-Test(scim, active_may_be_text_and_only_a_clear_word_changes_it)
+Test(scim, active_may_be_a_string_and_only_unambiguous_values_change_it)
 {
 #define DEV1(more) "{'userName':'dev1','externalId':'x1'," more "}"
     static const char *const cases[][2] = {
@@ -101,7 +101,7 @@ Test(scim, active_may_be_text_and_only_a_clear_word_changes_it)
     }
 }
 
-Test(scim, what_is_unclear_is_refused_by_its_name)
+Test(scim, ambiguous_input_is_rejected_by_name)
 {
     static const char *const cases[][2] = {
         {OPERATIONS("{'op':'replace','path':'active','value':'no'}"), "invalidValue"},

@@ -23,7 +23,7 @@ Test(service_revoke, a_wait_ends_a_little_before_the_calls_deadline)
         expect_eq(revoke_wait_ms(cases[i].timeout_ms, false, cases[i].asked_ms), cases[i].expected_ms, "case %zu", i);
 }
 
-Test(service_revoke, without_a_deadline_it_waits_as_long_as_it_is_asked_to_within_bounds)
+Test(service_revoke, without_a_deadline_the_requested_wait_applies_within_bounds)
 {
     expect_eq(revoke_wait_ms(5000, true, 0), 4750);
     expect_eq(revoke_wait_ms(5000, true, 30000), 30000);
@@ -46,7 +46,7 @@ static lapse_result parse(enum core_op op, int wait, uint32_t wait_ms, struct co
     return result;
 }
 
-Test(service_revoke, what_it_may_wait_for)
+Test(service_revoke, the_wait_level_is_validated)
 {
     struct core_call call;
     int64_t before_us = clock_boot_us();
@@ -62,7 +62,7 @@ Test(service_revoke, what_it_may_wait_for)
     expect_eq(call.wait, ENFORCED, "who follows wants to see how it ends");
 }
 
-Test(service_revoke, a_revocation_of_many_says_which)
+Test(service_revoke, a_bulk_revocation_carries_its_filter)
 {
     struct core_call *call = core_call_new(CORE_BULK_REVOKE, "user:ops", 1000);
     lapse_v1_BulkRevokeRequest message = {.reason = "left"};

@@ -293,7 +293,7 @@ static uint32_t until_all_are_at(uint64_t revision)
     return f.turn - before;
 }
 
-Test(subscription_scheduler, G7_everybody_is_told_once_in_order_some_in_each_turn)
+Test(subscription_scheduler, G7_every_subscriber_is_notified_once_in_order_in_slices)
 {
     append(10);
     uint32_t n = until_all_are_at(FIRST + 1);
@@ -304,7 +304,7 @@ Test(subscription_scheduler, G7_everybody_is_told_once_in_order_some_in_each_tur
     expect_eq(uv_is_active((uv_handle_t *)&f.edge.scheduler.slice), 0);
 }
 
-Test(subscription_scheduler, an_answer_is_not_behind_a_fan_out)
+Test(subscription_scheduler, a_response_does_not_wait_for_a_fan_out)
 {
     call(&f.asker, "/test/Ask");
     turns(10);
@@ -328,7 +328,7 @@ Test(subscription_scheduler, G7_events_in_the_midst_of_a_fan_out_reach_everybody
     (void)until_all_are_at(FIRST + 3);
 }
 
-Test(subscription_scheduler, nobody_starves_while_events_keep_coming)
+Test(subscription_scheduler, no_subscriber_starves_under_continuous_events)
 {
     uint32_t gap_max = 0;
     append(10);
@@ -350,7 +350,7 @@ Test(subscription_scheduler, a_slice_is_bounded_in_bytes_too)
     expect_geq(n, WATCHES / 4, "%u turns for %u MB", n, WATCHES * 48 / 1024);
 }
 
-Test(subscription_scheduler, watchers_that_leave_in_the_midst_leave_the_others_in_their_places)
+Test(subscription_scheduler, watchers_that_leave_during_a_fan_out_keep_the_order_of_the_others)
 {
     append(10);
     turns(2);
@@ -363,7 +363,7 @@ Test(subscription_scheduler, watchers_that_leave_in_the_midst_leave_the_others_i
         expect(i % 3 == 0 ? f.watchers[i].request == NULL : f.watchers[i].newest == FIRST + 2, "watcher %d", i);
 }
 
-Test(subscription_scheduler, G8_who_does_not_read_holds_up_nobody)
+Test(subscription_scheduler, G8_a_subscriber_that_does_not_read_blocks_no_other)
 {
     enum { SLOW = 3 };
     for (int i = 0; i < SLOW; i++)

@@ -130,7 +130,7 @@ static void expect_claims(const char *claims, enum lapse_code code, const char *
     expect_reading(sign_with(ec, "{\"alg\": \"ES256\", \"kid\": \"ec\"}", claims), code, words);
 }
 
-Test(token, four_algorithms_count)
+Test(token, four_algorithms_are_accepted)
 {
     expect_reading(sign_with(rsa, "{\"alg\": \"RS256\", \"kid\": \"rsa\", \"typ\": \"JWT\"}", CLAIMS("")), LAPSE_OK,
                    "");
@@ -139,7 +139,7 @@ Test(token, four_algorithms_count)
     expect_reading(sign_with(ec384, "{\"alg\": \"ES384\"}", CLAIMS("")), LAPSE_OK, "");
 }
 
-Test(token, who_signs_with_nothing_or_with_the_public_key_is_refused)
+Test(token, unsigned_tokens_and_tokens_signed_with_the_public_key_are_rejected)
 {
     static const char wanted[] = "not signed with RS256";
     char *public = cjose_jwk_to_json(rsa, false, NULL);
@@ -154,7 +154,7 @@ Test(token, who_signs_with_nothing_or_with_the_public_key_is_refused)
     free(public);
 }
 
-Test(token, another_key_or_a_changed_claim_is_not_the_issuers)
+Test(token, another_key_or_a_changed_claim_fails_verification)
 {
     static const char wanted[] = "not signed by a key of its issuer";
     char *token = sign_with(ec, "{\"alg\": \"ES256\", \"kid\": \"ec\"}", CLAIMS(""));
@@ -170,7 +170,7 @@ Test(token, another_key_or_a_changed_claim_is_not_the_issuers)
     expect_reading(sign_with(weak, "{\"alg\": \"RS256\", \"kid\": \"weak\"}", CLAIMS("")), LAPSE_NOT_FOUND, wanted);
 }
 
-Test(token, what_is_no_identity_token_is_refused)
+Test(token, a_token_that_is_not_an_id_token_is_rejected)
 {
     expect_reading(sign_with(ec, "{\"alg\": \"ES256\", \"typ\": \"at+jwt\"}", CLAIMS("")), LAPSE_UNAUTHENTICATED,
                    "type at+jwt");
@@ -220,7 +220,7 @@ static void mirror(uint8_t signature[64])
     }
 }
 
-Test(token, is_known_again_with_another_signature)
+Test(token, is_recognized_with_another_signature)
 {
     char *token = sign_with(ec, "{\"alg\": \"ES256\", \"kid\": \"ec\"}", CLAIMS("")), *text = strrchr(token, '.') + 1;
     uint8_t *signature = NULL, longer[66] = {0};
@@ -248,7 +248,7 @@ Test(token, is_known_again_with_another_signature)
 #define WITH(issuer, audience)                                                                                         \
     "{\"iss\": " issuer ", \"aud\": " audience ", \"exp\": 1800000300, \"iat\": 1800000000, \"sub\": \"7\""
 
-Test(token, only_by_this_issuer_and_for_us)
+Test(token, issuer_and_audience_must_match)
 {
     expect_claims(WITH("\"https://login.example/\"", "\"lapse\"") "}", LAPSE_UNAUTHENTICATED, "(iss)");
     expect_claims(WITH("\"https://login.example\"", "\"other\"") "}", LAPSE_UNAUTHENTICATED, "(aud)");
@@ -261,7 +261,7 @@ Test(token, only_by_this_issuer_and_for_us)
     expect_claims(CLAIMS(", \"azp\": \"other\""), LAPSE_OK, "");
 }
 
-Test(token, only_in_its_time_with_a_minute_for_clocks)
+Test(token, is_valid_only_in_its_period_with_a_minute_of_clock_skew)
 {
     static const struct {
         int64_t now_s;
@@ -286,7 +286,7 @@ Test(token, only_in_its_time_with_a_minute_for_clocks)
                   LAPSE_UNAUTHENTICATED, "exp, iat, nbf");
 }
 
-Test(token, a_persons_is_bound_to_their_key)
+Test(token, a_user_token_is_bound_to_the_key_of_the_user)
 {
     terms.nonce = NONCE_REQUIRED;
     expect_claims(CLAIMS(NONCE), LAPSE_OK, "");

@@ -89,7 +89,7 @@ Test(visibility, another_role_that_sees_everything_lifts_the_limit_and_a_request
     expect(sees("user:edge", "db/prod/orders"));
 }
 
-Test(visibility, others_see_what_is_their_own)
+Test(visibility, other_principals_see_only_their_own_data)
 {
     set_roles("user:dev1", ROLE_REQUESTER, "");
     set_roles("user:dev2", ROLE_REQUESTER, "");

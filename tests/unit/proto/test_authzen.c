@@ -26,7 +26,7 @@ static void refuse(const char *json, const char *word)
     expect_arr_eq(&before, &question, sizeof before, "nothing is filled");
 }
 
-Test(authzen, a_subject_has_its_type_before_its_id_unless_it_stands_there)
+Test(authzen, a_subject_is_prefixed_with_its_type_unless_it_already_is)
 {
     static const struct {
         const char *type, *id, *subject;
@@ -49,7 +49,7 @@ Test(authzen, a_subject_has_its_type_before_its_id_unless_it_stands_there)
     }
 }
 
-Test(authzen, the_context_says_what_was_presented)
+Test(authzen, the_context_carries_the_presented_credentials)
 {
     parse("{" SUBJECT(
         "user", "dev1") "," REST ",\"context\":{\"spiffe_id\":\"spiffe://example.org/x\","
@@ -77,7 +77,7 @@ Test(authzen, a_token_may_be_the_subject)
     expect_null(strstr(error.message, "secret"));
 }
 
-Test(authzen, what_is_missing_or_of_another_type_is_named)
+Test(authzen, missing_or_mistyped_fields_are_reported)
 {
     char longer[1000];
     refuse("", "not a JSON object");
@@ -108,7 +108,7 @@ Test(authzen, what_is_missing_or_of_another_type_is_named)
     refuse(longer, "subject.id must be");
 }
 
-Test(authzen, an_answer_has_a_decision_and_why)
+Test(authzen, a_response_has_a_decision_and_a_reason)
 {
     char *text = authzen_render(&(struct authzen_response){
         .decision = true, .reason = "ALLOWS", .detail = "", .subject = "user:dev1", .revision = 7, .valid_for_ms = 9});

@@ -12,7 +12,7 @@
 
 TestSuite(convert, .init = convert_begin, .fini = convert_end);
 
-Test(convert, grants_are_encoded_as_the_schema_says)
+Test(convert, grants_are_encoded_according_to_the_schema)
 {
     lapse_v1_Grant *message = mem_alloc(sizeof *message);
     for (int i = 0; i < 2000; i++) {
@@ -24,7 +24,7 @@ Test(convert, grants_are_encoded_as_the_schema_says)
     free(message);
 }
 
-Test(convert, events_are_encoded_as_the_schema_says)
+Test(convert, events_are_encoded_according_to_the_schema)
 {
     lapse_v1_WatchResponse *watch = mem_calloc(1, sizeof *watch);
     for (int i = 0; i < 500; i++) {
@@ -57,7 +57,7 @@ Test(convert, events_are_encoded_as_the_schema_says)
     free(watch);
 }
 
-Test(convert, the_other_messages_of_a_watch_are_encoded_as_the_schema_says)
+Test(convert, the_other_messages_of_a_watch_are_encoded_according_to_the_schema)
 {
     lapse_v1_WatchResponse *watch = mem_calloc(1, sizeof *watch);
     const struct position positions[] = {{0}, {7, 300, 1767225600000}};
@@ -91,7 +91,7 @@ Test(convert, the_other_messages_of_a_watch_are_encoded_as_the_schema_says)
     free(watch);
 }
 
-Test(convert, answers_are_encoded_as_the_schema_says)
+Test(convert, responses_are_encoded_according_to_the_schema)
 {
     const struct position position = {7, 300, 1767225600000};
     struct grant grant = full_grant();
@@ -195,7 +195,7 @@ Test(convert, a_filter_survives_both_ways)
     expect_eq(proto_filter_borrow(&message, &back, NULL).code, LAPSE_INVALID_ARGUMENT);
 }
 
-Test(convert, a_word_that_is_no_role_is_refused)
+Test(convert, an_unknown_role_is_rejected)
 {
     lapse_v1_RoleBinding binding = {.member = "user:dev1", .roles_count = 2, .roles = {"approver", "operator"}};
     uint32_t roles = 0;

@@ -42,7 +42,7 @@ static struct receipt some_receipt(lapse_v1_Receipt *message)
     return receipt;
 }
 
-Test(convert_points, what_is_said_about_a_barrier_is_encoded_as_the_schema_says)
+Test(convert_points, barriers_are_encoded_according_to_the_schema)
 {
     const struct position position = {7, 300, 1767225600000};
     lapse_v1_Receipt messages[3];
@@ -89,7 +89,7 @@ Test(convert_points, what_is_said_about_a_barrier_is_encoded_as_the_schema_says)
     }
 }
 
-Test(convert_points, points_are_encoded_as_the_schema_says)
+Test(convert_points, points_are_encoded_according_to_the_schema)
 {
     const struct position position = {7, 300, 0};
     for (int i = 0; i < 100; i++) {

@@ -8,7 +8,7 @@
 #define OK(result) expect(lapse_is_ok(result))
 #define REFUSED(result) expect_eq((result).code, LAPSE_INVALID_ARGUMENT)
 
-Test(grant, each_digit_of_an_id_has_its_value_in_capitals_and_in_small_letters)
+Test(grant, id_digits_are_case_insensitive)
 {
     static const char digits[] = "0123456789ABCDEFGHJKMNPQRSTVWXYZ";
     for (int value = 0; value < 32; value++) {
@@ -40,7 +40,7 @@ Test(grant, an_id_is_a_ulid)
     expect_eq(grant_id_compare(id, parsed), 0);
 }
 
-Test(grant, ids_that_are_none_are_refused)
+Test(grant, invalid_ids_are_rejected)
 {
     struct grant_id id = {{9}};
     OK(grant_id_parse(slice_str("7ZZZZZZZZZZZZZZZZZZZZZZZZZ"), &id));
@@ -64,7 +64,7 @@ Test(grant, ids_sort_by_time)
     expect_not(grant_id_is_zero(grant_id_make(1, low)));
 }
 
-Test(grant, a_pattern_covers_what_lies_strictly_below_it)
+Test(grant, a_pattern_covers_resources_strictly_below_it)
 {
     static const struct {
         const char *pattern, *path;
@@ -130,7 +130,7 @@ Test(grant, resources_are_clean_paths)
     REFUSED(resource_validate(slice_of(longest, LIMIT_PATH + 1), false, &error));
 }
 
-Test(grant, a_name_typed_or_pasted_is_answered_with_how_it_is_written)
+Test(grant, a_noncanonical_name_is_rejected_with_its_canonical_form)
 {
     static const char *const cases[][2] = {
         {"files/My report (1).pdf", "write files/My%20report%20%281%29.pdf"},
@@ -147,7 +147,7 @@ Test(grant, a_name_typed_or_pasted_is_answered_with_how_it_is_written)
     expect_null(strstr(error.message, "%2A"), "%s", error.message);
 }
 
-Test(grant, every_text_has_one_spelling_and_no_other_text_has_it)
+Test(grant, every_string_has_a_unique_encoding)
 {
     char spelled[64];
     size_t len = 0;
@@ -232,7 +232,7 @@ static struct grant_query question(void)
         .subject = slice_str("user:dev1"), .resource = slice_str("db/prod/orders"), .action = slice_str("read")};
 }
 
-Test(grant, the_first_test_that_fails_is_the_answer)
+Test(grant, the_first_failed_condition_is_the_verdict)
 {
     struct grant grant = active();
     struct grant_query query = question();
@@ -272,7 +272,7 @@ Test(grant, another_name_of_the_subject_is_another_subject)
     expect_eq(grant_allows(&grant, &query, 150), GRANT_OTHER_SUBJECT);
 }
 
-Test(grant, a_binding_must_be_shown)
+Test(grant, a_binding_must_be_presented)
 {
     struct grant grant = active();
     struct grant_query query = question();
@@ -288,7 +288,7 @@ Test(grant, a_binding_must_be_shown)
     expect_eq(grant_allows(&grant, &query, 150), GRANT_ALLOWS);
 }
 
-Test(grant, an_address_must_lie_in_one_of_the_networks)
+Test(grant, an_address_must_be_in_one_of_the_networks)
 {
     static const struct {
         const char *address;

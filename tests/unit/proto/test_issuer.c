@@ -92,7 +92,7 @@ static void expect_chosen(const char *members, const char *json, const char *par
 
 /* ---- Documents */
 
-Test(issuer, a_document_that_contradicts_itself_is_refused_with_what_is_wrong)
+Test(issuer, an_inconsistent_document_is_rejected_with_the_reason)
 {
     static const struct {
         const char *members, *words;
@@ -128,7 +128,7 @@ Test(issuer, a_document_that_contradicts_itself_is_refused_with_what_is_wrong)
         expect_refused(cases[i].members, cases[i].words);
 }
 
-Test(issuer, an_address_is_https_or_this_machine)
+Test(issuer, a_url_must_be_https_or_loopback)
 {
     static const char *const good[] = {"https://login.example", "https://login.example:8443/realms/corp/",
                                        "http://127.0.0.1:8080", "http://[::1]/x"};
@@ -163,7 +163,7 @@ Test(issuer, an_address_is_https_or_this_machine)
 #define BY_EMAIL PEOPLE ", \"person\": {\"name\": \"email\", \"groups\": \"groups\"}"
 #define BY_NAME PEOPLE ", \"person\": {\"name\": \"name\"}"
 
-Test(issuer, a_person_has_a_name_groups_and_how_they_logged_in)
+Test(issuer, a_user_has_a_name_groups_and_an_authentication_method)
 {
     static struct issuer_identity identity;
     struct lapse_error error = {.message = ""};
@@ -182,7 +182,7 @@ Test(issuer, a_person_has_a_name_groups_and_how_they_logged_in)
     expect_eq(identity.groups_omitted, 0);
 }
 
-Test(issuer, a_hostile_name_names_nobody)
+Test(issuer, a_hostile_name_is_rejected)
 {
     static const char *const names[] = {"\"\"",
                                         "7",
@@ -210,14 +210,14 @@ Test(issuer, a_hostile_name_names_nobody)
     expect_nobody(BY_NAME, "{\"name\": \"dev1\", \"sub\": 7}", LAPSE_INVALID_ARGUMENT, "no sub");
 }
 
-Test(issuer, a_mail_address_that_nobody_has_verified_is_nobodys)
+Test(issuer, an_unverified_mail_address_is_rejected)
 {
     expect_nobody(BY_EMAIL, "{\"sub\": \"7\", \"email\": \"a@b\", \"email_verified\": false}", LAPSE_PERMISSION_DENIED,
                   "verified");
     expect_named(BY_EMAIL, "{\"sub\": \"7\", \"email\": \"a@b\", \"email_verified\": true}", "user:a@b");
 }
 
-Test(issuer, groups_that_cant_be_named_are_left_out_and_counted)
+Test(issuer, invalid_group_names_are_omitted_and_counted)
 {
     static struct issuer_identity identity;
     struct lapse_error error = {.message = ""};
@@ -277,7 +277,7 @@ Test(issuer, groups_that_the_issuer_left_out_are_not_forgotten)
                   LAPSE_INVALID_ARGUMENT, "too many");
 }
 
-Test(issuer, only_some_groups_and_some_people_count)
+Test(issuer, groups_and_users_can_be_filtered)
 {
     static struct issuer_identity identity;
     struct lapse_error error = {.message = ""};
@@ -314,7 +314,7 @@ Test(issuer, a_pipeline_and_a_service_account_get_exactly_their_identity)
                   LAPSE_PERMISSION_DENIED, "no rule of issuer ci");
 }
 
-Test(issuer, a_claim_cant_choose_another_workloads_identity)
+Test(issuer, a_claim_cannot_choose_another_workloads_identity)
 {
     static const struct {
         const char *value, *words;
@@ -348,7 +348,7 @@ Test(issuer, an_identity_that_is_too_long_is_refused_not_cut)
     expect_nobody(RULE("ci/{repository/}"), json, LAPSE_INVALID_ARGUMENT, "longer than");
 }
 
-Test(issuer, which_part_of_a_name_comes_from_the_token_is_told)
+Test(issuer, reports_which_part_of_a_name_comes_from_the_token)
 {
     expect_chosen(BY_EMAIL, "{\"sub\": \"7\", \"email\": \"dev1@corp.example\"}", "dev1@corp.example");
     expect_chosen(RULE("ci/a-{repository/}"), "{\"sub\": \"7\", \"repository\": \"shop/web\"}", "shop/web");

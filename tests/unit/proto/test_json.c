@@ -67,7 +67,7 @@ Test(json, an_event_has_the_names_of_its_schema)
 }
 
 /* An auditor must be able to distinguish "nobody had to confirm" from "not known". */
-Test(json, a_zero_that_was_told_is_there_and_comes_back)
+Test(json, an_explicit_zero_survives_a_round_trip)
 {
     struct buf again;
     buf_init(&again, LIMIT_MESSAGE_OUT);
@@ -97,7 +97,7 @@ Test(json, unknown_fields_are_passed_over_and_unknown_values_stay_numbers)
     expect(slice_equal(buf_slice(&json), slice_str("{\"type\":126}")));
 }
 
-Test(json, bytes_that_are_no_such_message_are_refused)
+Test(json, malformed_bytes_are_rejected)
 {
     static const char *const cases[] = {"\x0A", "\x0A\x01x", "\x22\x02\x0A\x05", "\x08\x01\x08\x02"};
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
@@ -108,7 +108,7 @@ Test(json, bytes_that_are_no_such_message_are_refused)
     expect_eq(json_of_message("lapse.v1.Nothing", slice_str(""), &json).code, LAPSE_INVALID_ARGUMENT);
 }
 
-Test(json, numbers_are_plain_for_those_who_calculate)
+Test(json, numbers_can_be_printed_unquoted)
 {
     expect(lapse_is_ok(json_of_message_plain("lapse.v1.Event", slice_str("\x08\x05"), &json)));
     expect(slice_equal(buf_slice(&json), slice_str("{\"revision\":5}")));

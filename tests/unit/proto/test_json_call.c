@@ -61,7 +61,7 @@ Test(json_call, a_method_is_found_by_its_path)
 }
 
 /* Browsers may repeat a GET at any time. */
-Test(json_call, a_stream_that_changes_something_says_so)
+Test(json_call, a_mutating_stream_is_marked_as_such)
 {
     expect(!method("/lapse.v1.Grants/RevokeAndFollow")->reads_only);
     expect(method("/lapse.v1.Audit/Tail")->reads_only);
@@ -74,7 +74,7 @@ Test(json_call, an_empty_body_is_an_empty_message)
     expect_eq(message.len, 0);
 }
 
-Test(json_call, a_wrong_field_is_named)
+Test(json_call, a_wrong_field_is_reported)
 {
     lapse_result result =
         json_call_read(method("/lapse.v1.Grants/Get"), slice_str("{\"grant\": \"01\"}"), &message, &error);
@@ -136,7 +136,7 @@ static void expect_event(const char *json, const char *wanted)
     buf_free(&answer);
 }
 
-Test(json_call, an_event_has_the_id_behind_which_it_is_resumed)
+Test(json_call, an_event_has_the_id_after_which_it_resumes)
 {
     expect(lapse_is_ok(open_stream("/lapse.v1.Grants/Watch", "{}", "")));
     expect_event("{\"epoch\":2,\"event\":{\"revision\":41,\"actor\":\"user:dev1\"}}",
@@ -149,7 +149,7 @@ Test(json_call, an_event_has_the_id_behind_which_it_is_resumed)
 }
 
 /* A browser's URL keeps the position at which the stream started, not the current one. */
-Test(json_call, the_last_id_counts_more_than_the_requests_own_beginning)
+Test(json_call, the_last_event_id_overrides_the_start_of_the_request)
 {
     expect(lapse_is_ok(open_stream("/lapse.v1.Grants/Watch", "{\"epoch\":1,\"revision\":7}", "2-50")));
     struct wire_reader reader = wire_reader(buf_slice(&message));
@@ -162,7 +162,7 @@ Test(json_call, the_last_id_counts_more_than_the_requests_own_beginning)
 }
 
 /* Otherwise a client that loses its connection in the middle of a snapshot would never get the rest. */
-Test(json_call, a_snapshot_can_only_be_resumed_behind_its_end)
+Test(json_call, a_snapshot_can_be_resumed_only_after_its_end)
 {
     expect(lapse_is_ok(open_stream("/lapse.v1.Grants/Watch", "{\"snapshot\":true}", "")));
     expect_event("{\"epoch\":1,\"created\":{\"revision\":9}}",

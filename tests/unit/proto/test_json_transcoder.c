@@ -156,7 +156,7 @@ Test(json_transcoder, a_call_is_answered_as_json)
     expect_null(strstr(raw.headers, "grpc-"));
 }
 
-Test(json_transcoder, grpc_is_served_beside_it)
+Test(json_transcoder, grpc_is_served_on_the_same_listener)
 {
     const char *const fields[] = {
         POST("/lapse.v1.Grants/Get"), "content-type", "application/grpc", "te", "trailers", NULL};
@@ -211,7 +211,7 @@ Test(json_transcoder, a_stream_is_events_that_are_resumed_by_their_id)
     expect_output(":status: 200\n", second);
 }
 
-Test(json_transcoder, a_streams_deadline_stands_behind_its_events)
+Test(json_transcoder, the_deadline_error_of_a_stream_follows_its_events)
 {
     const char *const fields[] = {POST("/lapse.v1.Grants/Watch"), JSON, "connect-timeout-ms", "30", NULL};
     expect_answer(fields, "{\"epoch\":1,\"revision\":7}", ":status: 200\n",
@@ -252,7 +252,7 @@ Test(json_transcoder, a_web_page_is_refused)
     expect_refusal(site, NULL, ":status: 403\n", "a web page");
 }
 
-Test(json_transcoder, what_http_forbids_is_said_in_http)
+Test(json_transcoder, http_violations_get_http_errors)
 {
     const char *const get[] = {GET("/lapse.v1.Grants/Get"), NULL};
     const char *const revoke[] = {GET("/lapse.v1.Grants/RevokeAndFollow"), NULL};
@@ -273,7 +273,7 @@ Test(json_transcoder, what_http_forbids_is_said_in_http)
     expect_refusal(both, "{}", ":status: 501\n", "use gRPC");
 }
 
-Test(json_transcoder, a_message_stands_in_one_place)
+Test(json_transcoder, a_message_is_in_the_query_or_the_body_but_not_both)
 {
     const char *const get[] = {GET("/lapse.v1.Grants/Watch"), NULL};
     const char *const post[] = {POST("/lapse.v1.Grants/Get?message={}"), JSON, NULL};

@@ -23,7 +23,7 @@ static void check_principals(const struct principal_case *cases, size_t n)
     }
 }
 
-Test(policy, a_principal_is_matched_by_its_name_or_a_beginning_of_it)
+Test(policy, a_principal_is_matched_by_name_or_prefix)
 {
     static const struct principal_case cases[] = {
         {"user:dev1", "user:dev1", true},        {"user:dev1", "user:dev10", false},
@@ -35,7 +35,7 @@ Test(policy, a_principal_is_matched_by_its_name_or_a_beginning_of_it)
     check_principals(cases, sizeof cases / sizeof cases[0]);
 }
 
-Test(policy, an_asterisk_is_everybody_and_nobody_has_no_name)
+Test(policy, an_asterisk_matches_everybody_and_an_empty_name_never_matches)
 {
     static const struct principal_case cases[] = {
         {"*", "user:dev1", true}, {"*", "spiffe://x/host/a", true}, {"*", "", false},
@@ -176,7 +176,7 @@ static bool naive_matches(const struct item *items, const char *text)
     return rest[0];
 }
 
-Test(policy, random_patterns_match_what_trying_every_count_matches)
+Test(policy, random_patterns_agree_with_a_brute_force_matcher)
 {
     uint32_t state = 7, matched = 0;
     for (int i = 0; i < 20000; i++) {
@@ -196,13 +196,13 @@ Test(policy, random_patterns_match_what_trying_every_count_matches)
     expect_gt(matched, 500, "both answers are common");
 }
 
-Test(policy, a_text_that_is_not_utf8_matches_no_pattern)
+Test(policy, invalid_utf8_matches_no_pattern)
 {
     expect_not(text_matches(S(".*"), S("a\xC3")));
     expect_not(text_matches(S("[^a]"), S("\xFF")));
 }
 
-Test(policy, text_patterns_with_a_mistake_are_refused_with_its_place)
+Test(policy, invalid_patterns_are_rejected_with_the_position)
 {
     static const struct {
         const char *pattern, *says;
@@ -250,7 +250,7 @@ Test(policy, text_patterns_with_a_mistake_are_refused_with_its_place)
     }
 }
 
-Test(policy, a_text_pattern_has_a_greatest_length)
+Test(policy, a_pattern_has_a_maximum_length)
 {
     char longest[LIMIT_TEXT_PATTERN + 2];
     memset(longest, 'a', sizeof longest);

@@ -101,7 +101,7 @@ static struct buf encode(const struct policy *policy)
 
 /* --- bytes -------------------------------------------------------------------------------------------------------- */
 
-Test(policy_codec, every_member_comes_back_and_the_bytes_are_the_same)
+Test(policy_codec, every_member_survives_a_round_trip_with_identical_bytes)
 {
     struct policy policy = full(), *decoded = NULL;
     struct buf bytes = encode(&policy);
@@ -140,7 +140,7 @@ Test(policy_codec, a_decoded_policy_owns_all_it_points_to)
     buf_free(&bytes);
 }
 
-Test(policy_codec, what_is_cut_short_is_refused_at_any_place)
+Test(policy_codec, truncated_input_is_rejected_at_any_offset)
 {
     struct policy policy = full(), *decoded = NULL;
     struct buf bytes = encode(&policy);
@@ -257,7 +257,7 @@ Test(policy_validate, a_complete_policy_is_valid)
     expect(lapse_is_ok(policy_validate(&policy, NULL, &error)), "%s", error.message);
 }
 
-Test(policy_validate, the_policy_itself_has_a_form)
+Test(policy_validate, policy_fields_are_validated)
 {
     struct policy policy = simple();
     policy.name = S("");
@@ -275,7 +275,7 @@ Test(policy_validate, the_policy_itself_has_a_form)
     expect_refused(&policy, -1, "rules", -1, "missing");
 }
 
-Test(policy_validate, names_and_patterns_have_a_form)
+Test(policy_validate, names_and_patterns_are_validated)
 {
     EXPECT_RULE(rule->name = S(""), "name", -1, "name is missing");
     EXPECT_RULE(rule->name = S("\xC3\xA9"), "name", -1, "name may contain only");
@@ -348,7 +348,7 @@ Test(policy_validate, contradictions_are_refused)
     EXPECT_RULE(rule->ticket.pattern = S("a{129}"), "ticket", -1, "requires 129 characters");
 }
 
-Test(policy_validate, a_deny_rule_says_whom_and_what_and_no_more)
+Test(policy_validate, a_deny_rule_has_only_selectors)
 {
     static const char *const members[] = {
         "break_glass",      "max_duration_ms", "eligibility",      "automatic",      "self_approval",    "steps",
@@ -462,7 +462,7 @@ Test(policy_validate, a_rule_that_never_decides_is_refused)
     expect_refused(&policy, 1, "name", -1, "rule r denies every request");
 }
 
-Test(policy_validate, a_rule_for_a_role_behind_a_pattern_is_told_to_go_first)
+Test(policy_validate, a_role_rule_after_a_pattern_rule_must_be_moved_first)
 {
     struct policy_rule all = simple().rules[0], role = all;
     role.name = S("on-call");
@@ -472,7 +472,7 @@ Test(policy_validate, a_rule_for_a_role_behind_a_pattern_is_told_to_go_first)
 }
 
 /* In each of these cases, the second rule decides some request. */
-Test(policy_validate, a_rule_with_less_demands_or_more_reach_is_not_hidden)
+Test(policy_validate, a_rule_with_fewer_requirements_or_a_wider_scope_is_not_shadowed)
 {
     struct policy_rule base = simple().rules[0];
     base.requesters = PATTERNS(S("user:dev*"));

@@ -198,7 +198,7 @@ Test(policy_decide, a_request_that_names_a_policy_is_allowed_by_that_one_only)
 
 /* --- deny rules --------------------------------------------------------------------------------------------------- */
 
-Test(policy_decide, a_deny_rule_refuses_wherever_it_stands_and_says_why)
+Test(policy_decide, a_deny_rule_applies_at_any_position_and_gives_its_reason)
 {
     struct policy policy = {.name = S("db"),
                             RULES({.name = S("any"), .requesters = LIST(S("*")), .resources = LIST(S("*"))},
@@ -214,7 +214,7 @@ Test(policy_decide, a_deny_rule_refuses_wherever_it_stands_and_says_why)
     expect_rule(decide_one(&policy, &grant), "any");
 }
 
-Test(policy_decide, nobody_gets_past_a_deny_rule_by_asking_for_more)
+Test(policy_decide, a_wider_request_does_not_bypass_a_deny_rule)
 {
     struct policy policy = {.name = S("db"),
                             RULES({.name = S("any"), .requesters = LIST(S("*")), .resources = LIST(S("*"))},
@@ -294,7 +294,7 @@ static struct grant complete(void)
     return grant;
 }
 
-Test(policy_decide, each_requirement_that_is_not_met_is_named)
+Test(policy_decide, each_requirement_that_is_not_met_is_reported)
 {
     struct policy policy = demanding();
     const struct policy *policies[] = {&policy};
@@ -326,7 +326,7 @@ Test(policy_decide, each_requirement_that_is_not_met_is_named)
 #undef EXPECT
 }
 
-Test(policy_decide, a_workload_need_not_say_its_own_spiffe_id)
+Test(policy_decide, a_workload_need_not_specify_its_own_spiffe_id)
 {
     struct policy policy = {
         .name = S("p"),
@@ -342,7 +342,7 @@ Test(policy_decide, a_workload_need_not_say_its_own_spiffe_id)
     expect(slice_equal(policy_own_spiffe_id(&request), S("spiffe://x/ci/deploy")));
 }
 
-Test(policy_decide, a_requester_passes_on_its_own_grants_to_those_whom_the_rule_names)
+Test(policy_decide, a_requester_delegates_its_grants_to_subjects_that_the_rule_names)
 {
     struct policy policy = {.name = S("p"),
                             RULES({.name = S("r"),
@@ -377,7 +377,7 @@ Test(policy_decide, a_deadline_is_measured_from_the_start_of_the_grant)
     expect_refusal(decide_one(&policy, &grant), LAPSE_FAILED_PRECONDITION, "at most 1h");
 }
 
-Test(policy_decide, a_text_that_is_not_required_must_have_the_form_if_it_is_given)
+Test(policy_decide, an_optional_field_must_match_its_pattern_if_given)
 {
     struct policy policy = {.name = S("p"),
                             RULES({.name = S("r"),
@@ -444,7 +444,7 @@ Test(policy_decide, up_to_its_limits_a_rule_allows)
     expect_rule(decide_used(false, (struct policy_usage){.since_end_ms = -1}), "limited");
 }
 
-Test(policy_decide, past_a_limit_it_refuses_and_no_laxer_rule_steps_in)
+Test(policy_decide, past_a_limit_a_rule_refuses_and_no_weaker_rule_applies)
 {
     expect_refusal(decide_used(false, (struct policy_usage){.concurrent = 2, .since_end_ms = -1}),
                    LAPSE_RESOURCE_EXHAUSTED,
@@ -459,7 +459,7 @@ Test(policy_decide, past_a_limit_it_refuses_and_no_laxer_rule_steps_in)
                    LAPSE_RESOURCE_EXHAUSTED, "at most 2 grants");
 }
 
-Test(policy_decide, a_rule_that_holds_holds_all_but_concurrency)
+Test(policy_decide, manual_approval_covers_all_limits_except_concurrency)
 {
     static const struct policy_usage held[] = {
         {.requests = 5, .since_end_ms = -1}, {.resources = 4, .since_end_ms = -1}, {.since_end_ms = 0}};
@@ -476,7 +476,7 @@ Test(policy_decide, a_rule_that_holds_holds_all_but_concurrency)
                    LAPSE_RESOURCE_EXHAUSTED, "at most 2 grants");
 }
 
-Test(policy_decide, what_a_subject_has_had_is_asked_only_for_a_rule_with_limits)
+Test(policy_decide, subject_history_is_queried_only_for_a_rule_with_limits)
 {
     struct policy policy = limited(false);
     const struct policy *policies[] = {&policy};
@@ -528,7 +528,7 @@ Test(policy_decide, a_standing_grant_is_still_allowed_while_some_rule_covers_it)
 
 /* --- the starter policy ------------------------------------------------------------------------------------------- */
 
-Test(policy_decide, the_starter_policy_gives_one_resource_for_an_hour_and_says_how_to_widen_it)
+Test(policy_decide, the_starter_policy_grants_one_resource_for_an_hour_and_explains_how_to_widen_it)
 {
     struct grant grant = terms();
     expect(lapse_is_ok(policy_validate(&policy_starter, NULL, NULL)));
@@ -554,7 +554,7 @@ Test(policy_decide, the_starter_policy_gives_one_resource_for_an_hour_and_says_h
                    "a wildcard pattern never grants a role");
 }
 
-Test(policy_decide, a_fallback_rule_never_gives_what_another_rule_names)
+Test(policy_decide, a_fallback_rule_never_grants_what_another_rule_names)
 {
     struct policy own = {
         .name = S("own"),
@@ -585,7 +585,7 @@ Test(policy_decide, a_fallback_rule_never_gives_what_another_rule_names)
     }
 }
 
-Test(policy_decide, a_rule_behind_the_starter_rule_is_not_hidden_by_it)
+Test(policy_decide, a_rule_after_the_starter_rule_is_not_shadowed)
 {
     struct policy_rule rules[] = {policy_starter.rules[0], policy_starter.rules[0]};
     const struct policy policy = {.name = S("p"), .rules = rules, .n_rules = 2};

@@ -72,7 +72,7 @@ Test(principal, a_group_has_one_name_however_it_is_typed)
     becomes("group:dba", "group:dba");
 }
 
-Test(principal, groups_that_look_like_others_have_no_name)
+Test(principal, confusable_group_names_are_rejected)
 {
     static const char *const bad[] = {"group:dba ",  "group: dba",  "group:a  b",      "group:dba%20",
                                       "group:a%0Ab", "group:db%2A", "group:dba%C2%A0", "group:a\tb"};
@@ -84,7 +84,7 @@ Test(principal, groups_that_look_like_others_have_no_name)
                "%s became %s", bad[i], made);
 }
 
-Test(principal, names_that_people_really_have_are_taken)
+Test(principal, realistic_names_are_accepted)
 {
     becomes("user:O'Neill@corp.example", "user:o'neill");
     becomes("user:dev1+test@corp.example", "user:dev1+test");
@@ -106,7 +106,7 @@ Test(principal, others_keep_their_names)
     becomes("user:Dev1@Partner.example", "user:dev1@partner.example"); /* Still a person, so in lower case. */
 }
 
-Test(principal, patterns_of_people_have_one_form_too)
+Test(principal, user_patterns_have_a_canonical_form_too)
 {
     becomes("user:Lead-*", "user:lead-*");
     becomes("spiffe://corp.example/user/*", "user:*");
@@ -142,7 +142,7 @@ Test(principal, a_logins_certificate_names_the_same_person)
     refused("lapse:user:dev*", "asterisk");
 }
 
-Test(principal, what_could_mean_somebody_else_is_refused_aloud)
+Test(principal, ambiguous_names_are_rejected_with_an_error)
 {
     char longest[LIMIT_PRINCIPAL + 1] = "user:";
     refused("user:a@b@corp.example", "two domains");
@@ -163,7 +163,7 @@ Test(principal, what_could_mean_somebody_else_is_refused_aloud)
     refused(longest, "longer than");
 }
 
-Test(principal, whoever_would_be_called_otherwise_is_under_a_domain)
+Test(principal, names_of_other_domains_keep_their_domain)
 {
     static const struct {
         const char *name;
@@ -185,7 +185,7 @@ Test(principal, whoever_would_be_called_otherwise_is_under_a_domain)
         expect_eq(principal_is_under(text(cases[i].name), text("corp.example")), cases[i].is, "%s", cases[i].name);
 }
 
-Test(principal, a_list_of_domains_comes_back_only_as_it_was_written)
+Test(principal, a_domain_list_is_accepted_only_in_canonical_form)
 {
     static const char *const bad[] = {"b.example a.example", "a.example a.example", "A.example", " a.example",
                                       "a.example ",          "a..example",          "-a.example"};

@@ -120,7 +120,7 @@ Test(reflection, a_file_comes_with_what_it_imports)
     expect_files(3, "lapse/v1/cluster.proto");
 }
 
-Test(reflection, an_answer_repeats_its_question)
+Test(reflection, a_response_repeats_its_request)
 {
     struct wire_field field, file;
     ask(4, "lapse.v1.Grants");
@@ -165,7 +165,7 @@ Test(reflection, all_services_are_listed)
     expect_eq(found, (1u << ARRAY_LEN(expected)) - 1);
 }
 
-Test(reflection, what_is_not_there_is_an_error_in_the_answer)
+Test(reflection, an_unknown_symbol_is_an_error_in_the_response)
 {
     ask(3, "nothing.proto");
     expect_error(LAPSE_NOT_FOUND);
@@ -278,7 +278,7 @@ static void check(const char *message, size_t len, enum lapse_code code, uint8_t
         expect_eq(record.last[1], status);
 }
 
-Test(health, a_check_tells_the_state_of_known_services)
+Test(health, a_check_returns_the_state_of_known_services)
 {
     connect_both();
     check("", 0, LAPSE_OK, 2);
@@ -292,7 +292,7 @@ Test(health, a_check_tells_the_state_of_known_services)
     disconnect();
 }
 
-Test(health, a_watch_is_told_of_each_change)
+Test(health, a_watch_is_notified_of_each_change)
 {
     struct record known = {0}, unknown = {0};
     connect_both();
@@ -314,7 +314,7 @@ Test(health, a_watch_is_told_of_each_change)
     expect(known.ended && unknown.ended);
 }
 
-Test(reflection, questions_are_answered_over_both_versions)
+Test(reflection, requests_are_served_over_both_versions)
 {
     connect_both();
     for (size_t i = 0; i < REFLECTION_METHODS; i++) {

@@ -49,7 +49,7 @@ Test(pg_message, a_packet_that_is_not_complete_waits_for_the_rest)
     buf_free(&packet);
 }
 
-Test(pg_message, what_is_not_postgresql_is_refused)
+Test(pg_message, other_protocols_are_rejected)
 {
     static const char *const wrong[] = {
         "GET / HTTP/1.1\r\n",             /* a length of a gigabyte */
@@ -69,7 +69,7 @@ Test(pg_message, what_is_not_postgresql_is_refused)
     }
 }
 
-Test(pg_message, a_complaint_has_its_fields)
+Test(pg_message, an_error_response_has_its_fields)
 {
     static const char expected[] = "E\0\0\0\x2bSFATAL\0VFATAL\0C57P01\0Mends\0Hask again\0";
     struct buf out;
@@ -80,7 +80,7 @@ Test(pg_message, a_complaint_has_its_fields)
     buf_free(&out);
 }
 
-Test(pg_message, what_libpq_says_becomes_one_line)
+Test(pg_message, a_libpq_message_becomes_one_line)
 {
     char line[24];
     pg_one_line("connection failed:\n\tno such file\n", line, sizeof line);

@@ -121,7 +121,7 @@ Test(pg_trace, a_query_ends_with_its_last_result)
     }
 }
 
-Test(pg_trace, a_prepared_statement_is_told_by_its_text_each_time)
+Test(pg_trace, a_prepared_statement_is_logged_with_its_sql_each_time)
 {
     struct fixture fixture;
     open_fixture(&fixture);
@@ -144,7 +144,7 @@ Test(pg_trace, a_prepared_statement_is_told_by_its_text_each_time)
     close_fixture(&fixture);
 }
 
-Test(pg_trace, after_an_error_what_was_sent_ahead_did_not_run)
+Test(pg_trace, pipelined_statements_after_an_error_are_skipped)
 {
     struct fixture fixture;
     open_fixture(&fixture);
@@ -191,7 +191,7 @@ Test(pg_trace, a_step_that_failed_or_was_skipped_changes_no_name)
 }
 
 /* The same applies to messages that the server skips after a Describe of an unknown name. */
-Test(pg_trace, an_error_with_nothing_under_way_is_one_of_a_step_too)
+Test(pg_trace, an_error_without_a_running_statement_belongs_to_a_step)
 {
     struct fixture fixture;
     open_fixture(&fixture);
@@ -244,7 +244,7 @@ Test(pg_trace, a_statement_that_sql_has_prepared_does_not_pose_as_another)
     close_fixture(&fixture);
 }
 
-Test(pg_trace, what_comes_beside_a_text_is_counted)
+Test(pg_trace, parameters_of_a_statement_are_counted)
 {
     struct fixture fixture;
     open_fixture(&fixture);
@@ -278,7 +278,7 @@ Test(pg_trace, what_comes_beside_a_text_is_counted)
 }
 
 /* A DO block could read its text from pg_prepared_statements and run it. */
-Test(pg_trace, what_is_prepared_and_never_executed_is_told_in_the_end)
+Test(pg_trace, a_prepared_but_unexecuted_statement_is_logged_at_the_end)
 {
     struct fixture fixture;
     open_fixture(&fixture);
@@ -323,7 +323,7 @@ Test(pg_trace, copy_ignores_what_libpq_sends_ahead)
 }
 
 /* After the bad row, the first Sync takes effect and later statements run. */
-Test(pg_trace, nothing_hides_behind_a_copy_that_fails)
+Test(pg_trace, a_failed_copy_hides_no_statement)
 {
     struct fixture fixture;
     open_fixture(&fixture);
@@ -338,7 +338,7 @@ Test(pg_trace, nothing_hides_behind_a_copy_that_fails)
     close_fixture(&fixture);
 }
 
-Test(pg_trace, a_text_that_can_not_be_kept_is_told_when_it_is_sent)
+Test(pg_trace, a_statement_that_cannot_be_stored_is_logged_when_it_is_sent)
 {
     char message[32];
     struct fixture fixture;
@@ -356,7 +356,7 @@ Test(pg_trace, a_text_that_can_not_be_kept_is_told_when_it_is_sent)
     close_fixture(&fixture);
 }
 
-Test(pg_trace, who_is_far_ahead_has_to_wait)
+Test(pg_trace, a_client_that_pipelines_too_far_must_wait)
 {
     struct fixture fixture;
     open_fixture(&fixture);
@@ -388,7 +388,7 @@ Test(pg_trace, a_name_that_would_hide_its_statement_is_refused)
     close_fixture(&fixture);
 }
 
-Test(pg_trace, what_was_under_way_when_the_connection_ended_is_told)
+Test(pg_trace, statements_in_flight_are_logged_when_the_connection_ends)
 {
     struct fixture fixture;
     open_fixture(&fixture);
@@ -428,7 +428,7 @@ Test(pg_trace, passwords_are_left_out_and_nothing_else)
 }
 
 /* With other settings, other encodings or a type of that name, the server may find SQL in or between these strings. */
-Test(pg_trace, what_may_be_no_password_is_not_hidden_in_silence)
+Test(pg_trace, redaction_of_a_possible_non_password_is_reported)
 {
     static const char *const cases[] = {
         "select '\\'; alter role a password ', run(), 'z'", "select E'a'\n'\\'; alter role a password ', run(), 'z'",

@@ -15,7 +15,7 @@ static lapse_result load(const char *text, struct lapse_error *error)
     return proxy_config_load(file, &config, error);
 }
 
-Test(proxy_config, the_example_is_right)
+Test(proxy_config, the_example_is_valid)
 {
     struct lapse_error error;
     expect(lapse_is_ok(load(proxy_config_example, &error)), "%s", error.message);
@@ -25,7 +25,7 @@ Test(proxy_config, the_example_is_right)
     expect(proxy_database_is_local(&config.databases[0]));
 }
 
-Test(proxy_config, what_is_missing_or_unknown_is_named)
+Test(proxy_config, missing_or_unknown_settings_are_reported)
 {
     assert_refused(HEAD, "add a [database NAME] section");
     assert_refused(HEAD DATABASE "role.read = orders_read\n", "server must be set");
@@ -45,7 +45,7 @@ static void assert_names(const struct buf *names, const char *expected)
            (const char *)names->data);
 }
 
-Test(proxy_config, a_running_proxy_takes_over_roles_and_settings_but_no_other_server)
+Test(proxy_config, a_running_proxy_reloads_roles_and_settings_but_not_the_server)
 {
     struct lapse_error error;
     struct buf changed, held;

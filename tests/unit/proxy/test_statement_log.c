@@ -72,7 +72,7 @@ static const char *last_line(const struct fixture *fixture)
 }
 
 /* A control character takes six bytes when it is escaped. */
-Test(statement_log, a_flood_of_one_statement_is_counted_and_leaves_room_for_others)
+Test(statement_log, a_flood_of_one_statement_is_counted_and_leaves_capacity_for_others)
 {
     static char comment[8000];
     struct fixture fixture;
@@ -113,7 +113,7 @@ Test(statement_log, a_flood_hides_no_statement_that_only_begins_like_the_last)
     close_fixture(&fixture);
 }
 
-Test(statement_log, a_flood_of_many_statements_is_cut_and_called_incomplete)
+Test(statement_log, a_flood_of_many_statements_is_truncated_and_marked_incomplete)
 {
     static char comment[8000];
     struct fixture fixture;
@@ -145,7 +145,7 @@ Test(statement_log, a_flood_of_many_statements_is_cut_and_called_incomplete)
     close_fixture(&fixture);
 }
 
-Test(statement_log, what_is_missing_is_named)
+Test(statement_log, missing_statements_are_reported)
 {
     struct fixture fixture;
     open_fixture(&fixture);

@@ -53,7 +53,7 @@ static void expect_damaged(const struct place *place, const char *how, size_t at
     expect_not_null(strstr(error.message, "Use another one"), "%s", error.message);
 }
 
-Test(backup_file, is_restored_from_a_folder_of_others_that_cannot_be_written)
+Test(backup_file, is_restored_from_a_read_only_directory_of_another_user)
 {
     struct place place = place_new();
     struct snapshot_meta meta;
@@ -93,7 +93,7 @@ Test(backup_file, with_one_wrong_byte_or_one_too_few_or_too_many_is_refused)
     place_free(&place);
 }
 
-Test(backup_file, that_is_not_there_is_not_called_damaged)
+Test(backup_file, a_missing_file_is_not_reported_as_corrupt)
 {
     struct snapshot_meta meta;
     struct store *store = NULL;

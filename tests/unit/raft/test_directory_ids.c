@@ -35,7 +35,7 @@ static enum lapse_code come(struct directory_ids *ids, uint64_t node, struct dir
     return directory_ids_check(ids, node, &claim, now_ms, &error).code;
 }
 
-Test(directory_ids, a_member_that_comes_with_another_data_directory_is_turned_away_also_after_a_restart)
+Test(directory_ids, a_member_with_another_data_directory_is_rejected_even_after_a_restart)
 {
     struct disk *disk = virtual_disk_new();
     struct directory_ids ids = begun(disk);
@@ -53,7 +53,7 @@ Test(directory_ids, a_member_that_comes_with_another_data_directory_is_turned_aw
     virtual_disk_free(disk);
 }
 
-Test(directory_ids, what_can_not_be_noted_is_not_let_in)
+Test(directory_ids, a_member_whose_id_cannot_be_saved_is_rejected)
 {
     struct disk *disk = virtual_disk_new();
     struct directory_ids ids = begun(disk);
@@ -64,7 +64,7 @@ Test(directory_ids, what_can_not_be_noted_is_not_let_in)
     virtual_disk_free(disk);
 }
 
-Test(directory_ids, a_member_that_comes_back_with_less_than_it_had_was_put_back)
+Test(directory_ids, a_member_that_returns_with_a_shorter_log_was_rolled_back)
 {
     struct disk *disk = virtual_disk_new();
     struct directory_ids ids = begun(disk);
@@ -82,7 +82,7 @@ Test(directory_ids, a_member_that_comes_back_with_less_than_it_had_was_put_back)
 }
 
 /* Two of three nodes were rolled back and have run for hours when the third one connects. */
-Test(directory_ids, a_member_that_was_put_back_shows_also_when_it_has_come_further_since)
+Test(directory_ids, a_rollback_is_detected_even_after_the_member_has_advanced)
 {
     struct disk *disk = virtual_disk_new();
     struct directory_ids ids = begun(disk);
@@ -117,7 +117,7 @@ Test(directory_ids, positions_that_were_kept_elsewhere_count_too)
     virtual_disk_free(disk);
 }
 
-Test(directory_ids, two_links_of_one_process_may_say_it_in_any_order_but_not_much_later)
+Test(directory_ids, two_links_of_one_process_may_report_in_any_order_within_a_time_limit)
 {
     struct disk *disk = virtual_disk_new();
     struct directory_ids ids = begun(disk);
@@ -153,7 +153,7 @@ static struct disk *sample(void)
 }
 
 /* After any bit flip, the spare copy is read and no member is reported as rolled back. */
-Test(directory_ids, no_flipped_bit_is_believed)
+Test(directory_ids, every_flipped_bit_is_detected)
 {
     struct disk *whole = sample();
     struct directory_ids right = opened(whole);
@@ -183,7 +183,7 @@ static void copy_file(struct disk *from, struct disk *to, const char *name)
     virtual_disk_put(to, name, slice_of(bytes, (size_t)size));
 }
 
-Test(directory_ids, a_copy_knows_that_it_is_one_until_it_is_at_home)
+Test(directory_ids, a_copied_directory_is_detected_until_it_is_adopted)
 {
     struct disk *disk = sample(), *copy = virtual_disk_new();
     copy_file(disk, copy, "homes");
@@ -206,7 +206,7 @@ static lapse_result born_anew(struct disk *disk, struct disk_file *file, uint64_
     return lapse_ok();
 }
 
-Test(directory_ids, where_births_change_by_themselves_nobody_is_called_a_copy)
+Test(directory_ids, unstable_birth_times_do_not_mark_a_directory_as_a_copy)
 {
     struct disk *disk = virtual_disk_new();
     struct disk_ops odd = *disk->ops;
@@ -217,7 +217,7 @@ Test(directory_ids, where_births_change_by_themselves_nobody_is_called_a_copy)
     virtual_disk_free(disk);
 }
 
-Test(directory_ids, an_older_copy_in_the_place_of_the_newest_knows_it_too)
+Test(directory_ids, an_older_copy_that_replaces_the_newest_is_detected)
 {
     struct disk *disk = sample(), *backup = virtual_disk_new();
     copy_file(disk, backup, "homes");

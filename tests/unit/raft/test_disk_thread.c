@@ -229,7 +229,7 @@ Test(disk_thread, after_a_failure_the_log_queue_answers_aborted)
     rig_close(&rig);
 }
 
-Test(disk_posix, a_directory_belongs_to_one_process_and_to_nobody_else)
+Test(disk_posix, a_directory_is_locked_by_one_process)
 {
     char path[64];
     struct disk *disk = NULL, *second = NULL;
@@ -285,7 +285,7 @@ Test(disk_posix, a_removed_file_is_gone_at_once_and_nothing_holds_its_space)
     remove_directory(path);
 }
 
-Test(disk_posix, files_do_what_the_contract_says)
+Test(disk_posix, files_follow_the_contract)
 {
     char path[64];
     struct disk *disk = NULL;

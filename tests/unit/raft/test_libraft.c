@@ -201,7 +201,7 @@ int raft_step(struct raft *core, struct raft_event *event, struct raft_update *o
     return rv;
 }
 
-Test(libraft_release, one_with_other_rules_for_memory_is_refused_with_what_to_do)
+Test(libraft_release, a_release_with_other_ownership_rules_is_rejected_with_the_next_step)
 {
     const struct consensus_options options = {.node_id = 1, .election_timeout_ms = ELECTION_MS, .heartbeat_ms = 10};
     struct consensus *core = consensus_new(&options, &(struct consensus_effects){NULL}, NULL);
@@ -216,7 +216,7 @@ Test(libraft_release, one_with_other_rules_for_memory_is_refused_with_what_to_do
 
 /* --- Memory ownership --------------------------------------------------------------------------------------------- */
 
-Test(libraft, entries_of_a_start_stay_ours)
+Test(libraft, the_caller_keeps_ownership_of_start_entries)
 {
     start(3, 2);
     end();
@@ -301,7 +301,7 @@ Test(libraft, the_configuration_of_a_snapshot_is_ours_if_it_is_to_be_written_and
     end();
 }
 
-Test(libraft, configurations_that_are_handed_in_are_libraft_s)
+Test(libraft, libraft_owns_submitted_configurations)
 {
     start(1, 1);
     struct raft_entry entry = change(2, 1);
@@ -336,7 +336,7 @@ static bool grants_a_vote(raft_term term, bool pre_vote)
     return update.messages.batch[0].request_vote_result.vote_granted;
 }
 
-Test(libraft, a_follower_votes_once_its_leader_was_taken_from_its_mind)
+Test(libraft, a_follower_votes_once_its_leader_is_cleared)
 {
     start(3, 2);
     expect_eq(append(1, 2, NULL, 0, 0), 0);
@@ -365,7 +365,7 @@ Test(libraft, a_wait_can_be_set_and_lasts_from_its_beginning)
     end();
 }
 
-Test(libraft, the_bounds_of_waits_can_be_set_without_touching_the_one_under_way)
+Test(libraft, timeout_bounds_can_be_set_without_affecting_the_running_timer)
 {
     start(3, 2);
     raft.follower_state.randomized_election_timeout = 7;
@@ -380,7 +380,7 @@ Test(libraft, the_bounds_of_waits_can_be_set_without_touching_the_one_under_way)
     end();
 }
 
-Test(libraft, a_leader_says_whom_it_brings_up_to_date_and_to_whom_it_hands_over)
+Test(libraft, a_leader_reports_its_catch_up_and_transfer_targets)
 {
     start(2, 2);
     lead();
@@ -423,7 +423,7 @@ Test(libraft, fault_a_configuration_is_noted_at_the_first_entry_of_its_message)
     end();
 }
 
-Test(libraft, fault_entries_that_contradict_committed_ones_end_it)
+Test(libraft, fault_entries_that_contradict_committed_ones_cause_a_shutdown)
 {
     start(3, 2);
     expect_eq(append(1, 2, NULL, 0, 2), 0);
@@ -434,7 +434,7 @@ Test(libraft, fault_entries_that_contradict_committed_ones_end_it)
     end();
 }
 
-Test(libraft, fault_a_leader_of_an_old_term_is_told_of_a_success_when_it_began_at_0)
+Test(libraft, fault_a_leader_of_an_old_term_gets_a_success_when_it_began_at_0)
 {
     start(3, 1);
     expect(grants_a_vote(5, false));
@@ -443,7 +443,7 @@ Test(libraft, fault_a_leader_of_an_old_term_is_told_of_a_success_when_it_began_a
     end();
 }
 
-Test(libraft, fault_the_leader_of_an_old_term_stays_in_mind)
+Test(libraft, fault_the_leader_of_an_old_term_is_not_cleared)
 {
     start(3, 2);
     expect_eq(append(1, 2, NULL, 0, 0), 0);
@@ -459,7 +459,7 @@ Test(libraft, fault_the_leader_of_an_old_term_stays_in_mind)
     end();
 }
 
-Test(libraft, fault_who_refuses_a_pre_vote_does_not_tell_its_term)
+Test(libraft, fault_a_pre_vote_rejection_omits_the_term)
 {
     start(3, 2);
     expect(grants_a_vote(5, false));
@@ -503,7 +503,7 @@ Test(libraft, fault_entries_that_are_being_written_keep_a_node_out_of_elections)
     end();
 }
 
-Test(libraft, fault_a_second_configuration_that_is_taken_back_takes_the_first_with_it)
+Test(libraft, fault_rolling_back_a_second_configuration_also_drops_the_first)
 {
     start(3, 1);
     struct raft_entry second = change(2, 1), third = change(1, 1), other = {.term = 2, .type = RAFT_COMMAND};
@@ -519,7 +519,7 @@ Test(libraft, fault_a_second_configuration_that_is_taken_back_takes_the_first_wi
     end();
 }
 
-Test(libraft, fault_entries_that_a_snapshot_stands_for_are_taken_for_new_ones)
+Test(libraft, fault_entries_covered_by_a_snapshot_are_treated_as_new)
 {
     start(3, 1);
     expect_eq(offer_snapshot(9), 0);
@@ -574,7 +574,7 @@ static int answer(raft_id from, raft_index rejected, raft_index last)
     return receive(result);
 }
 
-Test(libraft, fault_a_leader_believes_who_takes_back_what_it_has_acknowledged)
+Test(libraft, fault_a_leader_accepts_a_retracted_acknowledgement)
 {
     raft_index match;
     start(3, 2);

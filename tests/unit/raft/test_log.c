@@ -60,7 +60,7 @@ Test(log, a_directory_without_identity_is_not_formatted_over)
     node_free(&node);
 }
 
-Test(log, bootstrap_entries_stand_at_term_1)
+Test(log, bootstrap_entries_have_term_1)
 {
     struct node node = fresh(4096);
     expect(node.state.term == 1 && node.state.voted_for == 0);
@@ -158,7 +158,7 @@ Test(log, adjacent_appends_share_one_sync)
     node_free(&node);
 }
 
-Test(log, an_append_replaces_what_stood_there)
+Test(log, an_append_replaces_conflicting_entries)
 {
     struct node node = fresh(1024);
     expect(lapse_is_ok(node_append(&node, 2, 1, &nonces[2], 40)));
@@ -241,7 +241,7 @@ Test(log, a_full_disk_is_an_error_of_its_own_and_loses_nothing)
     node_free(&node);
 }
 
-Test(log, low_space_is_told_before_the_disk_is_full)
+Test(log, low_space_is_reported_before_the_disk_is_full)
 {
     struct node node = {.disk = virtual_disk_new(), .segment_bytes = 1024, .reserve_bytes = 10000};
     expect(lapse_is_ok(node_format(&node, NULL, 0)));
@@ -269,7 +269,7 @@ static void fill_disk(struct disk *disk)
     disk->ops->close(disk, file);
 }
 
-Test(log, the_reserve_is_the_logs_though_others_fill_the_disk)
+Test(log, the_log_keeps_its_reserve_when_others_fill_the_disk)
 {
     struct node node = {.disk = virtual_disk_new(), .segment_bytes = 8 * 1024, .reserve_bytes = 64 * 1024};
     uint64_t index = 1, nonce = 1, begun = 0;
@@ -302,7 +302,7 @@ Test(log, the_last_space_of_a_disk_is_used_though_no_whole_segment_fits)
     node_free(&node);
 }
 
-Test(log, a_snapshot_lets_old_segments_and_snapshots_go)
+Test(log, a_snapshot_releases_old_segments_and_snapshots)
 {
     struct node node = fresh(1024);
     expect(lapse_is_ok(node_append(&node, 2, 1, &nonces[2], 60)));
@@ -445,7 +445,7 @@ static struct storage_job *backup_read_at(struct node *node, uint64_t offset)
     return job;
 }
 
-Test(log, a_backup_and_a_follower_are_read_to_side_by_side)
+Test(log, a_backup_and_a_follower_read_a_snapshot_concurrently)
 {
     struct node node = fresh(1024);
     struct buf out;

@@ -173,7 +173,7 @@ Test(log_damage, any_missing_file_is_refused)
     node_free(&intact);
 }
 
-Test(log_damage, a_lost_snapshot_is_refused_when_the_log_begins_behind_it)
+Test(log_damage, a_lost_snapshot_is_detected_when_the_log_begins_after_it)
 {
     struct node node = sample();
     char name[LOG_NAME_SIZE];
@@ -313,7 +313,7 @@ Test(log_damage, less_log_than_the_durable_mark_knows_is_refused_without_hints)
 }
 
 /* A synced entry is damaged and no watermark covers it. The later records prove that it had been written. */
-Test(log_damage, a_later_record_is_witness_against_a_bad_one)
+Test(log_damage, a_later_record_proves_that_a_bad_one_is_corrupt)
 {
     struct node node = sample();
     char name[LOG_NAME_SIZE];
@@ -342,7 +342,7 @@ static size_t payload_size(uint64_t nonce)
 
 /* The disk loses the zeroing of a replaced suffix. An intact old record with the next index and a later term then
  * directly follows the new records. Only the checksum chain shows that it is stale. */
-Test(log_damage, a_replaced_record_never_comes_back_behind_its_successor)
+Test(log_damage, a_replaced_record_never_reappears_after_its_successor)
 {
     struct node node = {.disk = virtual_disk_new(), .segment_bytes = 1 << 14};
     uint64_t old[3] = {11, 12, 13}, new_one[1] = {1000};

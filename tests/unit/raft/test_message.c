@@ -121,7 +121,7 @@ static struct message full(enum message_type type, struct buf *list)
     return message;
 }
 
-Test(message, every_type_comes_back_as_it_was_written)
+Test(message, every_type_survives_a_round_trip)
 {
     for (unsigned type = 1; type < MESSAGE_TYPES; type++) {
         struct buf list;
@@ -216,7 +216,7 @@ Test(message, fields_that_are_unknown_out_of_order_or_of_another_type_are_refuse
     assert_refused(add_list_of_another_type);
 }
 
-Test(message, a_frame_without_life_or_stamp_or_type_is_refused)
+Test(message, a_frame_without_run_id_stamp_or_type_is_rejected)
 {
     struct message message = sample(MESSAGE_PROBE);
     message.envelope.life = 0;
@@ -232,7 +232,7 @@ Test(message, a_frame_without_life_or_stamp_or_type_is_refused)
     expect(!accepted(slice_str("\x08\x0e")));
 }
 
-Test(message, what_passes_a_limit_is_refused)
+Test(message, frames_over_a_limit_are_rejected)
 {
     static uint8_t big[LIMIT_SNAPSHOT_CHUNK + 1];
     struct message chunk = sample(MESSAGE_CHUNK);
@@ -276,7 +276,7 @@ Test(message, damaged_frames_are_refused_or_read_and_never_more)
 
 /* --- What a log entry holds --- */
 
-Test(entry, a_batch_comes_back_as_it_was_written)
+Test(entry, a_batch_survives_a_round_trip)
 {
     struct entry_writer writer;
     struct entry_batch batch;

@@ -14,7 +14,7 @@ static bool collect(void *arg, struct slice frame)
     return true;
 }
 
-Test(peer_frame, frames_are_the_same_however_the_bytes_are_cut)
+Test(peer_frame, frames_are_the_same_however_the_bytes_are_split)
 {
     static const uint8_t input[] = {0, 0, 0, 1, 'a', 0, 0, 0, 3, 'b', 'c', 'd', 0, 0, 0, 2, 'e', 'f'};
     for (size_t chunk = 1; chunk <= sizeof input; chunk++) {

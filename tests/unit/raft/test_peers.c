@@ -216,7 +216,7 @@ Test(peers, three_nodes_exchange_frames_both_ways)
     expect_eq(nodes[1].ups, 4);
 }
 
-Test(peers, a_node_says_how_far_its_log_has_come)
+Test(peers, a_node_reports_its_log_position)
 {
     start(1, "lab-1");
     start(2, "lab-1");
@@ -230,7 +230,7 @@ Test(peers, a_node_says_how_far_its_log_has_come)
     expect_eq(nodes[2].downs, 0);
 }
 
-Test(peers, nodes_tell_those_they_know_who_belongs_to_the_cluster)
+Test(peers, nodes_send_the_membership_to_known_peers)
 {
     start(1, "lab-1");
     start(2, "lab-1");
@@ -255,7 +255,7 @@ Test(peers, a_frame_that_no_correct_node_sends_ends_its_link)
     RUN_UNTIL(linked(1, 2)); /* The peer may reconnect. */
 }
 
-Test(peers, a_node_that_was_put_back_is_told_so)
+Test(peers, a_rolled_back_node_is_notified)
 {
     start(1, "lab-1");
     start(2, "lab-1");
@@ -392,7 +392,7 @@ static void turn(unsigned times)
         (void)uv_run(&loop, UV_RUN_ONCE);
 }
 
-Test(peers, a_process_that_ended_is_found_gone_once_each_time)
+Test(peers, each_process_exit_is_detected_once)
 {
     struct lapse_error error = {0};
     start(1, "lab-1");
@@ -445,7 +445,7 @@ Test(peers, a_peer_that_was_never_there_is_not_gone)
 
 /* ---- refusals ---- */
 
-Test(peers, another_cluster_is_refused_and_told_why)
+Test(peers, another_cluster_is_rejected_with_the_reason)
 {
     start(1, "lab-1");
     start(2, "lab-2");
@@ -459,7 +459,7 @@ Test(peers, another_cluster_is_refused_and_told_why)
     expect_eq(nodes[1].ups + nodes[2].ups, 0);
 }
 
-Test(peers, a_newcomer_without_a_cluster_is_let_in_and_leaves_when_it_turns_out_to_be_another)
+Test(peers, a_new_node_without_a_cluster_is_accepted_until_it_has_another_cluster_id)
 {
     start(1, "lab-1");
     start(2, "");
@@ -501,7 +501,7 @@ Test(peers, a_second_process_with_the_same_identity_is_refused_while_the_first_l
     RUN_UNTIL(peers_is_up(nodes[3].peers, 1, true)); /* Accepted once the first process is gone. */
 }
 
-Test(peers, a_node_that_dials_itself_under_another_address_is_told_so)
+Test(peers, a_node_that_dials_itself_under_another_address_is_notified)
 {
     start(1, "lab-1");
     start_as(&nodes[3], 1, "n1", "lab-1", 0);
@@ -526,7 +526,7 @@ Test(peers, a_certificate_for_another_node_does_not_start)
     tls_identity_unref(identity);
 }
 
-Test(peers, an_address_that_is_none_is_refused)
+Test(peers, an_invalid_address_is_rejected)
 {
     struct lapse_error error = {0};
     static const char *const bad[] = {"", "host", "host:", "host:0", "host:65536", "host:1x", ":7400", "host:-1"};
@@ -649,7 +649,7 @@ Test(peers, our_own_identity_dialling_us_is_refused)
     expect_turned_away(&rogue, "two processes have its identity");
 }
 
-Test(peers, a_user_is_not_let_in)
+Test(peers, a_user_certificate_is_rejected)
 {
     struct rogue rogue;
     start(1, "lab-1");
@@ -692,7 +692,7 @@ Test(peers, an_oversized_or_empty_frame_ends_the_link)
     expect_turned_away(&rogue, "an empty frame");
 }
 
-Test(peers, a_stranger_that_comes_and_goes_does_not_fill_the_log)
+Test(peers, a_reconnecting_unknown_peer_does_not_flood_the_log)
 {
     const unsigned times = 2 * LIMIT_PEER_REFUSALS;
     struct rogue rogue;
@@ -709,7 +709,7 @@ Test(peers, a_stranger_that_comes_and_goes_does_not_fill_the_log)
     expect_lt(nodes[1].ups + nodes[1].downs, 2 * times);
 }
 
-Test(peers, the_same_process_dialling_anew_replaces_its_old_link)
+Test(peers, a_process_that_reconnects_replaces_its_old_link)
 {
     struct rogue first, second;
     start(1, "lab-1");

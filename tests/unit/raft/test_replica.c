@@ -34,7 +34,7 @@ Test(replica, a_healthy_leader_stays)
     fixture_free(fixture);
 }
 
-Test(replica, the_others_go_on_when_the_leader_dies)
+Test(replica, the_others_continue_when_the_leader_dies)
 {
     struct fixture *fixture = three();
     struct fixture_node *old = fixture_leader(fixture);
@@ -248,7 +248,7 @@ Test(replica, a_command_that_would_fail_never_enters_the_log)
     fixture_free(fixture);
 }
 
-Test(replica, a_repetition_has_the_first_answer_and_never_enters_the_log)
+Test(replica, a_retry_gets_the_first_response_and_never_enters_the_log)
 {
     struct fixture *fixture = three();
     struct fixture_write first, again;
@@ -265,7 +265,7 @@ Test(replica, a_repetition_has_the_first_answer_and_never_enters_the_log)
     fixture_free(fixture);
 }
 
-Test(replica, a_node_that_is_cut_off_refuses_nothing_by_what_it_knows)
+Test(replica, a_partitioned_node_rejects_nothing_based_on_its_local_state)
 {
     struct fixture *fixture = three();
     struct fixture_node *alone = fixture_follower(fixture);
@@ -281,7 +281,7 @@ Test(replica, a_node_that_is_cut_off_refuses_nothing_by_what_it_knows)
     fixture_free(fixture);
 }
 
-Test(replica, a_command_that_only_a_late_node_would_refuse_takes_effect)
+Test(replica, a_command_that_only_a_lagging_node_would_reject_takes_effect)
 {
     struct fixture *fixture = three();
     struct fixture_node *late = fixture_follower(fixture);
@@ -341,7 +341,7 @@ Test(replica, too_many_waiting_writes_are_refused_by_name)
     fixture_free(fixture);
 }
 
-Test(replica, a_low_disk_stops_what_makes_new_access_and_nothing_else)
+Test(replica, low_disk_space_blocks_only_new_access)
 {
     struct fixture *fixture = three();
     struct fixture_node *leader = fixture_leader(fixture), *follower = fixture_follower(fixture);
@@ -394,7 +394,7 @@ static enum lapse_code outcome_of(struct fixture *fixture, struct fixture_node *
     return write.outcome.error.code;
 }
 
-Test(replica, G8_a_voter_short_of_memory_stops_what_makes_new_access_on_all_nodes)
+Test(replica, G8_a_voter_short_of_memory_blocks_new_access_on_all_nodes)
 {
     struct fixture *fixture = three();
     struct fixture_node *leader = fixture_leader(fixture), *follower = fixture_follower(fixture);
@@ -416,7 +416,7 @@ Test(replica, G8_a_voter_short_of_memory_stops_what_makes_new_access_on_all_node
     fixture_free(fixture);
 }
 
-Test(replica, G8_when_memory_gets_tight_whoever_holds_much_is_refused_first)
+Test(replica, G8_under_memory_pressure_the_largest_consumers_are_rejected_first)
 {
     struct fixture *fixture = three();
     struct fixture_node *leader = fixture_leader(fixture);
@@ -457,7 +457,7 @@ static void end_role(struct fixture_node *node, struct fixture_write *write, uin
     fixture_command(node, write, &command, 5000);
 }
 
-Test(replica, what_ends_access_goes_past_what_gives_it_on_any_way)
+Test(replica, revocations_overtake_grants_on_every_path)
 {
     static struct fixture_write crowd[CROWD];
     struct fixture *fixture = three();
@@ -477,7 +477,7 @@ Test(replica, what_ends_access_goes_past_what_gives_it_on_any_way)
     fixture_free(fixture);
 }
 
-Test(replica, however_much_access_ends_others_have_their_places)
+Test(replica, a_flood_of_revocations_leaves_slots_for_other_writes)
 {
     static struct fixture_write crowd[CROWD];
     struct fixture *fixture = three();
@@ -507,7 +507,7 @@ Test(replica, a_cancelled_write_is_not_called_back)
 
 /* --- Reads --- */
 
-Test(replica, followers_learn_of_each_commit_at_once_and_answer_that_only_now_and_then)
+Test(replica, followers_learn_of_each_commit_immediately_and_acknowledge_it_lazily)
 {
     struct fixture *fixture = three();
     struct fixture_node *leader = fixture_leader(fixture), *follower = fixture_follower(fixture);

@@ -84,7 +84,7 @@ static struct fixture *small_log(void)
     return fixture;
 }
 
-Test(replica_backup, is_of_one_moment_while_writes_and_snapshots_go_on)
+Test(replica_backup, is_consistent_while_writes_and_snapshots_continue)
 {
     struct fixture *fixture = small_log();
     struct fixture_node *node = fixture_follower(fixture);
@@ -107,7 +107,7 @@ Test(replica_backup, is_of_one_moment_while_writes_and_snapshots_go_on)
     fixture_free(fixture);
 }
 
-Test(replica_backup, a_second_one_waits_for_the_end_of_the_first_whenever_that_comes)
+Test(replica_backup, a_second_backup_waits_for_the_first)
 {
     struct fixture *fixture = small_log();
     struct fixture_node *node = fixture_leader(fixture);

@@ -31,7 +31,7 @@ Test(replica_disk, G1_a_leader_whose_disk_hangs_hands_over_and_nothing_acknowled
     fixture_free(fixture);
 }
 
-Test(replica_disk, one_that_works_again_takes_part_again)
+Test(replica_disk, a_node_whose_disk_recovers_participates_again)
 {
     struct fixture *fixture = three_that_notice_soon();
     struct fixture_node *old = fixture_leader(fixture);
@@ -47,7 +47,7 @@ Test(replica_disk, one_that_works_again_takes_part_again)
     fixture_free(fixture);
 }
 
-Test(replica_disk, a_leader_without_whom_nobody_could_lead_stays_and_confirms_reads)
+Test(replica_disk, an_irreplaceable_leader_stays_and_confirms_reads)
 {
     struct fixture *fixture = three_that_notice_soon();
     struct fixture_node *leader = fixture_leader(fixture);
@@ -68,7 +68,7 @@ Test(replica_disk, a_leader_without_whom_nobody_could_lead_stays_and_confirms_re
     fixture_free(fixture);
 }
 
-Test(replica_disk, one_that_is_slow_but_goes_on_does_not_hang)
+Test(replica_disk, a_slow_disk_that_makes_progress_is_not_hung)
 {
     struct fixture *fixture = three_that_notice_soon();
     struct fixture_node *leader = fixture_leader(fixture);
@@ -85,7 +85,7 @@ Test(replica_disk, one_that_is_slow_but_goes_on_does_not_hang)
     fixture_free(fixture);
 }
 
-Test(replica_disk, a_slow_one_is_not_taken_for_a_slow_network)
+Test(replica_disk, a_slow_disk_is_not_mistaken_for_a_slow_network)
 {
     struct fixture *fixture = three();
     struct fixture_node *leader = fixture_leader(fixture);
@@ -106,7 +106,7 @@ Test(replica_disk, a_slow_one_is_not_taken_for_a_slow_network)
     fixture_free(fixture);
 }
 
-Test(replica_disk, one_is_not_blamed_for_a_pause_of_the_process)
+Test(replica_disk, a_process_pause_is_not_mistaken_for_a_hung_disk)
 {
     struct fixture *fixture = three_that_notice_soon();
     struct fixture_node *leader = fixture_leader(fixture);

@@ -57,7 +57,7 @@ Test(replica_early, the_others_elect_within_milliseconds_when_the_leaders_proces
     }
 }
 
-Test(replica_early, one_death_after_another_is_no_reason_to_wait)
+Test(replica_early, consecutive_leader_failures_add_no_delay)
 {
     struct fixture *fixture = three();
     for (int i = 0; i < 3; i++) {
@@ -72,7 +72,7 @@ Test(replica_early, one_death_after_another_is_no_reason_to_wait)
     fixture_free(fixture);
 }
 
-Test(replica_early, who_has_the_longer_log_leads_although_its_turn_comes_second)
+Test(replica_early, the_node_with_the_longer_log_wins_although_it_campaigns_second)
 {
     struct fixture *fixture = three();
     struct fixture_node *old = fixture_leader(fixture);
@@ -124,7 +124,7 @@ Test(replica_early, a_follower_that_detects_the_failure_late_does_not_delay_the_
     }
 }
 
-Test(replica_early, a_log_that_is_being_written_holds_an_election_up_no_longer_than_that)
+Test(replica_early, a_log_write_delays_an_election_only_for_its_duration)
 {
     struct fixture *fixture = three();
     struct fixture_node *old = fixture_leader(fixture);
@@ -144,7 +144,7 @@ Test(replica_early, a_log_that_is_being_written_holds_an_election_up_no_longer_t
     fixture_free(fixture);
 }
 
-Test(replica_early, who_has_granted_a_vote_waits_before_it_begins_itself)
+Test(replica_early, a_node_that_has_voted_waits_before_it_campaigns)
 {
     struct fixture *fixture = three();
     struct fixture_node *old = fixture_leader(fixture);
@@ -161,7 +161,7 @@ Test(replica_early, who_has_granted_a_vote_waits_before_it_begins_itself)
     fixture_free(fixture);
 }
 
-Test(replica_early, who_was_not_heard_asks_again_soon)
+Test(replica_early, a_candidate_without_responses_retries_soon)
 {
     struct fixture *fixture = three();
     struct fixture_node *old = fixture_leader(fixture);
@@ -195,7 +195,7 @@ Test(replica_early, a_wrong_hint_to_one_follower_changes_nothing)
     fixture_free(fixture);
 }
 
-Test(replica_early, after_a_wrong_hint_a_follower_is_as_patient_as_before)
+Test(replica_early, a_wrong_hint_leaves_the_election_timeout_unchanged)
 {
     struct fixture *fixture = three();
     struct fixture_node *leader = fixture_leader(fixture), *misled = fixture_follower(fixture);
@@ -212,7 +212,7 @@ Test(replica_early, after_a_wrong_hint_a_follower_is_as_patient_as_before)
     fixture_free(fixture);
 }
 
-Test(replica_early, after_an_early_election_followers_are_as_patient_as_before)
+Test(replica_early, an_early_election_leaves_the_election_timeout_unchanged)
 {
     struct fixture *fixture = three();
     struct fixture_node *old = fixture_leader(fixture);
@@ -247,7 +247,7 @@ Test(replica_early, wrong_hints_to_all_cost_no_more_than_an_election_and_become_
     fixture_free(fixture);
 }
 
-Test(replica_early, a_follower_that_is_misled_again_and_again_stops_listening)
+Test(replica_early, a_repeatedly_misled_follower_ignores_hints)
 {
     struct fixture *fixture = three();
     struct fixture_node *leader = fixture_leader(fixture), *misled = fixture_follower(fixture);
@@ -263,7 +263,7 @@ Test(replica_early, a_follower_that_is_misled_again_and_again_stops_listening)
     fixture_free(fixture);
 }
 
-Test(replica_early, only_the_leaders_end_counts)
+Test(replica_early, only_the_exit_of_the_leader_triggers_an_election)
 {
     struct fixture *fixture = three();
     struct fixture_node *leader = fixture_leader(fixture), *follower = fixture_follower(fixture);
@@ -348,7 +348,7 @@ Test(replica_early, between_far_nodes_one_election_is_enough_too)
 }
 
 /* Near nodes can determine immediately whether the leader's process has exited. */
-Test(replica_early, a_leader_that_lost_its_links_is_given_up_if_it_is_far)
+Test(replica_early, a_distant_leader_that_lost_its_links_is_replaced)
 {
     struct fixture *near = three(), *far = far_apart(3);
     struct fixture_node *leader = fixture_leader(near), *follower = fixture_follower(near);
@@ -364,7 +364,7 @@ Test(replica_early, a_leader_that_lost_its_links_is_given_up_if_it_is_far)
     fixture_free(far);
 }
 
-Test(replica_early, what_a_far_node_writes_is_in_the_log_once)
+Test(replica_early, a_write_of_a_distant_node_is_logged_once)
 {
     struct fixture *fixture = far_apart(3);
     struct fixture_node *leader = fixture_leader(fixture);
@@ -449,7 +449,7 @@ Test(replica_early, a_new_follower_waits_for_as_long_as_the_election_timeout)
     fixture_free(fixture);
 }
 
-Test(replica_early, a_leader_given_up_by_mistake_is_given_longer)
+Test(replica_early, a_wrongly_suspected_leader_gets_a_longer_timeout)
 {
     struct fixture *fixture = three();
     struct fixture_node *leader = fixture_leader(fixture);
@@ -484,7 +484,7 @@ Test(replica_early, silence_towards_one_follower_costs_no_election)
     fixture_free(fixture);
 }
 
-Test(replica_early, what_a_node_sleeps_through_is_no_silence)
+Test(replica_early, a_local_pause_does_not_count_as_leader_silence)
 {
     struct fixture *fixture = three();
     const struct fixture_node *leader = fixture_leader(fixture);
@@ -499,7 +499,7 @@ Test(replica_early, what_a_node_sleeps_through_is_no_silence)
     fixture_free(fixture);
 }
 
-Test(replica_early, a_leader_that_is_often_silent_for_a_while_is_given_longer)
+Test(replica_early, a_leader_that_is_often_briefly_silent_gets_a_longer_timeout)
 {
     struct fixture *fixture = three();
     struct fixture_node *leader = fixture_leader(fixture);
@@ -515,7 +515,7 @@ Test(replica_early, a_leader_that_is_often_silent_for_a_while_is_given_longer)
     fixture_free(fixture);
 }
 
-Test(replica_early, a_leader_of_far_nodes_is_heard_thirty_times_a_second_by_each)
+Test(replica_early, a_leader_sends_30_heartbeats_per_second_to_each_distant_node)
 {
     struct fixture *fixture = far_apart(3);
     fixture_leader(fixture);

@@ -9,7 +9,7 @@ static void send(struct fixture_node *from, uint64_t to, const char *text)
     replica_send_lease(from->replica, to, slice_str(text));
 }
 
-Test(replica_lease, a_frame_arrives_with_its_senders_life_and_term)
+Test(replica_lease, a_frame_arrives_with_the_run_id_and_term_of_its_sender)
 {
     struct fixture *fixture = three();
     struct fixture_node *leader = fixture_leader(fixture), *other = fixture_follower(fixture);

@@ -54,7 +54,7 @@ Test(replica_load, a_follower_catches_up_from_the_disk_of_a_leader_that_keeps_li
     catch_up(with_one_behind());
 }
 
-Test(replica_load, a_leader_that_was_started_anew_finds_its_entries_too)
+Test(replica_load, a_restarted_leader_finds_its_entries_too)
 {
     struct fixture *fixture = with_one_behind();
     for (uint32_t i = 0; i < 2; i++) {
@@ -65,7 +65,7 @@ Test(replica_load, a_leader_that_was_started_anew_finds_its_entries_too)
     catch_up(fixture);
 }
 
-Test(replica_load, what_is_not_on_disk_yet_stays_in_memory)
+Test(replica_load, unpersisted_entries_stay_in_memory)
 {
     struct fixture *fixture = fixture_new(3, 3);
     fixture->options.loaded_bytes = 1;

@@ -129,7 +129,7 @@ Test(cluster_clock, a_late_frame_does_not_lower_the_estimate)
     expect_eq(cluster_clock_now(&clock, 6 * SECOND + 500000), 106 * SECOND + 500000);
 }
 
-Test(cluster_clock, a_new_leader_goes_on_from_the_best_estimate_among_its_voters)
+Test(cluster_clock, a_new_leader_continues_from_the_best_estimate_among_its_voters)
 {
     struct cluster_clock clock;
     cluster_clock_init(&clock);
@@ -154,7 +154,7 @@ Test(cluster_clock, an_estimate_of_a_later_era_replaces_a_greater_one_of_an_earl
     expect_eq(cluster_clock_era(&clock), 8);
 }
 
-Test(cluster_clock, from_vague_bounds_a_leader_goes_on_early_and_never_late)
+Test(cluster_clock, with_wide_bounds_a_leader_continues_from_an_early_time)
 {
     struct cluster_clock clock;
     cluster_clock_init(&clock);
@@ -167,7 +167,7 @@ Test(cluster_clock, from_vague_bounds_a_leader_goes_on_early_and_never_late)
 
 /* Between far nodes, the bounds are always a round trip apart. If each leader continued from the upper bound, every
  * election would permanently advance cluster time. */
-Test(cluster_clock, between_far_nodes_a_new_leader_goes_on_from_where_the_last_one_was)
+Test(cluster_clock, a_new_leader_of_distant_nodes_continues_from_the_time_of_the_last_one)
 {
     for (int64_t way_us = 1000; way_us <= 240000; way_us += 1000) {
         struct cluster_clock clock;
@@ -188,7 +188,7 @@ Test(cluster_clock, between_far_nodes_a_new_leader_goes_on_from_where_the_last_o
 }
 
 /* The frame is delayed half a second beyond the network latency, because the process was paused. */
-Test(cluster_clock, G3_a_long_way_is_no_excuse_for_a_frame_that_was_held_up)
+Test(cluster_clock, G3_a_long_distance_does_not_explain_a_delayed_frame)
 {
     struct cluster_clock clock;
     cluster_clock_init(&clock);
@@ -211,7 +211,7 @@ Test(cluster_clock, a_round_trip_measured_wrong_moves_time_no_further_than_its_b
     expect_eq(cluster_clock_now(&clock, 6 * SECOND), 106 * SECOND);
 }
 
-Test(cluster_clock, a_voter_that_knows_better_sharpens_vague_bounds)
+Test(cluster_clock, a_voter_with_better_bounds_narrows_wide_ones)
 {
     struct cluster_clock clock;
     cluster_clock_init(&clock);
@@ -225,7 +225,7 @@ Test(cluster_clock, a_voter_that_knows_better_sharpens_vague_bounds)
 
 /* The frame of a new connection waited in its socket while this process was paused. Meanwhile, all other nodes were
  * restarted. */
-Test(cluster_clock, G3_a_frame_that_echoes_nothing_may_be_of_any_time_ago)
+Test(cluster_clock, G3_a_frame_without_an_echo_may_be_arbitrarily_old)
 {
     const int64_t now_us = 3607 * SECOND;
     for (int others = 0; others < 2; others++) {
@@ -241,7 +241,7 @@ Test(cluster_clock, G3_a_frame_that_echoes_nothing_may_be_of_any_time_ago)
     }
 }
 
-Test(cluster_clock, what_a_frame_without_an_echo_says_was_reached_at_least)
+Test(cluster_clock, a_frame_without_an_echo_gives_a_lower_bound)
 {
     struct cluster_clock clock;
     cluster_clock_init(&clock);
@@ -251,7 +251,7 @@ Test(cluster_clock, what_a_frame_without_an_echo_says_was_reached_at_least)
     expect_eq(cluster_clock_now(&clock, 6 * SECOND), WALL + 10 * SECOND);
 }
 
-Test(cluster_clock, G3_nobody_takes_over_a_time_in_doubt)
+Test(cluster_clock, G3_no_node_adopts_an_unverified_time)
 {
     struct clock_memory memory;
     struct cluster_clock clock;
@@ -266,7 +266,7 @@ Test(cluster_clock, G3_nobody_takes_over_a_time_in_doubt)
     expect_eq(cluster_clock_now(&clock, 6 * SECOND), WALL + 3600 * SECOND, "the wall clocks are asked");
 }
 
-Test(cluster_clock, while_the_doubt_lasts_a_new_leader_goes_on_from_where_the_last_one_was)
+Test(cluster_clock, while_time_is_unverified_a_new_leader_continues_from_the_last_one)
 {
     struct cluster_clock clock;
     cluster_clock_init(&clock);
@@ -342,7 +342,7 @@ Test(cluster_clock, only_what_delay_cannot_explain_is_a_difference_of_wall_clock
     expect_eq(cluster_clock_observe(&clock, &behind, 10 * SECOND, WALL + 10 * SECOND), -SECOND);
 }
 
-Test(cluster_clock, a_wall_clock_whose_word_was_held_up_counts_as_early_and_never_late)
+Test(cluster_clock, a_delayed_wall_clock_report_counts_as_early_and_never_late)
 {
     struct cluster_clock clock;
     cluster_clock_init(&clock);
@@ -353,7 +353,7 @@ Test(cluster_clock, a_wall_clock_whose_word_was_held_up_counts_as_early_and_neve
     expect_eq(cluster_clock_now(&clock, 7 * SECOND), WALL + 2 * SECOND);
 }
 
-Test(cluster_clock, wall_clocks_that_cannot_be_right_leave_time_in_doubt)
+Test(cluster_clock, implausible_wall_clocks_leave_time_unverified)
 {
     const int64_t walls[] = {WALL - 3600 * SECOND, WALL + 30 * 86400 * SECOND, 0};
     for (size_t i = 0; i < sizeof walls / sizeof walls[0]; i++) {
@@ -367,7 +367,7 @@ Test(cluster_clock, wall_clocks_that_cannot_be_right_leave_time_in_doubt)
     }
 }
 
-Test(cluster_clock, a_leader_goes_on_from_a_later_time_that_it_applies)
+Test(cluster_clock, a_leader_continues_from_a_later_time_that_it_applies)
 {
     struct cluster_clock clock;
     cluster_clock_init(&clock);
@@ -377,7 +377,7 @@ Test(cluster_clock, a_leader_goes_on_from_a_later_time_that_it_applies)
     expect_eq(cluster_clock_now(&clock, 8 * SECOND), WALL + 6 * SECOND);
 }
 
-Test(cluster_clock, slowed_it_runs_at_half_speed_until_then_however_often_it_is_read)
+Test(cluster_clock, a_slowed_clock_runs_at_half_speed_however_often_it_is_read)
 {
     for (int64_t step_us = 7; step_us <= 7000000; step_us *= 1000) {
         struct cluster_clock clock;
@@ -399,7 +399,7 @@ Test(cluster_clock, slowed_it_runs_at_half_speed_until_then_however_often_it_is_
 
 /* --- Evidence --- */
 
-Test(evidence, a_majority_decides_and_its_oldest_member_says_since_when)
+Test(evidence, the_oldest_response_of_a_majority_dates_the_evidence)
 {
     struct evidence evidence = {0};
     static const uint64_t five[] = {1, 2, 3, 4, 5};
@@ -427,7 +427,7 @@ Test(evidence, a_leader_that_does_not_vote_does_not_count_itself)
     expect_eq(evidence_since(&evidence, 9), 10);
 }
 
-Test(evidence, a_sole_voter_is_its_own_majority_and_nobody_is_none)
+Test(evidence, a_sole_voter_is_a_majority_and_an_empty_set_is_not)
 {
     struct evidence evidence = {0};
     expect_eq(evidence_since(&evidence, 1), 0);
@@ -435,7 +435,7 @@ Test(evidence, a_sole_voter_is_its_own_majority_and_nobody_is_none)
     expect_eq(evidence_since(&evidence, 1), UINT64_MAX);
 }
 
-Test(evidence, voters_that_stay_keep_what_they_said)
+Test(evidence, remaining_voters_keep_their_responses)
 {
     struct evidence evidence = {0};
     static const uint64_t others[] = {2, 3, 4};
@@ -516,7 +516,7 @@ static uint32_t pump(struct flow *flow, uint64_t match, uint32_t *pieces)
     return n;
 }
 
-Test(sender, what_is_in_flight_is_not_sent_twice)
+Test(sender, entries_in_flight_are_not_sent_twice)
 {
     struct flow flow = flow_of(10, 100);
     uint32_t pieces;
@@ -559,7 +559,7 @@ Test(sender, bytes_in_flight_are_bounded_and_acknowledgements_open_the_window)
     tail_free(&flow.tail);
 }
 
-Test(sender, a_heartbeat_stands_behind_what_was_sent_and_not_behind_what_is_held_back)
+Test(sender, a_heartbeat_follows_the_sent_entries_and_not_the_withheld_ones)
 {
     struct flow flow = flow_of(100, 512 * 1024);
     struct sender_piece piece;
@@ -632,7 +632,7 @@ static void push(struct outbox *outbox, uint64_t to)
     outbox_push(outbox, to, &frame);
 }
 
-Test(outbox, nothing_behind_a_barrier_leaves_before_it_has_passed)
+Test(outbox, messages_after_a_barrier_wait_until_it_has_passed)
 {
     struct outbox outbox = {0};
     char seen[16] = "";

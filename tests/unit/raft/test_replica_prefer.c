@@ -56,7 +56,7 @@ static struct fixture_node *leader_after(struct fixture *fixture, int64_t ms)
     return fixture_leader(fixture);
 }
 
-Test(prefer, the_best_node_that_is_there_leads_and_then_nothing_changes)
+Test(prefer, the_best_available_node_leads_and_leadership_is_stable)
 {
     struct three t = begin();
     fixture_kill(t.b);
@@ -101,7 +101,7 @@ Test(prefer, a_node_that_is_behind_or_full_or_keeps_restarting_is_not_tried)
     }
 }
 
-Test(prefer, a_transfer_stands_until_the_old_leader_has_restarted)
+Test(prefer, a_transfer_holds_until_the_old_leader_has_restarted)
 {
     struct three t = begin();
     prefer(t.fixture, t.first, t.b);
@@ -114,7 +114,7 @@ Test(prefer, a_transfer_stands_until_the_old_leader_has_restarted)
     fixture_free(t.fixture);
 }
 
-Test(prefer, a_transfer_stands_for_ten_minutes_or_until_the_preference_is_stated_again)
+Test(prefer, a_transfer_holds_for_ten_minutes_or_until_the_preference_is_set_again)
 {
     struct three t = begin();
     prefer(t.fixture, t.first, NULL);

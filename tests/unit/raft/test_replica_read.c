@@ -62,7 +62,7 @@ Test(replica_read, of_five_voters_a_follower_and_the_leader_are_not_enough)
     fixture_free(fixture);
 }
 
-Test(replica_read, of_five_voters_the_follower_that_asks_need_not_answer_the_round)
+Test(replica_read, with_five_voters_the_requesting_follower_need_not_answer_the_round)
 {
     struct fixture *fixture = apart(5, 5);
     struct fixture_node *leader = fixture_leader(fixture), *follower = fixture_follower(fixture);
@@ -80,7 +80,7 @@ Test(replica_read, of_five_voters_the_follower_that_asks_need_not_answer_the_rou
     fixture_free(fixture);
 }
 
-Test(replica_read, the_question_of_a_node_that_was_removed_is_not_a_vote)
+Test(replica_read, the_read_request_of_a_removed_node_is_not_a_vote)
 {
     struct fixture *fixture = apart(4, 4);
     struct fixture_node *leader = fixture_leader(fixture), *follower = fixture_follower(fixture);
@@ -100,7 +100,7 @@ Test(replica_read, a_leader_that_removes_itself_is_not_half_of_a_majority)
     fixture_free(fixture);
 }
 
-Test(replica_read, a_new_leader_keeps_a_question_until_it_knows_what_is_committed)
+Test(replica_read, a_new_leader_defers_a_read_until_it_knows_the_commit_index)
 {
     struct fixture *fixture = three();
     struct fixture_node *old = fixture_leader(fixture), *next = fixture_follower(fixture);
@@ -124,7 +124,7 @@ Test(replica_read, a_new_leader_keeps_a_question_until_it_knows_what_is_committe
 
 /* Otherwise the caller could get a rejection for the first attempt, and the second attempt could take effect
  * afterwards. */
-Test(replica_read, the_whole_log_includes_an_attempt_that_comes_together_with_the_question)
+Test(replica_read, the_whole_log_includes_an_attempt_that_arrives_with_the_read)
 {
     struct fixture *fixture = three();
     struct fixture_node *follower = fixture_follower(fixture);

@@ -25,7 +25,7 @@ Test(replica, a_cluster_restarts_with_everything_acknowledged)
     fixture_free(fixture);
 }
 
-Test(replica, snapshots_bound_the_log_and_a_restart_goes_on_from_one)
+Test(replica, snapshots_bound_the_log_and_a_restart_resumes_from_one)
 {
     struct fixture *fixture = with_snapshots(3, 3);
     for (uint32_t i = 0; i < 20; i++)
@@ -98,7 +98,7 @@ static struct fixture *with_snapshots_by_length(void)
 }
 
 /* The snapshot threshold is small here, and so is the amount of log that may be held back. */
-Test(replica, the_log_is_held_back_while_the_driver_says_so_but_not_beyond_its_limit)
+Test(replica, the_driver_can_delay_log_compaction_up_to_a_limit)
 {
     struct fixture *fixture = with_snapshots_by_length();
     struct fixture_node *node = &fixture->nodes[0];
@@ -169,7 +169,7 @@ Test(replica, a_failed_write_of_the_log_stops_the_node)
     fixture_free(fixture);
 }
 
-Test(replica, freeing_ends_what_waits)
+Test(replica, freeing_completes_pending_requests)
 {
     struct fixture *fixture = fixture_new(3, 3);
     struct fixture_write write;
@@ -232,7 +232,7 @@ Test(replica, a_second_node_that_has_missed_its_promotion_still_elects_the_first
     fixture_free(fixture);
 }
 
-Test(replica, a_leader_that_is_removed_steps_down_and_the_others_go_on)
+Test(replica, a_removed_leader_steps_down_and_the_others_continue)
 {
     struct fixture *fixture = three();
     struct fixture_node *removed = fixture_leader(fixture);

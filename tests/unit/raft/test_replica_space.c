@@ -38,7 +38,7 @@ static struct lapse_error answer_to(struct fixture *fixture, struct fixture_node
     return write.outcome.error;
 }
 
-Test(replica_space, a_full_leader_hands_over_and_nobody_is_refused_on_any_node)
+Test(replica_space, a_leader_with_a_full_disk_hands_over_and_no_write_is_rejected)
 {
     struct fixture *fixture = three_with_a_past();
     struct fixture_node *full = fixture_leader(fixture);
@@ -83,7 +83,7 @@ Test(replica_space, two_full_disks_of_three_stop_new_access_and_nothing_else)
     fixture_free(fixture);
 }
 
-Test(replica_space, nearly_full_disks_do_not_send_leadership_to_and_fro)
+Test(replica_space, nearly_full_disks_do_not_make_leadership_flap)
 {
     struct fixture *fixture = three_with_a_past();
     uint64_t term = fixture_status(fixture_leader(fixture)).term;
@@ -93,7 +93,7 @@ Test(replica_space, nearly_full_disks_do_not_send_leadership_to_and_fro)
     fixture_free(fixture);
 }
 
-Test(replica_space, a_full_disk_that_each_change_needs_is_left_to_revocations)
+Test(replica_space, a_full_disk_that_the_quorum_needs_accepts_only_revocations)
 {
     struct fixture *fixture = three_with_a_past();
     struct fixture_node *leader = fixture_leader(fixture), *dead = fixture_follower(fixture), *full = NULL;

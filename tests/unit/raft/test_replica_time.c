@@ -48,7 +48,7 @@ Test(replica, a_grant_expires_on_every_node_at_its_deadline)
 }
 
 /* A consumer of the log is lagging. The leader waits for it, but not indefinitely. */
-Test(replica, under_pressure_a_leader_goes_on_slowly)
+Test(replica, under_pressure_a_leader_continues_slowly)
 {
     struct fixture *fixture = three();
     struct fixture_node *leader = fixture_leader(fixture);
@@ -97,7 +97,7 @@ Test(replica, a_change_of_leader_and_stepped_wall_clocks_do_not_move_a_deadline)
 
 /* Followers treat the leader's time as cluster time, and thus as an upper bound. A premature value would let a point
  * permit access for too long. */
-Test(replica, a_new_leader_tells_no_time_before_it_has_established_it)
+Test(replica, a_new_leader_reports_no_time_before_it_has_established_it)
 {
     struct fixture *fixture = three();
     fixture_run(fixture, 500);
@@ -119,7 +119,7 @@ Test(replica, a_new_leader_tells_no_time_before_it_has_established_it)
     fixture_free(fixture);
 }
 
-Test(replica, a_node_whose_wall_clock_was_set_back_while_it_was_down_goes_on_from_the_past_and_time_runs)
+Test(replica, a_node_whose_wall_clock_was_set_back_while_down_continues_from_its_last_time)
 {
     struct fixture *fixture = fixture_new(1, 1);
     struct fixture_read first, second;
@@ -176,7 +176,7 @@ static bool in_doubt(struct fixture *fixture)
 }
 
 /* A machine's clock has one minute to become synchronized. */
-Test(replica, after_a_cold_start_time_is_in_doubt_until_the_wall_clocks_are_set)
+Test(replica, after_a_cold_start_time_is_unverified_until_the_wall_clocks_are_set)
 {
     struct fixture *fixture = three();
     activate_grant(fixture, 3600000);
@@ -230,7 +230,7 @@ static void reboot_into_doubt(struct fixture *fixture)
 }
 
 /* The file `clock` is not written continuously, so its contents may be outdated. */
-Test(replica, G3_what_nodes_remember_of_a_time_in_doubt_does_not_outlive_the_doubt)
+Test(replica, G3_estimates_of_an_unverified_time_are_discarded_after_verification)
 {
     struct fixture *fixture = three();
     struct clock_memory clocks[3];
@@ -252,7 +252,7 @@ Test(replica, G3_what_nodes_remember_of_a_time_in_doubt_does_not_outlive_the_dou
     fixture_free(fixture);
 }
 
-Test(replica, G3_while_a_majority_takes_note_of_the_time_it_runs_on)
+Test(replica, G3_time_keeps_running_while_a_majority_acknowledges_it)
 {
     struct fixture *fixture = three();
     activate_grant(fixture, 3600000);
@@ -283,7 +283,7 @@ static struct fixture_write say_time(struct fixture_node *node, int64_t time_ms)
     return write;
 }
 
-Test(replica, G3_nobody_says_a_time_that_the_wall_clocks_contradict)
+Test(replica, G3_no_node_reports_a_time_that_the_wall_clocks_contradict)
 {
     const int64_t day_ms = 86400000,
                   wrong[] = {1, FIXTURE_WALL_MS - 2 * day_ms, FIXTURE_WALL_MS + 2 * day_ms, LIMIT_TIME_MS_MAX};
@@ -302,7 +302,7 @@ Test(replica, G3_nobody_says_a_time_that_the_wall_clocks_contradict)
     fixture_free(fixture);
 }
 
-Test(replica, only_the_leader_is_told_what_time_it_is)
+Test(replica, only_the_leader_receives_time_estimates)
 {
     struct fixture *fixture = three();
     struct fixture_write write = say_time(fixture_follower(fixture), FIXTURE_WALL_MS - 3600000);

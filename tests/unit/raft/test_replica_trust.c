@@ -122,7 +122,7 @@ Test(replica, a_leader_that_contradicts_what_is_committed_is_refused)
     fixture_free(fixture);
 }
 
-Test(replica, two_nodes_can_not_lead_one_term)
+Test(replica, two_nodes_cannot_lead_one_term)
 {
     struct fixture *fixture = three();
     struct fixture_node *leader = fixture_leader(fixture), *follower = fixture_follower(fixture);
@@ -136,7 +136,7 @@ Test(replica, two_nodes_can_not_lead_one_term)
     fixture_free(fixture);
 }
 
-Test(replica, an_entry_that_can_not_be_applied_is_never_written)
+Test(replica, an_entry_that_cannot_be_applied_is_never_written)
 {
     struct fixture *fixture = three();
     struct fixture_node *follower = fixture_follower(fixture), *leader = fixture_leader(fixture);
@@ -158,7 +158,7 @@ Test(replica, an_entry_that_can_not_be_applied_is_never_written)
     fixture_free(fixture);
 }
 
-Test(replica, nonsense_from_a_peer_is_refused)
+Test(replica, malformed_peer_messages_are_rejected)
 {
     struct fixture *fixture = three();
     struct replica *replica = fixture->nodes[0].replica;
@@ -204,7 +204,7 @@ Test(replica, a_term_that_no_election_leads_to_is_refused)
     fixture_free(fixture);
 }
 
-Test(replica, a_liar_s_terms_do_not_part_the_others_for_good)
+Test(replica, forged_terms_do_not_split_the_others_permanently)
 {
     struct fixture *fixture = three();
     struct fixture_node *follower = fixture_follower(fixture);
@@ -239,7 +239,7 @@ Test(replica, a_node_that_is_no_member_can_neither_depose_nor_stop_the_leader)
 }
 
 /* Every frame has an envelope, so even a harmless frame type carries a time and a leadership claim. */
-Test(replica, nothing_that_a_stranger_says_is_believed)
+Test(replica, frames_from_a_non_member_are_ignored)
 {
     struct fixture *fixture = three_of_four();
     struct fixture_node *follower = fixture_follower(fixture);
@@ -259,7 +259,7 @@ Test(replica, nothing_that_a_stranger_says_is_believed)
     fixture_free(fixture);
 }
 
-Test(replica, who_has_joined_meanwhile_is_heard_when_a_member_names_it)
+Test(replica, a_new_member_is_accepted_when_a_member_names_it)
 {
     static const struct replica_member newer[] = {{1, "n1:1", REPLICA_VOTER}, {4, "n4:1", REPLICA_VOTER}};
     struct fixture *fixture = three_of_four();
@@ -312,7 +312,7 @@ static bool tells_of(struct replica *replica, uint64_t by, uint64_t id)
     return replica_told_members(replica, by, UINT64_MAX, &members);
 }
 
-Test(replica, a_stranger_can_not_name_itself_a_member)
+Test(replica, a_non_member_cannot_declare_itself_a_member)
 {
     struct fixture *fixture = three_of_four();
     struct replica *replica = fixture->nodes[0].replica;
@@ -324,7 +324,7 @@ Test(replica, a_stranger_can_not_name_itself_a_member)
     fixture_free(fixture);
 }
 
-Test(replica, who_was_removed_is_not_heard_nor_whom_it_has_named)
+Test(replica, a_removed_node_and_the_nodes_that_it_named_are_ignored)
 {
     struct fixture *fixture = three();
     struct fixture_node *leader = fixture_leader(fixture), *removed = fixture_follower(fixture);
@@ -344,7 +344,7 @@ Test(replica, who_was_removed_is_not_heard_nor_whom_it_has_named)
 }
 
 /* A setting may still name nodes that have since been removed. */
-Test(replica, the_operator_s_word_ends_when_a_member_that_it_names_can_tell_of_the_others)
+Test(replica, the_configured_peers_are_dropped_when_one_of_them_reports_the_membership)
 {
     struct fixture *fixture = with_snapshots(4, 3);
     struct fixture_node *leader = fixture_leader(fixture), *removed = fixture_follower(fixture);
@@ -383,7 +383,7 @@ static void forward_by_hand(struct fixture_node *leader, uint64_t from, const st
     buf_free(&commands);
 }
 
-Test(replica, a_node_that_is_no_member_can_not_write)
+Test(replica, a_node_that_is_no_member_cannot_write)
 {
     const struct command command = {
         .type = COMMAND_SET_ROLES,
@@ -403,7 +403,7 @@ Test(replica, a_node_that_is_no_member_can_not_write)
 }
 
 /* A follower cannot set the time as the cluster or as an operator. Only the leader checks the nodes' clocks. */
-Test(replica, a_follower_can_not_say_what_time_it_is)
+Test(replica, a_follower_cannot_set_the_time)
 {
     struct fixture *fixture = three();
     struct fixture_node *leader = fixture_leader(fixture);

@@ -49,7 +49,7 @@ static uint32_t writers_after(struct fixture *fixture, int64_t ms)
     return writers;
 }
 
-Test(replica_turns, one_node_after_the_other_writes_however_long_it_takes_and_however_far_they_are)
+Test(replica_turns, nodes_write_one_after_another_at_any_duration_and_distance)
 {
     for (int64_t way_ms = 0; way_ms <= 100; way_ms += 100) {
         struct fixture *fixture = nearly_due(way_ms);
@@ -88,7 +88,7 @@ Test(replica_turns, a_node_that_dies_while_it_writes_is_forgotten)
     fixture_free(fixture);
 }
 
-Test(replica_turns, nobody_waits_with_a_full_disk_or_a_log_that_has_grown_by_half)
+Test(replica_turns, a_node_with_a_full_disk_or_a_log_grown_by_half_does_not_wait)
 {
     struct fixture *fixture = nearly_due(0);
     commit_entries(fixture, DUE_ENTRIES / 2 - 1);

@@ -29,7 +29,7 @@ static uint32_t settled_slice(int64_t each_us, bool busy)
     return throttle.slice;
 }
 
-Test(throttle, a_slice_is_as_long_as_it_may_take)
+Test(throttle, a_slice_is_sized_to_its_time_budget)
 {
     expect_eq(settled_slice(5, true), 200, "a millisecond while others write");
     expect_eq(settled_slice(5, false), 600, "three while nobody does");
@@ -48,14 +48,14 @@ Test(throttle, one_measurement_changes_a_slice_by_half_at_most)
     expect_eq(throttle.slice, LIMIT_ADVANCE_BATCH, "a clock that did not move says nothing");
 }
 
-Test(throttle, a_slice_that_was_not_full_says_nothing)
+Test(throttle, a_partial_slice_is_not_a_measurement)
 {
     struct throttle throttle = fresh();
     throttle_advanced(&throttle, START_US, 10 * 1000 * 1000, false);
     expect_eq(throttle.slice, LIMIT_ADVANCE_BATCH);
 }
 
-Test(throttle, who_has_not_written_for_long_is_not_waited_for)
+Test(throttle, a_long_idle_writer_is_not_waited_for)
 {
     struct throttle throttle = fresh();
     throttle_took_commands(&throttle, START_US);

@@ -58,7 +58,7 @@ static void survives(const struct command *command)
     buf_free(&second);
 }
 
-Test(command, every_command_survives_its_bytes)
+Test(command, every_command_survives_a_round_trip)
 {
     struct command request = full_request();
     survives(&request);
@@ -141,7 +141,7 @@ static struct command full_bulk_revocation(void)
     return command;
 }
 
-Test(command, the_commands_of_enforcement_survive_their_bytes)
+Test(command, enforcement_commands_survive_a_round_trip)
 {
     const struct command commands[] = {full_register(), full_receipts(), full_session(COMMAND_REPORT_SESSION_START),
                                        full_session(COMMAND_REPORT_SESSION_END), full_bulk_revocation()};
@@ -177,7 +177,7 @@ Test(command, decoded_commands_of_enforcement_have_what_was_encoded)
     buf_free(&bytes);
 }
 
-Test(command, a_command_takes_so_many_receipts_and_no_more)
+Test(command, receipts_per_command_are_limited)
 {
     struct buf bytes;
     struct receipt receipt = {UINT32_MAX, fixture_random_id(1), RECEIPT_ENFORCED, T0, {0}};
@@ -238,7 +238,7 @@ Test(command, a_full_buffer_is_left_as_it_was)
     buf_free(&bytes);
 }
 
-Test(command, bytes_that_are_no_command_are_refused)
+Test(command, malformed_bytes_are_rejected)
 {
 #define BYTES(literal)                                                                                                 \
     {                                                                                                                  \
@@ -330,7 +330,7 @@ static enum lapse_code validate(const struct command *command)
         validate(&command);                                                                                            \
     })
 
-Test(command, a_request_brings_nothing_that_the_policy_decides)
+Test(command, a_request_cannot_set_fields_that_the_policy_decides)
 {
     static uint8_t hash[32] = {1};
     expect_eq(REQUEST_WITH(terms->policy_version = 1), LAPSE_INVALID_ARGUMENT);

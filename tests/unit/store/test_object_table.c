@@ -125,7 +125,7 @@ static void write_all(struct held_object **held, uint32_t n, struct object_table
     buf_free(&bytes);
 }
 
-Test(object_table, it_agrees_with_a_naive_one_whatever_is_done)
+Test(object_table, agrees_with_a_naive_table_under_random_operations)
 {
     for (uint32_t step = 0; step < 20000; step++) {
         enum object_kind kind = (enum object_kind)(1 + roll(KINDS));
@@ -148,7 +148,7 @@ Test(object_table, it_agrees_with_a_naive_one_whatever_is_done)
     object_table_free(&table);
 }
 
-Test(object_table, the_digest_knows_content_only_and_ends_where_it_began)
+Test(object_table, the_digest_depends_only_on_the_content)
 {
     struct store_digest none = sum;
     for (uint32_t step = 0; step < 2000; step++)
@@ -191,7 +191,7 @@ Test(object_table, each_member_is_in_the_digest)
 }
 
 /* The sanitizer detects early frees and leaks. */
-Test(object_table, a_view_keeps_what_it_has_seen_while_the_table_changes)
+Test(object_table, a_view_is_stable_while_the_table_changes)
 {
     char name[16];
     for (uint32_t i = 0; i < NAMES; i++)

@@ -103,7 +103,7 @@ Test(store, access_ends_at_its_deadline_however_late_that_is_recorded)
     store_free(store);
 }
 
-Test(store, a_request_lapses_at_its_absolute_deadline)
+Test(store, a_request_times_out_at_its_absolute_deadline)
 {
     struct store *store = fixture_store(NULL);
     struct command request = fixture_request(1);
@@ -289,7 +289,7 @@ Test(store, a_child_has_no_more_than_its_parent)
 }
 
 /* Only the parent's subject can present the parent's identity. */
-Test(store, what_is_passed_on_is_bound_to_whom_it_is_for)
+Test(store, a_delegated_grant_is_bound_to_its_subject)
 {
     struct store *store = fixture_store(NULL);
     struct command parent = fixture_request(1);
@@ -414,7 +414,7 @@ static uint32_t request_until_refused(struct store *store, uint64_t first, const
     return n;
 }
 
-Test(store, G8_one_requester_s_live_grants_are_bounded_by_what_they_weigh)
+Test(store, G8_live_grants_of_one_requester_are_bounded_by_size)
 {
     const struct store_options options = {.requester_bytes_max = 100 * 1024};
     struct store *store = fixture_store(&options);
@@ -437,7 +437,7 @@ Test(store, G8_one_requester_s_live_grants_are_bounded_by_what_they_weigh)
     store_free(store);
 }
 
-Test(store, G8_ended_grants_leave_early_when_they_weigh_too_much)
+Test(store, G8_ended_grants_are_dropped_early_when_they_use_too_much_memory)
 {
     struct store *store = fixture_store(&(struct store_options){.ended_bytes_max = 100 * 1024});
     struct store_counts counts;
@@ -452,7 +452,7 @@ Test(store, G8_ended_grants_leave_early_when_they_weigh_too_much)
     store_free(store);
 }
 
-Test(store, memory_of_long_texts_comes_back_when_their_grants_have_left)
+Test(store, memory_of_long_strings_is_freed_when_their_grants_are_dropped)
 {
     struct store *store = fixture_store(&(struct store_options){.ended_retention_ms = 1});
     struct store_counts before, full, after;
@@ -547,7 +547,7 @@ Test(store, every_filter_lists_exactly_what_matches)
     store_free(store);
 }
 
-Test(store, a_listing_goes_on_while_grants_come_and_go)
+Test(store, a_listing_continues_while_grants_are_added_and_removed)
 {
     struct store_filter filters[] = {{.states = 0}, {.policy = slice_str("prod")}, {.subject = slice_str("user:dev1")}};
     for (size_t f = 0; f < ARRAY_LEN(filters); f++) {
@@ -702,7 +702,7 @@ Test(store, relative_times_count_from_cluster_time)
     store_free(store);
 }
 
-Test(store, what_nobody_could_approve_is_refused_at_once)
+Test(store, a_request_without_a_possible_approver_is_refused_immediately)
 {
     struct store *store = fixture_store(NULL);
     struct command roles = {.type = COMMAND_SET_ROLES, .principal = slice_str("user:ops")};
@@ -722,7 +722,7 @@ Test(store, what_nobody_could_approve_is_refused_at_once)
     store_free(store);
 }
 
-Test(store, a_check_answers_the_same_from_the_side_of_the_resource)
+Test(store, a_check_through_the_resource_index_gives_the_same_result)
 {
     struct store *store = fixture_store(NULL);
     char resource[32];
@@ -743,7 +743,7 @@ Test(store, a_check_answers_the_same_from_the_side_of_the_resource)
     store_free(store);
 }
 
-Test(store, what_is_read_is_what_was_asked_for)
+Test(store, a_grant_is_read_back_as_requested)
 {
     struct store *store = fixture_store(NULL);
     fixture_open(store, "prod");

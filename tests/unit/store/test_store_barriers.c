@@ -66,7 +66,7 @@ Test(store_barriers, a_subtree_that_is_revoked_reaches_points_within_it)
     points_finish(store);
 }
 
-Test(store_barriers, without_points_a_revocation_is_enforced_at_once)
+Test(store_barriers, without_points_a_revocation_is_enforced_immediately)
 {
     struct store *store = fixture_store(NULL);
     struct points_log log;
@@ -143,7 +143,7 @@ static void on_receipt(void *arg, const struct receipt *receipt, struct slice po
     receipts->times[i] = receipt->time_ms;
 }
 
-Test(store_barriers, receipts_can_be_read_also_of_points_that_are_gone)
+Test(store_barriers, receipts_of_removed_points_can_be_read)
 {
     struct store *store = fixture_store(NULL);
     struct receipts receipts = {.n = 0};
@@ -165,7 +165,7 @@ Test(store_barriers, receipts_can_be_read_also_of_points_that_are_gone)
     points_finish(store);
 }
 
-Test(store_barriers, the_receipts_are_told_as_evidence_before_the_barrier_is_done)
+Test(store_barriers, receipts_are_emitted_as_evidence_before_the_barrier_completes)
 {
     struct store *store = fixture_store(NULL);
     struct points_log log;
@@ -338,7 +338,7 @@ Test(store_barriers, a_family_that_ends_together_has_one_barrier)
     points_finish(store);
 }
 
-Test(store_barriers, what_is_done_is_forgotten_after_its_retention)
+Test(store_barriers, a_completed_barrier_is_dropped_after_its_retention)
 {
     const struct store_options options = {.ended_retention_ms = 1000};
     struct store *store = fixture_store(&options);

@@ -131,7 +131,7 @@ Test(store_bulk_revocations, an_operator_ends_all_grants_that_match_and_no_other
     store_free(store);
 }
 
-Test(store_bulk_revocations, only_operators_may_and_a_filter_must_say_something)
+Test(store_bulk_revocations, requires_an_operator_and_a_nonempty_filter)
 {
     struct store *store = fixture_store(NULL);
     struct command command = by_subject("user:dev1");
@@ -145,7 +145,7 @@ Test(store_bulk_revocations, only_operators_may_and_a_filter_must_say_something)
     store_free(store);
 }
 
-Test(store_bulk_revocations, states_restrict_what_is_taken)
+Test(store_bulk_revocations, states_restrict_the_selection)
 {
     struct store *store = fixture_store(NULL);
     struct command later = fixture_request(3), bulk_revocation = by_resource("db/*");
@@ -163,7 +163,7 @@ Test(store_bulk_revocations, states_restrict_what_is_taken)
     store_free(store);
 }
 
-Test(store_bulk_revocations, a_bulk_revocation_that_takes_nothing_begins_and_ends)
+Test(store_bulk_revocations, an_empty_bulk_revocation_starts_and_completes)
 {
     struct store *store = fixture_store(NULL);
     struct telling telling = {0};
@@ -208,7 +208,7 @@ static enum grant_verdict check(const struct store *store)
     return store_check(store, &query, T0, &grant, &found);
 }
 
-Test(store_bulk_revocations, what_is_taken_counts_as_ended_before_its_event)
+Test(store_bulk_revocations, a_selected_grant_counts_as_ended_before_its_event)
 {
     static const char *const filters[] = {"subject", "subtree"};
     for (size_t i = 0; i < 2; i++) {
@@ -240,7 +240,7 @@ Test(store_bulk_revocations, what_is_taken_counts_as_ended_before_its_event)
     }
 }
 
-Test(store_bulk_revocations, a_taken_grant_is_not_activated_while_it_waits_for_its_end)
+Test(store_bulk_revocations, a_selected_grant_is_not_activated_while_it_waits_for_revocation)
 {
     struct store *store = fixture_store(NULL);
     struct telling telling = {0};
@@ -294,7 +294,7 @@ Test(store_bulk_revocations, an_approval_after_the_bulk_revocation_does_not_brin
     store_free(store);
 }
 
-Test(store_bulk_revocations, grants_below_end_with_those_above)
+Test(store_bulk_revocations, descendants_end_with_their_ancestors)
 {
     struct store *store = fixture_store(NULL);
     struct telling telling = {0};
@@ -363,7 +363,7 @@ Test(store_bulk_revocations, the_barrier_is_open_from_the_beginning_and_has_its_
     store_free(store);
 }
 
-Test(store_bulk_revocations, only_so_many_are_at_work)
+Test(store_bulk_revocations, concurrent_bulk_revocations_are_limited)
 {
     struct store *store = fixture_store(NULL);
     struct telling telling = {0};

@@ -319,7 +319,7 @@ static uint32_t run(uint64_t seed, uint32_t steps)
     return world.n_multiple;
 }
 
-Test(store_bulk_revocations, random_bulk_revocations_take_what_a_naive_list_says_and_restored_stores_agree)
+Test(store_bulk_revocations, random_bulk_revocations_agree_with_a_naive_list_and_with_restored_stores)
 {
     const char *from = getenv("STORE_SWEEPS_SEED");
     uint64_t seed = from == NULL ? 1 : strtoull(from, NULL, 10);

@@ -49,7 +49,7 @@ Test(store_levels, a_level_is_raised_once_and_stays)
     points_finish(store);
 }
 
-Test(store_levels, points_that_are_too_old_are_upgraded_or_left_behind_by_name)
+Test(store_levels, outdated_points_must_be_upgraded_or_excluded_by_name)
 {
     struct store *store = fixture_store(NULL);
     fixture_must(store, register_at("new", 1, NEXT_LEVEL), T0);
@@ -130,7 +130,7 @@ Test(store_levels, a_snapshot_of_an_unknown_level_is_newer_and_not_damaged)
 
 /* --- cluster settings --------------------------------------------------------------------------------------------- */
 
-Test(store_levels, that_nodes_are_far_from_each_other_is_known_for_good)
+Test(store_levels, the_distant_nodes_flag_is_permanent)
 {
     struct store *store = fixture_store(NULL);
     const struct command far = {.type = COMMAND_ALLOW_DISTANT_NODES};
@@ -155,7 +155,7 @@ Test(store_levels, that_nodes_are_far_from_each_other_is_known_for_good)
     store_free(store);
 }
 
-Test(store_levels, operators_say_where_the_leader_should_be_until_the_next_epoch)
+Test(store_levels, the_leader_preference_lasts_until_the_next_epoch)
 {
     struct store *store = fixture_store(NULL);
     struct command prefer = {.type = COMMAND_PREFER_LEADER,

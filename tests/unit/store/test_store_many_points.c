@@ -110,7 +110,7 @@ Test(many_points, G5_the_barrier_has_the_points_that_a_walk_through_all_would_fi
     points_finish(store);
 }
 
-Test(many_points, the_journal_names_who_was_fenced_or_ended)
+Test(many_points, the_journal_names_fenced_and_ended_instances)
 {
     struct store *store = points_store(2);
     struct random_id changed, first = fixture_random_id(1000), second = fixture_random_id(1001);

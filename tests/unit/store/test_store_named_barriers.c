@@ -23,7 +23,7 @@ static void activate_child(struct store *store, uint64_t number, uint64_t parent
     fixture_must(store, fixture_about(COMMAND_APPROVE, number, "user:app1"), T0);
 }
 
-Test(store_named_barriers, a_revocation_says_how_many_points_confirm_it_and_that_none_does)
+Test(store_named_barriers, a_revocation_reports_its_number_of_points_including_zero)
 {
     struct store *store = fixture_store(NULL);
     struct points_log log;
@@ -40,7 +40,7 @@ Test(store_named_barriers, a_revocation_says_how_many_points_confirm_it_and_that
 }
 
 /* The child's subject may read only the child's records. */
-Test(store_named_barriers, a_whole_family_names_the_same_one_in_each_event)
+Test(store_named_barriers, all_descendants_name_the_same_barrier)
 {
     struct store *store = fixture_store(NULL);
     struct points_log log;
@@ -58,7 +58,7 @@ Test(store_named_barriers, a_whole_family_names_the_same_one_in_each_event)
     points_finish(store);
 }
 
-Test(store_named_barriers, an_end_that_nobody_confirms_names_none)
+Test(store_named_barriers, an_end_without_confirmations_names_no_barrier)
 {
     struct store *store = fixture_store(NULL);
     struct points_log log;
@@ -74,7 +74,7 @@ Test(store_named_barriers, an_end_that_nobody_confirms_names_none)
 }
 
 /* The affected points are known only after the last grant has ended. */
-Test(store_named_barriers, a_revocation_of_many_counts_its_points_at_its_end)
+Test(store_named_barriers, a_bulk_revocation_counts_its_points_at_its_end)
 {
     struct store *store = fixture_store(NULL);
     struct points_log log;
@@ -94,7 +94,7 @@ Test(store_named_barriers, a_revocation_of_many_counts_its_points_at_its_end)
     points_finish(store);
 }
 
-Test(store_named_barriers, a_lock_says_who_confirms_it)
+Test(store_named_barriers, a_lock_reports_the_points_that_confirm_it)
 {
     struct store *store = fixture_store(NULL);
     struct points_log log;

@@ -89,7 +89,7 @@ static const char *find_as(const struct store *store, const char *caller, const 
 #define BOTH ORDERS " read approval\n" ORDERS " write approval\n"
 #define DOUBT "db/prod/order is not in the list of resources that you may connect to; did you mean " ORDERS "?"
 
-Test(store_offers, a_point_speaks_for_its_own_id_and_scope_only)
+Test(store_offers, a_point_reports_only_for_its_own_id_and_scope)
 {
     struct store *store = store_with_proxy(NULL, 0, "db/prod/*");
     must(store, points_bind(OTHER, ROLE_ENFORCER, "web/*"));
@@ -135,7 +135,7 @@ Test(store_offers, a_catalog_outlives_restarts_and_snapshots_but_not_its_role_or
     points_finish(store);
 }
 
-Test(store_offers, each_sees_what_they_have_or_may_ask_for_and_learns_nothing_of_the_rest)
+Test(store_offers, a_caller_sees_only_resources_that_they_hold_or_may_request)
 {
     struct policy_rule rule = governed_rule("reading", "db/prod/*");
     rule.requesters.items[0] = slice_str("user:req1");
@@ -158,7 +158,7 @@ Test(store_offers, each_sees_what_they_have_or_may_ask_for_and_learns_nothing_of
     points_finish(store);
 }
 
-Test(store_offers, the_list_says_what_one_has_asked_for_and_has)
+Test(store_offers, the_list_shows_the_requests_and_grants_of_the_caller)
 {
     struct store *store = store_with_proxy(NULL, 0, ORDERS);
     must(store, sent_by("user:req1", fixture_request(1)));
@@ -188,7 +188,7 @@ Test(store_offers, connect_needs_a_proxy_that_serves_it)
     points_finish(store);
 }
 
-Test(store_offers, a_request_is_missing_only_where_all_who_may_guard_it_have_told_all)
+Test(store_offers, a_resource_is_missing_only_if_all_its_points_reported_complete_catalogs)
 {
     struct store *store = store_with_proxy(NULL, 0, "db/prod/*");
     expect_str_eq(REQUEST(ORDERS, "read write"), "");
@@ -273,7 +273,7 @@ Test(store_offers, a_resource_with_thousands_of_actions_does_not_hold_up_the_nod
     points_finish(store);
 }
 
-Test(store_offers, a_point_takes_nothing_away_that_another_serves)
+Test(store_offers, a_point_cannot_remove_an_offer_of_another_point)
 {
     struct store *store = store_with_proxy(NULL, 0, "db/prod/*");
     must(store, points_bind(OTHER, ROLE_ENFORCER, "db/prod/*"));
@@ -285,7 +285,7 @@ Test(store_offers, a_point_takes_nothing_away_that_another_serves)
     points_finish(store);
 }
 
-Test(store_offers, pages_have_each_offer_once_and_a_principal_makes_room_among_its_own)
+Test(store_offers, pages_have_each_offer_once_and_a_principal_evicts_only_its_own)
 {
     struct store *store = store_with_proxy(NULL, 0, "db/*");
     static char expected[64 * 1024];

@@ -29,7 +29,7 @@ Test(store_points, a_registered_point_can_be_seen)
     points_finish(store);
 }
 
-Test(store_points, an_address_is_kept_with_its_point_and_is_one_of_its_terms)
+Test(store_points, an_address_is_stored_as_a_registration_parameter)
 {
     struct store *store = fixture_store(NULL);
     struct command command = fixture_register("edge-1", 1, SCOPE);
@@ -128,7 +128,7 @@ Test(store_points, a_request_key_is_for_one_scope)
     points_finish(store);
 }
 
-Test(store_points, an_id_belongs_to_who_registered_it_while_that_principal_is_an_enforcer)
+Test(store_points, an_id_belongs_to_its_registrant_while_that_principal_is_an_enforcer)
 {
     struct store *store = fixture_store(NULL);
     fixture_must(store, points_bind("user:ep2", ROLE_ENFORCER, ""), T0);
@@ -211,7 +211,7 @@ Test(store_points, a_scoped_enforcer_uses_only_grants_that_it_guards)
 /* --- sessions ----------------------------------------------------------------------------------------------------- */
 
 /* A point that was disconnected reports the end later. */
-Test(store_points, a_session_ended_when_its_point_says_within_reason)
+Test(store_points, the_reported_session_end_time_is_accepted_within_bounds)
 {
     struct store *store = fixture_store(NULL);
     struct points_log log;
@@ -268,7 +268,7 @@ static bool count_session(void *arg, const struct session *session)
     return true;
 }
 
-Test(store_points, sessions_are_listed_in_the_same_order_wherever_one_goes_on)
+Test(store_points, sessions_are_listed_in_the_same_order_from_any_cursor)
 {
     struct store *store = fixture_store(NULL);
     struct session_cursor place = {0};
@@ -298,7 +298,7 @@ static struct command end_one(const char *who, uint64_t session)
         .terminate_session = {.session = fixture_random_id(session), .reason = slice_str("a restart at noon")}};
 }
 
-Test(store_points, who_ends_a_session_has_its_point_told_and_the_grant_goes_on)
+Test(store_points, terminating_a_session_notifies_its_point_and_keeps_the_grant)
 {
     struct store *store = fixture_store(NULL);
     struct points_log log;
@@ -322,7 +322,7 @@ Test(store_points, who_ends_a_session_has_its_point_told_and_the_grant_goes_on)
     points_finish(store);
 }
 
-Test(store_points, a_session_that_goes_on_under_another_grant_is_told_under_both)
+Test(store_points, a_moved_session_is_recorded_under_both_grants)
 {
     struct store *store = fixture_store(NULL);
     struct points_log log;
@@ -379,7 +379,7 @@ Test(store_points, a_session_needs_its_point_and_a_grant_in_scope_that_was_activ
     points_finish(store);
 }
 
-Test(store_points, sessions_go_with_their_point_without_a_word)
+Test(store_points, sessions_are_dropped_with_their_point_without_an_event)
 {
     struct store *store = fixture_store(NULL);
     struct points_log log;

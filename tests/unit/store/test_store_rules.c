@@ -54,7 +54,7 @@ static const struct {
     {COMMAND_REVOKE, "user:ops", {[GRANT_APPROVED] = GRANT_REVOKED, [GRANT_ACTIVE] = GRANT_REVOKED}},
 };
 
-Test(store_rules, each_command_changes_exactly_the_states_it_may)
+Test(store_rules, each_command_changes_exactly_the_permitted_states)
 {
     for (size_t i = 0; i < ARRAY_LEN(expected); i++)
         for (int state = GRANT_PENDING; state < STATES; state++) {
@@ -122,7 +122,7 @@ Test(store_rules, nobody_approves_for_themselves_under_any_name)
     store_free(store);
 }
 
-Test(store_rules, who_may_is_the_same_in_every_state_of_a_command)
+Test(store_rules, authorization_does_not_depend_on_the_state)
 {
     const struct transition *a, *b;
     for (size_t i = 0; (a = transitions_at(i)) != NULL; i++) {
@@ -171,7 +171,7 @@ Test(store_rules, the_cluster_commands_take_no_principal)
 }
 
 /* If nothing is left to decide, the error reports the grant's state to every caller with the required role. */
-Test(store_rules, an_approver_is_told_the_state_before_what_they_are_to_the_grant)
+Test(store_rules, a_state_error_precedes_a_conflict_of_interest_error)
 {
     static const enum command_type commands[] = {COMMAND_APPROVE, COMMAND_DENY};
     struct store *store = store_in(GRANT_REVOKED);
@@ -196,7 +196,7 @@ Test(store_rules, an_approver_is_told_the_state_before_what_they_are_to_the_gran
     store_free(store);
 }
 
-Test(store_rules, who_asked_may_not_decide_while_it_is_pending)
+Test(store_rules, the_requester_may_not_decide_a_pending_request)
 {
     struct store *store = store_in(GRANT_PENDING);
     struct command bind = {
@@ -209,7 +209,7 @@ Test(store_rules, who_asked_may_not_decide_while_it_is_pending)
     store_free(store);
 }
 
-Test(store_rules, a_request_says_why)
+Test(store_rules, a_request_needs_a_justification)
 {
     struct store *store = fixture_store(NULL);
     struct command request = fixture_request(1);

@@ -64,7 +64,7 @@ static uint32_t fill(struct store *store, const char *namespace, uint32_t first)
     return n - 1 - first;
 }
 
-Test(shares, one_namespace_fills_only_its_own_places_for_logins)
+Test(shares, one_namespace_uses_only_its_own_login_quota)
 {
     struct store *store = fixture_store(NULL);
     put_issuer(store, "corp");
@@ -141,7 +141,7 @@ Test(shares, a_points_id_stays_its_principals_while_it_restarts)
     points_finish(store);
 }
 
-Test(shares, of_too_many_ids_without_an_instance_the_one_registered_longest_ago_is_free)
+Test(shares, with_too_many_unused_ids_the_oldest_is_freed)
 {
     struct store *store = fixture_store(NULL);
     char id[20];
@@ -176,7 +176,7 @@ Test(shares, a_fleets_ids_stay_its_own_however_many_points_it_has)
     points_finish(store);
 }
 
-Test(shares, invented_sessions_of_one_principal_leave_places_for_others)
+Test(shares, invented_sessions_of_one_principal_leave_slots_for_others)
 {
     struct store *store = fixture_store(NULL);
     enum lapse_code code = LAPSE_OK;
@@ -200,7 +200,7 @@ Test(shares, invented_sessions_of_one_principal_leave_places_for_others)
 
 /* --- requests ----------------------------------------------------------------------------------------------------- */
 
-Test(shares, a_requester_has_so_many_requests_that_nobody_has_decided)
+Test(shares, pending_requests_per_requester_are_limited)
 {
     struct store *store = fixture_store(NULL);
     for (uint64_t n = 1; n <= LIMIT_PENDING_PER_REQUESTER; n++)

@@ -96,7 +96,7 @@ Test(store_snapshot, a_damaged_snapshot_is_refused_or_gives_the_same_store)
     store_free(store);
 }
 
-Test(store_snapshot, bytes_behind_the_end_are_refused)
+Test(store_snapshot, trailing_bytes_are_rejected)
 {
     struct lapse_error error;
     struct store *store = small_store();

@@ -321,7 +321,7 @@ static void run(uint64_t seed, uint32_t steps, uint32_t done[KINDS])
     free(world);
 }
 
-Test(store_twins, one_that_is_restored_again_and_again_goes_on_as_one_that_never_was)
+Test(store_twins, a_repeatedly_restored_store_behaves_like_one_that_never_was)
 {
     const char *from = getenv("STORE_TWINS_SEED"), *count = getenv("STORE_TWINS_RUNS");
     uint64_t seed = from == NULL ? 1 : strtoull(from, NULL, 10), runs = count == NULL ? 24 : strtoull(count, NULL, 10);

@@ -83,7 +83,7 @@ Test(store_use, a_repeated_batch_is_counted_once_also_after_a_restore)
     store_free(store);
 }
 
-Test(store_use, a_grant_that_has_ended_takes_its_last_uses)
+Test(store_use, an_ended_grant_accepts_its_last_uses)
 {
     struct store *store = store_with_points();
     fixture_must(store, fixture_about(COMMAND_REVOKE, 1, "user:ops"), T0 + 500);
@@ -92,7 +92,7 @@ Test(store_use, a_grant_that_has_ended_takes_its_last_uses)
     store_free(store);
 }
 
-Test(store_use, no_use_lies_outside_of_the_grant_and_no_point_speaks_for_the_future)
+Test(store_use, uses_outside_the_grant_period_or_in_the_future_are_not_recorded)
 {
     struct store *store = store_with_points();
     fixture_must(store, used(1, 1, 1, 5, T0 + 900000), T0 + 1000);
@@ -116,7 +116,7 @@ Test(store_use, a_point_reports_only_about_its_scope_and_only_for_itself)
     store_free(store);
 }
 
-Test(store_use, the_use_of_a_grant_that_is_not_kept_any_more_counts_as_lost)
+Test(store_use, the_use_of_a_dropped_grant_counts_as_lost)
 {
     struct store *store = store_with_points();
     const struct grant_use use = {.count = 1, .first_ms = T0 + 5, .last_ms = T0 + 9};
@@ -139,7 +139,7 @@ static uint32_t flood(struct store *store)
     return n;
 }
 
-Test(store_use, a_point_earns_its_records_and_earns_fewer_among_many)
+Test(store_use, a_point_has_a_record_budget_that_shrinks_with_more_points)
 {
     struct store *few = store_with_points(), *many = store_with_points();
     char id[16];

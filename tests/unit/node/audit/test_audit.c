@@ -38,7 +38,7 @@ static void expect_equal(const struct audit_node *a, const struct audit_node *b)
 
 /* --- durability --------------------------------------------------------------------------------------------------- */
 
-Test(audit, what_is_told_is_written_and_is_there_after_a_restart)
+Test(audit, records_are_written_and_survive_a_restart)
 {
     struct audit_world *world = world_with(5000);
     struct audit_node *node = &world->nodes[0];
@@ -88,7 +88,7 @@ static struct audit_world *gathering_world(void)
     return world;
 }
 
-Test(audit, records_gather_for_one_transaction_until_the_node_stops)
+Test(audit, records_are_batched_in_one_transaction_until_the_node_stops)
 {
     struct audit_world *world = gathering_world();
     struct audit_node *node = &world->nodes[0];
@@ -100,7 +100,7 @@ Test(audit, records_gather_for_one_transaction_until_the_node_stops)
     audit_world_free(world);
 }
 
-Test(audit, a_question_ends_the_gathering_of_what_it_is_about_and_of_nothing_else)
+Test(audit, a_query_flushes_the_batch_only_if_it_needs_its_records)
 {
     struct audit_world *world = gathering_world();
     struct audit_node *node = &world->nodes[0];
@@ -120,7 +120,7 @@ Test(audit, a_question_ends_the_gathering_of_what_it_is_about_and_of_nothing_els
     audit_world_free(world);
 }
 
-Test(audit, who_waits_for_whatever_comes_does_not_end_the_gathering)
+Test(audit, a_tailing_reader_does_not_flush_the_batch)
 {
     struct audit_world *world = gathering_world();
     struct audit_node *node = &world->nodes[0];
@@ -137,7 +137,7 @@ Test(audit, who_waits_for_whatever_comes_does_not_end_the_gathering)
     audit_world_free(world);
 }
 
-Test(audit, a_log_that_waits_to_be_dropped_ends_the_gathering)
+Test(audit, pending_log_compaction_flushes_the_batch)
 {
     struct audit_world *world = gathering_world();
     struct audit_node *node = &world->nodes[0];
@@ -155,7 +155,7 @@ Test(audit, enough_records_are_written_without_waiting_for_more)
     audit_world_free(world);
 }
 
-Test(audit, a_record_that_the_log_contradicts_means_that_the_file_is_put_aside)
+Test(audit, a_record_that_contradicts_the_log_quarantines_the_file)
 {
     struct audit_world *world = world_with(200);
     struct audit_node *node = &world->nodes[0];
@@ -241,7 +241,7 @@ Test(audit, a_lone_node_fills_a_gap_from_its_log_after_a_restart)
     audit_world_free(world);
 }
 
-Test(audit, records_that_do_not_verify_are_thrown_away_and_another_node_is_asked)
+Test(audit, unverifiable_records_are_discarded_and_fetched_from_another_node)
 {
     struct audit_world *world = world_with(2000);
     for (uint32_t i = 0; i < 2; i++) {
@@ -263,7 +263,7 @@ Test(audit, records_that_do_not_verify_are_thrown_away_and_another_node_is_asked
     audit_world_free(world);
 }
 
-Test(audit, what_the_queue_has_no_room_for_is_a_gap_and_never_waited_for)
+Test(audit, a_full_queue_causes_a_gap_and_never_blocks)
 {
     struct audit_world *world = audit_world_new();
     struct audit_node *node = &world->nodes[0];
@@ -321,23 +321,23 @@ static void expect_mended(uint64_t revision, const char *damage)
     audit_world_free(world);
 }
 
-Test(audit, a_changed_event_is_found_at_start_and_mended_from_a_peer)
+Test(audit, a_changed_event_is_found_at_start_and_repaired_from_a_peer)
 {
     expect_mended(1234,
                   "UPDATE records SET event = replace(CAST(event AS TEXT), '4711', '4712') WHERE revision = 1234");
 }
 
-Test(audit, a_changed_hash_is_found_at_start_and_mended_from_a_peer)
+Test(audit, a_changed_hash_is_found_at_start_and_repaired_from_a_peer)
 {
     expect_mended(1234, "UPDATE records SET hash = zeroblob(32) WHERE revision = 1234");
 }
 
-Test(audit, a_column_that_says_something_else_than_the_event_is_found_at_start)
+Test(audit, a_column_that_differs_from_the_event_is_found_at_start)
 {
     expect_mended(1234, "UPDATE records SET subject = 'user:nobody' WHERE revision = 1234");
 }
 
-Test(audit, a_record_that_was_taken_out_is_found_at_start)
+Test(audit, a_deleted_record_is_found_at_start)
 {
     expect_mended(1234, "DELETE FROM records WHERE revision = 1234");
 }
@@ -347,7 +347,7 @@ Test(audit, a_last_record_that_was_changed_is_found_by_the_stores_head)
     expect_mended(3000, "UPDATE records SET hash = zeroblob(32) WHERE revision = 3000");
 }
 
-Test(audit, a_file_that_is_no_database_is_put_aside)
+Test(audit, a_file_that_is_not_a_database_is_quarantined)
 {
     struct audit_world *world = world_with(10);
     char command[256];
@@ -469,24 +469,24 @@ static void expect_one_fetched(const char *command_format)
     audit_world_free(world);
 }
 
-Test(audit, of_a_damaged_closed_segment_only_itself_is_fetched_anew)
+Test(audit, only_the_damaged_closed_segment_is_fetched_again)
 {
     expect_one_fetched(
         "cd %s/audit && sqlite3 000000001001.db \"UPDATE records SET subject = 'x' WHERE revision = 1500\"");
 }
 
-Test(audit, a_closed_segment_that_is_cut_is_fetched_anew)
+Test(audit, a_truncated_closed_segment_is_fetched_again)
 {
     expect_one_fetched("truncate -s 20000 %s/audit/000000001001.db");
 }
 
-Test(audit, a_closed_segment_that_is_gone_is_fetched_anew)
+Test(audit, a_missing_closed_segment_is_fetched_again)
 {
     expect_one_fetched("rm %s/audit/000000001001.db");
 }
 
 /* The segment and its catalog entry are changed together. The following segment reveals the change. */
-Test(audit, a_closed_segment_whose_hashes_were_all_made_anew_does_not_verify)
+Test(audit, a_rehashed_closed_segment_does_not_verify)
 {
     struct audit_world *world = world_with_closed(2);
     struct audit_node *node = &world->nodes[0];
@@ -502,7 +502,7 @@ Test(audit, a_closed_segment_whose_hashes_were_all_made_anew_does_not_verify)
     audit_world_free(world);
 }
 
-Test(audit, what_is_older_than_is_kept_is_removed_and_nobody_asks_for_it_again)
+Test(audit, records_past_retention_are_removed_and_not_fetched_again)
 {
     struct audit_world *world = world_with(3500);
     world->keep_ms = 1499 * 1000; /* There is one record per second. */
@@ -560,7 +560,7 @@ static bool has_reserve(const char *dir, uint64_t bytes)
     return stat(path, &file) == 0 && (uint64_t)file.st_size == bytes;
 }
 
-Test(audit, on_a_full_disk_the_reserve_takes_what_still_happens_and_room_mends_it)
+Test(audit, a_full_disk_uses_the_reserve_and_recovers_when_space_is_freed)
 {
     struct audit_world *world = world_with(20000);
     struct audit_node *node = &world->nodes[0];

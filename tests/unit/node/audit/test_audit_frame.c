@@ -27,7 +27,7 @@ static struct buf records_frame(struct made_chain *chain, uint32_t first, uint32
     return out;
 }
 
-Test(audit_frame, records_come_back_as_they_were_written)
+Test(audit_frame, records_survive_a_round_trip)
 {
     struct made_chain chain = {.n = 0};
     struct audit_frame frame;
@@ -49,7 +49,7 @@ Test(audit_frame, records_come_back_as_they_were_written)
     chain_free(&chain);
 }
 
-Test(audit_frame, what_is_cut_or_changed_is_refused_or_another_frame_and_never_a_crash)
+Test(audit_frame, truncated_or_corrupted_frames_never_crash)
 {
     struct made_chain chain = {.n = 0};
     struct audit_frame frame;
@@ -83,7 +83,7 @@ static bool is_taken(const struct audit_frame *frame)
     return taken;
 }
 
-Test(audit_frame, a_question_has_a_range_and_an_answer_as_many_records_as_it_says)
+Test(audit_frame, a_request_has_a_range_and_a_response_has_its_declared_record_count)
 {
     static const struct chain_head head;
     const struct slice hash = slice_of(head.hash, sizeof head.hash);
@@ -155,7 +155,7 @@ Test(audit_frame, receipts_are_found_by_each_barrier_once)
     buf_free(&receipts);
 }
 
-Test(audit_frame, a_doors_report_is_found_by_its_resource)
+Test(audit_frame, a_probe_report_is_found_by_its_resource)
 {
     struct buf bytes, value;
     const struct probe_report report = {
@@ -221,7 +221,7 @@ Test(audit_frame, a_review_is_found_by_its_grant)
     buf_free(&value);
 }
 
-Test(audit_frame, an_eligibility_is_found_by_whom_it_is_for)
+Test(audit_frame, an_eligibility_is_found_by_its_member)
 {
     struct buf bytes, value;
     struct wire_writer writer = wire_writer(&value);
@@ -237,7 +237,7 @@ Test(audit_frame, an_eligibility_is_found_by_whom_it_is_for)
 
 /* A user whose grant was part of a bulk revocation may see which points had to confirm it, but nothing about other
  * users. */
-Test(audit_frame, a_revocation_of_many_is_hidden_where_it_names_somebody_else)
+Test(audit_frame, a_bulk_revocation_that_names_another_principal_is_hidden)
 {
     static const struct {
         const char *subject, *person, *resource;

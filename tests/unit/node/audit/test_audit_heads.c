@@ -34,7 +34,7 @@ static enum audit_verdict check(struct audit_node *node, const struct audit_clai
     return job.verdict;
 }
 
-Test(audit, a_head_that_comes_back_is_compared_with_what_is_here)
+Test(audit, a_returned_head_is_compared_with_the_local_records)
 {
     struct audit_world *world = world_with(500);
     struct audit_node *node = &world->nodes[0];
@@ -137,7 +137,7 @@ static void must_refuse_key(const char *script, const char *what)
     audit_world_free(world);
 }
 
-Test(audit, a_key_that_is_none_stops_the_start_and_says_why)
+Test(audit, an_invalid_key_fails_the_start_with_the_cause)
 {
     must_refuse_key("echo no key > $D/audit.key; chmod 600 $D/audit.key", "away so that a new key is generated");
     must_refuse_key("mkdir $D/audit.key", "is not a regular file");
@@ -146,7 +146,7 @@ Test(audit, a_key_that_is_none_stops_the_start_and_says_why)
                     "away so that a new key is generated");
 }
 
-Test(audit, a_key_that_others_may_read_stops_the_start_and_says_why)
+Test(audit, a_key_readable_by_others_fails_the_start_with_the_cause)
 {
     must_refuse_key("openssl genpkey -algorithm ed25519 -out $D/audit.key; chmod 644 $D/audit.key", "chmod 600");
     must_refuse_key("openssl genpkey -algorithm ed25519 -out $D/audit.key; chmod 640 $D/audit.key", "chmod 600");
@@ -184,7 +184,7 @@ static uint64_t signed_now(struct audit_node *node)
 
 /* An attacker with access to a stopped node's disk appends a record. The Raft log never contained it, so the node must
  * not sign it. */
-Test(audit, signs_no_record_of_an_earlier_life_before_the_log_has_said_it)
+Test(audit, signs_no_record_of_an_earlier_run_before_the_log_confirms_it)
 {
     struct audit_world *world = world_with(200);
     audit_node_start(world, 0, 0);
@@ -202,7 +202,7 @@ Test(audit, signs_no_record_of_an_earlier_life_before_the_log_has_said_it)
     audit_world_free(world);
 }
 
-Test(audit, a_node_that_makes_ever_new_keys_does_not_push_out_those_of_others)
+Test(audit, a_node_that_keeps_generating_keys_evicts_no_keys_of_others)
 {
     struct audit_world *world = world_with(20);
     audit_node_start(world, 0, 0);
@@ -230,7 +230,7 @@ Test(audit, a_node_that_makes_ever_new_keys_does_not_push_out_those_of_others)
 
 /* The file is replaced by an older copy, as from a backup. Missing records are fetched from other nodes, and existing
  * ones are compared. */
-Test(audit, a_file_that_was_set_back_is_filled_again)
+Test(audit, a_rolled_back_file_is_filled_again)
 {
     struct audit_world *world = world_with(400);
     char command[256];
@@ -259,7 +259,7 @@ Test(audit, a_file_that_was_set_back_is_filled_again)
 }
 
 /* A directory occupies the file's path. Events continue to be accepted, and are written once it is removed. */
-Test(audit, a_directory_in_the_place_of_the_file_is_waited_out)
+Test(audit, recovers_after_a_directory_blocked_the_path_of_the_file)
 {
     struct audit_world *world = world_with(100);
     char path[128];

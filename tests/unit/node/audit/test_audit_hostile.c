@@ -94,7 +94,7 @@ static void one_forgets(struct audit_node *asker, uint64_t asked_id, const struc
     send_nothing(asker, asked_id, asked->sequence, asked_id == 2 ? UINT64_C(1000000000000000) : 0);
 }
 
-Test(audit_hostile, one_node_that_keeps_nothing_makes_no_other_forget)
+Test(audit_hostile, a_node_with_zero_retention_does_not_affect_the_others)
 {
     struct audit_world *world = world_with(1500);
     struct audit_node *node = &world->nodes[0];
@@ -119,7 +119,7 @@ static void leaves_and_answers(struct audit_node *asker, uint64_t asked_id, cons
     send_records(asker, asked_id, asked->sequence, asked->first, asked->last);
 }
 
-Test(audit_hostile, an_answer_that_comes_after_its_node_has_left_is_taken)
+Test(audit_hostile, a_response_from_a_node_that_has_left_is_accepted)
 {
     struct audit_world *world = world_with(900);
     struct audit_node *node = &world->nodes[0];
@@ -133,7 +133,7 @@ Test(audit_hostile, an_answer_that_comes_after_its_node_has_left_is_taken)
 }
 
 /* Even if that peer is the only one, records that only this node has are quarantined, not deleted. */
-Test(audit_hostile, what_only_this_node_has_is_not_removed_on_the_word_of_others)
+Test(audit_hostile, records_that_only_this_node_has_are_not_removed_on_reports_from_others)
 {
     struct audit_world *world = world_with(3500);
     struct audit_node *node = &world->nodes[0];
@@ -157,7 +157,7 @@ Test(audit_hostile, what_only_this_node_has_is_not_removed_on_the_word_of_others
 }
 
 /* Node 3 fetched the records that node 1 still had, and serves them as node 1 would. */
-Test(audit_hostile, what_others_keep_no_more_can_be_learned_from_who_has_learned_it)
+Test(audit_hostile, the_retention_limit_of_others_can_be_learned_indirectly)
 {
     struct audit_world *world = world_with(2500);
     struct audit_job job;
@@ -186,7 +186,7 @@ Test(audit_hostile, what_others_keep_no_more_can_be_learned_from_who_has_learned
 /* --- gaps --------------------------------------------------------------------------------------------------------- */
 
 /* A gap precedes each record after the first. No further events occur. */
-Test(audit_hostile, more_gaps_than_are_noted_are_all_closed_without_anything_new)
+Test(audit_hostile, untracked_gaps_are_all_closed_without_new_records)
 {
     enum { GAPS = LIMIT_AUDIT_GAPS + 10, EVENTS = 10 * GAPS };
     struct audit_world *world = world_with(EVENTS);
@@ -225,7 +225,7 @@ Test(audit_hostile, two_nodes_complete_each_other_though_their_gaps_touch)
 }
 
 /* Two snapshots from the leader arrive in direct succession. */
-Test(audit_hostile, gaps_that_touch_are_one_and_no_damage)
+Test(audit_hostile, adjacent_gaps_merge_and_are_not_corruption)
 {
     struct audit_world *world = world_with(500);
     struct audit_node *node = &world->nodes[0];
@@ -244,7 +244,7 @@ Test(audit_hostile, gaps_that_touch_are_one_and_no_damage)
 }
 
 /* The cursor points beyond the gap, which may contain the end of the grant. */
-Test(audit_hostile, what_was_in_force_is_not_told_when_its_end_may_lie_in_a_gap)
+Test(audit_hostile, active_grants_are_not_reported_if_their_end_may_be_in_a_gap)
 {
     struct audit_world *world = world_with(200);
     struct audit_node *node = &world->nodes[0];
@@ -264,7 +264,7 @@ Test(audit_hostile, what_was_in_force_is_not_told_when_its_end_may_lie_in_a_gap)
     audit_world_free(world);
 }
 
-Test(audit_hostile, what_is_removed_between_two_pages_is_not_left_out_silently)
+Test(audit_hostile, records_removed_between_two_pages_are_reported)
 {
     enum { EVENTS = 9500 };
     struct audit_world *world = world_with(EVENTS);
@@ -295,7 +295,7 @@ Test(audit_hostile, what_is_removed_between_two_pages_is_not_left_out_silently)
 }
 
 /* The record that names the grant's owner is in the gap. */
-Test(audit_hostile, who_sees_only_their_own_is_told_of_a_gap_too)
+Test(audit_hostile, a_caller_limited_to_its_own_records_also_sees_a_gap)
 {
     struct audit_world *world = world_with(200);
     struct audit_node *node = &world->nodes[0];
@@ -317,7 +317,7 @@ Test(audit_hostile, who_sees_only_their_own_is_told_of_a_gap_too)
 
 /* --- the disk ----------------------------------------------------------------------------------------------------- */
 
-Test(audit_hostile, a_segment_that_the_catalog_does_not_know_is_fetched_anew_once)
+Test(audit_hostile, a_segment_missing_from_the_catalog_is_fetched_again_once)
 {
     struct audit_world *world = world_with(3500);
     struct audit_node *node = &world->nodes[0];
@@ -334,7 +334,7 @@ Test(audit_hostile, a_segment_that_the_catalog_does_not_know_is_fetched_anew_onc
     audit_world_free(world);
 }
 
-Test(audit_hostile, what_is_too_old_at_the_start_is_removed_and_is_no_damage)
+Test(audit_hostile, expired_records_are_removed_at_start_and_are_not_corruption)
 {
     enum { SEGMENT = 5000, EVENTS = 3 * SEGMENT + 10 }; /* More than one verification batch. */
     struct audit_world *world = world_with(EVENTS);
@@ -352,7 +352,7 @@ Test(audit_hostile, what_is_too_old_at_the_start_is_removed_and_is_no_damage)
     audit_world_free(world);
 }
 
-Test(audit_hostile, of_segments_side_by_side_that_are_gone_only_themselves_are_fetched_anew)
+Test(audit_hostile, only_the_missing_adjacent_segments_are_fetched_again)
 {
     struct audit_world *world = world_with(4500);
     struct audit_node *node = &world->nodes[0];
@@ -389,12 +389,12 @@ static void expect_listed_again(const char *damage)
     audit_world_free(world);
 }
 
-Test(audit_hostile, a_catalog_that_is_gone_is_made_anew_from_the_segments)
+Test(audit_hostile, a_missing_catalog_is_rebuilt_from_the_segments)
 {
     expect_listed_again("rm catalog.db");
 }
 
-Test(audit_hostile, a_catalog_that_is_damaged_is_made_anew_from_the_segments)
+Test(audit_hostile, a_corrupt_catalog_is_rebuilt_from_the_segments)
 {
     expect_listed_again("head -c 9000 /dev/urandom > catalog.db");
 }
@@ -435,12 +435,12 @@ static void expect_found_by_reader(const char *table)
     audit_world_free(world);
 }
 
-Test(audit_hostile, damage_of_records_that_a_reader_meets_is_mended)
+Test(audit_hostile, corrupt_records_found_by_a_reader_are_repaired)
 {
     expect_found_by_reader("records");
 }
 
-Test(audit_hostile, damage_of_an_index_that_a_reader_meets_is_mended)
+Test(audit_hostile, a_corrupt_index_found_by_a_reader_is_repaired)
 {
     expect_found_by_reader("records_subject");
 }
@@ -466,7 +466,7 @@ Test(audit_hostile, a_segment_whose_beginning_is_forgotten_is_closed_and_removed
     audit_world_free(world);
 }
 
-Test(audit_hostile, a_leader_whose_clock_is_years_ahead_makes_nobody_forget)
+Test(audit_hostile, a_leader_whose_clock_is_years_ahead_causes_no_deletion)
 {
     struct audit_world *world = world_with(3500);
     struct audit_node *node = &world->nodes[0];
@@ -481,7 +481,7 @@ Test(audit_hostile, a_leader_whose_clock_is_years_ahead_makes_nobody_forget)
 }
 
 /* Quarantined or unrelated files must not cause records to be deleted. */
-Test(audit_hostile, files_that_are_not_records_do_not_count_for_what_is_kept)
+Test(audit_hostile, unrelated_files_do_not_count_toward_retention)
 {
     struct audit_world *world = world_with(3500);
     struct audit_node *node = &world->nodes[0];
@@ -501,7 +501,7 @@ Test(audit_hostile, files_that_are_not_records_do_not_count_for_what_is_kept)
 }
 
 /* For example, a backup or a manual inspection. */
-Test(audit_hostile, a_program_that_reads_a_full_segment_does_not_stop_what_is_written)
+Test(audit_hostile, an_external_reader_of_a_full_segment_does_not_block_writes)
 {
     struct audit_world *world = world_with(3000);
     struct audit_node *node = &world->nodes[0];
@@ -523,7 +523,7 @@ Test(audit_hostile, a_program_that_reads_a_full_segment_does_not_stop_what_is_wr
     audit_world_free(world);
 }
 
-Test(audit_hostile, a_record_from_before_the_first_that_is_kept_is_not_there)
+Test(audit_hostile, a_record_before_the_first_retained_one_is_not_found)
 {
     struct audit_world *world = world_with(10);
     struct audit_db *db = NULL;

@@ -128,7 +128,7 @@ static void expect_revisions(struct audit_world *world, struct audit_job *job, c
     audit_job_clear(job);
 }
 
-Test(audit_query, finds_what_was_in_force_when_the_period_began)
+Test(audit_query, finds_grants_that_were_active_when_the_period_began)
 {
     struct audit_world *world = world_of_grants();
     for (uint32_t page = 1; page <= 3; page++) {
@@ -149,7 +149,7 @@ Test(audit_query, finds_what_was_in_force_when_the_period_began)
     audit_world_free(world);
 }
 
-Test(audit_query, tells_those_who_see_only_their_own_grants_of_no_other)
+Test(audit_query, a_caller_limited_to_its_own_grants_sees_no_others)
 {
     struct audit_world *world = world_of_grants();
     struct audit_job job = query(10), of_one = query(10), foreign = query(10);
@@ -192,7 +192,7 @@ static void expect_each_tenth(struct audit_node *node, struct audit_filter filte
     audit_job_clear(&job);
 }
 
-Test(audit_query, what_is_asked_for_is_found_in_each_segment)
+Test(audit_query, matching_records_are_found_in_each_segment)
 {
     enum { EVENTS = 40000 };
     struct audit_world *world = running_world_with(EVENTS);
@@ -208,7 +208,7 @@ Test(audit_query, what_is_asked_for_is_found_in_each_segment)
     audit_world_free(world);
 }
 
-Test(audit_query, all_that_a_filter_has_must_hold)
+Test(audit_query, all_conditions_of_a_filter_must_match)
 {
     struct audit_world *world = running_world_with(1000);
     struct audit_job job = query(1000);
@@ -236,7 +236,7 @@ Test(audit_query, all_that_a_filter_has_must_hold)
     audit_world_free(world);
 }
 
-Test(audit_query, a_question_waits_for_the_revision_that_it_must_see_and_no_longer_than_its_deadline)
+Test(audit_query, a_query_waits_for_its_minimum_revision_until_its_deadline)
 {
     struct audit_world *world = running_world_with(100);
     struct audit_job job = query(10);
@@ -249,7 +249,7 @@ Test(audit_query, a_question_waits_for_the_revision_that_it_must_see_and_no_long
     audit_world_free(world);
 }
 
-Test(audit_query, what_lies_in_a_gap_is_not_left_out_silently)
+Test(audit_query, a_gap_is_reported_and_not_skipped)
 {
     struct audit_world *world = running_world_with(100);
     struct audit_node *node = &world->nodes[0];
@@ -271,7 +271,7 @@ Test(audit_query, what_lies_in_a_gap_is_not_left_out_silently)
     audit_world_free(world);
 }
 
-Test(audit_query, a_tail_goes_on_where_it_was_and_ends_at_its_last)
+Test(audit_query, a_tail_resumes_at_its_position_and_ends_at_its_last_revision)
 {
     struct audit_world *world = running_world_with(100);
     struct audit_node *node = &world->nodes[0];
@@ -306,7 +306,7 @@ static uint64_t add_bulk_revocation(struct made_chain *chain)
 
 /* Earlier segments contain more bulk revocations than can run concurrently, all of the same person for the same reason.
  * The one that revoked the grant must still be found. */
-Test(audit_query, evidence_has_the_bulk_revocation_that_was_at_work_and_not_the_first_ones)
+Test(audit_query, evidence_has_the_bulk_revocation_that_was_in_progress_and_not_earlier_ones)
 {
     struct audit_world *world = audit_world_new();
     struct made_chain *chain = &world->chain;

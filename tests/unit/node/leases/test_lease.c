@@ -63,7 +63,7 @@ Test(lease, several_barriers_are_closed_by_one_command)
     finish(world);
 }
 
-Test(lease, a_point_goes_on_getting_promises_through_many_revocations)
+Test(lease, a_point_keeps_getting_renewals_during_many_revocations)
 {
     struct world *world = quiet(LEASE_BROKEN_NOTHING);
     struct world_point *point = world_point(world, 1);
@@ -94,12 +94,12 @@ static void a_deaf_point(enum lease_broken broken)
     finish(world);
 }
 
-Test(lease, a_point_that_does_not_acknowledge_is_waited_out)
+Test(lease, a_barrier_waits_for_the_lease_of_a_point_that_does_not_acknowledge)
 {
     a_deaf_point(LEASE_BROKEN_NOTHING);
 }
 
-Test(lease, without_waiting_for_the_points_promise_the_oracle_notices)
+Test(lease, the_oracle_detects_a_skipped_wait_for_the_point_lease)
 {
     a_deaf_point(LEASE_BROKEN_POINT);
 }
@@ -113,12 +113,12 @@ static void a_point_that_went_away(enum lease_broken broken)
     finish(world);
 }
 
-Test(lease, a_stream_that_is_gone_is_waited_out)
+Test(lease, a_barrier_waits_for_the_lease_of_a_closed_stream)
 {
     a_point_that_went_away(LEASE_BROKEN_NOTHING);
 }
 
-Test(lease, without_waiting_for_a_gone_streams_promise_the_oracle_notices)
+Test(lease, the_oracle_detects_a_skipped_wait_for_the_lease_of_a_closed_stream)
 {
     a_point_that_went_away(LEASE_BROKEN_POINT);
 }
@@ -136,17 +136,17 @@ static void a_silent_node(enum lease_broken broken)
     finish(world);
 }
 
-Test(lease, a_node_that_fell_silent_is_waited_out_with_its_points)
+Test(lease, a_barrier_waits_for_the_leases_of_a_silent_node_and_its_points)
 {
     a_silent_node(LEASE_BROKEN_NOTHING);
 }
 
-Test(lease, without_waiting_for_the_node_lease_the_oracle_notices)
+Test(lease, the_oracle_detects_a_skipped_wait_for_the_node_lease)
 {
     a_silent_node(LEASE_BROKEN_NODE);
 }
 
-Test(lease, without_remembering_admissions_the_oracle_notices)
+Test(lease, the_oracle_detects_forgotten_admissions)
 {
     a_silent_node(LEASE_BROKEN_ADMISSION);
 }
@@ -166,13 +166,13 @@ static void a_new_leader(enum lease_broken broken, int64_t evidence_age_us)
     finish(world);
 }
 
-Test(lease, a_new_leader_waits_for_what_its_predecessor_may_have_granted)
+Test(lease, a_new_leader_waits_for_leases_of_its_predecessor)
 {
     a_new_leader(LEASE_BROKEN_NOTHING, 0);
 }
 
 /* If a round trip takes longer than X, all evidence is older than X. */
-Test(lease, far_nodes_may_promise_and_a_new_leader_waits_no_longer_for_them)
+Test(lease, distant_nodes_may_renew_and_a_new_leader_waits_no_longer_for_them)
 {
     a_new_leader(LEASE_BROKEN_NOTHING, 450 * MS);
 }
@@ -201,7 +201,7 @@ static struct world *apart(enum lease_broken broken, int64_t round_trip_us)
     return world;
 }
 
-Test(lease, nodes_that_are_far_from_each_other_promise_once_all_know_it)
+Test(lease, distant_nodes_renew_once_all_know_the_distance)
 {
     struct world *world = apart(LEASE_BROKEN_NOTHING, 650 * MS);
     world->refuse = true;
@@ -239,7 +239,7 @@ static enum lease_loss lack(struct world *world, int64_t ms)
     return status.lack;
 }
 
-Test(lease, a_node_that_may_promise_nothing_knows_why)
+Test(lease, a_node_that_may_not_renew_knows_the_reason)
 {
     struct world *world = apart(LEASE_BROKEN_NOTHING, 650 * MS);
     world->refuse = true;
@@ -285,12 +285,12 @@ Test(lease, a_new_leader_waits_longer_where_nodes_are_far)
     a_new_leader_far_away(LEASE_BROKEN_NOTHING);
 }
 
-Test(lease, without_waiting_longer_where_nodes_are_far_the_oracle_notices)
+Test(lease, the_oracle_detects_a_wait_that_is_too_short_for_distant_nodes)
 {
     a_new_leader_far_away(LEASE_BROKEN_FAR);
 }
 
-Test(lease, without_waiting_for_earlier_terms_the_oracle_notices)
+Test(lease, the_oracle_detects_a_skipped_wait_for_earlier_terms)
 {
     a_new_leader(LEASE_BROKEN_TERM, 0);
 }
@@ -306,12 +306,12 @@ static void a_restarted_node(enum lease_broken broken)
     finish(world);
 }
 
-Test(lease, promises_of_a_nodes_earlier_life_are_waited_out)
+Test(lease, a_barrier_waits_for_leases_from_an_earlier_run_of_a_node)
 {
     a_restarted_node(LEASE_BROKEN_NOTHING);
 }
 
-Test(lease, without_waiting_for_earlier_lives_the_oracle_notices)
+Test(lease, the_oracle_detects_a_skipped_wait_for_earlier_runs)
 {
     a_restarted_node(LEASE_BROKEN_LIFE);
 }
@@ -332,17 +332,17 @@ static void a_removed_node(enum lease_broken broken, bool then_a_new_leader)
     finish(world);
 }
 
-Test(lease, a_removed_node_is_waited_out_by_the_leader_that_removed_it)
+Test(lease, the_leader_that_removed_a_node_waits_for_its_lease)
 {
     a_removed_node(LEASE_BROKEN_NOTHING, false);
 }
 
-Test(lease, a_removed_node_is_waited_out_by_the_next_leader_too)
+Test(lease, the_next_leader_also_waits_for_the_lease_of_a_removed_node)
 {
     a_removed_node(LEASE_BROKEN_NOTHING, true);
 }
 
-Test(lease, a_node_that_is_removed_before_it_has_reported_is_waited_out)
+Test(lease, a_barrier_waits_for_the_lease_of_a_node_removed_before_it_reported)
 {
     struct world *world = quiet(LEASE_BROKEN_NOTHING);
     (void)world_point(world, 1);
@@ -356,14 +356,14 @@ Test(lease, a_node_that_is_removed_before_it_has_reported_is_waited_out)
     finish(world);
 }
 
-Test(lease, without_waiting_for_removed_nodes_the_oracle_notices)
+Test(lease, the_oracle_detects_a_skipped_wait_for_removed_nodes)
 {
     a_removed_node(LEASE_BROKEN_TERM, true);
 }
 
 /* --- Admissions --- */
 
-Test(lease, a_node_that_comes_back_does_not_promise_to_a_point_that_was_decided_about)
+Test(lease, a_returning_node_does_not_renew_a_point_that_was_already_decided)
 {
     struct world *world = quiet(LEASE_BROKEN_NOTHING);
     struct world_point *point = world_point(world, 1);
@@ -385,7 +385,7 @@ Test(lease, a_node_that_comes_back_does_not_promise_to_a_point_that_was_decided_
     finish(world);
 }
 
-Test(lease, a_cut_point_that_answers_late_is_promised_to_again_only_after_another_admission)
+Test(lease, a_cut_point_that_responds_late_needs_another_admission_for_a_renewal)
 {
     struct world *world = quiet(LEASE_BROKEN_NOTHING);
     struct world_point *point = world_point(world, 1);
@@ -402,7 +402,7 @@ Test(lease, a_cut_point_that_answers_late_is_promised_to_again_only_after_anothe
     finish(world);
 }
 
-Test(lease, a_report_that_comes_twice_counts_once)
+Test(lease, a_duplicate_report_counts_once)
 {
     struct world *world = quiet(LEASE_BROKEN_NOTHING);
     struct world_point *point = world_point(world, 1);
@@ -424,7 +424,7 @@ Test(lease, a_report_that_comes_twice_counts_once)
     finish(world);
 }
 
-Test(lease, a_late_answer_before_the_end_of_the_lease_counts)
+Test(lease, a_late_response_before_the_lease_expires_counts)
 {
     struct world *world = quiet(LEASE_BROKEN_NOTHING);
     struct world_point *point = world_point(world, 1);
@@ -467,7 +467,7 @@ Test(lease, a_node_that_lags_behind_an_old_barrier_gets_no_lease)
     finish(world);
 }
 
-Test(lease, a_point_gets_no_promise_from_the_moment_its_node_has_applied_a_barrier)
+Test(lease, a_point_gets_no_renewal_once_its_node_has_applied_a_barrier)
 {
     struct world *world = quiet(LEASE_BROKEN_NOTHING);
     struct world_point *point = world_point(world, 0);
@@ -480,7 +480,7 @@ Test(lease, a_point_gets_no_promise_from_the_moment_its_node_has_applied_a_barri
     finish(world);
 }
 
-Test(lease, a_point_gets_no_promise_from_the_moment_its_node_has_applied_its_end)
+Test(lease, a_point_gets_no_renewal_once_its_node_has_applied_its_end)
 {
     struct world *world = quiet(LEASE_BROKEN_NOTHING);
     struct world_point *point = world_point(world, 1);
@@ -496,7 +496,7 @@ Test(lease, a_point_gets_no_promise_from_the_moment_its_node_has_applied_its_end
 
 /* --- Other ways in which an instance ends ------------------------------------------------------------------------- */
 
-Test(lease, a_goodbye_ends_the_waiting_at_once)
+Test(lease, a_goodbye_ends_the_waiting_immediately)
 {
     struct world *world = quiet(LEASE_BROKEN_NOTHING);
     struct world_point *point = world_point(world, 1);
@@ -510,7 +510,7 @@ Test(lease, a_goodbye_ends_the_waiting_at_once)
     finish(world);
 }
 
-Test(lease, sessions_that_do_not_end_are_a_failure_a_lease_later_and_the_point_stays)
+Test(lease, unterminated_sessions_fail_after_one_lease_and_the_point_stays)
 {
     struct world *world = quiet(LEASE_BROKEN_NOTHING);
     struct world_point *point = world_point(world, 1);
@@ -583,7 +583,7 @@ Test(lease, a_goodbye_with_open_sessions_affects_only_the_unconfirmed_revocation
     finish(world);
 }
 
-Test(lease, applied_receipts_leave_the_queue_while_others_are_always_under_way)
+Test(lease, applied_receipts_leave_the_queue_while_others_are_always_in_flight)
 {
     struct world *world = quiet(LEASE_BROKEN_NOTHING);
     (void)world_point(world, 1);
@@ -641,7 +641,7 @@ Test(lease, G5_a_reported_session_outlives_a_change_of_leader_and_a_restart_of_i
     finish(world);
 }
 
-Test(lease, a_fenced_instance_ends_when_its_promise_has_run_out)
+Test(lease, a_fenced_instance_ends_when_its_lease_has_expired)
 {
     struct world *world = quiet(LEASE_BROKEN_NOTHING);
     struct world_point *old = world_point(world, 1);
@@ -679,7 +679,7 @@ static void fence_absent_instance(uint32_t others)
     finish(world);
 }
 
-Test(lease, a_fenced_instance_without_a_stream_ends_at_once)
+Test(lease, a_fenced_instance_without_a_stream_ends_immediately)
 {
     fence_absent_instance(0);
     fence_absent_instance(LIMIT_POINT_CHANGES);
@@ -738,7 +738,7 @@ Test(lease, a_stream_of_an_unregistered_instance_is_ended)
     finish(world);
 }
 
-Test(lease, lost_proposals_are_made_again)
+Test(lease, lost_proposals_are_retried)
 {
     struct world *world = quiet(LEASE_BROKEN_NOTHING);
     (void)world_point(world, 1);
@@ -766,7 +766,7 @@ static uint64_t open_barrier(const struct store *store)
 }
 
 /* Points that are unknown to the restored state may hold leases from old nodes that are still running. */
-Test(lease, G10_restorable_nothing_is_confirmed_before_the_old_nodes_last_promises_have_run_out)
+Test(lease, G10_restorable_nothing_is_confirmed_before_the_leases_of_the_old_nodes_expire)
 {
     struct world *world = world_new(31, LEASE_BROKEN_NOTHING);
     struct command begin = {.type = COMMAND_BEGIN_EPOCH,
@@ -787,7 +787,7 @@ Test(lease, G10_restorable_nothing_is_confirmed_before_the_old_nodes_last_promis
 }
 
 /* The expiry of their leases is not known yet, so no decision is made about them. They still count as pending. */
-Test(lease, G10_restorable_before_the_cluster_is_open_nobody_hears_that_all_have_received)
+Test(lease, G10_restorable_received_is_not_reported_before_the_cluster_is_open)
 {
     struct world *world = world_new(32, LEASE_BROKEN_NOTHING);
     struct command begin = {.type = COMMAND_BEGIN_EPOCH,
@@ -808,7 +808,7 @@ Test(lease, G10_restorable_before_the_cluster_is_open_nobody_hears_that_all_have
 
 /* --- Progress --- */
 
-Test(lease, who_follows_a_barrier_hears_who_is_missing_and_that_it_is_done)
+Test(lease, a_barrier_follower_is_notified_of_missing_points_and_completion)
 {
     struct world *world = quiet(LEASE_BROKEN_NOTHING);
     world_point(world, 1)->deaf = true;
@@ -924,7 +924,7 @@ static void chaos(uint64_t seed)
     world_free(world);
 }
 
-Test(lease, whatever_happens_no_promise_runs_when_a_point_is_declared_lapsed)
+Test(lease, no_lease_is_ever_valid_when_its_expiry_is_declared)
 {
     uint64_t seeds = getenv("LAPSE_FEW") == NULL ? 150 : 50;
     for (uint64_t seed = 1; seed <= seeds; seed++)

@@ -36,7 +36,7 @@ static struct buf full_report(void)
     return out;
 }
 
-Test(lease_frame, a_report_comes_back_as_it_was_written)
+Test(lease_frame, a_report_survives_a_round_trip)
 {
     struct buf out = full_report();
     struct lease_frame frame;
@@ -57,7 +57,7 @@ Test(lease_frame, a_report_comes_back_as_it_was_written)
     buf_free(&out);
 }
 
-Test(lease_frame, an_answer_and_progress_come_back_as_they_were_written)
+Test(lease_frame, a_response_and_progress_survive_a_round_trip)
 {
     struct lease_frame head = {.kind = LEASE_ANSWER,
                                .answer = {.sent_us = 1, .applied = 2, .session = 3, .life = 4, .lease = true}};
@@ -84,7 +84,7 @@ Test(lease_frame, an_answer_and_progress_come_back_as_they_were_written)
     buf_free(&out);
 }
 
-Test(lease_frame, a_piece_of_a_frame_is_none_unless_it_ends_where_a_list_item_does)
+Test(lease_frame, a_truncated_frame_is_invalid_unless_it_ends_at_a_list_item)
 {
     struct buf out = full_report();
     struct lease_frame frame;
@@ -146,7 +146,7 @@ Test(lease_frame, the_largest_items_fill_a_frame_to_its_limit_and_not_beyond)
     buf_free(&out);
 }
 
-Test(lease_frame, changed_bytes_are_taken_or_refused_but_never_read_beyond)
+Test(lease_frame, corrupted_bytes_never_cause_an_overread)
 {
     struct prng prng = {11};
     struct buf out = full_report();

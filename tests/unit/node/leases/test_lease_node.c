@@ -137,7 +137,7 @@ static uint32_t renewal(struct desk *desk, int64_t now_us)
     return lease_node_renew(desk->node, desk->stream, now_us);
 }
 
-Test(lease_node, a_promise_needs_a_lease_and_an_admission)
+Test(lease_node, a_renewal_needs_a_node_lease_and_an_admission)
 {
     struct desk *desk = in_session();
     struct answer answer = good(desk);
@@ -160,7 +160,7 @@ Test(lease_node, a_node_lease_counts_from_the_sending_of_the_ping)
     desk_free(desk);
 }
 
-Test(lease_node, between_far_nodes_a_lease_lasts_for_longer_and_never_beyond_that)
+Test(lease_node, a_lease_between_distant_nodes_is_longer_but_bounded)
 {
     struct desk *desk = in_session();
     struct answer answer = good(desk);
@@ -174,7 +174,7 @@ Test(lease_node, between_far_nodes_a_lease_lasts_for_longer_and_never_beyond_tha
     desk_free(desk);
 }
 
-Test(lease_node, an_answer_to_an_earlier_wish_admits_nothing)
+Test(lease_node, a_response_to_an_earlier_admission_request_admits_nothing)
 {
     struct desk *desk = in_session();
     struct answer late = good(desk);
@@ -191,7 +191,7 @@ Test(lease_node, an_answer_to_an_earlier_wish_admits_nothing)
     desk_free(desk);
 }
 
-Test(lease_node, an_unanswered_wish_is_repeated_under_another_number)
+Test(lease_node, an_unanswered_admission_request_is_retried_with_a_new_number)
 {
     struct desk *desk = in_session();
     struct answer first = good(desk);
@@ -201,7 +201,7 @@ Test(lease_node, an_unanswered_wish_is_repeated_under_another_number)
     desk_free(desk);
 }
 
-Test(lease_node, answers_of_other_lives_sessions_and_terms_are_ignored)
+Test(lease_node, responses_for_other_runs_sessions_and_terms_are_ignored)
 {
     struct desk *desk = in_session();
     struct answer other = good(desk);
@@ -221,7 +221,7 @@ Test(lease_node, answers_of_other_lives_sessions_and_terms_are_ignored)
     desk_free(desk);
 }
 
-Test(lease_node, another_term_takes_lease_and_admission)
+Test(lease_node, a_new_term_clears_the_lease_and_the_admission)
 {
     struct desk *desk = in_session();
     say(desk, good(desk), START_US);
@@ -233,7 +233,7 @@ Test(lease_node, another_term_takes_lease_and_admission)
     desk_free(desk);
 }
 
-Test(lease_node, a_store_behind_the_admission_makes_no_promise)
+Test(lease_node, a_store_that_lags_the_admission_renews_nothing)
 {
     struct desk *desk = in_session();
     struct answer answer = good(desk);
@@ -245,7 +245,7 @@ Test(lease_node, a_store_behind_the_admission_makes_no_promise)
     desk_free(desk);
 }
 
-Test(lease_node, what_is_left_of_the_last_promise_is_told_when_a_stream_goes)
+Test(lease_node, the_remaining_lease_is_reported_when_a_stream_closes)
 {
     struct desk *desk = in_session();
     say(desk, good(desk), START_US);
@@ -296,7 +296,7 @@ static void revoke_a_grant(struct desk *desk, int64_t now_us)
     lease_node_applied(desk->node, now_us);
 }
 
-Test(lease_node, G6_the_edge_promises_no_longer_than_the_node_lease_lasts_and_tells_a_later_time)
+Test(lease_node, G6_the_edge_renews_no_longer_than_the_node_lease_and_reports_a_later_time)
 {
     struct desk *desk = with_open_gate();
     struct renewal last = on_edge(desk, START_US + LEASE_NODE_US - 1);
@@ -306,7 +306,7 @@ Test(lease_node, G6_the_edge_promises_no_longer_than_the_node_lease_lasts_and_te
     desk_free(desk);
 }
 
-Test(lease_node, G5_a_cut_closes_the_gate_and_its_report_has_the_edges_last_promise)
+Test(lease_node, G5_a_cut_closes_the_gate_and_its_report_has_the_last_renewal_of_the_edge)
 {
     struct desk *desk = with_open_gate();
     expect_eq(on_edge(desk, START_US + 100000).ttl_ms, 3000);
@@ -364,7 +364,7 @@ static void *ping_until_refused(void *arg)
     return last_us;
 }
 
-Test(lease_node, G5_a_report_covers_every_promise_of_an_edge_that_runs_beside_it)
+Test(lease_node, G5_a_report_covers_every_renewal_of_a_concurrent_edge)
 {
     for (int round = 0; round < 20; round++) {
         struct desk *desk = with_open_gate();
@@ -383,7 +383,7 @@ Test(lease_node, G5_a_report_covers_every_promise_of_an_edge_that_runs_beside_it
     }
 }
 
-Test(lease_node, while_many_points_confirm_their_words_share_frames_and_none_is_reported_as_cut)
+Test(lease_node, confirmations_of_many_points_share_frames_and_none_is_reported_as_cut)
 {
     struct desk *desk = with_open_gate();
     struct lease_stream *streams[200];

@@ -160,7 +160,7 @@ static uint64_t revoke(struct desk *desk, uint64_t number)
     return barrier.id;
 }
 
-Test(lease_races, a_wish_that_is_repeated_while_it_is_being_granted_takes_nothing_back)
+Test(lease_races, an_admission_request_retried_while_being_granted_revokes_nothing)
 {
     struct desk *desk = desk_new(1);
     report_one(desk, item_of(1, LEASE_REQUESTED, 5, 0));
@@ -187,7 +187,7 @@ Test(lease_races, a_wish_that_is_repeated_while_it_is_being_granted_takes_nothin
 }
 
 /* A node that never marks its report as complete gets no response, and could otherwise fill the leader's memory. */
-Test(lease_races, a_wish_that_is_repeated_waits_once)
+Test(lease_races, a_retried_admission_request_waits_once)
 {
     struct desk *desk = desk_new(2);
     for (uint64_t request = 5; request < 100; request++) {
@@ -220,7 +220,7 @@ Test(lease_races, the_end_of_an_instance_carries_the_revision_that_it_has_confir
     desk_free(desk);
 }
 
-Test(lease_races, progress_is_not_told_before_all_points_were_looked_through)
+Test(lease_races, progress_is_not_reported_before_all_points_were_scanned)
 {
     enum { POINTS = 40 };
     struct desk *desk = desk_new(POINTS);
@@ -289,7 +289,7 @@ Test(lease_races, a_receipt_is_proposed_once_while_another_point_is_waited_for)
 }
 
 /* Each deregistration makes the store scan the open barriers. Many in one entry would stall every core loop. */
-Test(lease_races, many_points_that_are_waited_out_beside_many_barriers_are_ended_a_few_at_a_time)
+Test(lease_races, many_expired_points_with_many_barriers_are_ended_in_small_batches)
 {
     enum { POINTS = 40, BARRIERS = 4000 };
     struct desk *desk = desk_new(POINTS);
@@ -310,7 +310,7 @@ Test(lease_races, many_points_that_are_waited_out_beside_many_barriers_are_ended
 
 /* --- A leader that is not ready --- */
 
-Test(lease_races, a_leader_learns_of_promises_to_points_whose_registration_it_has_not_applied)
+Test(lease_races, a_leader_learns_of_leases_of_points_whose_registration_it_has_not_applied)
 {
     struct world *world = world_new(3, LEASE_BROKEN_NOTHING);
     struct world_node *heir = &world->nodes[2];
@@ -330,7 +330,7 @@ Test(lease_races, a_leader_learns_of_promises_to_points_whose_registration_it_ha
     world_free(world);
 }
 
-Test(lease_races, a_node_that_comes_up_again_gets_its_points_admitted_at_once)
+Test(lease_races, a_restarted_node_gets_its_points_admitted_immediately)
 {
     struct world *world = world_new(3, LEASE_BROKEN_NOTHING);
     struct world_point *point = world_point(world, 1);
@@ -406,7 +406,7 @@ Test(lease_races, G5_a_session_that_is_reported_during_a_bulk_revocation_fails_i
 
 /* Beyond the store's limit, confirmations are not tracked. That no point is waited for does not mean that all have
  * received it. */
-Test(lease_races, of_a_bulk_revocation_that_can_t_be_followed_nobody_hears_that_all_have_received)
+Test(lease_races, received_is_not_reported_for_an_untracked_bulk_revocation)
 {
     struct world *world = world_new(4, LEASE_BROKEN_NOTHING);
     struct world_node *node = &world->nodes[2];

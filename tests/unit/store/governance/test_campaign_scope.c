@@ -12,7 +12,7 @@ static bool takes(const char *members, const char *member)
     return campaign_covers(&campaign, &eligibility);
 }
 
-Test(store_campaigns, a_prefix_is_taken_by_what_takes_all_it_may_mean)
+Test(store_campaigns, a_prefix_is_in_scope_only_if_all_its_matches_are)
 {
     static const struct {
         const char *members, *member;

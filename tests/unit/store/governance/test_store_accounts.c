@@ -49,7 +49,7 @@ static void expect_lives(struct store *store, const char *person, uint8_t number
     expect(store_login_is_live(store, slice_str(person), key(number)), "%s has key %d", person, number);
 }
 
-Test(accounts, who_is_called_otherwise_at_the_provider_is_the_same_person_here)
+Test(accounts, a_user_renamed_at_the_provider_keeps_the_same_identity)
 {
     struct store *store = store_with_issuer();
     fixture_must(store, log_in_as("00u1", "user:dev1", 1), T0);
@@ -150,7 +150,7 @@ static const struct {
                 {policy_with_approver, "*", false},
                 {policy_with_approver, "user:boss", false}};
 
-Test(accounts, a_name_for_which_something_is_here_goes_to_nobody_by_itself)
+Test(accounts, a_referenced_name_is_not_claimed_automatically)
 {
     for (size_t i = 0; i < ARRAY_LEN(prepared); i++) {
         struct store *store = store_with_issuer();
@@ -165,7 +165,7 @@ Test(accounts, a_name_for_which_something_is_here_goes_to_nobody_by_itself)
 }
 
 /* Approvers rely on names, but users choose their own. */
-Test(accounts, a_name_that_looks_like_another_is_nobodys_by_itself)
+Test(accounts, a_confusable_name_is_not_claimed_automatically)
 {
     static const char *const alike[] = {"user:d\u0435v1", "user:dev1\uFE0F", "user:\uFF44ev1", "user:web-\u03BFps"};
     static const char *const plain[] = {"user:dev1", "user:ren\u00E9", "user:\u0438\u0432\u0430\u043D",
@@ -180,7 +180,7 @@ Test(accounts, a_name_that_looks_like_another_is_nobodys_by_itself)
     points_finish(store);
 }
 
-Test(accounts, an_operator_says_whose_an_account_is_before_or_after_its_first_attempt)
+Test(accounts, an_operator_assigns_an_account_before_or_after_its_first_login_attempt)
 {
     struct store *store = store_with_issuer();
     fixture_must(store, give_roles("user:new1", ROLE_OPERATOR), T0);
@@ -196,7 +196,7 @@ Test(accounts, an_operator_says_whose_an_account_is_before_or_after_its_first_at
     points_finish(store);
 }
 
-Test(accounts, who_holds_the_persons_certificate_binds_the_account_that_logs_in_with_the_key)
+Test(accounts, the_holder_of_a_user_certificate_binds_the_account_that_logs_in_with_its_key)
 {
     struct store *store = store_with_issuer();
     fixture_must(store, log_in_as("00u9", "user:thief", 9), T0);
@@ -227,7 +227,7 @@ static struct command known_by(enum command_type type, const char *id, const cha
     return word_of_issuer(type, login);
 }
 
-Test(accounts, stay_whose_they_are_when_the_issuers_document_names_another_claim)
+Test(accounts, keep_their_owner_when_the_issuer_changes_its_name_claim)
 {
     struct store *store = store_with_issuer();
     fixture_must(store, log_in_as("00u1", "user:dev1", 1), T0);
@@ -258,7 +258,7 @@ static struct command put_issuer_at(const char *url, const char *id)
     return command;
 }
 
-Test(accounts, keep_their_issuer_from_becoming_another_provider)
+Test(accounts, prevent_their_issuer_from_changing_its_provider)
 {
     const char *here = "https://login.corp.example", *elsewhere = "https://login.other.example";
     const struct command remove = {
@@ -276,7 +276,7 @@ Test(accounts, keep_their_issuer_from_becoming_another_provider)
     points_finish(store);
 }
 
-Test(accounts, that_are_removed_are_logged_out_and_nobodys)
+Test(accounts, a_removed_account_is_logged_out_and_unassigned)
 {
     struct store *store = store_with_issuer();
     fixture_must(store, log_in_as("00u1", "user:dev1", 1), T0);
@@ -297,7 +297,7 @@ Test(accounts, that_are_removed_are_logged_out_and_nobodys)
     points_finish(store);
 }
 
-Test(accounts, whoever_is_offboarded_logs_in_with_none_of_them)
+Test(accounts, an_offboarded_user_cannot_log_in_with_any_account)
 {
     struct store *store = store_with_issuer();
     fixture_must(store, log_in_as("00u1", "user:dev1", 1), T0);
@@ -322,7 +322,7 @@ static struct command add_certificate(const char *person, const char *name)
         &(struct account){.issuer = slice_str(CERTIFICATE_ISSUER), .id = slice_str(name), .person = slice_str(person)});
 }
 
-Test(accounts, one_person_with_two_names_decides_nothing_for_themselves_and_counts_once)
+Test(accounts, a_user_with_two_names_cannot_self_approve_and_counts_once)
 {
     struct store *store = store_with_issuer();
     fixture_must(store, give_roles("user:spare", ROLE_APPROVER), T0);
@@ -379,7 +379,7 @@ static struct command unlock(const char *name)
     return (struct command){.type = COMMAND_UNLOCK, .principal = slice_str("user:ops"), .unlock.name = slice_str(name)};
 }
 
-Test(accounts, offboarding_takes_all_names_of_a_person_for_good)
+Test(accounts, offboarding_permanently_covers_all_names_of_a_user)
 {
     struct store *store = store_with_issuer();
     fixture_must(store, give_roles("user:spare", ROLE_OPERATOR), T0);
@@ -392,7 +392,7 @@ Test(accounts, offboarding_takes_all_names_of_a_person_for_good)
     points_finish(store);
 }
 
-Test(accounts, nobody_locks_themselves_out_under_another_name)
+Test(accounts, a_user_cannot_lock_themselves_out_under_another_name)
 {
     struct store *store = store_with_issuer();
     const struct account ops = {
@@ -405,7 +405,7 @@ Test(accounts, nobody_locks_themselves_out_under_another_name)
     points_finish(store);
 }
 
-Test(accounts, nobody_takes_their_own_names_apart)
+Test(accounts, a_user_cannot_unlink_their_own_names)
 {
     struct store *store = store_with_issuer();
     fixture_must(store, give_roles("user:spare", ROLE_OPERATOR | ROLE_APPROVER), T0);
@@ -418,7 +418,7 @@ Test(accounts, nobody_takes_their_own_names_apart)
     points_finish(store);
 }
 
-Test(accounts, nobody_has_eligibility_by_their_own_hand_under_another_name)
+Test(accounts, a_user_cannot_give_themselves_eligibility_under_another_name)
 {
     struct command certify = {.type = COMMAND_CERTIFY_ELIGIBILITY,
                               .principal = slice_str("user:spare"),
@@ -435,7 +435,7 @@ Test(accounts, nobody_has_eligibility_by_their_own_hand_under_another_name)
     points_finish(store);
 }
 
-Test(accounts, nobody_removes_the_one_that_they_are_logged_in_by)
+Test(accounts, a_user_cannot_remove_the_account_of_their_current_login)
 {
     struct store *store = store_with_issuer();
     fixture_must(store, log_in_as("00u1", "user:dev1", 1), T0);
@@ -453,7 +453,7 @@ Test(accounts, nobody_removes_the_one_that_they_are_logged_in_by)
 /* ---- limits */
 
 /* Each request of a person scans all of that person's accounts, on every node. */
-Test(accounts, nobody_has_more_than_a_few)
+Test(accounts, accounts_per_user_are_limited)
 {
     struct store *store = store_with_issuer();
     for (uint8_t i = 0; i < LIMIT_ACCOUNTS_PER_PERSON; i++) {
@@ -469,7 +469,7 @@ Test(accounts, nobody_has_more_than_a_few)
     points_finish(store);
 }
 
-Test(accounts, one_issuer_leaves_room_for_the_people_of_others)
+Test(accounts, one_issuer_cannot_use_the_quota_of_others)
 {
     struct store *store = store_with_issuer();
     char name[32];
@@ -487,7 +487,7 @@ Test(accounts, one_issuer_leaves_room_for_the_people_of_others)
 
 /* ---- every login of an account */
 
-Test(accounts, all_logins_are_the_accounts_when_the_issuers_document_names_another_claim)
+Test(accounts, logins_stay_with_their_account_when_the_issuer_changes_its_name_claim)
 {
     struct store *store = store_with_issuer();
     fixture_must(store, log_in_as("00u1", "user:dev1", 1), T0);

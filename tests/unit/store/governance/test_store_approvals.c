@@ -106,7 +106,7 @@ Test(store_approvals, an_approver_counts_once_under_all_names)
     store_free(store);
 }
 
-Test(store_approvals, a_refusal_names_who_can)
+Test(store_approvals, a_refusal_names_the_eligible_approvers)
 {
     struct store *store = store_of(two_steps());
     refused(approve(store, 1, "user:app1"), LAPSE_PERMISSION_DENIED, "user:a1 user:a2 user:a3");
@@ -144,7 +144,7 @@ Test(store_approvals, self_approval_lets_the_requester_but_not_another_subject)
     store_free(store);
 }
 
-Test(store_approvals, whoever_has_approved_may_still_deny_what_is_undecided)
+Test(store_approvals, an_approver_may_still_deny_a_pending_request)
 {
     struct store *store = store_of(two_steps());
     taken(approve(store, 1, "user:a1"));
@@ -174,7 +174,7 @@ static void lock(struct store *store, const char *who, bool on)
     buf_free(&value);
 }
 
-Test(store_approvals, an_approval_does_not_count_while_whoever_gave_it_is_locked)
+Test(store_approvals, an_approval_does_not_count_while_its_approver_is_locked)
 {
     struct store *store = store_of(two_steps());
     taken(approve(store, 1, "user:a1"));
@@ -187,7 +187,7 @@ Test(store_approvals, an_approval_does_not_count_while_whoever_gave_it_is_locked
     store_free(store);
 }
 
-Test(store_approvals, what_a_locked_requester_asked_for_is_not_approved_for_anybody)
+Test(store_approvals, a_request_of_a_locked_requester_cannot_be_approved)
 {
     struct store *store = fixture_store(NULL);
     fixture_must(store, fixture_request(1), T0);
@@ -198,7 +198,7 @@ Test(store_approvals, what_a_locked_requester_asked_for_is_not_approved_for_anyb
     store_free(store);
 }
 
-Test(store_approvals, an_undecided_request_lapses_with_the_approvals_that_it_has)
+Test(store_approvals, an_undecided_request_times_out_with_its_approvals)
 {
     struct policy_rule rule = two_steps();
     rule.decide_within_ms = 5000;
@@ -279,7 +279,7 @@ Test(store_approvals, an_automatic_grant_waits_for_its_not_before)
     store_free(store);
 }
 
-Test(store_approvals, a_held_request_waits_for_an_approver)
+Test(store_approvals, a_request_sent_to_manual_approval_waits_for_an_approver)
 {
     struct policy_rule rule = governed_rule("automatic", "db/*");
     rule.automatic = true;
@@ -304,7 +304,7 @@ static struct command child_of(uint64_t number, uint64_t parent)
     return command;
 }
 
-Test(store_approvals, no_more_generations_than_every_rule_above_allows)
+Test(store_approvals, depth_is_limited_by_every_ancestor_rule)
 {
     struct policy_rule rules[] = {governed_rule("shallow", ORDERS), governed_rule("deep", "db/*")};
     rules[0].automatic = rules[1].automatic = true;
@@ -399,7 +399,7 @@ static struct store *store_with_many(uint64_t n)
     return store;
 }
 
-Test(store_approvals, every_approver_finds_what_they_approved)
+Test(store_approvals, every_approver_can_list_the_grants_that_they_approved)
 {
     struct store *store = store_with_many(40);
     expect_eq(listed_for(store, "user:a1"), 40);
@@ -420,7 +420,7 @@ Test(store_approvals, every_approver_finds_what_they_approved)
     store_free(store);
 }
 
-Test(store_approvals, a_bulk_revocation_takes_by_the_time_of_that_very_approval)
+Test(store_approvals, a_bulk_revocation_filters_by_the_time_of_the_matching_approval)
 {
     struct store *store = store_of(two_steps());
     uint64_t many = LIMIT_BULK_REVOCATION_AT_ONCE + 1;
@@ -452,7 +452,7 @@ static struct store *restored_from(struct slice bytes)
     return restored;
 }
 
-Test(store_approvals, a_restored_store_has_them_all_and_goes_on)
+Test(store_approvals, a_restored_store_has_all_approvals_and_continues)
 {
     struct store *store = store_with_many(40);
     struct buf bytes = fixture_snapshot(store, 333);

@@ -73,7 +73,7 @@ static struct command ending_policy(const char *name, const char *resources)
     return command;
 }
 
-Test(store_change_sets, all_items_take_effect_and_one_event_says_who_and_why)
+Test(store_change_sets, all_items_take_effect_and_one_event_records_the_actor_and_reason)
 {
     static const enum store_event_type types[] = {STORE_EVENT_DOMAINS_CHANGED, STORE_EVENT_ISSUER_PUT,
                                                   STORE_EVENT_POLICY_APPLIED,  STORE_EVENT_ELIGIBILITY_PUT,
@@ -98,7 +98,7 @@ Test(store_change_sets, all_items_take_effect_and_one_event_says_who_and_why)
     store_free(store);
 }
 
-Test(store_change_sets, a_refused_item_takes_those_before_it_back)
+Test(store_change_sets, a_rejected_item_rolls_back_the_earlier_ones)
 {
     struct store *store = power_store();
     fixture_must(store, eligible("old", "user:dev2"), T0);
@@ -115,7 +115,7 @@ Test(store_change_sets, a_refused_item_takes_those_before_it_back)
     store_free(store);
 }
 
-Test(store_change_sets, the_first_operators_term_begins_as_with_a_single_command)
+Test(store_change_sets, the_expiry_of_the_first_operator_is_set_as_with_a_single_command)
 {
     struct command init = {.type = COMMAND_INIT, .init = {.epoch = 1, .cluster = slice_str("new")}};
     struct store *store = store_new(NULL);
@@ -128,7 +128,7 @@ Test(store_change_sets, the_first_operators_term_begins_as_with_a_single_command
     store_free(store);
 }
 
-Test(store_change_sets, a_dry_run_tells_the_refusal_and_changes_nothing)
+Test(store_change_sets, a_dry_run_reports_the_refusal_and_changes_nothing)
 {
     struct store *store = power_store();
     struct store_outcome outcome;
@@ -142,7 +142,7 @@ Test(store_change_sets, a_dry_run_tells_the_refusal_and_changes_nothing)
     store_free(store);
 }
 
-Test(store_change_sets, it_is_refused_when_somebody_changed_the_same_and_only_then)
+Test(store_change_sets, is_rejected_only_on_a_conflicting_change)
 {
     for (int same = 0; same < 8; same++) {
         struct store *store = power_store();
@@ -165,7 +165,7 @@ Test(store_change_sets, it_is_refused_when_somebody_changed_the_same_and_only_th
     }
 }
 
-Test(store_change_sets, nobody_shuts_themselves_out_or_removes_the_last_policy)
+Test(store_change_sets, cannot_lock_out_its_author_or_remove_the_last_policy)
 {
     struct store *store = power_store();
     expect_nothing(store, CHANGES(store, give_roles("user:ops", 0)), LAPSE_FAILED_PRECONDITION, "the last operator");
@@ -177,7 +177,7 @@ Test(store_change_sets, nobody_shuts_themselves_out_or_removes_the_last_policy)
     store_free(store);
 }
 
-Test(store_change_sets, who_may_not_send_the_single_command_may_not_send_it_as_an_item)
+Test(store_change_sets, an_item_needs_the_same_permission_as_the_single_command)
 {
     struct store *store = power_store();
     expect_nothing(store, sent_by("user:app1", CHANGES(store, eligible("e", "user:dev1"))), LAPSE_PERMISSION_DENIED,
@@ -220,7 +220,7 @@ Test(store_change_sets, each_policy_that_ends_grants_names_its_barrier)
     store_free(store);
 }
 
-Test(store_change_sets, a_change_that_hits_many_is_held)
+Test(store_change_sets, a_change_that_revokes_many_grants_is_held)
 {
     struct store *store = company(2, 4, DBA);
     for (uint32_t i = 0; i < 4; i++)
@@ -234,7 +234,7 @@ Test(store_change_sets, a_change_that_hits_many_is_held)
     store_free(store);
 }
 
-Test(store_change_sets, a_set_of_the_wrong_form_is_refused)
+Test(store_change_sets, a_malformed_set_is_rejected)
 {
     static struct command many[LIMIT_CHANGE_ITEMS + 1];
     static char names[ARRAY_LEN(many)][16];

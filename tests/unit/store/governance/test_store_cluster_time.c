@@ -26,7 +26,7 @@ static struct store *in_doubt(void)
     return store;
 }
 
-Test(store_cluster_time, in_doubt_nobody_gets_access_until_somebody_knows_the_time)
+Test(store_cluster_time, no_access_is_granted_while_time_is_unverified)
 {
     struct store *store = in_doubt();
     refused(store, fixture_request(1), "cluster time is unverified");
@@ -38,7 +38,7 @@ Test(store_cluster_time, in_doubt_nobody_gets_access_until_somebody_knows_the_ti
     store_free(store);
 }
 
-Test(store_cluster_time, that_is_ahead_runs_slower_and_a_duration_lasts_as_long_as_it_says)
+Test(store_cluster_time, a_clock_that_is_ahead_runs_slower_and_durations_stay_correct)
 {
     struct store *store = fixture_store(NULL);
     fixture_must(store, saying(T0 - 3600000, "user:ops"), T0);
@@ -51,7 +51,7 @@ Test(store_cluster_time, that_is_ahead_runs_slower_and_a_duration_lasts_as_long_
     store_free(store);
 }
 
-Test(store_cluster_time, that_was_slowed_by_mistake_keeps_pace_again)
+Test(store_cluster_time, a_clock_slowed_by_mistake_returns_to_normal_speed)
 {
     struct store *store = fixture_store(NULL);
     fixture_must(store, saying(T0 - 3600000, "user:ops"), T0);
@@ -66,7 +66,7 @@ Test(store_cluster_time, that_was_slowed_by_mistake_keeps_pace_again)
 }
 
 /* No node could read the data that would be written at such a time. */
-Test(store_cluster_time, is_never_set_so_late_that_grants_would_end_beyond_all_time)
+Test(store_cluster_time, is_never_set_so_late_that_deadlines_overflow)
 {
     struct store *store = in_doubt();
     expect_eq(fixture_apply(store, saying(CLUSTER_TIME_MS_MAX + 1, "user:ops"), T0).error.code, LAPSE_OUT_OF_RANGE);
@@ -79,7 +79,7 @@ Test(store_cluster_time, is_never_set_so_late_that_grants_would_end_beyond_all_t
     store_free(store);
 }
 
-Test(store_cluster_time, that_is_known_is_never_set_forward)
+Test(store_cluster_time, a_verified_time_is_never_set_forward)
 {
     struct store *store = fixture_store(NULL);
     refused(store, saying(T0 + 3600000, "user:ops"), "3600 s behind");

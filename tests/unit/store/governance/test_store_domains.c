@@ -33,7 +33,7 @@ static void lists(const struct store *store, const char *domains)
            store_local_domains(store)->text, domains);
 }
 
-Test(store_domains, they_are_kept_sorted_and_each_once)
+Test(store_domains, domains_are_sorted_and_unique)
 {
     struct store *store = fixture_store(NULL);
     static const char *const added[] = {"m.example", "a.example", "z.example", "c.example"};
@@ -52,7 +52,7 @@ Test(store_domains, they_are_kept_sorted_and_each_once)
     store_free(store);
 }
 
-Test(store_domains, there_are_few)
+Test(store_domains, the_number_of_domains_is_limited)
 {
     struct store *store = fixture_store(NULL);
     char name[32];
@@ -64,7 +64,7 @@ Test(store_domains, there_are_few)
     store_free(store);
 }
 
-Test(store_domains, a_command_whose_names_were_made_by_another_list_is_refused_and_can_be_made_again)
+Test(store_domains, a_command_built_with_another_domain_list_is_rejected_and_can_be_retried)
 {
     struct store *store = fixture_store(NULL);
     struct command old = fixture_request(1);
@@ -88,7 +88,7 @@ static void bind(struct store *store, const char *member, uint32_t roles)
                  T0);
 }
 
-Test(store_domains, one_under_which_somebody_is_named_is_refused)
+Test(store_domains, a_domain_that_existing_names_use_is_rejected)
 {
     struct store *store = fixture_store(NULL);
     bind(store, "user:x@roles.example", ROLE_REQUESTER);
@@ -119,7 +119,7 @@ Test(store_domains, one_under_which_somebody_is_named_is_refused)
     store_free(store);
 }
 
-Test(store_domains, a_snapshot_has_them)
+Test(store_domains, domains_survive_a_snapshot)
 {
     struct store *store = fixture_store(NULL);
     struct lapse_error error = {0};

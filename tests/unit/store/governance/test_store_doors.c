@@ -68,7 +68,7 @@ static void on_event(void *arg, const struct store_event *event)
     seen->n++;
 }
 
-Test(store_doors, a_report_is_an_event_with_all_that_it_says)
+Test(store_doors, a_report_becomes_an_event_with_all_its_fields)
 {
     struct store *store = store_with_probers();
     struct probe_report said = orders();
@@ -96,7 +96,7 @@ Test(store_doors, only_a_prober_reports)
 }
 
 /* Users who can choose their name or their groups must not be able to become probers. */
-Test(store_doors, a_prober_is_named_whole)
+Test(store_doors, a_prober_must_be_bound_by_its_full_name)
 {
     struct store *store = store_with_probers();
     refused(store, bind("user:probe*", ROLE_PROBER), T0, LAPSE_INVALID_ARGUMENT, "each probe by name");
@@ -105,7 +105,7 @@ Test(store_doors, a_prober_is_named_whole)
     store_free(store);
 }
 
-Test(store_doors, a_door_is_reported_once_in_ten_seconds_and_by_each_prober)
+Test(store_doors, each_prober_reports_a_target_at_most_once_in_ten_seconds)
 {
     struct store *store = store_with_probers();
     fixture_must(store, report("user:probe1", "orders-db"), T0);
@@ -116,7 +116,7 @@ Test(store_doors, a_door_is_reported_once_in_ten_seconds_and_by_each_prober)
     store_free(store);
 }
 
-Test(store_doors, one_prober_leaves_room_for_the_others)
+Test(store_doors, one_prober_cannot_use_the_quota_of_others)
 {
     struct store *store = store_with_probers();
     char door[16];
@@ -133,7 +133,7 @@ Test(store_doors, one_prober_leaves_room_for_the_others)
     store_free(store);
 }
 
-Test(store_doors, what_cannot_be_is_refused)
+Test(store_doors, an_invalid_report_is_rejected)
 {
     struct store *store = store_with_probers();
     static char text[LIMIT_REASON + 1];
@@ -150,7 +150,7 @@ Test(store_doors, what_cannot_be_is_refused)
     store_free(store);
 }
 
-Test(store_doors, a_snapshot_keeps_them)
+Test(store_doors, reports_survive_a_snapshot)
 {
     struct store *store = store_with_probers();
     fixture_must(store, report("user:probe1", "orders-db"), T0);

@@ -180,7 +180,7 @@ static struct store *copy_of(struct store *store)
     return copy;
 }
 
-Test(store_eligibility, an_operator_puts_one_and_its_event_shows_it)
+Test(store_eligibility, an_operator_creates_an_eligibility_and_its_event_shows_it)
 {
     struct store *store = fixture_store(NULL);
     struct told told = {0};
@@ -199,7 +199,7 @@ Test(store_eligibility, an_operator_puts_one_and_its_event_shows_it)
     store_free(store);
 }
 
-Test(store_eligibility, only_operators_change_them)
+Test(store_eligibility, only_operators_change_eligibilities)
 {
     struct store *store = fixture_store(NULL);
     fixture_must(store, put("orders", "user:dev1", "db/*"), T0);
@@ -213,7 +213,7 @@ Test(store_eligibility, only_operators_change_them)
     store_free(store);
 }
 
-Test(store_eligibility, an_end_is_needed_and_is_at_most_a_year_away)
+Test(store_eligibility, an_expiry_is_required_and_is_at_most_a_year_away)
 {
     struct store *store = fixture_store(NULL);
     struct eligibility e = eligibility_of("orders", "user:dev1", "db/*");
@@ -236,7 +236,7 @@ static enum lapse_code code_of(struct store *store, struct eligibility e)
     return code(store, put_of(&e), T0);
 }
 
-Test(store_eligibility, so_long_from_now_is_counted_by_the_cluster)
+Test(store_eligibility, a_relative_expiry_uses_cluster_time)
 {
     struct store *store = fixture_store(NULL);
     struct eligibility e = eligibility_of("orders", "user:dev1", "db/prod/orders");
@@ -250,7 +250,7 @@ Test(store_eligibility, so_long_from_now_is_counted_by_the_cluster)
     store_free(store);
 }
 
-Test(store_eligibility, bad_members_of_it_are_refused_by_name)
+Test(store_eligibility, invalid_fields_are_rejected_by_name)
 {
     struct store *store = fixture_store(NULL);
     const struct eligibility good = eligibility_of("orders", "user:dev1", "db/*");
@@ -277,7 +277,7 @@ Test(store_eligibility, bad_members_of_it_are_refused_by_name)
     store_free(store);
 }
 
-Test(store_eligibility, bytes_that_are_not_exactly_one_are_refused)
+Test(store_eligibility, malformed_bytes_are_rejected)
 {
     struct store *store = fixture_store(NULL);
     struct eligibility e = eligibility_of("orders", "user:dev1", "db/*");
@@ -336,7 +336,7 @@ Test(store_eligibility, it_must_cover_the_whole_resource_and_all_actions)
     store_free(store);
 }
 
-Test(store_eligibility, of_several_the_first_by_name_is_used_whatever_the_order_they_came_in)
+Test(store_eligibility, the_first_match_by_name_is_used_regardless_of_creation_order)
 {
     struct store *store = fixture_store(NULL);
     fixture_must(store, put("c", "user:dev1", "db/*"), T0);
@@ -372,7 +372,7 @@ Test(store_eligibility, a_use_is_counted_without_an_event)
     store_free(store);
 }
 
-Test(store_eligibility, it_ends_by_the_clock_also_before_its_event)
+Test(store_eligibility, it_expires_by_the_clock_even_before_its_event)
 {
     struct store *store = fixture_store(NULL);
     struct told told = {0};
@@ -390,7 +390,7 @@ Test(store_eligibility, it_ends_by_the_clock_also_before_its_event)
     store_free(store);
 }
 
-Test(store_eligibility, removing_tells_why)
+Test(store_eligibility, removal_records_the_reason)
 {
     struct store *store = fixture_store(NULL);
     struct told told = {0};
@@ -413,7 +413,7 @@ static void second_operator(struct store *store, const char *member)
     fixture_must(store, command, T0);
 }
 
-Test(store_eligibility, certifying_moves_the_end_and_says_by_whom)
+Test(store_eligibility, certifying_extends_the_expiry_and_records_the_certifier)
 {
     struct store *store = fixture_store(NULL);
     struct told told = {0};
@@ -434,7 +434,7 @@ Test(store_eligibility, certifying_moves_the_end_and_says_by_whom)
     store_free(store);
 }
 
-Test(store_eligibility, nobody_certifies_or_prolongs_their_own_under_any_name)
+Test(store_eligibility, a_user_cannot_certify_or_extend_their_own_under_any_name)
 {
     struct store *store = fixture_store(NULL);
     second_operator(store, "user:ops2");
@@ -460,7 +460,7 @@ Test(store_eligibility, nobody_certifies_or_prolongs_their_own_under_any_name)
     store_free(store);
 }
 
-Test(store_eligibility, nobody_is_eligible_by_their_own_hand)
+Test(store_eligibility, a_user_cannot_make_themselves_eligible)
 {
     struct store *store = fixture_store(NULL);
     second_operator(store, "user:boss");
@@ -478,7 +478,7 @@ Test(store_eligibility, nobody_is_eligible_by_their_own_hand)
     store_free(store);
 }
 
-Test(store_eligibility, putting_again_replaces_it_and_forgets_whose_it_was)
+Test(store_eligibility, putting_again_replaces_it_and_clears_its_owner)
 {
     struct store *store = fixture_store(NULL);
     fixture_must(store, put("orders", "user:dev1", "db/*"), T0);
@@ -505,7 +505,7 @@ Test(store_eligibility, one_member_has_a_limited_number_under_all_names)
     store_free(store);
 }
 
-Test(store_eligibility, an_offboarding_takes_all_that_is_the_members_alone)
+Test(store_eligibility, an_offboarding_removes_all_eligibilities_of_only_that_member)
 {
     struct store *store = fixture_store(NULL);
     struct told told = {0};
@@ -543,7 +543,7 @@ static struct store *store_with_campaign(void)
     return store;
 }
 
-Test(store_campaigns, what_is_in_scope_and_not_certified_in_time_lapses)
+Test(store_campaigns, uncertified_items_in_scope_expire)
 {
     struct store *store = store_with_campaign();
     struct told told = {0};
@@ -570,7 +570,7 @@ Test(store_campaigns, what_is_in_scope_and_not_certified_in_time_lapses)
     store_free(store);
 }
 
-Test(store_campaigns, its_end_holds_by_the_clock_also_before_its_events)
+Test(store_campaigns, its_deadline_applies_by_the_clock_even_before_its_events)
 {
     struct store *store = store_with_campaign();
     struct grant terms = terms_of("db/x", "read");
@@ -582,7 +582,7 @@ Test(store_campaigns, its_end_holds_by_the_clock_also_before_its_events)
     store_free(store);
 }
 
-Test(store_campaigns, closing_it_early_leaves_what_is_there)
+Test(store_campaigns, closing_it_early_keeps_the_remaining_items)
 {
     struct store *store = store_with_campaign();
     struct told told = {0};
@@ -598,7 +598,7 @@ Test(store_campaigns, closing_it_early_leaves_what_is_there)
     store_free(store);
 }
 
-Test(store_campaigns, members_restrict_it_and_a_prefix_must_lie_wholly_within)
+Test(store_campaigns, members_restrict_it_and_a_prefix_must_be_fully_covered)
 {
     struct store *store = fixture_store(NULL);
     fixture_must(store, put("dev1", "user:dev1", "db/*"), T0);
@@ -615,7 +615,7 @@ Test(store_campaigns, members_restrict_it_and_a_prefix_must_lie_wholly_within)
     store_free(store);
 }
 
-Test(store_campaigns, wrong_ones_are_refused)
+Test(store_campaigns, invalid_campaigns_are_rejected)
 {
     struct store *store = store_with_campaign();
     struct campaign c = {.name = text("q2"), .due_ms = T0 + 20 * DAY_MS};
@@ -644,7 +644,7 @@ static void put_many(struct store *store, uint32_t n)
     }
 }
 
-Test(store_campaigns, many_lapse_in_slices_and_a_restored_store_goes_on_the_same_way)
+Test(store_campaigns, many_items_expire_in_slices_and_a_restored_store_continues_identically)
 {
     struct store *store = fixture_store(NULL);
     int64_t due = T0 + DAY_MS;
@@ -701,7 +701,7 @@ Test(store_campaigns, changes_between_its_slices_skip_nothing)
 }
 
 /* Compares the index with a linear search after random changes, with restores in between. */
-Test(store_eligibility, the_index_finds_what_a_look_through_all_finds)
+Test(store_eligibility, the_index_agrees_with_a_full_scan)
 {
     static const char *const members[] = {"user:dev1",
                                           "user:dev*",
@@ -778,7 +778,7 @@ static int64_t advance_all(struct store *store, int64_t time_ms)
 }
 
 /* With LAPSE_MEASURE=1, uses the maximum number of eligibilities and prints timings. */
-Test(store_eligibility, all_of_them_may_end_at_one_moment, .timeout = 600)
+Test(store_eligibility, all_eligibilities_may_expire_at_once, .timeout = 600)
 {
     uint32_t n = getenv("LAPSE_MEASURE") != NULL ? LIMIT_ELIGIBILITIES : 3000;
     struct store *store = fixture_store(NULL);

@@ -62,7 +62,7 @@ static struct store *limited_store(struct policy_limits limits, int64_t max_dura
 
 /* --- basics ------------------------------------------------------------------------------------------------------- */
 
-Test(store_extensions, an_extension_is_for_the_same_and_ends_so_much_later)
+Test(store_extensions, an_extension_has_the_same_access_and_a_later_deadline)
 {
     struct store *store = fixture_store(NULL);
     struct command first = fixture_request(1);
@@ -90,7 +90,7 @@ Test(store_extensions, an_extension_is_for_the_same_and_ends_so_much_later)
     store_free(store);
 }
 
-Test(store_extensions, each_text_goes_on_until_another_one_is_given)
+Test(store_extensions, each_string_is_inherited_unless_overridden)
 {
     struct store *store = fixture_store(NULL);
     struct command first = fixture_request(1), same = extending(1, 2), other = extending(2, 3);
@@ -123,7 +123,7 @@ Test(store_extensions, a_late_approval_moves_no_deadline)
     store_free(store);
 }
 
-Test(store_extensions, a_deadline_may_be_named_that_is_later)
+Test(store_extensions, a_later_deadline_may_be_specified)
 {
     struct store *store = fixture_store(NULL);
     struct command more = extending(1, 2);
@@ -154,7 +154,7 @@ Test(store_extensions, only_an_active_grant_can_be_extended)
     store_free(store);
 }
 
-Test(store_extensions, nobody_extends_what_is_anothers)
+Test(store_extensions, a_user_cannot_extend_the_grant_of_another)
 {
     struct store *store = fixture_store(NULL);
     struct command more = extending(1, 2);
@@ -170,7 +170,7 @@ Test(store_extensions, nobody_extends_what_is_anothers)
     store_free(store);
 }
 
-Test(store_extensions, a_part_a_number_of_uses_and_an_emergency_are_not_extended)
+Test(store_extensions, derived_counted_and_break_glass_grants_cannot_be_extended)
 {
     struct store *store = fixture_store(NULL);
     struct command part = fixture_request(2), counted = fixture_request(3);
@@ -195,7 +195,7 @@ Test(store_extensions, a_part_a_number_of_uses_and_an_emergency_are_not_extended
     store_free(store);
 }
 
-Test(store_extensions, an_extension_brings_no_terms_of_its_own)
+Test(store_extensions, an_extension_cannot_change_the_parameters)
 {
     struct store *store = fixture_store(NULL);
     give_first(store);
@@ -224,7 +224,7 @@ Test(store_extensions, a_grant_has_one_extension_at_a_time)
     store_free(store);
 }
 
-Test(store_extensions, so_many_are_active_together_and_end_together)
+Test(store_extensions, the_number_of_active_extensions_is_limited_and_they_end_together)
 {
     struct store *store = fixture_store(NULL);
     uint64_t last = LIMIT_EXTENSIONS + 1;
@@ -240,7 +240,7 @@ Test(store_extensions, so_many_are_active_together_and_end_together)
 
 /* --- ending extended access --------------------------------------------------------------------------------------- */
 
-Test(store_extensions, whoever_revokes_one_grant_of_an_access_ends_it)
+Test(store_extensions, revoking_one_grant_of_a_chain_revokes_all)
 {
     for (uint64_t named = 1; named <= 3; named++) {
         struct store *store = fixture_store(NULL);
@@ -256,7 +256,7 @@ Test(store_extensions, whoever_revokes_one_grant_of_an_access_ends_it)
     }
 }
 
-Test(store_extensions, who_is_done_is_done_with_all_of_it)
+Test(store_extensions, completing_one_grant_of_a_chain_completes_all)
 {
     struct store *store = fixture_store(NULL);
     give(store, 2);
@@ -266,7 +266,7 @@ Test(store_extensions, who_is_done_is_done_with_all_of_it)
     store_free(store);
 }
 
-Test(store_extensions, without_its_extension_a_grant_goes_on_to_its_deadline)
+Test(store_extensions, without_its_extension_a_grant_lasts_until_its_deadline)
 {
     struct store *store = fixture_store(NULL);
     give_first(store);
@@ -278,7 +278,7 @@ Test(store_extensions, without_its_extension_a_grant_goes_on_to_its_deadline)
     store_free(store);
 }
 
-Test(store_extensions, what_was_revoked_with_many_is_not_extended_afterwards)
+Test(store_extensions, a_bulk_revoked_grant_cannot_be_extended)
 {
     struct store *store = fixture_store(NULL);
     struct command many = {.type = COMMAND_REVOKE_MATCHING, .principal = S("user:ops")};
@@ -295,7 +295,7 @@ Test(store_extensions, what_was_revoked_with_many_is_not_extended_afterwards)
 
 /* --- limits ------------------------------------------------------------------------------------------------------- */
 
-Test(store_extensions, neither_the_number_of_grants_nor_a_cool_down_counts_what_is_extended)
+Test(store_extensions, grant_limits_and_cool_downs_ignore_the_extended_grant)
 {
     struct store *store =
         limited_store((struct policy_limits){.concurrent = 1, .cool_down_ms = MINUTES(10)}, MINUTES(60));
@@ -336,7 +336,7 @@ Test(store_extensions, a_denied_extension_cools_down_like_any_request)
     store_free(store);
 }
 
-Test(store_extensions, the_longest_time_holds_for_the_whole_access)
+Test(store_extensions, the_maximum_duration_applies_to_the_whole_chain)
 {
     struct store *store = limited_store((struct policy_limits){0}, 150000);
     struct command less = extending(2, 3);
@@ -351,7 +351,7 @@ Test(store_extensions, the_longest_time_holds_for_the_whole_access)
     store_free(store);
 }
 
-Test(store_extensions, without_a_policy_the_cluster_s_longest_time_holds)
+Test(store_extensions, without_a_policy_the_maximum_duration_of_the_cluster_applies)
 {
     struct store *store = fixture_store(NULL);
     struct command first = fixture_request(1), more = extending(1, 2);

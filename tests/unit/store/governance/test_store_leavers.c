@@ -176,7 +176,7 @@ static struct store *store_with_dev1(void)
     return store;
 }
 
-Test(store_leavers, who_is_disabled_gets_in_nowhere_under_any_name)
+Test(store_leavers, a_disabled_user_is_denied_under_every_name)
 {
     struct store *store = store_with_dev1();
     struct command for_dev2 = fixture_request(1), by_dev1 = fixture_request(2);
@@ -197,7 +197,7 @@ Test(store_leavers, who_is_disabled_gets_in_nowhere_under_any_name)
     points_finish(store);
 }
 
-Test(store_leavers, grants_end_for_good_behind_a_barrier)
+Test(store_leavers, grants_are_revoked_permanently_under_a_barrier)
 {
     struct store *store = store_with_dev1();
     register_proxy(store);
@@ -236,7 +236,7 @@ Test(store_leavers, a_deactivation_covers_a_dead_point_that_may_have_a_session_u
     points_finish(store);
 }
 
-Test(store_leavers, enabled_in_time_they_have_their_roles_but_only_when_the_issuer_agrees)
+Test(store_leavers, a_user_enabled_in_time_keeps_their_roles_if_the_issuer_agrees)
 {
     struct store *store = store_with_dev1();
     say(store, 1, DEV1, false);
@@ -251,7 +251,7 @@ Test(store_leavers, enabled_in_time_they_have_their_roles_but_only_when_the_issu
     points_finish(store);
 }
 
-Test(store_leavers, roles_and_eligibility_go_after_the_operators_time)
+Test(store_leavers, roles_and_eligibility_are_removed_after_the_configured_delay)
 {
     struct store *store = store_with_dev1();
     struct eligibility eligibility = {.name = slice_str("orders"),
@@ -278,7 +278,7 @@ Test(store_leavers, roles_and_eligibility_go_after_the_operators_time)
     points_finish(store);
 }
 
-Test(store_leavers, removing_the_account_of_somebody_who_is_retired_opens_none_of_their_others)
+Test(store_leavers, removing_an_account_of_a_retired_user_enables_none_of_their_others)
 {
     struct store *store = store_with_dev1();
     fixture_must(store, give_roles("user:*", ROLE_REQUESTER), T0);
@@ -291,7 +291,7 @@ Test(store_leavers, removing_the_account_of_somebody_who_is_retired_opens_none_o
     points_finish(store);
 }
 
-Test(store_leavers, a_certificate_is_not_parted_from_somebody_who_is_disabled_while_it_has_its_roles)
+Test(store_leavers, a_certificate_name_with_roles_cannot_be_unlinked_from_a_disabled_user)
 {
     struct store *store = store_with_dev1();
     const struct command remove = by_operator(COMMAND_REMOVE_ACCOUNT, CERTIFICATE_ISSUER " user:spare");
@@ -324,7 +324,7 @@ Test(store_leavers, accounts_match_by_external_id_and_never_by_name)
     points_finish(store);
 }
 
-Test(store_leavers, who_is_disabled_before_their_first_login_cannot_log_in)
+Test(store_leavers, a_user_disabled_before_their_first_login_cannot_log_in)
 {
     struct store *store = store_with_sender();
     const struct account account = {
@@ -341,7 +341,7 @@ Test(store_leavers, who_is_disabled_before_their_first_login_cannot_log_in)
     points_finish(store);
 }
 
-Test(store_leavers, nobody_comes_back_by_accident)
+Test(store_leavers, a_leaver_is_not_enabled_by_accident)
 {
     struct store *store = store_with_dev1();
     say(store, 1, "another id", false);
@@ -432,7 +432,7 @@ Test(store_leavers, G5_a_confirmed_hold_still_covers_a_leaver_who_is_enabled_aga
     points_finish(store);
 }
 
-Test(store_leavers, past_the_operators_number_the_rest_waits_for_a_word)
+Test(store_leavers, leavers_past_the_configured_limit_wait_for_confirmation)
 {
     struct store *store = store_with_sender();
     struct lapse_error error;
@@ -465,7 +465,7 @@ Test(store_leavers, past_the_operators_number_the_rest_waits_for_a_word)
     points_finish(store);
 }
 
-Test(store_leavers, a_dismissed_hold_stays_dismissed_and_the_number_is_that_of_any_hour)
+Test(store_leavers, a_dismissed_hold_stays_dismissed_and_the_limit_uses_a_sliding_hour)
 {
     struct store *store = store_with_sender();
     set_lifecycle(store, (struct lifecycle_settings){.leavers_max = 2});
@@ -500,7 +500,7 @@ Test(store_leavers, the_last_operator_is_disabled_only_when_there_is_another_one
     points_finish(store);
 }
 
-Test(store_leavers, an_operator_is_kept_past_their_end_when_the_other_one_is_disabled_or_about_to_be)
+Test(store_leavers, an_operator_outlasts_their_expiry_when_the_other_one_is_disabled_or_about_to_be)
 {
     for (unsigned held = 0; held <= 1; held++) {
         struct store *store = store_with_sender();
@@ -517,7 +517,7 @@ Test(store_leavers, an_operator_is_kept_past_their_end_when_the_other_one_is_dis
     }
 }
 
-Test(store_leavers, a_revocation_that_finds_no_room_waits_for_it)
+Test(store_leavers, a_revocation_waits_for_capacity)
 {
     struct store *store = store_with_dev1();
     activate(store, 1, DEV1, "user:dev2");
@@ -540,7 +540,7 @@ Test(store_leavers, a_revocation_that_finds_no_room_waits_for_it)
     points_finish(store);
 }
 
-Test(store_leavers, leaving_a_group_takes_it_at_once_and_joining_gives_nothing)
+Test(store_leavers, leaving_a_group_applies_immediately_and_joining_grants_nothing)
 {
     struct store *store = store_with_dev1();
     struct login room;
@@ -569,7 +569,7 @@ Test(store_leavers, leaving_a_group_takes_it_at_once_and_joining_gives_nothing)
     points_finish(store);
 }
 
-Test(store_leavers, what_came_by_a_group_ends_when_the_sender_says_that_it_is_left)
+Test(store_leavers, group_based_access_ends_when_the_scim_client_reports_the_removal)
 {
     struct store *store = store_with_sender();
     struct command request = fixture_request(1);
@@ -592,7 +592,7 @@ static void call_group(struct store *store, unsigned number, const char *name)
     fixture_must(store, put(store, (struct scim_resource){name_of("Groups", number), slice_str(name)}), T0);
 }
 
-Test(store_leavers, who_leaves_a_renamed_group_loses_it_under_the_name_that_their_login_has)
+Test(store_leavers, leaving_a_renamed_group_removes_it_under_the_name_in_the_login)
 {
     struct store *store = store_with_dev1();
     fixture_must(store, give_roles("group:dba", ROLE_AUDITOR), T0);
@@ -633,7 +633,7 @@ static void fill(struct store *store, enum object_kind kind, uint32_t n)
     }
 }
 
-Test(store_leavers, a_sender_without_room_can_still_take_access_away)
+Test(store_leavers, a_scim_client_at_its_quota_can_still_remove_access)
 {
     struct store *store = store_with_dev1();
     char name[16];
@@ -660,7 +660,7 @@ Test(store_leavers, a_sender_without_room_can_still_take_access_away)
     store_free(store);
 }
 
-Test(store_leavers, senders_are_the_operators_and_their_word_is_the_clusters)
+Test(store_leavers, operators_manage_scim_clients_and_only_the_cluster_submits_their_changes)
 {
     struct store *store = store_with_sender();
     struct scim_client sender;

@@ -87,7 +87,7 @@ Test(locks, a_locked_subject_is_denied_at_once_under_all_its_names_and_allowed_a
     points_finish(store);
 }
 
-Test(locks, who_presents_a_grant_is_denied_when_they_are_locked)
+Test(locks, a_locked_presenter_of_a_grant_is_denied)
 {
     struct store *store = fixture_store(NULL);
     struct grant grant;
@@ -105,7 +105,7 @@ Test(locks, who_presents_a_grant_is_denied_when_they_are_locked)
     points_finish(store);
 }
 
-Test(locks, a_locked_resource_denies_what_overlaps_it_and_nothing_beside)
+Test(locks, a_resource_lock_denies_only_overlapping_resources)
 {
     struct store *store = fixture_store(NULL);
     points_activate_on(store, 1, "db/*");
@@ -148,7 +148,7 @@ Test(locks, requests_for_a_subtree_that_holds_a_locked_resource_are_refused)
     points_finish(store);
 }
 
-Test(locks, what_makes_access_for_a_locked_subject_is_refused_with_the_lock_and_its_reason)
+Test(locks, new_access_for_a_locked_subject_is_refused_with_the_lock_and_its_reason)
 {
     struct store *store = fixture_store(NULL);
     fixture_must(store, fixture_register("edge", 1, SCOPE), T0);
@@ -167,7 +167,7 @@ Test(locks, what_makes_access_for_a_locked_subject_is_refused_with_the_lock_and_
     points_finish(store);
 }
 
-Test(locks, a_locked_principal_has_no_role_but_may_end_what_is_its_own)
+Test(locks, a_locked_principal_has_no_role_but_may_end_its_own_grants)
 {
     struct store *store = fixture_store(NULL);
     points_activate(store, 1);
@@ -196,7 +196,7 @@ Test(locks, a_locked_enforcer_reports_nothing)
 
 /* Expiry and removal of locks */
 
-Test(locks, so_long_from_now_is_counted_by_the_cluster)
+Test(locks, a_relative_expiry_uses_cluster_time)
 {
     struct store *store = fixture_store(NULL);
     fixture_must(store, lock_of(LOCK_SUBJECT, "user:dev1", -1000), T0 + 5);
@@ -204,7 +204,7 @@ Test(locks, so_long_from_now_is_counted_by_the_cluster)
     store_free(store);
 }
 
-Test(locks, a_lock_for_a_time_ends_by_the_clock_with_an_event)
+Test(locks, a_temporary_lock_expires_with_an_event)
 {
     struct store *store = fixture_store(NULL);
     struct points_log log;
@@ -249,7 +249,7 @@ static struct shown shown_by(struct store *store, struct command command)
     return shown;
 }
 
-Test(locks, its_events_say_who_locked_it_who_lifted_it_and_why)
+Test(locks, lock_events_record_the_actors_and_the_reason)
 {
     struct store *store = fixture_store(NULL);
     struct shown shown = shown_by(store, lock_of(LOCK_SUBJECT, "user:dev1", 0));
@@ -281,7 +281,7 @@ Test(locks, locking_again_replaces_the_lock_and_its_end)
 
 /* Permissions */
 
-Test(locks, nobody_locks_themselves_under_any_name)
+Test(locks, a_user_cannot_lock_themselves_under_any_name)
 {
     struct store *store = fixture_store(NULL);
     expect_refused(store, lock_of(LOCK_SUBJECT, "user:ops", 0), LAPSE_FAILED_PRECONDITION, "you cannot lock yourself");
@@ -316,7 +316,7 @@ Test(locks, a_locked_operator_does_not_count_as_the_last_one)
     points_finish(store);
 }
 
-Test(locks, a_lock_that_cannot_be_is_refused_with_what_is_wrong)
+Test(locks, an_invalid_lock_is_rejected_with_the_reason)
 {
     const struct lock good = {
         .kind = LOCK_SUBJECT, .target = slice_str("user:dev1"), .reason = slice_str("laptop stolen")};
@@ -442,7 +442,7 @@ static struct store *before_offboarding(void)
     return store;
 }
 
-Test(offboarding, is_one_step_that_locks_ends_grants_cancels_requests_and_takes_roles)
+Test(offboarding, atomically_locks_revokes_grants_cancels_requests_and_removes_roles)
 {
     struct store *store = before_offboarding();
     struct points_log log;
@@ -528,7 +528,7 @@ static struct command draw_lock(struct fixture_random *random)
     return lock_of(subject ? LOCK_SUBJECT : LOCK_RESOURCE, target, until_ms);
 }
 
-Test(locks, the_lookups_say_what_asking_each_lock_says)
+Test(locks, lookups_agree_with_a_check_of_each_lock)
 {
     struct fixture_random random = {7};
     for (uint32_t round = 0; round < 300; round++) {
@@ -565,7 +565,7 @@ static struct command lock_subject(const char *target)
     return lock_of(LOCK_SUBJECT, target, 0);
 }
 
-Test(locks, their_number_is_bounded_and_replacing_one_needs_no_room)
+Test(locks, their_number_is_bounded_and_replacing_one_needs_no_free_slot)
 {
     struct store *store = fixture_store(NULL);
     fill_locks(store, lock_subject, 0, LIMIT_LOCKS - LIMIT_LOCKS_RESERVED);

@@ -43,7 +43,7 @@ Test(logins, a_caller_has_the_groups_of_their_login_and_others_those_of_their_ne
     points_finish(store);
 }
 
-Test(logins, who_leaves_a_group_has_left_it_with_the_next_renewal)
+Test(logins, leaving_a_group_takes_effect_at_the_next_renewal)
 {
     struct store *store = store_with_issuer();
     fixture_must(store, give_roles("group:dba", ROLE_APPROVER), T0);
@@ -122,7 +122,7 @@ Test(logins, a_login_and_the_lock_on_its_key_end_together)
     points_finish(store);
 }
 
-Test(logins, a_name_belongs_to_who_logged_in_with_it_first_until_it_is_freed)
+Test(logins, a_name_belongs_to_its_first_account_until_it_is_freed)
 {
     struct store *store = store_with_issuer();
     struct login next = login_of("user:dev1", 2, NULL);
@@ -157,7 +157,7 @@ Test(logins, the_last_known_groups_outlive_the_login)
     points_finish(store);
 }
 
-Test(logins, a_workloads_token_belongs_to_the_first_key_that_shows_it)
+Test(logins, a_workload_token_belongs_to_the_first_key_that_presents_it)
 {
     struct store *store = store_with_issuer();
     const char *build = "spiffe://example.org/ci/build";
@@ -186,7 +186,7 @@ static bool lives(const struct store *store, uint8_t number)
     return store_login_is_live(store, slice_str("spiffe://example.org/ci/build"), key(number));
 }
 
-Test(logins, a_token_belongs_to_its_key_for_as_long_as_it_can_be_shown)
+Test(logins, a_token_belongs_to_its_key_for_as_long_as_it_is_valid)
 {
     struct store *store = store_with_issuer();
     fixture_must(store, show_token(1, false), T0);
@@ -203,7 +203,7 @@ Test(logins, a_token_belongs_to_its_key_for_as_long_as_it_can_be_shown)
     points_finish(store);
 }
 
-Test(logins, a_key_that_was_logged_out_stays_out_while_its_token_can_be_shown)
+Test(logins, a_logged_out_key_stays_rejected_while_its_token_is_valid)
 {
     struct store *store = store_with_issuer();
     fixture_must(store, show_token(1, false), T0);
@@ -214,7 +214,7 @@ Test(logins, a_key_that_was_logged_out_stays_out_while_its_token_can_be_shown)
     points_finish(store);
 }
 
-Test(logins, where_a_rule_lets_a_token_have_a_new_key_the_login_before_ends)
+Test(logins, if_a_rule_allows_a_new_key_for_a_token_the_previous_login_ends)
 {
     struct store *store = store_with_issuer();
     fixture_must(store, show_token(1, true), T0);
@@ -227,7 +227,7 @@ Test(logins, where_a_rule_lets_a_token_have_a_new_key_the_login_before_ends)
     points_finish(store);
 }
 
-Test(logins, an_offboarding_ends_them_and_nobody_who_is_locked_logs_in)
+Test(logins, an_offboarding_ends_logins_and_a_locked_user_cannot_log_in)
 {
     struct store *store = store_with_issuer();
     fixture_must(store, log_in("user:dev1", 1, NULL), T0);
@@ -240,7 +240,7 @@ Test(logins, an_offboarding_ends_them_and_nobody_who_is_locked_logs_in)
     points_finish(store);
 }
 
-Test(logins, an_issuer_stays_while_somebody_is_logged_in_by_it)
+Test(logins, an_issuer_with_active_logins_cannot_be_removed)
 {
     struct store *store = store_with_issuer();
     const struct command removal = {
@@ -273,7 +273,7 @@ static struct command lock_subject(const char *target)
     return command;
 }
 
-Test(logins, what_takes_a_person_refuses_a_group)
+Test(logins, commands_that_require_a_user_reject_a_group)
 {
     struct store *store = store_with_issuer();
     struct command request = fixture_request(1);
@@ -376,7 +376,7 @@ Test(logins, requesters_subjects_eligibilities_and_steps_of_an_approval_name_gro
     points_finish(store);
 }
 
-Test(logins, a_snapshot_has_all_of_it)
+Test(logins, logins_survive_a_snapshot)
 {
     struct store *store = store_with_issuer();
     struct lapse_error error;
@@ -483,7 +483,7 @@ static void ask_and_approve(struct store *store, uint64_t number, const char *su
     fixture_must(store, fixture_about(COMMAND_APPROVE, number, "user:app1"), T0);
 }
 
-Test(unknown_groups, what_is_asked_for_a_newcomer_begins_when_they_log_in)
+Test(unknown_groups, a_request_for_a_new_user_starts_at_their_first_login)
 {
     struct store *store = store_with_issuer();
     fixture_must(store, put_policy_with_exceptions(), T0);
@@ -505,7 +505,7 @@ Test(unknown_groups, what_is_asked_for_a_newcomer_begins_when_they_log_in)
     points_finish(store);
 }
 
-Test(unknown_groups, what_the_rules_say_otherwise_with_their_groups_ends_with_the_reason)
+Test(unknown_groups, a_request_that_the_rules_deny_with_the_actual_groups_ends_with_the_reason)
 {
     struct store *store = store_with_issuer();
     fixture_must(store, put_policy_with_exceptions(), T0);
@@ -549,7 +549,7 @@ Test(unknown_groups, a_rule_that_came_later_denies_it_too)
     points_finish(store);
 }
 
-Test(unknown_groups, who_never_comes_lets_the_request_lapse_and_its_requester_reads_why)
+Test(unknown_groups, a_request_times_out_with_a_reason_if_the_subject_never_logs_in)
 {
     struct store *store = store_with_issuer();
     ask_and_approve(store, 1, "user:new1");
@@ -562,7 +562,7 @@ Test(unknown_groups, who_never_comes_lets_the_request_lapse_and_its_requester_re
     points_finish(store);
 }
 
-Test(unknown_groups, one_requester_takes_some_places_and_leaves_others)
+Test(unknown_groups, one_requester_cannot_use_all_waiting_slots)
 {
     struct store *store = store_with_issuer();
     struct command request = fixture_request(1);
@@ -578,7 +578,7 @@ Test(unknown_groups, one_requester_takes_some_places_and_leaves_others)
     points_finish(store);
 }
 
-Test(unknown_groups, nobody_waits_who_is_known_or_where_nobody_logs_in)
+Test(unknown_groups, a_request_does_not_wait_for_a_known_user_or_without_issuers)
 {
     struct store *store = store_with_issuer(), *closed = fixture_store(NULL);
     ask_and_approve(closed, 1, "user:new1");
@@ -616,7 +616,7 @@ Test(unknown_groups, the_last_known_groups_deny_after_the_logout_too)
     points_finish(store);
 }
 
-Test(unknown_groups, past_groups_make_nobody_eligible_who_calls_by_a_certificate)
+Test(unknown_groups, past_groups_give_no_eligibility_to_a_certificate_caller)
 {
     struct store *store = store_with_issuer();
     struct slice name;
@@ -636,7 +636,7 @@ Test(unknown_groups, past_groups_make_nobody_eligible_who_calls_by_a_certificate
     points_finish(store);
 }
 
-Test(unknown_groups, another_account_doesnt_hide_the_groups_of_the_first)
+Test(unknown_groups, another_account_does_not_hide_the_groups_of_the_first)
 {
     struct store *store = store_with_issuer();
     struct login other = login_of("user:dev1", 2, "group:web");
@@ -682,7 +682,7 @@ Test(unknown_groups, a_certificate_has_nothing_of_its_owners_login)
     points_finish(store);
 }
 
-Test(unknown_groups, a_snapshot_has_what_waits_and_goes_on_with_it)
+Test(unknown_groups, waiting_requests_survive_a_snapshot_and_continue)
 {
     struct store *store = store_with_issuer();
     struct lapse_error error;

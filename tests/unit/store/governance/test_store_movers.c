@@ -91,7 +91,7 @@ Test(movers, a_grant_remembers_its_group_eligibility_and_role)
     expect_refused(store, forged, LAPSE_INVALID_ARGUMENT, "omit them from the request");
 }
 
-Test(movers, who_leaves_a_group_loses_what_it_gave_with_a_barrier)
+Test(movers, leaving_a_group_revokes_its_grants_under_a_barrier)
 {
     struct barrier barrier;
     begin(2, DBA | ENG, "db/x");
@@ -131,7 +131,7 @@ Test(movers, a_rule_that_needs_an_approver_keeps_only_what_was_approved)
     expect_eq(fixture_state(store, 2), GRANT_ACTIVE);
 }
 
-Test(movers, a_rule_may_say_that_its_grants_go_on)
+Test(movers, a_rule_may_exempt_its_grants)
 {
     begin(1, OPS, "log/x");
     moves(0, 0);
@@ -182,7 +182,7 @@ Test(movers, an_eligibility_that_is_removed_narrowed_expired_or_not_certified_en
     expect_revoked(4, "eligibility uncertified of user:p3 has ended");
 }
 
-Test(movers, groups_go_with_their_account_but_unknown_ones_are_not_left)
+Test(movers, groups_are_removed_with_their_account_but_unknown_groups_do_not_count_as_left)
 {
     begin(2, DBA, "db/x");
     does(company_named(COMMAND_REMOVE_ACCOUNT, "corp user:p0"));
@@ -213,7 +213,7 @@ Test(movers, a_removed_issuer_takes_its_groups_along_and_is_held_like_a_mistyped
     expect_eq(active(), 0);
 }
 
-Test(movers, a_logout_takes_no_basis)
+Test(movers, a_logout_removes_no_basis)
 {
     begin(1, DBA, "db/x");
     does(log_out("user:ops", "user:p0"));
@@ -221,7 +221,7 @@ Test(movers, a_logout_takes_no_basis)
     expect_eq(active(), 1);
 }
 
-Test(movers, an_older_login_cannot_get_back_what_a_newer_one_has_ended)
+Test(movers, an_older_login_cannot_restore_groups_that_a_newer_one_removed)
 {
     begin(1, DBA, "db/x");
     does(log_in("user:p0", 200, "group:eng"));
@@ -265,7 +265,7 @@ Test(movers, a_grant_for_somebody_else_needs_the_basis_of_both)
 
 /* --- holds -------------------------------------------------------------------------------------------------------- */
 
-Test(movers, a_mistyped_claim_ends_only_the_first_few_and_what_is_put_right_stays)
+Test(movers, a_mistyped_claim_revokes_only_the_first_few_and_a_correction_keeps_the_rest)
 {
     begin(6, DBA, "db/x");
     does(company_request(7, 5, "hr/x"));
@@ -282,7 +282,7 @@ Test(movers, a_mistyped_claim_ends_only_the_first_few_and_what_is_put_right_stay
     does(fixture_about(COMMAND_APPROVE, 7, "user:app1"));
 }
 
-Test(movers, the_count_is_of_one_hour)
+Test(movers, the_count_covers_one_hour)
 {
     begin(4, DBA, "db/x");
     moves(0, ENG);
@@ -293,7 +293,7 @@ Test(movers, the_count_is_of_one_hour)
     expect_eq(active(), 0);
 }
 
-Test(movers, a_mistyped_policy_ends_nothing_and_a_change_for_few_ends_at_once)
+Test(movers, a_mistyped_policy_ends_nothing_and_a_change_for_few_ends_immediately)
 {
     begin(4, DBA, "db/x");
     does(company_policy("dv/*", "group:dba", false));
@@ -308,7 +308,7 @@ Test(movers, a_mistyped_policy_ends_nothing_and_a_change_for_few_ends_at_once)
     expect(active() == 4 && fixture_state(store, 5) == GRANT_REVOKED);
 }
 
-Test(movers, a_confirmation_ends_what_is_still_lost_under_one_barrier)
+Test(movers, a_confirmation_revokes_the_still_ineligible_grants_under_one_barrier)
 {
     struct barrier barrier;
     begin(4, DBA, "db/x");
@@ -386,7 +386,7 @@ Test(movers, a_hold_ends_with_the_last_of_its_grants)
     expect_eq(held("roles"), 0);
 }
 
-Test(movers, neither_puppets_nor_a_hold_of_another_cause_keep_somebodys_access)
+Test(movers, neither_fake_accounts_nor_an_unrelated_hold_preserve_access)
 {
     begin(6, DBA | ENG, NULL);
     does(company_eligibility("eng", "group:eng", "web/*", DAY_END));
@@ -420,7 +420,7 @@ static void begin_with_broker(void)
     expect(active() == 4 && held("by:user:p0") == 4);
 }
 
-Test(movers, what_a_broker_has_requested_for_many_is_held)
+Test(movers, grants_that_a_broker_requested_for_many_users_are_held)
 {
     struct hold before, after;
     begin_with_broker();
@@ -447,7 +447,7 @@ Test(movers, a_brokers_hold_is_resolved_or_dismissed_like_any_other)
     expect(active() == 4 && store_object_at(store, OBJECT_HOLD, 0) == NULL);
 }
 
-Test(movers, one_person_who_leaves_many_groups_holds_nobodys_grants)
+Test(movers, one_user_who_leaves_many_groups_causes_no_hold)
 {
     begin(2, DBA | ENG, "db/x");
     for (uint32_t i = 0; i < MOST * LIMIT_MOVERS_CAUSES; i++) {
@@ -479,7 +479,7 @@ Test(movers, all_causes_together_have_a_limit)
     expect(active() == 1 && held("group:own20") == 1);
 }
 
-Test(movers, more_groups_than_a_login_has_room_for_keep_no_grant)
+Test(movers, groups_beyond_the_login_limit_keep_no_grant)
 {
     char names[LIMIT_LOGIN_GROUPS][16];
     begin(1, DBA, NULL);

@@ -195,7 +195,7 @@ static struct world run(uint64_t seed, bool forgets)
     return world;
 }
 
-Test(movers_random, no_live_grant_is_without_a_basis_unless_it_is_held_or_exempt)
+Test(movers_random, every_live_grant_has_a_basis_unless_it_is_held_or_exempt)
 {
     uint32_t revoked = 0, holds = 0, seeds = getenv("LAPSE_LONG") != NULL ? 400 : 16;
     for (uint32_t seed = 1; seed <= seeds; seed++) {

@@ -129,7 +129,7 @@ Test(store_policies, only_operators_apply_and_remove)
     store_free(store);
 }
 
-Test(store_policies, a_policy_comes_without_what_is_the_stores)
+Test(store_policies, a_policy_cannot_set_fields_that_the_store_owns)
 {
     struct store *store = fixture_store(NULL);
     struct policy_rule rule;
@@ -171,7 +171,7 @@ static struct policy numbered(uint32_t i, uint32_t n_rules)
     return policy;
 }
 
-Test(store_policies, there_is_a_greatest_number_of_policies_and_of_rules)
+Test(store_policies, the_number_of_policies_and_rules_is_limited)
 {
     struct store *store = fixture_store(NULL);
     struct policy policy;
@@ -196,7 +196,7 @@ Test(store_policies, there_is_a_greatest_number_of_policies_and_of_rules)
 }
 
 /* Uses the largest policy that can be stored, and adds the longest reason to its removal event. */
-Test(store_policies, the_largest_policy_comes_goes_and_survives_a_restore)
+Test(store_policies, the_largest_policy_can_be_applied_removed_and_restored)
 {
     static char text[32][LIMIT_RULE_PATTERNS][LIMIT_RESOURCE + 1], names[32][8], description[LIMIT_REASON + 1];
     static struct slice patterns[32][LIMIT_RULE_PATTERNS];
@@ -279,7 +279,7 @@ Test(store_policies, an_object_that_was_never_applied_is_refused_by_a_restore)
 
 /* --- effect on requests ------------------------------------------------------------------------------------------- */
 
-Test(store_policies, a_grant_records_what_its_rule_made_of_it)
+Test(store_policies, a_grant_records_the_decision_of_its_rule)
 {
     struct store *store = fixture_store(NULL);
     struct policy_rule rule;
@@ -303,7 +303,7 @@ Test(store_policies, a_grant_records_what_its_rule_made_of_it)
     store_free(store);
 }
 
-Test(store_policies, a_newer_version_changes_nothing_about_what_stands)
+Test(store_policies, a_newer_version_does_not_change_existing_grants)
 {
     struct store *store = fixture_store(NULL);
     struct policy_rule rule;
@@ -319,7 +319,7 @@ Test(store_policies, a_newer_version_changes_nothing_about_what_stands)
     store_free(store);
 }
 
-Test(store_policies, a_request_lapses_when_the_rule_says_or_earlier_if_it_asks_for_that)
+Test(store_policies, a_request_times_out_as_the_rule_specifies_or_earlier_on_request)
 {
     struct store *store = fixture_store(NULL);
     struct policy_rule rule;

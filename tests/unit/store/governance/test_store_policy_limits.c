@@ -127,7 +127,7 @@ Test(store_policy_limits, the_latest_end_counts_in_whatever_order_grants_ended)
     store_free(store);
 }
 
-Test(store_policy_limits, a_limit_counts_what_stands_under_its_own_policy)
+Test(store_policy_limits, a_limit_counts_only_grants_of_its_own_policy)
 {
     struct store *store = limited_store((struct policy_limits){.concurrent = 2}, false);
     struct policy_rule rule;
@@ -147,7 +147,7 @@ Test(store_policy_limits, a_limit_counts_what_stands_under_its_own_policy)
     store_free(store);
 }
 
-Test(store_policy_limits, an_automatic_rule_that_holds_waits_for_an_approver_past_its_limit)
+Test(store_policy_limits, an_automatic_rule_falls_back_to_manual_approval_past_its_limit)
 {
     struct store *store =
         limited_store((struct policy_limits){.requests = 1, .window_ms = MINUTES(10), .hold = true}, true);
@@ -183,7 +183,7 @@ Test(store_policy_limits, a_subject_with_too_many_grants_in_memory_is_past_every
 
 /* --- revoking grants that are no longer allowed ------------------------------------------------------------------- */
 
-Test(store_policy_limits, a_version_may_end_what_it_does_not_allow_any_more)
+Test(store_policy_limits, a_version_may_revoke_grants_that_it_no_longer_allows)
 {
     struct store *store = fixture_store(NULL);
     struct policy_rule rule;
@@ -216,7 +216,7 @@ Test(store_policy_limits, a_version_may_end_what_it_does_not_allow_any_more)
     store_free(store);
 }
 
-Test(store_policy_limits, a_policy_applied_anew_ends_what_its_removed_version_had_allowed)
+Test(store_policy_limits, a_reapplied_policy_revokes_grants_of_its_removed_version)
 {
     struct store *store = fixture_store(NULL);
     struct policy_rule rule;

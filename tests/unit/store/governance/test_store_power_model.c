@@ -136,7 +136,7 @@ static void step(struct world *world, unsigned long long seed, uint32_t number)
     world->last_refused += strstr(outcome.error.message, "last operator") != NULL;
 }
 
-Test(power_model, the_last_way_in_is_never_lost_and_no_power_outlives_its_end)
+Test(power_model, the_last_operator_is_never_lost_and_no_admin_role_outlives_its_expiry)
 {
     const char *from = getenv("STORE_MODEL_SEED");
     const uint64_t first = from == NULL ? 1 : strtoull(from, NULL, 10);

@@ -102,7 +102,7 @@ static struct access_preview preview(const struct store *store, const char *reso
     return preview_by(store, door_sees(AGENT), resource);
 }
 
-Test(presenters, the_agent_is_the_requester_and_the_record_names_the_door)
+Test(presenters, the_ai_agent_is_the_requester_and_the_record_names_the_gateway)
 {
     struct store *store = store_with_door();
     fixture_must(store, through(DOOR, 1, AGENT, "mcp/files/read"), T0);
@@ -115,7 +115,7 @@ Test(presenters, the_agent_is_the_requester_and_the_record_names_the_door)
     store_free(store);
 }
 
-Test(presenters, only_a_door_asks_and_only_for_tools_that_it_guards)
+Test(presenters, only_a_gateway_requests_and_only_for_tools_that_it_guards)
 {
     struct store *store = store_with_door();
     expect_refused(store, through(DOOR, 1, AGENT, "mcp/other/read"), LAPSE_PERMISSION_DENIED, "only an enforcer");
@@ -140,7 +140,7 @@ Test(presenters, only_a_door_asks_and_only_for_tools_that_it_guards)
     store_free(store);
 }
 
-Test(presenters, the_groups_of_the_login_that_was_shown_count_while_it_lives)
+Test(presenters, the_groups_of_the_presented_login_count_while_it_is_active)
 {
     struct store *store = store_with_door();
     fixture_must(store, log_in("user:dev1", 1, "group:ci"), T0);
@@ -158,7 +158,7 @@ Test(presenters, the_groups_of_the_login_that_was_shown_count_while_it_lives)
     store_free(store);
 }
 
-Test(presenters, a_token_does_not_get_past_what_is_denied_to_a_group)
+Test(presenters, a_token_does_not_bypass_a_deny_rule_for_a_group)
 {
     struct store *store = store_with_door();
     give_token(store, 9, AGENT, AGENT);
@@ -171,7 +171,7 @@ Test(presenters, a_token_does_not_get_past_what_is_denied_to_a_group)
     store_free(store);
 }
 
-Test(presenters, a_token_speaks_for_who_has_requested_it_for_themselves_while_it_is_active)
+Test(presenters, an_active_token_represents_the_user_who_requested_it_for_themselves)
 {
     struct store *store = store_with_door();
     give_token(store, 8, "user:req1", AGENT);
@@ -196,7 +196,7 @@ Test(presenters, a_token_speaks_for_who_has_requested_it_for_themselves_while_it
     store_free(store);
 }
 
-Test(presenters, there_is_one_request_however_often_doors_ask)
+Test(presenters, repeated_gateway_requests_create_one_request)
 {
     struct store *store = store_with_door();
     fixture_must(store, drop(1), T0);
@@ -215,7 +215,7 @@ Test(presenters, there_is_one_request_however_often_doors_ask)
     store_free(store);
 }
 
-Test(presenters, what_somebody_has_revoked_comes_back_only_by_an_approver)
+Test(presenters, revoked_access_needs_an_approver_to_be_granted_again)
 {
     struct store *store = store_with_door();
     fixture_must(store, through(DOOR, 1, AGENT, "mcp/files/read"), T0);
@@ -239,7 +239,7 @@ Test(presenters, what_somebody_has_revoked_comes_back_only_by_an_approver)
     store_free(store);
 }
 
-Test(presenters, a_preview_says_what_a_request_would_come_to)
+Test(presenters, a_preview_returns_the_outcome_of_a_request)
 {
     struct store *store = store_with_door();
     struct access_preview access_preview = preview(store, "mcp/files/read");
@@ -277,7 +277,7 @@ Test(presenters, a_preview_says_what_a_request_would_come_to)
     store_free(store);
 }
 
-Test(presenters, a_last_use_that_lasts_leaves_the_grant_to_be_revoked_until_it_is_over)
+Test(presenters, a_grant_stays_revocable_while_its_last_use_runs)
 {
     for (int revoked = 0; revoked < 2; revoked++) {
         struct store *store = store_with_door();
@@ -319,7 +319,7 @@ static void pass_on_with_token(struct store *store, uint8_t number, uint64_t par
     fixture_must(store, token, T0);
 }
 
-Test(presenters, the_token_of_a_helper_asks_in_its_task_and_opens_nothing_outside)
+Test(presenters, the_token_of_a_helper_requests_only_within_its_task)
 {
     struct store *store = tasks_store((struct task_budget){.time_ms = HOUR_MS, .helpers = 2, .uses = 1}, false);
     fixture_must(store, give_roles("user:dev*", ROLE_REQUESTER), T0);
@@ -346,7 +346,7 @@ Test(presenters, the_token_of_a_helper_asks_in_its_task_and_opens_nothing_outsid
     store_free(store);
 }
 
-Test(presenters, who_holds_the_token_of_an_agent_does_not_approve_what_it_asks_for)
+Test(presenters, the_holder_of_an_ai_agent_token_cannot_approve_its_requests)
 {
     struct store *store = tasks_store((struct task_budget){.time_ms = HOUR_MS}, false);
     struct slice all = S("*"), lead = S("user:req2");

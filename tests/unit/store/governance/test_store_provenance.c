@@ -54,7 +54,7 @@ static struct store *two_that_overlap(void)
     return store;
 }
 
-Test(provenance, what_another_live_grant_allows_stays_allowed_whichever_way_one_is_revoked)
+Test(provenance, access_through_another_live_grant_survives_any_revocation)
 {
     const struct {
         const char *what;
@@ -90,7 +90,7 @@ Test(provenance, when_both_are_revoked_nothing_is_allowed)
     store_free(store);
 }
 
-Test(provenance, a_person_is_taken_as_subject_and_as_requester_under_all_names)
+Test(provenance, a_user_matches_as_subject_and_as_requester_under_all_names)
 {
     struct store *store = fixture_store(NULL);
     struct command requests[] = {fixture_request(1), fixture_request(2), fixture_request(3), fixture_request(4)};
@@ -133,7 +133,7 @@ Test(provenance, a_version_of_a_policy_is_revoked_and_the_next_one_stays)
     store_free(store);
 }
 
-Test(provenance, a_filter_that_says_nothing_or_nonsense_is_refused)
+Test(provenance, an_empty_or_invalid_filter_is_rejected)
 {
     const struct {
         struct store_filter filter;

@@ -122,7 +122,7 @@ Test(store_responsible, the_login_the_request_the_requester_or_the_rule_names_th
     points_finish(store);
 }
 
-Test(store_responsible, a_workload_cannot_name_just_anybody)
+Test(store_responsible, a_workload_cannot_name_an_arbitrary_user)
 {
     struct store *store = store_with_agents();
     agent_logs_in(store, 50, P0, "");
@@ -149,7 +149,7 @@ Test(store_responsible, a_workload_cannot_name_just_anybody)
     points_finish(store);
 }
 
-Test(store_responsible, nothing_is_asked_for_in_the_name_of_somebody_who_has_left)
+Test(store_responsible, a_leaver_cannot_be_the_responsible_person)
 {
     struct store *store = store_with_agents();
     agent_logs_in(store, 50, P2, "");
@@ -185,7 +185,7 @@ Test(store_responsible, the_person_is_inherited_from_parent_extended_grant_and_t
     points_finish(store);
 }
 
-Test(store_responsible, they_may_end_it_and_count_as_its_requester_for_four_eyes)
+Test(store_responsible, the_person_may_end_the_grant_and_counts_as_its_requester_for_approvals)
 {
     struct store *store = store_with_agents();
     agent_logs_in(store, 50, P0, "");
@@ -202,7 +202,7 @@ Test(store_responsible, they_may_end_it_and_count_as_its_requester_for_four_eyes
     points_finish(store);
 }
 
-Test(store_responsible, they_do_not_review_their_agents_emergency)
+Test(store_responsible, the_person_cannot_review_the_break_glass_grant_of_their_ai_agent)
 {
     struct store *store = store_with_agents();
     struct command request = ask(1, AGENT, 50, "now/x", ""), close = fixture_about(COMMAND_CLOSE_REVIEW, 1, P0);
@@ -219,7 +219,7 @@ Test(store_responsible, they_do_not_review_their_agents_emergency)
 }
 
 /* Otherwise the person's name would change, and offboarding would miss the grant. */
-Test(store_responsible, their_domain_does_not_become_an_own_one_meanwhile)
+Test(store_responsible, the_domain_of_the_person_cannot_become_a_local_domain)
 {
     struct store *store = store_with_agents();
     fixture_must(store, give_roles("user:x@corp.example", ROLE_REQUESTER), T0);
@@ -272,7 +272,7 @@ Test(store_responsible, G5_offboarding_disabling_and_a_lock_end_their_agents_acc
     }
 }
 
-Test(store_responsible, a_rule_asks_for_what_the_login_said_and_the_grant_keeps_it)
+Test(store_responsible, a_rule_requires_login_claims_and_the_grant_keeps_them)
 {
     struct store *store = store_with_agents();
     agent_logs_in(store, 50, "", "ref=main image=agent@sha256:1 pod=a-7");
@@ -297,7 +297,7 @@ Test(store_responsible, a_rule_asks_for_what_the_login_said_and_the_grant_keeps_
     points_finish(store);
 }
 
-Test(store_responsible, a_token_at_a_door_brings_the_person_and_the_claims_of_its_grant)
+Test(store_responsible, a_token_at_a_gateway_carries_the_person_and_the_claims_of_its_grant)
 {
     struct store *store = store_with_agents();
     struct command token = fixture_about(COMMAND_SET_TOKEN, 1, AGENT), by_door = ask(2, "user:ep", 0, "mcp/x", "");

@@ -151,7 +151,7 @@ Test(store_reviews, a_grant_without_break_glass_has_no_review)
     store_free(store);
 }
 
-Test(store_reviews, break_glass_is_for_now)
+Test(store_reviews, break_glass_cannot_be_scheduled)
 {
     struct store *store = glass_store(true);
     struct command later = glass(1);
@@ -181,7 +181,7 @@ Test(store_reviews, a_closed_review_is_gone_and_its_event_has_the_verdict)
     store_free(store);
 }
 
-Test(store_reviews, only_a_reviewer_who_had_no_part_in_it_closes_it)
+Test(store_reviews, only_an_uninvolved_reviewer_closes_a_review)
 {
     struct store *store = glass_store(false);
     struct command bind = {.type = COMMAND_SET_ROLES,
@@ -266,7 +266,7 @@ Test(store_reviews, an_overdue_review_bars_the_persons_other_name)
     store_free(store);
 }
 
-Test(store_reviews, a_restored_store_knows_who_is_barred_and_what_is_due)
+Test(store_reviews, a_restored_store_keeps_bars_and_due_reviews)
 {
     struct lapse_error error = {0};
     struct store *store = glass_store(true);
@@ -295,7 +295,7 @@ Test(store_reviews, a_restored_store_knows_who_is_barred_and_what_is_due)
     store_free(restored);
 }
 
-Test(store_reviews, one_requester_takes_break_glass_from_nobody_else)
+Test(store_reviews, one_requester_cannot_exhaust_break_glass_for_others)
 {
     struct store *store = glass_store(true);
     let_many_request(store);
@@ -317,7 +317,7 @@ Test(store_reviews, one_requester_takes_break_glass_from_nobody_else)
     store_free(store);
 }
 
-Test(store_reviews, without_room_for_the_review_a_request_and_an_approval_are_refused)
+Test(store_reviews, without_capacity_for_the_review_a_request_and_an_approval_are_refused)
 {
     struct policy_rule rules[] = {governed_rule("asked", "db/prod/*"), governed_rule("glass", "db/*"),
                                   governed_rule("ordinary", "db/*")};
@@ -362,7 +362,7 @@ Test(store_reviews, a_close_without_verdict_or_comment_is_refused)
 }
 
 /* Decoding is strict: empty, misordered, unknown and truncated fields are rejected. */
-Test(store_reviews, bytes_that_no_store_wrote_are_no_review)
+Test(store_reviews, malformed_review_bytes_are_rejected)
 {
     struct store *store = glass_store(false);
     fixture_must(store, glass(1), T0);

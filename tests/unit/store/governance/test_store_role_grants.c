@@ -93,7 +93,7 @@ Test(role_grants, G3_each_role_holds_from_its_approval_to_its_deadline_also_afte
     catch_up_to(store, T0 + HOUR_MS);
 }
 
-Test(role_grants, a_revocation_a_lock_and_a_bulk_revocation_end_it_at_once)
+Test(role_grants, a_revocation_a_lock_and_a_bulk_revocation_end_it_immediately)
 {
     get(ask_for_role(1, TEMP, ROLE_OPERATOR));
     must(lock_on(LOCK_RESOURCE, "lapse/*", 0));
@@ -120,7 +120,7 @@ Test(role_grants, a_revocation_a_lock_and_a_bulk_revocation_end_it_at_once)
     expect_eq(power_at(store, TEMP, T0), 0);
 }
 
-Test(role_grants, neither_the_built_in_rule_nor_a_pattern_gives_one)
+Test(role_grants, neither_the_built_in_rule_nor_a_pattern_grants_a_role)
 {
     struct command wide = ask_for_role(1, TEMP, ROLE_OPERATOR);
     static const char *const patterns[] = {"*", "lapse/*", "lapse/roles/*"};
@@ -170,7 +170,7 @@ Test(role_grants, it_is_not_derived_passed_on_bound_counted_or_turned_into_a_tok
     expect_not(fixture_apply(store, token, T0).error.code == LAPSE_OK);
 }
 
-Test(role_grants, it_lasts_two_hours_with_its_extensions_and_a_day_whatever_the_rule_says)
+Test(role_grants, it_lasts_two_hours_with_extensions_and_at_most_a_day_under_any_rule)
 {
     struct command more = {.type = COMMAND_REQUEST, .principal = slice_str(TEMP), .request.grant = fixture_id(2)};
     more.request.terms = (struct grant){.extends = fixture_id(1), .justification = slice_str("not done yet")};
@@ -201,7 +201,7 @@ Test(role_grants, break_glass_gives_it_at_once_with_a_review)
     expect_not_null(store_object_at(store, OBJECT_REVIEW, 0));
 }
 
-Test(role_grants, one_subject_cannot_use_up_the_room_of_all)
+Test(role_grants, one_subject_cannot_use_the_whole_quota)
 {
     for (uint32_t i = 1; i <= LIMIT_ROLE_GRANTS_PER_SUBJECT; i++)
         must(ask_for_role(i, TEMP, ROLE_OPERATOR));
@@ -231,7 +231,7 @@ Test(role_grants, a_temporary_approver_approves_access_but_no_role)
     expect_eq(fixture_state(store, 4), GRANT_ACTIVE);
 }
 
-Test(role_grants, a_temporary_operator_does_the_days_work)
+Test(role_grants, a_temporary_operator_can_do_routine_work)
 {
     get(ask_for_role(1, TEMP, ROLE_OPERATOR));
     must(sent_by(TEMP, give_roles("user:new", ROLE_REQUESTER)));
@@ -244,7 +244,7 @@ Test(role_grants, a_temporary_operator_does_the_days_work)
     must(sent_by(TEMP, offboard_one("user:new")));
 }
 
-Test(role_grants, a_temporary_operator_binds_no_power_by_name_prefix_group_or_account)
+Test(role_grants, a_temporary_operator_binds_no_admin_role_by_name_prefix_group_or_account)
 {
     static const char *const members[] = {TEMP, "user:req*", "group:theirs", "spiffe://x/theirs"};
     const struct account account = {
@@ -287,7 +287,7 @@ Test(role_grants, a_temporary_operator_changes_nothing_that_decides_who_gets_a_r
     denied(sent_by(TEMP, lock_on(LOCK_SUBJECT, "user:app2", -1)), "blocks a user's role");
 }
 
-Test(role_grants, a_temporary_operator_gets_rid_of_no_standing_one)
+Test(role_grants, a_temporary_operator_cannot_remove_a_standing_operator)
 {
     const struct account other = {
         .issuer = slice_str(CERTIFICATE_ISSUER), .id = slice_str("user:ops-safe"), .person = slice_str("user:boss")};
@@ -307,7 +307,7 @@ Test(role_grants, a_temporary_operator_gets_rid_of_no_standing_one)
     denied(sent_by(TEMP, start_campaign_on("all", NULL, -1)), "temporary operator");
 }
 
-Test(role_grants, a_temporary_operator_takes_no_role_by_offboarding)
+Test(role_grants, a_temporary_operator_removes_no_role_by_offboarding)
 {
     const struct account other = {
         .issuer = slice_str(CERTIFICATE_ISSUER), .id = slice_str("user:app2"), .person = slice_str("user:boss")};
@@ -319,7 +319,7 @@ Test(role_grants, a_temporary_operator_takes_no_role_by_offboarding)
     must(sent_by(TEMP, lock_on(LOCK_SUBJECT, "user:app1", 0)));
 }
 
-Test(role_grants, a_temporary_operator_gives_no_locked_one_their_role_back)
+Test(role_grants, a_temporary_operator_cannot_restore_the_role_of_a_locked_principal)
 {
     get(ask_for_role(1, TEMP, ROLE_OPERATOR));
     get(ask_for_role(2, "user:req2", ROLE_OPERATOR));
@@ -328,7 +328,7 @@ Test(role_grants, a_temporary_operator_gives_no_locked_one_their_role_back)
     denied(sent_by(TEMP, lock_on(LOCK_SUBJECT, "user:req2", -1)), "blocks a user's role");
 }
 
-Test(role_grants, a_temporary_operator_leaves_no_rule_behind_that_needs_nobody_else)
+Test(role_grants, a_temporary_operator_cannot_create_a_self_service_role_rule)
 {
     struct policy_rule automatic = governed_rule("mine", "db/*"), own = automatic;
     automatic.automatic = own.self_approval = true;
@@ -344,7 +344,7 @@ Test(role_grants, a_temporary_operator_leaves_no_rule_behind_that_needs_nobody_e
     denied(sent_by(TEMP, governed_policy(rules, 2)), "without another person");
 }
 
-Test(role_grants, temporary_approvers_do_not_review_how_each_other_took_a_role)
+Test(role_grants, temporary_approvers_cannot_review_the_role_grants_of_each_other)
 {
     struct policy_rule rule = governed_rule("emergency", ALL_ROLES);
     struct command first = ask_for_role(1, TEMP, ROLE_APPROVER), second = ask_for_role(2, "user:req2", ROLE_APPROVER);

@@ -64,7 +64,7 @@ static struct seen advance(int64_t now_ms)
     return seen;
 }
 
-Test(role_expiries, bindings_from_before_the_upgrade_get_a_year_and_who_upgraded_as_owner)
+Test(role_expiries, bindings_from_before_the_upgrade_get_a_year_and_the_upgrader_as_owner)
 {
     static const char *const members[] = {"user:ops", "user:app1", "user:app2"};
     for (size_t i = 0; i < ARRAY_LEN(members); i++) {
@@ -74,7 +74,7 @@ Test(role_expiries, bindings_from_before_the_upgrade_get_a_year_and_who_upgraded
     expect_null(store_object_at(store, OBJECT_ROLE_EXPIRY, ARRAY_LEN(members)), "other roles have none");
 }
 
-Test(role_expiries, the_first_operators_term_begins_when_the_cluster_knows_the_time)
+Test(role_expiries, the_expiry_of_the_first_operator_is_set_when_cluster_time_is_verified)
 {
     struct command init = {.type = COMMAND_INIT, .init = {.epoch = 1, .cluster = slice_str("new")}};
     init.init.first_operator = slice_str("user:ops");
@@ -95,7 +95,7 @@ Test(role_expiries, setting_the_same_roles_again_prolongs_nothing)
     expect(term.expires_ms == T0 + YEAR_MS && term.n_roles == 2 && slice_equal(term.owner, slice_str("user:ops")));
 }
 
-Test(role_expiries, G3_at_its_end_a_binding_loses_its_power_with_an_event_and_keeps_its_other_roles)
+Test(role_expiries, G3_an_expired_binding_loses_its_admin_roles_with_an_event_and_keeps_the_others)
 {
     struct command command = give_term("group:leads", ROLE_APPROVER | ROLE_REQUESTER, -HOUR_MS);
     command.set_role_expiry.owner = slice_str("user:boss");
@@ -116,7 +116,7 @@ Test(role_expiries, G3_at_its_end_a_binding_loses_its_power_with_an_event_and_ke
     expect_eq(term_for(store, "group:leads").member.len, 0);
 }
 
-Test(role_expiries, what_is_wrong_with_a_term_is_said)
+Test(role_expiries, an_invalid_expiry_is_rejected_with_the_reason)
 {
     expect_refused(store, give_term("user:app1", 0, T0), LAPSE_OUT_OF_RANGE, "within the next 366 days");
     expect_refused(store, give_term("user:app1", 0, -367 * DAY_MS), LAPSE_OUT_OF_RANGE, "within the next 366 days");
@@ -126,7 +126,7 @@ Test(role_expiries, what_is_wrong_with_a_term_is_said)
                    "operator");
 }
 
-Test(role_expiries, nobody_prolongs_their_own_by_name_or_prefix)
+Test(role_expiries, a_user_cannot_extend_their_own_binding_by_name_or_prefix)
 {
     must(give_term("user:op*", ROLE_AUDITOR, -40 * DAY_MS));
     must(give_roles("user:second", ROLE_OPERATOR));
@@ -136,7 +136,7 @@ Test(role_expiries, nobody_prolongs_their_own_by_name_or_prefix)
     expect_eq(term_for(store, "user:ops").expires_ms, T0 + 366 * DAY_MS);
 }
 
-Test(role_expiries, the_end_is_announced_three_weeks_before)
+Test(role_expiries, the_expiry_is_announced_three_weeks_ahead)
 {
     must(give_term("user:stand-in", ROLE_APPROVER, -DAY_MS));
     must(give_term("user:aud", ROLE_AUDITOR, -40 * DAY_MS));
@@ -146,7 +146,7 @@ Test(role_expiries, the_end_is_announced_three_weeks_before)
     expect_eq(counts_at(T0).ending, 2);
 }
 
-Test(role_expiries, in_a_campaign_they_are_certified_by_somebody_else_or_lapse)
+Test(role_expiries, in_a_campaign_bindings_expire_unless_another_user_certifies_them)
 {
     struct campaign campaign;
     must(give_roles("user:second", ROLE_OPERATOR));
@@ -169,7 +169,7 @@ Test(role_expiries, in_a_campaign_they_are_certified_by_somebody_else_or_lapse)
               ROLE_APPROVER | ROLE_OPERATOR);
 }
 
-Test(role_expiries, operators_who_end_together_are_all_kept_until_one_is_certified)
+Test(role_expiries, operators_who_expire_together_are_all_kept_until_one_is_certified)
 {
     int64_t now_ms = T0 + YEAR_MS;
     must(give_roles("user:second", ROLE_OPERATOR));
@@ -186,7 +186,7 @@ Test(role_expiries, operators_who_end_together_are_all_kept_until_one_is_certifi
     expect_eq(counts_at(now_ms).kept, 0);
 }
 
-Test(role_expiries, the_last_operator_with_an_offline_certificate_is_kept_beside_those_who_log_in)
+Test(role_expiries, the_last_operator_with_an_offline_certificate_is_kept_in_addition_to_login_users)
 {
     const struct command certificate = {.type = COMMAND_REGISTER_CERTIFICATE,
                                         .register_certificate.expires_ms = T0 + 50 * DAY_MS};
@@ -198,7 +198,7 @@ Test(role_expiries, the_last_operator_with_an_offline_certificate_is_kept_beside
     expect_eq(power_at(store, "user:safe", T0 + 50 * DAY_MS), 0, "its certificate has ended");
 }
 
-Test(role_expiries, a_campaign_that_nobody_answers_leaves_the_last_operator)
+Test(role_expiries, an_unanswered_campaign_keeps_the_last_operator)
 {
     must(start_campaign_on("q1", NULL, -DAY_MS));
     catch_up_to(store, T0 + DAY_MS);
@@ -207,7 +207,7 @@ Test(role_expiries, a_campaign_that_nobody_answers_leaves_the_last_operator)
     expect_eq(counts_at(T0 + DAY_MS).kept, 1);
 }
 
-Test(role_expiries, a_temporary_operator_a_group_a_prefix_and_one_who_ends_tomorrow_are_no_way_in)
+Test(role_expiries, temporary_group_prefix_and_soon_expiring_operators_do_not_count_as_the_last_one)
 {
     must(ask_for_role(1, "user:req1", ROLE_OPERATOR));
     must(fixture_about(COMMAND_APPROVE, 1, "user:app1"));
@@ -236,7 +236,7 @@ Test(role_expiries, a_cluster_that_has_only_a_prefix_of_operators_keeps_it)
     expect_eq(power_at(store, "user:ops", T0 + 2 * YEAR_MS), ROLE_OPERATOR);
 }
 
-Test(role_expiries, the_operator_whom_a_restore_names_has_a_new_term)
+Test(role_expiries, the_operator_named_by_a_restore_gets_a_new_expiry)
 {
     must(give_term("user:safe", ROLE_AUDITOR, -1));
     must((struct command){
@@ -246,7 +246,7 @@ Test(role_expiries, the_operator_whom_a_restore_names_has_a_new_term)
     expect_eq(power_at(store, "user:safe", T0 + DAY_MS), ROLE_OPERATOR | ROLE_AUDITOR);
 }
 
-Test(role_expiries, the_last_person_is_kept_beside_the_workload_that_makes_backups)
+Test(role_expiries, the_last_user_is_kept_in_addition_to_the_backup_workload)
 {
     must_at(give_roles("spiffe://x/workload/backup", ROLE_OPERATOR), T0 + DAY_MS);
     for (int64_t days = 0; days < 3; days++)
@@ -254,7 +254,7 @@ Test(role_expiries, the_last_person_is_kept_beside_the_workload_that_makes_backu
     expect_eq(power_at(store, "user:ops", T0 + YEAR_MS + 2 * DAY_MS), ROLE_OPERATOR);
 }
 
-Test(role_expiries, after_an_outage_past_their_ends_all_operators_by_name_are_there)
+Test(role_expiries, an_outage_past_their_expiry_keeps_all_named_operators)
 {
     must(give_term("user:early", ROLE_OPERATOR, -40 * DAY_MS));
     must(give_term("user:late", ROLE_OPERATOR, -90 * DAY_MS));

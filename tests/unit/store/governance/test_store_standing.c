@@ -105,7 +105,7 @@ Test(store_standing, only_a_point_reports_and_only_about_what_it_may_guard)
     store_free(store);
 }
 
-Test(store_standing, first_seen_stays_until_its_own_reporter_says_that_it_is_gone)
+Test(store_standing, first_seen_is_kept_until_the_same_reporter_reports_the_removal)
 {
     struct store *store = store_with_points();
     struct standing_scan scan = {.findings = 0};
@@ -124,7 +124,7 @@ Test(store_standing, first_seen_stays_until_its_own_reporter_says_that_it_is_gon
     store_free(store);
 }
 
-Test(store_standing, who_reports_too_much_waits_but_can_say_why_and_holds_up_nobody)
+Test(store_standing, a_reporter_over_its_limit_waits_can_report_why_and_blocks_no_other)
 {
     struct store *store = store_with_points();
     const int64_t cost_ms = LIMIT_STANDING_REPORT_COST_MS + LIMIT_STANDING_BATCH * LIMIT_STANDING_FINDING_COST_MS;
@@ -145,7 +145,7 @@ Test(store_standing, who_reports_too_much_waits_but_can_say_why_and_holds_up_nob
     store_free(store);
 }
 
-Test(store_standing, a_full_list_takes_no_more_and_is_forgotten_in_steps)
+Test(store_standing, a_full_list_accepts_no_more_and_is_pruned_in_steps)
 {
     struct store *store = store_with_points();
     const struct command advance = {.type = COMMAND_ADVANCE, .advance.max_timers = 1000};

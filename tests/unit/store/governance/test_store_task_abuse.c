@@ -12,7 +12,7 @@
 
 static const struct task_budget wide = {.time_ms = 10 * MINUTE_MS, .helpers = LIMIT_TASK_HELPERS};
 
-Test(store_task_abuse, a_task_that_nobody_has_approved_gives_nothing)
+Test(store_task_abuse, an_unapproved_task_grants_nothing)
 {
     struct store *store = tasks_store(wide, false);
     fixture_must(store, task_ask(1, AGENT, NULL, "mcp/db/ask"), T0);
@@ -28,7 +28,7 @@ Test(store_task_abuse, a_task_that_nobody_has_approved_gives_nothing)
     points_finish(store);
 }
 
-Test(store_task_abuse, what_a_stranger_is_refused_holds_nothing_in_it)
+Test(store_task_abuse, a_refusal_of_an_outsider_does_not_affect_the_task)
 {
     struct store *store = tasks_store(wide, false);
     struct command below = task_pass_on(2, 1, OTHER, AGENT);
@@ -39,7 +39,7 @@ Test(store_task_abuse, what_a_stranger_is_refused_holds_nothing_in_it)
     points_finish(store);
 }
 
-Test(store_task_abuse, a_request_that_nobody_has_approved_draws_nobody_in)
+Test(store_task_abuse, an_unapproved_request_adds_no_helper)
 {
     struct store *store = tasks_store(wide, false);
     fixture_must(store, task_ask(1, AGENT, NULL, "mcp/work/a"), T0);
@@ -60,7 +60,7 @@ Test(store_task_abuse, a_request_that_nobody_has_approved_draws_nobody_in)
     points_finish(store);
 }
 
-Test(store_task_abuse, an_older_task_does_not_take_an_agent_out_of_its_own)
+Test(store_task_abuse, an_older_task_does_not_take_an_ai_agent_out_of_its_own)
 {
     struct store *store = tasks_store(wide, false);
     fixture_must(store, task_ask(1, OTHER, NULL, "mcp/work/a"), T0);
@@ -99,7 +99,7 @@ static struct store *with_grant_from_outside(void)
     return store;
 }
 
-Test(store_task_abuse, G5_an_extension_begins_none_whose_end_would_leave_what_it_extends)
+Test(store_task_abuse, G5_an_extension_starts_no_task_that_would_leave_the_extended_grant_active)
 {
     struct store *store = with_grant_from_outside();
     struct command extension = {.type = COMMAND_REQUEST, .principal = S(AGENT), .request.grant = fixture_id(2)};
@@ -108,7 +108,7 @@ Test(store_task_abuse, G5_an_extension_begins_none_whose_end_would_leave_what_it
     points_finish(store);
 }
 
-Test(store_task_abuse, G5_its_id_names_no_barrier_while_grants_of_it_go_on)
+Test(store_task_abuse, G5_its_id_names_no_barrier_while_its_grants_are_active)
 {
     struct store *store = tasks_store(wide, false);
     struct barrier barrier;
@@ -125,7 +125,7 @@ Test(store_task_abuse, G5_its_id_names_no_barrier_while_grants_of_it_go_on)
     points_finish(store);
 }
 
-Test(store_task_abuse, one_requester_leaves_room_for_the_helpers_of_others)
+Test(store_task_abuse, one_requester_cannot_use_the_helper_quota_of_others)
 {
     struct store *store = tasks_store(wide, false);
     char name[32];

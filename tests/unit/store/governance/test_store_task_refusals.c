@@ -48,7 +48,7 @@ Test(store_task_refusals, a_refusal_enters_the_log_once_and_only_within_a_task)
     points_finish(store);
 }
 
-Test(store_task_refusals, without_purposes_every_later_request_is_held)
+Test(store_task_refusals, without_purposes_every_later_request_needs_manual_approval)
 {
     struct store *store = working(false);
     expect_eq(task_got(store, task_ask(3, AGENT, NULL, "mcp/db/read"), T0).state, GRANT_ACTIVE);
@@ -63,7 +63,7 @@ Test(store_task_refusals, without_purposes_every_later_request_is_held)
     points_finish(store);
 }
 
-Test(store_task_refusals, with_purposes_only_what_serves_another_one_passes)
+Test(store_task_refusals, with_purposes_only_requests_for_another_purpose_pass)
 {
     struct store *store = working(true);
     events_of_refused(store, task_ask(3, AGENT, NULL, "mcp/db/drop"));
@@ -75,7 +75,7 @@ Test(store_task_refusals, with_purposes_only_what_serves_another_one_passes)
     points_finish(store);
 }
 
-Test(store_task_refusals, after_a_denial_another_reason_or_helper_is_held_and_says_who_denied_it)
+Test(store_task_refusals, after_a_denial_another_reason_or_helper_needs_approval_and_names_the_denier)
 {
     struct store *store = working(true);
     struct command again = task_ask(4, AGENT, NULL, "mcp/db/ask");
@@ -91,7 +91,7 @@ Test(store_task_refusals, after_a_denial_another_reason_or_helper_is_held_and_sa
     points_finish(store);
 }
 
-Test(store_task_refusals, what_somebody_outside_revokes_does_not_come_back_by_itself)
+Test(store_task_refusals, access_revoked_by_an_outsider_is_not_granted_again_automatically)
 {
     struct store *store = working(true);
     fixture_must(store, fixture_about(COMMAND_REVOKE, 2, AGENT), T0);
@@ -120,7 +120,7 @@ Test(store_task_refusals, a_lock_on_the_resource_counts_and_a_wrong_time_does_no
     points_finish(store);
 }
 
-Test(store_task_refusals, G8_a_flood_of_refusals_is_cut_off_and_pushes_none_out_of_effect)
+Test(store_task_refusals, G8_a_flood_of_refusals_is_limited_and_evicts_none)
 {
     struct store *store = working(true);
     char name[32];

@@ -33,7 +33,7 @@ static void log_agent_in(struct store *store, uint8_t number, int64_t time_ms)
 
 /* --- membership --------------------------------------------------------------------------------------------------- */
 
-Test(store_tasks, a_rule_with_a_budget_begins_one_and_the_text_task_decides_nothing)
+Test(store_tasks, a_rule_with_a_budget_starts_a_task_and_the_task_string_has_no_effect)
 {
     struct store *store = tasks_store(wide, false);
     struct command plain = task_ask(1, AGENT, NULL, "db/a"), first = task_ask(2, AGENT, NULL, "mcp/work/a"),
@@ -68,7 +68,7 @@ Test(store_tasks, derived_grants_and_new_requests_of_agent_and_helpers_belong_to
     points_finish(store);
 }
 
-Test(store_tasks, who_passes_on_a_grant_from_outside_is_the_agent_of_one_task)
+Test(store_tasks, a_principal_that_delegates_an_outside_grant_is_the_agent_of_one_task)
 {
     struct store *store = tasks_store(wide, false);
     struct policy_rule rule;
@@ -85,7 +85,7 @@ Test(store_tasks, who_passes_on_a_grant_from_outside_is_the_agent_of_one_task)
     points_finish(store);
 }
 
-Test(store_tasks, who_is_in_several_names_one_and_strangers_name_none)
+Test(store_tasks, a_member_of_several_tasks_names_one_and_outsiders_cannot)
 {
     struct store *store = tasks_store(wide, false);
     fixture_must(store, task_ask(1, "user:req1", AGENT, "mcp/work/*"), T0);
@@ -204,7 +204,7 @@ Test(store_tasks, a_new_login_is_in_the_same_task)
     points_finish(store);
 }
 
-Test(store_tasks, who_completes_its_task_gets_the_next_one_only_from_an_approver)
+Test(store_tasks, after_completing_a_task_the_next_one_needs_an_approver)
 {
     struct store *store = tasks_store(wide, false);
     log_agent_in(store, 1, T0);
@@ -230,7 +230,7 @@ Test(store_tasks, who_completes_its_task_gets_the_next_one_only_from_an_approver
     points_finish(store);
 }
 
-Test(store_tasks, after_its_pause_the_next_one_begins_by_itself_and_later_nothing_is_left)
+Test(store_tasks, after_the_pause_the_next_task_starts_automatically_and_state_is_pruned_later)
 {
     struct store *store = working((struct task_budget){.time_ms = MINUTE_MS, .helpers = 1, .pause_ms = 5000});
     fixture_must(store, task_pass_on(2, 1, AGENT, HELPER), T0);
@@ -249,7 +249,7 @@ Test(store_tasks, after_its_pause_the_next_one_begins_by_itself_and_later_nothin
 
 /* --- ending a task ------------------------------------------------------------------------------------------------ */
 
-Test(store_tasks, G5_one_command_ends_the_most_grants_that_it_can_have_under_one_barrier)
+Test(store_tasks, G5_one_command_revokes_the_maximum_number_of_grants_under_one_barrier)
 {
     struct store *store = working(wide);
     struct barrier barrier;
@@ -292,7 +292,7 @@ Test(store_tasks, after_its_end_nothing_is_requested_in_it)
     points_finish(store);
 }
 
-Test(store_tasks, its_id_ends_it_when_the_first_grant_has_long_gone_but_not_for_everybody)
+Test(store_tasks, authorized_callers_can_end_it_by_id_after_its_first_grant_is_dropped)
 {
     const int64_t later_ms = T0 + 3 * HOUR_MS;
     struct store *store = tasks_store((struct task_budget){.time_ms = 4 * HOUR_MS, .helpers = 1}, false);
@@ -326,7 +326,7 @@ Test(store_tasks, it_ends_when_something_else_revokes_its_root)
     points_finish(store);
 }
 
-Test(store_tasks, G10_none_goes_on_after_a_restore)
+Test(store_tasks, G10_no_task_continues_after_a_restore)
 {
     struct store *store = working(wide);
     tasks_advance(store, T0 + 2 * MINUTE_MS);
@@ -338,7 +338,7 @@ Test(store_tasks, G10_none_goes_on_after_a_restore)
     points_finish(store);
 }
 
-Test(store_tasks, one_name_carries_a_limited_number)
+Test(store_tasks, tasks_per_name_are_limited)
 {
     struct store *store = tasks_store(wide, false);
     for (uint32_t i = 1; i <= LIMIT_TASKS_CARRIED; i++)
@@ -348,7 +348,7 @@ Test(store_tasks, one_name_carries_a_limited_number)
     points_finish(store);
 }
 
-Test(store_tasks, one_requester_leaves_room_for_the_tasks_of_others)
+Test(store_tasks, one_requester_cannot_use_the_task_quota_of_others)
 {
     struct store *store = tasks_store(wide, false);
     char agent[32];

@@ -122,7 +122,7 @@ Test(store_tokens, its_requester_or_subject_sets_it_and_the_event_shows_its_hash
     store_free(store);
 }
 
-Test(store_tokens, who_shows_it_is_taken_for_the_subject_within_the_grants_limits)
+Test(store_tokens, the_presenter_acts_as_the_subject_within_the_limits_of_the_grant)
 {
     struct store *store = store_with_grant();
     fixture_must(store, set_token(1, 7), T0);
@@ -143,7 +143,7 @@ Test(store_tokens, who_shows_it_is_taken_for_the_subject_within_the_grants_limit
     store_free(store);
 }
 
-Test(store_tokens, it_is_worth_nothing_while_who_asked_for_its_grant_and_may_have_it_is_locked)
+Test(store_tokens, it_is_invalid_while_a_requester_who_may_hold_it_is_locked)
 {
     struct store *store = store_with_grant();
     const struct lock lock = {
@@ -164,7 +164,7 @@ Test(store_tokens, it_is_worth_nothing_while_who_asked_for_its_grant_and_may_hav
     store_free(store);
 }
 
-Test(store_tokens, only_its_grant_counts_not_what_the_subject_has_besides)
+Test(store_tokens, only_its_grant_counts_and_not_other_grants_of_the_subject)
 {
     struct store *store = store_with_grant();
     struct command other = fixture_request(2);
@@ -199,7 +199,7 @@ Test(store_tokens, nobody_else_may_set_it_and_32_bytes_are_needed)
     store_free(store);
 }
 
-Test(store_tokens, there_is_one_a_grant_and_one_grant_a_token)
+Test(store_tokens, grants_and_tokens_map_one_to_one)
 {
     struct store *store = store_with_grant();
     activate(store, fixture_request(2));
@@ -211,7 +211,7 @@ Test(store_tokens, there_is_one_a_grant_and_one_grant_a_token)
     store_free(store);
 }
 
-Test(store_tokens, a_call_that_is_repeated_has_the_first_outcome)
+Test(store_tokens, a_retried_call_returns_the_first_outcome)
 {
     struct store *store = store_with_grant();
     struct command command = set_token(1, 7);
@@ -239,7 +239,7 @@ Test(store_tokens, only_an_active_grant_has_one)
     store_free(store);
 }
 
-Test(store_tokens, it_is_dead_when_the_grant_is_however_it_ends)
+Test(store_tokens, it_is_invalid_after_its_grant_ends_in_any_way)
 {
     static const enum command_type ends[] = {COMMAND_COMPLETE, COMMAND_REVOKE, COMMAND_USE, COMMAND_ADVANCE};
     for (size_t i = 0; i < ARRAY_LEN(ends); i++) {
@@ -261,7 +261,7 @@ Test(store_tokens, it_is_dead_when_the_grant_is_however_it_ends)
     }
 }
 
-Test(store_tokens, a_dead_ones_hash_may_be_used_again)
+Test(store_tokens, the_hash_of_an_invalid_token_may_be_reused)
 {
     struct store *store = store_with_grant();
     activate(store, fixture_request(2));
@@ -275,7 +275,7 @@ Test(store_tokens, a_dead_ones_hash_may_be_used_again)
     store_free(store);
 }
 
-Test(store_tokens, a_parents_end_kills_a_childs)
+Test(store_tokens, the_end_of_a_parent_invalidates_the_token_of_its_child)
 {
     struct store *store = store_with_grant();
     struct command child = fixture_request(2);
@@ -300,7 +300,7 @@ static struct store *store_with_rule(enum token_rule rule, bool bound)
     return store;
 }
 
-Test(store_tokens, a_binding_holds_for_who_shows_the_token_too)
+Test(store_tokens, a_binding_also_applies_to_the_presenter_of_the_token)
 {
     struct store *store = store_with_rule(TOKEN_RULE_ALLOWED, true);
     fixture_must(store, set_token(1, 7), T0);
@@ -365,7 +365,7 @@ static struct store *store_with_child(enum token_rule parent, enum token_rule ch
     return store;
 }
 
-Test(store_tokens, a_child_has_the_stricter_word_of_its_parents_rule_and_its_own)
+Test(store_tokens, a_child_gets_the_stricter_token_setting_of_both_rules)
 {
     static const enum token_rule rules[][3] = {
         {TOKEN_RULE_ALLOWED, TOKEN_RULE_ALLOWED, TOKEN_RULE_ALLOWED},
@@ -415,7 +415,7 @@ static void lock(struct store *store, const char *subject)
     buf_free(&value);
 }
 
-Test(store_tokens, who_is_locked_sets_none_whether_requester_or_subject)
+Test(store_tokens, a_locked_requester_or_subject_cannot_set_a_token)
 {
     static const char *const locked[] = {"user:req1", "user:req1", "user:dev1"};
     for (size_t i = 0; i < ARRAY_LEN(locked); i++) {
