@@ -52,7 +52,7 @@ void attacker_overhears(struct attacker *attacker, const struct sim_node *node, 
     blob_unref(*place);
     *place = blob_new(frame);
     if (!lapse_is_ok(frame_decode(frame, &message, NULL))) {
-        sim_fail(attacker->sim, "liveness", "a node sends a frame that every other one refuses");
+        sim_fail(attacker->sim, "liveness", "a node sends a frame that all other nodes reject");
     } else if (message.type == MESSAGE_APPEND && message.envelope.term >= attacker->leader.term) {
         attacker->followed[node->place].incarnation = node->incarnation;
         attacker->followed[node->place].term = message.envelope.term;
@@ -279,7 +279,7 @@ static void check_expelled(struct attacker *attacker, const struct sim_node *nod
     uint64_t id = attacker->stolen->id;
     if (node->up && is_outsider(attacker, node, id) &&
         (replica_is_welcome(node->replica, id) || replica_is_welcome(node->replica, ACCOMPLICE))) {
-        sim_fail(attacker->sim, "G2", "node %llu still hears a removed member, or whom that one has named",
+        sim_fail(attacker->sim, "G2", "node %llu still accepts frames from a removed member, or from a node that this member named",
                  (unsigned long long)node->id);
     }
 }
@@ -294,7 +294,7 @@ static void remove_stolen_member(struct attacker *attacker)
         lapse_result result = replica_remove(leader->replica, attacker->stolen->id, NULL);
         sim_trace(sim, leader->id, "expel", attacker->stolen->id, result.code, 0);
         if (sim->now_us - attacker->healed_us > REMOVAL_US) {
-            sim_fail(sim, "liveness", "a stolen member can't be removed");
+            sim_fail(sim, "liveness", "a compromised member cannot be removed");
         }
     }
     for (uint32_t i = 0; i < sim->n_nodes; i++) {

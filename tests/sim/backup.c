@@ -47,7 +47,7 @@ static void check_restored(struct backups *backups)
     if (lapse_is_ok(backup_read(backups->disk, "backup", &meta, &store, &error))) {
         oracle_backed_up(backups->sim->oracle, &backups->known, meta.index, store);
     } else {
-        sim_fail(backups->sim, "G10", "a backup can't be restored: %s", error.message);
+        sim_fail(backups->sim, "G10", "a backup cannot be restored: %s", error.message);
     }
     blob_unref(meta.configuration);
     store_free(store);

@@ -75,7 +75,7 @@ static void back_off(struct client *client)
     client->waiting = false;
     client->attempt++;
     if (client->asked_us > sim->quiet_at_us && !client->node->ending && node_votes(client->node)) {
-        sim_fail(sim, "liveness", "node %" PRIu64 " did not serve client %u although nothing is wrong",
+        sim_fail(sim, "liveness", "node %" PRIu64 " did not serve client %u although no fault is active",
                  client->node->id, client->number);
     }
     if (client->attempts >= ATTEMPTS_MAX && client->pinned == NULL) {
@@ -101,10 +101,10 @@ static bool accept_response(struct client *client)
 {
     struct sim *sim = client->clients->sim;
     if (client->inside) {
-        sim_fail(sim, "contract", "an operation was answered on its caller's stack");
+        sim_fail(sim, "contract", "an operation completed on its caller's stack");
     }
     if (!client->waiting) {
-        sim_fail(sim, "contract", "an operation was answered twice");
+        sim_fail(sim, "contract", "an operation completed twice");
         return false;
     }
     if (client->node->ending) {

@@ -171,7 +171,7 @@ static void process_input(struct sim_node *node, struct input *input)
         }
         attacker_overhears(node->sim->attacker, node, spec->from, blob_slice(spec->frame));
         if (node_hear(node, spec->from, blob_slice(spec->frame), &error).code == LAPSE_INVALID_ARGUMENT) {
-            sim_fail(node->sim, "liveness", "node %llu refuses a frame of node %llu: %s", (unsigned long long)node->id,
+            sim_fail(node->sim, "liveness", "node %llu rejects a frame from node %llu: %s", (unsigned long long)node->id,
                      (unsigned long long)spec->from, error.message);
         }
     } else if (spec->job != NULL) {
@@ -250,7 +250,7 @@ static void run_loop(void *arg, uint64_t tag)
         save_clock(node);
     }
     if (node->queues[STORAGE_QUEUE_LOG].failed && !node->fatal) {
-        sim_fail(node->sim, "G1", "node %llu goes on after its log reported an error", (unsigned long long)node->id);
+        sim_fail(node->sim, "G1", "node %llu keeps running after its log reported an error", (unsigned long long)node->id);
     }
     if (node->fatal) {
         stop_failed(node);
@@ -318,7 +318,7 @@ static void on_send(void *arg, uint64_t to, struct slice frame)
 {
     struct sim_node *node = arg;
     if (node->fatal) {
-        sim_fail(node->sim, "G1", "node %llu sends after it has stopped", (unsigned long long)node->id);
+        sim_fail(node->sim, "G1", "node %llu sends a frame after it has stopped", (unsigned long long)node->id);
     }
     CHECK(to >= 1);
     if (to <= node->sim->n_nodes && to != node->id) {
@@ -353,7 +353,7 @@ static void on_applied(void *arg, uint64_t index, const struct command *command,
     struct sim_node *node = arg;
     const struct store *store = replica_store(node->replica);
     if (attacker_forged(command)) {
-        sim_fail(node->sim, "G2", "node %llu applies a command that nobody asked for", (unsigned long long)node->id);
+        sim_fail(node->sim, "G2", "node %llu applies a command that no client submitted", (unsigned long long)node->id);
     }
     oracle_applied(node->sim->oracle, node->place, index, command, outcome, store);
     sim_trace(node->sim, node->id, "applied", index, command->type, store_digest(store).words[0]);
@@ -448,7 +448,7 @@ static void cannot_open(struct sim_node *node, const struct lapse_error *error)
     } else if (node->disk_faulty && (error->code == LAPSE_UNAVAILABLE || error->code == LAPSE_RESOURCE_EXHAUSTED)) {
         sim_after(sim, 100 * SIM_MILLISECOND, start_again, node, node->incarnation);
     } else {
-        sim_fail(sim, STOP_FAILURE, "node %llu cannot open its log, which nobody damaged: %s",
+        sim_fail(sim, STOP_FAILURE, "node %llu cannot open its log although the log is undamaged: %s",
                  (unsigned long long)node->id, error->message);
     }
 }
@@ -474,7 +474,7 @@ static void check_position(struct sim_node *node, const struct log_state *state)
             told = acknowledged;
     }
     if (log_position_is_behind(found, told))
-        sim_fail(sim, "G1", "node %llu had come to entry %llu of term %llu, and finds only %llu of %llu",
+        sim_fail(sim, "G1", "node %llu had reached entry %llu of term %llu, but recovered only entry %llu of term %llu",
                  (unsigned long long)node->id, (unsigned long long)told.index, (unsigned long long)told.term,
                  (unsigned long long)found.index, (unsigned long long)found.term);
     node->position = found;

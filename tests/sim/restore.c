@@ -22,7 +22,7 @@ bool restore_begin(struct sim *sim)
         return false;
     }
     if (!lapse_is_ok(epoch_begin(&base, &plan, cluster, &error))) {
-        sim_fail(sim, RESTORE_FAILURE, "a survivor can't begin a new epoch: %s", error.message);
+        sim_fail(sim, RESTORE_FAILURE, "a surviving node cannot begin a new epoch: %s", error.message);
     }
     epoch_base_close(&base);
     node_start(sim->nodes[0]);
@@ -34,7 +34,7 @@ static struct replica_write opening;
 static void on_opened(struct replica_write *write, const struct store_outcome *outcome)
 {
     if (outcome->error.code != LAPSE_OK) {
-        sim_fail(write->owner, RESTORE_FAILURE, "the cluster can't be opened: %s", outcome->error.message);
+        sim_fail(write->owner, RESTORE_FAILURE, "the cluster cannot be opened: %s", outcome->error.message);
     }
 }
 
@@ -48,7 +48,7 @@ static void open_cluster(struct sim_node *node, void *arg, uint64_t tag)
                               .open_cluster.epoch = store_epoch(store)};
     (void)tag;
     if (!store_is_closed(store)) {
-        sim_fail(arg, RESTORE_FAILURE, "the cluster was open before anybody opened it");
+        sim_fail(arg, RESTORE_FAILURE, "the cluster was open before an operator opened it");
     }
     opening = (struct replica_write){.done = on_opened, .owner = arg};
     replica_write(node->replica, &opening, &command, 1000);
@@ -67,7 +67,7 @@ static void check_logins(struct sim *sim, const struct store *store)
     for (uint32_t i = 0; (object = store_object_at(store, OBJECT_LOGIN, i)) != NULL; i++) {
         if (lapse_is_ok(login_decode(object->value, true, &login, NULL)) &&
             store_login_is_live(store, login.subject, login.key)) {
-            sim_fail(sim, RESTORE_FAILURE, "a login of before the restore lives");
+            sim_fail(sim, RESTORE_FAILURE, "a login from before the restore is still active");
         }
     }
 }

@@ -147,7 +147,7 @@ static void run_until(struct sim *sim, int64_t until_us)
         sim->now_us = event.at_us;
         event.run(event.arg, event.tag);
         if (++sim->n_events > EVENTS_MAX) {
-            sim_fail(sim, "liveness", "the run does not get ahead: something spins");
+            sim_fail(sim, "liveness", "the run makes no progress, probably because of a busy loop");
         }
     }
     if (!sim->failed) {
@@ -200,15 +200,15 @@ static void run_recovery(struct sim *sim)
     int64_t settled_us = sim->now_us + SETTLE_US;
     chaos_heal(sim->chaos);
     if (!run_until_ready(sim, until_us, has_leader)) {
-        sim_fail(sim, "liveness", "10 s after all faults ended nobody leads");
+        sim_fail(sim, "liveness", "10 s after all faults ended, the cluster has no leader");
     }
     run_until(sim, sim->now_us + MEMBERS_US);
     if (!run_until_ready(sim, until_us, knows_time)) {
-        sim_fail(sim, "liveness", "10 s after all faults ended the cluster doesn't know what time it is");
+        sim_fail(sim, "liveness", "10 s after all faults ended, cluster time is still unverified");
     }
     clients_probe(sim->clients);
     if (!run_until_ready(sim, until_us, serves_again)) {
-        sim_fail(sim, "liveness", "10 s after all faults ended not every node serves a write and a read");
+        sim_fail(sim, "liveness", "10 s after all faults ended, not every node serves a write and a read");
     }
     sim->quiet_at_us = sim->now_us + SIM_SECOND + far_us / 10;
     clients_stop(sim->clients);
@@ -231,13 +231,13 @@ static void check_preferred(struct sim *sim)
            (!timekeeper_prefers(sim->timekeeper, wanted->id, since_ms) || nodes_leader(sim) != wanted)) {
         run_until(sim, sim->now_us + 10 * SIM_MILLISECOND);
         if (sim->now_us > until_us) {
-            sim_fail(sim, "liveness", "6 s after node %" PRIu64 " was preferred it does not lead", wanted->id);
+            sim_fail(sim, "liveness", "6 s after node %" PRIu64 " became the preferred leader, it is not the leader", wanted->id);
         }
     }
     for (until_us = sim->now_us + 4 * SIM_SECOND; !sim->failed && sim->now_us < until_us;) {
         run_until(sim, sim->now_us + 10 * SIM_MILLISECOND);
         if (nodes_leader(sim) != wanted) {
-            sim_fail(sim, "liveness", "the preferred node %" PRIu64 " has given leadership away", wanted->id);
+            sim_fail(sim, "liveness", "the preferred node %" PRIu64 " has transferred leadership", wanted->id);
         }
     }
 }

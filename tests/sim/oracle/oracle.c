@@ -246,7 +246,7 @@ void oracle_event(struct oracle *oracle, uint32_t place, uint64_t epoch, const s
     struct cursor *cursor = &oracle->cursors[place];
     uint64_t hash = hash_event(event);
     if (event->revision != cursor->revision + 1) {
-        sim_fail(oracle->sim, "G7", "node %u has an event of revision %" PRIu64 " behind %" PRIu64, place + 1,
+        sim_fail(oracle->sim, "G7", "node %u emits an event of revision %" PRIu64 " after revision %" PRIu64, place + 1,
                  event->revision, cursor->revision);
         return;
     }
@@ -256,7 +256,7 @@ void oracle_event(struct oracle *oracle, uint32_t place, uint64_t epoch, const s
     if (event->revision <= oracle->n_events) {
         if (oracle->event_hashes[event->revision - 1] != hash) {
             sim_fail(oracle->sim, "G2",
-                     "node %u has another event (%s) of revision %" PRIu64 " than the first that applied it", place + 1,
+                     "node %u emits an event (%s) of revision %" PRIu64 " that differs from that of the first node to apply it", place + 1,
                      store_event_name(event->type), event->revision);
         }
         return;
@@ -296,7 +296,7 @@ void oracle_inspect(struct oracle *oracle, uint32_t place, const struct store *s
     while (store_list(store, &filter, &cursor, 1000, listing_add, &listing)) {
     }
     if (listing.hash != grants_model_live_hash(oracle->grants, store_revision(store))) {
-        sim_fail(oracle->sim, "G4", "the grants listed on node %u at revision %" PRIu64 " are not those of its events",
+        sim_fail(oracle->sim, "G4", "the grants listed on node %u at revision %" PRIu64 " do not match its events",
                  place + 1, store_revision(store));
     }
 }
@@ -320,7 +320,7 @@ static void note_unchanged_again(struct oracle *oracle, struct history_key *know
     known->revision = outcome->revision;
     known->unchanged = outcome->repeated;
     if (known->acknowledged && !known->unchanged) {
-        sim_fail(oracle->sim, "G4", "a call that was answered, since all was as it asks for, takes effect later");
+        sim_fail(oracle->sim, "G4", "a call that succeeded as a no-op takes effect later");
     }
 }
 
@@ -356,14 +356,14 @@ static void note_key(struct oracle *oracle, const struct command *command, const
     bool unchanged = known == NULL && outcome->repeated && command->type == COMMAND_APPLY_POLICY;
     if (!unchanged && outcome->repeated != (known != NULL)) {
         sim_fail(oracle->sim, "G4", "a request key %s",
-                 known != NULL ? "took effect twice" : "is called a repetition of nothing");
+                 known != NULL ? "took effect twice" : "is reported as a retry, but has no first attempt");
         return;
     }
     if (known != NULL) {
         return;
     }
     if (!unchanged && was_refused(oracle, key)) {
-        sim_fail(oracle->sim, "once", "a command takes effect after its caller was told that it is refused");
+        sim_fail(oracle->sim, "once", "a command takes effect after its caller received a rejection");
     }
     if (oracle->n_keys == oracle->keys_max) {
         oracle->keys_max = oracle->keys_max == 0 ? 256 : oracle->keys_max * 2;
@@ -389,7 +389,7 @@ static void record_first_application(struct oracle *oracle, struct history_comma
 {
     struct sim *sim = oracle->sim;
     if (oracle->n_commands > 0 && applied.index < oracle->commands[oracle->n_commands - 1].index) {
-        sim_fail(sim, "G2", "entry %" PRIu64 " is applied first after a later one", applied.index);
+        sim_fail(sim, "G2", "entry %" PRIu64 " is applied for the first time after a later entry", applied.index);
     }
     if (time_ms < oracle->applied_time_ms) {
         sim_fail(sim, "G3", "cluster time goes back by %" PRId64 " ms at entry %" PRIu64,
@@ -436,7 +436,7 @@ void oracle_applied(struct oracle *oracle, uint32_t place, uint64_t index, const
                      " than the history has at entry %" PRIu64,
                      place + 1, command->type, index, known->index);
         } else if (!digests_equal(known->digest, applied.digest)) {
-            sim_fail(oracle->sim, "G2", "node %u has another digest after entry %" PRIu64, place + 1, index);
+            sim_fail(oracle->sim, "G2", "node %u has a different digest after entry %" PRIu64, place + 1, index);
         }
     }
     governance_model_applied(oracle->governance, place, command, outcome, store);
@@ -449,7 +449,7 @@ void oracle_leadership(struct oracle *oracle, uint32_t place, enum replica_state
         return;
     }
     if (term > oracle->highest_term + TERM_JUMP_MAX) {
-        sim_fail(oracle->sim, "elections", "node %u has come to term %" PRIu64 ", to which no elections led", place + 1,
+        sim_fail(oracle->sim, "elections", "node %u has reached term %" PRIu64 ", which no sequence of elections explains", place + 1,
                  term);
         return;
     }
@@ -512,13 +512,13 @@ void oracle_read_done(struct oracle *oracle, const struct oracle_read *read, con
         return;
     }
     if (time_ms < read->time_ms) {
-        sim_fail(sim, "G3", "a read is told a cluster time that lies %" PRId64 " ms before one seen earlier",
+        sim_fail(sim, "G3", "a read returns a cluster time that is %" PRId64 " ms earlier than that of a previous read",
                  read->time_ms - time_ms);
         return;
     }
     int64_t low_ms = clock_model_low_ms(&oracle->clock, read->begun_us);
     if (time_ms < low_ms) {
-        sim_fail(sim, "G3", "a read is told a cluster time that lies %" PRId64 " ms behind", low_ms - time_ms);
+        sim_fail(sim, "G3", "a read returns a cluster time that lags by %" PRId64 " ms", low_ms - time_ms);
         return;
     }
     clock_model_at_most(&oracle->clock, time_ms, (sim->now_us - read->begun_us) / 1000);
@@ -540,7 +540,7 @@ void oracle_backed_up(struct oracle *oracle, const struct oracle_read *read, uin
                  "a backup begun after revision %" PRIu64 " was acknowledged has only revision %" PRIu64,
                  read->revision, store_revision(store));
     } else if (next == 0 || !digests_equal(oracle->commands[next - 1].digest, store_digest(store))) {
-        sim_fail(oracle->sim, "G10", "a backup of entry %" PRIu64 " differs from the history there", applied);
+        sim_fail(oracle->sim, "G10", "a backup of entry %" PRIu64 " differs from the history at that entry", applied);
     }
 }
 
@@ -564,7 +564,7 @@ void oracle_refused(struct oracle *oracle, const struct oracle_read *read, const
                  read->revision, store_revision(store));
     }
     if (time_ms < known_until_ms) {
-        sim_fail(oracle->sim, "once", "a command that has taken effect is refused when it is sent again");
+        sim_fail(oracle->sim, "once", "a command that has taken effect is rejected when it is retried");
     }
 }
 
@@ -581,7 +581,7 @@ void oracle_allowed(struct oracle *oracle, const struct oracle_read *read, const
         sim_fail(sim, "G3", "a check allows a grant %" PRId64 " ms after its deadline by the true time",
                  clock_model_due_ms(&oracle->clock, read->begun_us) - grant->deadline_ms);
     } else if (grants_model_ended(oracle->grants, grant->id, &ended) && ended <= read->revision) {
-        sim_fail(sim, "G4", "a check allows a grant that ended at revision %" PRIu64 ", which was seen before", ended);
+        sim_fail(sim, "G4", "a check allows a grant although its end at revision %" PRIu64 " was already observed", ended);
     }
 }
 
@@ -629,7 +629,7 @@ void oracle_check_converged(struct oracle *oracle)
     /* There has been a leader for some time, so no grant may be overdue by more than a second. */
     int64_t low_ms = clock_model_low_ms(&oracle->clock, sim->now_us);
     if (low_ms != INT64_MIN && grants_model_next_deadline(oracle->grants) < low_ms - 1000) {
-        sim_fail(sim, "G3", "a grant is still active %" PRId64 " ms after its deadline although a leader is there",
+        sim_fail(sim, "G3", "a grant is still active %" PRId64 " ms after its deadline although the cluster has a leader",
                  low_ms - grants_model_next_deadline(oracle->grants));
     }
 }

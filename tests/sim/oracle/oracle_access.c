@@ -146,19 +146,19 @@ static const char *check_extension(const struct governance_model *model, const s
     const struct grant *grant = event->grant;
     const struct governed_grant_seen *old = find_extended(model, grant->extends), *first = old;
     if (old == NULL || old->state != GRANT_ACTIVE || has_ended_by(model, old, event->time_ms)) {
-        return "it extends what is not active";
+        return "the extended grant is not active";
     }
     if (!slice_equal(grant->subject, slice_str(old->subject)) ||
         !slice_equal(grant->resource, slice_str(old->resource)) ||
         !(governed_same(grant->requester, slice_str(old->requester)) ||
           governed_same(grant->requester, grant->subject))) {
-        return "it extends what is another's, or for something else";
+        return "the extended grant belongs to another principal, or covers different access";
     }
     for (uint32_t i = 0; i < model->n_grants; i++) {
         const struct governed_grant_seen *other = &model->grants[i];
         if (grant_id_compare(other->extends, old->id) == 0 && grant_id_compare(other->id, grant->id) != 0 &&
             !has_ended_by(model, other, event->time_ms) && model->bulk_revocations == 0) {
-            return "what it extends has an extension already";
+            return "the extended grant already has an extension";
         }
     }
     while (find_extended(model, first->extends) != NULL) {
@@ -166,7 +166,7 @@ static const char *check_extension(const struct governance_model *model, const s
     }
     return grant->access_started_ms == first->activated_ms && grant->deadline_ms > old->deadline_ms
                ? NULL
-               : "it has another beginning than the first, or ends no later than the one before";
+               : "the extension's start differs from the first grant's, or its deadline is not later than the previous one";
 }
 
 void access_given_up(struct governance_model *model, struct grant_id id, const struct store *store)
@@ -177,7 +177,7 @@ void access_given_up(struct governance_model *model, struct grant_id id, const s
         bool same = grant_id_compare(other->extends, id) == 0 || grant_id_compare(named->extends, other->id) == 0;
         if (same && !has_ended_by(model, other, store_time_ms(store))) {
             sim_fail(model->sim, G,
-                     "a grant is given up or taken away, and its extension, or what it extends, goes on");
+                     "a grant is completed or revoked, but its extension or the grant that it extends stays live");
         }
     }
 }
@@ -221,12 +221,12 @@ static const char *check_rule(const struct governance_model *model, const struct
     bool subject = rule->subjects.n == 0 ? governed_same(grant->subject, grant->requester)
                                          : any_matches(&rule->subjects, grant->subject);
     if (!any_matches(&rule->requesters, grant->requester) || !subject || !rule_covers_resource(rule, grant->resource)) {
-        return "the rule is about others, or about something else";
+        return "the rule covers other principals or other access";
     }
     bool extends = !grant_id_is_zero(grant->extends);
     int64_t asked_ms = extends ? grant->deadline_ms - grant->access_started_ms : grant->duration_ms;
     if (rule->max_duration_ms != 0 && asked_ms > rule->max_duration_ms) {
-        return "it is for longer than its rule allows";
+        return "the duration exceeds the rule's limit";
     }
     if (rule->eligibility && !is_eligible(model, event)) {
         return "the requester is not eligible";
@@ -234,11 +234,11 @@ static const char *check_rule(const struct governance_model *model, const struct
     if (grant->n_steps != rule->n_steps || grant->self_approval != rule->self_approval ||
         grant->automatic != (rule->automatic && !grant->needs_manual_approval) ||
         (grant->needs_manual_approval && !rule->limits.hold && grant->manual_approval_reason.len == 0)) {
-        return "it does not ask for the approvals of its rule";
+        return "the grant does not require the approvals that its rule specifies";
     }
     if (rule->limits.concurrent != 0 && model->bulk_revocations == 0 &&
         count_concurrent(model, event) > rule->limits.concurrent) {
-        return "the subject has more at once than its rule allows";
+        return "the subject has more concurrent grants than the rule allows";
     }
     return NULL;
 }
@@ -247,16 +247,16 @@ static const char *check_policies(const struct governance_model *model, const st
 {
     const struct grant *grant = event->grant;
     if (model->n_policies == 0) {
-        return grant->policy.len > 0 || grant->break_glass ? "it names a policy, and there is none" : NULL;
+        return grant->policy.len > 0 || grant->break_glass ? "the grant names a policy, but no policy exists" : NULL;
     }
     const struct policy *policy = find_policy(model, grant->policy);
     if (policy == NULL || policy->version != grant->policy_version) {
-        return "it is under no policy that is in force";
+        return "the grant's policy is not in force";
     }
     for (uint32_t i = 0; i < model->n_policies; i++) {
         for (uint32_t k = 0; k < model->policies[i]->n_rules; k++) {
             if (rule_denies_grant(&model->policies[i]->rules[k], grant)) {
-                return "a deny rule is about it";
+                return "a deny rule matches the grant";
             }
         }
     }
@@ -325,7 +325,7 @@ void access_swept(struct governance_model *model, const struct store_event *even
         const struct governed_grant_seen *seen = &model->grants[i];
         if (slice_equal(slice_str(seen->policy), policy->name) && seen->policy_version < policy->version &&
             !has_ended_by(model, seen, event->time_ms) && is_disallowed(policy, seen)) {
-            fail_event(model, event, "a grant under an earlier version is left that no rule is about any more");
+            fail_event(model, event, "a grant of an earlier policy version remains, although no rule covers it now");
         }
     }
     model->counts.disallowed++;
@@ -341,10 +341,10 @@ static const char *check_approver(const struct governance_model *model, const st
     bool subject = governed_same(last->approver, grant->subject);
     const struct slice none = {0};
     if (!slice_equal(last->approver, event->actor) || last->revision != event->revision) {
-        return "the approval is not the caller's, or not of now";
+        return "the approval has the wrong approver or the wrong time";
     }
     if ((requester && !grant->self_approval) || (subject && !(requester && grant->self_approval))) {
-        return "somebody approves for themselves";
+        return "a principal approves its own access";
     }
     for (uint32_t i = 0; i + 1 < grant->n_approvals; i++) {
         if (governed_same(grant->approvals[i].approver, last->approver)) {
@@ -358,7 +358,7 @@ static const char *check_approver(const struct governance_model *model, const st
     }
     if (grant->n_steps == 1 && slice_equal(grant->steps[0].approvers, slice_str(SIM_GROUP)) &&
         !login_in_group(model, last->approver, event->time_ms)) {
-        return "its step asks for a group, and the approver is not in it";
+        return "the approval step requires a group, and the approver is not a member";
     }
     return locked ? "it is locked" : NULL;
 }
@@ -380,12 +380,12 @@ static const char *check_steps(const struct grant *grant)
                        governed_matches(pattern, grant->approvals[at].approver);
             }
             if (!fits) {
-                return "an approval is not of whom its step asks for";
+                return "an approver does not match the approval step";
             }
         }
     }
     uint32_t needed = grant->n_steps > 0 ? at : grant->automatic ? 0 : 1;
-    return grant->n_approvals == needed ? NULL : "it has not as many approvals as it needs";
+    return grant->n_approvals == needed ? NULL : "the grant does not have the required number of approvals";
 }
 
 static void check_approved(struct governance_model *model, const struct store_event *event,
@@ -398,9 +398,9 @@ static void check_approved(struct governance_model *model, const struct store_ev
      * first time. */
     bool waited = event->actor.len == 0;
     if (grant->n_approvals != before + (grant->automatic || waited ? 0 : 1)) {
-        wrong = "it counts approvals wrongly";
+        wrong = "the approval count is wrong";
     } else if (grant->state != GRANT_PENDING && login_is_unseen(model, grant)) {
-        wrong = "nobody knows the groups of its subject";
+        wrong = "the subject's groups are unknown";
     } else if (!grant->automatic && !waited) {
         wrong = check_approver(model, event);
     }
@@ -409,7 +409,7 @@ static void check_approved(struct governance_model *model, const struct store_ev
     }
     const struct governed_grant_seen *old = find_extended(model, grant->extends);
     if (old != NULL && old->state == GRANT_REVOKED) {
-        wrong = "it extends what was revoked";
+        wrong = "the extended grant was revoked";
     }
     model->counts.approvals++;
     model->counts.several += grant->n_approvals > 1;
@@ -438,7 +438,7 @@ static void check_token_set(struct governance_model *model, const struct store_e
     struct slice token = event->grant->token_sha256;
     model->counts.tokens++;
     if (seen->has_token || token.len != sizeof(seen->token)) {
-        fail_event(model, event, "it has a token already, or gets none");
+        fail_event(model, event, "the grant already has a token, or the event sets none");
         return;
     }
     for (uint32_t i = 0; i < model->n_grants; i++) {
@@ -450,7 +450,7 @@ static void check_token_set(struct governance_model *model, const struct store_e
     }
     if (event->grant->token_rule == TOKEN_RULE_FORBIDDEN ||
         is_locked(model, event, event->grant->subject, event->grant->resource)) {
-        fail_event(model, event, "its rule, or a lock, says no token");
+        fail_event(model, event, "the grant's rule or a lock forbids a token");
     }
     seen->has_token = true;
     memcpy(seen->token, token.data, token.len);

@@ -51,11 +51,11 @@ void chain_model_event(struct chain_model *model, uint32_t place, uint64_t epoch
         append_head(model, &head);
     }
     if (!chain_head_equal(&model->heads[event->revision], &head)) {
-        sim_fail(model->sim, "G9", "node %u tells other bytes of revision %" PRIu64 " (%s) than the first that told it",
+        sim_fail(model->sim, "G9", "node %u emits bytes for revision %" PRIu64 " (%s) that differ from those of the first node to emit it",
                  place + 1, event->revision, store_event_name(event->type));
     } else if (!chain_head_equal(event->head, &head)) {
         sim_fail(model->sim, "G9",
-                 "node %u has another head of the audit chain at revision %" PRIu64 " (%s) than its events give",
+                 "node %u has an audit chain head at revision %" PRIu64 " (%s) that does not match its events",
                  place + 1, event->revision, store_event_name(event->type));
     }
 }
@@ -64,7 +64,7 @@ void chain_model_store(struct chain_model *model, uint32_t place, const struct s
 {
     uint64_t revision = store_revision(store);
     if (revision >= model->n || !chain_head_equal(store_chain_head(store), &model->heads[revision])) {
-        sim_fail(model->sim, "G9", "node %u has another head of the audit chain at revision %" PRIu64 " %s", place + 1,
+        sim_fail(model->sim, "G9", "node %u has a different audit chain head at revision %" PRIu64 " %s", place + 1,
                  revision, when);
     }
 }

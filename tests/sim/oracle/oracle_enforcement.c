@@ -176,7 +176,7 @@ static void lock_event(struct enforcement_model *model, const struct store_event
         known = add_lock(model, &lock);
     }
     if (event->type == STORE_EVENT_UNLOCKED && known->since == 0) {
-        sim_fail(model->sim, "G5", "a lock ends at revision %" PRIu64 " that is not there", event->revision);
+        sim_fail(model->sim, "G5", "revision %" PRIu64 " ends a lock that does not exist", event->revision);
     }
     known->until_ms = lock.until_ms;
     known->barrier = model_named_barrier(event);

@@ -116,7 +116,7 @@ static void lock_event(struct governance_model *model, const struct store_event 
     end_span(model, &lock, event->revision);
     if (event->type == STORE_EVENT_UNLOCKED) {
         if (event->actor.len == 0 && event->time_ms < lock.until_ms) {
-            sim_fail(model->sim, G, "a lock ends %" PRId64 " ms before its time", lock.until_ms - event->time_ms);
+            sim_fail(model->sim, G, "a lock expires %" PRId64 " ms early", lock.until_ms - event->time_ms);
         }
         return;
     }
@@ -222,7 +222,7 @@ static void eligibility_ended(struct governance_model *model, const struct store
                               struct live_eligibility *live)
 {
     if (ended_as(event->object->value, "EXPIRED") && event->time_ms < live->expires_ms) {
-        sim_fail(model->sim, G, "an eligibility expires before its time");
+        sim_fail(model->sim, G, "an eligibility expires early");
     }
     *live = model->eligibilities[--model->n_eligibilities];
 }
@@ -232,7 +232,7 @@ static void eligibility_event(struct governance_model *model, const struct store
     struct eligibility eligibility;
     struct live_eligibility *live = find_eligibility(model, event->object->name);
     if (event->type != STORE_EVENT_ELIGIBILITY_PUT && live == NULL) {
-        sim_fail(model->sim, G, "an eligibility that is not there is certified, or ends, at revision %" PRIu64,
+        sim_fail(model->sim, G, "an eligibility that does not exist is certified or ends at revision %" PRIu64,
                  event->revision);
         return;
     }
@@ -262,7 +262,7 @@ static void check_campaign_end(struct governance_model *model, const struct stor
         bool in_scope =
             campaign.n_resources == 0 || resource_overlaps(campaign.resources[0], slice_str(live->resource));
         if (in_scope && live->revision < campaign.revision) {
-            sim_fail(model->sim, G, "a campaign is over, and %s was neither certified nor ended", live->name);
+            sim_fail(model->sim, G, "a campaign has closed, but %s was neither certified nor ended", live->name);
         }
     }
 }
@@ -302,7 +302,7 @@ static void check_reviewer(struct governance_model *model, const struct store_ev
         own = own || governed_same(event->actor, approver);
     }
     if (own) {
-        sim_fail(model->sim, G, "a review is closed at revision %" PRIu64 " by somebody whom it is about",
+        sim_fail(model->sim, G, "a review is closed at revision %" PRIu64 " by a principal that is involved in the grant",
                  event->revision);
     }
 }
@@ -313,7 +313,7 @@ static void review_event(struct governance_model *model, const struct store_even
     CHECK(review_decode(event->object->value, &review) == NULL);
     struct open_review *open = find_review(model, event->object->name);
     if ((event->type == STORE_EVENT_REVIEW_OPENED) != (open == NULL)) {
-        sim_fail(model->sim, G, "a review is opened twice, or moves that is not there, at revision %" PRIu64,
+        sim_fail(model->sim, G, "a review is opened twice, or a review that does not exist changes state, at revision %" PRIu64,
                  event->revision);
     } else if (event->type == STORE_EVENT_REVIEW_OPENED) {
         open_review(model, &review);
@@ -321,7 +321,7 @@ static void review_event(struct governance_model *model, const struct store_even
         open->overdue = true;
         model->counts.overdue++;
         if (event->time_ms < review.due_ms) {
-            sim_fail(model->sim, G, "a review is overdue before its time");
+            sim_fail(model->sim, G, "a review becomes overdue early");
         }
     } else {
         check_reviewer(model, event, &review);
@@ -399,16 +399,16 @@ static void check_offboarded(struct governance_model *model, uint32_t place, str
 {
     struct role_binding binding;
     if (store_roles_of(store, member) != 0) {
-        sim_fail(model->sim, G, "node %u gives a role to somebody who was offboarded", place + 1);
+        sim_fail(model->sim, G, "node %u gives a role to an offboarded user", place + 1);
     }
     for (uint32_t i = 0; store_role_at(store, i, &binding); i++) {
         if (governed_same(binding.member, member)) {
-            sim_fail(model->sim, G, "node %u keeps a role of somebody who was offboarded", place + 1);
+            sim_fail(model->sim, G, "node %u keeps a role of an offboarded user", place + 1);
         }
     }
     for (uint32_t i = 0; i < model->n_eligibilities; i++) {
         if (governed_same(slice_str(model->eligibilities[i].member), member)) {
-            sim_fail(model->sim, G, "an eligibility of somebody who was offboarded is left");
+            sim_fail(model->sim, G, "an offboarded user still has an eligibility");
         }
     }
 }
@@ -442,7 +442,7 @@ static void check_denied(struct governance_model *model, uint32_t place, const s
         }
         model->counts.denied++;
         if (store_check(store, &query, time_ms, &grant, &found) == GRANT_ALLOWS) {
-            sim_fail(model->sim, G, "node %u allows %s at revision %" PRIu64 " what is locked there", place + 1,
+            sim_fail(model->sim, G, "node %u allows %s at revision %" PRIu64 " although a lock denies the access", place + 1,
                      seen->subject, store_revision(store));
         }
     }
@@ -490,7 +490,7 @@ void governance_model_allowed(struct governance_model *model, const struct store
 {
     const struct governed_grant_seen *seen = access_find(model, grant->id);
     if (governed_lock(model, store_revision(store), time_ms, grant->subject, query->resource) != NULL) {
-        sim_fail(model->sim, G, "a check allows what is locked");
+        sim_fail(model->sim, G, "a check allows access that a lock denies");
     }
     login_allowed(model, store, query->key, time_ms);
     if (query->token_sha256.len == 0) {
@@ -498,7 +498,7 @@ void governance_model_allowed(struct governance_model *model, const struct store
     }
     model->counts.token_checks++;
     if (seen == NULL || !seen->has_token || memcmp(seen->token, query->token_sha256.data, sizeof(seen->token)) != 0) {
-        sim_fail(model->sim, G, "a check by a token allows by a grant that has another one");
+        sim_fail(model->sim, G, "a check with a token is allowed by a grant that has a different token");
     }
 }
 

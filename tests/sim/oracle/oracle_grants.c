@@ -167,11 +167,11 @@ static const char *check_arrow(const struct model_grant *known, const struct sto
         return "comes after the grant's end";
     }
     if (known->state == 0 ? arrow->from != 0 : (arrow->from & BIT(known->state)) == 0) {
-        return "does not lead on from the grant's state";
+        return "is not a valid transition from the grant's state";
     }
     bool one_of_several = event->type == STORE_EVENT_APPROVED && event->grant->state == GRANT_PENDING;
     if (event->grant->state != arrow->to && !one_of_several) {
-        return "leads to another state than its type says";
+        return "leads to a state that does not match its type";
     }
     /* A child may be revoked after its deadline if no ADVANCE came between its start and its deadline, because it then
      * has no transition to EXPIRED (store/grants/transition.c). */
@@ -216,7 +216,7 @@ static const char *check_deadline(const struct grants_model *model, const struct
         int64_t end_ms = add_real_duration(model, begin, known->duration_ms);
         int64_t latest_ms = min_i64(latest_end_ms(model, known), task_ms);
         if (grant->deadline_ms != (end_ms < latest_ms ? end_ms : latest_ms)) {
-            return "sets another deadline than begin + duration";
+            return "sets a deadline other than start + duration";
         }
     }
     if (event->type == STORE_EVENT_ACTIVATED && (grant->deadline_ms == 0 || event->time_ms < known->not_before_ms)) {
@@ -238,12 +238,12 @@ static const char *check_end(const struct model_grant *known, const struct store
 {
     const struct grant *grant = event->grant;
     if (!grant_state_is_ended(grant->state)) {
-        return grant->ended_ms != 0 || grant->end_recorded_ms != 0 ? "has an end before it ends" : NULL;
+        return grant->ended_ms != 0 || grant->end_recorded_ms != 0 ? "has an end time although the grant has not ended" : NULL;
     }
     int64_t latest_ms = known->fixed ? known->deadline_ms : known->pending_until_ms;
     if (grant->end_recorded_ms != event->time_ms ||
         grant->ended_ms != (event->time_ms < latest_ms ? event->time_ms : latest_ms)) {
-        return "tells another end than its deadline, or its event if that comes first";
+        return "has an end time other than the earlier of its deadline and its event time";
     }
     return grant->activated_ms > grant->ended_ms ? "ends before it began" : NULL;
 }
@@ -262,7 +262,7 @@ static const char *check_lateness(const struct grants_model *model, const struct
     }
     bool quiet = model->sim->now_us > model->sim->quiet_at_us;
     int64_t late_ms = LATE_MS + network_delay_max_us(model->sim->network) / SIM_MILLISECOND;
-    return quiet && due_ms < event->time_ms - late_ms ? "comes late although nothing is wrong" : NULL;
+    return quiet && due_ms < event->time_ms - late_ms ? "is late although no fault is active" : NULL;
 }
 
 static const char *check_uses(const struct model_grant *known, const struct store_event *event)

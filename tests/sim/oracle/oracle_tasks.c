@@ -112,11 +112,11 @@ static const char *check_task_request(struct seen_task *task, const struct grant
         return "has more requests than the budget";
     }
     if (task->budget.uses > 0 && (grant->max_uses == 0 || task->uses >= task->budget.uses)) {
-        return "gives what no door would count, or what is spent";
+        return "grants uses that no enforcement point counts, or exceeds the budget of uses";
     }
     for (uint32_t i = 0; i < task->n_refused; i++) {
         if (!grant->needs_manual_approval && !serves_another_purpose(slice_str(task->refused[i]), grant->resource)) {
-            return "is not held after a refusal";
+            return "does not require manual approval after a refusal";
         }
     }
     return NULL;
@@ -207,7 +207,7 @@ void tasks_model_applied(struct tasks_model *model, const struct command *comman
                                        : NULL;
     for (uint32_t i = 0; task != NULL && i < task->n_grants; i++) {
         if (task->grants[i].until_ms > outcome->time_ms) {
-            sim_fail(model->sim, "tasks", "a task is ended at revision %" PRIu64 ", and one of its grants goes on",
+            sim_fail(model->sim, "tasks", "a task ends at revision %" PRIu64 ", but one of its grants stays live",
                      outcome->revision);
         }
     }

@@ -197,7 +197,7 @@ void exposures_check_barrier(const struct command_run *command, const struct lap
     for (const struct lapse_exposure *listed = view->exposures; listed < view->exposures + view->n_exposures; listed++)
         if (listed->kind == LAPSE_EXPOSURE_CHECK_ONLY ? !concerns_checker(command)
                                                       : !concerns(command, find_exposure(listed->id)))
-            oracle_report(PRECISION, "%s of grant-%u is blamed for the unrelated exposure %" PRIu64,
+            oracle_report(PRECISION, "the failure of %s of grant-%u is attributed to the unrelated exposure %" PRIu64,
                           feature_name(command->kind), command->grant->number, listed->id);
     if (view->barrier.done && view->barrier.outcome != LAPSE_OUTCOME_ENFORCED && view->n_exposures == 0 &&
         !concerns_checker(command))
