@@ -1,7 +1,6 @@
-"""A client that does what none should: raw HTTP/2 frames over TLS with a valid certificate, or none at all.
+"""A hostile client that sends raw HTTP/2 frames over TLS, with a valid certificate or without one.
 
-Also what judges the damage: a Normal user who goes on writing and measures, and the memory of a process.
-"""
+The module also measures the damage: NormalUser keeps writing and records latencies, and memory_kib reads a node's memory use."""
 
 import os
 import pathlib
@@ -33,7 +32,7 @@ def settings(**windows):
 
 
 def literal(name, value, indexed=False):
-    """One header field, never compressed."""
+    """Encodes one header field without compression."""
     def string(text):
         raw = text if isinstance(text, bytes) else text.encode()
         if len(raw) < 127:
@@ -57,7 +56,7 @@ def grpc_message(message):
 
 
 class Raw:
-    """One TLS connection. `user` None: without a certificate. The server's bytes are read only when asked for."""
+    """One TLS connection, without a certificate if `user` is None. It reads from the server only on demand."""
 
     def __init__(self, cluster, user, node=None, preface=True, entries=(), small_buffers=False):
         self.cluster, node = cluster, node or cluster.nodes[0]
@@ -72,7 +71,7 @@ class Raw:
             self.send(PREFACE + settings(entries=entries))
 
     def send(self, data):
-        """False when the server has closed the connection."""
+        """Sends the bytes. Returns False if the server has closed the connection."""
         try:
             self.tls.sendall(data)
             return True
@@ -86,7 +85,7 @@ class Raw:
         return stream
 
     def drain(self, until_closed=True):
-        """All that the server still sends; ends when it closes."""
+        """Returns everything that the server sends until it closes the connection."""
         got = b""
         try:
             while True:
@@ -98,7 +97,7 @@ class Raw:
             return got
 
     def is_closed(self):
-        """Whether the server has ended this connection; what it sent before is read and dropped."""
+        """Returns whether the server has closed this connection. Data that it sent earlier is read and discarded."""
         self.tls.setblocking(False)
         try:
             while self.tls.recv(65536):
@@ -129,7 +128,7 @@ def context(cluster, user):
 
 
 def memory_kib(node):
-    """Resident memory of a node."""
+    """Returns the resident memory of a node in KiB."""
     for line in pathlib.Path(f"/proc/{node.process.pid}/status").read_text().splitlines():
         if line.startswith("VmRSS:"):
             return int(line.split()[1])
@@ -140,8 +139,10 @@ def descriptors(node):
     return len(os.listdir(f"/proc/{node.process.pid}/fd"))
 
 
-class Normal(threading.Thread):
-    """Somebody with real work: requests, approvals and checks on one node, while others attack it. A context manager: at its end nothing may have failed."""
+class NormalUser(threading.Thread):
+    """A legitimate user who sends requests, approvals and checks to one node while other clients attack it.
+
+    Use it as a context manager. On exit, it asserts that no call has failed."""
 
     def __init__(self, cluster, node=None, pause_s=0.01):
         super().__init__(daemon=True)
@@ -185,8 +186,8 @@ class Normal(threading.Thread):
     def seen_terms(self):
         return {self.cluster.status(node).term for node in self.cluster.alive()}
 
-    def goes_on(self, n=20):
-        """Waits for n more calls: the cluster is alive while under attack."""
+    def assert_progress(self, n=20):
+        """Waits for n more calls, which shows that the cluster keeps serving during the attack."""
         before = len(self.times)
         eventually("normal work goes on", lambda: self.failure or len(self.times) >= before + n)
 
@@ -206,4 +207,4 @@ def grants_stub(channel):
     return services("Grants").GrantsStub(channel)
 
 
-__all__ = ["Cluster", "Normal", "Raw", "eventually", "grpc", "is_sanitized", "messages", "principal", "run"]
+__all__ = ["Cluster", "NormalUser", "Raw", "eventually", "grpc", "is_sanitized", "messages", "principal", "run"]

@@ -1,8 +1,8 @@
-"""A network of its own for a test: every node and every enforcement point lives in a namespace with one address on a bridge, and any direction between any two of
-them can be cut. Nothing of it is seen outside, and it ends with the test.
+"""A private network for a test. Each node and each enforcement point runs in its own network namespace, with one address on a bridge.
+Traffic between any two can be cut in either direction. The network is invisible from outside, and is removed when the test exits.
 
-A cut is silent, as a broken network is: who is cut sends its packets to an address on the wire that nobody has. No error comes back, and connections stay open.
-"""
+A cut is silent, like a real network failure: packets go to a link-layer address that no host has. The sender gets no error, and connections
+stay open."""
 
 import contextlib
 import ctypes
@@ -13,11 +13,11 @@ import time
 
 BRIDGE = "10.77.0.254"
 NOBODY = "02:00:00:00:00:01"
-SKIPPED = 77  # meson's
+SKIPPED = 77  # Meson's exit code for a skipped test.
 
 
 def enter():
-    """Starts this program again in a network namespace; skips it where that is not allowed."""
+    """Restarts this program in a network namespace, or skips the test if namespaces are not permitted."""
     if os.environ.get("LAPSE_IN_NAMESPACE"):
         return
     for unshare in (["unshare", "--net"], ["unshare", "--map-root-user", "--net"]):
@@ -38,7 +38,7 @@ def set_namespace(file):
 
 
 class Place:
-    """One machine, so to speak."""
+    """A network namespace that represents one host."""
 
     def __init__(self, number):
         self.address, self.port = f"10.77.0.{number}", f"port{number}"
@@ -54,7 +54,7 @@ class Place:
         self.cut_from = set()
 
     def cut(self, other):
-        """What it sends to the other one is lost from now on."""
+        """Drops all packets from this host to the other one from now on."""
         ip("neigh", "replace", other.address, "lladdr", NOBODY, "nud", "permanent", "dev", "eth0", place=self.command)
         self.cut_from.add(other)
 

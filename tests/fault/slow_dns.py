@@ -5,7 +5,7 @@
         dns.delay_s = 5                   # every lookup now succeeds after 5 s, as when the first of two servers is down
 
 The test runs in private mount and network namespaces, so neither the server nor its /etc/resolv.conf is visible outside. For processes in a
-network.Place, pass address=network.BRIDGE after the Network has been created.
+network.Host, pass address=network.BRIDGE after the Network has been created.
 """
 
 import collections

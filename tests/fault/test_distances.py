@@ -1,5 +1,7 @@
 #!/usr/bin/python3
-"""Commands and enforcement points take the nearest node that has room, and come back to it. The packets themselves are delayed, so TCP sees the distance."""
+"""Tests that commands and enforcement points use the nearest node that has capacity, and return to it.
+
+The packets themselves are delayed, so TCP measures the distance."""
 
 import fcntl
 import json
@@ -25,7 +27,8 @@ TUNSETIFF, IFF_TUN_NO_PI = 0x400454CA, 0x1001
 
 
 def make_far():
-    """What is sent to FAR comes from there to HERE, WAY_S later. The two addresses change places, which leaves all checksums right."""
+    """Forwards each packet that is sent to FAR to HERE, after WAY_S and with FAR as its source. Swapping the two addresses keeps all
+    checksums valid."""
     tun, packets = os.open("/dev/net/tun", os.O_RDWR), SimpleQueue()
     fcntl.ioctl(tun, TUNSETIFF, struct.pack("16sH22x", b"far", IFF_TUN_NO_PI))
     network.ip("address", "add", f"{HERE}/24", "dev", "far")
@@ -53,11 +56,11 @@ class Distances(WithProbes):
     def seen_from(self, near):
         return [types.SimpleNamespace(endpoint=node.endpoint if node is near else f"{FAR}:{node.client_port}") for node in self.cluster.nodes]
 
-    def test_all_take_the_nearest_node_with_room(self):
+    def test_clients_use_the_nearest_node_with_capacity(self):
         near = self.cluster.nodes[1]
         endpoints = ",".join(node.endpoint for node in self.seen_from(near))
         answered = [json.loads(self.cluster.said("auditor", "cluster", "status", "--output", "json", "--endpoints", endpoints))["node_id"] for _ in range(8)]
-        # A process that stands still while it connects may find the far connection open already.
+        # A process that is paused while it connects may find the distant connection already open.
         self.assertGreaterEqual(answered.count(str(near.id)), 7, answered)
 
         near, points = self.cluster.nodes[2], []
@@ -77,7 +80,7 @@ class Distances(WithProbes):
         eventually("it is at a far node", lambda: FAR in point.status()["endpoint"])
         near.start()
         eventually("it is back", lambda: point.status()["endpoint"] == near.endpoint, pause_s=0.5)
-        time.sleep(6)  # the far node's last promise
+        time.sleep(6)  # The last lease from the distant node expires.
         self.assertEqual((point.slot(grant).denials, point.status()["endpoint"]), (denials, near.endpoint))
 
 

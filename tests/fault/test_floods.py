@@ -1,8 +1,8 @@
 #!/usr/bin/python3
-"""Clients that attack: floods, bombs, slow and silent peers. Each is stopped, and a normal user's work goes on under the same leader.
+"""Tests attacks by clients: floods, header bombs, and slow or silent peers.
 
-Every attack has a certificate and a role, as a stolen one would, or stops before it would need one.
-"""
+Each attack must be stopped, while a normal user keeps working and the leader stays the same. Each attacker has a certificate and a role, as
+with stolen credentials, or stops before it would need them."""
 
 import socket
 import struct
@@ -10,7 +10,7 @@ import unittest
 import uuid
 
 import hostile as h
-from hostile import Cluster, Normal, Raw, eventually, frame, grpc, messages, principal
+from hostile import Cluster, NormalUser, Raw, eventually, frame, grpc, messages, principal
 from harness import generated, load_tests, rounds, short_run_has  # noqa: F401
 
 FLOOD = 20000
@@ -29,7 +29,7 @@ def streams(i, n, each):
 
 
 def floods():
-    """Name -> the bytes of `n` more frames after `i`."""
+    """Returns a map from the name of a flood to a function that builds the `n` frames after frame `i`."""
     check = h.call_headers("Grants/Check")
     first = lambda i, data: data if i == 0 else b""  # noqa: E731
     open_ = lambda flags=h.END_HEADERS: frame(h.HEADERS, flags, 1, check)  # noqa: E731
@@ -89,8 +89,8 @@ class Floods(unittest.TestCase):
             if not token:
                 return found
 
-    def test_floods_end_their_connection_and_nobody_else_s(self):
-        with Normal(self.cluster, self.node) as normal:
+    def test_a_flood_closes_only_its_own_connection(self):
+        with NormalUser(self.cluster, self.node) as normal:
             for name, make in floods().items():
                 with self.subTest(name):
                     raw, sent = Raw(self.cluster, "proxy1", self.node), 0
@@ -98,18 +98,18 @@ class Floods(unittest.TestCase):
                         sent += BATCH
                     eventually(f"{name}: the connection ends", raw.is_closed)
                     raw.close()
-            normal.goes_on()
+            normal.assert_progress()
         self.assertEqual(normal.terms, normal.terms_after)
         print(f"floods: p99 of normal calls {normal.p99_ms():.1f} ms, longest {1000 * max(normal.times):.1f} ms")
 
     def test_slow_and_silent_peers_are_cut_off(self):
         before = h.descriptors(self.node)
         hello, slow = [], []
-        for i in range(40):  # in the handshake: nothing, or the beginning of a record
+        for i in range(40):  # Stall in the TLS handshake: send nothing, or the start of a record.
             hello.append(socket.create_connection(("127.0.0.1", self.node.client_port)))
             if i % 2:
                 hello[-1].sendall(b"\x16\x03\x01\x02\x00\x01")
-        for i in range(10):  # no preface; half of the header fields; half of a message
+        for i in range(10):  # Send no preface, half of the header fields, or half of a message.
             slow.append(Raw(self.cluster, "proxy1", self.node, preface=False))
             slow.append(Raw(self.cluster, "proxy1", self.node))
             slow[-1].send(frame(h.HEADERS, 0, 1, h.call_headers("Grants/Check")[:20]))
@@ -118,16 +118,16 @@ class Floods(unittest.TestCase):
             half.append(Raw(self.cluster, "proxy1", self.node))
             half[-1].send(frame(h.HEADERS, h.END_HEADERS, 1, h.call_headers("Grants/Check")) +
                           frame(h.DATA, 0, 1, b"\0\0\0\0\x10ab"))
-        with Normal(self.cluster, self.node) as normal:
+        with NormalUser(self.cluster, self.node) as normal:
             eventually("all but those with a whole header are cut off", lambda: all(raw.is_closed() for raw in slow))
-            for raw in half:  # these only lose their stream, or their connection
+            for raw in half:  # These clients lose only their stream or their connection.
                 raw.close()
             eventually("descriptors are given back", lambda: h.descriptors(self.node) <= before + 8)
         self.assertEqual(normal.terms, normal.terms_after)
         for peer in hello:
             peer.close()
 
-    def test_who_asks_and_never_reads_binds_little_memory_and_delays_nobody(self):
+    def test_a_client_that_never_reads_uses_little_memory_and_delays_no_other(self):
         self.largest_grants(600)
         watch = messages("grants").WatchRequest(snapshot=True, progress_ms=100)
         page = messages("grants").ListRequest(page_size=1000)
@@ -135,27 +135,27 @@ class Floods(unittest.TestCase):
         before = h.memory_kib(self.node)
         reader = self.cluster.watch("proxy1", self.node, progress_ms=100)
         next(reader)
-        with Normal(self.cluster, self.node) as normal:
+        with NormalUser(self.cluster, self.node) as normal:
             for user, method, request, n in [("proxy1", "Grants/Watch", watch, 4), ("auditor", "Grants/List", page, 8)]:
                 for _ in range(n):
                     silent.append(Raw(self.cluster, user, self.node, entries=[(h.INITIAL_WINDOW_SIZE, 0)]))
                     for _ in range(128):
                         silent[-1].open(method, request)
-            for _ in range(4):  # windows wide open, and nobody reads the socket
+            for _ in range(4):  # Open the windows fully, and never read the socket.
                 silent.append(Raw(self.cluster, "proxy1", self.node, entries=[(h.INITIAL_WINDOW_SIZE, 0x7FFFFFFF)], small_buffers=True))
                 silent[-1].send(frame(h.WINDOW_UPDATE, payload=struct.pack(">I", 0x7FFF0000 - 65535)))
                 for _ in range(128):
                     silent[-1].open("Grants/Watch", watch)
             last = self.largest_grants(600)[-1]
-            for item in reader:  # another watcher misses nothing
+            for item in reader:  # Another watcher misses no event.
                 self.assertNotEqual(item.WhichOneof("kind"), "resync")
                 if item.event.grant.id == last.id:
                     break
-            normal.goes_on(100)
+            normal.assert_progress(100)
             grown = (h.memory_kib(self.node) - before) // 1024
         self.assertEqual(normal.terms, normal.terms_after, "a leader must not be deposed by readers")
         print(f"silent readers: {grown} MiB more, p99 of normal calls {normal.p99_ms():.1f} ms, longest {1000 * max(normal.times):.1f} ms")
-        # 128 MiB of pages, and 1024 watches of 128 KiB; a sanitizer adds its own.
+        # The limit allows 128 MiB of pages and 1024 watches of 128 KiB. A sanitizer needs additional memory.
         self.assertLess(grown, 600 if not h.is_sanitized() else 1800)
         for raw in silent:
             raw.close()
@@ -171,12 +171,12 @@ class Floods(unittest.TestCase):
     def test_many_connections_come_and_go(self):
         count = rounds(200, 500)
         before, watchers = h.descriptors(self.node), self.node.metric("lapse_watchers")
-        with Normal(self.cluster, self.node) as normal:
+        with NormalUser(self.cluster, self.node) as normal:
             raws = [Raw(self.cluster, "proxy1", self.node) for _ in range(count)]
             for raw in raws:
                 raw.open("Grants/Watch", messages("grants").WatchRequest())
             eventually("all watch", lambda: self.node.metric("lapse_watchers") >= watchers + count)
-            normal.goes_on()
+            normal.assert_progress()
             for raw in raws:
                 raw.close()
             for _ in range(count):
@@ -210,12 +210,12 @@ class Floods(unittest.TestCase):
         self.cluster.assert_one_history()
 
 
-@short_run_has("test_floods_end_their_connection_and_nobody_else_s")
-class FloodsOnTheCoresThread(Floods):
-    """edge_threads 0: the attackers' frames and the cluster's heartbeats share a thread."""
+@short_run_has("test_a_flood_closes_only_its_own_connection")
+class FloodsOnCoreThread(Floods):
+    """Repeats the tests with edge_threads 0, where the attackers' frames and the cluster's heartbeats share a thread."""
     edges = "0"
 
 
 if __name__ == "__main__":
     generated()
-    unittest.main(verbosity=2, warnings="ignore")  # sockets that the server closed
+    unittest.main(verbosity=2, warnings="ignore")  # Ignore warnings about sockets that the server closed.

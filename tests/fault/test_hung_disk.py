@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""The leader's disk hangs: what is written to it neither comes back nor fails, as with a lost path to network storage or a dying SSD."""
+"""Tests a leader whose disk hangs: writes neither complete nor fail, as with a lost path to network storage or a failing SSD."""
 
 import os
 import pathlib
@@ -10,7 +10,7 @@ import unittest
 from hostile import Cluster, eventually
 from harness import message
 
-Cluster.timing = {}  # elections are the subject
+Cluster.timing = {}  # Use the default timing, because these tests cover elections.
 HUNG_DISK = pathlib.Path(os.environ["LAPSE_BUILD"]) / "tests/fault/libhung-disk.so"
 
 
@@ -25,7 +25,7 @@ class HungDisk(unittest.TestCase):
         return Cluster(places=[("127.0.0.1", ["env", f"LD_PRELOAD={HUNG_DISK}", f"HUNG_DISK={switch}", f"SLOW_DISK={self.slow}"])
                                for switch in self.switches], **more)
 
-    def test_G1_another_node_leads_the_hung_one_says_so_and_ends_when_asked_to(self):
+    def test_G1_a_node_with_a_hung_disk_loses_leadership_reports_it_and_exits_on_request(self):
         with self.cluster() as cluster:
             before = cluster.request_active()
             hung = cluster.leader()
@@ -51,8 +51,9 @@ class HungDisk(unittest.TestCase):
             eventually("it is back", hung.is_ready)
             cluster.assert_one_history()
 
-    def test_a_new_leader_that_waits_for_its_disk_still_knows_what_time_it_is(self):
-        """It has no time of its own before its first entry is committed. Logins, tokens and answers go by the one that it had."""
+    def test_a_new_leader_that_waits_for_its_disk_still_has_cluster_time(self):
+        """A new leader has no cluster time of its own until its first entry is committed. Until then, logins, tokens and responses use its
+        previous estimate."""
         with self.cluster(settings={"raft-election-timeout-ms": 2000}) as cluster:
             written_ms = cluster.grants("operator", "Get", grant_id=cluster.request_active().id).time_ms
             old, others = cluster.leader(), cluster.followers()

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Nodes in trouble while work goes on: stopped in the middle of snapshots, out of disk, out of memory, out of descriptors, stopped by SIGTERM under load."""
+"""Tests node failures under load: kills during snapshots, SIGTERM, and exhaustion of disk space, memory and file descriptors."""
 
 import errno
 import os
@@ -16,7 +16,7 @@ import uuid
 from hostile import Cluster, Raw, eventually, grpc, messages, principal, run
 from harness import LAPSED, generated, load_tests  # noqa: F401
 
-Cluster.timing = {}  # elections are the subject
+Cluster.timing = {}  # Use the default timing, because these tests cover elections.
 MIB = 1 << 20
 
 
@@ -27,7 +27,7 @@ def large_request(i):
 
 
 class Load(threading.Thread):
-    """Large requests, many at a time, on any node that answers; remembers what was acknowledged."""
+    """Sends many large requests concurrently to any node that responds, and records which were acknowledged."""
 
     def __init__(self, cluster, in_flight=16):
         super().__init__(daemon=True)
@@ -59,13 +59,13 @@ class Load(threading.Thread):
         self.stopped.set()
         self.join()
 
-    def some_more(self, n=64):
+    def wait_for_more_writes(self, n=64):
         before = len(self.acknowledged)
         eventually("writes are acknowledged", lambda: not self.is_alive() or len(self.acknowledged) >= before + n)
         assert self.is_alive(), "the load has ended: its thread's traceback says why"
 
 
-def assert_all_there(test, cluster, acknowledged, node):
+def assert_no_write_lost(test, cluster, acknowledged, node):
     stub = cluster.stub("auditor", "Grants", node)
     found, token = set(), ""
     while True:
@@ -85,7 +85,7 @@ def assert_clean_logs(test, cluster):
 
 
 class Snapshots(unittest.TestCase):
-    """A snapshot every MiB, while nodes are paused, killed and left behind."""
+    """Takes a snapshot after every MiB of log, while nodes are paused, are killed and fall behind."""
 
     def test_G1_durable_nodes_killed_around_snapshots(self):
         with Cluster(settings={"raft-snapshot-bytes": "1MiB", "raft-segment-bytes": "4MiB"}) as cluster:
@@ -98,7 +98,7 @@ class Snapshots(unittest.TestCase):
                         eventually("a snapshot", lambda: cluster.status(cluster.leader()).snapshot_index > index)
                     print(f"{time.monotonic():.1f} round {round_} {len(load.acknowledged)} acknowledged", flush=True)
                     behind.start()
-                    time.sleep(random.random() * 0.3)  # somewhere in its start or in the transfer
+                    time.sleep(random.random() * 0.3)  # Kill it during its start or during the transfer.
                     if round_ == 0:
                         behind.kill()
                         behind.start()
@@ -113,23 +113,23 @@ class Snapshots(unittest.TestCase):
                         paused.resume()
                     for node in cluster.nodes:
                         eventually(f"node {node.id} ready again", node.is_ready)
-                    load.some_more()
-                for node in cluster.nodes:  # all at once, wherever their snapshots are
+                    load.wait_for_more_writes()
+                for node in cluster.nodes:  # Kill all nodes at once, at any stage of their snapshots.
                     node.kill()
                 for node in cluster.nodes:
                     node.start()
                 cluster.wait_ready()
-                load.some_more()
+                load.wait_for_more_writes()
             state = cluster.assert_one_history()
             for node in cluster.nodes:
-                assert_all_there(self, cluster, load.acknowledged, node)
+                assert_no_write_lost(self, cluster, load.acknowledged, node)
             assert_clean_logs(self, cluster)
             print(f"{len(load.acknowledged)} acknowledged, {load.refused} not; snapshot at {state.snapshot_index}")
 
 
 class Signals(unittest.TestCase):
     def test_SIGTERM_under_load_ends_with_0_and_loses_nothing_and_SIGHUP_changes_nothing(self):
-        # A machine with more to do than it can may hold a node up for some 100 ms: only a reload that takes long counts here.
+        # An overloaded machine may delay a node by several 100 ms, so only a slow reload counts as a failure.
         with Cluster(settings={"raft-election-timeout-ms": 1500}) as cluster:
             with Load(cluster) as load:
                 term = cluster.status(cluster.nodes[0]).term
@@ -137,7 +137,7 @@ class Signals(unittest.TestCase):
                     for node in cluster.nodes:
                         node.process.send_signal(signal.SIGHUP)
                     time.sleep(0.001)
-                load.some_more()
+                load.wait_for_more_writes()
                 self.assertEqual(cluster.status(cluster.nodes[0]).term, term, "a reload is no reason to change the leader")
                 for _ in range(2):
                     for node in cluster.nodes:
@@ -146,7 +146,7 @@ class Signals(unittest.TestCase):
                         print(f"node {node.id} ended {time.monotonic() - begun:.2f} s after SIGTERM")
                         node.start()
                         eventually(f"node {node.id} ready again", node.is_ready)
-                load.some_more()
+                load.wait_for_more_writes()
                 codes = []
                 for node in cluster.nodes:
                     node.process.send_signal(signal.SIGTERM)
@@ -158,14 +158,14 @@ class Signals(unittest.TestCase):
                 node.start()
             cluster.wait_ready()
             for node in cluster.nodes:
-                assert_all_there(self, cluster, load.acknowledged, node)
+                assert_no_write_lost(self, cluster, load.acknowledged, node)
             assert_clean_logs(self, cluster)
 
 
 class Descriptors(unittest.TestCase):
     LIMIT = 300
 
-    def test_clients_can_t_use_up_the_descriptors_that_the_log_and_the_peers_need(self):
+    def test_clients_cannot_exhaust_the_descriptors_of_the_log_and_the_peers(self):
         cluster = Cluster(settings={"raft-snapshot-bytes": "1MiB", "raft-segment-bytes": "4MiB"})
         victim = cluster.nodes[0]
 
@@ -177,13 +177,13 @@ class Descriptors(unittest.TestCase):
         victim.start = start_limited
         with cluster, Load(cluster) as load:
             self.assertIn("fewer file descriptors", victim.log())
-            load.some_more()
+            load.wait_for_more_writes()
             raws = []
             for _ in range(self.LIMIT + 50):
                 try:
                     raws.append(Raw(cluster, "proxy1", victim))
                 except OSError:
-                    pass  # refused, as it should be
+                    pass  # The node rejected the connection, as expected.
             self.assertGreater(len(raws), 50)
             held = len(os.listdir(f"/proc/{victim.process.pid}/fd"))
             self.assertLess(held, self.LIMIT, "newcomers have taken the places of others")
@@ -193,10 +193,10 @@ class Descriptors(unittest.TestCase):
             for raw in raws:
                 raw.close()
             eventually("others may call again", lambda: cluster.try_status(victim))
-            load.some_more()
+            load.wait_for_more_writes()
             load.stopped.set()
             load.join()
-            assert_all_there(self, cluster, load.acknowledged, victim)
+            assert_no_write_lost(self, cluster, load.acknowledged, victim)
         assert_clean_logs(self, cluster)
 
     def snapshot_index(self, node):
@@ -241,10 +241,10 @@ class DiskFull(unittest.TestCase):
                     left -= filler.write(b"f" * min(left, MIB))
                 except OSError as error:
                     self.assertEqual(error.errno, errno.ENOSPC)
-                    break  # the node, which writes meanwhile, had the rest
+                    break  # The node, which is still writing, used the remaining space.
 
     def refusal(self, node):
-        """Of new access, on that node; None: it was given."""
+        """Requests new access on the node. Returns the refusal, or None if access was granted."""
         try:
             self.cluster.stub("dev1", "Grants", node).Request(large_request(0), timeout=10)
             return None
@@ -252,7 +252,7 @@ class DiskFull(unittest.TestCase):
             self.assertEqual(error.code(), grpc.StatusCode.RESOURCE_EXHAUSTED, error.details())
             return error.details()
 
-    def test_two_full_disks_of_three_stop_new_access_only_and_everybody_hears_why(self):
+    def test_two_full_disks_of_three_block_only_new_access_and_report_the_cause(self):
         full = self.cluster.nodes[:2]
         self.give_small_disk(full[1])
         with self.cluster as cluster:
@@ -269,9 +269,9 @@ class DiskFull(unittest.TestCase):
             cluster.grants("operator", "Revoke", full[0], grant_id=keep.id, reason="still possible")
             (full[0].dir / "filler").unlink()
             eventually("one of them has room again: new grants are accepted", lambda: self.refusal(full[1]) is None)
-            eventually("nobody is warned any more", lambda: "disk" not in cluster.lapse("operator", "cluster", "status").stderr)
+            eventually("the disk warning has cleared", lambda: "disk" not in cluster.lapse("operator", "cluster", "status").stderr)
 
-    def test_a_full_disk_costs_nobody_access_and_in_the_end_one_node(self):
+    def test_one_full_disk_denies_no_access_and_eventually_stops_its_node(self):
         with self.cluster as cluster:
             victim = self.victim
             eventually("the victim leads", lambda: self.lead(victim))
@@ -317,17 +317,17 @@ class DiskFull(unittest.TestCase):
         return cluster.leader() is node
 
     def write_on_full_disk(self, n):
-        """Locks are taken on a full disk, and each is written, also one that takes the place of another."""
+        """Locks are accepted on a full disk. Each one is written to the log, even if it replaces another."""
         return self.cluster.stub("operator", "Locks", self.victim).Lock.future(messages("governance").LockRequest(
             request_id=f"full-{n}", lock={"kind": messages("objects").LOCK_RESOURCE, "target": "disk/full", "reason": f"{n:0500}"}), timeout=5)
 
 
 class MemoryShort(unittest.TestCase):
-    """One node has less memory than the others, and a requester fills every field."""
+    """One node has less memory than the others, and a requester fills every field to its limit."""
     MIB = 128
 
-    def small_place(self):
-        """A command in front of a node, which gives it a memory cgroup of its own; or a setting where we may not make one."""
+    def limit_memory(self):
+        """Limits a node's memory with a command prefix that runs it in its own cgroup, or with a setting if cgroups cannot be created."""
         group = pathlib.Path(f"/sys/fs/cgroup/memory/lapse-{os.getpid()}")
         try:
             group.mkdir()
@@ -339,7 +339,7 @@ class MemoryShort(unittest.TestCase):
 
     @staticmethod
     def peak_kib(node):
-        """The most memory that its process has had."""
+        """Returns the peak memory use of the node's process in KiB."""
         status = pathlib.Path(f"/proc/{node.process.pid}/status").read_text()
         return int(re.search(r"VmHWM:\s*(\d+)", status)[1])
 
@@ -358,7 +358,7 @@ class MemoryShort(unittest.TestCase):
             justification=text(1024), duration_ms=3_600_000, labels=[{"key": f"k{k}", "value": text(255)} for k in range(16)])
 
     def fill(self, cluster):
-        """Until the requester hears that there is no memory for it; returns that answer."""
+        """Sends requests until one is rejected for lack of memory, and returns that error."""
         def text(n):
             return "%0*x" % (n, random.getrandbits(4 * n))
         while True:
@@ -369,7 +369,7 @@ class MemoryShort(unittest.TestCase):
                 return refused[0]
 
     def is_accepted(self, cluster, user):
-        """False: the memory is short for everybody, for the moment; never because of what `user` has."""
+        """Returns False if memory is temporarily short for all users. The grants of `user` must never be the cause."""
         try:
             cluster.stub(user, "Grants").Request(self.request(user, lambda n: "x" * n), timeout=10)
             return True
@@ -377,8 +377,8 @@ class MemoryShort(unittest.TestCase):
             self.assertIn("is short of memory", error.details())
             return False
 
-    def test_G8_a_requester_does_not_end_a_node_by_its_memory(self):
-        with Cluster(places=[("127.0.0.1", ()), ("127.0.0.1", ()), ("127.0.0.1", self.small_place())]) as cluster:
+    def test_G8_a_requester_cannot_exhaust_the_memory_of_a_node(self):
+        with Cluster(places=[("127.0.0.1", ()), ("127.0.0.1", ()), ("127.0.0.1", self.limit_memory())]) as cluster:
             small = cluster.nodes[2]
             keep = cluster.request_active(resource="memory/keep")
             self.assertIn(f"node 3 is running low on memory (it may use {self.MIB} MiB)", self.fill(cluster))

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""G5 and G6 when the network is cut, in both directions or in one: between an enforcement point and the nodes, and between a node and the others. Real guards and
-real nodes, each in a network namespace of its own."""
+"""Tests G5 and G6 under one-way and two-way partitions: between an enforcement point and the nodes, and between a node and the other nodes.
+Each real guard and node runs in its own network namespace."""
 
 import pathlib
 import sys
@@ -13,16 +13,16 @@ import network  # noqa: E402
 from harness import IS_LONG, Cluster, eventually, load_tests  # noqa: E402, F401
 from probe import SECOND, WithProbes, figures, watch  # noqa: E402
 
-Cluster.timing = {}  # elections are the subject
+Cluster.timing = {}  # Use the default timing, because these tests cover elections.
 LEASE_MS = 2000
-# A node that is cut off may go on promising for its own lease, which was given on evidence of at most 100 ms before (docs/design/leases.md).
+# A partitioned node may keep renewing leases until its own lease expires. That lease rests on evidence up to 100 ms old (docs/design/leases.md).
 NODE_LEASE_MS, EVIDENCE_MS = 500, 100
 DIRECTIONS = {"both ways": {}, "outgoing only": {"back": False}, "incoming only": {"there": False}}
 
 
 class Partition(WithProbes):
     def make_cluster(self):
-        """Places 1 to 3 are the nodes', the others the guards'."""
+        """Namespaces 1 to 3 run the nodes, and the others run the guards."""
         self.network = network.Network(6)
         self.addCleanup(self.network.close)
         places = self.network.places
@@ -35,7 +35,7 @@ class Partition(WithProbes):
         return [probe.wait_deciding() for probe in probes]
 
     def settle(self, probes, other):
-        """Heals, and waits until all is as before."""
+        """Heals the network, and waits until the cluster and the guards have recovered."""
         self.network.heal()
         for node in self.cluster.nodes:
             for user in ("operator", "dev1", "oncall"):
@@ -47,7 +47,7 @@ class Partition(WithProbes):
             probe.wait_permits(other, denied_ns)
 
     def assert_fails_closed(self, probe, other, cut_ns, most_ms):
-        """G6: what isn't revoked is denied, too, since it can't know."""
+        """G6: the guard also denies grants that are not revoked, because it cannot verify them."""
         stale = self.denial(probe, other)
         self.assertEqual(stale["verdict"], "STALE")
         self.assertGreaterEqual(stale["staleness_ms"], LEASE_MS)
@@ -56,11 +56,12 @@ class Partition(WithProbes):
         return last_ns
 
     def age(self):
-        """A new leader waits longer than it has to later on, and so would hide it when it waits too little."""
+        """Lets the leader's term age. A new leader waits longer than usual, which would hide a wait that is too short."""
         time.sleep((LEASE_MS + NODE_LEASE_MS + EVIDENCE_MS) * 1.1 / 1000)
 
     def run_cut(self, probes, lonely, other, some, others, choose_node, most_ms, **directions):
-        """Cuts, revokes, and judges; returns how long the revocation took, and when the lonely guard permitted last."""
+        """Cuts the network, revokes a grant and checks the result. Returns the duration of the revocation and the time of the isolated
+        guard's last permit."""
         self.age()
         grant = self.grant(probes)
         cut_ns = self.network.cut(some, others, **directions)

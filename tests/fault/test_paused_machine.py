@@ -1,6 +1,8 @@
 #!/usr/bin/python3
-"""G5 when a hypervisor pauses a virtual machine: its clocks stand still meanwhile, and what was sent to it is lost. The machine is a network namespace whose
-process is stopped, and whose clocks are faketime's; the processor's counter runs on, as it does under KVM."""
+"""Tests G5 when a hypervisor pauses a virtual machine: its clocks stop, and packets sent to it are lost.
+
+The machine is a network namespace whose process is stopped and whose clocks come from faketime. The CPU's counter keeps running, as under
+KVM."""
 
 import pathlib
 import platform
@@ -14,7 +16,7 @@ import network  # noqa: E402
 from harness import FAKETIME, Cluster, eventually  # noqa: E402
 from probe import WithProbes  # noqa: E402
 
-Cluster.timing = {}  # elections are the subject
+Cluster.timing = {}  # Use the default timing, because these tests cover elections.
 LEASE_MS = 2000
 
 
@@ -28,14 +30,14 @@ class PausedMachine(WithProbes):
         return Cluster(places=[(place.address, place.command) for place in self.at_nodes])
 
     def start_machine(self):
-        """With a guard on it."""
+        """Starts the machine and a guard on it."""
         self.clock = self.cluster.dir / "clock"
         self.clock.write_text("+0\n")
         clock = ["env", f"LD_PRELOAD={FAKETIME}", f"FAKETIME_TIMESTAMP_FILE={self.clock}", "FAKETIME_NO_CACHE=1"]
         return self.probe("edge-1", place=[*self.machine.command, *clock], lease_ms=LEASE_MS).wait_deciding()
 
     def resume(self, probe, paused_ns):
-        """Its clocks go on where they stood."""
+        """Resumes the machine. Its clocks continue from where they stopped."""
         self.clock.write_text(f"-{(time.monotonic_ns() - paused_ns) / 10**9 - 0.05:.3f}\n")
         probe.resume()
 
@@ -49,9 +51,9 @@ class PausedMachine(WithProbes):
         before = [probe.slot(grant).permits for grant in (revoked, other)]
         self.resume(probe, paused_ns)
         self.assertEqual([self.denial(probe, grant)["verdict"] for grant in (revoked, other)], ["STALE"] * 2)
-        # The probe's own times are its machine's, so its permits are counted.
+        # The probe's timestamps come from the paused machine's clocks, so count its permits instead.
         late = [probe.slot(grant).permits - permits for grant, permits in zip((revoked, other), before)]
-        self.assertLessEqual(max(late), 1, "G5 broken: more than the check that was under way")
+        self.assertLessEqual(max(late), 1, "G5 broken: more permits than the one check in progress")
         self.network.heal()
         eventually("it permits again what is granted", lambda: probe.check(other)["permit"])
         self.assertFalse(probe.check(revoked)["permit"])

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Who takes places: idle connections by the hundred, of people without a role, with one, and without any certificate. Operators, enforcement points and the
-other nodes get in all the same."""
+"""Tests connection quotas with hundreds of idle connections from users without a role, users with a role, and clients without a
+certificate. Operators, enforcement points and the other nodes must still be able to connect."""
 
 import select
 import socket
@@ -21,7 +21,7 @@ def is_open(raw):
     return not raw.is_closed()
 
 
-class Places(unittest.TestCase):
+class ConnectionQuotas(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         cls.cluster = Cluster(settings={"limits-connections-max": PLACES, "limits-connections-per-principal": PLACES})
@@ -31,8 +31,8 @@ class Places(unittest.TestCase):
     def tearDownClass(cls):
         cls.cluster.__exit__(None, None, None)
 
-    def crowd(self, users, n, node):
-        """`n` idle connections of each, as far as they get in."""
+    def open_idle_connections(self, users, n, node):
+        """Opens up to `n` idle connections for each user, as many as the node accepts."""
         raws = []
         for user in users:
             for _ in range(n):
@@ -42,8 +42,8 @@ class Places(unittest.TestCase):
                     pass
         return raws
 
-    def assert_others_get_in(self, node, name):
-        """An operator revokes and an enforcement point starts, both for the first time on new connections."""
+    def assert_others_can_connect(self, node, name):
+        """An operator revokes a grant and an enforcement point starts, both on their first connection."""
         grant = self.cluster.request_active(self.cluster.followers()[0])
         self.cluster.renew("operator", node)
         began = time.monotonic()
@@ -53,29 +53,29 @@ class Places(unittest.TestCase):
             self.assertIsNone(point.error)
         return time.monotonic() - began
 
-    def test_G8_people_without_a_role_keep_nobody_out(self):
+    def test_G8_users_without_a_role_block_no_client(self):
         node = self.cluster.leader()
-        raws = self.crowd(["stranger", "guest1", "guest2"], 150, node)
+        raws = self.open_idle_connections(["guest0", "guest1", "guest2"], 150, node)
         self.assertGreater(len(raws), PLACES)
-        took = self.assert_others_get_in(node, "beside-strangers")
+        took = self.assert_others_can_connect(node, "after-guests")
         began = time.monotonic()
         eventually("all are sent away", lambda: not any(is_open(raw) for raw in raws))
         print(f"{len(raws)} idle connections without a role: others got in within {took:.2f} s, all were gone {time.monotonic() - began:.0f} s later")
         for raw in raws:
             raw.close()
 
-    def test_G8_who_has_a_role_leaves_the_places_of_operators_and_enforcement_points(self):
+    def test_G8_users_with_a_role_cannot_take_the_slots_of_operators_and_enforcement_points(self):
         node = self.cluster.leader()
-        raws = self.crowd(["dev1", "dev2", "oncall"], PLACES // 2, node)
+        raws = self.open_idle_connections(["dev1", "dev2", "oncall"], PLACES // 2, node)
         time.sleep(1)
         held = sum(is_open(raw) for raw in raws)
         self.assertLess(held, PLACES * 5 // 8 + 1)
         self.assertGreater(held, PLACES // 2)
-        self.assert_others_get_in(node, "beside-requesters")
+        self.assert_others_can_connect(node, "beside-requesters")
         for raw in raws:
             raw.close()
 
-    def test_who_loses_its_role_loses_its_idle_connections(self):
+    def test_removing_a_role_closes_idle_connections(self):
         node = self.cluster.leader()
         set_roles = lambda roles: self.cluster.call("operator", "Cluster", "SetRoles", binding={"member": principal("guest1"), "roles": roles})  # noqa: E731
         set_roles(["requester"])
@@ -90,7 +90,7 @@ class Places(unittest.TestCase):
         stop, opened = threading.Event(), [0]
 
         def flood(port):
-            """Keeps 400 connections open, without a word."""
+            """Keeps 400 connections open without sending anything."""
             held, poll = {}, select.epoll()
             while not stop.is_set():
                 while len(held) < 400:
@@ -126,4 +126,4 @@ class Places(unittest.TestCase):
 
 if __name__ == "__main__":
     generated()
-    unittest.main(verbosity=2, warnings="ignore")  # sockets that the server closed
+    unittest.main(verbosity=2, warnings="ignore")  # Ignore warnings about sockets that the server closed.

@@ -1,6 +1,8 @@
 #!/usr/bin/python3
-"""Enforcement points that attack, with a certificate and the role of one: what they may do to a revocation is bounded by their own lease, and to others
-by nothing at all. And what an enforcer of a part of the resources can find out about the rest."""
+"""Tests attacks by enforcement points that have a valid certificate and role.
+
+An attacker can delay a revocation by at most its own lease, and cannot affect other clients. An enforcer with a limited scope must learn
+nothing about resources outside that scope."""
 
 import contextlib
 import os
@@ -13,7 +15,7 @@ import unittest
 import uuid
 
 import hostile as h
-from hostile import Cluster, Normal, Raw, eventually, frame, grpc, grpc_message, messages, principal
+from hostile import Cluster, NormalUser, Raw, eventually, frame, grpc, grpc_message, messages, principal
 from harness import LONG_LEASES, USERS, generated, load_tests, refused, rounds, short_run_has  # noqa: F401
 from point import EVERY_LEVEL, Point
 
@@ -33,7 +35,7 @@ def registration(name, scope=("normal/*",), lease_ms=1000, **more):
 
 
 def say(raw, stream, *said):
-    """More messages on an open stream. False: the connection is gone."""
+    """Sends more messages on an open stream. Returns False if the connection is closed."""
     return raw.send(b"".join(frame(h.DATA, 0, stream, grpc_message(message)) for message in said))
 
 
@@ -43,14 +45,14 @@ def silent_streams(raw, n):
         raw.next_stream += 2
 
 
-def report_for_ever(cluster, node, grant, connection, points):
-    """Opens streams and says on one after the other that sessions have begun; reads nothing, and comes back when it is cut off."""
+def report_forever(cluster, node, grant, connection, points):
+    """Opens streams and reports session starts on each in turn. It never reads, and reconnects when it is disconnected."""
     began = messages("enforcement").SessionStarted
     while True:
         with contextlib.suppress(OSError):
             raw = Raw(cluster, "proxy1", node, entries=[(h.INITIAL_WINDOW_SIZE, 0)], small_buffers=True)
             streams = [raw.open(SUBSCRIBE, registration(f"deaf-{connection}-{i}"), end=False) for i in range(points)]
-            time.sleep(1)  # who speaks before it is registered is cut off
+            time.sleep(1)  # A point that sends reports before it is registered is disconnected.
             while all(say(raw, stream, *[words(session_started=began(session=uuid.uuid4().bytes, grant_id=grant.id)) for _ in range(20)])
                       for stream in streams):
                 pass
@@ -58,12 +60,12 @@ def report_for_ever(cluster, node, grant, connection, points):
 
 @contextlib.contextmanager
 def reporters(cluster, node, grant, connections, points):
-    """In a process of their own, and behind all others: they stand for other machines."""
+    """Runs the reporters in a separate process with low priority, because they represent other machines."""
     child = os.fork()
     if child == 0:
         os.setpriority(os.PRIO_PROCESS, 0, 19)
         for i in range(connections):
-            threading.Thread(target=report_for_ever, args=(cluster, node, grant, i, points), daemon=True).start()
+            threading.Thread(target=report_forever, args=(cluster, node, grant, i, points), daemon=True).start()
         signal.pause()
     try:
         yield
@@ -72,8 +74,8 @@ def reporters(cluster, node, grant, connections, points):
         os.waitpid(child, 0)
 
 
-class Mute(Point):
-    """Asks for a promise at once, before the next revocation comes, and never confirms anything."""
+class UnconfirmingPoint(Point):
+    """A point that requests a lease immediately, before the next revocation arrives, and never confirms anything."""
     sent = {}
 
     def take(self, message):
@@ -106,7 +108,8 @@ class Points(unittest.TestCase):
     edges = None
 
     def tearDown(self):
-        """The next test has points of its own: a barrier over everything waits these out."""
+        """Waits until the leases of this test's points have expired, using a barrier over all resources, so that they do not affect the
+        next test."""
         for resource in ("normal/last", "db/last", "web/last"):
             self.revoke(self.cluster.request_active(resource=resource))
         eventually("all points have been ended", lambda: self.node.metric("lapse_points") == 0)
@@ -116,21 +119,21 @@ class Points(unittest.TestCase):
         cls.cluster.call("operator", "Cluster", "SetRoles", binding={"member": principal(user), "roles": roles, "scope": scope})
 
     def revoke(self, grant, node=None, wait=2):
-        """The answer, and how long it took."""
+        """Returns the response and the duration of the call."""
         request = messages("grants").EndRequest(request_id=str(uuid.uuid4()), grant_id=grant.id, reason="over", wait=wait)
         began = time.monotonic()
         answer = self.cluster.stub("operator", "Grants", node or self.node).Revoke(request, timeout=120)
         return answer, time.monotonic() - began
 
-    def quietly(self, normal, what):
-        """After an attack: nobody else had to notice."""
+    def assert_others_unaffected(self, normal, what):
+        """Asserts that an attack has not affected other clients."""
         self.assertEqual(normal.terms, normal.terms_after, "a point has deposed a leader")
         print(f"{what}: p99 of normal calls {normal.p99_ms():.1f} ms, longest {1000 * max(normal.times):.1f} ms")
 
     # --- streams
 
-    def test_streams_that_say_nothing_do_not_stay(self):
-        with Normal(self.cluster, self.node) as normal:
+    def test_silent_streams_are_closed(self):
+        with NormalUser(self.cluster, self.node) as normal:
             raws = [Raw(self.cluster, "proxy1", self.node) for _ in range(8)]
             for raw in raws:
                 silent_streams(raw, 125)
@@ -140,10 +143,10 @@ class Points(unittest.TestCase):
             began = time.monotonic()
             eventually("all are cut off", lambda: all(raw.is_closed() for raw in raws + [torn]))
             took = time.monotonic() - began
-            normal.goes_on()
-        self.quietly(normal, f"1,000 silent streams, cut off after {took:.1f} s")
+            normal.assert_progress()
+        self.assert_others_unaffected(normal, f"1,000 silent streams, cut off after {took:.1f} s")
 
-    def test_each_false_word_ends_its_stream_and_no_other(self):
+    def test_an_invalid_message_ends_only_its_own_stream(self):
         m = messages("enforcement")
         ack = lambda received, enforced: words(ack=m.Ack(received=received, enforced=enforced))  # noqa: E731
         id16 = uuid.uuid4().bytes
@@ -155,13 +158,13 @@ class Points(unittest.TestCase):
             "a foreign scope": (registration("x", scope=["db/*"]), "webproxy"), "too wide a scope": (registration("x", scope=["web/*", "db/x"]), "webproxy"),
             "no role": (registration("x"), "dev1"),
         }
-        with Normal(self.cluster, self.node) as normal, Point(self.cluster, "honest", scope=["normal/*"], node=self.node) as honest:
+        with NormalUser(self.cluster, self.node) as normal, Point(self.cluster, "honest", scope=["normal/*"], node=self.node) as honest:
             for name, first in said_first.items():
                 with self.subTest(name):
                     first, user = first if isinstance(first, tuple) else (first, "proxy1")
                     error = self.outcome(user, [first])
                     allowed = (grpc.StatusCode.INVALID_ARGUMENT, grpc.StatusCode.OUT_OF_RANGE, grpc.StatusCode.PERMISSION_DENIED,
-                               grpc.StatusCode.FAILED_PRECONDITION, grpc.StatusCode.DATA_LOSS)  # a point has seen what the cluster has not
+                               grpc.StatusCode.FAILED_PRECONDITION, grpc.StatusCode.DATA_LOSS)  # The point has seen a revision that the cluster lacks.
                     self.assertIn(error.code(), allowed, error.details())
             for name, later in {
                 "a second registration": registration("y"), "nothing": words(), "an ack of the future": ack(1 << 60, 0),
@@ -178,15 +181,15 @@ class Points(unittest.TestCase):
                     raw.send(frame(h.HEADERS, h.END_HEADERS, 1, h.call_headers(SUBSCRIBE)) + frame(h.DATA, 0, 1, raw_bytes[:16000]))
                     self.until_ended(raw)
                     raw.close()
-            # Not registered: these say what they like of grants that are nobody's, and have no answer or a refusal.
+            # These points are not registered. They report on unknown grants, and get no response or a rejection.
             with Point(self.cluster, "odd", scope=["normal/*"], node=self.node) as odd:
                 odd.send(session_started=m.SessionStarted(session=id16, grant_id="not a grant"))
                 odd.send(session_ended=m.SessionEnded(session=id16))
                 odd.send(use=m.UseReport(request_id="u", grant_id="not a grant"))
                 eventually("it goes on", odd.promised)
-            normal.goes_on()
+            normal.assert_progress()
             self.assertIsNone(honest.error)
-        self.quietly(normal, "false words")
+        self.assert_others_unaffected(normal, "false words")
 
     def test_an_invalid_exposure_report_is_rejected_and_opens_no_exposure(self):
         grant = self.cluster.request_active(resource="normal/reported")
@@ -221,12 +224,12 @@ class Points(unittest.TestCase):
                 got = got[9 + int.from_bytes(got[:3], "big"):]
 
     def outcome(self, user, said):
-        """What becomes of a stream on which this is said, each after the node has answered."""
-        may_go_on, over = threading.Event(), threading.Event()
+        """Sends the messages on a stream, each after the node has responded, and returns how the stream ends."""
+        may_continue, over = threading.Event(), threading.Event()
 
         def saying():
             yield said[0]
-            may_go_on.wait()
+            may_continue.wait()
             yield from said[1:]
             over.wait()
 
@@ -234,17 +237,17 @@ class Points(unittest.TestCase):
         try:
             for message in stream:
                 if message.WhichOneof("kind") == "registered":
-                    may_go_on.set()
+                    may_continue.set()
             raise AssertionError("it was let be")
         except grpc.RpcError as error:
             return error
         finally:
-            may_go_on.set()
+            may_continue.set()
             over.set()
 
     # --- floods
 
-    def test_floods_of_words_end_their_stream_or_are_slowed_down(self):
+    def test_message_floods_end_their_stream_or_are_throttled(self):
         m = messages("enforcement")
         grant = self.cluster.request_active(resource="normal/flooded", max_uses=1_000_000)
         floods = {
@@ -258,7 +261,7 @@ class Points(unittest.TestCase):
             "Goodbye": lambda i: words(goodbye=m.Goodbye()),
         }
         for name, make in floods.items():
-            with self.subTest(name), Normal(self.cluster, self.node) as normal, Point(self.cluster, "honest", scope=["normal/*"], node=self.node) as honest:
+            with self.subTest(name), NormalUser(self.cluster, self.node) as normal, Point(self.cluster, "honest", scope=["normal/*"], node=self.node) as honest:
                 before = h.memory_kib(self.node)
                 batch = b"".join(grpc_message(make(i)) for i in range(200))
                 raws = [Raw(self.cluster, "proxy2", self.node) for _ in range(8)]
@@ -270,54 +273,54 @@ class Points(unittest.TestCase):
                             raw.send(frame(h.DATA, 0, stream, batch[at:at + 16000]))
                 answer, took = self.revoke(self.cluster.request_active(resource="normal/during"))
                 self.assertTrue(answer.barrier.done)
-                normal.goes_on()
+                normal.assert_progress()
                 self.assertIsNone(honest.error)
                 grown = (h.memory_kib(self.node) - before) // 1024
                 for raw in raws:
                     raw.close()
-            self.quietly(normal, f"flood of {name}: a revocation took {took:.2f} s, {grown} MiB more")
+            self.assert_others_unaffected(normal, f"flood of {name}: a revocation took {took:.2f} s, {grown} MiB more")
             self.assertLess(grown, 200 if not h.is_sanitized() else 800)
             self.assertLess(took, 30)
 
-    def test_a_point_that_never_reads_binds_little_memory(self):
+    def test_a_point_that_never_reads_uses_little_memory(self):
         m = messages("enforcement")
         grant = self.cluster.request_active(resource="normal/unread", max_uses=1_000_000)
         before = h.memory_kib(self.node)
-        with Normal(self.cluster, self.node, pause_s=0.001) as normal:
+        with NormalUser(self.cluster, self.node, pause_s=0.001) as normal:
             raws = [Raw(self.cluster, "proxy1", self.node, entries=[(h.INITIAL_WINDOW_SIZE, 0)], small_buffers=True) for _ in range(8)]
             opened = [(raw, raw.open(SUBSCRIBE, registration(f"deaf-{k}-{i}"), end=False)) for k, raw in enumerate(raws) for i in range(120)]
             eventually("they are served", lambda: self.node.metric("lapse_point_streams") >= len(opened))
             for raw, stream in opened:
                 say(raw, stream, *[words(ping=m.Ping(sequence=i)) for i in range(10)],
                     *[words(use=m.UseReport(request_id=f"{stream} {i}", grant_id=grant.id)) for i in range(50)])
-            normal.goes_on(300)
+            normal.assert_progress(300)
             answer, took = self.revoke(self.cluster.request_active(resource="normal/during"))
             self.assertTrue(answer.barrier.done)
             self.assertEqual(answer.barrier.lease_expired, len(opened))
             grown = (h.memory_kib(self.node) - before) // 1024
             for raw in raws:
                 raw.close()
-        self.quietly(normal, f"960 points that never read: a revocation of {answer.barrier.points} took {took:.2f} s, {grown} MiB more")
+        self.assert_others_unaffected(normal, f"960 points that never read: a revocation of {answer.barrier.points} took {took:.2f} s, {grown} MiB more")
         self.assertLess(grown, 200 if not h.is_sanitized() else 800)
 
-    def test_a_thousand_points_that_never_read_and_report_without_end_hold_up_nobody(self):
-        with Normal(self.cluster, self.node, pause_s=0.001) as normal:
-            normal.goes_on(300)
-        self.quietly(normal, "no points that report")
+    def test_a_thousand_points_that_keep_reporting_and_never_read_delay_no_client(self):
+        with NormalUser(self.cluster, self.node, pause_s=0.001) as normal:
+            normal.assert_progress(300)
+        self.assert_others_unaffected(normal, "no points that report")
         grant, revision = self.cluster.request_active(resource="normal/unread"), self.cluster.status(self.node).revision
         with reporters(self.cluster, self.node, grant, connections=8, points=125):
             eventually("they are served", lambda: self.node.metric("lapse_point_streams") >= 1000)
             eventually("and report", lambda: self.cluster.status(self.node).revision >= revision + 3000)
-            with Normal(self.cluster, self.node, pause_s=0.001) as attacked:
-                attacked.goes_on(300)
-        self.quietly(attacked, "1,000 points that report without end")
+            with NormalUser(self.cluster, self.node, pause_s=0.001) as attacked:
+                attacked.assert_progress(300)
+        self.assert_others_unaffected(attacked, "1,000 points that report without end")
 
-    # --- many, and restless ones
+    # --- many points, and points that keep reconnecting
 
-    def test_two_thousand_points_of_one_principal_that_never_confirm_are_waited_out_together(self):
+    def test_the_leases_of_two_thousand_points_that_never_confirm_expire_together(self):
         stub = self.cluster.stub("auditor", "Enforcement", self.node)
         before = h.memory_kib(self.node)
-        with Normal(self.cluster, self.node) as normal:
+        with NormalUser(self.cluster, self.node) as normal:
             raws = [Raw(self.cluster, "proxy1", self.node) for _ in range(16)]
             opened = [(raw, raw.open(SUBSCRIBE, registration(f"p{k}-{i}"), end=False)) for k, raw in enumerate(raws) for i in range(125)]
             eventually("they are served", lambda: self.node.metric("lapse_point_streams") >= len(opened))
@@ -334,22 +337,22 @@ class Points(unittest.TestCase):
                 stub.ListPoints(messages("enforcement").ListPointsRequest(page_size=1001), timeout=60)
             grant = self.cluster.request_active(resource="normal/during")
             for raw, stream in opened:
-                say(raw, stream, words(ping=messages("enforcement").Ping(sequence=1)))  # now they are promised
+                say(raw, stream, words(ping=messages("enforcement").Ping(sequence=1)))  # The points now get leases.
             answer, took = self.revoke(grant)
             self.assertEqual((answer.barrier.done, answer.barrier.points, answer.barrier.lease_expired), (True, 2000, 2000))
             view = stub.GetBarrier(messages("enforcement").GetBarrierRequest(barrier=answer.barrier.id), timeout=60)
             self.assertEqual((len(view.receipts), view.omitted), (1000, 1000))
-            normal.goes_on()
+            normal.assert_progress()
             grown = (h.memory_kib(self.node) - before) // 1024
             for raw in raws:
                 raw.close()
-        self.quietly(normal, f"2,000 points: their barrier took {took:.2f} s, {grown} MiB more")
+        self.assert_others_unaffected(normal, f"2,000 points: their barrier took {took:.2f} s, {grown} MiB more")
         self.assertLess(took, 60)
-        # What each call may have queued for a reader (LIMIT_CALL_QUEUE) and a slice of its snapshot.
+        # Allow for each call's send queue (LIMIT_CALL_QUEUE) and one slice of its snapshot.
         self.assertLess(grown, 400 if not h.is_sanitized() else 1200)
 
     def test_two_processes_with_one_id_harm_only_each_other(self):
-        with Normal(self.cluster, self.node) as normal, Point(self.cluster, "honest", scope=["normal/*"], node=self.node, lease_ms=60000) as honest:
+        with NormalUser(self.cluster, self.node) as normal, Point(self.cluster, "honest", scope=["normal/*"], node=self.node, lease_ms=60000) as honest:
             raws, registrations, until = [Raw(self.cluster, "proxy1", self.node) for _ in range(2)], 0, time.monotonic() + rounds(2, 5)
             slowest = 0
             while time.monotonic() < until:
@@ -364,32 +367,32 @@ class Points(unittest.TestCase):
             listed = self.cluster.call("operator", "Enforcement", "ListPoints").points
             self.assertLessEqual(len([p for p in listed if p.id == "twins"]), 4)
             self.assertIsNone(honest.error)
-            normal.goes_on()
+            normal.assert_progress()
             answer, took = self.revoke(self.cluster.request_active(resource="other/theirs"))
             self.assertTrue(answer.barrier.done)
             for raw in raws:
                 raw.close()
             honest.goodbye()
             eventually("it has left", lambda: not [p for p in self.cluster.call("operator", "Enforcement", "ListPoints").points if p.id == "honest"])
-        self.quietly(normal, f"{registrations} registrations under one id: revocations took {slowest:.2f} s at most, that of theirs {took:.2f} s")
+        self.assert_others_unaffected(normal, f"{registrations} registrations under one id: revocations took {slowest:.2f} s at most, that of theirs {took:.2f} s")
 
-    def test_who_never_confirms_delays_each_of_many_revocations_by_no_more_than_its_lease(self):
+    def test_a_point_that_never_confirms_delays_each_revocation_by_at_most_its_lease(self):
         n, times = rounds(300, 1000), []
         grants = [self.cluster.request_active(resource=f"normal/{i}") for i in range(n)]
         stopped = threading.Event()
 
-        def nagging():
-            """A mute point, again and again."""
+        def reconnect_repeatedly():
+            """Repeatedly connects a point that never confirms."""
             while not stopped.is_set():
-                mute = Mute(self.cluster, "mute", scope=["normal/*"], node=self.node, lease_ms=1000)
+                mute = UnconfirmingPoint(self.cluster, "mute", scope=["normal/*"], node=self.node, lease_ms=1000)
                 while mute.ended is None and mute.error is None and not stopped.is_set():
                     time.sleep(0.01)
                 mute.silence()
 
-        thread = threading.Thread(target=nagging)
+        thread = threading.Thread(target=reconnect_repeatedly)
         thread.start()
         eventually("it is registered", lambda: self.node.metric("lapse_points") >= 1)
-        with Normal(self.cluster, self.node) as normal:
+        with NormalUser(self.cluster, self.node) as normal:
             stub, waiting = self.cluster.stub("operator", "Grants", self.node), []
             for grant in grants:
                 began = time.monotonic()
@@ -399,15 +402,15 @@ class Points(unittest.TestCase):
                 time.sleep(0.003)
             for call in waiting:
                 self.assertTrue(call.result().barrier.done)
-            normal.goes_on()
+            normal.assert_progress()
         stopped.set()
         thread.join()
         eventually("all are measured", lambda: len(times) == n)
-        self.quietly(normal, f"{n} revocations beside a mute point with a lease of 1 s: {max(times):.2f} s at most, {sorted(times)[n // 2]:.2f} s in the middle")
+        self.assert_others_unaffected(normal, f"{n} revocations beside a mute point with a lease of 1 s: {max(times):.2f} s at most, {sorted(times)[n // 2]:.2f} s in the middle")
         self.assertLess(max(times), 10 if not h.is_sanitized() else 30)
 
-    def test_who_fails_at_everything_or_confirms_late_harms_nobody(self):
-        with Normal(self.cluster, self.node) as normal, Point(self.cluster, "honest", scope=["normal/*"], node=self.node), \
+    def test_a_point_that_always_fails_or_confirms_late_affects_no_other(self):
+        with NormalUser(self.cluster, self.node) as normal, Point(self.cluster, "honest", scope=["normal/*"], node=self.node), \
                 Point(self.cluster, "failing", scope=["normal/*"], node=self.node, lease_ms=1000) as failing, \
                 Point(self.cluster, "late", scope=["normal/*"], node=self.node, user="proxy2", lease_ms=1000) as late:
             late.acknowledges = False
@@ -426,12 +429,12 @@ class Points(unittest.TestCase):
                 self.assertEqual((receipts["honest"].level, receipts["failing"].level), (ENFORCED, FAILED))
             answer, _ = self.revoke(self.cluster.request_active(resource="normal/unrelated"))
             self.assertEqual(answer.barrier.outcome, messages("grant").OUTCOME_ENFORCED)
-            normal.goes_on()
-        self.quietly(normal, "points that fail and lag")
+            normal.assert_progress()
+        self.assert_others_unaffected(normal, "points that fail and lag")
 
-    # --- what they may know
+    # --- visibility
 
-    def test_an_enforcer_of_a_part_sees_nothing_of_the_rest(self):
+    def test_a_scoped_enforcer_sees_nothing_outside_its_scope(self):
         mine, theirs = [self.cluster.request_active(resource=resource) for resource in ("web/shop", "db/secret")]
         wide = self.cluster.request_active(resource="web/*")
         call = lambda service, method, **fields: self.cluster.call("webproxy", service, method, timeout=30, **fields)  # noqa: E731
@@ -472,7 +475,7 @@ class Points(unittest.TestCase):
                         break
             watch.cancel()
 
-    def test_who_loses_its_role_loses_its_stream_and_its_promises(self):
+    def test_removing_the_enforcer_role_ends_the_stream_and_lease_renewals(self):
         with Point(self.cluster, "web", scope=["web/*"], user="webproxy", node=self.node, lease_ms=3000) as web:
             self.set_roles("webproxy", ["requester"])
             last = self.cluster.request_active(resource="web/after")
@@ -485,10 +488,10 @@ class Points(unittest.TestCase):
             print(f"after the role was taken a revocation took {took:.2f} s")
         self.set_roles("webproxy", ["enforcer"], ["web/*"])
 
-    # --- what they report
+    # --- reports
 
     def hand_over(self, leader):
-        """ABORTED: it wasn't handed over within an election timeout, which a busy machine may miss; callers try again."""
+        """Transfers leadership. On a busy machine, the transfer may exceed the election timeout and return ABORTED. Callers then retry."""
         def ask():
             if self.cluster.leader().id != leader.id:
                 return True
@@ -544,12 +547,12 @@ class Points(unittest.TestCase):
         self.node = type(self).node = self.cluster.leader()
 
 
-@short_run_has("test_floods_of_words_end_their_stream_or_are_slowed_down")
-class PointsOnTheCoresThread(Points):
-    """edge_threads 0: the attackers' words and the cluster's heartbeats share a thread."""
+@short_run_has("test_message_floods_end_their_stream_or_are_throttled")
+class PointsOnCoreThread(Points):
+    """Repeats the tests with edge_threads 0, where the attackers' messages and the cluster's heartbeats share a thread."""
     edges = "0"
 
 
 if __name__ == "__main__":
     generated()
-    unittest.main(verbosity=2, warnings="ignore")  # sockets that the server closed
+    unittest.main(verbosity=2, warnings="ignore")  # Ignore warnings about sockets that the server closed.

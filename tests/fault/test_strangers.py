@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Who has a node's certificate, and no Lapse: of a machine that was never added, of one that was removed, or of a member. They speak the nodes' own protocol."""
+"""Tests attackers that use the peer protocol with a stolen node certificate: that of a machine that was never added, of a removed node, or
+of a member."""
 
 import importlib
 import pathlib
@@ -26,7 +27,7 @@ NEVER_ADDED = 9
 
 
 def schemas():
-    """Beside the API's: what nodes send each other, and what stands in their logs."""
+    """Loads the schemas of peer messages and log entries, in addition to those of the API."""
     generated()
     made = pathlib.Path(tempfile.mkdtemp(prefix="lapse-peer-"))
     (made / "hello.proto").write_text(HELLO)
@@ -39,14 +40,14 @@ hello, peer, entry, command = schemas()
 
 
 def claims(*members):
-    """A Hello that says that these, (id, address), are the cluster's voters by now: in libraft's form."""
+    """Returns a Hello that claims the given (id, address) pairs as the cluster's voters, in libraft's encoding."""
     listed = b"".join(struct.pack("<Q", node) + address.encode() + b"\0\1" for node, address in members)
     encoded = b"\1" + struct.pack("<Q", len(members)) + listed
     return hello.Hello(members=encoded + bytes(-len(encoded) % 8), members_index=1 << 60)
 
 
 class Link:
-    """A connection to `node` as node `thief`. `like`: the Hello of the member whose disk the thief has read, too."""
+    """A connection to `node` that impersonates node `thief`. `like` is the Hello of a member whose disk the attacker has also read."""
 
     def __init__(self, cluster, thief, node, like=None):
         certificate, key, authorities = cluster.pki.files(f"node{thief}")
@@ -72,7 +73,7 @@ class Link:
         self.write(peer.Frame(type=kind, life=self.life, stamp=self.stamp, **fields))
 
     def ends(self):
-        """The node hangs up; until then it may say how far its log has come."""
+        """Waits until the node closes the connection. Until then, the node may report its log position."""
         try:
             while self.tls.recv(4096):
                 pass
@@ -83,14 +84,14 @@ class Link:
 
 
 def make_operator(name):
-    """What a leader would write into the log if an operator had made `name` one."""
+    """Returns the entry that a leader would write if an operator had given `name` the operator role."""
     wanted = command.Command(principal=principal("operator"), set_roles=command.SetRolesCommand(member=principal(name), roles=4))
     item = entry.Entry.Item(node=1, sequence=7, command=wanted.SerializeToString())
     return entry.Entry(version=1, time_ms=int(time.time() * 1000), items=[item]).SerializeToString()
 
 
-class Strangers(unittest.TestCase):
-    def assert_as_before(self, cluster, grant):
+class StolenCertificates(unittest.TestCase):
+    def assert_cluster_unchanged(self, cluster, grant):
         for node in cluster.nodes:
             self.assertIsNone(node.process.poll(), f"node {node.id} has ended")
         self.assertTrue(cluster.request_active().id)
@@ -99,7 +100,8 @@ class Strangers(unittest.TestCase):
         cluster.assert_one_history()
 
     def speak(self, cluster, thief):
-        """As a new member that leads the present term or the next one: an operator's command, bytes that nobody can read, and a time in ten days."""
+        """Impersonates a new member that leads the current or the next term. Sends an operator's command, malformed bytes, and a time ten
+        days ahead."""
         ahead_us = int((time.time() + 864_000) * 1e6)
         for node in cluster.nodes:
             for later in (0, 1):
@@ -110,21 +112,21 @@ class Strangers(unittest.TestCase):
                               time_us=ahead_us, upper_us=ahead_us, time_era=term, entries=[peer.Frame.Entry(term=term, type=1, data=data)])
                     self.assertTrue(link.ends())
 
-    def test_with_a_certificate_alone_nobody_is_heard(self):
-        # As in the settings of a node that joined when that one belonged.
+    def test_frames_from_a_non_member_with_a_node_certificate_are_ignored(self):
+        # Imitate the settings of a node that joined while the removed node was still a member.
         with Cluster(settings={"node-join": f"{NEVER_ADDED}=127.0.0.1:1"}) as cluster:
             cluster.pki.issue(f"node{NEVER_ADDED}", f"lapse/node/{NEVER_ADDED}", ["127.0.0.1", "localhost"])
             grant = cluster.request_active(duration_ms=3_600_000).id
             self.speak(cluster, NEVER_ADDED)
-            self.assert_as_before(cluster, grant)
+            self.assert_cluster_unchanged(cluster, grant)
             removed = cluster.followers()[0]
             cluster.lapse("operator", "cluster", "remove-node", removed.id)
             removed.wait_exit()
             cluster.nodes.remove(removed)
             self.speak(cluster, removed.id)
-            self.assert_as_before(cluster, grant)
+            self.assert_cluster_unchanged(cluster, grant)
 
-    def test_what_a_stolen_member_says_wrong_costs_its_link_and_stops_nobody(self):
+    def test_an_invalid_frame_from_a_compromised_member_closes_its_link_and_stops_no_node(self):
         with Cluster() as cluster:
             cluster.pki.issue(f"node{NEVER_ADDED}", f"lapse/node/{NEVER_ADDED}", ["127.0.0.1", "localhost"])
             grant = cluster.request_active(duration_ms=3_600_000).id
@@ -135,7 +137,7 @@ class Strangers(unittest.TestCase):
             stolen.kill()
             cluster.nodes.remove(stolen)
             eventually("its link is down", lambda: [n for n in cluster.status(leader).nodes if n.id == stolen.id][0].link == "unreachable")
-            # Further than it had come, or it would be taken for one that was put back.
+            # Claim a later log position, or the node would detect a rollback.
             known.log_index, known.found_index, known.found_term = known.log_index + 1000, known.log_index + 1000, known.log_term
             known.MergeFrom(claims(*[(node.id, f"127.0.0.1:{node.id}") for node in cluster.nodes]))
             term = cluster.status(leader).term
@@ -146,7 +148,7 @@ class Strangers(unittest.TestCase):
                     link = Link(cluster, stolen.id, node, like=known)
                     link.send(peer.APPEND, **fields)
                     self.assertTrue(link.ends())
-            self.assert_as_before(cluster, grant)
+            self.assert_cluster_unchanged(cluster, grant)
 
 
 if __name__ == "__main__":

@@ -69,7 +69,7 @@ void account_login(struct governance_model *model, const struct login *login, ui
         check_new_account(model, login, revision);
         add_account(model, login->issuer_subject, login->subject);
     } else if (!belongs_to(seen, login->subject)) {
-        sim_fail(model->sim, G, "at revision %" PRIu64 " an account has the name %.*s, but had a different name before", revision,
+        sim_fail(model->sim, G, "at revision %" PRIu64 " an account logs in as %.*s, but belongs to another user", revision,
                  (int)login->subject.len, (const char *)login->subject.data);
     }
 }
@@ -82,7 +82,7 @@ void account_event(struct governance_model *model, const struct store_event *eve
     if (account.key.len > 0 && event->type == STORE_EVENT_ACCOUNT_BOUND) {
         memcpy(model->expected[model->n_expected++ % ARRAY_LEN(model->expected)], account.key.data, LOGIN_KEY_BYTES);
         if (!slice_equal(event->actor, account.person)) {
-            sim_fail(model->sim, G, "another user expects an account of %.*s", (int)account.person.len,
+            sim_fail(model->sim, G, "an account binding for %.*s was prepared by another user", (int)account.person.len,
                      (const char *)account.person.data);
         }
     }

@@ -39,7 +39,7 @@ static void record_login(struct governance_model *model, const struct store_even
     account_login(model, &login, event->revision);
     if (event->type == STORE_EVENT_LOGGED_IN) {
         if (seen != NULL || governed_lock(model, event->revision, event->time_ms, login.subject, (struct slice){0})) {
-            sim_fail(model->sim, G, "a login at revision %" PRIu64 " is of a locked user, or reuses a key",
+            sim_fail(model->sim, G, "the login at revision %" PRIu64 " belongs to a locked user, or reuses a key",
                      event->revision);
         }
         model->logins = model_grown(model->logins, model->n_logins, &model->logins_max, sizeof(*model->logins));
@@ -50,7 +50,7 @@ static void record_login(struct governance_model *model, const struct store_even
         model->counts.logins++;
     } else if (seen == NULL || !is_login_valid(seen, event->revision, event->time_ms) ||
                login.until_ms != seen->until_ms) {
-        sim_fail(model->sim, G, "revision %" PRIu64 " renews a login that has ended, or extends its expiry", event->revision);
+        sim_fail(model->sim, G, "revision %" PRIu64 " renews a login that has ended, or changes its expiry", event->revision);
     }
 }
 

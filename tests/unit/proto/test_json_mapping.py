@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Our JSON is protobuf's, in both directions: messages of each kind, filled by chance, go through our converter and through json_format."""
+"""Tests that Lapse's JSON matches protobuf's JSON mapping in both directions. Random messages of each type are passed through Lapse's
+converter and through json_format."""
 
 import importlib
 import json
@@ -22,7 +23,7 @@ NUMBERS = {
     "uint32": [0, 1, 2**32 - 1],
 }
 
-# What must be refused, and what the reason names.
+# Inputs that must be rejected, and the text that each error must contain.
 REFUSED = [
     ("Event", '{"typ":1}', "typ"),
     ("Event", '{"grant":{"approvals":[{"who":"x"}]}}', "who"),
@@ -92,7 +93,7 @@ def fill(message, chance, depth=0):
 
 
 def check(probe, message):
-    """What is wrong, if anything is."""
+    """Returns a description of the mismatch, if there is one."""
     name, data = message.DESCRIPTOR.full_name, message.SerializeToString(deterministic=True)
     ours = probe.ask("to-json", name, data.hex())
     if json.loads(ours) != json.loads(json_format.MessageToJson(message, preserving_proto_field_name=True)):
