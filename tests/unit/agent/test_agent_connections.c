@@ -268,7 +268,7 @@ Test(agent_connections, a_request_may_complete_while_the_guard_terminates_it, .t
     expect(let_in(&pair.connection, "web/b"));
     guard.on_terminate_session = NULL;
     expect_null(guard.sessions[0].data);
-    expect(is_open(&pair), "nothing of it flows any more");
+    expect(is_open(&pair), "the request has completed, so the connection stays open");
 }
 
 Test(agent_connections, data_that_the_client_has_not_read_counts_too)

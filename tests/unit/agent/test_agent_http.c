@@ -469,7 +469,7 @@ Test(agent_http, a_malformed_or_unknown_token_returns_401)
     assert_says(answer, "HTTP/1.1 401 ");
     assert_says(answer, "X-Lapse-Reason: BAD_TOKEN\r\n");
     assert_says(answer, "invalid_token");
-    expect_null(strstr(answer, "lps_short"), "it is repeated to nobody");
+    expect_null(strstr(answer, "lps_short"), "the response does not echo the token");
     answer = auth(ASKED_BY_TOKEN "Bearer " TOKEN "\r\nAuthorization: Bearer " TOKEN "\r\n");
     assert_says(answer, "X-Lapse-Reason: AMBIGUOUS_VALUE\r\n");
     answer = auth("X-Original-URI: /reports/q3\r\nX-Original-Method: GET\r\n");
@@ -661,6 +661,6 @@ Test(agent_http, a_unix_socket_is_for_its_owner_and_group_and_outlives_a_crash)
     send_text(fd, "GET /readyz HTTP/1.1\r\n" END);
     assert_says(read_all(fd), "HTTP/1.1 200 ");
     agent_http_stop(local);
-    expect_neq(stat(at.sun_path, &there), 0, "the socket was left behind");
+    expect_neq(stat(at.sun_path, &there), 0, "the socket file was not removed");
     expect_eq(rmdir(dir), 0);
 }

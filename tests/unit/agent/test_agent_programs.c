@@ -202,7 +202,7 @@ Test(agent_programs, a_new_run_is_responsible_for_sessions_of_the_previous_run)
     struct reader second = ask("GET /v1/connections?program=proxy HTTP/1.1\r\nHost: localhost\r\n\r\n");
     hears(&second, "HTTP/1.1 409 ");
     break_stream(&stream);
-    expect_eq(guard.n_open, 1, "what a silent program holds counts as open");
+    expect_eq(guard.n_open, 1, "sessions of a silent program count as open");
     stream = open_stream("", fresh);
     expect_str_neq(id, fresh);
     expect_eq(guard.n_open, 0);

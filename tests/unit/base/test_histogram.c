@@ -20,7 +20,7 @@ Test(histogram, a_bucket_includes_its_upper_bound)
     expect_eq(histogram.buckets[1], 1);
     expect_eq(histogram.buckets[2], 1);
     expect_eq(histogram.buckets[HISTOGRAM_BOUNDS - 1], 1);
-    expect_eq(histogram.buckets[HISTOGRAM_BOUNDS], 1, "what takes longer than all bounds isn't lost");
+    expect_eq(histogram.buckets[HISTOGRAM_BOUNDS], 1, "a sample above all bounds is still counted");
 }
 
 Test(histogram, renders_cumulative_buckets_from_a_given_bound)

@@ -155,7 +155,7 @@ Test(bench, a_run_that_ended_early_is_marked_with_the_reason)
     report_partial(report, "lapsed 2 exited with signal 9");
     json_t *json = written(report);
     expect_str_eq(text_at(json, "partial"), "lapsed 2 exited with signal 9");
-    expect_not_null(json_object_get(json_object_get(json, "samples"), "ack"), "what was measured is kept");
+    expect_not_null(json_object_get(json_object_get(json, "samples"), "ack"), "the samples are kept");
     json_decref(json);
     report_free(report);
 }

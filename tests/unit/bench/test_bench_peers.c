@@ -158,7 +158,7 @@ Test(etcd_messages, a_status_identifies_the_leader)
     expect_eq(status.term, 3);
     expect_eq(status.leader, 8);
     expect(slice_equal(status.version, slice_str("3.4")));
-    expect(!etcd_parse_status_response(BYTES(0x12, 3, '3', '.', '4'), &status), "nobody answered");
+    expect(!etcd_parse_status_response(BYTES(0x12, 3, '3', '.', '4'), &status), "the response names no member");
     expect(!etcd_parse_status_response(BYTES(0x0a, 9, 0x10), &status), "cut off");
 }
 

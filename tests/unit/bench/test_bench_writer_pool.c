@@ -74,7 +74,7 @@ Test(bench_pool, tries_the_next_node_when_one_is_dead)
     fake_system_set(fake, 2, FAKE_DEAD);
     send_all();
     assert_each_ended();
-    expect_eq(fake_system_calls(fake, 3), 2 * ITEMS / NODES, "what node 2 refused goes to node 3");
+    expect_eq(fake_system_calls(fake, 3), 2 * ITEMS / NODES, "writes that node 2 rejected go to node 3");
 }
 
 Test(bench_pool, tries_another_node_when_one_hangs)
@@ -247,7 +247,7 @@ Test(bench_pool, the_record_counts_events_that_a_watcher_missed)
     fake_system_deafen(fake, 3, true);
     send_all();
     expect_eq(missing_of(times, 200), 2 * ITEMS);
-    expect_eq(watcher_times_last_ns(times, 0), 0, "not all were told");
+    expect_eq(watcher_times_last_ns(times, 0), 0, "not every watcher was notified");
     expect_neq(watcher_times_first_ns(times, 0), 0);
     watcher_times_close(times);
 }
@@ -261,7 +261,7 @@ Test(bench_pool, the_record_does_not_wait_for_a_node_that_is_left_out)
     send_all();
     expect_eq(missing_of(times, PATIENCE_MS), 0);
     expect(lapse_is_ok(watcher_times_take_in(times, 2, &error)), "%s", error.message);
-    expect_eq(missing_of(times, 50), ITEMS, "back again, it was not told of what ended meanwhile");
+    expect_eq(missing_of(times, 50), ITEMS, "the watcher missed the events during its absence");
     watcher_times_close(times);
 }
 
@@ -278,7 +278,7 @@ Test(bench_pool, the_record_keeps_the_first_delivery_time_of_each_watcher)
         expect_lt(watcher_times_first_ns(times, i), between_ns);
         expect_gt(watcher_times_last_ns(times, i), between_ns);
         watcher_times_await(times, 2, false);
-        expect_lt(watcher_times_last_ns(times, i), between_ns, "told twice, the later moment was kept");
+        expect_lt(watcher_times_last_ns(times, i), between_ns, "the later of two notifications was kept");
         watcher_times_await(times, 2, true);
     }
     watcher_times_close(times);

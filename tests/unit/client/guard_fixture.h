@@ -219,7 +219,7 @@ static inline void begin(struct fixture *f)
 static inline void end(struct fixture *f)
 {
     WAIT_FOR(f->edge, true); /* Synchronizes with the writes of the node threads. */
-    expect_eq(f->edge->messages.n_false, 0, "it confirmed what it had not been told");
+    expect_eq(f->edge->messages.n_false, 0, "the guard confirmed a revision that it had not received");
     lapse_guard_close(f->guard);
     fake_edge_free(f->edge);
 }

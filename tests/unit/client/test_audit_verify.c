@@ -347,7 +347,7 @@ Test(audit_verify, reports_how_far_signatures_reach)
     char *head = lines.lines[HEAD_LINE];
     memmove(&lines.lines[5], &lines.lines[4], (HEAD_LINE - 4) * sizeof *lines.lines);
     lines.lines[4] = head;
-    expect(verify_with(NULL), "a head may stand before its record: %s", error.message);
+    expect(verify_with(NULL), "a head may precede its record: %s", error.message);
     expect_eq(verdict.signed_to, fixture.n);
     free(lines.lines[4]);
     json_t *line = audit_head_line(fixture_sign(&node1, &fixture, 3));
@@ -583,7 +583,7 @@ Test(audit_verify, shows_all_fields_of_an_event_by_their_names)
     expect_str_eq(audit_text(event, "grant.resource"), "db/prod/orders");
     expect_eq(audit_number(event, "revision"), (int64_t)fixture.n);
     expect(json_is_array(audit_member(event, "grant.approvals")));
-    expect_null(audit_member(event, "grant.ticket"), "what is empty is left out");
+    expect_null(audit_member(event, "grant.ticket"), "empty fields are omitted");
     expect_str_eq(audit_text(event, "no.such.member"), "");
     json_decref(event);
 }

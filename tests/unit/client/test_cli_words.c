@@ -98,7 +98,7 @@ Test(words, the_parser_takes_every_command_that_a_message_suggests)
     }
     expect_eq(pclose(found), 0);
     expect_geq(n, 300, "the search is broken");
-    expect_eq(wrong, 0, "behind a colon a command must be whole; put one that is only named in backticks");
+    expect_eq(wrong, 0, "a command after a colon must be complete; put a command that is only mentioned in backticks");
 }
 
 Test(words, a_wrong_suggestion_is_noticed)

@@ -186,7 +186,7 @@ Test(client, each_call_reports_its_completion_once_with_its_id)
     expect_eq(revoke_now(client, LONG_MS, &error), LAPSE_OK);
     expect_eq(ended.last.code, LAPSE_OK);
     expect_str_eq(ended.method, "/lapse.v1.Grants/Revoke");
-    expect_eq(strlen(ended.request_id), 32, "what the node answered, not the UUID that was sent: %s", ended.request_id);
+    expect_eq(strlen(ended.request_id), 32, "expected the ID from the node's response, not the UUID that was sent: %s", ended.request_id);
     fake_node_set_mode(node, FAKE_REFUSES);
     expect_eq(revoke_now(client, LONG_MS, &error), LAPSE_PERMISSION_DENIED);
     expect_eq(ended.last.code, LAPSE_PERMISSION_DENIED);
@@ -307,7 +307,7 @@ Test(client, a_write_with_a_lost_response_is_retried_and_applied_once)
         expect_eq(done.replayed, fake_node_calls(broken) == 1);
         lapse_mutation_free(&done);
         lapse_client_free(client);
-        expect_eq(cluster->n_requests, (uint32_t)i + 1, "each call is one write, whatever it took");
+        expect_eq(cluster->n_requests, (uint32_t)i + 1, "each call is one write, regardless of retries");
     }
     expect_eq(cluster->attempts, cluster->n_requests + 1);
     fake_cluster_free(cluster);
@@ -397,7 +397,7 @@ Test(client, a_call_waits_for_a_node_that_is_not_there_yet)
     struct lapse_error error;
     fake_node_stop(node);
     expect_eq(revoke_now(client, 100, &error), LAPSE_DEADLINE_EXCEEDED);
-    expect_not_null(strstr(error.message, "127.0.0.1"), "it says where it failed: %s", error.message);
+    expect_not_null(strstr(error.message, "127.0.0.1"), "the error names the address: %s", error.message);
     fake_node_start(cluster, port);
     expect_eq(revoke_now(client, LONG_MS, &error), LAPSE_OK, "%s", error.message);
     lapse_client_free(client);

@@ -285,7 +285,7 @@ Test(watch, an_interrupted_snapshot_is_announced_and_restarted)
     fake_node_set_mode(f.cluster->nodes[0], FAKE_CUTS_SNAPSHOT);
     start(&f, &(struct lapse_watch_options){.snapshot = true});
     WAIT_FOR(&f.seen, f.seen.n_snapshots > 0);
-    expect_eq(f.seen.n_resyncs, 1, "what the first snapshot had brought must be dropped");
+    expect_eq(f.seen.n_resyncs, 1, "the contents of the first snapshot must be dropped");
     expect_eq(f.seen.n_grants, 20);
     teardown(&f);
 }

@@ -64,7 +64,7 @@ Test(console_methods, a_streamed_change_has_a_nested_request_id)
     expect_str_eq(text_of(revoke, "request_id"), read.request_id);
     json_decref(read.told);
     read = read_arguments("/lapse.v1.Grants/RevokeAndFollow", "{}");
-    expect_str_eq(read.request_id, "", "it says neither what to revoke nor where an id could stand");
+    expect_str_eq(read.request_id, "", "the request has no target, and no field for a request ID");
     json_decref(read.told);
 }
 

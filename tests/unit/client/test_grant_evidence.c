@@ -56,7 +56,7 @@ Test(evidence, covers_a_grant_from_its_request_to_its_end)
     const json_t *timeline = audit_member(document, "timeline");
     static const char *const types[] = {"EVENT_REQUESTED", "EVENT_APPROVED", "EVENT_ACTIVATED",
                                         "EVENT_REVOKED",   "EVENT_RECEIPTS", "EVENT_BARRIER_COMPLETED"};
-    expect_eq(json_array_size(timeline), 6u, "another grant's records are not told");
+    expect_eq(json_array_size(timeline), 6u, "records of another grant are not listed");
     for (size_t i = 0; i < 6; i++)
         expect_str_eq(audit_text(json_array_get(timeline, i), "type"), types[i]);
     expect(json_is_true(audit_member(document, "complete")));

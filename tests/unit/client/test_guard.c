@@ -622,7 +622,7 @@ Test(guard, switches_to_a_renewed_certificate_and_keeps_deciding)
     expect(lapse_is_ok(lapse_guard_reload(f.guard, &error)), "%s", error.message);
     WAIT_FOR(f.edge, f.edge->messages.n_registrations == 2);
     expect_arr_eq(f.edge->messages.registrations[0].instance, f.edge->messages.registrations[1].instance, 16);
-    expect_eq(f.edge->messages.registrations[1].revision, 11, "it goes on where it was");
+    expect_eq(f.edge->messages.registrations[1].revision, 11, "the guard resumes at its revision");
     ready(&f);
     expect(permits(&f));
     uint64_t revision = fake_edge_put(f.edge, &(struct fake_grant){.number = 1, .state = GRANT_REVOKED});

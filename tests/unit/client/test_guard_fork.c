@@ -35,7 +35,7 @@ Test(guard_fork, a_child_permits_nothing_under_the_inherited_lease)
     expect(permits(&f));
     expect_eq(in_child(&f, check_in_child), DENIED);
     ready(&f);
-    expect(permits(&f), "the parent goes on");
+    expect(permits(&f), "the parent keeps permitting");
     end(&f);
 }
 

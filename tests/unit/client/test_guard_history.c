@@ -49,7 +49,7 @@ Test(guard_history, g5_an_unsigned_restore_makes_the_guard_deny_until_it_is_sign
     fake_edge_restore(f.edge, 2, 12, "recovery.key");
     ready(&f);
     expect_eq(status_of(&f).epoch, 2);
-    expect(permits(&f), "whoever signed it answers for what is in force");
+    expect(permits(&f), "the signer of the restore is responsible for the active grants");
     end(&f);
 }
 

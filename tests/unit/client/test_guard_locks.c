@@ -146,7 +146,7 @@ Test(guard_locks, a_locked_subject_is_denied_before_it_is_confirmed_and_allowed_
     expect(permits(&f));
     wait_acknowledged(&f, fake_edge_lock(f.edge, LOCK_SUBJECT, "user:dev1@example.com"));
     expect_str_eq(verdict(&f), "LOCKED");
-    expect_str_eq(ask(&f, "read").grant, "", "whatever grants there are");
+    expect_str_eq(ask(&f, "read").grant, "", "the lock applies regardless of grants");
     expect_eq(status_of(&f).grants, 1, "they stay");
     wait_revision(&f, fake_edge_unlock(f.edge, "user:dev1@example.com"));
     WAIT_UNTIL(permits(&f));
@@ -206,7 +206,7 @@ Test(guard_locks, a_locked_resource_is_denied_to_everybody_and_others_are_not)
     expect(lapse_guard_check(f.guard, &query, &decision));
     query.spiffe_id = "spiffe://example.org/ci/stolen";
     wait_acknowledged(&f, fake_edge_lock(f.edge, LOCK_SUBJECT, "spiffe://example.org/ci/stolen"));
-    expect_not(lapse_guard_check(f.guard, &query, &decision), "who presents it is locked");
+    expect_not(lapse_guard_check(f.guard, &query, &decision), "the presenter is locked");
     expect_str_eq(decision.verdict, "LOCKED");
     end(&f);
 }
@@ -294,7 +294,7 @@ Test(guard_locks, an_invalid_lock_makes_the_guard_deny_until_the_next_snapshot)
     fake_edge_lock(f.edge, LOCK_RESOURCE, "db//prod");
     WAIT_UNTIL(!permits(&f));
     expect_str_eq(verdict(&f), "STARTING");
-    expect_lt(f.edge->messages.received, f.edge->revision, "what can't be kept isn't confirmed");
+    expect_lt(f.edge->messages.received, f.edge->revision, "a lock that cannot be stored is not confirmed");
     SET(f.edge, n_locks, 0);
     SET(f.edge, mute, false);
     WAIT_UNTIL(permits(&f));
@@ -385,7 +385,7 @@ Test(guard_heads, a_cluster_that_lost_a_signed_head_is_not_trusted_until_it_has_
     SET(f.edge, refuses, LAPSE_DATA_LOSS);
     fake_edge_cut(f.node);
     WAIT_UNTIL(status_of(&f).state == LAPSE_GUARD_FAILED);
-    expect_not(permits(&f), "the promise is worth nothing, either");
+    expect_not(permits(&f), "the lease no longer permits anything");
     expect_str_eq(verdict(&f), "FAILED");
     expect(status_of(&f).history_rejected);
     expect_not_null(strstr(status_of(&f).message, "not this one"), "%s", status_of(&f).message);

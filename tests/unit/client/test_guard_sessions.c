@@ -129,7 +129,7 @@ Test(guard_sessions, a_session_starts_only_under_a_grant_that_allows_it_or_under
     expect_str_eq(decision.verdict, "OTHER_ACTION");
     options.query = (struct lapse_guard_query){.resource = "db/prod/orders", .action = "read"};
     expect(lapse_is_ok(lapse_guard_session_begin(f.guard, &options, &decision, &session, &error)));
-    expect_null(session, "a grant's id says nothing about who is there");
+    expect_null(session, "a grant ID does not identify the user");
     end(&f);
 }
 
@@ -197,7 +197,7 @@ Test(guard_sessions, a_point_declares_what_it_terminates_and_how_long_that_takes
     f.options.terminate_timeout_ms = 700;
     f.options.pause_ms = 250;
     expect_eq(lapse_guard_open(&f.options, NULL, NULL, &f.guard, &error).code, LAPSE_INVALID_ARGUMENT,
-              "nobody would end its sessions");
+              "no callback would terminate its sessions");
     open_guard(&f);
     ready(&f);
     expect_eq(f.edge->messages.registrations[0].ends, LAPSE_TERMINATION_ALWAYS);

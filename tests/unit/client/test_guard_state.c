@@ -38,7 +38,7 @@ Test(guard_state, nothing_is_decided_before_a_snapshot_and_a_lease)
     struct guard_state state = fresh();
     expect_eq(guard_state_phase(&state, SECOND), GUARD_STARTING);
     guard_state_pong(&state, guard_state_ping(&state, SECOND), 3000, 1000 * SECOND);
-    expect_eq(guard_state_phase(&state, SECOND), GUARD_STARTING, "a promise alone");
+    expect_eq(guard_state_phase(&state, SECOND), GUARD_STARTING, "a lease alone is not enough");
     expect(guard_state_snapshot_end(&state, EPOCH, 10));
     expect_eq(guard_state_phase(&state, SECOND), GUARD_DECIDING);
 
@@ -69,7 +69,7 @@ Test(guard_state, a_pong_without_a_renewal_keeps_the_earlier_lease)
     guard_state_pong(&state, guard_state_ping(&state, 12 * SECOND), 0, 0);
     expect_eq(guard_state_phase(&state, 13 * SECOND - 1), GUARD_DECIDING);
     expect_eq(guard_state_phase(&state, 13 * SECOND), GUARD_STALE);
-    expect_eq(guard_state_staleness_ms(&state, 12 * SECOND), 2000, "the cluster did not say it");
+    expect_eq(guard_state_staleness_ms(&state, 12 * SECOND), 2000, "the cluster did not send this renewal");
 }
 
 Test(guard_state, a_shorter_renewal_does_not_shorten_the_lease)
@@ -161,13 +161,13 @@ Test(guard_state, an_overtaken_pong_does_not_bring_back_an_older_time)
 Test(guard_state, g5_events_only_go_forward)
 {
     struct guard_state state = complete_at(10);
-    expect(guard_state_event(&state, EPOCH, 12), "others' events lie between");
+    expect(guard_state_event(&state, EPOCH, 12), "revisions may be skipped for events of other scopes");
     expect_not(guard_state_event(&state, EPOCH, 12));
     expect_not(guard_state_event(&state, EPOCH, 11));
     expect_not(guard_state_event(&state, EPOCH + 1, 13));
     expect_not(guard_state_progress(&state, EPOCH, 11));
     expect_not(guard_state_progress(&state, EPOCH + 1, 13));
-    expect_eq(state.revision, 12, "what was refused changes nothing");
+    expect_eq(state.revision, 12, "a rejected event changes nothing");
     expect(guard_state_progress(&state, EPOCH, 12));
     expect(guard_state_progress(&state, EPOCH, 20));
     expect_eq(state.revision, 20);
@@ -187,7 +187,7 @@ Test(guard_state, events_before_a_snapshot_or_within_one_are_refused)
 Test(guard_state, g5_a_snapshot_older_than_the_cache_is_refused)
 {
     struct guard_state state = complete_at(10);
-    expect_not(guard_state_snapshot_end(&state, EPOCH, 30), "nobody announced it");
+    expect_not(guard_state_snapshot_end(&state, EPOCH, 30), "the snapshot was not announced");
     guard_state_resync(&state);
     expect_not(guard_state_snapshot_end(&state, EPOCH, 9));
     expect(state.resyncing);
@@ -210,7 +210,7 @@ Test(guard_state, an_interrupted_snapshot_is_discarded)
     guard_state_resync(&state);
     guard_state_disconnected(&state);
     guard_state_connected(&state);
-    expect_eq(state.revision, 10, "resumes behind the cache that it has");
+    expect_eq(state.revision, 10, "the guard resumes after its cached revision");
     expect(guard_state_event(&state, EPOCH, 11));
 }
 
@@ -271,9 +271,9 @@ Test(guard_state, a_hash_is_kept_with_its_revision_alone)
     guard_state_hash(&state, EPOCH, 10, hash);
     expect(state.known.has_hash);
     expect(guard_state_progress(&state, EPOCH, 10));
-    expect(state.known.has_hash, "it goes on from the same place");
+    expect(state.known.has_hash, "the guard resumes from the same position");
     expect(guard_state_event(&state, EPOCH, 11));
-    expect_not(state.known.has_hash, "this one's wasn't told");
+    expect_not(state.known.has_hash, "no hash was sent for this revision");
 }
 
 Test(guard_state, g5_enforced_is_never_ahead_of_received_and_neither_goes_back)
@@ -300,7 +300,7 @@ Test(guard_state, a_new_instance_begins_with_nothing)
     expect_eq(state.revision, 0);
     guard_state_connected(&state);
     expect(guard_state_snapshot_end(&state, EPOCH, 20));
-    expect_eq(guard_state_phase(&state, 11 * SECOND), GUARD_STARTING, "the promise went with the old one");
+    expect_eq(guard_state_phase(&state, 11 * SECOND), GUARD_STARTING, "the lease ended with the old instance");
 }
 
 Test(guard_state, a_fenced_point_denies_permanently)
@@ -330,7 +330,7 @@ Test(guard_timeouts, the_wait_for_a_node_is_bounded)
     struct guard_timeouts patience = {.given_up = UINT32_MAX, .took_us = 100 * SECOND};
     expect_eq(guard_admission_timeout_us(&patience, SECOND), GUARD_TIMEOUT_US_MAX);
     expect_eq(guard_admission_timeout_us(&patience, 60 * SECOND), 60 * SECOND);
-    expect_eq(guard_renewal_timeout_us(&patience, 3 * SECOND), 3 * SECOND, "at most a lease without promises");
+    expect_eq(guard_renewal_timeout_us(&patience, 3 * SECOND), 3 * SECOND, "at most one lease without renewals");
 }
 
 Test(guard_timeouts, where_admissions_are_quick_a_third_of_the_lease_is_left_for_a_better_node)

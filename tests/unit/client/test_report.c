@@ -39,7 +39,7 @@ Test(report, counts_the_events_of_the_period)
     document = report_of(middle, INT64_MAX, 1);
     must_count(document, "requested", 2);
     must_count(document, "role_changes", 0);
-    expect_eq(json_array_size(audit_member(document, "standing.roles")), 5u, "what stands is known from before");
+    expect_eq(json_array_size(audit_member(document, "standing.roles")), 5u, "standing roles are known from before the period");
     json_decref(document);
     document = report_of(0, middle, 1);
     must_count(document, "requested", 1);
@@ -67,7 +67,7 @@ Test(report, finds_grants_that_span_the_whole_period)
     free(text);
     json_decref(document);
     document = report_of(fixture.now_ms + 3600000, fixture.now_ms + 7200000, 1);
-    expect_eq(audit_number(document, "active.count"), 0, "past its deadline, though no record says so");
+    expect_eq(audit_number(document, "active.count"), 0, "the grant is past its deadline, although no record shows its expiry");
     json_decref(document);
 }
 
@@ -201,7 +201,7 @@ Test(report, is_not_complete_beyond_its_records)
     export_fixture_do(&fixture, fixture_about(COMMAND_REVOKE, 2, "user:ops"));
     document = report_of(0, INT64_MAX, from);
     expect_eq(audit_number(document, "evidence.ended"), 1);
-    expect_eq(audit_number(document, "evidence.complete"), 0, "who had to confirm is not among the records");
+    expect_eq(audit_number(document, "evidence.complete"), 0, "the records do not show which points had to confirm");
     json_decref(document);
 }
 

@@ -199,7 +199,7 @@ Test(who, is_not_complete_when_records_are_missing)
     fixture.now_ms += 1000;
     export_fixture_do(&fixture, fixture_about(COMMAND_REVOKE, 1, "user:ops"));
     json_t *document = document_of("db/prod/orders", began + 10000, INT64_MAX, from);
-    expect_eq(json_array_size(audit_member(document, "access")), 2u, "the end tells of the first one");
+    expect_eq(json_array_size(audit_member(document, "access")), 2u, "the end record identifies the first grant");
     expect_eq(json_array_size(audit_member(document, "missing")), 1u, "another one may go on");
     json_decref(document);
     document = document_of("db/prod/orders", began, fixture.now_ms + 1000, from);

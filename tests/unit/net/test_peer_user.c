@@ -66,7 +66,7 @@ Test(peer_user, is_not_root_when_the_socket_was_closed)
 {
     uid_t found;
     expect_not(find(AF_INET, getuid() == 0 ? SOMEBODY : getuid(), true, &found),
-               "the kernel says 0 of a socket that nobody has any more");
+               "the kernel reports UID 0 for an orphaned socket");
 }
 
 static int bound_to(struct sockaddr_in *address)

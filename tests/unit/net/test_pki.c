@@ -124,7 +124,7 @@ Test(pki, nothing_is_overwritten)
     expect_refused("user/dev1", "dev1", NULL, 1, LAPSE_ALREADY_EXISTS, "dev1.key already exists");
     expect_neq(access(fixture_path(dir, "dev1.pem"), F_OK), 0);
     expect_eq(remove(fixture_path(dir, "ca.key")), 0);
-    expect_eq(pki_init(dir, "example.org", 10, NULL, &error).code, LAPSE_ALREADY_EXISTS, "ca.pem still stands");
+    expect_eq(pki_init(dir, "example.org", 10, NULL, &error).code, LAPSE_ALREADY_EXISTS, "ca.pem still exists");
     expect_neq(access(fixture_path(dir, "ca.key"), F_OK), 0);
 }
 
@@ -181,7 +181,7 @@ Test(pki, revocation_is_permanent_and_limited_to_leaves_of_the_ca)
     expect_eq(pki_revoke(dir, fixture_path(dir, "none.pem"), NULL, &error).code, LAPSE_NOT_FOUND);
     expect_eq(pki_revoke(dir, fixture_path(dir, "ca.pem"), NULL, &error).code, LAPSE_FAILED_PRECONDITION);
     expect_eq(pki_revoke(dir, fixture_path(other, "foreign.pem"), NULL, &error).code, LAPSE_FAILED_PRECONDITION);
-    expect(lapse_is_ok(issue("user/dev1", "third", NULL, 1, &error)), "the authority goes on: %s", error.message);
+    expect(lapse_is_ok(issue("user/dev1", "third", NULL, 1, &error)), "the CA keeps issuing certificates: %s", error.message);
     fixture_remove(other);
 }
 

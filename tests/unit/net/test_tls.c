@@ -456,7 +456,7 @@ Test(tls, files_are_parsed_again_only_when_they_have_changed)
     tls_identity_unref(other);
     other = NULL;
     expect_eq(chmod(files.key, 0644), 0);
-    expect_not(lapse_is_ok(tls_identity_renew(&files, &other, NULL)), "what another has read is no way around a check");
+    expect_not(lapse_is_ok(tls_identity_renew(&files, &other, NULL)), "files that another identity has parsed are still checked");
     tls_identity_unref(mine);
 }
 
@@ -571,7 +571,7 @@ Test(tls, G8_silent_unauthenticated_connections_evict_each_other_and_block_no_cl
     for (int i = 0; i < 2 * STRANGERS; i++)
         silent[i] = come_silently(2);
     expect(was_sent_away(silent[0]) && !was_sent_away(silent[2 * STRANGERS - 1]));
-    expect_not(was_sent_away(other), "whoever takes all places takes them from himself");
+    expect_not(was_sent_away(other), "a client that fills all slots evicts only its own connections");
     crowded = false;
     connect_as("user", NULL, &client);
     RUN_UNTIL(client.opened && server.opened);
@@ -579,7 +579,7 @@ Test(tls, G8_silent_unauthenticated_connections_evict_each_other_and_block_no_cl
     crowded = true;
     for (int i = 2 * STRANGERS; i < 3 * STRANGERS; i++)
         silent[i] = come_silently(1);
-    expect_not(server.closed, "who is known has a place of another kind");
+    expect_not(server.closed, "an authenticated client has a different kind of slot");
     crowded = false;
     close_both(&client);
     for (int i = 0; i < 3 * STRANGERS; i++)

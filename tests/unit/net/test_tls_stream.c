@@ -244,7 +244,7 @@ Test(tls_stream, expensive_input_is_read_over_many_iterations_and_other_streams_
     expect(lapse_is_ok(stream_write(server.stream, slice_str("meanwhile"))));
     RUN_UNTIL(client.received > 0);
     expect_lt(server.received, sizeof block / 2, "%zu bytes were read before", server.received);
-    expect_leq(most_records_in_a_turn(&server, sizeof block), 2, "behind the poll, and in it");
+    expect_leq(most_records_in_a_turn(&server, sizeof block), 2, "one record during the poll, and one after it");
     close_both(&client);
 }
 
@@ -311,7 +311,7 @@ Test(tls_stream, established_streams_precede_a_handshake_burst_which_still_compl
     for (size_t i = 0; i < CROWD; i++)
         connect_as("user", NULL, &clients[i]);
     RUN_UNTIL(crowd_opened == CROWD);
-    expect_lt(server.received, sizeof block, "the crowd didn't wait for the end of it");
+    expect_lt(server.received, sizeof block, "the burst did not wait for the end of the block");
     server.busy_ns = 0;
     for (size_t i = 0; i < CROWD; i++)
         stream_close(clients[i].stream, NULL);

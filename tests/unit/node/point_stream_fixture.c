@@ -174,8 +174,8 @@ bool core_submit(struct core *core, struct core_call *call)
         call->registered = f.registered;
         answer(call, &f.guard);
     } else if (call->op == CORE_SCAN_LOCKS) {
-        expect_gt(f.n_scans, 0, "locks come behind the grants");
-        expect_eq(call->scan.after.len, 0, "nobody but the core moves it");
+        expect_gt(f.n_scans, 0, "locks follow the grants");
+        expect_eq(call->scan.after.len, 0, "only the core advances the cursor");
         uint32_t i = f.n_lock_scans++ % ARRAY_LEN(f.locks);
         expect(lapse_is_ok(buf_append(&call->response, f.locks[i].data, f.locks[i].len)));
         call->more = i + 1 < f.n_locks;

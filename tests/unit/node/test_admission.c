@@ -33,12 +33,12 @@ Test(admission, G8_bounded_connections_per_principal)
     struct admission *admission = admission_new(&limits);
     struct lapse_error error;
     enum place place = SLOT_OTHER;
-    expect_eq(fill(admission, "a", SLOT_OTHER, 1000), 334, "two thirds of what its kind may have");
+    expect_eq(fill(admission, "a", SLOT_OTHER, 1000), 334, "two thirds of the quota for its kind");
     struct admission_entry *entry = admission_enter(admission, "a");
     expect(lapse_is_ok(admission_take_slot(admission, entry, &place, SLOT_NONE, &error)));
     expect(lapse_is_ok(admission_take_slot(admission, entry, &place, SLOT_OTHER, &error)),
-           "what was left can be taken again");
-    expect_eq(fill(admission, "b", SLOT_ENFORCER, 1000), 244, "and of what that one has left");
+           "a released slot can be taken again");
+    expect_eq(fill(admission, "b", SLOT_ENFORCER, 1000), 244, "the second principal's share comes from the remaining slots");
     admission_free(admission);
 
     admission = admission_new(&(struct admission_limits){.connections_max = 100000, .connections_per_principal = 5});
@@ -78,9 +78,9 @@ Test(admission, a_principal_with_a_new_role_moves_to_its_slots_if_any_are_free)
     expect(lapse_is_ok(admission_take_slot(admission, a, &first, SLOT_OTHER, &error)));
     expect_eq(admission_take_slot(admission, b, &second, SLOT_OTHER, &error).code, LAPSE_RESOURCE_EXHAUSTED);
     expect(lapse_is_ok(admission_take_slot(admission, a, &first, SLOT_OPERATOR, &error)));
-    expect(lapse_is_ok(admission_take_slot(admission, b, &second, SLOT_OTHER, &error)), "its place is free");
+    expect(lapse_is_ok(admission_take_slot(admission, b, &second, SLOT_OTHER, &error)), "its slot is free");
     expect_eq(admission_take_slot(admission, a, &first, SLOT_OTHER, &error).code, LAPSE_RESOURCE_EXHAUSTED);
-    expect_eq(first, SLOT_OPERATOR, "it keeps what it had");
+    expect_eq(first, SLOT_OPERATOR, "it keeps its previous slot");
     admission_free(admission);
 }
 
@@ -124,8 +124,8 @@ Test(admission, G8_bounded_writes_of_one_principal_wait_for_their_turn)
     for (int i = 0; i < 10; i++)
         expect_eq(admission_write_delay_ms(admission, entry, 5000), 0, "a second's worth goes at once");
     expect_eq(admission_write_delay_ms(admission, entry, 5000), 100);
-    expect_eq(admission_write_delay_ms(admission, entry, 5000), 200, "one behind the other");
-    expect_eq(admission_write_delay_ms(admission, entry, 5100), 200, "who comes later waits for as long");
+    expect_eq(admission_write_delay_ms(admission, entry, 5000), 200, "the writes are queued in order");
+    expect_eq(admission_write_delay_ms(admission, entry, 5100), 200, "a later write waits equally long");
     expect_eq(admission_write_delay_ms(admission, other, 5100), 0, "others are not concerned");
     expect_eq(admission_write_delay_ms(admission, entry, 60000), 0);
     admission_leave(admission, entry);
@@ -143,11 +143,11 @@ Test(admission, G8_bounded_response_memory_per_principal_and_in_total)
     expect_eq(admission_hold(admission, b, 60, &error).code, LAPSE_RESOURCE_EXHAUSTED, "150 for all");
     expect(lapse_is_ok(admission_hold(admission, b, 50, &error)));
     admission_unhold(admission, a, 40);
-    expect(lapse_is_ok(admission_hold(admission, b, 40, &error)), "what is given back can be taken again");
+    expect(lapse_is_ok(admission_hold(admission, b, 40, &error)), "released memory can be held again");
     admission_unhold(admission, b, 90);
     admission_leave(admission, b);
     admission_leave(admission, a);
-    expect_eq(admission_enter(admission, "a"), a, "whoever hangs up still holds what is being made for them");
+    expect_eq(admission_enter(admission, "a"), a, "a disconnected client still holds its pending responses");
     admission_unhold(admission, a, 60);
     admission_leave(admission, a);
     admission_free(admission);

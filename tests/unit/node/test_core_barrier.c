@@ -611,7 +611,7 @@ Test(core_barrier, a_follower_that_is_slow_gets_the_latest_state_and_a_fast_one_
     ask_on(call, &answered);
     expect(answered);
     (void)progress_of(call, &counted);
-    expect_eq(counted.left_ms, 2400, "what was left, less what has passed since, is %u", counted.left_ms);
+    expect_eq(counted.left_ms, 2400, "the remaining time minus the elapsed time is %u", counted.left_ms);
 
     ask_on(call, &answered);
     tell(outcome.revision, points, 1, 0);
@@ -626,7 +626,7 @@ Test(core_barrier, a_follower_that_is_slow_gets_the_latest_state_and_a_fast_one_
     expect(call->last);
     says(call, LAPSE_DEADLINE_EXCEEDED, "PENDING: ");
     pass(10000);
-    expect_eq(follows, 0, "a barrier that nobody asks about is not followed for ever");
+    expect_eq(follows, 0, "a barrier without waiters is no longer followed");
     core_call_free(call);
 }
 

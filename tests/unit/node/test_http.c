@@ -194,7 +194,7 @@ Test(http, G8_silent_connections_block_no_client)
     }
     assert_status(request("GET", "/healthz"), "200");
     ask_again(scraper);
-    expect_eq(recv(silent[0], reply, sizeof reply, 0), 0, "the one that was silent for longest made place");
+    expect_eq(recv(silent[0], reply, sizeof reply, 0), 0, "the connection that was silent the longest was evicted");
     expect_lt(recv(silent[ARRAY_LEN(silent) - 1], reply, sizeof reply, MSG_DONTWAIT), 0);
     for (size_t i = 0; i < ARRAY_LEN(silent); i++)
         (void)close(silent[i]);

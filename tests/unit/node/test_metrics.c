@@ -92,7 +92,7 @@ Test(metrics, calls_are_counted_by_method_and_code)
     expect_not_null(strstr(page, "\ngrpc_server_handling_seconds_sum" GET "} 0.0015\n"));
     expect_null(
         strstr(page, "\ngrpc_server_handling_seconds_count{grpc_service=\"lapse.v1.Grants\",grpc_method=\"Watch\""),
-        "how long a stream is says nothing");
+        "the duration of a stream is not measured");
     buf_free(&text);
 }
 

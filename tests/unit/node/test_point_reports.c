@@ -145,12 +145,12 @@ Test(point_reports, G8_bounded_reports_of_all_streams_share_the_core_and_each_ha
         send_session(true, i);
     expect_eq(f.n_asked, 2);
     subscribe(&other); /* on the same edge */
-    expect_eq(f.n_asked, 2, "all places are taken");
+    expect_eq(f.n_asked, 2, "all slots are taken");
     answer(f.asked[0], &f.write);
     answer(f.asked[0], &f.write);
     fixture_run();
     expect_eq(f.n_asked, 2);
-    expect_eq(f.written[f.n_written - 2].type, COMMAND_REPORT_SESSION_START, "who came first");
+    expect_eq(f.written[f.n_written - 2].type, COMMAND_REPORT_SESSION_START, "the earliest report goes first");
     expect_eq(f.written[f.n_written - 1].type, COMMAND_REGISTER_POINT, "and not all that he has before the next one");
     f.edge.reports.asked = 2;
 }
@@ -264,7 +264,7 @@ Test(point_reports, a_stream_that_closes_with_reports_in_flight_leaks_nothing)
     fixture_run();
     expect(f.ended);
     expect_eq(f.n_closed, 1);
-    expect_eq(f.n_asked, LIMIT_POINT_WRITES, "they come back, and nobody is told");
+    expect_eq(f.n_asked, LIMIT_POINT_WRITES, "the results arrive, and are dropped");
 }
 
 Test(point_reports, G8_user_triggered_refusals_do_not_use_the_report_budget_of_a_point)
@@ -278,7 +278,7 @@ Test(point_reports, G8_user_triggered_refusals_do_not_use_the_report_budget_of_a
     }
     expect_eq(f.n_refusals, 2 * LIMIT_GUARD_REFUSAL_SETS, "a second's worth, and the rest is forgotten");
     send_session(true, 5);
-    expect_eq(f.n_written, 2, "more than its principal's requests of a second were said before");
+    expect_eq(f.n_written, 2, "earlier reports exceeded the principal's requests per second");
     expect_eq(f.written[1].type, COMMAND_REPORT_SESSION_START);
 }
 

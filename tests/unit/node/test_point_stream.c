@@ -21,7 +21,7 @@ TestSuite(point_stream, .init = fixture_begin, .fini = fixture_end);
 
 static void assert_ended(enum lapse_code code, const char *word)
 {
-    expect(f.ended, "the stream goes on");
+    expect(f.ended, "the stream stays open");
     expect_eq(f.code, code, "%s: %s", lapse_code_name(f.code), f.message);
     expect_not_null(strstr(f.message, word), "\"%s\" has no \"%s\"", f.message, word);
 }
@@ -86,7 +86,7 @@ Test(point_stream, P1_an_instance_whose_id_was_taken_is_fenced_and_does_not_regi
 {
     lapse_v1_SubscribeRequest first = registration();
     subscribe(&first);
-    expect_str_eq(f.asked_point, "", "a new one isn't looked for");
+    expect_str_eq(f.asked_point, "", "a new instance is not looked up");
     f.point->on_ended(f.owner, LEASE_END_REPLACED);
     fixture_run();
     uint32_t written = f.n_written;
@@ -126,7 +126,7 @@ Test(point_stream, a_lease_is_as_long_as_the_node_allows)
     expect_eq(f.written[0].register_point.lease_ms, 15000, "a revocation waits for a silent point no longer");
     f.point->on_admitted(f.owner, 100, false);
     fixture_run();
-    expect_eq(last_seen(KIND(registered))->number, 15000, "and the point is told");
+    expect_eq(last_seen(KIND(registered))->number, 15000, "the point receives the value");
 }
 
 static const struct bad_registration {
@@ -527,7 +527,7 @@ Test(point_stream, a_mark_covers_revoked_descendants_outside_the_scope)
     (void)append_event(STORE_EVENT_REQUESTED, GRANT_PENDING, "db/test/b");
     (void)append_event(STORE_EVENT_EXPIRED, GRANT_EXPIRED, "db/test/b");
     fixture_run();
-    expect_eq(f.n_seen, 2, "nobody waits for these");
+    expect_eq(f.n_seen, 2, "no barrier waits for these events");
 }
 
 Test(point_stream, a_mark_covers_the_end_of_a_bulk_revocation)
@@ -565,7 +565,7 @@ Test(point_stream, changed_roles_are_checked_again)
     expect_not(f.ended);
     (void)append_event(STORE_EVENT_ACTIVATED, GRANT_ACTIVE, "db/prod/a");
     fixture_run();
-    expect_eq(count_seen(KIND(event)), 1, "it goes on");
+    expect_eq(count_seen(KIND(event)), 1, "the stream continues");
     (void)lapse_fail(&f.guard, LAPSE_PERMISSION_DENIED, "not an enforcer of this scope");
     first_subscription()->writable = false; /* so that both are in one batch */
     (void)append(&(struct store_event){.type = STORE_EVENT_ROLES_CHANGED});
@@ -574,7 +574,7 @@ Test(point_stream, changed_roles_are_checked_again)
     fixture_run();
     assert_ended(LAPSE_PERMISSION_DENIED, "not an enforcer");
     expect_eq(count_seen(KIND(event)), 1, "and nothing after it has lost its role");
-    expect_eq(f.n_closed, 1, "the leases hear at once");
+    expect_eq(f.n_closed, 1, "the leases are notified immediately");
 }
 
 /* --- pings -------------------------------------------------------------------------------------------------------- */
@@ -911,7 +911,7 @@ Test(point_stream, a_goodbye_ends_the_stream_when_the_end_of_the_instance_is_com
     send_goodbye();
     expect_eq(f.told[0].type, POINT_DEREGISTER);
     send_ping(1);
-    expect_eq(f.n_told, 1, "it permits nothing any more and gets no promise");
+    expect_eq(f.n_told, 1, "the point no longer permits anything, and gets no renewal");
     (void)append(&(struct store_event){.type = STORE_EVENT_POINT_ENDED, .point = &other});
     (void)append_event(STORE_EVENT_ACTIVATED, GRANT_ACTIVE, "db/prod/a");
     grpc_request_half_close(f.request);

@@ -111,7 +111,7 @@ Test(refusals, the_closest_refusals_come_first_and_old_ones_are_forgotten)
     expect_eq(refusals_rows(refusals), 2);
     expect_eq(find(refusals, "user:dev1", "db/a", 0, found), 0);
     refuse(refusals, "user:dev1", "db/b", 9500);
-    expect_eq(refusals_rows(refusals), 2, "what is left is still found by the next one");
+    expect_eq(refusals_rows(refusals), 2, "the next process still finds the remaining rows");
     refusals_free(refusals);
 }
 
@@ -120,7 +120,7 @@ Test(refusals, a_principal_without_a_role_gets_that_reason_for_any_request)
     struct refusals *refusals = refusals_new(ROWS);
     struct refusal found[LIMIT_REFUSALS_FOUND], refusal = refused("user:dev9", "", 1000);
     refusals_count(refusals, &refusal);
-    expect_eq(find(refusals, "user:dev9", "db/prod/orders", 0, found), 0, "another call, which says nothing of it");
+    expect_eq(find(refusals, "user:dev9", "db/prod/orders", 0, found), 0, "a different call does not match");
     refusal.caller_has_no_role = true;
     refusals_count(refusals, &refusal);
     expect_eq(find(refusals, "user:dev9", "db/prod/orders", 0, found), 1);

@@ -64,7 +64,7 @@ Test(ring, G7_gapless_an_evicted_cursor_is_notified)
     expect_eq(ring_read(ring, EPOCH, &cursor, events, 4, &n), RING_RESYNC);
     expect_eq(n, 0);
     expect_eq(cursor, 5, "a refused cursor does not move");
-    expect_eq(read_all(ring, 6), 10, "the oldest cursor that connects stands right before the oldest event");
+    expect_eq(read_all(ring, 6), 10, "the oldest valid cursor is directly before the oldest event");
     ring_free(ring);
 }
 

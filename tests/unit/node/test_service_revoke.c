@@ -59,7 +59,7 @@ Test(service_revoke, the_wait_level_is_validated)
     expect_eq(parse(CORE_WRITE, -1, 0, &call).code, LAPSE_INVALID_ARGUMENT);
     expect_eq(parse(CORE_WRITE, 0, 5, &call).code, LAPSE_INVALID_ARGUMENT);
     expect_eq(parse(CORE_REVOKE_FOLLOW, 0, 5, &call).code, LAPSE_OK);
-    expect_eq(call.wait, ENFORCED, "who follows wants to see how it ends");
+    expect_eq(call.wait, ENFORCED, "a follower waits for the final outcome");
 }
 
 Test(service_revoke, a_bulk_revocation_carries_its_filter)

@@ -163,7 +163,7 @@ static void on_message(struct grpc_request *request, struct slice message)
         return;
     }
     (void)field_of(event, lapse_v1_Event_revision_tag, &revision);
-    expect_eq(revision, watcher->newest + 1, "once, in order: %llu behind %llu", (unsigned long long)revision,
+    expect_eq(revision, watcher->newest + 1, "expected once and in order, but %llu follows %llu", (unsigned long long)revision,
               (unsigned long long)watcher->newest);
     watcher->newest = revision;
     watcher->told_at = f.turn;
@@ -287,7 +287,7 @@ static uint32_t until_all_are_at(uint64_t revision)
 {
     uint32_t before = f.turn;
     while (count_at(revision) < WATCHES) {
-        expect_lt(f.turn - before, TURNS_MAX, "%u of %u are told", count_at(revision), WATCHES);
+        expect_lt(f.turn - before, TURNS_MAX, "%u of %u are notified", count_at(revision), WATCHES);
         turn();
     }
     return f.turn - before;
@@ -314,7 +314,7 @@ Test(subscription_scheduler, a_response_does_not_wait_for_a_fan_out)
     answer_question();
     while (!f.answered)
         turn();
-    expect_leq(count_at(FIRST + 1), WATCHES / 2, "%u were told before", count_at(FIRST + 1));
+    expect_leq(count_at(FIRST + 1), WATCHES / 2, "%u were notified earlier", count_at(FIRST + 1));
     (void)until_all_are_at(FIRST + 1);
 }
 
@@ -339,7 +339,7 @@ Test(subscription_scheduler, no_subscriber_starves_under_continuous_events)
         for (int i = 0; i < WATCHES; i++)
             gap_max = f.turn - f.watchers[i].told_at > gap_max ? f.turn - f.watchers[i].told_at : gap_max;
     }
-    expect_leq(gap_max, 20, "somebody heard nothing for %u turns", gap_max);
+    expect_leq(gap_max, 20, "a watcher received nothing for %u turns", gap_max);
     (void)until_all_are_at(FIRST + 301);
 }
 

@@ -82,7 +82,7 @@ Test(authzen, missing_or_mistyped_fields_are_reported)
     char longer[1000];
     refuse("", "not a JSON object");
     refuse("{\"subject\":\"lps_secret", "line 1");
-    expect_null(strstr(error.message, "secret"), "what was sent isn't repeated");
+    expect_null(strstr(error.message, "secret"), "the error does not echo the input");
     refuse("[]", "not a JSON object");
     refuse("{}", "subject is missing");
     refuse("{\"subject\":7}", "subject must be an object");

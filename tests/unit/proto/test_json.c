@@ -61,7 +61,7 @@ Test(json, an_event_has_the_names_of_its_schema)
     expect_eq(json_array_size(json_object_get(shown, "actions")), 2);
     expect(json_is_true(json_object_get(shown, "break_glass")));
     expect_str_eq(json_string_value(json_object_get(shown, "token_sha256")), "YWJjZA==");
-    expect_null(json_object_get(shown, "ticket"), "what is empty is left out");
+    expect_null(json_object_get(shown, "ticket"), "empty fields are omitted");
     expect_null(json_object_get(value, "point"));
     json_decref(value);
 }

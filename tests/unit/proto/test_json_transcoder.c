@@ -239,7 +239,7 @@ static void expect_refusal(const char *const *fields, const char *request, const
     expect_not_null(strstr(raw.headers, header), "%s is not in\n%s", header, raw.headers);
     expect_not_null(memmem(raw.data.data, raw.data.len, word, strlen(word)), "%s is not in %.*s", word,
                     (int)raw.data.len, (const char *)raw.data.data);
-    expect_eq(messages, 0, "the service doesn't hear of it");
+    expect_eq(messages, 0, "the service receives no message");
 }
 
 Test(json_transcoder, a_web_page_is_refused)

@@ -576,7 +576,7 @@ Test(policy_decide, a_fallback_rule_never_grants_what_another_rule_names)
             .requester = grant.subject, .terms = &grant, .now_ms = NOW, .granted = true};
         expect_not(policy_keeps(orders[i], 2, &held, NULL, true), "nor does it keep a grant that has lost its rule");
         grant.resource = S("db/prod/*");
-        expect_not(policy_allows_part(orders[i], 2, &held), "nor does a preview promise a part");
+        expect_not(policy_allows_part(orders[i], 2, &held), "a preview does not allow a part either");
         grant.resource = S("db/*");
         expect(policy_allows_part(orders[i], 2, &held));
         grant.resource = S("db/test/orders"); /* Only the deny rule names this resource. */

@@ -98,7 +98,7 @@ static void server_sends(struct fixture *fixture, size_t piece)
 
 static void expect_trace(struct fixture *fixture, const char *told)
 {
-    expect(slice_equal(buf_slice(&fixture->told), slice_str(told)), "told:\n%.*s", (int)fixture->told.len,
+    expect(slice_equal(buf_slice(&fixture->told), slice_str(told)), "logged:\n%.*s", (int)fixture->told.len,
            fixture->told.data);
     buf_clear(&fixture->told);
 }

@@ -74,7 +74,7 @@ Test(directory_ids, a_member_that_returns_with_a_shorter_log_was_rolled_back)
     expect_eq(come(&ids, 2, claim(22, 2, 5, 99), 2), LAPSE_DATA_LOSS);
     expect_eq(come(&ids, 2, claim(22, 2, 4, 500), 2), LAPSE_DATA_LOSS);
     expect_eq(come(&ids, 2, claim(22, 2, 5, 100), 2), LAPSE_OK);
-    expect_eq(come(&ids, 2, claim(22, 3, 6, 0), 2), LAPSE_OK, "a new term's leader may replace what is in the log");
+    expect_eq(come(&ids, 2, claim(22, 3, 6, 0), 2), LAPSE_OK, "the leader of a new term may replace log entries");
     expect(lapse_is_ok(directory_ids_save(&ids, &error)));
     struct directory_ids again = opened(disk);
     expect_eq(come(&again, 2, claim(22, 4, 5, 100), 0), LAPSE_DATA_LOSS, "remembered over a restart");
@@ -94,7 +94,7 @@ Test(directory_ids, a_rollback_is_detected_even_after_the_member_has_advanced)
     expect_eq(come(&ids, 2, further, 0), LAPSE_OK);
     expect(lapse_is_ok(directory_ids_save(&ids, &error)));
     struct directory_ids again = opened(disk);
-    expect_eq(come(&again, 2, further, 0), LAPSE_OK, "the same process, which found less than it has said since");
+    expect_eq(come(&again, 2, further, 0), LAPSE_OK, "the same process recovered less than it has reported since");
     virtual_disk_free(disk);
 }
 

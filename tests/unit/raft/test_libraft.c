@@ -146,7 +146,7 @@ static void start(unsigned voters, unsigned n)
     struct raft_event event = {.type = RAFT_START,
                                .start = {.term = 1, .start_index = 1, .entries = entries, .n_entries = n}};
     expect_eq(step(event), 0);
-    expect(is_in_use(entries) && is_in_use(batch), "what a start gets stays ours");
+    expect(is_in_use(entries) && is_in_use(batch), "the caller keeps ownership of the start entries");
     raft_free(batch);
     raft_free(entries);
 }
@@ -179,7 +179,7 @@ static void end(void)
 {
     raft_close(&raft, NULL);
     for (size_t i = 0; i < sizeof blocks / sizeof blocks[0]; i++)
-        expect_null(blocks[i], "it is nobody's");
+        expect_null(blocks[i], "the block has no owner");
 }
 
 /* --- Only the tested version of libraft is accepted --------------------------------------------------------------- */
@@ -314,7 +314,7 @@ Test(libraft, libraft_owns_submitted_configurations)
     expect(raft.configuration_committed_index == 2 && raft.configuration_uncommitted_index == 0);
     expect_eq(raft.configuration_committed.n, 3);
     struct raft_event again = {.type = RAFT_CONFIGURATION, .configuration = {2, configuration(2)}};
-    expect_eq(step(again), 0, "not waited for any more");
+    expect_eq(step(again), 0, "the timer has stopped");
     struct raft_event taken = {.type = RAFT_SNAPSHOT, .snapshot.metadata = {2, 1, configuration(2), 2}};
     expect_eq(step(taken), 0);
     end();
@@ -418,7 +418,7 @@ Test(libraft, fault_a_configuration_is_noted_at_the_first_entry_of_its_message)
     struct raft_entry entry = change(2, 1),
                       entries[] = {{.term = 1, .type = RAFT_COMMAND, .batch = entry.batch}, entry};
     expect_eq(append(1, 1, entries, 2, 0), 0);
-    expect_eq(raft.configuration_uncommitted_index, 2, "it stands at 3");
+    expect_eq(raft.configuration_uncommitted_index, 2, "the configuration is at index 3");
     raft_free(entry.batch);
     end();
 }

@@ -254,7 +254,7 @@ Test(log, low_space_is_reported_before_the_disk_is_full)
         index++;
         nonce++;
     }
-    expect(lapse_is_ok(node_append(&node, index, 0, &nonce, 1)), "there is still room for what ends access");
+    expect(lapse_is_ok(node_append(&node, index, 0, &nonce, 1)), "revocations still have space");
     node_free(&node);
 }
 

@@ -365,7 +365,7 @@ Test(log_damage, a_replaced_record_never_reappears_after_its_successor)
     expect(lapse_is_ok(file_load(node.disk, name, &after, &len, NULL)));
     memcpy(after + end, before + end, len - end);
     struct frame frame;
-    expect(frame_parse(slice_of(after + end, len - end), FRAME_ENTRY, &frame), "the old record must stand there whole");
+    expect(frame_parse(slice_of(after + end, len - end), FRAME_ENTRY, &frame), "the old record must still be intact");
     virtual_disk_put(node.disk, name, slice_of(after, len));
     expect(lapse_is_ok(node_open(&node)), "%s", node.error.message);
     expect_eq(node.state.n_entries, 2);

@@ -410,9 +410,9 @@ Test(replica, G8_a_voter_short_of_memory_blocks_new_access_on_all_nodes)
     fixture_run(fixture, 10);
     expect_eq(write.outcome.error.code, LAPSE_RESOURCE_EXHAUSTED);
     expect(strstr(write.outcome.error.message, "256 MiB") != NULL, "%s", write.outcome.error.message);
-    expect_eq(outcome_of(fixture, leader, &fewer), LAPSE_OK, "what takes access goes on");
+    expect_eq(outcome_of(fixture, leader, &fewer), LAPSE_OK, "removing access still works");
     fixture_run(fixture, 1000);
-    expect_neq(outcome_of(fixture, leader, &request), LAPSE_RESOURCE_EXHAUSTED, "one that is silent stops nobody");
+    expect_neq(outcome_of(fixture, leader, &request), LAPSE_RESOURCE_EXHAUSTED, "a silent node blocks no request");
     fixture_free(fixture);
 }
 

@@ -263,7 +263,7 @@ Test(cluster_clock, G3_no_node_adopts_an_unverified_time)
     expect_eq(memory.ceiling_us, CLOCK_NONE);
     cluster_clock_begin_leading(&clock, 9, 6 * SECOND);
     expect(establish(&clock, &alone, 1, 6 * SECOND, WALL + 3600 * SECOND));
-    expect_eq(cluster_clock_now(&clock, 6 * SECOND), WALL + 3600 * SECOND, "the wall clocks are asked");
+    expect_eq(cluster_clock_now(&clock, 6 * SECOND), WALL + 3600 * SECOND, "the wall clocks are used");
 }
 
 Test(cluster_clock, while_time_is_unverified_a_new_leader_continues_from_the_last_one)
@@ -363,7 +363,7 @@ Test(cluster_clock, implausible_wall_clocks_leave_time_unverified)
         cluster_clock_begin_leading(&clock, 9, 6 * SECOND);
         expect(establish(&clock, &alone, 1, 7 * SECOND, walls[i]));
         expect(clock.in_doubt);
-        expect_eq(cluster_clock_stamp_ms(&clock, 7 * SECOND), WALL / 1000, "it goes on from what was applied");
+        expect_eq(cluster_clock_stamp_ms(&clock, 7 * SECOND), WALL / 1000, "time continues from the applied time");
     }
 }
 
@@ -414,7 +414,7 @@ Test(evidence, the_oldest_response_of_a_majority_dates_the_evidence)
     evidence_add(&evidence, 4, 10);
     expect_eq(evidence_since(&evidence, 1), 70, "late frames take nothing back");
     evidence_add(&evidence, 9, 1000);
-    expect_eq(evidence_since(&evidence, 1), 70, "who does not vote does not count");
+    expect_eq(evidence_since(&evidence, 1), 70, "a non-voter does not count");
 }
 
 Test(evidence, a_leader_that_does_not_vote_does_not_count_itself)
@@ -473,7 +473,7 @@ Test(tail, it_knows_terms_and_sums_through_appends_truncations_and_snapshots)
     expect_null(tail_at(&tail, 700));
     expect_not_null(tail_at(&tail, 701));
     expect_eq(tail_bytes(&tail, 701, 900), 2000);
-    expect_eq(tail_bytes(&tail, 1, 701), 10, "clipped to what is held");
+    expect_eq(tail_bytes(&tail, 1, 701), 10, "clipped to the stored range");
     for (uint64_t i = 0; i < 5000; i++)
         append(&tail, 20, 1);
     expect_eq(tail_last(&tail), 5900);
@@ -523,7 +523,7 @@ Test(sender, entries_in_flight_are_not_sent_twice)
     sender_hint(&flow.sender, 2, 0, 0, 5, 0, flow.now_us);
     expect_eq(pump(&flow, 0, &pieces), 5);
     sender_hint(&flow.sender, 2, 0, 0, 10, 0, flow.now_us);
-    expect_eq(pump(&flow, 0, &pieces), 5, "only what is new");
+    expect_eq(pump(&flow, 0, &pieces), 5, "only new entries are sent");
     sender_hint(&flow.sender, 2, 0, 0, 10, 0, flow.now_us);
     expect_eq(pump(&flow, 0, &pieces), 0);
     expect_eq(pieces, 1, "a heartbeat instead");

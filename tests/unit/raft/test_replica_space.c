@@ -72,14 +72,14 @@ Test(replica_space, two_full_disks_of_three_stop_new_access_and_nothing_else)
             bool is_full = &fixture->nodes[k] == leader || &fixture->nodes[k] == follower;
             expect_eq(strstr(refused.message, name) != NULL, is_full, "%s", refused.message);
         }
-        expect(replica_short_of_space(fixture->nodes[i].replica, who, sizeof who), "each node can say so");
+        expect(replica_short_of_space(fixture->nodes[i].replica, who, sizeof who), "each node can name the full disks");
     }
     fixture_command(follower, &fewer, &command, 1000);
     fixture_run(fixture, 10);
     expect_eq(fewer.outcome.error.code, LAPSE_OK, "%s", fewer.outcome.error.message);
     expect_eq(fixture_status(leader).term, term, "another leader would change nothing");
     run_full(fixture, 1100, leader, NULL);
-    expect_eq(answer_to(fixture, leader, 20).code, LAPSE_OK, "one of them has room again");
+    expect_eq(answer_to(fixture, leader, 20).code, LAPSE_OK, "one of them has free space again");
     fixture_free(fixture);
 }
 

@@ -136,7 +136,7 @@ Test(replica, a_node_whose_wall_clock_was_set_back_while_down_continues_from_its
     fixture_run(fixture, 10);
     expect(first.done == 1 && second.done == 1);
     expect_geq(first.time_ms, before);
-    expect_geq(second.time_ms, first.time_ms + 490, "time stands still");
+    expect_geq(second.time_ms, first.time_ms + 490, "cluster time has stopped");
     fixture_free(fixture);
 }
 

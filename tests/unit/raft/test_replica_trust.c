@@ -151,7 +151,7 @@ Test(replica, an_entry_that_cannot_be_applied_is_never_written)
     for (size_t i = 0; i < ARRAY_LEN(wrong); i++) {
         expect_eq(lead_with(follower, leader->id, status.term, status.last_index, status.term, 2, wrong[i]),
                   LAPSE_INVALID_ARGUMENT, "%zu", i);
-        expect_eq(fixture_status(follower).last_index, status.last_index + 1, "what stands in front of it is taken");
+        expect_eq(fixture_status(follower).last_index, status.last_index + 1, "the entries before it are accepted");
         blob_unref(wrong[i]);
     }
     expect_eq(follower->fatals, 0);
@@ -319,7 +319,7 @@ Test(replica, a_non_member_cannot_declare_itself_a_member)
     fixture_run(fixture, 50);
     expect(!tells_of(replica, 4, 4));
     expect(tells_of(replica, 2, 7));
-    expect(!tells_of(replica, 7, 4), "who was only named names nobody else");
+    expect(!tells_of(replica, 7, 4), "a node that was only named cannot name others");
     expect(!replica_is_welcome(replica, 4));
     fixture_free(fixture);
 }
@@ -362,7 +362,7 @@ Test(replica, the_configured_peers_are_dropped_when_one_of_them_reports_the_memb
     fixture_run(fixture, 50);
     expect(lapse_is_ok(replica_promote(leader->replica, 4, &error)), "%s", error.message);
     fixture_run(fixture, 3000);
-    expect_eq(fixture->nodes[3].stores, 1, "a snapshot says nothing of who was a member before");
+    expect_eq(fixture->nodes[3].stores, 1, "a snapshot has no information on former members");
     expect(replica_is_welcome(newcomer, leader->id));
     expect(!replica_is_welcome(newcomer, removed->id));
     fixture_free(fixture);

@@ -33,7 +33,7 @@ Test(throttle, a_slice_is_sized_to_its_time_budget)
 {
     expect_eq(settled_slice(5, true), 200, "a millisecond while others write");
     expect_eq(settled_slice(5, false), 600, "three while nobody does");
-    expect_eq(settled_slice(1, false), LIMIT_ADVANCE_BATCH, "never more than the command may say");
+    expect_eq(settled_slice(1, false), LIMIT_ADVANCE_BATCH, "never more than a command's limit");
     expect_eq(settled_slice(1000, true), 100, "never so few that the entry costs more than they do");
 }
 
@@ -45,7 +45,7 @@ Test(throttle, one_measurement_changes_a_slice_by_half_at_most)
     throttle_advanced(&throttle, START_US, 1, true);
     expect_eq(throttle.slice, LIMIT_ADVANCE_BATCH);
     throttle_advanced(&throttle, START_US, 0, true);
-    expect_eq(throttle.slice, LIMIT_ADVANCE_BATCH, "a clock that did not move says nothing");
+    expect_eq(throttle.slice, LIMIT_ADVANCE_BATCH, "a clock that did not advance is no measurement");
 }
 
 Test(throttle, a_partial_slice_is_not_a_measurement)

@@ -280,7 +280,7 @@ Test(store, a_child_has_no_more_than_its_parent)
     expect_eq(fixture_apply(store, request, T0).error.code, LAPSE_PERMISSION_DENIED);
     request = child_of(1, 2);
     request.request.terms.subject = slice_str("user:dev2");
-    expect_eq(fixture_apply(store, request, T0).error.code, LAPSE_PERMISSION_DENIED, "somebody else's parent");
+    expect_eq(fixture_apply(store, request, T0).error.code, LAPSE_PERMISSION_DENIED, "the parent belongs to another user");
     expect_eq(fixture_apply(store, child_of(7, 2), T0).error.code, LAPSE_NOT_FOUND);
     fixture_must(store, child_of(1, 2), T0);
     approve(store, 2, T0 + 30000);

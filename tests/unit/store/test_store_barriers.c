@@ -49,7 +49,7 @@ Test(store_barriers, points_confirm_the_end_of_what_was_derived)
     expect(store_barrier_of(store, fixture_id(2), &barrier) && barrier.id == id);
     points_activate(store, 3);
     fixture_must(store, fixture_about(COMMAND_COMPLETE, 3, "user:req1"), T0 + 2);
-    expect_not(store_barrier_of(store, fixture_id(3), &barrier), "nobody else had access by it");
+    expect_not(store_barrier_of(store, fixture_id(3), &barrier), "no other grant derived access from it");
     points_finish(store);
 }
 
@@ -432,7 +432,7 @@ Test(store_barriers, G8_bounded_a_revocation_beyond_the_open_barriers_takes_effe
     fixture_must(store, points_end(1000, POINT_END_LEASE_EXPIRED), T0 + 2);
     expect_eq(store_barriers_open(store), 0);
     points_activate(store, LIMIT_BARRIERS_OPEN + 2);
-    expect(points_barrier(store, points_revoke(store, LIMIT_BARRIERS_OPEN + 2)).done, "there is room again");
+    expect(points_barrier(store, points_revoke(store, LIMIT_BARRIERS_OPEN + 2)).done, "there is capacity again");
     points_finish(store);
 }
 

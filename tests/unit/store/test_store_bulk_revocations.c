@@ -230,7 +230,7 @@ Test(store_bulk_revocations, a_selected_grant_counts_as_ended_before_its_event)
         below.request.terms.parent = fixture_id(MANY);
         expect_refused(store, below, T0);
         activate(store, MANY + 2, 1);
-        expect_eq(check(store), GRANT_ALLOWS, "what comes later is not touched");
+        expect_eq(check(store), GRANT_ALLOWS, "later grants are not affected");
         advance_to_end(store, &telling);
         expect_eq(telling.grants, MANY + 1);
         expect_eq(telling.n_revoked, MANY);
@@ -286,7 +286,7 @@ Test(store_bulk_revocations, an_approval_after_the_bulk_revocation_does_not_brin
     struct command bulk_revocation = bulk_revocation_of((struct store_filter){.approver = slice_str("user:app1")});
     expect_eq(tell(store, bulk_revocation, T0, &telling).error.code, LAPSE_OK);
     approve(store, MANY + 1);
-    expect_eq(telling.ended, 0, "still at work");
+    expect_eq(telling.ended, 0, "the bulk revocation is still in progress");
     fixture_must(store, fixture_about(COMMAND_USE, MANY + 1, "user:ep"), T0);
     advance_to_end(store, &telling);
     expect_eq(telling.grants, MANY);
@@ -333,7 +333,7 @@ Test(store_bulk_revocations, a_short_bulk_revocation_does_not_wait_for_a_long_on
     struct command bulk_revocation = bulk_revocation_of((struct store_filter){.ticket = slice_str("T-1")});
     bulk_revocation.revoke_matching.reason = slice_str("ticket closed");
     struct store_outcome outcome = tell(store, bulk_revocation, T0, &telling);
-    expect_eq(telling.ended, outcome.revision + 2, "it ends what the long one takes, too: its barrier may not wait");
+    expect_eq(telling.ended, outcome.revision + 2, "it also revokes the grants that the long one selects, because its barrier must not wait");
     expect(store_get(store, fixture_id(MANY + 1), &grant));
     expect(slice_equal(grant.reason, slice_str("ticket closed")));
     advance_to_end(store, &telling);

@@ -102,7 +102,7 @@ static void end_bulk_revocation(struct world *world, uint64_t id)
         for (uint32_t k = 1; k <= world->n; k++)
             expect(!bulk_revocation->takes[k] || !store_get(world->store, fixture_id(k), &grant) ||
                        !is_live(world, &grant),
-                   "seed %llu: %u is live though its sweep is over", (unsigned long long)world->seed, k);
+                   "seed %llu: %u is live although its bulk revocation has completed", (unsigned long long)world->seed, k);
         bulk_revocation->id = 0;
     }
 }
@@ -114,7 +114,7 @@ static void on_event(void *arg, const struct store_event *event)
     if (event->type == STORE_EVENT_BULK_REVOCATION_COMPLETED)
         end_bulk_revocation(world, event->bulk_revocation->id);
     if (event->grant != NULL && slice_equal(event->grant->reason, slice_str("sweep")))
-        expect(is_taken(world, number_of(event->grant->id)), "seed %llu: %u is ended by a sweep that didn't match",
+        expect(is_taken(world, number_of(event->grant->id)), "seed %llu: %u is revoked by a bulk revocation that does not match it",
                (unsigned long long)world->seed, number_of(event->grant->id));
     if (event->type == STORE_EVENT_ACTIVATED && event->grant->approved_revision + 1 != event->revision)
         expect(counts_as_live(world, number_of(event->grant->id)) || event->grant->deadline_ms <= world->now_ms);
@@ -132,7 +132,7 @@ static enum lapse_code apply(struct world *world, const struct command *command)
     store_apply(world->twin, command, world->now_ms, on_twin_event, world, &twin);
     expect_eq(outcome.error.code, twin.error.code);
     expect_eq(outcome.revision, twin.revision);
-    expect_eq(world->hash, world->twin_hash, "seed %llu: the restored store tells other events",
+    expect_eq(world->hash, world->twin_hash, "seed %llu: the restored store emits different events",
               (unsigned long long)world->seed);
     expect(fixture_same_digest(world->store, world->twin), "seed %llu", (unsigned long long)world->seed);
     return outcome.error.code;
@@ -312,7 +312,7 @@ static uint32_t run(uint64_t seed, uint32_t steps)
     while (store_next_due_ms(world.store) <= world.now_ms)
         (void)apply(&world, &advance);
     for (uint32_t i = 0; i < world.n_bulk_revocations; i++)
-        expect_eq(world.bulk_revocations[i].id, 0, "every sweep ends");
+        expect_eq(world.bulk_revocations[i].id, 0, "every bulk revocation completes");
     store_free(world.store);
     store_free(world.twin);
     free(world.bulk_revocations);

@@ -12,7 +12,7 @@ static void expect_named(const struct points_log *log, uint32_t at, uint64_t bar
 {
     expect_lt(at, log->n);
     expect_eq(log->named[at], barrier, "event %u names barrier %d", at, (int)log->named[at]);
-    expect_eq(log->points[at], points, "event %u tells %d points", at, log->points[at]);
+    expect_eq(log->points[at], points, "event %u reports %d points", at, log->points[at]);
 }
 
 static void activate_child(struct store *store, uint64_t number, uint64_t parent)

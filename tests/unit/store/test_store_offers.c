@@ -131,7 +131,7 @@ Test(store_offers, a_catalog_outlives_restarts_and_snapshots_but_not_its_role_or
     must(store, points_bind(PROXY, 0, ""));
     must(store, points_bind(OTHER, ROLE_ENFORCER, "db/*"));
     start(store, OTHER, "orders", 2, ORDERS);
-    expect_str_eq(list(store, "user:req1"), "", "the new owner of the id has said nothing yet");
+    expect_str_eq(list(store, "user:req1"), "", "the new owner of the ID has not reported yet");
     points_finish(store);
 }
 
@@ -200,7 +200,7 @@ Test(store_offers, a_resource_is_missing_only_if_all_its_points_reported_complet
     expect_str_eq(REQUEST("host/web1", "sudo"), "", "that is beyond its scope");
 
     must(store, points_bind(OTHER, ROLE_ENFORCER, "db/*"));
-    expect_str_eq(REQUEST("db/prod/order", "read"), DOUBT, "the other one may ask by Check");
+    expect_str_eq(REQUEST("db/prod/order", "read"), DOUBT, "the other point may use Check");
     expect_str_eq(REQUEST(ORDERS, "connect"), "");
     must(store, points_bind(OTHER, 0, ""));
 

@@ -307,7 +307,7 @@ Test(store_rules, a_child_is_not_bound_otherwise_than_its_parent)
     expect_eq(with_network(store, "10.0.255.255/32"), LAPSE_OK);
     expect_eq(with_network(store, "2001:db8:1::/48"), LAPSE_OK);
     expect_eq(with_network(store, "10.0.0.0/8"), LAPSE_PERMISSION_DENIED, "wider");
-    expect_eq(with_network(store, "10.2.0.0/16"), LAPSE_PERMISSION_DENIED, "beside");
+    expect_eq(with_network(store, "10.2.0.0/16"), LAPSE_PERMISSION_DENIED, "an adjacent network");
     expect_eq(with_network(store, "2001:d00::/24"), LAPSE_PERMISSION_DENIED, "wider");
     expect_eq(with_network(store, "::/0"), LAPSE_PERMISSION_DENIED);
     store_free(store);

@@ -87,7 +87,7 @@ Test(shares, one_namespace_uses_only_its_own_login_quota)
         fixture_must(store, another, T0);
     }
     expect_eq(log_in(store, "kubernetes", "spiffe://example.org/k8s/shop/web", 1000002), LAPSE_OK,
-              "logins that were ended leave their places");
+              "ended logins free their slots");
     fixture_must(store, fixture_advance(LIMIT_ADVANCE_BATCH), T0 + 11 * HOUR_MS);
     points_finish(store);
 }

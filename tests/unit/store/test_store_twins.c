@@ -77,7 +77,7 @@ static void compare(const struct world *world, const struct command *command, co
                a->repeated == b->repeated && grant_id_compare(a->grant, b->grant) == 0,
            "seed %llu: command %d has another outcome", seed, type);
     expect_eq(memcmp(&world->head, &world->twin_head, sizeof world->head), 0,
-              "seed %llu: command %d tells other events", seed, type);
+              "seed %llu: command %d emits different events", seed, type);
     expect(fixture_same_digest(world->store, world->twin), "seed %llu: command %d: digests differ", seed, type);
     expect_eq(store_next_due_ms(world->store), store_next_due_ms(world->twin), "seed %llu: command %d", seed, type);
 }
@@ -96,7 +96,7 @@ static bool ask(struct world *world, const struct command *command, struct store
         return true;
     bool would = store_would_change(world->store, command, world->commands.now_ms, foreseen);
     struct store_digest after = store_digest(world->store);
-    expect_eq(memcmp(&before, &after, sizeof before), 0, "seed %llu: asking about command %d changed the store",
+    expect_eq(memcmp(&before, &after, sizeof before), 0, "seed %llu: the dry run of command %d changed the store",
               (unsigned long long)world->seed, command->type);
     return would;
 }
@@ -141,7 +141,7 @@ static enum lapse_code apply(struct world *world, const struct command *command)
     bool may_record = command->type == COMMAND_REQUEST && store_object_at(world->store, OBJECT_TASK, 0) != NULL;
     if (outcome.error.code != LAPSE_OK)
         expect_eq(store_revision(world->store), revision + (may_record && outcome.n_events == 1),
-                  "seed %llu: command %d was refused and told", (unsigned long long)world->seed, command->type);
+                  "seed %llu: command %d was rejected, but emitted an event", (unsigned long long)world->seed, command->type);
     if (outcome.error.code == LAPSE_OK && !outcome.repeated) {
         world->done[command->type]++;
         random_command_done(&world->commands, command);
@@ -195,7 +195,7 @@ static void restore(struct world *world)
     buf_free(&bytes);
     buf_free(&again);
     catch_up(world, restored);
-    expect(fixture_same_digest(world->store, restored), "seed %llu: what was missed leads elsewhere",
+    expect(fixture_same_digest(world->store, restored), "seed %llu: replaying the missed commands gives a different state",
            (unsigned long long)world->seed);
     store_free(world->twin);
     world->twin = restored;

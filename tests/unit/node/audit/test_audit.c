@@ -426,7 +426,7 @@ Test(audit, a_full_segment_is_closed_with_its_indexes_and_is_one_file)
     audit_node_stop(node);
     char command[128];
     (void)snprintf(command, sizeof command, "test $(ls %s/audit | grep -c 000000001001.db) = 1", node->dir);
-    expect_eq(system(command), 0, "nothing is left beside it");
+    expect_eq(system(command), 0, "no other file remains");
     expect_eq(audit_count(node), 3500);
     audit_world_free(world);
 }
@@ -519,7 +519,7 @@ Test(audit, records_past_retention_are_removed_and_not_fetched_again)
     job.cursor = 1999;
     audit_node_ask(&world->nodes[0], &job);
     expect_eq(job.error.code, LAPSE_OUT_OF_RANGE);
-    expect_eq(job.revision, 2000, "from there on it can be asked");
+    expect_eq(job.revision, 2000, "queries work from this revision on");
     audit_job_clear(&job);
     audit_job_init(&job, AUDIT_TAIL);
     job.page = 10;

@@ -46,7 +46,7 @@ Test(audit, a_returned_head_is_compared_with_the_local_records)
     AUDIT_EVENTUALLY(has_all(node, 500));
     expect_eq(check(node, &claim, 400), AUDIT_AGREES);
     expect_eq(check(node, &claim, claim.revision), AUDIT_AGREES);
-    expect_eq(check(node, &claim, claim.revision - 1), AUDIT_ROLLBACK, "it was signed, and is not here any more");
+    expect_eq(check(node, &claim, claim.revision - 1), AUDIT_ROLLBACK, "the record was signed, but is now missing");
     other = claim;
     other.hash[5] ^= 1;
     expect_eq(check(node, &other, 400), AUDIT_FORGED);
@@ -249,7 +249,7 @@ Test(audit, a_rolled_back_file_is_filled_again)
     audit_node_start(world, 0, 250);
     audit_node_tell(&world->nodes[0], 400);
     AUDIT_EVENTUALLY(audit_now(&world->nodes[0]).newest == 400);
-    expect_eq(audit_now(&world->nodes[0]).revision, 100u, "what lies between is known to be missing");
+    expect_eq(audit_now(&world->nodes[0]).revision, 100u, "the revisions in between are a known gap");
     audit_node_start(world, 1, 0);
     audit_node_tell(&world->nodes[1], 400);
     audit_connect(world);

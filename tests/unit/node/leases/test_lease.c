@@ -213,7 +213,7 @@ Test(lease, distant_nodes_renew_once_all_know_the_distance)
     expect_gt(world->points[0].renewed_until_us, world->now_us);
     uint32_t proposals = world->proposals;
     world_run(world, 2 * LEASE_FAR_AFTER_US / MS);
-    expect_eq(world->proposals, proposals, "it is said once");
+    expect_eq(world->proposals, proposals, "it is proposed once");
     finish(world);
 }
 
@@ -439,7 +439,7 @@ Test(lease, a_late_response_before_the_lease_expires_counts)
     expect(waited >= 0 && waited <= 25, "%lld", (long long)waited);
     expect_eq(world_barrier(world, barrier).enforced, 1);
     world_run(world, 1000);
-    expect_gt(point->renewed_until_us, world->now_us + 2000 * MS, "and it is promised to again");
+    expect_gt(point->renewed_until_us, world->now_us + 2000 * MS, "its lease is renewed again");
     finish(world);
 }
 
@@ -779,7 +779,7 @@ Test(lease, G10_restorable_nothing_is_confirmed_before_the_leases_of_the_old_nod
     world_run(world, 100);
     uint64_t id = open_barrier(world_leader(world)->store);
     expect(id > 0);
-    expect_eq(world_wait(world, id, 200000), -1, "nobody said that the old nodes are off");
+    expect_eq(world_wait(world, id, 200000), -1, "no operator has confirmed that the old nodes are off");
     world_commit(world, &open);
     int64_t ms = world_wait(world, id, 200000);
     expect(ms >= LIMIT_LEASE_MS_MAX + LIMIT_GRACE_MS_MAX && ms < 90000, "%lld ms", (long long)ms);

@@ -114,11 +114,11 @@ Test(lease_frame, contradictions_are_refused)
     struct lease_item item = good;
     expect(accepted(&report_head, &good));
     item.request = 1;
-    expect(!accepted(&report_head, &item), "a wish of one that is cut");
+    expect(!accepted(&report_head, &item), "an admission request of a point that is cut");
     item = good, item.state = LEASE_REQUESTED;
-    expect(!accepted(&report_head, &item), "a wish without a number");
+    expect(!accepted(&report_head, &item), "an admission request without a number");
     item = good, item.state = LEASE_ADMITTED;
-    expect(!accepted(&report_head, &item), "an end of promises that go on");
+    expect(!accepted(&report_head, &item), "a lease end for a point that is still being renewed");
     item = good, item.enforced = 2, item.received = 1;
     expect(!accepted(&report_head, &item), "enforced before it was received");
     item = good, item.left_us = LEASE_TIME_MAX + 1;

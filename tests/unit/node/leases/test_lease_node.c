@@ -316,7 +316,7 @@ Test(lease_node, G5_a_cut_closes_the_gate_and_its_report_has_the_last_renewal_of
     expect_eq(desk->item.state, LEASE_CUT);
     expect_eq((int64_t)desk->item.left_us, drift_most_us(3000000) - 200000);
     lease_node_ack(desk->node, desk->stream, store_revision(desk->store), 0);
-    expect_eq(on_edge(desk, START_US + 300000).ttl_ms, 0, "not before it is admitted anew");
+    expect_eq(on_edge(desk, START_US + 300000).ttl_ms, 0, "no renewal before the point is admitted again");
     desk_free(desk);
 }
 

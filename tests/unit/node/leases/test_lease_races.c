@@ -139,7 +139,7 @@ static struct desk *desk_new(uint32_t points)
     run(desk, 10000);
     ping(desk);
     run(desk, 1);
-    expect(desk->session == 1 && !desk->leased, "a session is what a node gets first");
+    expect(desk->session == 1 && !desk->leased, "a node gets a session first");
     return desk;
 }
 
@@ -175,7 +175,7 @@ Test(lease_races, an_admission_request_retried_while_being_granted_revokes_nothi
         ping(desk);
         run(desk, 100);
     }
-    expect(desk->leased, "so the node may promise to it");
+    expect(desk->leased, "the node may now renew the point's lease");
     expect_eq(desk->receipts[RECEIPT_LEASE_EXPIRED], 0);
     for (uint32_t i = 0; i < 34; i++)
         run(desk, 100);
@@ -420,7 +420,7 @@ Test(lease_races, received_is_not_reported_for_an_untracked_bulk_revocation)
     uint64_t id = store_revision(node->store);
     while (!store_barrier_get(node->store, id, &barrier))
         id--;
-    expect_eq(barrier.revision, 0, "it is at work");
+    expect_eq(barrier.revision, 0, "the bulk revocation is in progress");
     lease_node_follow(node->node, id);
     world_run(world, 50);
     node->stuck = true; /* The leader's frame arrives before the node has applied the completion. */

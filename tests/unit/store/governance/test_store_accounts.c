@@ -388,7 +388,7 @@ Test(accounts, offboarding_permanently_covers_all_names_of_a_user)
     fixture_must(store, offboard("user:ops", "user:dev1"), T0);
     fixture_must(store, unlock("subject:user:dev1"), T0);
     fixture_must(store, free_name("user:ops", "user:dev1"), T0);
-    expect_eq(store_roles_of(store, slice_str("user:spare")), 0, "the name dev1 is somebody else's now");
+    expect_eq(store_roles_of(store, slice_str("user:spare")), 0, "the name dev1 now belongs to another user");
     points_finish(store);
 }
 

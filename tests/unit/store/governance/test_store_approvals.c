@@ -322,7 +322,7 @@ Test(store_approvals, depth_is_limited_by_every_ancestor_rule)
     child.request.grant = fixture_id(3);
     child.request.terms.parent = fixture_id(2);
     fixture_must(store, child, T0);
-    expect_eq(get(store, 3).delegation_depth, 0, "cut to what its ancestors leave");
+    expect_eq(get(store, 3).delegation_depth, 0, "limited to the depth that its ancestors allow");
     child.request.grant = fixture_id(4);
     child.request.terms.parent = fixture_id(3);
     refused(fixture_apply(store, child, T0), LAPSE_PERMISSION_DENIED, "allows no further delegation");

@@ -147,7 +147,7 @@ static enum lapse_code code(struct store *store, struct command command, int64_t
     uint64_t before = store_revision(store);
     struct store_outcome outcome = fixture_apply(store, command, time_ms);
     if (outcome.error.code != LAPSE_OK)
-        expect_eq(store_revision(store), before, "what is refused changes nothing");
+        expect_eq(store_revision(store), before, "a rejected command changes nothing");
     return outcome.error.code;
 }
 
@@ -332,7 +332,7 @@ Test(store_eligibility, it_must_cover_the_whole_resource_and_all_actions)
     terms.actions[terms.n_actions++] = text("write");
     expect_eq(find_of(store, "user:dev1", &terms, T0).len, 0, "not all of its actions");
     expect(finds(store, "user:dev1", "db/prod/orders", "orders"));
-    expect(finds(store, "user:dev1", "db/prod/*", ""), "wider than what it covers");
+    expect(finds(store, "user:dev1", "db/prod/*", ""), "the resource is wider than the eligibility");
     store_free(store);
 }
 
@@ -448,7 +448,7 @@ Test(store_eligibility, a_user_cannot_certify_or_extend_their_own_under_any_name
     expect_eq(code(store, certify("all", END + 1), T0), LAPSE_PERMISSION_DENIED, "a prefix takes them in");
     struct eligibility e = eligibility_of("all", "user:*", "db/*");
     e.expires_ms = END + 1;
-    expect_eq(code(store, put_of(&e), T0), LAPSE_PERMISSION_DENIED, "nor by another in its place");
+    expect_eq(code(store, put_of(&e), T0), LAPSE_PERMISSION_DENIED, "a replacement is rejected too");
     e = eligibility_of("own", "user:o*", "db/*");
     e.expires_ms = END + 1;
     expect_eq(code(store, put_of(&e), T0), LAPSE_PERMISSION_DENIED);
@@ -471,10 +471,10 @@ Test(store_eligibility, a_user_cannot_make_themselves_eligible)
     struct command other = certify("all", END);
     other.principal = text("user:boss");
     fixture_must(store, other, T0);
-    expect(finds(store, "user:ops", "db/x", "all"), "somebody else has looked at it");
+    expect(finds(store, "user:ops", "db/x", "all"), "another user has certified it");
     fixture_must(store, start("q1", T0 + DAY_MS), T0);
     fixture_must(store, put("all", "user:op*", "db/*"), T0 + 1);
-    expect(finds(store, "user:ops", "db/x", ""), "nor does putting it anew carry one past a campaign");
+    expect(finds(store, "user:ops", "db/x", ""), "putting it again does not exempt it from a campaign");
     store_free(store);
 }
 

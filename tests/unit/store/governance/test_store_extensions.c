@@ -75,7 +75,7 @@ Test(store_extensions, an_extension_has_the_same_access_and_a_later_deadline)
     approve(store, 2, SECONDS(40));
     struct grant grant = fixture_get(store, 2), old = fixture_get(store, 1);
     expect_eq(grant.state, GRANT_ACTIVE);
-    expect_eq(old.state, GRANT_ACTIVE, "both hold until the first one's deadline");
+    expect_eq(old.state, GRANT_ACTIVE, "both grants are active until the first deadline");
     expect_eq(grant.activated_ms, SECONDS(40));
     expect_eq(grant.deadline_ms, old.deadline_ms + 60000);
     expect_eq(grant.access_started_ms, SECONDS(10));
@@ -249,9 +249,9 @@ Test(store_extensions, revoking_one_grant_of_a_chain_revokes_all)
         struct store_outcome outcome = fixture_must(store, fixture_about(COMMAND_REVOKE, named, "user:ops"), T0);
         for (uint64_t i = 1; i <= 3; i++)
             expect_eq(fixture_state(store, i), GRANT_REVOKED, "%llu", (unsigned long long)i);
-        expect_eq(fixture_state(store, 4), GRANT_CANCELLED, "and nobody can approve it any more");
+        expect_eq(fixture_state(store, 4), GRANT_CANCELLED, "the extension can no longer be approved");
         expect_eq(outcome.n_events, 4);
-        expect_eq(fixture_get(store, named).revision, outcome.revision, "its barrier is behind all of them");
+        expect_eq(fixture_get(store, named).revision, outcome.revision, "its barrier follows all of the revocations");
         store_free(store);
     }
 }

@@ -347,7 +347,7 @@ Test(store_leavers, a_leaver_is_not_enabled_by_accident)
     say(store, 1, "another id", false);
     expect_eq(leaver_of(store, DEV1).state, LEAVER_DISABLED, "the id changed in the message that disabled them");
     say(store, 1, DEV1, true);
-    expect_eq(leaver_of(store, DEV1).state, LEAVER_DISABLED, "it changed in the one that enabled somebody");
+    expect_eq(leaver_of(store, DEV1).state, LEAVER_DISABLED, "the state changed in the command that enabled a user");
     delete_user(store, 1);
     say(store, 2, DEV1, true);
     say(store, 2, DEV1, true);
@@ -496,7 +496,7 @@ Test(store_leavers, the_last_operator_is_disabled_only_when_there_is_another_one
     pass(store, 10000);
     expect(is_disabled(store, DEV1) && store_operators_spared(store) == 0);
     say(store, 2, "user:dev2", false);
-    expect_eq(leaver_of(store, "user:dev2").state, LEAVER_LAST_OPERATOR, "who is disabled doesn't count");
+    expect_eq(leaver_of(store, "user:dev2").state, LEAVER_LAST_OPERATOR, "a disabled operator does not count");
     points_finish(store);
 }
 

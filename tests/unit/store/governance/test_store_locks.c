@@ -376,7 +376,7 @@ Test(locks, a_locked_point_is_fenced_and_cannot_register_until_it_is_lifted)
     expect_eq(log.types[1], STORE_EVENT_POINT_FENCED);
     expect(store_point_get(store, fixture_random_id(1), &point) && point.fenced);
     expect(store_point_get(store, fixture_random_id(2), &point) && !point.fenced);
-    expect_eq(store_barriers_open(store), 0, "its last promise runs out within its lease");
+    expect_eq(store_barriers_open(store), 0, "its last renewal expires within its lease");
     expect_refused(store, fixture_register("edge", 3, SCOPE), LAPSE_PERMISSION_DENIED,
                    "edge is locked (laptop stolen)");
     expect_refused(store, fixture_register("edge", 1, SCOPE), LAPSE_PERMISSION_DENIED, "edge is locked");
@@ -393,7 +393,7 @@ Test(locks, the_lock_of_a_subject_waits_for_every_point)
     uint64_t id = fixture_must(store, lock_of(LOCK_SUBJECT, "user:dev1", 0), T0).revision;
     struct barrier barrier = points_barrier(store, id);
     expect_eq(barrier.points, 2);
-    expect_eq(barrier.revision, id, "what they acknowledge is the lock's event");
+    expect_eq(barrier.revision, id, "the points acknowledge the lock's event");
     fixture_must(store, fixture_receipt(id, 1, RECEIPT_ENFORCED, T0), T0);
     expect(!points_barrier(store, id).done);
     fixture_must(store, fixture_receipt(id, 2, RECEIPT_ENFORCED, T0), T0);
@@ -409,7 +409,7 @@ Test(locks, the_lock_of_a_resource_waits_for_the_points_that_guard_it)
     uint64_t id = fixture_must(store, lock_of(LOCK_RESOURCE, "db/prod/*", 0), T0).revision;
     expect_eq(points_barrier(store, id).points, 1);
     uint64_t none = fixture_must(store, lock_of(LOCK_RESOURCE, "k8s/prod/*", 0), T0).revision;
-    expect(points_barrier(store, none).done, "nobody guards it");
+    expect(points_barrier(store, none).done, "no point guards the resource");
     points_finish(store);
 }
 
@@ -448,7 +448,7 @@ Test(offboarding, atomically_locks_revokes_grants_cancels_requests_and_removes_r
     struct points_log log;
     struct store_outcome outcome = points_told(store, offboard_of("user:req1"), T0, &log);
     expect_eq(fixture_state(store, 1), GRANT_REVOKED);
-    expect_eq(fixture_state(store, 2), GRANT_REVOKED, "what it requested for others goes, too");
+    expect_eq(fixture_state(store, 2), GRANT_REVOKED, "grants that it requested for others are revoked too");
     expect_eq(fixture_state(store, 3), GRANT_CANCELLED);
     expect_eq(fixture_state(store, 4), GRANT_PENDING, "another's request for the same subject stays");
     expect_eq(log.types[0], STORE_EVENT_LOCKED);
@@ -459,7 +459,7 @@ Test(offboarding, atomically_locks_revokes_grants_cancels_requests_and_removes_r
     expect_eq(store_roles_bound(store, slice_str("user:req1")), ROLE_REQUESTER, "a prefix is others', too");
     expect_eq(store_roles_of(store, slice_str("user:req1")), 0, "but it is locked");
     expect_eq(store_roles_of(store, slice_str("user:req11")), ROLE_REQUESTER);
-    expect_eq(points_barrier(store, outcome.revision).id, outcome.revision, "the outcome names the sweep's barrier");
+    expect_eq(points_barrier(store, outcome.revision).id, outcome.revision, "the outcome names the bulk revocation's barrier");
     points_finish(store);
 }
 
@@ -484,7 +484,7 @@ Test(offboarding, waits_for_all_points_in_one_barrier)
     struct barrier barrier = points_barrier(store, id);
     expect_eq(barrier.points, 1);
     expect_eq(barrier.grants, 3);
-    expect_eq(barrier.revision, store_revision(store), "behind everything that the offboarding did");
+    expect_eq(barrier.revision, store_revision(store), "the barrier follows all changes of the offboarding");
     points_finish(store);
 }
 

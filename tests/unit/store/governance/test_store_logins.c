@@ -191,7 +191,7 @@ Test(logins, a_token_belongs_to_its_key_for_as_long_as_it_is_valid)
     struct store *store = store_with_issuer();
     fixture_must(store, show_token(1, false), T0);
     struct store_outcome out = fixture_apply(store, fixture_advance(100), T0 + HOUR_MS);
-    expect_eq(out.n_events, 1, "the login's end is told when it comes");
+    expect_eq(out.n_events, 1, "the end of the login emits its event when it occurs");
     expect_not(lives(store, 1));
     expect_eq(fixture_apply(store, show_token(2, false), T0 + HOUR_MS).error.code, LAPSE_PERMISSION_DENIED);
     fixture_must(store, show_token(1, false), T0 + HOUR_MS);

@@ -209,7 +209,7 @@ static uint32_t finish_the_change(struct store *store, uint32_t n)
         expect_not_null(twin, "%s", error.message);
         fixture_must(store, fixture_advance(LIMIT_ADVANCE_BATCH), T0);
         fixture_must(twin, fixture_advance(LIMIT_ADVANCE_BATCH), T0);
-        expect(fixture_same_digest(store, twin), "a restored store goes on alike");
+        expect(fixture_same_digest(store, twin), "a restored store behaves identically");
         store_free(twin);
         buf_free(&bytes);
     }

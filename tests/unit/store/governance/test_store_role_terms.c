@@ -140,7 +140,7 @@ Test(role_expiries, the_expiry_is_announced_three_weeks_ahead)
 {
     must(give_term("user:stand-in", ROLE_APPROVER, -DAY_MS));
     must(give_term("user:aud", ROLE_AUDITOR, -40 * DAY_MS));
-    expect_eq(counts_at(T0 + 19 * DAY_MS - 1).ending, 0, "who is bound for a day needs no warning");
+    expect_eq(counts_at(T0 + 19 * DAY_MS - 1).ending, 0, "a binding for one day needs no warning");
     expect_eq(counts_at(T0 + 19 * DAY_MS).ending, 1);
     must(start_campaign_on("q1", "lapse/roles/approver", -14 * DAY_MS));
     expect_eq(counts_at(T0).ending, 2);

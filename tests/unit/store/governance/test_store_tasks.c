@@ -91,7 +91,7 @@ Test(store_tasks, a_member_of_several_tasks_names_one_and_outsiders_cannot)
     fixture_must(store, task_ask(1, "user:req1", AGENT, "mcp/work/*"), T0);
     fixture_must(store, task_ask(2, "user:req1", AGENT, "mcp/work/*"), T0);
     struct grant grant = task_got(store, task_ask(3, AGENT, NULL, "db/a"), T0);
-    expect(task_has(&grant, 1), "the oldest: nobody pulls an agent out of its task");
+    expect(task_has(&grant, 1), "the oldest task applies, so no caller can pull an AI agent out of its task");
     struct command named = task_ask(4, AGENT, NULL, "db/a"), stranger = task_ask(5, HELPER, NULL, "db/a"),
                    across = task_pass_on(5, 1, AGENT, NULL);
     named.request.terms.task_id = stranger.request.terms.task_id = across.request.terms.task_id = fixture_id(2);
@@ -134,7 +134,7 @@ Test(store_tasks, uses_count_over_all_grants_and_shares_count_when_they_are_take
     expect_eq(store_check(store, &query, T0, &grant, &found), GRANT_USED_UP);
     for (uint64_t i = 1; i <= 3; i++) {
         task_refuses(store, task_use(i, 1), T0, LAPSE_FAILED_PRECONDITION, "budget of 10 uses");
-        expect_eq(fixture_state(store, i), GRANT_ACTIVE, "what is running goes on");
+        expect_eq(fixture_state(store, i), GRANT_ACTIVE, "active grants stay active");
     }
     task_refuses(store, task_ask(4, HELPER, NULL, "mcp/work/b"), T0, LAPSE_RESOURCE_EXHAUSTED, "budget of 10 uses");
     points_finish(store);

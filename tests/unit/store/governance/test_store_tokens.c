@@ -62,7 +62,7 @@ static enum lapse_code code(struct store *store, struct command command)
     if (outcome.error.code != LAPSE_OK) {
         struct store_digest after = store_digest(store);
         expect_eq(store_revision(store), before);
-        expect_eq(memcmp(&digest, &after, sizeof digest), 0, "what is refused changes nothing");
+        expect_eq(memcmp(&digest, &after, sizeof digest), 0, "a rejected command changes nothing");
     }
     return outcome.error.code;
 }
@@ -138,7 +138,7 @@ Test(store_tokens, the_presenter_acts_as_the_subject_within_the_limits_of_the_gr
     query = shows(7);
     query.action = slice_str("write");
     expect_eq(verdict(store, query, T0), GRANT_OTHER_ACTION);
-    expect_eq(verdict(store, shows(8), T0), GRANT_NOT_ACTIVE, "nobody's token");
+    expect_eq(verdict(store, shows(8), T0), GRANT_NOT_ACTIVE, "an unknown token");
     expect_eq(verdict(store, shows(7), T0 + 60000), GRANT_PAST_DEADLINE);
     store_free(store);
 }
@@ -178,7 +178,7 @@ Test(store_tokens, only_its_grant_counts_and_not_other_grants_of_the_subject)
     query.token_sha256 = (struct slice){0};
     expect_eq(verdict(store, query, T0), GRANT_ALLOWS, "without the token");
     query.token_sha256 = slice_of("short", 5);
-    expect_eq(verdict(store, query, T0), GRANT_NOT_ACTIVE, "bytes that are not a hash belong to nobody");
+    expect_eq(verdict(store, query, T0), GRANT_NOT_ACTIVE, "bytes that are not a hash match no grant");
     store_free(store);
 }
 
