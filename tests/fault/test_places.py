@@ -13,7 +13,7 @@ from hostile import Cluster, Raw, eventually, grpc, principal
 from harness import USERS, generated, load_tests  # noqa: F401
 from point import Point
 
-USERS.update({"guest1": "user/guest1", "guest2": "user/guest2"})
+USERS.update({"guest0": "user/guest0", "guest1": "user/guest1", "guest2": "user/guest2"})
 PLACES = 240
 
 

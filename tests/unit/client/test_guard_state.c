@@ -69,7 +69,7 @@ Test(guard_state, a_pong_without_a_renewal_keeps_the_earlier_lease)
     guard_state_pong(&state, guard_state_ping(&state, 12 * SECOND), 0, 0);
     expect_eq(guard_state_phase(&state, 13 * SECOND - 1), GUARD_DECIDING);
     expect_eq(guard_state_phase(&state, 13 * SECOND), GUARD_STALE);
-    expect_eq(guard_state_staleness_ms(&state, 12 * SECOND), 2000, "the cluster did not send this renewal");
+    expect_eq(guard_state_staleness_ms(&state, 12 * SECOND), 2000, "a pong without a renewal does not reset staleness");
 }
 
 Test(guard_state, a_shorter_renewal_does_not_shorten_the_lease)
