@@ -70,7 +70,7 @@ static void run_input(struct slice input)
 }
 
 /* Makes one small change: flips a bit, replaces or appends a byte, truncates, or removes or repeats a range. */
-static void mutate(struct prng *prng, struct buf *input)
+static void mutate_input(struct prng *prng, struct buf *input)
 {
     static const uint8_t edges[] = {0, 1, 0x7F, 0x80, 0xFF};
     size_t at = input->len == 0 ? 0 : (size_t)prng_below(prng, input->len);
@@ -124,7 +124,7 @@ int main(int argc, char **argv)
         const struct buf *seed = &corpus[prng_below(&prng, n_corpus)];
         CHECK(lapse_is_ok(buf_append(&input, seed->data, seed->len)));
         for (uint64_t steps = 1 + prng_below(&prng, 8); steps > 0; steps--)
-            mutate(&prng, &input);
+            mutate_input(&prng, &input);
         run_input(buf_slice(&input));
         buf_free(&input);
     }

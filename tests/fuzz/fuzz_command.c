@@ -8,7 +8,7 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static void apply(struct store *store, const struct command *command, int64_t time_ms)
+static void apply_command(struct store *store, const struct command *command, int64_t time_ms)
 {
     struct store_outcome outcome;
     uint64_t before = store_revision(store);
@@ -31,7 +31,7 @@ static void add_point(struct store *store)
     join.register_point.lease_ms = 3000;
     join.register_point.ends = TERMINATION_WHILE_RUNNING;
     join.register_point.locations = slice_str("db/* db-1");
-    apply(store, &join, 1000);
+    apply_command(store, &join, 1000);
     request.request.terms.subject = slice_str("user:b");
     request.request.terms.resource = slice_str("db/x");
     request.request.terms.actions[0] = slice_str("read");
@@ -40,22 +40,22 @@ static void add_point(struct store *store)
     request.request.terms.duration_ms = 1000000;
     for (uint8_t id = FUZZ_ACTIVE_GRANT; id <= 5; id++) {
         request.request.grant.bytes[0] = approve.approve.grant.bytes[0] = id;
-        apply(store, &request, 1000);
-        apply(store, &approve, 1000);
+        apply_command(store, &request, 1000);
+        apply_command(store, &approve, 1000);
     }
     session.report_session_start.instance = join.register_point.instance;
     session.report_session_start.session.bytes[0] = 1;
     session.report_session_start.grant.bytes[0] = FUZZ_ACTIVE_GRANT;
-    apply(store, &session, 1000);
-    apply(store, &revoke, 1000);
+    apply_command(store, &session, 1000);
+    apply_command(store, &revoke, 1000);
     CHECK(store_revision(store) == FUZZ_BARRIER);
 
     join.register_point.instance.bytes[0] = 9;
     join.register_point.point = slice_str("edge-9");
     join.register_point.scope = slice_str("db/* web");
     join.register_point.locations = slice_str("db/* db-1\ndb/* db-2\nweb web-1");
-    apply(store, &join, 1000);
-    apply(store,
+    apply_command(store, &join, 1000);
+    apply_command(store,
           &(struct command){.type = COMMAND_DEREGISTER_POINT,
                             .deregister_point = {.instance = {{9}}, .cause = POINT_END_LEASE_EXPIRED}},
           1000);
@@ -77,13 +77,13 @@ static void add_login(struct store *store)
                                 .until_ms = -1000000};
     buf_init(&value, LIMIT_OBJECT_BYTES);
     CHECK(lapse_is_ok(issuer_encode(&issuer, &value)));
-    apply(store,
+    apply_command(store,
           &(struct command){
               .type = COMMAND_PUT_ISSUER, .principal = slice_str("user:a"), .put_issuer.issuer = buf_slice(&value)},
           1000);
     buf_clear(&value);
     CHECK(lapse_is_ok(login_encode(&login, &value)));
-    apply(store, &(struct command){.type = COMMAND_LOG_IN, .log_in.login = buf_slice(&value)}, 1000);
+    apply_command(store, &(struct command){.type = COMMAND_LOG_IN, .log_in.login = buf_slice(&value)}, 1000);
     CHECK(store_login_is_live(store, login.subject, login.key));
     buf_free(&value);
 }
@@ -95,9 +95,9 @@ static struct store *seeded_store(void)
     struct command bind = {
         .type = COMMAND_SET_ROLES, .principal = slice_str("user:a"), .set_roles.roles = ROLE_APPROVER};
     init.init.first_operator = slice_str("user:a");
-    apply(store, &init, 1000);
+    apply_command(store, &init, 1000);
     bind.set_roles.member = slice_str("user:c"); /* A request is rejected unless it has a possible approver. */
-    apply(store, &bind, 1000);
+    apply_command(store, &bind, 1000);
     struct command request = {.type = COMMAND_REQUEST, .principal = slice_str("user:a"), .request.grant = {{1}}};
     request.request.terms.subject = slice_str("user:b");
     request.request.terms.resource = slice_str("db/*");
@@ -105,9 +105,9 @@ static struct store *seeded_store(void)
     request.request.terms.n_actions = 1;
     request.request.terms.justification = slice_str("to be asked");
     request.request.terms.duration_ms = 1000;
-    apply(store, &request, 1000);
+    apply_command(store, &request, 1000);
     request.request.grant.bytes[0] = 2;
-    apply(store, &request, 1000);
+    apply_command(store, &request, 1000);
     add_point(store);
     add_login(store);
     CHECK(store_barriers_open(store) == 1);
@@ -135,14 +135,14 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         return 0;
     check_round_trip(&command);
     struct store *store = seeded_store();
-    apply(store, &command, 2000);
+    apply_command(store, &command, 2000);
     if (command.type == COMMAND_REPORT_EXPOSURES) /* Complete the barrier with the reported exposures. */
-        apply(store,
+        apply_command(store,
               &(struct command){.type = COMMAND_DEREGISTER_POINT,
                                 .deregister_point = {.instance = {{1}}, .cause = POINT_END_LEASE_EXPIRED}},
               2000);
-    apply(store, &command, 1LL << 40);
-    apply(store, &(struct command){.type = COMMAND_ADVANCE, .advance.max_timers = 100}, INT64_MAX);
+    apply_command(store, &command, 1LL << 40);
+    apply_command(store, &(struct command){.type = COMMAND_ADVANCE, .advance.max_timers = 100}, INT64_MAX);
     store_free(store);
     return 0;
 }

@@ -55,7 +55,7 @@ static const struct grpc_method json_methods[] = {
     {.path = "/lapse.v1.Audit/Tail", .server_streams = true, .on_message = on_json, .on_close = on_json_close},
 };
 
-static void prepend(struct buf *input, unsigned mode, bool is_json)
+static void prepend_bytes(struct buf *input, unsigned mode, bool is_json)
 {
     lapse_result result = lapse_ok();
     if (mode > 0)
@@ -84,7 +84,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     memcpy(methods + ECHO_METHODS, reflection_methods, sizeof reflection_methods);
     memcpy(methods + ECHO_METHODS + REFLECTION_METHODS, json_methods, sizeof json_methods);
     buf_init(&input, LIMIT_STREAM_SEND);
-    prepend(&input, data[0] % 3, data[0] / 12 % 2 != 0);
+    prepend_bytes(&input, data[0] % 3, data[0] / 12 % 2 != 0);
     if (lapse_is_ok(buf_append(&input, data + 1, size - 1))) {
         closed = false;
         CHECK(uv_loop_init(&loop) == 0);

@@ -55,7 +55,7 @@ static bool try_message(struct slice bytes)
     return lapse_is_ok(result);
 }
 
-static const struct hook_options *options(enum hook_kind kind)
+static const struct hook_options *hook_options_for(enum hook_kind kind)
 {
     static struct hook_options json = {.name = "chat", .secret = "0123456789abcdef01234567", .secret_len = 24};
     static struct hook_options caep = {
@@ -71,11 +71,11 @@ static void try_body(struct slice bytes, bool is_message)
     struct buf headers, body;
     buf_init(&headers, LIMIT_HEADER_BYTES);
     buf_init(&body, BODY_MAX);
-    enum hook_body made = hook_body_make(options(HOOK_JSON), &record, 1767225600, &headers, &body);
+    enum hook_body made = hook_body_make(hook_options_for(HOOK_JSON), &record, 1767225600, &headers, &body);
     CHECK(made == HOOK_BODY_READY ? is_message : made == HOOK_BODY_IMPOSSIBLE);
     if (made == HOOK_BODY_READY)
         check_json(buf_slice(&body));
-    made = hook_body_make(options(HOOK_CAEP), &record, 1767225600, &headers, &body);
+    made = hook_body_make(hook_options_for(HOOK_CAEP), &record, 1767225600, &headers, &body);
     CHECK(made == HOOK_BODY_READY || made == HOOK_BODY_NOTHING || made == HOOK_BODY_IMPOSSIBLE);
     buf_free(&headers);
     buf_free(&body);

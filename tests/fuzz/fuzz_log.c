@@ -68,7 +68,7 @@ static uint32_t get_u32(const uint8_t *at)
     return (uint32_t)at[0] | (uint32_t)at[1] << 8 | (uint32_t)at[2] << 16 | (uint32_t)at[3] << 24;
 }
 
-static void append(struct buf *out, const void *data, size_t len)
+static void append_bytes(struct buf *out, const void *data, size_t len)
 {
     lapse_result result = buf_append(out, data, len);
     CHECK(lapse_is_ok(result));
@@ -84,11 +84,11 @@ static void recompute_checksums(struct slice bytes, struct buf *out)
         if (size == 0 || size > bytes.len)
             break;
         size_t mark = frame_begin(out);
-        append(out, bytes.data + FRAME_HEADER_SIZE, get_u32(bytes.data + 4));
+        append_bytes(out, bytes.data + FRAME_HEADER_SIZE, get_u32(bytes.data + 4));
         previous = frame_end(out, mark, kind, previous);
         bytes = slice_of(bytes.data + size, bytes.len - size);
     }
-    append(out, bytes.data, bytes.len);
+    append_bytes(out, bytes.data, bytes.len);
 }
 
 static void fuzz_file(struct slice bytes, bool segment)

@@ -40,7 +40,7 @@ static void walk_lists(const struct message *message)
         read_all(refusal.text);
 }
 
-static void encode(const struct message *message, struct buf *out)
+static void encode_frame(const struct message *message, struct buf *out)
 {
     buf_init(out, LIMIT_PEER_FRAME);
     lapse_result result = frame_encode(message, out);
@@ -60,11 +60,11 @@ static void fuzz_frame(struct slice bytes)
         read_all(message.chunk.data);
     }
     /* The input may have padded varints, so compare the encoder's output, which must be stable. */
-    encode(&message, &once);
+    encode_frame(&message, &once);
     CHECK(once.len <= bytes.len);
     lapse_result result = frame_decode(buf_slice(&once), &back, &error);
     CHECK(lapse_is_ok(result));
-    encode(&back, &twice);
+    encode_frame(&back, &twice);
     CHECK(slice_equal(buf_slice(&once), buf_slice(&twice)));
     buf_free(&once);
     buf_free(&twice);

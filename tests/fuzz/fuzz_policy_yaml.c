@@ -9,7 +9,7 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static void encode(const struct policy *policy, struct buf *bytes)
+static void encode_policy(const struct policy *policy, struct buf *bytes)
 {
     buf_init(bytes, LIMIT_MESSAGE_OUT);
     CHECK(lapse_is_ok(policy_encode(policy, bytes)));
@@ -23,8 +23,8 @@ static void check_round_trip(const struct policy *policy)
     buf_init(&text, LIMIT_MESSAGE_OUT);
     CHECK(lapse_is_ok(policy_yaml_put(policy, &text)));
     CHECK(lapse_is_ok(policy_yaml_parse(buf_slice(&text), "again", &again, &error)));
-    encode(policy, &bytes);
-    encode(&again.policy, &bytes_again);
+    encode_policy(policy, &bytes);
+    encode_policy(&again.policy, &bytes_again);
     CHECK(slice_equal(buf_slice(&bytes), buf_slice(&bytes_again)));
     policy_file_free(&again);
     buf_free(&text);

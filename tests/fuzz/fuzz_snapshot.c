@@ -5,7 +5,7 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static struct store *restore(struct slice bytes, size_t piece)
+static struct store *restore_store(struct slice bytes, size_t piece)
 {
     struct store *store = NULL;
     struct lapse_error error;
@@ -21,7 +21,7 @@ static struct store *restore(struct slice bytes, size_t piece)
     return lapse_is_ok(store_restore_end(run, &store, &error)) ? store : NULL;
 }
 
-static void snapshot(struct store *store, struct buf *bytes)
+static void write_snapshot(struct store *store, struct buf *bytes)
 {
     bool done = false;
     struct store_view *view = store_freeze(store);
@@ -37,7 +37,7 @@ static void expect_same(const struct store *store, const struct store *again)
 }
 
 /* Applies a command to both stores and compares the results. */
-static void apply(struct store *store, struct store *again, const struct command *command, int64_t time_ms)
+static void apply_to_both(struct store *store, struct store *again, const struct command *command, int64_t time_ms)
 {
     struct store_outcome a, b;
     store_apply(store, command, time_ms, NULL, NULL, &a);
@@ -57,7 +57,7 @@ struct names {
     char operator[LIMIT_PRINCIPAL], subject[LIMIT_PRINCIPAL];
 };
 
-static struct slice copy(char *to, struct slice from)
+static struct slice copy_slice(char *to, struct slice from)
 {
     return slice_of(memcpy(to, from.data, from.len), from.len);
 }
@@ -68,7 +68,7 @@ static struct slice find_operator(const struct store *store, struct names *names
     struct role_binding binding;
     for (uint32_t i = 0; store_role_at(store, i, &binding); i++)
         if ((binding.roles & ROLE_OPERATOR) != 0)
-            return copy(names->operator, binding.member);
+            return copy_slice(names->operator, binding.member);
     return (struct slice){0};
 }
 
@@ -79,7 +79,7 @@ static struct slice find_subject(const struct store *store, struct names *names)
     struct store_filter all = {.resource = slice_str("*")};
     uint64_t cursor = 0;
     (void)store_list(store, &all, &cursor, 100, keep_first, &first);
-    return copy(names->subject, first.subject);
+    return copy_slice(names->subject, first.subject);
 }
 
 static void apply_more_commands(struct store *store, struct store *again)
@@ -99,22 +99,22 @@ static void apply_more_commands(struct store *store, struct store *again)
                                                           .justification = slice_str("to be asked"),
                                                           .duration_ms = 1000}}};
     int64_t now_ms = store_time_ms(store);
-    apply(store, again, &request, now_ms);
-    apply(store, again, &offboard, now_ms + 1);
+    apply_to_both(store, again, &request, now_ms);
+    apply_to_both(store, again, &offboard, now_ms + 1);
     for (int i = 0; i < 4; i++)
-        apply(store, again, &advance, now_ms + 2);
-    apply(store, again, &advance, INT64_MAX);
+        apply_to_both(store, again, &advance, now_ms + 2);
+    apply_to_both(store, again, &advance, INT64_MAX);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct buf bytes;
-    struct store *store = restore(slice_of(data, size), 7);
+    struct store *store = restore_store(slice_of(data, size), 7);
     if (store == NULL)
         return 0;
     buf_init(&bytes, 1u << 26);
-    snapshot(store, &bytes);
-    struct store *again = restore(buf_slice(&bytes), 100000);
+    write_snapshot(store, &bytes);
+    struct store *again = restore_store(buf_slice(&bytes), 100000);
     CHECK(again != NULL);
     expect_same(store, again);
     apply_more_commands(store, again);

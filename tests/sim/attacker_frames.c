@@ -161,7 +161,7 @@ static void draw_entries(struct sim *sim, const struct attack_target *target, ui
 /* --- A snapshot --- */
 
 /* Serializes `view` into a snapshot with the same storage jobs that nodes use. */
-static struct blob *save(struct store_view *view, const struct snapshot_meta *meta)
+static struct blob *save_snapshot(struct store_view *view, const struct snapshot_meta *meta)
 {
     const struct log_identity identity = {.cluster = "other-1", .node_id = 1};
     const struct log_options options = {0};
@@ -193,7 +193,7 @@ static struct blob *draw_snapshot(const struct snapshot_meta *meta)
     struct store_outcome outcome;
     store_apply(store, &init, SIM_EPOCH_WALL_MS, NULL, NULL, &outcome);
     struct store_view *view = store_freeze(store);
-    struct blob *snapshot = save(view, meta);
+    struct blob *snapshot = save_snapshot(view, meta);
     store_view_free(view);
     store_free(store);
     return snapshot;

@@ -1,4 +1,4 @@
-/* Plants BREAK_STRANGERS, BREAK_CLAIMS, BREAK_UNREAD and BREAK_READ_VOTE on all nodes. Each omits a check that a node
+/* Plants BREAK_NON_MEMBERS, BREAK_CLAIMS, BREAK_UNREAD and BREAK_READ_VOTE on all nodes. Each omits a check that a node
  * makes before it trusts a frame. */
 #include "raft/consensus/consensus_internal.h"
 #include "raft/replica/replica_internal.h"
@@ -15,7 +15,7 @@ bool __real_replica_is_welcome(const struct replica *replica, uint64_t id);
 bool __wrap_replica_is_welcome(const struct replica *replica, uint64_t id);
 bool __wrap_replica_is_welcome(const struct replica *replica, uint64_t id)
 {
-    return planted == BREAK_STRANGERS || __real_replica_is_welcome(replica, id);
+    return planted == BREAK_NON_MEMBERS || __real_replica_is_welcome(replica, id);
 }
 
 /* Accepts every claim to lead a term. A leader still checks the frames of its own term, because libraft corrupts the

@@ -63,7 +63,7 @@ static void undo_disk(void *arg, uint64_t tag)
 static void undo_cut(void *arg, uint64_t tag)
 {
     struct sim *sim = arg;
-    network_mend(sim->network, (uint32_t)(tag / SIM_NODES_MAX), (uint32_t)(tag % SIM_NODES_MAX));
+    network_repair(sim->network, (uint32_t)(tag / SIM_NODES_MAX), (uint32_t)(tag % SIM_NODES_MAX));
 }
 
 static void undo_delay(void *arg, uint64_t tag)

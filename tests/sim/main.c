@@ -51,7 +51,7 @@ static const char usage[] =
     "  --verbose            print a line for each seed\n"
     "  --twice              run each seed twice: both runs must be equal\n"
     "  --break NAME         plant a defect: durable, vote, order, expiry, read, read-vote, chain, refusal,\n"
-    "                       level, unset-clock, logout, groups, epoch, account, strangers, claims, unread,\n"
+    "                       level, unset-clock, logout, groups, epoch, account, outsiders, claims, unread,\n"
     "                       budget, task-end or held\n"
     "  --expect-caught      succeed when a violation is found, and fail when none is\n";
 
@@ -355,7 +355,7 @@ static void print_totals(const struct totals *totals, double seconds)
            " automatic), %" PRIu64 " extensions, %" PRIu64 " break-glass, %" PRIu64 " reviews (%" PRIu64
            " overdue), %" PRIu64 " policies, %" PRIu64 " locks, %" PRIu64 " looks at what is locked, %" PRIu64
            " offboarded, %" PRIu64 " eligibilities, %" PRIu64 " campaigns, %" PRIu64 " tokens, %" PRIu64
-           " allowed by token, %" PRIu64 " sweeps for policies\n"
+           " allowed by token, %" PRIu64 " bulk revocations for policies\n"
            "  logins: %" PRIu64 ", %" PRIu64 " ended, %" PRIu64 " commands by one, %" PRIu64
            " decisions by a group, %" PRIu64 " grants that waited for a first one\n",
            counts->requests, counts->approvals, counts->several, counts->automatic, counts->extensions,

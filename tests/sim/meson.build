@@ -51,7 +51,7 @@ sim_breaks = {
   'groups': 'logins',
   'epoch': 'logins',
   'account': 'logins',
-  'strangers': 'outsider',
+  'outsiders': 'outsider',
   'claims': 'stolen',
   'unread': 'usurper',
   'budget': 'tasks',

@@ -172,7 +172,7 @@ void network_cut(struct network *network, uint32_t from, uint32_t to, bool hold)
     link->hold = hold;
 }
 
-void network_mend(struct network *network, uint32_t from, uint32_t to)
+void network_repair(struct network *network, uint32_t from, uint32_t to)
 {
     struct sim *sim = network->sim;
     struct link *link = link_of(network, from, to);
@@ -225,7 +225,7 @@ void network_heal(struct network *network)
     for (uint32_t i = 0; i < network->n; i++) {
         for (uint32_t j = 0; j < network->n; j++) {
             if (i != j) {
-                network_mend(network, i, j);
+                network_repair(network, i, j);
                 network_set_delay(network, i, j, 0);
             }
         }

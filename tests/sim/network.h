@@ -16,7 +16,7 @@ void network_send(struct network *network, uint32_t from, uint32_t to, struct sl
 /* Cuts one direction. With `hold`, frames sent during the cut (up to a connection's buffer size) arrive when the link
  * recovers. */
 void network_cut(struct network *network, uint32_t from, uint32_t to, bool hold);
-void network_mend(struct network *network, uint32_t from, uint32_t to);
+void network_repair(struct network *network, uint32_t from, uint32_t to);
 /* Breaks the connection. Frames in flight are lost, and reconnecting takes a short time. */
 void network_break(struct network *network, uint32_t from, uint32_t to);
 bool network_is_up(const struct network *network, uint32_t from, uint32_t to);

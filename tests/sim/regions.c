@@ -76,7 +76,7 @@ static void connect_nodes(struct regions *regions, bool hold)
             if (regions_are_apart(regions, region_of(i), region_of(j))) {
                 network_cut(sim->network, i, j, hold);
             } else if (i != j) {
-                network_mend(sim->network, i, j);
+                network_repair(sim->network, i, j);
             }
         }
     }

@@ -45,7 +45,7 @@ const char *sim_break_name(enum sim_break broken)
     static const char *const names[BREAK_COUNT] = {
         "nothing",   "durable", "vote",        "order",  "expiry",   "read",  "chain",
         "refusal",   "level",   "unset-clock", "logout", "groups",   "epoch", "account",
-        "strangers", "claims",  "unread",      "budget", "task-end", "held",  "read-vote"};
+        "outsiders", "claims",  "unread",      "budget", "task-end", "held",  "read-vote"};
     return names[broken];
 }
 

@@ -292,7 +292,7 @@ static struct inode *find_inode(const struct virtual_disk *disk, const char *nam
 
 /* --- Faults ------------------------------------------------------------------------------------------------------- */
 
-static bool countdown(uint64_t *n)
+static bool count_down(uint64_t *n)
 {
     return *n > 0 && --*n == 0;
 }
@@ -306,7 +306,7 @@ static lapse_result fail_injected(struct lapse_error *error, const char *name)
 static lapse_result finish_operation(struct virtual_disk *disk, const char *name, struct lapse_error *error)
 {
     disk->counts.operations++;
-    if (countdown(&disk->stop_at))
+    if (count_down(&disk->stop_at))
         disk->stopped = true;
     return disk->stopped ? fail_injected(error, name) : lapse_ok();
 }
@@ -401,7 +401,7 @@ static lapse_result virtual_write(struct disk *base, struct disk_file *file, uin
         return fail_no_space(error, file->name);
     disk->counts.writes++;
     disk->counts.bytes_written += len;
-    bool failing = countdown(&disk->fail_write);
+    bool failing = count_down(&disk->fail_write);
     inode_change(file->inode, CHANGE_WRITE, offset, data, failing ? len / 2 : len);
     lapse_result result = finish_operation(disk, file->name, error);
     return failing ? fail_injected(error, file->name) : result;
@@ -432,7 +432,7 @@ static lapse_result virtual_sync(struct disk *base, struct disk_file *file, stru
     if (disk->stopped)
         return fail_injected(error, file->name);
     disk->counts.syncs++;
-    if (countdown(&disk->fail_sync))
+    if (count_down(&disk->fail_sync))
         return fail_injected(error, file->name);
     /* If the machine stops during a sync, virtual_disk_crash decides which of its writes survive. */
     lapse_result result = finish_operation(disk, file->name, error);
@@ -470,7 +470,7 @@ static lapse_result virtual_sync_directory(struct disk *base, struct lapse_error
     if (disk->stopped)
         return fail_injected(error, "data directory");
     disk->counts.directory_syncs++;
-    if (countdown(&disk->fail_sync))
+    if (count_down(&disk->fail_sync))
         return fail_injected(error, "data directory");
     lapse_result result = finish_operation(disk, "data directory", error);
     if (lapse_is_ok(result))

@@ -14,7 +14,7 @@
 
 static const char *corpus;
 
-static void fail(const char *path)
+static void exit_with_error(const char *path)
 {
     (void)fprintf(stderr, "make-corpus: %s: %s\n", path, strerror(errno));
     exit(1);
@@ -23,7 +23,7 @@ static void fail(const char *path)
 static void make_directory(const char *path)
 {
     if (mkdir(path, 0777) != 0 && errno != EEXIST)
-        fail(path);
+        exit_with_error(path);
 }
 
 void seed_write(const char *target, const char *name, int first, struct slice bytes)
@@ -35,13 +35,13 @@ void seed_write(const char *target, const char *name, int first, struct slice by
     CHECK(bytes.len < SEED_BYTES_MAX);
     FILE *file = fopen(path, "wb");
     if (file == NULL)
-        fail(path);
+        exit_with_error(path);
     if (first != SEED_NO_PREFIX)
         (void)fputc(first, file);
     (void)fwrite(bytes.data, 1, bytes.len, file);
     bool written = !ferror(file);
     if (fclose(file) != 0 || !written)
-        fail(path);
+        exit_with_error(path);
 }
 
 struct grant sample_terms(void)

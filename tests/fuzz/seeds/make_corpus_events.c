@@ -129,7 +129,7 @@ static void start_campaign(struct scenario *scenario, const char *name)
     apply_and_seed(scenario, "start-campaign", with_value(COMMAND_START_CAMPAIGN, retain_value(result, &bytes)));
 }
 
-static void eligibilities(struct scenario *scenario)
+static void seed_eligibilities(struct scenario *scenario)
 {
     put_eligibility(scenario, "orders", "user:dev1");
     put_eligibility(scenario, "once", "user:dev3");
@@ -143,7 +143,7 @@ static void eligibilities(struct scenario *scenario)
 }
 
 /* Creates two break-glass grants. One is reviewed, and the other's review becomes overdue. */
-static void reviews(struct scenario *scenario)
+static void seed_reviews(struct scenario *scenario)
 {
     for (uint64_t i = 1; i <= 2; i++) {
         struct command request = fixture_request(i);
@@ -174,7 +174,7 @@ static void put_lock(struct scenario *scenario, const char *name, enum lock_kind
     apply_and_seed(scenario, name, with_value(COMMAND_LOCK, retain_value(result, &bytes)));
 }
 
-static void locks(struct scenario *scenario)
+static void seed_locks(struct scenario *scenario)
 {
     apply_step(scenario, fixture_register("edge-2", 2, "db/*"));
     put_lock(scenario, "lock-subject", LOCK_SUBJECT, "user:dev2", 0);
@@ -189,7 +189,7 @@ static void locks(struct scenario *scenario)
 
 /* The second break-glass grant gets a session and is revoked. The enforcement point then sends a FAILED receipt, and
  * its lease expires. */
-static void enforcement(struct scenario *scenario)
+static void seed_enforcement(struct scenario *scenario)
 {
     struct command bind = by_ops(COMMAND_SET_ROLES, "", "");
 
@@ -251,7 +251,7 @@ static void add_account(struct scenario *scenario, const char *name, struct acco
     apply_and_seed(scenario, name, command);
 }
 
-static void accounts(struct scenario *scenario)
+static void seed_accounts(struct scenario *scenario)
 {
     const struct account expected = {.key = slice_str("a key that comes with a login..."), .until_ms = -60000};
     const char *ids[] = {"00u5", "00u6"};
@@ -262,7 +262,7 @@ static void accounts(struct scenario *scenario)
 }
 
 /* The login with FUZZ_LOGIN_KEY also exists in fuzz_command.c's store. */
-static void logins(struct scenario *scenario)
+static void seed_logins(struct scenario *scenario)
 {
     struct command log_out = by_ops(COMMAND_LOG_OUT, "", "a laptop is gone");
     log_out.log_out.subject = slice_str("user:dev6");
@@ -279,7 +279,7 @@ static void logins(struct scenario *scenario)
     apply_and_seed(scenario, "register-certificate", certificate);
 }
 
-static void webhook(struct scenario *scenario)
+static void seed_webhook(struct scenario *scenario)
 {
     apply_and_seed(scenario, "hook-done",
                    (struct command){.type = COMMAND_SET_WEBHOOK_CURSOR,
@@ -307,11 +307,11 @@ static void seed_probe_report(struct scenario *scenario)
     bind.set_roles.member = slice_str("user:ops");
     bind.set_roles.roles = ROLE_OPERATOR | ROLE_PROBER;
     apply_step(scenario, bind);
-    apply_and_seed(scenario, "report-door", fixture_report_door("user:ops", &report));
+    apply_and_seed(scenario, "report-probe", fixture_report_probe("user:ops", &report));
 }
 
 /* Starts two tasks. One, with a helper and a refusal, remains for the snapshot; the other is revoked. */
-static void tasks(struct scenario *scenario)
+static void seed_tasks(struct scenario *scenario)
 {
     struct policy_rule rule = governed_rule("agents", "mcp/*");
     rule.automatic = true;
@@ -341,7 +341,7 @@ static void tasks(struct scenario *scenario)
     apply_step(scenario, fixture_about(COMMAND_REVOKE, 6702, "user:ops"));
 }
 
-static void standing(struct scenario *scenario)
+static void seed_standing_access(struct scenario *scenario)
 {
     static uint8_t storage[256];
     const struct standing_finding finding = {
@@ -365,7 +365,7 @@ static void standing(struct scenario *scenario)
     apply_and_seed(scenario, "report-standing", command);
 }
 
-static void used(struct scenario *scenario)
+static void seed_uses(struct scenario *scenario)
 {
     const struct grant_use use = {.count = 3, .first_ms = T0, .last_ms = T0 + 1};
     struct command request = fixture_request(53);
@@ -387,7 +387,7 @@ static void role_expiry(struct scenario *scenario)
     apply_and_seed(scenario, "set-role-term", command);
 }
 
-static void changes(struct scenario *scenario, struct policy_rule *rule)
+static void seed_changes(struct scenario *scenario, struct policy_rule *rule)
 {
     struct command singles[] = {governed_policy(rule, 1), by_ops(COMMAND_SET_ROLE_EXPIRY, "", "")};
     singles[1].set_role_expiry.owner = slice_str("user:ops");
@@ -399,7 +399,7 @@ static void changes(struct scenario *scenario, struct policy_rule *rule)
 
 /* Two users lose their role at once, which exceeds the threshold. The resulting holds are confirmed, dismissed and left
  * open. */
-static void holds(struct scenario *scenario)
+static void seed_holds(struct scenario *scenario)
 {
     static const uint8_t one_mover[] = {1 << 3, 1};
     struct command set = by_ops(COMMAND_SET_LIFECYCLE, "", ""), bind = by_ops(COMMAND_SET_ROLES, "", "");
@@ -441,7 +441,7 @@ static void seed_scim_resource(struct scenario *scenario, const char *seed, stru
 }
 
 /* Disables one user, and disables and re-enables another. */
-static void leavers(struct scenario *scenario)
+static void seed_leavers(struct scenario *scenario)
 {
     const struct slice user = slice_str("hr Users 00000000000000000000000000000001"),
                        other = slice_str("hr Users 00000000000000000000000000000002"),
@@ -513,7 +513,7 @@ static void owned_point(struct scenario *scenario)
 }
 
 /* Leaves one exposure open, for the snapshot. */
-static void exposures(struct scenario *scenario)
+static void seed_exposures(struct scenario *scenario)
 {
     const struct unverified_session sessions[] = {fixture_unverified(1, 53), fixture_unverified(2, 53)};
     apply_and_seed(scenario, "report-exposures",
@@ -543,25 +543,25 @@ void seed_events(void)
     struct scenario scenario = {.store = governed_store(&rule, 1), .now_ms = T0};
     rule.review_within_ms = 20000;
     policies(&scenario, &rule);
-    eligibilities(&scenario);
-    reviews(&scenario);
+    seed_eligibilities(&scenario);
+    seed_reviews(&scenario);
     apply_step(&scenario, fixture_register("edge-1", 1, "db/*"));
-    enforcement(&scenario);
-    locks(&scenario);
-    logins(&scenario);
-    accounts(&scenario);
-    webhook(&scenario);
+    seed_enforcement(&scenario);
+    seed_locks(&scenario);
+    seed_logins(&scenario);
+    seed_accounts(&scenario);
+    seed_webhook(&scenario);
     owned_point(&scenario);
     far_nodes(&scenario);
     seed_probe_report(&scenario);
     role_expiry(&scenario);
-    standing(&scenario);
-    used(&scenario);
-    exposures(&scenario);
-    holds(&scenario);
-    tasks(&scenario);
-    leavers(&scenario);
-    changes(&scenario, &rule);
+    seed_standing_access(&scenario);
+    seed_uses(&scenario);
+    seed_exposures(&scenario);
+    seed_holds(&scenario);
+    seed_tasks(&scenario);
+    seed_leavers(&scenario);
+    seed_changes(&scenario, &rule);
     new_epoch(&scenario);
     wrong_clocks(&scenario);
     seed_governed_snapshot(scenario.store);

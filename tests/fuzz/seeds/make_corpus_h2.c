@@ -112,7 +112,7 @@ static void on_connection_close(struct grpc_connection *connection, const struct
     run->server_closed = true;
 }
 
-static void turn(uv_loop_t *loop)
+static void run_loop(uv_loop_t *loop)
 {
     for (int i = 0; i < 50; i++)
         (void)uv_run(loop, UV_RUN_NOWAIT);
@@ -121,13 +121,13 @@ static void turn(uv_loop_t *loop)
 /* Runs the loop until it is idle, performs the exchange's cancellations and shutdown, and closes the client. */
 static void run_exchange(uv_loop_t *loop, struct run *run)
 {
-    turn(loop);
+    run_loop(loop);
     for (size_t i = 0; i < CALLS_MAX; i++)
         if (run->talk->calls[i].cancel && run->requests[i] != NULL)
             grpc_request_cancel(run->requests[i]);
     if (run->talk->goaway)
         grpc_connection_shutdown(run->connection, 0);
-    turn(loop);
+    run_loop(loop);
     if (!run->client_closed)
         grpc_channel_close(run->channel);
     CHECK(uv_run(loop, UV_RUN_DEFAULT) == 0);
@@ -303,7 +303,7 @@ static void end_ok(struct grpc_call *call)
     grpc_call_finish(call, LAPSE_OK, NULL);
 }
 
-static void forget(struct grpc_call *call)
+static void ignore_call(struct grpc_call *call)
 {
     (void)call;
 }

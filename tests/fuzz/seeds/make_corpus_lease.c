@@ -4,13 +4,13 @@
 
 static const struct random_id instance = {{1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16}};
 
-static void finish(const char *name, struct buf *out)
+static void write_frame_seed(const char *name, struct buf *out)
 {
     seed_write("lease", name, SEED_NO_PREFIX, buf_slice(out));
     buf_free(out);
 }
 
-static struct buf begin(const struct lease_frame *head)
+static struct buf begin_frame(const struct lease_frame *head)
 {
     struct buf out;
     buf_init(&out, LEASE_FRAME_MAX);
@@ -25,10 +25,10 @@ static void seed_reports(void)
     struct lease_item cut = {.instance = instance, .state = LEASE_CUT, .left_us = 1, .received = 5};
     struct lease_item gone = {.instance = instance, .state = LEASE_GONE};
     struct lease_frame head = {.kind = LEASE_REPORT, .report.sent_us = 123456789};
-    struct buf ping = begin(&head);
-    finish("report-ping", &ping);
+    struct buf ping = begin_frame(&head);
+    write_frame_seed("report-ping", &ping);
     head.report.age_us = 3600000000, head.report.applied = 310, head.report.session = 2, head.report.sequence = 1;
-    struct buf report = begin(&head);
+    struct buf report = begin_frame(&head);
     lease_frame_put_item(&report, &wanted);
     lease_frame_put_item(&report, &acked);
     lease_frame_put_item(&report, &cut);
@@ -37,7 +37,7 @@ static void seed_reports(void)
     lease_frame_put_follow(&report, 312);
     lease_frame_put_unfollow(&report, 300);
     lease_frame_put_complete(&report);
-    finish("report-full", &report);
+    write_frame_seed("report-full", &report);
 }
 
 static void seed_answers(void)
@@ -46,15 +46,15 @@ static void seed_answers(void)
         .kind = LEASE_ANSWER,
         .answer = {.sent_us = 123456789, .applied = 310, .session = 2, .life = 42, .lease = true}};
     struct lease_frame progress = {.kind = LEASE_PROGRESS, .progress = {.barrier = 310, .omitted = 3}};
-    struct buf out = begin(&answer);
+    struct buf out = begin_frame(&answer);
     lease_frame_put_admission(&out, &(struct lease_admission){instance, 7});
     lease_frame_put_end(&out, &(struct lease_ending){instance, LEASE_END_EXPIRED});
-    finish("answer-full", &out);
-    out = begin(&progress);
+    write_frame_seed("answer-full", &out);
+    out = begin_frame(&progress);
     lease_frame_put_waiting(&out, &(struct lease_waiting){instance, slice_str("edge-eu-1"), LEASE_WAITING, 2900, {0}});
     lease_frame_put_waiting(
         &out, &(struct lease_waiting){instance, slice_str("edge-eu-2"), RECEIPT_FAILED, 0, slice_str("stuck")});
-    finish("progress-full", &out);
+    write_frame_seed("progress-full", &out);
 }
 
 void seed_lease(void)

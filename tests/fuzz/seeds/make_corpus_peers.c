@@ -56,7 +56,7 @@ static struct buf command_bytes(enum command_type type)
 }
 
 /* Returns a batch with one command of each of these types. */
-static struct blob *batch(const enum command_type *types, size_t n)
+static struct blob *build_batch(const enum command_type *types, size_t n)
 {
     struct entry_writer writer;
     entry_begin(&writer, 1767225600000);
@@ -91,7 +91,7 @@ static struct message append_of(struct buf *list)
 {
     static const enum command_type types[] = {COMMAND_SET_ROLES, COMMAND_REQUEST};
     struct log_entry entries[] = {{.term = 2, .type = 2, .data = NULL},
-                                  {.term = 2, .type = 1, .data = batch(types, ARRAY_LEN(types))},
+                                  {.term = 2, .type = 1, .data = build_batch(types, ARRAY_LEN(types))},
                                   {.term = 2, .type = 3, .data = members_blob()}};
     struct message message = message_of(MESSAGE_APPEND, true);
     message.append.index = 2, message.append.index_term = 1, message.append.commit = 5;
@@ -210,7 +210,7 @@ static void append_frame(struct buf *sequence, unsigned from, unsigned wait, con
     buf_free(&frame);
 }
 
-static void finish(const char *name, struct buf *sequence)
+static void write_frame_seed(const char *name, struct buf *sequence)
 {
     seed_write("peer_frame", name, SEED_NO_PREFIX, buf_slice(sequence));
     buf_clear(sequence);
@@ -231,19 +231,19 @@ static void seed_leader_2(struct buf *sequence)
     append_frame(sequence, 2, 1, &append);
     beat.append.index = 5, beat.append.index_term = 2, beat.append.commit = 5;
     append_frame(sequence, 2, 2, &beat);
-    finish("elected-then-appends", sequence);
+    write_frame_seed("elected-then-appends", sequence);
     struct message timeout_now = message_of(MESSAGE_TIMEOUT_NOW, true);
     timeout_now.timeout_now.index = 5, timeout_now.timeout_now.index_term = 2;
     append_frame(sequence, 2, 1, &append);
     append_frame(sequence, 2, 1, &timeout_now);
-    finish("told-to-take-over", sequence);
+    write_frame_seed("told-to-take-over", sequence);
     append.append.index = 7;
     append_frame(sequence, 2, 1, &append);
     append.append.index = 2, append.append.commit = 0;
     append_frame(sequence, 2, 1, &append);
     append.envelope.term = 3, append.append.commit = 3;
     append_frame(sequence, 3, 1, &append);
-    finish("gap-then-another-leader", sequence);
+    write_frame_seed("gap-then-another-leader", sequence);
     buf_free(&list);
 }
 
@@ -268,7 +268,7 @@ static void seed_candidate(struct buf *sequence)
     append_frame(sequence, 3, 1, &ack);
     result.append_result.index = 4;
     append_frame(sequence, 2, 1, &result);
-    finish("elects-itself-and-is-asked", sequence);
+    write_frame_seed("elects-itself-and-is-asked", sequence);
     buf_free(&list);
 }
 
@@ -280,12 +280,12 @@ static void seed_transfer(struct buf *sequence, struct slice configuration)
     append_frame(sequence, 2, 1, &beat);
     append_frame(sequence, 2, 1, &first);
     append_frame(sequence, 2, 1, &last);
-    finish("snapshot-in-two-pieces", sequence);
+    write_frame_seed("snapshot-in-two-pieces", sequence);
     append_frame(sequence, 2, 1, &beat);
     append_frame(sequence, 2, 1, &first);
     append_frame(sequence, 3, 1, &first);
     append_frame(sequence, 2, 1, &first);
-    finish("snapshot-from-two-nodes", sequence);
+    write_frame_seed("snapshot-from-two-nodes", sequence);
 }
 
 /* --- Single decoders ---------------------------------------------------------------------------------------------- */
@@ -304,7 +304,7 @@ static void seed_frames(struct slice configuration)
         (void)snprintf(name, sizeof name, "frame-%s", type_names[type]);
         seed_write("peer_bytes", name, FUZZ_PEER_FRAME, buf_slice(&frame));
         append_frame(&sequence, 2, 1, &message);
-        finish(type_names[type], &sequence);
+        write_frame_seed(type_names[type], &sequence);
         buf_free(&sequence);
         buf_free(&frame);
         buf_free(&list);
@@ -316,7 +316,7 @@ static void seed_entries(void)
     enum command_type types[COMMAND_REVOKE_MATCHING];
     for (size_t i = 0; i < ARRAY_LEN(types); i++)
         types[i] = (enum command_type)(COMMAND_REQUEST + i);
-    struct blob *one = batch(types, 1), *all = batch(types, ARRAY_LEN(types));
+    struct blob *one = build_batch(types, 1), *all = build_batch(types, ARRAY_LEN(types));
     seed_write("peer_bytes", "entry-one-command", FUZZ_PEER_ENTRY, blob_slice(one));
     seed_write("peer_bytes", "entry-each-command", FUZZ_PEER_ENTRY, blob_slice(all));
     blob_unref(one);

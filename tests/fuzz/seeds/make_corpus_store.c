@@ -167,7 +167,7 @@ void seed_commands(void)
     command.request.terms.requested_via = command.principal;
     command.request.terms.resource = slice_str("mcp/files/read");
     command.request.presented_login = command.request.presented_token = slice_str("0123456789abcdef0123456789abcdef");
-    seed_command("request-through-a-door", &command);
+    seed_command("request-through-a-gateway", &command);
     command = about_grant(COMMAND_USE);
     command.use.in_progress = true;
     seed_command("use-that-lasts", &command);
@@ -214,7 +214,7 @@ void seed_commands(void)
 
 /* --- Snapshots of the store --------------------------------------------------------------------------------------- */
 
-static void request(struct store *store, uint64_t number, struct grant terms)
+static void apply_request(struct store *store, uint64_t number, struct grant terms)
 {
     struct command command = fixture_request(number);
     command.key = fixture_key(number);
@@ -242,15 +242,15 @@ static void apply_to_grant(struct store *store, enum command_type type, uint64_t
 static struct store *store_of_all_states(void)
 {
     struct store *store = fixture_store(NULL);
-    request(store, GRANT_PENDING, sample_terms());
-    request(store, GRANT_APPROVED, (struct grant){.not_before_ms = T0 + 600000});
-    request(store, GRANT_EXPIRED, (struct grant){.duration_ms = 10000});
-    request(store, GRANT_EXHAUSTED, (struct grant){.max_uses = 1});
-    request(store, GRANT_TIMED_OUT, (struct grant){.pending_until_ms = T0 + 20000});
+    apply_request(store, GRANT_PENDING, sample_terms());
+    apply_request(store, GRANT_APPROVED, (struct grant){.not_before_ms = T0 + 600000});
+    apply_request(store, GRANT_EXPIRED, (struct grant){.duration_ms = 10000});
+    apply_request(store, GRANT_EXHAUSTED, (struct grant){.max_uses = 1});
+    apply_request(store, GRANT_TIMED_OUT, (struct grant){.pending_until_ms = T0 + 20000});
     static const enum grant_state plain[] = {GRANT_ACTIVE, GRANT_REVOKED, GRANT_COMPLETED, GRANT_DENIED,
                                              GRANT_CANCELLED};
     for (size_t i = 0; i < ARRAY_LEN(plain); i++)
-        request(store, plain[i], (struct grant){0});
+        apply_request(store, plain[i], (struct grant){0});
     static const enum grant_state approved[] = {GRANT_APPROVED, GRANT_ACTIVE,    GRANT_EXPIRED,
                                                 GRANT_REVOKED,  GRANT_COMPLETED, GRANT_EXHAUSTED};
     for (size_t i = 0; i < ARRAY_LEN(approved); i++)
@@ -269,7 +269,7 @@ static struct store *store_of_all_states(void)
 static struct store *store_of_one_grant(void)
 {
     struct store *store = fixture_store(NULL);
-    request(store, 1, sample_terms());
+    apply_request(store, 1, sample_terms());
     return store;
 }
 
@@ -286,7 +286,7 @@ static struct store *store_of_approvals(void)
     governed_step(&rules[2], 1, "");
     struct store *store = governed_store(rules, ARRAY_LEN(rules));
     for (uint64_t i = 1; i <= 4; i++)
-        request(store, i, (struct grant){0});
+        apply_request(store, i, (struct grant){0});
     for (uint64_t i = 2; i <= 4; i++)
         apply_to_grant(store, COMMAND_APPROVE, i, "user:a1");
     for (uint64_t i = 3; i <= 4; i++)
@@ -307,13 +307,13 @@ static struct store *store_of_approvals(void)
 static struct store *store_of_a_family(void)
 {
     struct store *store = fixture_store(NULL);
-    request(store, 1, (struct grant){0});
+    apply_request(store, 1, (struct grant){0});
     apply_to_grant(store, COMMAND_APPROVE, 1, "user:app1");
-    request(store, 2, (struct grant){.parent = fixture_id(1), .duration_ms = 60000});
+    apply_request(store, 2, (struct grant){.parent = fixture_id(1), .duration_ms = 60000});
     return store;
 }
 
-static struct command session(uint64_t number, uint64_t instance, uint64_t grant)
+static struct command session_command(uint64_t number, uint64_t instance, uint64_t grant)
 {
     return (struct command){.type = COMMAND_REPORT_SESSION_START,
                             .principal = slice_str("user:ep"),
@@ -333,11 +333,11 @@ static struct store *store_of_points(void)
     fixture_must(store, fixture_register("edge-1", 2, "db/*"), T0);
     fixture_must(store, fixture_register("edge-2", 3, "db/prod/orders web/*"), T0);
     for (uint64_t i = 1; i <= 4; i++) {
-        request(store, i, (struct grant){0});
+        apply_request(store, i, (struct grant){0});
         apply_to_grant(store, COMMAND_APPROVE, i, "user:app1");
     }
-    fixture_must(store, session(1, 2, 4), T0 + 1000);
-    fixture_must(store, session(2, 3, 4), T0 + 1000);
+    fixture_must(store, session_command(1, 2, 4), T0 + 1000);
+    fixture_must(store, session_command(2, 3, 4), T0 + 1000);
     for (uint64_t i = 0; i < 3; i++) {
         struct command revoke = fixture_about(COMMAND_REVOKE, i + 1, "user:ops");
         barriers[i] = fixture_must(store, revoke, T0 + 1000).revision;

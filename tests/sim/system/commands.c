@@ -72,7 +72,7 @@ static bool should_retry(const struct execution *execution, lapse_result result)
     } while (0)
 
 /* Two commands on one person or resource would lift each other's locks. */
-static bool reserve(struct execution *execution, bool *is_reserved)
+static bool reserve_target(struct execution *execution, bool *is_reserved)
 {
     if (*is_reserved)
         return false;
@@ -84,7 +84,7 @@ static bool reserve(struct execution *execution, bool *is_reserved)
 static bool reserve_person(struct execution *execution)
 {
     struct person *person = execution->run->grant->person;
-    return person != NULL && reserve(execution, &person->is_reserved);
+    return person != NULL && reserve_target(execution, &person->is_reserved);
 }
 
 /* Polls a barrier as `lapse barrier` does. It is the result of commands that cannot wait themselves. */
@@ -201,7 +201,7 @@ static enum lapse_code lock_subject(struct execution *execution)
 static enum lapse_code lock_resource(struct execution *execution)
 {
     struct known_grant *grant = execution->run->grant->original;
-    if (!reserve(execution, &grant->is_reserved))
+    if (!reserve_target(execution, &grant->is_reserved))
         return LAPSE_CANCELLED;
     return lock_target(execution, LAPSE_LOCK_RESOURCE, grant->resource);
 }

@@ -155,7 +155,7 @@ static bool is_out_of_scope(const struct command_run *command, struct slice scop
     return has_resource && !scope_overlaps(scope, slice_str(command->grant->resource));
 }
 
-static bool concerns(const struct command_run *command, const struct known_exposure *known)
+static bool is_related(const struct command_run *command, const struct known_exposure *known)
 {
     if (known->opened.widened)
         return !is_out_of_scope(command, known->opened.scope);
@@ -185,7 +185,7 @@ static bool concerns_checker(const struct command_run *command)
 void exposures_check_failure(const struct command_run *command)
 {
     for (const struct known_exposure *known = exposures; known < exposures + n_exposures; known++)
-        if (known->resolved_us >= command->began_us && concerns(command, known))
+        if (known->resolved_us >= command->began_us && is_related(command, known))
             return;
     if (!concerns_checker(command))
         oracle_report(PRECISION, "%s of grant-%u failed, but no exposure concerns it", feature_name(command->kind),
@@ -196,7 +196,7 @@ void exposures_check_barrier(const struct command_run *command, const struct lap
 {
     for (const struct lapse_exposure *listed = view->exposures; listed < view->exposures + view->n_exposures; listed++)
         if (listed->kind == LAPSE_EXPOSURE_CHECK_ONLY ? !concerns_checker(command)
-                                                      : !concerns(command, find_exposure(listed->id)))
+                                                      : !is_related(command, find_exposure(listed->id)))
             oracle_report(PRECISION, "the failure of %s of grant-%u is attributed to the unrelated exposure %" PRIu64,
                           feature_name(command->kind), command->grant->number, listed->id);
     if (view->barrier.done && view->barrier.outcome != LAPSE_OUTCOME_ENFORCED && view->n_exposures == 0 &&
@@ -239,7 +239,7 @@ static bool has_ended(const struct known_exposure *known, const struct command_r
     return true;
 }
 
-static void attest(struct lapse_client *operator, uint64_t id, const struct command_run *part)
+static void attest_exposure(struct lapse_client *operator, uint64_t id, const struct command_run *part)
 {
     struct lapse_resolve_exposure_args args = {.id = id, .reason = ATTESTATION};
     if (part != NULL && part->coverage == COVERS_GRANT)
@@ -270,7 +270,7 @@ void exposures_run_attestations(void *unused)
             selection.coverage = COVERS_PERSON_GRANTS;
         const struct command_run *part = selection.grant != NULL ? &selection : NULL;
         if (has_ended(known, part))
-            attest(client, known->opened.id, part);
+            attest_exposure(client, known->opened.id, part);
     }
     lapse_client_free(client);
 }
@@ -313,6 +313,6 @@ void exposures_check_cleared(struct lapse_client *operator, int64_t timeout_us)
                           list.exposures[0].point, list.exposures[0].reason);
         for (size_t i = 0; i < list.n_exposures; i++)
             if (needs_attestation(&list.exposures[i]))
-                attest(operator, list.exposures[i].id, NULL);
+                attest_exposure(operator, list.exposures[i].id, NULL);
     }
 }

@@ -149,7 +149,7 @@ static void draw_extension(struct workload *workload, struct workload_op *op)
     op->command.request.terms = (struct grant){.extends = known->id};
 }
 
-static void request(struct workload *workload, struct workload_op *op)
+static void draw_request(struct workload *workload, struct workload_op *op)
 {
     struct sim *sim = workload->sim;
     op->command.type = COMMAND_REQUEST;
@@ -308,7 +308,7 @@ static void draw_next_op(struct workload *workload, struct workload_op *op)
     }
     enum command_type type = workload->n_known == 0 ? COMMAND_REQUEST : draw_type(workload);
     if (type == COMMAND_REQUEST) {
-        request(workload, op);
+        draw_request(workload, op);
     } else if (type == COMMAND_REVOKE_MATCHING) {
         bulk_revoke(workload, op);
     } else {

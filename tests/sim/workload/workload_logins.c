@@ -85,7 +85,7 @@ static void log_in(struct logins *logins, struct workload_op *op)
     struct sim *sim = logins->sim;
     draw_person(sim, op->member);
     if (sim_chance(sim, 50000)) {
-        snprintf(op->member, sizeof(op->member), "a stranger");
+        snprintf(op->member, sizeof(op->member), "a new user");
         draw_person(sim, op->subject);
     } else {
         draw_provider_name(sim, op);

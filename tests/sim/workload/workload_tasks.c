@@ -59,7 +59,7 @@ static void apply_policy(struct sim *sim, struct workload_op *op)
     buf_free(&bytes);
 }
 
-static void request(struct tasks *tasks, struct workload_op *op, uint64_t known)
+static void draw_request(struct tasks *tasks, struct workload_op *op, uint64_t known)
 {
     static const char *const resources[] = {"db/r4/*", "db/r4/*",    "db/r4/*",    "db/r4/x",   "db/r4/x",
                                             "db/r0",   SIM_HARMLESS, SIM_HARMLESS, SIM_HARMFUL, SIM_DENIED};
@@ -102,7 +102,7 @@ void tasks_next(struct tasks *tasks, struct workload_op *op)
         return;
     }
     if (roll < 50) {
-        request(tasks, op, known);
+        draw_request(tasks, op, known);
         return;
     }
     if (roll < 72) {

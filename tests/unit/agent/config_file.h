@@ -35,12 +35,12 @@ static void write_file(const char *text)
     expect_eq(fclose(stream), 0);
 }
 
-static lapse_result load(const char *text, struct lapse_error *error);
+static lapse_result load_config(const char *text, struct lapse_error *error);
 
 static void assert_refused(const char *text, const char *expected)
 {
     struct lapse_error error;
-    lapse_result result = load(text, &error);
+    lapse_result result = load_config(text, &error);
     expect_eq(result.code, LAPSE_FAILED_PRECONDITION, "\"%s\" was accepted", text);
     expect_not_null(strstr(error.message, expected), "\"%s\" is not in: %s", expected, error.message);
 }

@@ -46,7 +46,7 @@ struct fake_grant *fake_guard_grant(struct lapse_guard *guard, const char *subje
     return grant;
 }
 
-static struct fake_grant *find(struct lapse_guard *guard, const struct lapse_guard_query *query)
+static struct fake_grant *find_grant(struct lapse_guard *guard, const struct lapse_guard_query *query)
 {
     for (uint32_t i = 0; i < guard->n_grants; i++) {
         struct fake_grant *grant = &guard->grants[i];
@@ -83,10 +83,10 @@ static const char *verdict_of(const struct lapse_guard *guard, const struct fake
     return bound_elsewhere(grant, query) ? "BINDING_MISSING" : "ALLOWS";
 }
 
-static bool decide(struct lapse_guard *guard, const struct lapse_guard_query *query, bool use,
+static bool decide_query(struct lapse_guard *guard, const struct lapse_guard_query *query, bool use,
                    struct lapse_guard_decision *decision)
 {
-    struct fake_grant *grant = find(guard, query);
+    struct fake_grant *grant = find_grant(guard, query);
     const char *verdict = verdict_of(guard, grant, query);
     if (strcmp(verdict, "ALLOWS") == 0 && grant->counts && (!use || grant->uses == 0))
         verdict = use ? "USED_UP" : "USE_REQUIRED";
@@ -109,7 +109,7 @@ static bool decide(struct lapse_guard *guard, const struct lapse_guard_query *qu
 bool lapse_guard_check(struct lapse_guard *guard, const struct lapse_guard_query *query,
                        struct lapse_guard_decision *decision)
 {
-    return decide(guard, query, false, decision);
+    return decide_query(guard, query, false, decision);
 }
 
 lapse_result lapse_guard_use(struct lapse_guard *guard, const struct lapse_guard_query *query, uint32_t timeout_ms,
@@ -121,7 +121,7 @@ lapse_result lapse_guard_use(struct lapse_guard *guard, const struct lapse_guard
         (void)usleep(1000);
     if (guard->use_fails)
         return lapse_fail(error, LAPSE_UNAVAILABLE, "no node answers");
-    (void)decide(guard, query, true, decision);
+    (void)decide_query(guard, query, true, decision);
     return lapse_ok();
 }
 
@@ -147,7 +147,7 @@ lapse_result lapse_guard_session_begin(struct lapse_guard *guard, const struct l
 {
     (void)error;
     *session = NULL;
-    if (!decide(guard, &options->query, false, decision) && strcmp(decision->verdict, "USE_REQUIRED") != 0)
+    if (!decide_query(guard, &options->query, false, decision) && strcmp(decision->verdict, "USE_REQUIRED") != 0)
         return lapse_ok();
     CHECK(guard->n_sessions < FAKE_GUARD_SESSIONS);
     *session = &guard->sessions[guard->n_sessions++];

@@ -7,17 +7,17 @@
 
 static struct agent_config config;
 
-static void stop(void)
+static void teardown(void)
 {
     agent_config_free(&config);
     remove_file();
 }
 
-TestSuite(agent_config, .init = make_file, .fini = stop);
+TestSuite(agent_config, .init = make_file, .fini = teardown);
 
 #define HEAD CLUSTER "[point]\nid = web1\nscope = web/*\n[http]\nlisten = 127.0.0.1:0\n"
 
-static lapse_result load(const char *text, struct lapse_error *error)
+static lapse_result load_config(const char *text, struct lapse_error *error)
 {
     write_file(text);
     agent_config_free(&config);
@@ -27,7 +27,7 @@ static lapse_result load(const char *text, struct lapse_error *error)
 Test(agent_config, a_minimal_configuration_gets_defaults)
 {
     struct lapse_error error;
-    expect(lapse_is_ok(load(HEAD, &error)), "%s", error.message);
+    expect(lapse_is_ok(load_config(HEAD, &error)), "%s", error.message);
     expect_eq(config.point.lease_ms, LIMIT_LEASE_MS_DEFAULT);
     expect_eq(config.use_share, 1);
     expect_eq(config.n_scope, 1);
@@ -46,7 +46,7 @@ Test(agent_config, a_boolean_setting_accepts_yes_no_on_and_off)
     char text[1024];
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
         (void)snprintf(text, sizeof text, HEAD "[cluster]\ndiscover-endpoints = %s\n", cases[i].word);
-        expect(lapse_is_ok(load(text, &error)), "%s", error.message);
+        expect(lapse_is_ok(load_config(text, &error)), "%s", error.message);
         expect_eq(config.point.discover_endpoints, cases[i].value);
     }
 }
@@ -58,7 +58,7 @@ Test(agent_config, the_example_is_valid_and_lists_every_default)
     buf_init(&text, 65536);
     expect(lapse_is_ok(agent_config_example(&text)));
     expect(lapse_is_ok(buf_append(&text, "", 1)));
-    expect(lapse_is_ok(load((const char *)text.data, &error)), "%s", error.message);
+    expect(lapse_is_ok(load_config((const char *)text.data, &error)), "%s", error.message);
     expect_eq(config.maps.n, 1);
     expect_str_eq(config.maps.maps[0]->name, "reports");
     buf_free(&text);
@@ -70,7 +70,7 @@ Test(agent_config, hosts_that_share_a_file_get_distinct_ids)
     char host[256] = "", expected[512];
     expect_eq(gethostname(host, sizeof host - 1), 0);
     (void)snprintf(expected, sizeof expected, "a-%s.b", host);
-    expect(lapse_is_ok(load("[cluster]\nendpoints = 127.0.0.1:7400\ncertificate = a.pem\nkey = a.key\nca-file = "
+    expect(lapse_is_ok(load_config("[cluster]\nendpoints = 127.0.0.1:7400\ncertificate = a.pem\nkey = a.key\nca-file = "
                             "ca.pem\n[point]\nid = a-${hostname}.b\nscope = web/*\n[http]\nlisten = 127.0.0.1:0\n",
                             &error)),
            "%s", error.message);
@@ -81,7 +81,7 @@ Test(agent_config, hosts_that_share_a_file_get_distinct_ids)
 Test(agent_config, several_scopes_may_be_given)
 {
     struct lapse_error error;
-    expect(lapse_is_ok(load(HEAD "[point]\nscope = db/prod/orders\n", &error)), "%s", error.message);
+    expect(lapse_is_ok(load_config(HEAD "[point]\nscope = db/prod/orders\n", &error)), "%s", error.message);
     expect_eq(config.n_scope, 2);
     expect_str_eq(config.scope[1], "db/prod/orders");
 }
@@ -99,7 +99,7 @@ Test(agent_config, only_local_addresses_are_listened_on)
     }
     for (size_t i = 0; i < ARRAY_LEN(taken); i++) {
         (void)snprintf(text, sizeof text, HEAD "[ext_authz]\nlisten = %s\n", taken[i]);
-        expect(lapse_is_ok(load(text, &error)), "%s", error.message);
+        expect(lapse_is_ok(load_config(text, &error)), "%s", error.message);
     }
 }
 
@@ -122,7 +122,7 @@ Test(agent_config, metrics_are_served_to_localhost_and_to_listed_clients)
     assert_refused(HEAD "[metrics]\nallow = 10.0.0.1/8\n",
                    "\"10.0.0.1/8\" is not a network: the host bits after the prefix");
     expect(
-        lapse_is_ok(load(HEAD "[metrics]\nlisten = [::]:7483\nallow = 192.0.2.10, 10.0.0.0/8,2001:db8::/32\n", &error)),
+        lapse_is_ok(load_config(HEAD "[metrics]\nlisten = [::]:7483\nallow = 192.0.2.10, 10.0.0.0/8,2001:db8::/32\n", &error)),
         "%s", error.message);
     for (size_t i = 0; i < ARRAY_LEN(who); i++) {
         expect_eq(inet_pton(AF_INET6, who[i].address, &from.sin6_addr), 1);
@@ -134,12 +134,12 @@ Test(agent_config, metrics_are_served_to_localhost_and_to_listed_clients)
 Test(agent_config, services_may_send_checks_and_users_only_when_listed)
 {
     struct lapse_error error;
-    expect(lapse_is_ok(load(HEAD, &error)), "%s", error.message);
+    expect(lapse_is_ok(load_config(HEAD, &error)), "%s", error.message);
     expect(agent_callers_contain(&config.http_callers, 33) && !agent_callers_contain(&config.http_callers, 1000));
     expect(agent_callers_contain(&config.ext_authz_callers, 999) && !agent_callers_contain(&config.local_callers, 33));
-    expect(lapse_is_ok(load(HEAD "uids = system, 1001\n", &error)), "%s", error.message);
+    expect(lapse_is_ok(load_config(HEAD "uids = system, 1001\n", &error)), "%s", error.message);
     expect(agent_callers_contain(&config.http_callers, 33) && agent_callers_contain(&config.http_callers, 1001));
-    expect(lapse_is_ok(load(HEAD "uids = 110\n", &error)), "%s", error.message);
+    expect(lapse_is_ok(load_config(HEAD "uids = 110\n", &error)), "%s", error.message);
     expect(agent_callers_contain(&config.http_callers, 110) && !agent_callers_contain(&config.http_callers, 33));
     assert_refused(HEAD "uids = systemd\n", "list of \"system\" and at most 8 numeric user IDs");
     assert_refused(HEAD "uids = system, haproxy\n", "list of \"system\" and at most 8 numeric user IDs");
@@ -170,7 +170,7 @@ Test(agent_config, an_agent_that_terminates_sessions_admits_no_untracked_access)
     char text[1024];
     assert_refused(ends, "point.state-directory is required");
     (void)snprintf(text, sizeof text, "%s%s", ends, remembers);
-    expect(lapse_is_ok(load(text, &error)), "%s", error.message);
+    expect(lapse_is_ok(load_config(text, &error)), "%s", error.message);
     (void)snprintf(text, sizeof text, "%s%s[ext_authz]\nlisten = unix:/run/x\n", ends, remembers);
     assert_refused(text, "cannot be combined with ext_authz.listen");
     (void)snprintf(text, sizeof text, "%s%s[connections]\nports = 443\n", ends, remembers);
@@ -183,11 +183,11 @@ Test(agent_config, only_an_agent_for_programs_terminates_sessions_without_a_leas
 {
 #define PROGRAMS HEAD "[point]\ntermination = sessions\nstate-directory = /var/lib/lapse-agent\n"
     struct lapse_error error;
-    expect(lapse_is_ok(load(HEAD, &error)) && config.point.end_when_stale == END_WHEN_STALE_NO);
-    expect(lapse_is_ok(load(PROGRAMS, &error)) && config.point.end_when_stale == END_WHEN_STALE_YES);
-    expect(lapse_is_ok(load(PROGRAMS "terminate-when-stale = no\nmax-stale-ms = 9000\n", &error)), "%s", error.message);
+    expect(lapse_is_ok(load_config(HEAD, &error)) && config.point.end_when_stale == END_WHEN_STALE_NO);
+    expect(lapse_is_ok(load_config(PROGRAMS, &error)) && config.point.end_when_stale == END_WHEN_STALE_YES);
+    expect(lapse_is_ok(load_config(PROGRAMS "terminate-when-stale = no\nmax-stale-ms = 9000\n", &error)), "%s", error.message);
     expect(config.point.end_when_stale == END_WHEN_STALE_NO && config.point.max_stale_ms == 9000);
-    expect_not(lapse_is_ok(load(PROGRAMS "max-stale-ms = 9000\n", &error)));
+    expect_not(lapse_is_ok(load_config(PROGRAMS "max-stale-ms = 9000\n", &error)));
     expect_not_null(strstr(error.message, "point.max-stale-ms has no effect"));
 }
 
@@ -202,7 +202,7 @@ Test(agent_config, missing_required_settings_are_reported)
 Test(agent_config, maps_are_kept_in_their_order_and_checked)
 {
     struct lapse_error error;
-    expect(lapse_is_ok(load(HEAD "[map b]\nsubject = a\nresource = b\naction = c\n"
+    expect(lapse_is_ok(load_config(HEAD "[map b]\nsubject = a\nresource = b\naction = c\n"
                                  "[map a]\nsubject = a\nresource = b\naction.GET = c\n",
                             &error)),
            "%s", error.message);
@@ -227,7 +227,7 @@ Test(agent_config, maps_are_kept_in_their_order_and_checked)
 Test(agent_config, a_failed_load_keeps_the_previous_configuration)
 {
     struct lapse_error error;
-    expect(lapse_is_ok(load(HEAD, &error)));
+    expect(lapse_is_ok(load_config(HEAD, &error)));
     struct agent_config before = config;
     FILE *stream = fopen(file, "w");
     expect_not_null(stream);

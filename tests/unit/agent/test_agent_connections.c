@@ -51,12 +51,12 @@ static struct agent_connection told_as(const char *protocol, const char *address
     return connection;
 }
 
-static struct agent_connection told(const char *address, uint16_t client_port, uint16_t server_port)
+static struct agent_connection reported_connection(const char *address, uint16_t client_port, uint16_t server_port)
 {
     return told_as("HTTP/1.1", address, client_port, server_port);
 }
 
-static struct pair join(int listener, const char *address, uint16_t port)
+static struct pair connect_pair(int listener, const char *address, uint16_t port)
 {
     struct sockaddr_in6 to = {.sin6_family = AF_INET6, .sin6_port = htons(port)}, from;
     socklen_t len = sizeof from;
@@ -64,7 +64,7 @@ static struct pair join(int listener, const char *address, uint16_t port)
     CHECK(inet_pton(AF_INET6, address, &to.sin6_addr) == 1);
     CHECK(connect(pair.client, (struct sockaddr *)&to, sizeof to) == 0);
     CHECK((pair.proxy = accept(listener, (struct sockaddr *)&from, &len)) >= 0);
-    pair.connection = told(address, ntohs(from.sin6_port), port);
+    pair.connection = reported_connection(address, ntohs(from.sin6_port), port);
     expect_eq(sockets_lookup(&sockets, &pair.connection, &pair.found), SOCKET_OPEN);
     return pair;
 }
@@ -87,7 +87,7 @@ static void open_diag(void)
     CHECK(sockets_open(&sockets));
 }
 
-static void stop(void)
+static void teardown(void)
 {
     connections_stop(connections);
     connections_free(connections);
@@ -95,13 +95,13 @@ static void stop(void)
     sockets_close(&sockets);
 }
 
-TestSuite(agent_connections, .init = open_diag, .fini = stop);
+TestSuite(agent_connections, .init = open_diag, .fini = teardown);
 
 static void close_one_of_two(const char *at, const char *address)
 {
     uint16_t port;
     int listener = listen_on(at, &port);
-    struct pair one = join(listener, address, port), other = join(listener, address, port);
+    struct pair one = connect_pair(listener, address, port), other = connect_pair(listener, address, port);
     start(port);
     expect(lapse_is_ok(closer_close_connection(closer, &one.connection, one.found.cookie, &error)), "%s",
            error.message);
@@ -126,7 +126,7 @@ Test(agent_connections, touches_only_the_ports_that_it_was_started_for)
 {
     uint16_t port, other_port;
     int listener = listen_on("::1", &port), other = listen_on("::1", &other_port);
-    struct pair pair = join(other, "::1", other_port);
+    struct pair pair = connect_pair(other, "::1", other_port);
     start(port);
     expect_not(lapse_is_ok(closer_close_connection(closer, &pair.connection, pair.found.cookie, &error)));
     expect(is_open(&pair));
@@ -138,15 +138,15 @@ Test(agent_connections, touches_no_listener_and_no_later_connection_from_the_sam
     uint16_t port;
     uint64_t cookie = 0;
     int listener = listen_on("::1", &port);
-    struct pair pair = join(listener, "::1", port);
-    struct agent_connection none = told("::1", 1, port);
+    struct pair pair = connect_pair(listener, "::1", port);
+    struct agent_connection none = reported_connection("::1", 1, port);
     start(port);
     CHECK(getsockopt(listener, SOL_SOCKET, SO_COOKIE, &cookie, &(socklen_t){sizeof cookie}) == 0);
     expect(lapse_is_ok(closer_close_connection(closer, &none, cookie, &error)));
     expect(lapse_is_ok(closer_close_connection(closer, &pair.connection, pair.found.cookie + 1, &error)));
     expect(lapse_is_ok(closer_close_connection(closer, &pair.connection, UINT64_MAX, &error)));
     expect(is_open(&pair));
-    struct pair next = join(listener, "::1", port);
+    struct pair next = connect_pair(listener, "::1", port);
     expect(is_open(&next), "the listener is there still");
 }
 
@@ -155,7 +155,7 @@ Test(agent_connections, unsent_data_is_counted_and_discarded)
     static char bytes[1 << 20];
     uint16_t port;
     int listener = listen_on("::1", &port);
-    struct pair pair = join(listener, "::1", port);
+    struct pair pair = connect_pair(listener, "::1", port);
     start(port);
     expect_eq(pair.found.unconfirmed, 0);
     while (send(pair.proxy, bytes, sizeof bytes, MSG_DONTWAIT) > 0)
@@ -174,14 +174,14 @@ Test(agent_connections, distinguishes_a_closed_connection_from_an_unknown_one)
 {
     uint16_t port;
     int listener = listen_on("::1", &port);
-    struct agent_connection none = told("::1", 1, port);
+    struct agent_connection none = reported_connection("::1", 1, port);
     struct socket_found found;
     expect_eq(sockets_lookup(&sockets, &none, &found), SOCKET_GONE);
     (void)close(listener);
     expect_eq(sockets_lookup(&sockets, &none, &found), SOCKET_ELSEWHERE);
 }
 
-static void count(void *arg, const struct agent_connection *connection, uint64_t cookie)
+static void count_connection(void *arg, const struct agent_connection *connection, uint64_t cookie)
 {
     const struct pair *pair = *(struct pair **)arg;
     if (pair != NULL && cookie == pair->found.cookie) {
@@ -194,7 +194,7 @@ Test(agent_connections, lists_open_connections)
 {
     uint16_t port;
     int listener = listen_on("::", &port);
-    struct pair pair = join(listener, "::ffff:127.0.0.1", port), *wanted = &pair;
+    struct pair pair = connect_pair(listener, "::ffff:127.0.0.1", port), *wanted = &pair;
     struct agent_connection first = pair.connection;
     expect_eq(sockets_each(&sockets, count, &wanted), 0);
     expect_null(wanted);
@@ -223,10 +223,10 @@ static struct pair open_all(void)
     start(port);
     expect(lapse_is_ok(connections_open(closer, &ports, "", &guard, &connections, &error)), "%s", error.message);
     closer = NULL;
-    return join(listener, "::1", port);
+    return connect_pair(listener, "::1", port);
 }
 
-static bool let_in(const struct agent_connection *connection, const char *resource)
+static bool admit_request(const struct agent_connection *connection, const char *resource)
 {
     struct agent_check_request question = {.subject = "user:dev1", .action = "read", .connection = *connection};
     struct lapse_guard_decision decision;
@@ -249,9 +249,9 @@ static void end_session(uint32_t i, const char *reason)
 Test(agent_connections, over_http_1_only_the_newest_request_counts)
 {
     struct pair pair = open_all();
-    expect(let_in(&pair.connection, "web/a") && let_in(&pair.connection, "web/a"));
+    expect(admit_request(&pair.connection, "web/a") && admit_request(&pair.connection, "web/a"));
     expect_eq(guard.n_sessions, 1);
-    expect(let_in(&pair.connection, "web/b"));
+    expect(admit_request(&pair.connection, "web/b"));
     expect_eq(guard.n_open, 1);
     expect_null(guard.sessions[0].data);
     expect(is_open(&pair));
@@ -263,9 +263,9 @@ Test(agent_connections, over_http_1_only_the_newest_request_counts)
 Test(agent_connections, a_request_may_complete_while_the_guard_terminates_it, .timeout = 120)
 {
     struct pair pair = open_all();
-    expect(let_in(&pair.connection, "web/a"));
+    expect(admit_request(&pair.connection, "web/a"));
     guard.on_terminate_session = connections_on_end_session;
-    expect(let_in(&pair.connection, "web/b"));
+    expect(admit_request(&pair.connection, "web/b"));
     guard.on_terminate_session = NULL;
     expect_null(guard.sessions[0].data);
     expect(is_open(&pair), "the request has completed, so the connection stays open");
@@ -275,10 +275,10 @@ Test(agent_connections, data_that_the_client_has_not_read_counts_too)
 {
     struct pair pair = open_all();
     static const char bytes[1 << 20];
-    expect(let_in(&pair.connection, "web/a"));
+    expect(admit_request(&pair.connection, "web/a"));
     while (send(pair.proxy, bytes, sizeof bytes, MSG_DONTWAIT) > 0)
         ;
-    expect(let_in(&pair.connection, "web/b"));
+    expect(admit_request(&pair.connection, "web/b"));
     expect_eq(guard.n_open, 2);
 }
 
@@ -286,10 +286,10 @@ Test(agent_connections, over_http_2_all_requests_count)
 {
     struct pair pair = open_all();
     struct agent_connection many = told_as("HTTP/2.0", "::1", pair.connection.client_port, pair.connection.server_port);
-    expect(let_in(&many, "web/a") && let_in(&many, "web/b"));
+    expect(admit_request(&many, "web/a") && admit_request(&many, "web/b"));
     expect_eq(guard.n_open, 2);
     expect_str_eq(guard.sessions[1].grant, "", "another grant may carry it on");
-    expect(let_in(&many, "web/b/2"));
+    expect(admit_request(&many, "web/b/2"));
     expect_eq(guard.n_open, 2);
     expect_str_eq(guard.sessions[2].grant, "01M0000000000000000000000B", "one may allow both no more");
     end_session(0, "REVOKED");
@@ -301,7 +301,7 @@ Test(agent_connections, an_unknown_connection_is_allowed_and_reported)
 {
     struct pair pair = open_all();
     struct agent_connection quic = told_as("HTTP/3.0", "::1", pair.connection.client_port, 443);
-    expect(let_in(&quic, "web/a") && let_in(&quic, "web/a"));
+    expect(admit_request(&quic, "web/a") && admit_request(&quic, "web/a"));
     expect_eq(guard.n_sessions, 1);
     end_session(0, "REVOKED");
     expect_str_eq(guard.sessions[0].failure,
@@ -311,15 +311,15 @@ Test(agent_connections, an_unknown_connection_is_allowed_and_reported)
 Test(agent_connections, a_closed_connection_is_not_allowed)
 {
     struct pair pair = open_all();
-    struct agent_connection other = told("::1", 1, pair.connection.server_port);
-    expect_not(let_in(&other, "web/a"));
+    struct agent_connection other = reported_connection("::1", 1, pair.connection.server_port);
+    expect_not(admit_request(&other, "web/a"));
     expect_eq(guard.n_sessions, 0);
 }
 
 Test(agent_connections, the_last_use_may_finish)
 {
     struct pair pair = open_all();
-    expect(let_in(&pair.connection, "web/a"));
+    expect(admit_request(&pair.connection, "web/a"));
     connections_on_end_session(&guard.sessions[0], &(struct lapse_guard_termination){.reason = "EXHAUSTED"});
     for (int waited = 0; guard.sessions[0].n_failures < 2 && waited < 5000; waited++)
         (void)usleep(1000);
@@ -337,12 +337,12 @@ Test(agent_connections, the_last_use_may_finish)
 Test(agent_connections, closed_connections_are_forgotten)
 {
     struct pair pair = open_all();
-    expect(let_in(&pair.connection, "web/a"));
+    expect(admit_request(&pair.connection, "web/a"));
     (void)close(pair.client);
     (void)close(pair.proxy);
     (void)usleep(1100000);
     struct agent_connection unknown = {.family = 0};
-    expect(let_in(&unknown, "web/b"));
+    expect(admit_request(&unknown, "web/b"));
     expect_null(guard.sessions[0].data);
 }
 

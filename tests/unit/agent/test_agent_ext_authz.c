@@ -158,14 +158,14 @@ static void on_end(struct grpc_request *request, enum lapse_code code, const cha
     t.ended++;
 }
 
-static void set(const char *key, const char *value)
+static void set_setting(const char *key, const char *value)
 {
     struct lapse_error error;
     expect(lapse_is_ok(settings_set(agent_map_settings, NULL, key, value, agent_maps_get(&t.maps, "all"), &error)),
            "%s", error.message);
 }
 
-static void start(void)
+static void setup(void)
 {
     static const struct agent_callers callers = {.n = 0};
     static const struct grpc_channel_handler handler = {.on_open = on_channel_open, .on_close = on_channel_close};
@@ -174,9 +174,9 @@ static void start(void)
     char address[32];
     log_setup(LOG_ERROR, LOG_TEXT, STDERR_FILENO);
     fake_guard_init(&t.guard);
-    set("subject", "user:${header:x-forwarded-user}");
-    set("resource", "web/${path}");
-    set("action", "read");
+    set_setting("subject", "user:${header:x-forwarded-user}");
+    set_setting("resource", "web/${path}");
+    set_setting("action", "read");
     t.decider = agent_decider_new(&t.guard, &t.counters, &t.maps);
     t.pool = worker_pool_new(1, LIMIT_AGENT_WAITING);
     expect_eq(uv_loop_init(&t.loop), 0);
@@ -188,7 +188,7 @@ static void start(void)
         (void)uv_run(&t.loop, UV_RUN_ONCE);
 }
 
-static void stop(void)
+static void teardown(void)
 {
     if (!t.closed)
         grpc_channel_close(t.channel);
@@ -204,7 +204,7 @@ static void stop(void)
     buf_free(&message);
 }
 
-TestSuite(ext_authz_call, .init = start, .fini = stop);
+TestSuite(ext_authz_call, .init = setup, .fini = teardown);
 
 static struct grpc_request *begin_call(struct slice bytes)
 {
@@ -215,7 +215,7 @@ static struct grpc_request *begin_call(struct slice bytes)
     return request;
 }
 
-static void call(struct slice bytes)
+static void run_call(struct slice bytes)
 {
     int ended = t.ended;
     (void)begin_call(bytes);
@@ -248,7 +248,7 @@ Test(ext_authz_call, a_grant_permits_with_headers_for_the_application)
     uint64_t number = 99;
     fake_guard_grant(&t.guard, "user:dev1", "web/reports/q3", "read")->spiffe_id = "spiffe://example.org/ns/front";
     make_check("/reports/q3", "dev1");
-    call(buf_slice(&message));
+    run_call(buf_slice(&message));
     expect_eq(t.code, LAPSE_OK);
     (void)FIELD(1, 1);
     expect_eq(number, 0, "google.rpc.Status.code is OK");
@@ -282,7 +282,7 @@ Test(ext_authz_call, a_denial_returns_403_with_the_reason)
 {
     uint64_t number = 0;
     make_check("/reports/q3", "dev1");
-    call(buf_slice(&message));
+    run_call(buf_slice(&message));
     expect_eq(t.code, LAPSE_OK);
     (void)FIELD(1, 1);
     expect_eq(number, 7);
@@ -297,7 +297,7 @@ Test(ext_authz_call, a_missing_subject_returns_401)
 {
     uint64_t number = 0;
     make_check("/reports/q3", NULL);
-    call(buf_slice(&message));
+    run_call(buf_slice(&message));
     (void)FIELD(1, 1);
     expect_eq(number, 16);
     (void)FIELD(2, 1, 1);
@@ -308,14 +308,14 @@ Test(ext_authz_call, a_missing_subject_returns_401)
 Test(ext_authz_call, a_non_http_connection_is_denied)
 {
     make_check(NULL, "dev1");
-    call(buf_slice(&message));
+    run_call(buf_slice(&message));
     expect_eq(t.code, LAPSE_OK);
     expect(answer_has("BAD_REQUEST"));
 }
 
 Test(ext_authz_call, an_invalid_check_request_gets_an_error)
 {
-    call(slice_str("\x0a\xff"));
+    run_call(slice_str("\x0a\xff"));
     expect_eq(t.code, LAPSE_INVALID_ARGUMENT);
 }
 
@@ -330,7 +330,7 @@ Test(ext_authz_call, a_use_waits_without_holding_up_others)
     while (atomic_load(&t.guard.holding) == 0)
         (void)uv_run(&t.loop, UV_RUN_NOWAIT);
     make_check("/reports/q3", "dev1");
-    call(buf_slice(&message));
+    run_call(buf_slice(&message));
     expect(answer_has("NO_GRANT"));
     expect_eq(t.ended, 1);
     t.guard.hold = false;
@@ -355,10 +355,10 @@ Test(ext_authz_call, a_caller_may_cancel_while_waiting)
     expect_eq(t.code, LAPSE_CANCELLED);
     /* Once this response arrives, the server has seen the cancellation of the other call. */
     make_check("/reports/q3", "dev1");
-    call(buf_slice(&message));
+    run_call(buf_slice(&message));
     t.guard.hold = false;
     /* Stop here, because a crash in the suite's teardown would not count. */
-    stop();
+    teardown();
     memset(&t, 0, sizeof t);
-    start();
+    setup();
 }

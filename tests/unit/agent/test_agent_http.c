@@ -31,7 +31,7 @@ static struct agent_http *http;
 static struct point point;
 static char reply[65536];
 
-static void set(const char *key, const char *value)
+static void set_setting(const char *key, const char *value)
 {
     struct lapse_error error;
     expect(lapse_is_ok(settings_set(agent_map_settings, NULL, key, value, agent_maps_get(&config.maps, "all"), &error)),
@@ -47,7 +47,7 @@ static struct agent_http *listen_at(const char *address)
     return made;
 }
 
-static void start(void)
+static void setup(void)
 {
     struct lapse_error error;
     log_setup(LOG_ERROR, LOG_TEXT, STDERR_FILENO);
@@ -57,9 +57,9 @@ static void start(void)
     (void)snprintf(config.host_header, sizeof config.host_header, "X-Original-Host");
     (void)snprintf(config.address_header, sizeof config.address_header, "X-Real-IP");
     (void)snprintf(config.certificate_header, sizeof config.certificate_header, "X-Client-Certificate");
-    set("subject", "user:${header:X-Forwarded-User}");
-    set("resource", "web/${path}");
-    set("action", "${method}");
+    set_setting("subject", "user:${header:X-Forwarded-User}");
+    set_setting("resource", "web/${path}");
+    set_setting("action", "${method}");
     decider = agent_decider_new(&guard, &point.counters, &config.maps);
     pool = worker_pool_new(2, LIMIT_AGENT_WAITING);
     http = listen_at("127.0.0.1:0");
@@ -69,7 +69,7 @@ static void start(void)
     expect(lapse_is_ok(point_metrics_start(&point, &error)), "%s", error.message);
 }
 
-static void stop(void)
+static void teardown(void)
 {
     agent_http_quiesce(http);
     worker_pool_end(pool);
@@ -79,9 +79,9 @@ static void stop(void)
     agent_decider_free(decider);
 }
 
-TestSuite(agent_http, .init = start, .fini = stop);
+TestSuite(agent_http, .init = setup, .fini = teardown);
 
-static int dial(uint16_t port)
+static int connect_to_agent(uint16_t port)
 {
     const struct sockaddr_in address = {
         .sin_family = AF_INET, .sin_port = htons(port), .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
@@ -110,21 +110,21 @@ static const char *read_all(int fd)
 
 static const char *ask_at(uint16_t port, const char *request)
 {
-    int fd = dial(port);
+    int fd = connect_to_agent(port);
     send_text(fd, request);
     return read_all(fd);
 }
 
 #define END "Host: localhost\r\nConnection: close\r\n\r\n"
 
-static const char *auth(const char *headers)
+static const char *request_auth(const char *headers)
 {
     char request[8192];
     (void)snprintf(request, sizeof request, "GET /auth HTTP/1.1\r\n%s" END, headers);
     return ask_at(agent_http_port(http), request);
 }
 
-static const char *check(const char *json)
+static const char *request_check(const char *json)
 {
     static char request[65536];
     (void)snprintf(request, sizeof request,
@@ -143,7 +143,7 @@ static void assert_says(const char *answer, const char *text)
 Test(agent_http, a_grant_permits_and_the_headers_identify_it)
 {
     fake_guard_grant(&guard, "user:dev1", "web/reports/q3", "get");
-    const char *answer = auth(ASKED);
+    const char *answer = request_auth(ASKED);
     assert_says(answer, "HTTP/1.1 200 ");
     assert_says(answer, "X-Lapse-Decision: permit\r\n");
     assert_says(answer, "X-Lapse-Reason: ALLOWS\r\n");
@@ -155,7 +155,7 @@ Test(agent_http, a_grant_permits_and_the_headers_identify_it)
 
 Test(agent_http, without_a_grant_it_denies_with_the_reason)
 {
-    const char *answer = auth(ASKED);
+    const char *answer = request_auth(ASKED);
     assert_says(answer, "HTTP/1.1 403 ");
     assert_says(answer, "X-Lapse-Decision: deny\r\n");
     assert_says(answer, "X-Lapse-Reason: NO_GRANT\r\n");
@@ -163,7 +163,7 @@ Test(agent_http, without_a_grant_it_denies_with_the_reason)
 
 Test(agent_http, a_missing_subject_returns_401)
 {
-    const char *answer = auth("X-Original-URI: /reports/q3\r\nX-Original-Method: GET\r\n");
+    const char *answer = request_auth("X-Original-URI: /reports/q3\r\nX-Original-Method: GET\r\n");
     assert_says(answer, "HTTP/1.1 401 ");
     assert_says(answer, "X-Lapse-Reason: NO_SUBJECT\r\n");
     assert_says(answer, "WWW-Authenticate: ");
@@ -173,7 +173,7 @@ Test(agent_http, a_guard_that_may_not_decide_denies)
 {
     fake_guard_grant(&guard, "user:dev1", "web/reports/q3", "get");
     guard.state = LAPSE_GUARD_STALE;
-    const char *answer = auth(ASKED);
+    const char *answer = request_auth(ASKED);
     assert_says(answer, "HTTP/1.1 403 ");
     assert_says(answer, "X-Lapse-Reason: STALE\r\n");
 }
@@ -181,9 +181,9 @@ Test(agent_http, a_guard_that_may_not_decide_denies)
 Test(agent_http, duplicate_proxy_headers_are_rejected)
 {
     fake_guard_grant(&guard, "user:dev1", "web/reports/q3", "get");
-    assert_says(auth(ASKED "x-original-uri: /reports/q4\r\n"), "X-Lapse-Reason: BAD_REQUEST\r\n");
-    assert_says(auth(ASKED "X-Forwarded-User: oncall\r\n"), "X-Lapse-Reason: AMBIGUOUS_VALUE\r\n");
-    assert_says(auth("X-Original-Method: GET\r\nX-Forwarded-User: dev1\r\n"), "X-Lapse-Reason: BAD_REQUEST\r\n");
+    assert_says(request_auth(ASKED "x-original-uri: /reports/q4\r\n"), "X-Lapse-Reason: BAD_REQUEST\r\n");
+    assert_says(request_auth(ASKED "X-Forwarded-User: oncall\r\n"), "X-Lapse-Reason: AMBIGUOUS_VALUE\r\n");
+    assert_says(request_auth("X-Original-Method: GET\r\nX-Forwarded-User: dev1\r\n"), "X-Lapse-Reason: BAD_REQUEST\r\n");
 }
 
 Test(agent_http, too_many_headers_are_refused)
@@ -192,7 +192,7 @@ Test(agent_http, too_many_headers_are_refused)
     fake_guard_grant(&guard, "user:dev1", "web/reports/q3", "get");
     for (unsigned i = 0; i < LIMIT_AGENT_HEADERS; i++)
         (void)snprintf(headers + strlen(headers), sizeof headers - strlen(headers), "X-%u: y\r\n", i);
-    assert_says(auth(headers), "X-Lapse-Reason: BAD_REQUEST\r\n");
+    assert_says(request_auth(headers), "X-Lapse-Reason: BAD_REQUEST\r\n");
 }
 
 Test(agent_http, a_grant_that_counts_its_uses_is_used)
@@ -200,11 +200,11 @@ Test(agent_http, a_grant_that_counts_its_uses_is_used)
     struct fake_grant *grant = fake_guard_grant(&guard, "user:dev1", "web/reports/q3", "get");
     grant->counts = true;
     grant->uses = 2;
-    assert_says(auth(ASKED), "HTTP/1.1 200 ");
-    assert_says(auth(ASKED), "HTTP/1.1 200 ");
-    assert_says(auth(ASKED), "X-Lapse-Reason: USED_UP\r\n");
+    assert_says(request_auth(ASKED), "HTTP/1.1 200 ");
+    assert_says(request_auth(ASKED), "HTTP/1.1 200 ");
+    assert_says(request_auth(ASKED), "X-Lapse-Reason: USED_UP\r\n");
     guard.use_fails = true;
-    const char *answer = auth(ASKED);
+    const char *answer = request_auth(ASKED);
     assert_says(answer, "HTTP/1.1 403 ");
     assert_says(answer, "X-Lapse-Reason: CLUSTER_TIMEOUT\r\n");
 }
@@ -218,13 +218,13 @@ Test(agent_http, a_pending_use_blocks_no_other_request)
     guard.hold = true;
     int waiting[3];
     for (size_t i = 0; i < ARRAY_LEN(waiting); i++) {
-        waiting[i] = dial(agent_http_port(http));
+        waiting[i] = connect_to_agent(agent_http_port(http));
         send_text(waiting[i], "GET /auth HTTP/1.1\r\nX-Original-URI: /counted\r\nX-Original-Method: GET\r\n"
                               "X-Forwarded-User: dev1\r\n" END);
     }
     while (atomic_load(&guard.holding) < 2)
         (void)usleep(1000);
-    assert_says(auth(ASKED), "HTTP/1.1 200 ");
+    assert_says(request_auth(ASKED), "HTTP/1.1 200 ");
     guard.hold = false;
     for (size_t i = 0; i < ARRAY_LEN(waiting); i++)
         assert_says(read_all(waiting[i]), "HTTP/1.1 200 ");
@@ -235,11 +235,11 @@ Test(agent_http, stopping_responds_to_pending_requests)
     struct fake_grant *grant = fake_guard_grant(&guard, "user:dev1", "web/reports/q3", "get");
     grant->counts = true;
     grant->uses = 1;
-    int fd = dial(agent_http_port(http));
+    int fd = connect_to_agent(agent_http_port(http));
     send_text(fd, "GET /auth HTTP/1.1\r\n" ASKED END);
     while (atomic_load(&guard.holding) < 1)
         (void)usleep(1000);
-    stop();
+    teardown();
     (void)read_all(fd);
     http = NULL;
     point.metrics.http.daemon = NULL;
@@ -250,7 +250,7 @@ Test(agent_http, stopping_responds_to_pending_requests)
 Test(agent_http, connections_are_kept)
 {
     fake_guard_grant(&guard, "user:dev1", "web/reports/q3", "get");
-    int fd = dial(agent_http_port(http));
+    int fd = connect_to_agent(agent_http_port(http));
     for (int i = 0; i < 100; i++) {
         send_text(fd, "GET /auth HTTP/1.1\r\nHost: localhost\r\n" ASKED "\r\n");
         ssize_t n = recv(fd, reply, sizeof reply - 1, 0);
@@ -266,11 +266,11 @@ Test(agent_http, connections_are_kept)
 Test(agent_http, programs_send_checks_as_json)
 {
     fake_guard_grant(&guard, "user:dev1", "db/orders", "read");
-    const char *answer = check("{\"subject\":\"user:dev1\",\"resource\":\"db/orders\",\"action\":\"read\"}");
+    const char *answer = request_check("{\"subject\":\"user:dev1\",\"resource\":\"db/orders\",\"action\":\"read\"}");
     assert_says(answer, "HTTP/1.1 200 ");
     assert_says(answer, "\"permit\":true");
     assert_says(answer, "\"valid_for_ms\":2900");
-    answer = check("{\"subject\":\"user:dev1\",\"resource\":\"db/orders\",\"action\":\"write\"}");
+    answer = request_check("{\"subject\":\"user:dev1\",\"resource\":\"db/orders\",\"action\":\"write\"}");
     assert_says(answer, "HTTP/1.1 200 ");
     assert_says(answer, "\"permit\":false,\"reason\":\"NO_GRANT\"");
 }
@@ -283,9 +283,9 @@ Test(agent_http, json_credentials_reach_the_guard)
     grant->certificate_sha256 = hash;
     grant->address = "192.0.2.7";
     grant->spiffe_id = "spiffe://example.org/x";
-    assert_says(check("{\"subject\":\"user:dev1\",\"resource\":\"db/orders\",\"action\":\"read\"}"), "BINDING_MISSING");
+    assert_says(request_check("{\"subject\":\"user:dev1\",\"resource\":\"db/orders\",\"action\":\"read\"}"), "BINDING_MISSING");
     assert_says(
-        check("{\"subject\":\"user:dev1\",\"resource\":\"db/orders\",\"action\":\"read\",\"address\":\"192.0.2.7\","
+        request_check("{\"subject\":\"user:dev1\",\"resource\":\"db/orders\",\"action\":\"read\",\"address\":\"192.0.2.7\","
               "\"spiffe_id\":\"spiffe://example.org/x\",\"certificate_sha256\":"
               "\"ABABABABABABABABABABABABABABABABABABABABABABABABABABABABABABABAB\"}"),
         "\"permit\":true");
@@ -294,29 +294,29 @@ Test(agent_http, json_credentials_reach_the_guard)
 Test(agent_http, a_check_can_require_a_minimum_revision)
 {
     fake_guard_grant(&guard, "user:dev1", "db/orders", "read");
-    assert_says(check("{\"subject\":\"user:dev1\",\"resource\":\"db/orders\",\"action\":\"read\",\"revision\":12}"),
+    assert_says(request_check("{\"subject\":\"user:dev1\",\"resource\":\"db/orders\",\"action\":\"read\",\"revision\":12}"),
                 "\"revision\":12");
     const char *answer =
-        check("{\"subject\":\"user:dev1\",\"resource\":\"db/orders\",\"action\":\"read\",\"revision\":5000}");
+        request_check("{\"subject\":\"user:dev1\",\"resource\":\"db/orders\",\"action\":\"read\",\"revision\":5000}");
     assert_says(answer, "\"permit\":false,\"reason\":\"BEHIND\"");
 }
 
 Test(agent_http, invalid_requests_get_a_specific_error)
 {
     static char long_question[LIMIT_AGENT_BODY + 100];
-    assert_says(check("nonsense"), "HTTP/1.1 400 ");
-    assert_says(check("[]"), "HTTP/1.1 400 ");
-    assert_says(check("{\"subject\":\"a\",\"subject\":\"b\"}"), "HTTP/1.1 400 ");
-    assert_says(check("{\"subject\":1}"), "subject must be a string");
-    assert_says(check("{\"subject\":\"a\\u0000b\"}"), "HTTP/1.1 400 ");
-    assert_says(check("{\"address\":\"nowhere\"}"), "address must be an IP address");
-    assert_says(check("{\"certificate_sha256\":\"00\"}"), "64 hexadecimal digits");
-    assert_says(check("{\"certificate\":\"00\"}"), "certificate must be a PEM-encoded certificate");
-    assert_says(check("{\"revision\":-1}"), "revision must be");
-    assert_says(check("{\"who\":\"a\"}"), "accepted: subject, resource");
-    assert_says(check("{\"subject\":\"user:dev1\",\"resource\":\"db/*\",\"action\":\"read\"}"), "BAD_VALUE");
+    assert_says(request_check("nonsense"), "HTTP/1.1 400 ");
+    assert_says(request_check("[]"), "HTTP/1.1 400 ");
+    assert_says(request_check("{\"subject\":\"a\",\"subject\":\"b\"}"), "HTTP/1.1 400 ");
+    assert_says(request_check("{\"subject\":1}"), "subject must be a string");
+    assert_says(request_check("{\"subject\":\"a\\u0000b\"}"), "HTTP/1.1 400 ");
+    assert_says(request_check("{\"address\":\"nowhere\"}"), "address must be an IP address");
+    assert_says(request_check("{\"certificate_sha256\":\"00\"}"), "64 hexadecimal digits");
+    assert_says(request_check("{\"certificate\":\"00\"}"), "certificate must be a PEM-encoded certificate");
+    assert_says(request_check("{\"revision\":-1}"), "revision must be");
+    assert_says(request_check("{\"who\":\"a\"}"), "accepted: subject, resource");
+    assert_says(request_check("{\"subject\":\"user:dev1\",\"resource\":\"db/*\",\"action\":\"read\"}"), "BAD_VALUE");
     memset(long_question, ' ', sizeof long_question - 1);
-    assert_says(check(long_question), "HTTP/1.1 413 ");
+    assert_says(request_check(long_question), "HTTP/1.1 413 ");
     assert_says(ask_at(agent_http_port(http), "GET /v1/check HTTP/1.1\r\n" END), "HTTP/1.1 405 ");
 }
 
@@ -324,7 +324,7 @@ Test(agent_http, invalid_requests_get_a_specific_error)
 
 #define QUESTION "{\"subject\":\"user:dev1\",\"resource\":\"db/orders\",\"action\":\"read\"}"
 
-static const char *post(const char *path, const char *headers)
+static const char *send_post(const char *path, const char *headers)
 {
     char request[1024];
     (void)snprintf(request, sizeof request, "POST %s HTTP/1.1\r\n%sConnection: close\r\nContent-Length: %zu\r\n\r\n%s",
@@ -349,14 +349,14 @@ Test(agent_http, a_foreign_web_page_neither_uses_a_grant_nor_reads_an_answer)
         "Host: localhost\r\nSec-Fetch-Site: cross-site\r\n" IS_JSON,
     };
     for (size_t i = 0; i < ARRAY_LEN(foreign); i++) {
-        assert_says(post("/v1/check", foreign[i]), "HTTP/1.1 403 ");
+        assert_says(send_post("/v1/check", foreign[i]), "HTTP/1.1 403 ");
         assert_says(reply, "X-Lapse-Reason: FOREIGN_CALLER\r\n");
-        assert_says(post(AUTHZEN_PATH, foreign[i]), "HTTP/1.1 403 ");
+        assert_says(send_post(AUTHZEN_PATH, foreign[i]), "HTTP/1.1 403 ");
     }
-    assert_says(post("/v1/check", foreign[0]), "add the name to http.hosts");
-    assert_says(post("/v1/check", "Host: localhost\r\nContent-Type: text/plain\r\n"), "HTTP/1.1 415 ");
-    assert_says(post("/v1/check", "Host: localhost\r\n"), "HTTP/1.1 415 ");
-    assert_says(post("/v1/check", "Host: localhost\r\n" IS_JSON), "\"permit\":true");
+    assert_says(send_post("/v1/check", foreign[0]), "add the name to http.hosts");
+    assert_says(send_post("/v1/check", "Host: localhost\r\nContent-Type: text/plain\r\n"), "HTTP/1.1 415 ");
+    assert_says(send_post("/v1/check", "Host: localhost\r\n"), "HTTP/1.1 415 ");
+    assert_says(send_post("/v1/check", "Host: localhost\r\n" IS_JSON), "\"permit\":true");
 }
 
 Test(agent_http, the_host_must_be_a_loopback_name_or_a_configured_name)
@@ -368,9 +368,9 @@ Test(agent_http, the_host_must_be_a_loopback_name_or_a_configured_name)
     for (size_t i = 0; i < ARRAY_LEN(known); i++) {
         char headers[256];
         (void)snprintf(headers, sizeof headers, "Host: %s\r\nOrigin: http://%s\r\n" IS_JSON, known[i], known[i]);
-        assert_says(post("/v1/check", headers), "\"permit\":true");
+        assert_says(send_post("/v1/check", headers), "\"permit\":true");
     }
-    assert_says(post("/v1/check", "Host: example.org\r\n" IS_JSON), "HTTP/1.1 403 ");
+    assert_says(send_post("/v1/check", "Host: example.org\r\n" IS_JSON), "HTTP/1.1 403 ");
 }
 
 /* Sends a request as the user `uid`. Every local user can connect to loopback. */
@@ -411,7 +411,7 @@ Test(agent_http, local_users_may_send_checks_only_when_listed)
 Test(agent_http, a_proxy_may_forward_the_client_origin_but_not_its_host)
 {
     fake_guard_grant(&guard, "user:dev1", "web/reports/q3", "get");
-    assert_says(auth(ASKED "Origin: https://app.example.org\r\nSec-Fetch-Site: cross-site\r\n"), "HTTP/1.1 200 ");
+    assert_says(request_auth(ASKED "Origin: https://app.example.org\r\nSec-Fetch-Site: cross-site\r\n"), "HTTP/1.1 200 ");
     assert_says(ask_at(agent_http_port(http),
                        "GET /auth HTTP/1.1\r\n" ASKED "Host: web.example.org\r\nConnection: close\r\n\r\n"),
                 "X-Lapse-Reason: FOREIGN_CALLER\r\n");
@@ -433,10 +433,10 @@ static struct fake_grant *grant_with_token(const char *resource)
 
 static void take_tokens(void)
 {
-    set("subject", "user:${header:X-Forwarded-User}");
-    set("token", "${header:Authorization}");
-    set("resource", "web/${path}");
-    set("action", "${method}");
+    set_setting("subject", "user:${header:X-Forwarded-User}");
+    set_setting("token", "${header:Authorization}");
+    set_setting("resource", "web/${path}");
+    set_setting("action", "${method}");
     agent_decider_set_maps(decider, &config.maps);
 }
 
@@ -446,13 +446,13 @@ Test(agent_http, a_token_overrides_any_other_subject_in_the_request)
 {
     take_tokens();
     grant_with_token("web/reports/q3");
-    const char *answer = auth(ASKED_BY_TOKEN "Bearer " TOKEN "\r\nX-Forwarded-User: oncall\r\n");
+    const char *answer = request_auth(ASKED_BY_TOKEN "Bearer " TOKEN "\r\nX-Forwarded-User: oncall\r\n");
     assert_says(answer, "HTTP/1.1 200 ");
     assert_says(answer, "X-Lapse-Subject: user:dev1\r\n");
-    assert_says(auth(ASKED_BY_TOKEN "bearer " TOKEN "\r\n"), "HTTP/1.1 200 ");
-    assert_says(auth(ASKED_BY_TOKEN TOKEN "\r\n"), "HTTP/1.1 200 ");
+    assert_says(request_auth(ASKED_BY_TOKEN "bearer " TOKEN "\r\n"), "HTTP/1.1 200 ");
+    assert_says(request_auth(ASKED_BY_TOKEN TOKEN "\r\n"), "HTTP/1.1 200 ");
     guard.locked = true;
-    answer = auth(ASKED_BY_TOKEN "Bearer " TOKEN "\r\n");
+    answer = request_auth(ASKED_BY_TOKEN "Bearer " TOKEN "\r\n");
     assert_says(answer, "HTTP/1.1 403 ");
     assert_says(answer, "X-Lapse-Reason: LOCKED\r\n");
 }
@@ -461,18 +461,18 @@ Test(agent_http, a_malformed_or_unknown_token_returns_401)
 {
     take_tokens();
     grant_with_token("web/reports/q3");
-    const char *answer = auth(ASKED_BY_TOKEN "Bearer " OTHER_TOKEN "\r\nX-Forwarded-User: dev1\r\n");
+    const char *answer = request_auth(ASKED_BY_TOKEN "Bearer " OTHER_TOKEN "\r\nX-Forwarded-User: dev1\r\n");
     assert_says(answer, "HTTP/1.1 401 ");
     assert_says(answer, "X-Lapse-Reason: UNKNOWN_TOKEN\r\n");
     assert_says(answer, "WWW-Authenticate: Bearer realm=\"lapse\", error=\"invalid_token\"\r\n");
-    answer = auth(ASKED_BY_TOKEN "Bearer lps_short\r\nX-Forwarded-User: dev1\r\n");
+    answer = request_auth(ASKED_BY_TOKEN "Bearer lps_short\r\nX-Forwarded-User: dev1\r\n");
     assert_says(answer, "HTTP/1.1 401 ");
     assert_says(answer, "X-Lapse-Reason: BAD_TOKEN\r\n");
     assert_says(answer, "invalid_token");
     expect_null(strstr(answer, "lps_short"), "the response does not echo the token");
-    answer = auth(ASKED_BY_TOKEN "Bearer " TOKEN "\r\nAuthorization: Bearer " TOKEN "\r\n");
+    answer = request_auth(ASKED_BY_TOKEN "Bearer " TOKEN "\r\nAuthorization: Bearer " TOKEN "\r\n");
     assert_says(answer, "X-Lapse-Reason: AMBIGUOUS_VALUE\r\n");
-    answer = auth("X-Original-URI: /reports/q3\r\nX-Original-Method: GET\r\n");
+    answer = request_auth("X-Original-URI: /reports/q3\r\nX-Original-Method: GET\r\n");
     assert_says(answer, "X-Lapse-Reason: NO_SUBJECT\r\n");
     assert_says(answer, "WWW-Authenticate: Bearer realm=\"lapse\"\r\n");
 }
@@ -481,26 +481,26 @@ Test(agent_http, a_bound_token_without_its_binding_is_403)
 {
     take_tokens();
     grant_with_token("web/reports/q3")->address = "192.0.2.7";
-    const char *answer = auth(ASKED_BY_TOKEN "Bearer " TOKEN "\r\n");
+    const char *answer = request_auth(ASKED_BY_TOKEN "Bearer " TOKEN "\r\n");
     assert_says(answer, "HTTP/1.1 403 ");
     assert_says(answer, "X-Lapse-Reason: BINDING_MISSING\r\n");
-    assert_says(auth(ASKED_BY_TOKEN "Bearer " TOKEN "\r\nX-Real-IP: 192.0.2.7\r\n"), "HTTP/1.1 200 ");
+    assert_says(request_auth(ASKED_BY_TOKEN "Bearer " TOKEN "\r\nX-Real-IP: 192.0.2.7\r\n"), "HTTP/1.1 200 ");
 }
 
 Test(agent_http, other_credentials_are_left_to_the_subject)
 {
     take_tokens();
     fake_guard_grant(&guard, "user:dev2", "web/reports/q3", "get");
-    assert_says(auth(ASKED_BY_TOKEN "Basic ZGV2Mjp4\r\nX-Forwarded-User: dev2\r\n"), "HTTP/1.1 200 ");
+    assert_says(request_auth(ASKED_BY_TOKEN "Basic ZGV2Mjp4\r\nX-Forwarded-User: dev2\r\n"), "HTTP/1.1 200 ");
     char longer[2000];
     snprintf(longer, sizeof longer, ASKED_BY_TOKEN "Bearer %01000d\r\nX-Forwarded-User: dev2\r\n", 7);
-    assert_says(auth(longer), "HTTP/1.1 200 ");
+    assert_says(request_auth(longer), "HTTP/1.1 200 ");
 }
 
 Test(agent_http, tokens_are_ignored_unless_enabled)
 {
     grant_with_token("web/reports/q3");
-    const char *answer = auth(ASKED_BY_TOKEN "Bearer " TOKEN "\r\n");
+    const char *answer = request_auth(ASKED_BY_TOKEN "Bearer " TOKEN "\r\n");
     assert_says(answer, "HTTP/1.1 401 ");
     assert_says(answer, "X-Lapse-Reason: NO_SUBJECT\r\n");
 }
@@ -508,13 +508,13 @@ Test(agent_http, tokens_are_ignored_unless_enabled)
 Test(agent_http, programs_may_send_checks_with_a_token)
 {
     grant_with_token("db/orders");
-    const char *answer = check("{\"token\":\"" TOKEN "\",\"resource\":\"db/orders\",\"action\":\"get\"}");
+    const char *answer = request_check("{\"token\":\"" TOKEN "\",\"resource\":\"db/orders\",\"action\":\"get\"}");
     assert_says(answer, "\"permit\":true");
     assert_says(answer, "\"subject\":\"user:dev1\"");
-    assert_says(check("{\"token\":\"" OTHER_TOKEN "\",\"resource\":\"db/orders\",\"action\":\"get\"}"),
+    assert_says(request_check("{\"token\":\"" OTHER_TOKEN "\",\"resource\":\"db/orders\",\"action\":\"get\"}"),
                 "\"reason\":\"UNKNOWN_TOKEN\"");
-    assert_says(check("{\"token\":\"lps_\",\"resource\":\"db/orders\",\"action\":\"get\"}"), "HTTP/1.1 400 ");
-    assert_says(check("{\"token\":7}"), "token must be");
+    assert_says(request_check("{\"token\":\"lps_\",\"resource\":\"db/orders\",\"action\":\"get\"}"), "HTTP/1.1 400 ");
+    assert_says(request_check("{\"token\":7}"), "token must be");
 }
 
 /* ---- AuthZEN */
@@ -528,7 +528,7 @@ static const char *evaluate_as(const char *type, const char *more, const char *j
     return ask_at(agent_http_port(http), request);
 }
 
-static const char *evaluate(const char *json)
+static const char *request_evaluation(const char *json)
 {
     return evaluate_as("application/json\r\n", "", json);
 }
@@ -541,12 +541,12 @@ static const char *evaluate(const char *json)
 Test(agent_http, an_evaluation_follows_the_authzen_specification)
 {
     fake_guard_grant(&guard, "user:dev1", "db/orders", "read");
-    const char *answer = evaluate(EVALUATION("read"));
+    const char *answer = request_evaluation(EVALUATION("read"));
     assert_says(answer, "HTTP/1.1 200 ");
     assert_says(answer, "Content-Type: application/json\r\n");
     assert_says(answer, "{\"decision\":true,\"context\":{\"reason\":\"ALLOWS\",");
     assert_says(answer, "\"subject\":\"user:dev1\"");
-    answer = evaluate(EVALUATION("drop"));
+    answer = request_evaluation(EVALUATION("drop"));
     assert_says(answer, "HTTP/1.1 200 ");
     assert_says(answer, "{\"decision\":false,\"context\":{\"reason\":\"NO_GRANT\",");
     assert_says(evaluate_as("application/json; charset=utf-8\r\n", "X-Request-ID: 7f-1\r\n", EVALUATION("read")),
@@ -557,15 +557,15 @@ Test(agent_http, an_evaluation_follows_the_authzen_specification)
 Test(agent_http, an_evaluation_uses_the_address_of_its_context)
 {
     fake_guard_grant(&guard, "user:dev1", "db/orders", "read")->address = "192.0.2.7";
-    assert_says(evaluate(EVALUATION_WITH("db/orders", "read", ",\"context\":{\"address\":\"192.0.2.7\"}")),
+    assert_says(request_evaluation(EVALUATION_WITH("db/orders", "read", ",\"context\":{\"address\":\"192.0.2.7\"}")),
                 "\"decision\":true");
-    assert_says(evaluate(EVALUATION_WITH("db/orders", "read", ",\"context\":{\"address\":\"192.0.2.8\"}")),
+    assert_says(request_evaluation(EVALUATION_WITH("db/orders", "read", ",\"context\":{\"address\":\"192.0.2.8\"}")),
                 "\"decision\":false");
 }
 
 Test(agent_http, an_evaluation_of_an_invalid_resource_is_denied)
 {
-    assert_says(evaluate(EVALUATION_WITH("db/../hr", "read", "")),
+    assert_says(request_evaluation(EVALUATION_WITH("db/../hr", "read", "")),
                 "{\"decision\":false,\"context\":{\"reason\":\"BAD_VALUE\"");
 }
 
@@ -574,20 +574,20 @@ Test(agent_http, an_evaluation_waits_for_a_use_as_any_check)
     struct fake_grant *grant = fake_guard_grant(&guard, "user:dev1", "db/orders", "read");
     grant->counts = true;
     grant->uses = 1;
-    assert_says(evaluate(EVALUATION("read")), "\"decision\":true");
-    assert_says(evaluate(EVALUATION("read")), "\"reason\":\"USED_UP\"");
+    assert_says(request_evaluation(EVALUATION("read")), "\"decision\":true");
+    assert_says(request_evaluation(EVALUATION("read")), "\"reason\":\"USED_UP\"");
 }
 
 Test(agent_http, an_invalid_evaluation_gets_the_right_status)
 {
     static char long_question[LIMIT_AGENT_BODY + 100];
-    assert_says(evaluate("nonsense"), "HTTP/1.1 400 ");
-    assert_says(evaluate("{\"subject\":{\"type\":\"user\",\"id\":\"dev1\"}}"), "resource is missing");
+    assert_says(request_evaluation("nonsense"), "HTTP/1.1 400 ");
+    assert_says(request_evaluation("{\"subject\":{\"type\":\"user\",\"id\":\"dev1\"}}"), "resource is missing");
     assert_says(evaluate_as(NULL, "", EVALUATION("read")), "HTTP/1.1 415 ");
     assert_says(evaluate_as("text/plain\r\n", "", EVALUATION("read")), "HTTP/1.1 415 ");
     assert_says(evaluate_as("application/jsonp\r\n", "", EVALUATION("read")), "HTTP/1.1 415 ");
     memset(long_question, ' ', sizeof long_question - 1);
-    assert_says(evaluate(long_question), "HTTP/1.1 413 ");
+    assert_says(request_evaluation(long_question), "HTTP/1.1 413 ");
     assert_says(ask_at(agent_http_port(http), "GET /access/v1/evaluation HTTP/1.1\r\n" END), "HTTP/1.1 405 ");
     assert_says(reply, "Allow: POST\r\n");
     assert_says(ask_at(point.metrics.port, "POST /access/v1/evaluation HTTP/1.1\r\nContent-Length: 2\r\n" END "{}"),
@@ -609,9 +609,9 @@ Test(agent_http, readiness_is_whether_the_guard_decides)
 Test(agent_http, metrics_count_decisions_by_reason)
 {
     fake_guard_grant(&guard, "user:dev1", "web/reports/q3", "get");
-    (void)auth(ASKED);
-    (void)auth(ASKED);
-    (void)auth("X-Original-URI: /reports/q4\r\nX-Original-Method: GET\r\nX-Forwarded-User: dev1\r\n");
+    (void)request_auth(ASKED);
+    (void)request_auth(ASKED);
+    (void)request_auth("X-Original-URI: /reports/q4\r\nX-Original-Method: GET\r\nX-Forwarded-User: dev1\r\n");
     const char *answer = ask_at(point.metrics.port, "GET /metrics HTTP/1.1\r\n" END);
     assert_says(answer, "lapse_guard_decisions_total{reason=\"ALLOWS\"} 2\n");
     assert_says(answer, "lapse_guard_decisions_total{reason=\"NO_GRANT\"} 1\n");
@@ -625,12 +625,12 @@ Test(agent_http, metrics_count_decisions_by_reason)
 Test(agent_http, maps_are_replaced_while_it_runs)
 {
     fake_guard_grant(&guard, "user:dev1", "web/other", "get");
-    assert_says(auth(ASKED), "X-Lapse-Reason: NO_GRANT\r\n");
-    set("subject", "user:${header:X-Forwarded-User}");
-    set("resource", "web/other");
-    set("action", "${method}");
+    assert_says(request_auth(ASKED), "X-Lapse-Reason: NO_GRANT\r\n");
+    set_setting("subject", "user:${header:X-Forwarded-User}");
+    set_setting("resource", "web/other");
+    set_setting("action", "${method}");
     agent_decider_set_maps(decider, &config.maps);
-    assert_says(auth(ASKED), "HTTP/1.1 200 ");
+    assert_says(request_auth(ASKED), "HTTP/1.1 200 ");
 }
 
 /* ---- Unix sockets */

@@ -11,7 +11,7 @@
 
 /* ---- Messages */
 
-static bool parse(const char *text, struct local_request *request, struct lapse_error *error)
+static bool parse_request(const char *text, struct local_request *request, struct lapse_error *error)
 {
     return lapse_is_ok(local_request_parse(slice_str(text), request, error));
 }
@@ -20,7 +20,7 @@ Test(agent_local, a_session_starts_with_all_fields_of_the_request)
 {
     struct local_request request;
     struct lapse_error error;
-    expect(parse("{\"op\":\"session_begin\",\"subject\":\"user:a\",\"resource\":\"host/b\",\"action\":\"sudo\","
+    expect(parse_request("{\"op\":\"session_begin\",\"subject\":\"user:a\",\"resource\":\"host/b\",\"action\":\"sudo\","
                  "\"grant\":\"g\",\"description\":\"d\",\"end_processes\":true,\"address\":\"192.0.2.1\"}",
                  &request, &error),
            "%s", error.message);
@@ -48,7 +48,7 @@ Test(agent_local, a_malformed_request_is_rejected)
     struct local_request request;
     struct lapse_error error;
     for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
-        expect_not(parse(wrong[i], &request, &error), "%s was taken", wrong[i]);
+        expect_not(parse_request(wrong[i], &request, &error), "%s was taken", wrong[i]);
         expect_eq(error.code, LAPSE_INVALID_ARGUMENT);
     }
 }

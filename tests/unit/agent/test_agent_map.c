@@ -14,14 +14,14 @@ static struct agent_request request;
 static struct agent_check_request question;
 static char detail[AGENT_DETAIL_SIZE];
 
-static void stop(void)
+static void teardown(void)
 {
     agent_maps_free(&maps);
 }
 
-TestSuite(agent_map, .fini = stop);
+TestSuite(agent_map, .fini = teardown);
 
-static void set(const char *map, const char *key, const char *value)
+static void set_setting(const char *map, const char *key, const char *value)
 {
     struct lapse_error error;
     expect(lapse_is_ok(settings_set(agent_map_settings, NULL, key, value, agent_maps_get(&maps, map), &error)), "%s",
@@ -30,10 +30,10 @@ static void set(const char *map, const char *key, const char *value)
 
 static void add_map(const char *name, const char *path, const char *resource)
 {
-    set(name, "match.path", path);
-    set(name, "subject", "user:${header:X-Forwarded-User}");
-    set(name, "resource", resource);
-    set(name, "action", "read");
+    set_setting(name, "match.path", path);
+    set_setting(name, "subject", "user:${header:X-Forwarded-User}");
+    set_setting(name, "resource", resource);
+    set_setting(name, "action", "read");
 }
 
 static void ask_for(const char *target)
@@ -43,7 +43,7 @@ static void ask_for(const char *target)
     agent_request_add(&request, slice_str("x-forwarded-user"), slice_str("dev1"));
 }
 
-static enum agent_refusal ask(const char *target)
+static enum agent_refusal map_request(const char *target)
 {
     ask_for(target);
     return agent_maps_apply(&maps, &request, &question, detail);
@@ -55,13 +55,13 @@ Test(agent_map, the_first_map_that_matches_decides)
 {
     add_map("admin", "/admin/*", "web/admin");
     add_map("all", "/*", "web/other");
-    expect_eq(ask("/admin/users"), AGENT_MAPPED, "%s", detail);
+    expect_eq(map_request("/admin/users"), AGENT_MAPPED, "%s", detail);
     expect_str_eq(question.resource, "web/admin");
     expect_str_eq(question.subject, "user:dev1");
     expect_str_eq(question.action, "read");
-    expect_eq(ask("/administration"), AGENT_MAPPED);
+    expect_eq(map_request("/administration"), AGENT_MAPPED);
     expect_str_eq(question.resource, "web/other");
-    expect_eq(ask("/"), AGENT_MAPPED);
+    expect_eq(map_request("/"), AGENT_MAPPED);
     expect_str_eq(question.resource, "web/other");
 }
 
@@ -69,27 +69,27 @@ Test(agent_map, a_subtree_includes_its_root_with_and_without_a_slash)
 {
     add_map("admin", "/admin/*", "web/admin");
     add_map("root", "/", "web/root");
-    expect_eq(ask("/admin"), AGENT_MAPPED);
-    expect_eq(ask("/admin/"), AGENT_MAPPED);
+    expect_eq(map_request("/admin"), AGENT_MAPPED);
+    expect_eq(map_request("/admin/"), AGENT_MAPPED);
     expect_str_eq(question.resource, "web/admin");
-    expect_eq(ask("/"), AGENT_MAPPED);
+    expect_eq(map_request("/"), AGENT_MAPPED);
     expect_str_eq(question.resource, "web/root");
 }
 
 Test(agent_map, no_map_is_a_denial)
 {
-    expect_eq(ask("/reports"), AGENT_NO_MAP);
+    expect_eq(map_request("/reports"), AGENT_NO_MAP);
     add_map("reports", "/reports/*", "web/reports");
-    expect_eq(ask("/report"), AGENT_NO_MAP);
-    expect_eq(ask("/reportsx"), AGENT_NO_MAP);
+    expect_eq(map_request("/report"), AGENT_NO_MAP);
+    expect_eq(map_request("/reportsx"), AGENT_NO_MAP);
 }
 
 Test(agent_map, hosts_and_methods_select)
 {
     add_map("api", "/*", "web/api");
-    set("api", "match.host", "*.example.org");
-    set("api", "match.method", "GET, HEAD");
-    expect_eq(ask("/x"), AGENT_MAPPED);
+    set_setting("api", "match.host", "*.example.org");
+    set_setting("api", "match.method", "GET, HEAD");
+    expect_eq(map_request("/x"), AGENT_MAPPED);
     request.method = slice_str("POST");
     expect_eq(agent_maps_apply(&maps, &request, &question, detail), AGENT_NO_MAP);
     ask_for("/x");
@@ -101,23 +101,23 @@ Test(agent_map, hosts_and_methods_select)
 
 Test(agent_map, actions_come_from_a_table_by_method)
 {
-    set("x", "subject", "user:${header:X-Forwarded-User}");
-    set("x", "resource", "web/x");
-    set("x", "action.GET", "read");
-    expect_eq(ask("/x"), AGENT_MAPPED);
+    set_setting("x", "subject", "user:${header:X-Forwarded-User}");
+    set_setting("x", "resource", "web/x");
+    set_setting("x", "action.GET", "read");
+    expect_eq(map_request("/x"), AGENT_MAPPED);
     expect_str_eq(question.action, "read");
     request.method = slice_str("DELETE");
     expect_eq(agent_maps_apply(&maps, &request, &question, detail), AGENT_NO_ACTION);
-    set("x", "action.*", "write");
+    set_setting("x", "action.*", "write");
     expect_eq(agent_maps_apply(&maps, &request, &question, detail), AGENT_MAPPED);
     expect_str_eq(question.action, "write");
 }
 
 Test(agent_map, a_public_path_needs_no_check)
 {
-    set("preflights", "match.method", "OPTIONS");
-    set("preflights", "match.path", "/api/*");
-    set("preflights", "public", "yes");
+    set_setting("preflights", "match.method", "OPTIONS");
+    set_setting("preflights", "match.path", "/api/*");
+    set_setting("preflights", "public", "yes");
     add_map("all", "/*", "web/${path}");
     ask_for("/api/x");
     request.n_headers = 0;
@@ -137,7 +137,7 @@ Test(agent_map, paths_are_decoded_once_into_a_canonical_form)
     add_map("all", "/*", "web/${path}");
     const char *const same[] = {"/a-b/c", "/a%2Db/c", "/%61-b/%63", "/a-b/c/", "/a-b/c?x=/../y"};
     for (size_t i = 0; i < ARRAY_LEN(same); i++) {
-        expect_eq(ask(same[i]), AGENT_MAPPED, "%s: %s", same[i], detail);
+        expect_eq(map_request(same[i]), AGENT_MAPPED, "%s: %s", same[i], detail);
         expect_str_eq(question.resource, "web/a-b/c", "%s", same[i]);
     }
 }
@@ -160,7 +160,7 @@ Test(agent_map, ordinary_names_of_files_are_resources)
     };
     add_map("all", "/*", "web/${path}");
     for (size_t i = 0; i < ARRAY_LEN(names); i++) {
-        expect_eq(ask(names[i][0]), AGENT_MAPPED, "%s: %s", names[i][0], detail);
+        expect_eq(map_request(names[i][0]), AGENT_MAPPED, "%s: %s", names[i][0], detail);
         expect_str_eq(question.resource, names[i][1]);
     }
 }
@@ -218,7 +218,7 @@ Test(agent_map, path_encoding_cannot_reach_another_resource)
         "/public/x%c2%85",
     };
     for (size_t i = 0; i < ARRAY_LEN(refused); i++)
-        expect_eq(ask(refused[i]), AGENT_BAD_REQUEST, "%s was taken", refused[i]);
+        expect_eq(map_request(refused[i]), AGENT_BAD_REQUEST, "%s was taken", refused[i]);
 }
 
 Test(agent_map, a_path_that_cannot_be_a_resource_is_refused)
@@ -228,11 +228,11 @@ Test(agent_map, a_path_that_cannot_be_a_resource_is_refused)
     memset(longest, 'a', sizeof longest - 1);
     longest[0] = '/';
     longest[sizeof longest - 1] = '\0';
-    expect_eq(ask(longest), AGENT_BAD_REQUEST);
+    expect_eq(map_request(longest), AGENT_BAD_REQUEST);
     longest[LIMIT_PATH] = '\0';
-    expect_eq(ask(longest), AGENT_BAD_VALUE);
+    expect_eq(map_request(longest), AGENT_BAD_VALUE);
     longest[400] = '\0';
-    expect_eq(ask(longest), AGENT_MAPPED, "below a subtree names may be long");
+    expect_eq(map_request(longest), AGENT_MAPPED, "below a subtree names may be long");
 }
 
 Test(agent_map, invalid_methods_hosts_and_addresses_are_rejected)
@@ -304,7 +304,7 @@ static enum agent_refusal ask_resource(const char *template, const char *target)
 {
     agent_maps_free(&maps);
     add_map("all", "/*", template);
-    return ask(target);
+    return map_request(target);
 }
 
 Test(agent_map, templates_draw_from_all_parts_of_a_request)
@@ -399,7 +399,7 @@ static void read_file(const char *path, char *out, size_t size)
 }
 
 /* Escapes `text` like nginx's $ssl_client_escaped_cert. */
-static void escape(const char *text, char *out)
+static void escape_certificate(const char *text, char *out)
 {
     for (; *text != '\0'; text++) {
         bool plain = (*text >= 'a' && *text <= 'z') || (*text >= 'A' && *text <= 'Z') || (*text >= '0' && *text <= '9');
@@ -418,12 +418,12 @@ Test(agent_map, the_client_certificate_identifies_the_subject)
     expect(lapse_is_ok(
         pki_issue(dir, &(struct pki_request){.principal = "user/dev1", .name = "dev1", .days = 1}, &error)));
     read_file(path, pem, sizeof pem);
-    escape(pem, escaped);
+    escape_certificate(pem, escaped);
     (void)snprintf(command, sizeof command, "rm -rf %s", dir);
     expect_eq(system(command), 0);
 
     add_map("all", "/*", "web/x");
-    set("all", "subject", "${client.certificate.spiffe-id}");
+    set_setting("all", "subject", "${client.certificate.spiffe-id}");
     ask_for("/x");
     request.certificate = slice_str(escaped);
     request.principal = slice_str("spiffe://example.org/user/somebody-else");
@@ -440,7 +440,7 @@ Test(agent_map, the_client_certificate_identifies_the_subject)
 Test(agent_map, the_peers_principal_is_presented_too)
 {
     add_map("all", "/*", "web/x");
-    set("all", "subject", "${source.principal}");
+    set_setting("all", "subject", "${source.principal}");
     ask_for("/x");
     request.principal = slice_str("spiffe://example.org/ns/web");
     expect_eq(agent_maps_apply(&maps, &request, &question, detail), AGENT_MAPPED, "%s", detail);

@@ -24,7 +24,7 @@ static struct programs *programs;
 static struct agent_http *http;
 static char directory[] = "/tmp/lapse-programs-XXXXXX";
 
-static void start(void)
+static void start_agent(void)
 {
     struct lapse_error error;
     const struct agent_http_options options = {"127.0.0.1:0", &config, NULL, NULL};
@@ -41,7 +41,7 @@ static void start(void)
     expect(lapse_is_ok(agent_http_start(&with, &http, &error)), "%s", error.message);
 }
 
-static void stop(void)
+static void stop_agent(void)
 {
     agent_http_quiesce(http);
     worker_pool_end(pool);
@@ -52,22 +52,22 @@ static void stop(void)
     programs_free(programs);
 }
 
-static void begin(void)
+static void setup(void)
 {
     CHECK(mkdtemp(directory) != NULL);
     fake_guard_init(&guard);
     fake_guard_grant(&guard, "user:dev1", "db/orders", "connect");
-    start();
+    start_agent();
 }
 
-static void end(void)
+static void teardown(void)
 {
-    stop();
+    stop_agent();
     program_file_remove(directory, "proxy");
     CHECK(rmdir(directory) == 0);
 }
 
-TestSuite(agent_programs, .init = begin, .fini = end);
+TestSuite(agent_programs, .init = setup, .fini = teardown);
 
 /* ---- Requests and events of a program */
 
@@ -77,7 +77,7 @@ struct reader {
     size_t len;
 };
 
-static struct reader ask(const char *request)
+static struct reader send_request(const char *request)
 {
     const struct sockaddr_in address = {
         .sin_family = AF_INET, .sin_port = htons(agent_http_port(http)), .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
@@ -88,7 +88,7 @@ static struct reader ask(const char *request)
 }
 
 /* Reads until `text` has arrived. */
-static void hears(struct reader *reader, const char *text)
+static void read_until(struct reader *reader, const char *text)
 {
     while (strstr(reader->text, text) == NULL) {
         ssize_t n = recv(reader->fd, reader->text + reader->len, sizeof reader->text - 1 - reader->len, 0);
@@ -103,8 +103,8 @@ static struct reader open_stream(const char *last_id, char id[33])
     (void)snprintf(request, sizeof request,
                    "GET /v1/connections?program=proxy HTTP/1.1\r\nHost: localhost\r\nLast-Event-ID: %s\r\n\r\n",
                    last_id);
-    struct reader reader = ask(request);
-    hears(&reader, "\"}\n\n");
+    struct reader reader = send_request(request);
+    read_until(&reader, "\"}\n\n");
     const char *at = strstr(reader.text, "id: ");
     expect_not_null(at, "%s", reader.text);
     memcpy(id, at + 4, 32);
@@ -124,7 +124,7 @@ static void break_stream(struct reader *reader)
     } while (status.connected > 0);
 }
 
-static void post(const char *path, const char *expected, const char *format, const char *id, const char *connection)
+static void send_post(const char *path, const char *expected, const char *format, const char *id, const char *connection)
 {
     char body[512], request[1024];
     (void)snprintf(body, sizeof body, format, id, connection);
@@ -132,21 +132,21 @@ static void post(const char *path, const char *expected, const char *format, con
         request, sizeof request,
         "POST %s HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: %zu\r\n\r\n%s", path,
         strlen(body), body);
-    struct reader reader = ask(request);
-    hears(&reader, expected);
+    struct reader reader = send_request(request);
+    read_until(&reader, expected);
     (void)close(reader.fd);
 }
 
 #define QUESTION "{\"subject\":\"user:dev1\",\"resource\":\"db/orders\",\"action\":\"connect\""
 
-static void check(const char *expected, const char *id, const char *connection)
+static void request_check(const char *expected, const char *id, const char *connection)
 {
-    post("/v1/check", expected, QUESTION ",\"program\":\"%s\",\"connection\":\"%s\"}", id, connection);
+    send_post("/v1/check", expected, QUESTION ",\"program\":\"%s\",\"connection\":\"%s\"}", id, connection);
 }
 
-static void confirm(const char *expected, const char *id, const char *connection)
+static void confirm_termination(const char *expected, const char *id, const char *connection)
 {
-    post("/v1/connections", expected, "{\"program\":\"%s\",\"ended\":\"%s\"}", id, connection);
+    send_post("/v1/connections", expected, "{\"program\":\"%s\",\"ended\":\"%s\"}", id, connection);
 }
 
 static void end_access(uint32_t session)
@@ -162,16 +162,16 @@ Test(agent_programs, a_connection_ends_only_when_the_program_reports_it)
 {
     char id[33];
     struct reader stream = open_stream("", id);
-    check("\"permit\":true", id, "c17");
-    check("\"permit\":true", id, "c18");
+    request_check("\"permit\":true", id, "c17");
+    request_check("\"permit\":true", id, "c18");
     expect_eq(guard.n_open, 2);
     end_access(0);
-    hears(&stream, "data: {\"connection\":\"c17\",\"reason\":\"REVOKED\",\"detail\":\"laptop\\nlost\"");
+    read_until(&stream, "data: {\"connection\":\"c17\",\"reason\":\"REVOKED\",\"detail\":\"laptop\\nlost\"");
     expect_eq(guard.n_open, 2, "the stream alone confirms nothing");
-    confirm("{\"ended\":true}", id, "c17");
+    confirm_termination("{\"ended\":true}", id, "c17");
     expect_eq(guard.n_open, 1);
     expect_null(guard.sessions[0].data);
-    confirm("{\"ended\":true}", id, "c17"); /* A retry, as after a lost response. */
+    confirm_termination("{\"ended\":true}", id, "c17"); /* A retry, as after a lost response. */
     (void)close(stream.fd);
 }
 
@@ -179,17 +179,17 @@ Test(agent_programs, a_broken_stream_resumes_at_its_position)
 {
     char id[33], again[33];
     struct reader stream = open_stream("", id);
-    check("\"permit\":true", id, "c1");
-    check("\"permit\":true", id, "c2");
+    request_check("\"permit\":true", id, "c1");
+    request_check("\"permit\":true", id, "c2");
     end_access(0);
-    hears(&stream, "\"c1\"");
+    read_until(&stream, "\"c1\"");
     break_stream(&stream);
     end_access(1);
-    check("\"permit\":false,\"reason\":\"NO_CONNECTION\"", id, "c3");
+    request_check("\"permit\":false,\"reason\":\"NO_CONNECTION\"", id, "c3");
     stream = open_stream(id, again);
     expect_str_eq(id, again);
-    hears(&stream, "\"c1\"");
-    hears(&stream, "\"c2\"");
+    read_until(&stream, "\"c1\"");
+    read_until(&stream, "\"c2\"");
     expect_eq(guard.n_open, 2);
     (void)close(stream.fd);
 }
@@ -198,16 +198,16 @@ Test(agent_programs, a_new_run_is_responsible_for_sessions_of_the_previous_run)
 {
     char id[33], fresh[33];
     struct reader stream = open_stream("", id);
-    check("\"permit\":true", id, "c1");
-    struct reader second = ask("GET /v1/connections?program=proxy HTTP/1.1\r\nHost: localhost\r\n\r\n");
-    hears(&second, "HTTP/1.1 409 ");
+    request_check("\"permit\":true", id, "c1");
+    struct reader second = send_request("GET /v1/connections?program=proxy HTTP/1.1\r\nHost: localhost\r\n\r\n");
+    read_until(&second, "HTTP/1.1 409 ");
     break_stream(&stream);
     expect_eq(guard.n_open, 1, "sessions of a silent program count as open");
     stream = open_stream("", fresh);
     expect_str_neq(id, fresh);
     expect_eq(guard.n_open, 0);
-    check("\"reason\":\"NO_CONNECTION\"", id, "c2");
-    confirm("HTTP/1.1 410 ", id, "c1");
+    request_check("\"reason\":\"NO_CONNECTION\"", id, "c2");
+    confirm_termination("HTTP/1.1 410 ", id, "c1");
     (void)close(stream.fd);
     (void)close(second.fd);
 }
@@ -217,15 +217,15 @@ Test(agent_programs, the_next_agent_confirms_nothing_before_the_program_is_back)
     char id[33], fresh[33], request[256];
     struct reader stream = open_stream("", id);
     expect_eq(guard.n_scans, 1);
-    check("\"permit\":true", id, "c1");
-    stop();
-    start();
+    request_check("\"permit\":true", id, "c1");
+    stop_agent();
+    start_agent();
     expect_eq(guard.n_scans, 0);
     (void)snprintf(request, sizeof request,
                    "GET /v1/connections?program=proxy HTTP/1.1\r\nHost: localhost\r\nLast-Event-ID: %s\r\n\r\n", id);
-    struct reader late = ask(request);
-    hears(&late, "HTTP/1.1 410 ");
-    hears(&late, "close all of its connections");
+    struct reader late = send_request(request);
+    read_until(&late, "HTTP/1.1 410 ");
+    read_until(&late, "close all of its connections");
     expect_eq(guard.n_scans, 0);
     (void)close(stream.fd);
     stream = open_stream("", fresh);
@@ -233,8 +233,8 @@ Test(agent_programs, the_next_agent_confirms_nothing_before_the_program_is_back)
     programs_scan(programs);
     expect_eq(guard.n_scans, 2, "a connected program does not delay another scan");
     break_stream(&stream);
-    stop();
-    start();
+    stop_agent();
+    start_agent();
     expect_eq(guard.n_scans, 1, "it held nothing");
     (void)close(late.fd);
 }
@@ -243,29 +243,29 @@ Test(agent_programs, access_requires_a_connection_that_can_be_terminated)
 {
     char id[33];
     struct reader stream = open_stream("", id);
-    post("/v1/check", "GET /v1/connections", QUESTION "%s%s}", "", "");
-    check("no program with an open event stream has this ID", "0123456789abcdef0123456789abcdef", "c1");
-    check("\"permit\":true", id, "c1");
-    check("the program already has a connection with this name", id, "c1");
-    check("HTTP/1.1 400 ", id, "");
-    check("HTTP/1.1 400 ", id, "a\\nb");
-    check("HTTP/1.1 400 ", "", "c2");
-    confirm("HTTP/1.1 410 ", "", "c2");
-    post("/v1/connections", "expected {", "{\"program\":\"%s%s\"}", id, "");
+    send_post("/v1/check", "GET /v1/connections", QUESTION "%s%s}", "", "");
+    request_check("no program with an open event stream has this ID", "0123456789abcdef0123456789abcdef", "c1");
+    request_check("\"permit\":true", id, "c1");
+    request_check("the program already has a connection with this name", id, "c1");
+    request_check("HTTP/1.1 400 ", id, "");
+    request_check("HTTP/1.1 400 ", id, "a\\nb");
+    request_check("HTTP/1.1 400 ", "", "c2");
+    confirm_termination("HTTP/1.1 410 ", "", "c2");
+    send_post("/v1/connections", "expected {", "{\"program\":\"%s%s\"}", id, "");
     guard.locked = true;
-    check("\"reason\":\"LOCKED\"", id, "c2");
+    request_check("\"reason\":\"LOCKED\"", id, "c2");
     expect_eq(guard.n_open, 1);
     (void)close(stream.fd);
 }
 
 Test(agent_programs, a_wrong_name_and_a_web_page_are_refused)
 {
-    struct reader reader = ask("GET /v1/connections HTTP/1.1\r\nHost: localhost\r\n\r\n");
-    hears(&reader, "GET /v1/connections?program=NAME");
-    reader = ask("GET /v1/connections?program=..%2Fx HTTP/1.1\r\nHost: localhost\r\n\r\n");
-    hears(&reader, "HTTP/1.1 400 ");
-    reader = ask("GET /v1/connections?program=.x HTTP/1.1\r\nHost: localhost\r\n\r\n");
-    hears(&reader, "HTTP/1.1 400 ");
-    reader = ask("GET /v1/connections?program=x HTTP/1.1\r\nHost: localhost\r\nOrigin: https://example.org\r\n\r\n");
-    hears(&reader, "FOREIGN_CALLER");
+    struct reader reader = send_request("GET /v1/connections HTTP/1.1\r\nHost: localhost\r\n\r\n");
+    read_until(&reader, "GET /v1/connections?program=NAME");
+    reader = send_request("GET /v1/connections?program=..%2Fx HTTP/1.1\r\nHost: localhost\r\n\r\n");
+    read_until(&reader, "HTTP/1.1 400 ");
+    reader = send_request("GET /v1/connections?program=.x HTTP/1.1\r\nHost: localhost\r\n\r\n");
+    read_until(&reader, "HTTP/1.1 400 ");
+    reader = send_request("GET /v1/connections?program=x HTTP/1.1\r\nHost: localhost\r\nOrigin: https://example.org\r\n\r\n");
+    read_until(&reader, "FOREIGN_CALLER");
 }

@@ -14,7 +14,7 @@ static char directory[64], path[128];
 static struct history_file *file;
 static struct lapse_error error;
 
-static void start(void)
+static void setup(void)
 {
     strcpy(directory, "/tmp/lapse-head-XXXXXX");
     expect_not_null(mkdtemp(directory));
@@ -27,7 +27,7 @@ static void close_file(void)
     file = NULL;
 }
 
-static void stop(void)
+static void teardown(void)
 {
     char command[128];
     history_file_free(file);
@@ -35,7 +35,7 @@ static void stop(void)
     expect_eq(system(command), 0);
 }
 
-TestSuite(history_file, .init = start, .fini = stop);
+TestSuite(history_file, .init = setup, .fini = teardown);
 
 static lapse_result open_file(bool accept_new)
 {
@@ -67,7 +67,7 @@ static void make_head(uint64_t revision, struct buf *out)
     expect(lapse_is_ok(codec_encode(&schema_signed_head, &head, out)));
 }
 
-static void keep(uint64_t revision)
+static void save_head(uint64_t revision)
 {
     struct buf head;
     make_head(revision, &head);
@@ -91,7 +91,7 @@ Test(history_file, saved_data_is_read_back_exactly_by_the_next_process)
     expect(lapse_is_ok(open_file(false)), "%s", error.message);
     expect_eq(history_file_head(file).len, 0);
     for (uint64_t revision = 1; revision <= 200; revision++)
-        keep(revision);
+        save_head(revision);
     close_file();
     expect(lapse_is_ok(open_file(false)), "%s", error.message);
     assert_kept(200);
@@ -111,7 +111,7 @@ Test(history_file, a_file_without_a_valid_head_is_rejected)
 Test(history_file, a_new_history_archives_the_old_head)
 {
     expect(lapse_is_ok(open_file(false)));
-    keep(9);
+    save_head(9);
     close_file();
     expect(lapse_is_ok(open_file(true)), "%s", error.message);
     expect_eq(history_file_head(file).len, 0);
@@ -129,7 +129,7 @@ Test(history_file, a_new_history_archives_the_old_head)
 Test(history_file, without_a_directory_nothing_is_saved_or_archived)
 {
     expect(lapse_is_ok(history_file_open("", false, &file, &error)));
-    keep(1);
+    save_head(1);
     expect_eq(history_file_head(file).len, 0);
     expect_eq(history_file_open("", true, &file, &error).code, LAPSE_FAILED_PRECONDITION);
 }

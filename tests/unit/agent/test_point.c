@@ -20,7 +20,7 @@ struct fixture {
     uint32_t reloads, stops;
 };
 
-static lapse_result reload(struct point *point, struct buf *changed, struct buf *held, struct lapse_error *error)
+static lapse_result reload_settings(struct point *point, struct buf *changed, struct buf *held, struct lapse_error *error)
 {
     (void)changed, (void)held, (void)error;
     CONTAINER_OF(point, struct fixture, point)->reloads++;
@@ -57,7 +57,7 @@ static lapse_result begin_point(struct fixture *f)
     return point_begin(&f->point, &options, &error);
 }
 
-static void prepare(struct fixture *f)
+static void prepare_files(struct fixture *f)
 {
     memset(f, 0, sizeof *f);
     snprintf(f->directory, sizeof f->directory, "/tmp/lapse-test-renewal-XXXXXX");
@@ -74,23 +74,23 @@ static void prepare(struct fixture *f)
     fake_guard_next = &f->guard;
 }
 
-static void begin(struct fixture *f)
+static void setup(struct fixture *f)
 {
-    prepare(f);
+    prepare_files(f);
     expect(lapse_is_ok(begin_point(f)), "%s", error.message);
 }
 
-static void clean(const struct fixture *f)
+static void remove_files(const struct fixture *f)
 {
     char command[80];
     snprintf(command, sizeof command, "rm -r %s", f->directory);
     expect_eq(system(command), 0);
 }
 
-static void end(struct fixture *f)
+static void teardown(struct fixture *f)
 {
     point_end(&f->point);
-    clean(f);
+    remove_files(f);
 }
 
 /* Runs the loop. Each file must be polled once first, because the poller does not detect earlier changes. */
@@ -103,19 +103,19 @@ static void run_turns(struct fixture *f, int n)
 Test(point, a_changed_certificate_is_reloaded)
 {
     struct fixture f;
-    begin(&f);
+    setup(&f);
     run_turns(&f, 6);
     expect_eq(f.guard.reloads, 0);
     write_file(f.config.certificate, "certificate two");
     while (f.guard.reloads == 0)
         run_turns(&f, 1);
-    end(&f);
+    teardown(&f);
 }
 
 Test(point, a_key_that_comes_later_is_not_missed)
 {
     struct fixture f;
-    begin(&f);
+    setup(&f);
     run_turns(&f, 6);
     f.guard.reload_fails = true; /* The certificate does not match the key yet. */
     write_file(f.config.certificate, "certificate two");
@@ -125,13 +125,13 @@ Test(point, a_key_that_comes_later_is_not_missed)
     write_file(f.config.key, "key number two");
     while (f.guard.reloads == 1)
         run_turns(&f, 1);
-    end(&f);
+    teardown(&f);
 }
 
 Test(point, waits_for_temporarily_missing_files)
 {
     struct fixture f;
-    begin(&f);
+    setup(&f);
     run_turns(&f, 6);
     unlink(f.config.certificate);
     run_turns(&f, 6);
@@ -139,13 +139,13 @@ Test(point, waits_for_temporarily_missing_files)
     write_file(f.config.certificate, "certificate two");
     while (f.guard.reloads == 0)
         run_turns(&f, 1);
-    end(&f);
+    teardown(&f);
 }
 
 Test(point, a_signal_to_reload_reads_settings_and_certificate_and_another_one_stops)
 {
     struct fixture f;
-    begin(&f);
+    setup(&f);
     expect_eq(raise(SIGHUP), 0);
     while (f.reloads == 0)
         run_turns(&f, 1);
@@ -153,46 +153,46 @@ Test(point, a_signal_to_reload_reads_settings_and_certificate_and_another_one_st
     expect_eq(raise(SIGTERM), 0);
     expect(lapse_is_ok(point_serve(&f.point, &error)));
     expect_eq(f.stops, 1);
-    end(&f);
+    teardown(&f);
 }
 
 Test(point, exits_with_advice_when_another_process_takes_its_id)
 {
     struct fixture f;
-    begin(&f);
+    setup(&f);
     f.guard.state = LAPSE_GUARD_FENCED;
     expect_eq(point_serve(&f.point, &error).code, LAPSE_FAILED_PRECONDITION);
     expect_not_null(strstr(error.message, "edge-1-${hostname}"), "%s", error.message);
-    end(&f);
+    teardown(&f);
 }
 
 Test(point, the_final_guard_state_is_saved_for_the_next_process)
 {
     struct fixture f;
     struct history_file *kept;
-    begin(&f);
+    setup(&f);
     expect_null(history_file_known(f.point.history));
     point_end(&f.point);
     expect(lapse_is_ok(history_file_open(f.config.state_directory, false, &kept, &error)), "%s", error.message);
     expect_not_null(history_file_known(kept));
     expect_eq(history_file_known(kept)->revision, 7);
     history_file_free(kept);
-    clean(&f);
+    remove_files(&f);
 }
 
 Test(point, a_stalled_request_body_cannot_hold_a_metrics_connection)
 {
     static const char request[] = "POST /metrics HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1000000\r\n\r\n";
-    const struct timeval patience = {.tv_sec = 5};
+    const struct timeval timeout = {.tv_sec = 5};
     struct sockaddr_un there = {.sun_family = AF_UNIX};
     struct fixture f;
     char answer[1024] = "";
-    prepare(&f);
+    prepare_files(&f);
     snprintf(there.sun_path, sizeof there.sun_path, "%s/metrics.sock", f.directory);
     snprintf(f.config.metrics, AGENT_PATH_SIZE, "unix:%s", there.sun_path);
     expect(lapse_is_ok(begin_point(&f)), "%s", error.message);
     int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    expect_eq(setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof patience), 0);
+    expect_eq(setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout), 0);
     expect_eq(connect(fd, (const struct sockaddr *)&there, sizeof there), 0);
     expect_eq(write(fd, request, sizeof request - 1), sizeof request - 1);
     expect_gt(read(fd, answer, sizeof answer - 1), 0);
@@ -201,26 +201,26 @@ Test(point, a_stalled_request_body_cannot_hold_a_metrics_connection)
         ;
     expect_eq(read(fd, answer, sizeof answer), 0);
     (void)close(fd);
-    end(&f);
+    teardown(&f);
 }
 
 Test(point, a_failed_start_sends_a_goodbye_and_leaves_no_session)
 {
     struct fixture f;
-    prepare(&f);
+    prepare_files(&f);
     snprintf(f.config.metrics, AGENT_PATH_SIZE, "unix:%s/a.pem", f.directory); /* A regular file, not a socket. */
     expect_eq(begin_point(&f).code, LAPSE_UNAVAILABLE);
     expect_not_null(strstr(error.message, f.config.metrics), "%s", error.message);
     expect(f.guard.closed);
-    clean(&f);
+    remove_files(&f);
 }
 
 Test(point, opens_no_guard_without_writable_state)
 {
     struct fixture f;
-    prepare(&f);
+    prepare_files(&f);
     strcpy(f.config.state_directory, "/proc/nowhere");
     expect_eq(begin_point(&f).code, LAPSE_UNAVAILABLE);
     expect_null(f.guard.arg);
-    clean(&f);
+    remove_files(&f);
 }

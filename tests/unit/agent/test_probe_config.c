@@ -5,9 +5,9 @@ static struct probe_config config;
 
 TestSuite(probe_config, .init = make_file, .fini = remove_file);
 
-#define DOOR "[target web1]\nresource = host/web1\naction = ssh\n"
+#define TARGET "[target web1]\nresource = host/web1\naction = ssh\n"
 
-static lapse_result load(const char *text, struct lapse_error *error)
+static lapse_result load_config(const char *text, struct lapse_error *error)
 {
     write_file(text);
     return probe_config_load(file, &config, error);
@@ -16,7 +16,7 @@ static lapse_result load(const char *text, struct lapse_error *error)
 Test(probe_config, the_example_is_valid)
 {
     struct lapse_error error;
-    expect(lapse_is_ok(load(probe_config_example, &error)), "%s", error.message);
+    expect(lapse_is_ok(load_config(probe_config_example, &error)), "%s", error.message);
     expect_eq(config.n_targets, 1);
     expect_eq(config.interval_s, 60);
     expect_str_eq(config.targets[0].bypasses[0].name, "application");
@@ -25,18 +25,18 @@ Test(probe_config, the_example_is_valid)
 Test(probe_config, a_grant_is_bound_only_where_lapse_sees_a_certificate)
 {
     struct lapse_error error;
-    expect(lapse_is_ok(load(CLUSTER DOOR "kind = http\nurl = http://web1/\n", &error)), "%s", error.message);
+    expect(lapse_is_ok(load_config(CLUSTER TARGET "kind = http\nurl = http://web1/\n", &error)), "%s", error.message);
     expect(config.targets[0].bound);
-    expect(lapse_is_ok(load(CLUSTER DOOR "kind = ssh\nserver = web1\n", &error)), "%s", error.message);
+    expect(lapse_is_ok(load_config(CLUSTER TARGET "kind = ssh\nserver = web1\n", &error)), "%s", error.message);
     expect_not(config.targets[0].bound);
 }
 
 Test(probe_config, a_missing_setting_is_reported_with_its_target)
 {
     assert_refused(CLUSTER, "add a [target NAME] section");
-    assert_refused(CLUSTER DOOR "kind = ssh\n", "target web1: server must be set");
+    assert_refused(CLUSTER TARGET "kind = ssh\n", "target web1: server must be set");
     assert_refused(CLUSTER "[target web1]\nkind = sudo\n", "resource and action must be set");
-    assert_refused(CLUSTER DOOR "kind = http\nurl = http://web1/\nheader = Authorization\n", "NAME: VALUE");
+    assert_refused(CLUSTER TARGET "kind = http\nurl = http://web1/\nheader = Authorization\n", "NAME: VALUE");
 }
 
 Test(probe_config, the_manual_page_names_every_setting)

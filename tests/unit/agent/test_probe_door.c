@@ -8,11 +8,11 @@
 #include "tests/unit/unit.h"
 
 static const struct probe_identity nobody = {.principal = "spiffe://example.org/user/probe"};
-static char script[] = "/tmp/lapse-test-door-XXXXXX";
+static char script[] = "/tmp/lapse-test-target-XXXXXX";
 static struct probe_target target;
 static struct probe_response answer;
 
-static void make_door(void)
+static void create_target(void)
 {
     const int fd = mkstemp(script);
     expect_geq(fd, 0);
@@ -21,15 +21,15 @@ static void make_door(void)
     target = (struct probe_target){.name = "tool", .kind = PROBE_EXEC, .timeout_ms = 60000};
 }
 
-static void remove_door(void)
+static void remove_target(void)
 {
     (void)unlink(script);
 }
 
-TestSuite(probe_target, .init = make_door, .fini = remove_door);
+TestSuite(probe_target, .init = create_target, .fini = remove_target);
 
 /* Makes an access attempt on a target that runs the shell script `text`. */
-static struct visit *attempt(const char *text)
+static struct visit *attempt_access(const char *text)
 {
     char command[64];
     FILE *stream = fopen(script, "w");
@@ -42,7 +42,7 @@ static struct visit *attempt(const char *text)
 
 Test(probe_target, a_repeating_program_is_allowed_on_every_attempt)
 {
-    struct visit *visit = attempt("echo welcome; exec cat");
+    struct visit *visit = attempt_access("echo welcome; exec cat");
     expect_not_null(visit, "%s", answer.message);
     for (int i = 0; i < 3; i++) {
         probe_driver_exec.ask(visit, &answer);
@@ -53,18 +53,18 @@ Test(probe_target, a_repeating_program_is_allowed_on_every_attempt)
 
 Test(probe_target, exit_code_77_or_a_configured_message_means_a_denial)
 {
-    expect(attempt("exit 77") == NULL);
+    expect(attempt_access("exit 77") == NULL);
     expect_eq(answer.outcome, PROBE_DENIED, "%s", answer.message);
-    expect(attempt("echo 'your access is over' >&2; exit 1") == NULL);
+    expect(attempt_access("echo 'your access is over' >&2; exit 1") == NULL);
     expect_eq(answer.outcome, PROBE_UNKNOWN, "%s", answer.message);
     (void)snprintf(target.refused, sizeof target.refused, "access is over");
-    expect(attempt("echo 'your access is over' >&2; exit 1") == NULL);
+    expect(attempt_access("echo 'your access is over' >&2; exit 1") == NULL);
     expect_eq(answer.outcome, PROBE_DENIED, "%s", answer.message);
 }
 
 Test(probe_target, a_program_that_exits_during_a_session_is_not_allowed)
 {
-    struct visit *visit = attempt("read line; echo $line; read line; exit 77");
+    struct visit *visit = attempt_access("read line; echo $line; read line; exit 77");
     expect_not_null(visit, "%s", answer.message);
     probe_driver_exec.ask(visit, &answer);
     expect_eq(answer.outcome, PROBE_DENIED, "%s", answer.message);
@@ -76,7 +76,7 @@ Test(probe_target, a_program_that_exits_during_a_session_is_not_allowed)
 Test(probe_target, a_silent_or_missing_program_has_an_unknown_result)
 {
     target.timeout_ms = 100;
-    expect(attempt("exec sleep 1000") == NULL);
+    expect(attempt_access("exec sleep 1000") == NULL);
     expect_eq(answer.outcome, PROBE_UNKNOWN, "%s", answer.message);
     expect(probe_driver_exec.attempt(&target, "/there/is/no/such/program", &nobody, &answer) == NULL);
     expect_eq(answer.outcome, PROBE_UNKNOWN, "%s", answer.message);

@@ -12,7 +12,7 @@ TestSuite(provisioner_config, .init = make_file, .fini = remove_file);
 #define HEAD CLUSTER "[point]\nid = orders-db\n"
 #define ORDERS "[database orders]\nresource = db/prod/orders\nserver = dbname=orders\nrole.read = orders_read\n"
 
-static lapse_result load(const char *text, struct lapse_error *error)
+static lapse_result load_config(const char *text, struct lapse_error *error)
 {
     write_file(text);
     return provisioner_config_load(file, &config, error);
@@ -30,7 +30,7 @@ static void assert_account(const char *subject, const char *expected)
 Test(provisioner_config, the_example_is_valid)
 {
     struct lapse_error error;
-    expect(lapse_is_ok(load(provisioner_config_example, &error)), "%s", error.message);
+    expect(lapse_is_ok(load_config(provisioner_config_example, &error)), "%s", error.message);
     expect_eq(config.n_databases, 1);
     expect_str_eq(config.databases[0].roles[1].name, "orders_write");
 }
@@ -38,15 +38,15 @@ Test(provisioner_config, the_example_is_valid)
 Test(provisioner_config, sessions_cannot_be_kept_without_a_lease)
 {
     struct lapse_error error;
-    expect(lapse_is_ok(load(HEAD ORDERS, &error)) && config.point.end_when_stale == END_WHEN_STALE_YES);
-    expect_not(lapse_is_ok(load(HEAD "terminate-when-stale = no\n" ORDERS, &error)));
+    expect(lapse_is_ok(load_config(HEAD ORDERS, &error)) && config.point.end_when_stale == END_WHEN_STALE_YES);
+    expect_not(lapse_is_ok(load_config(HEAD "terminate-when-stale = no\n" ORDERS, &error)));
     expect_not_null(strstr(error.message, "the provisioner cannot keep sessions"));
 }
 
 Test(provisioner_config, a_user_maps_to_the_account_of_that_name_but_a_workload_does_not)
 {
     struct lapse_error error;
-    expect(lapse_is_ok(load(HEAD ORDERS "account.migrate = spiffe://example.org/ci/migrate\n", &error)), "%s",
+    expect(lapse_is_ok(load_config(HEAD ORDERS "account.migrate = spiffe://example.org/ci/migrate\n", &error)), "%s",
            error.message);
     assert_account("user:dev1", "dev1");
     assert_account("user:dev1@partner.example", "dev1@partner.example");
@@ -57,7 +57,7 @@ Test(provisioner_config, a_user_maps_to_the_account_of_that_name_but_a_workload_
 Test(provisioner_config, an_account_can_have_more_than_the_name)
 {
     struct lapse_error error;
-    expect(lapse_is_ok(load(HEAD ORDERS "user = jit_${name}_ro\n", &error)), "%s", error.message);
+    expect(lapse_is_ok(load_config(HEAD ORDERS "user = jit_${name}_ro\n", &error)), "%s", error.message);
     assert_account("user:dev1", "jit_dev1_ro");
 }
 
@@ -65,7 +65,7 @@ Test(provisioner_config, an_account_leads_back_to_its_principal)
 {
     struct lapse_error error;
     char subject[LIMIT_SUBJECT + 1] = "";
-    expect(lapse_is_ok(load(HEAD ORDERS "user = jit_${name}_ro\naccount.migrate = spiffe://example.org/ci\n", &error)),
+    expect(lapse_is_ok(load_config(HEAD ORDERS "user = jit_${name}_ro\naccount.migrate = spiffe://example.org/ci\n", &error)),
            "%s", error.message);
     const struct provisioner_database *database = &config.databases[0];
     expect(provisioner_subject_of(database, "jit_dev1_ro", subject));
@@ -81,7 +81,7 @@ Test(provisioner_config, an_account_leads_back_to_its_principal)
 Test(provisioner_config, other_servers_are_listed_and_none_disables_logins_elsewhere)
 {
     struct lapse_error error;
-    expect(lapse_is_ok(load(HEAD ORDERS "server.10.0.0.7 = host=db2\nserver.archive = none\n", &error)), "%s",
+    expect(lapse_is_ok(load_config(HEAD ORDERS "server.10.0.0.7 = host=db2\nserver.archive = none\n", &error)), "%s",
            error.message);
     expect_eq(config.databases[0].n_servers, 2);
     expect_str_eq(config.databases[0].servers[0].name, "10.0.0.7");
@@ -109,7 +109,7 @@ Test(provisioner_config, an_overlong_server_is_rejected_without_printing_its_pas
     struct lapse_error error;
     (void)snprintf(text, sizeof text, "%s[database orders]\nserver = host=db password=hunter2 options=%0*d\n", HEAD,
                    AGENT_PATH_SIZE, 0);
-    expect_not(lapse_is_ok(load(text, &error)));
+    expect_not(lapse_is_ok(load_config(text, &error)));
     expect_not_null(strstr(error.message, "server: accepted: 1 to 511 bytes"), "%s", error.message);
     expect_null(strstr(error.message, "hunter2"), "%s", error.message);
 }
@@ -135,7 +135,7 @@ Test(provisioner_config, a_location_names_the_server_and_the_role_but_no_passwor
 {
     struct server_locations locations = {0};
     struct lapse_error error;
-    expect(lapse_is_ok(load(HEAD ORDERS "server = host=db1 user=lapse password=secret dbname=orders\n"
+    expect(lapse_is_ok(load_config(HEAD ORDERS "server = host=db1 user=lapse password=secret dbname=orders\n"
                                         "server.copy = host=127.0.0.1 user=lapse password=secret dbname=orders\n",
                             &error)),
            "%s", error.message);
@@ -155,7 +155,7 @@ static bool has_same_digest(const char *first, const char *second)
     char digests[2][ACCOUNTS_DIGEST_SIZE];
     struct lapse_error error;
     for (size_t i = 0; i < ARRAY_LEN(files); i++) {
-        expect(lapse_is_ok(load(files[i], &error)), "%s", error.message);
+        expect(lapse_is_ok(load_config(files[i], &error)), "%s", error.message);
         provisioner_digest_accounts(&config.databases[0], digests[i]);
     }
     return strcmp(digests[0], digests[1]) == 0;

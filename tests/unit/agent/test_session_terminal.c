@@ -14,7 +14,7 @@
 static const struct agent_check_request question = {.resource = "host/web1", .action = "sudo"};
 
 /* Starts a process on its own terminal. The process reads nothing. With `streams`, it keeps the terminal open. */
-static pid_t start(int *terminal, bool streams)
+static pid_t start_process(int *terminal, bool streams)
 {
     int ready[2];
     char byte;
@@ -33,7 +33,7 @@ static pid_t start(int *terminal, bool streams)
     return pid;
 }
 
-static void tell(pid_t pid, const char *notice)
+static void notify_terminal(pid_t pid, const char *notice)
 {
     struct process_table table = {0};
     struct lapse_error error;
@@ -53,7 +53,7 @@ static const char *read_all(int terminal)
     return text;
 }
 
-static void finish(pid_t pid, int terminal)
+static void stop_process(pid_t pid, int terminal)
 {
     kill(pid, SIGKILL);
     waitpid(pid, NULL, 0);
@@ -65,14 +65,14 @@ Test(session_terminal, the_user_sees_the_termination_reason_without_control_char
     int terminal;
     const struct lapse_guard_termination ending = {.reason = "REVOKED", .detail = "laptop lost\x1b[2J\n"};
     char *notice = session_notice(&question, &ending);
-    pid_t pid = start(&terminal, true);
-    tell(pid, notice);
+    pid_t pid = start_process(&terminal, true);
+    notify_terminal(pid, notice);
     const char *text = read_all(terminal);
     expect_not_null(strstr(text, "lapse: your access to host/web1 (sudo) has ended: it was revoked: laptop lost<"),
                     "%s", text);
     expect_null(strchr(text, '\x1b'));
     free(notice);
-    finish(pid, terminal);
+    stop_process(pid, terminal);
 }
 
 Test(session_terminal, a_warning_shows_the_remaining_time)
@@ -87,10 +87,10 @@ Test(session_terminal, a_warning_shows_the_remaining_time)
 Test(session_terminal, nothing_is_written_to_a_terminal_that_no_process_of_the_session_has_open)
 {
     int terminal;
-    pid_t pid = start(&terminal, false);
-    tell(pid, "for whom?");
+    pid_t pid = start_process(&terminal, false);
+    notify_terminal(pid, "for whom?");
     expect_str_eq(read_all(terminal), "");
-    finish(pid, terminal);
+    stop_process(pid, terminal);
 }
 
 Test(session_terminal, an_unread_terminal_does_not_block)
@@ -98,8 +98,8 @@ Test(session_terminal, an_unread_terminal_does_not_block)
     int terminal;
     static char long_notice[LIMIT_LOCAL_MESSAGE];
     memset(long_notice, 'x', sizeof long_notice - 1);
-    pid_t pid = start(&terminal, true);
+    pid_t pid = start_process(&terminal, true);
     for (int i = 0; i < 20; i++)
-        tell(pid, long_notice);
-    finish(pid, terminal);
+        notify_terminal(pid, long_notice);
+    stop_process(pid, terminal);
 }

@@ -170,7 +170,7 @@ Test(wire, a_full_buffer_fails_the_whole_message)
 
 /* ---- text ---- */
 
-static const char *shown(const char *raw)
+static const char *escape_text(const char *raw)
 {
     static char all[256];
     struct slice rest = slice_str(raw);
@@ -185,10 +185,10 @@ static const char *shown(const char *raw)
 
 Test(text, invisible_and_bidi_characters_are_shown_as_code_points)
 {
-    expect_str_eq(shown("gr\u00fcn \U0001F512"), "gr\u00fcn \U0001F512");
-    expect_str_eq(shown("a\u202eb\u2066c\u200bd\ufeffe"), "a<U+202E>b<U+2066>c<U+200B>d<U+FEFF>e");
-    expect_str_eq(shown("\x1b[2J\xC2\x9B\x7f"), "<U+001B>[2J<U+009B><U+007F>");
-    expect_str_eq(shown("\U000E0041\xff"), "<U+E0041><0xFF>");
+    expect_str_eq(escape_text("gr\u00fcn \U0001F512"), "gr\u00fcn \U0001F512");
+    expect_str_eq(escape_text("a\u202eb\u2066c\u200bd\ufeffe"), "a<U+202E>b<U+2066>c<U+200B>d<U+FEFF>e");
+    expect_str_eq(escape_text("\x1b[2J\xC2\x9B\x7f"), "<U+001B>[2J<U+009B><U+007F>");
+    expect_str_eq(escape_text("\U000E0041\xff"), "<U+E0041><0xFF>");
 }
 
 Test(text, whitespace_only_strings_are_blank)
@@ -219,7 +219,7 @@ static const char *read_log(int ends[2])
 }
 
 /* Logs `value` in the given format and returns the line. */
-static const char *logged(enum log_format format, const char *message, struct slice value)
+static const char *log_value(enum log_format format, const char *message, struct slice value)
 {
     int ends[2];
     expect_eq(pipe(ends), 0);
@@ -232,12 +232,12 @@ static const char *logged(enum log_format format, const char *message, struct sl
 Test(log, a_value_cannot_forge_a_line)
 {
     struct slice evil = slice_str("x\n2026-01-01T00:00:00.000Z ERROR forged\" a=\\b");
-    const char *line = logged(LOG_TEXT, "event", evil);
+    const char *line = log_value(LOG_TEXT, "event", evil);
     expect_eq(strchr(line, '\n'), line + strlen(line) - 1, "%s", line);
     expect_not_null(
         strstr(line, " INFO  event value=\"x<U+000A>2026-01-01T00:00:00.000Z ERROR forged\\\" a=\\\\b\" n=-7"), "%s",
         line);
-    line = logged(LOG_JSON, "event", evil);
+    line = log_value(LOG_JSON, "event", evil);
     expect_eq(strchr(line, '\n'), line + strlen(line) - 1, "%s", line);
     expect_not_null(
         strstr(line, "\"value\":\"x<U+000A>2026-01-01T00:00:00.000Z ERROR forged\\\" a=\\\\b\",\"n\":-7}\n"), "%s",
@@ -248,7 +248,7 @@ Test(log, a_huge_value_is_truncated_and_the_json_stays_valid)
 {
     static char huge[20000];
     memset(huge, '"', sizeof huge);
-    const char *line = logged(LOG_JSON, "event", slice_of(huge, sizeof huge));
+    const char *line = log_value(LOG_JSON, "event", slice_of(huge, sizeof huge));
     size_t len = strlen(line);
     expect_lt(len, 8200);
     expect_str_eq(line + len - 2, "}\n");
@@ -256,8 +256,8 @@ Test(log, a_huge_value_is_truncated_and_the_json_stays_valid)
 
 Test(log, plain_values_are_bare_in_text)
 {
-    expect_not_null(strstr(logged(LOG_TEXT, "event", slice_str("plain")), "event value=plain n=-7\n"));
-    expect_not_null(strstr(logged(LOG_TEXT, "event", slice_str("")), "event value=\"\" n=-7\n"));
+    expect_not_null(strstr(log_value(LOG_TEXT, "event", slice_str("plain")), "event value=plain n=-7\n"));
+    expect_not_null(strstr(log_value(LOG_TEXT, "event", slice_str("")), "event value=\"\" n=-7\n"));
 }
 
 /* Sets JOURNAL_STREAM as systemd does for a service whose output goes to the journal. */

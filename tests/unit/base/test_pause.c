@@ -22,7 +22,7 @@ static struct pause_reading read_both(const struct machine *machine)
     return (struct pause_reading){.count = (uint64_t)machine->count, .boot_us = (int64_t)machine->boot_us};
 }
 
-static void run(struct machine *machine, double us, double boot_speed)
+static void advance_machine(struct machine *machine, double us, double boot_speed)
 {
     machine->true_us += us;
     machine->boot_us += us * boot_speed;
@@ -30,7 +30,7 @@ static void run(struct machine *machine, double us, double boot_speed)
 }
 
 /* Works like clock_boot_us. */
-static int64_t look(struct machine *machine)
+static int64_t read_clock(struct machine *machine)
 {
     struct pause_reading now = read_both(machine);
     if (pause_mark_is_old(&machine->mark, now))
@@ -39,11 +39,11 @@ static int64_t look(struct machine *machine)
 }
 
 /* Runs for `us` and reads the clock every 300 us, like a busy process. */
-static void work(struct machine *machine, double us, double boot_speed)
+static void run_busy(struct machine *machine, double us, double boot_speed)
 {
     for (double done = 0; done < us; done += 300) {
-        run(machine, 300, boot_speed);
-        look(machine);
+        advance_machine(machine, 300, boot_speed);
+        read_clock(machine);
     }
 }
 
@@ -51,29 +51,29 @@ static struct machine machine_started(void)
 {
     struct machine machine = {.true_us = 5 * SECOND, .boot_us = 5 * SECOND, .count = 7e12, .per_us = 2096.1};
     machine.mark.at = read_both(&machine);
-    work(&machine, 10000, 1);
+    run_busy(&machine, 10000, 1);
     return machine;
 }
 
 Test(pause, missed_time_is_added_at_the_first_read_and_persists)
 {
     struct machine machine = machine_started();
-    run(&machine, 1.4 * SECOND, 0);
-    expect_lt(fabs((double)look(&machine) - (machine.true_us)), 200);
-    work(&machine, 3 * SECOND, 1);
-    run(&machine, 0.02 * SECOND, 0);
-    expect_lt(fabs((double)look(&machine) - (machine.true_us)), 1000);
+    advance_machine(&machine, 1.4 * SECOND, 0);
+    expect_lt(fabs((double)read_clock(&machine) - (machine.true_us)), 200);
+    run_busy(&machine, 3 * SECOND, 1);
+    advance_machine(&machine, 0.02 * SECOND, 0);
+    expect_lt(fabs((double)read_clock(&machine) - (machine.true_us)), 1000);
 }
 
 Test(pause, no_run_of_short_pauses_makes_the_clock_slow_by_more_than_one_percent)
 {
     struct machine machine = machine_started();
-    double before_us = machine.true_us - (double)look(&machine);
+    double before_us = machine.true_us - (double)read_clock(&machine);
     for (int i = 0; i < 1000; i++) {
-        work(&machine, 9000 + 37 * i % 3000, 1);
-        run(&machine, 300 + 91 * i % 1500, 0);
+        run_busy(&machine, 9000 + 37 * i % 3000, 1);
+        advance_machine(&machine, 300 + 91 * i % 1500, 0);
     }
-    double missing_us = machine.true_us - (double)look(&machine) - before_us;
+    double missing_us = machine.true_us - (double)read_clock(&machine) - before_us;
     expect_leq(missing_us, machine.true_us / 100, "%.0f us in %.0f", missing_us, machine.true_us);
 }
 
@@ -81,8 +81,8 @@ Test(pause, a_machine_that_runs_has_missed_nothing)
 {
     struct machine machine = machine_started();
     for (int i = 0; i < 2000; i++) {
-        work(&machine, 0.05 * SECOND, i % 2 == 0 ? 1.0005 : 0.9995); /* NTP's maximum slew. */
-        run(&machine, i % 50 == 0 ? 20 * SECOND : 0, 1);             /* The clock is not read for a while. */
+        run_busy(&machine, 0.05 * SECOND, i % 2 == 0 ? 1.0005 : 0.9995); /* NTP's maximum slew. */
+        advance_machine(&machine, i % 50 == 0 ? 20 * SECOND : 0, 1);             /* The clock is not read for a while. */
     }
     expect_eq(machine.mark.missed_us, 0);
 }
@@ -91,9 +91,9 @@ Test(pause, suspended_time_is_not_counted_twice)
 {
     struct machine machine = machine_started();
     machine.boot_us += 100 * SECOND; /* The boot clock continues, but the counter may stop. */
-    look(&machine);
-    run(&machine, 100 * SECOND, 1);
-    look(&machine);
+    read_clock(&machine);
+    advance_machine(&machine, 100 * SECOND, 1);
+    read_clock(&machine);
     expect_eq(machine.mark.missed_us, 0);
 }
 
@@ -101,11 +101,11 @@ Test(pause, a_counter_that_becomes_faster_is_soon_trusted_again)
 {
     struct machine machine = machine_started();
     machine.per_us *= 1.3;
-    work(&machine, 10 * SECOND, 1);
+    run_busy(&machine, 10 * SECOND, 1);
     expect_leq(machine.mark.missed_us, 0.1 * SECOND);
     int64_t before_us = machine.mark.missed_us;
-    run(&machine, SECOND, 0);
-    look(&machine);
+    advance_machine(&machine, SECOND, 0);
+    read_clock(&machine);
     expect_lt(fabs((double)(machine.mark.missed_us - before_us) - (SECOND)), 1000);
 }
 
@@ -113,7 +113,7 @@ Test(pause, a_reading_that_was_interrupted_is_not_taken_for_a_pause)
 {
     struct machine machine = machine_started();
     struct pause_reading now = read_both(&machine);
-    run(&machine, 50000, 1);
+    advance_machine(&machine, 50000, 1);
     now.boot_us = read_both(&machine).boot_us;
     expect_eq(pause_since_us(&machine.mark, now), 0);
 }

@@ -43,7 +43,7 @@ struct fake_system {
 
 /* --- items -------------------------------------------------------------------------------------------------------- */
 
-static void tell(struct fake_system *fake, uint32_t item)
+static void notify_watchers(struct fake_system *fake, uint32_t item)
 {
     for (struct system_watcher *watcher = fake->watchers; watcher != NULL; watcher = watcher->next)
         for (uint32_t i = 0; i < watcher->n && !fake->deaf[watcher->node - 1]; i++)
@@ -56,7 +56,7 @@ static void carry_out(struct fake_system *fake, const struct call *call)
     if (call->ttl_ms >= 0)
         return;
     fake->ends[call->item]++;
-    tell(fake, call->item);
+    notify_watchers(fake, call->item);
 }
 
 /* --- writers ------------------------------------------------------------------------------------------------------ */
@@ -129,7 +129,7 @@ static void fake_writer_close(struct system_writer *writer)
     uv_sleep(close_ms);
 }
 
-static void call(struct system_writer *writer, uint32_t item, int64_t ttl_ms, system_done done, void *arg)
+static void submit_call(struct system_writer *writer, uint32_t item, int64_t ttl_ms, system_done done, void *arg)
 {
     struct call *call = mem_alloc(sizeof *call);
     *call = (struct call){writer->calls, writer, item, ttl_ms, done, arg};
@@ -140,12 +140,12 @@ static void call(struct system_writer *writer, uint32_t item, int64_t ttl_ms, sy
 
 static void fake_item_make(struct system_writer *writer, uint32_t item, int64_t ttl_ms, system_done done, void *arg)
 {
-    call(writer, item, ttl_ms, done, arg);
+    submit_call(writer, item, ttl_ms, done, arg);
 }
 
 static void fake_item_end(struct system_writer *writer, uint32_t item, system_done done, void *arg)
 {
-    call(writer, item, -1, done, arg);
+    submit_call(writer, item, -1, done, arg);
 }
 
 /* --- watchers ----------------------------------------------------------------------------------------------------- */

@@ -57,7 +57,7 @@ Test(bench, one_sample_is_every_percentile_and_none_is_0)
 
 static const struct system_kind a_kind = {.name = "storage"};
 
-static json_t *written(struct report *report)
+static json_t *write_report(struct report *report)
 {
     char path[] = "/tmp/test-bench-XXXXXX";
     struct lapse_error error;
@@ -94,7 +94,7 @@ static struct report *a_report(void)
 Test(bench, a_report_identifies_the_measurement_system_and_host)
 {
     struct report *report = a_report();
-    json_t *json = written(report), *system = json_object_get(json, "system");
+    json_t *json = write_report(report), *system = json_object_get(json, "system");
     json_t *ack = json_object_get(json_object_get(json, "samples"), "ack");
     expect_str_eq(text_at(json, "schema"), "lapse-bench/1");
     expect_str_eq(text_at(json, "scenario"), "revocation");
@@ -118,7 +118,7 @@ Test(bench, a_report_identifies_the_measurement_system_and_host)
 Test(bench, a_report_holds_distributions_series_and_notes)
 {
     struct report *report = a_report();
-    json_t *json = written(report);
+    json_t *json = write_report(report);
     json_t *distribution = json_object_get(json_object_get(json_object_get(json, "samples"), "ack"), "distribution");
     json_t *series = json_object_get(json_object_get(json, "series"), "latency");
     json_t *point = json_array_get(json_object_get(series, "points"), 0);
@@ -140,7 +140,7 @@ Test(bench, a_part_that_nodes_counted_in_buckets_has_estimates_between_their_bou
                    none[REPORT_BUCKETS] = {0};
     report_part(report, "disk", "a sync", buckets);
     report_part(report, "network", "a round trip", none);
-    json_t *json = written(report), *parts = json_object_get(json, "parts"), *disk = json_object_get(parts, "disk");
+    json_t *json = write_report(report), *parts = json_object_get(json, "parts"), *disk = json_object_get(parts, "disk");
     expect_eq(json_object_size(parts), 1, "nothing was counted of the network");
     expect_eq(json_integer_value(json_object_get(disk, "n")), 100);
     expect_eq(json_real_value(json_object_get(disk, "p50")), 0.1625);
@@ -153,7 +153,7 @@ Test(bench, a_run_that_ended_early_is_marked_with_the_reason)
 {
     struct report *report = a_report();
     report_partial(report, "lapsed 2 exited with signal 9");
-    json_t *json = written(report);
+    json_t *json = write_report(report);
     expect_str_eq(text_at(json, "partial"), "lapsed 2 exited with signal 9");
     expect_not_null(json_object_get(json_object_get(json, "samples"), "ack"), "the samples are kept");
     json_decref(json);

@@ -39,7 +39,7 @@ static void on_closed(struct peer_link *link, const struct lapse_error *why)
 static const struct peer_link_user user = {on_ready, on_answer, on_gone, on_closed};
 
 /* Returns a link in its initial state. It has no stream, so its output is discarded. */
-static struct peer_link fresh(const struct peer_link_protocol *protocol)
+static struct peer_link new_link(const struct peer_link_protocol *protocol)
 {
     struct peer_link link;
     peer_link_init(&link, NULL, "127.0.0.1:1", protocol, &user);
@@ -48,7 +48,7 @@ static struct peer_link fresh(const struct peer_link_protocol *protocol)
     return link;
 }
 
-static void finish(struct peer_link *link)
+static void free_link(struct peer_link *link)
 {
     link->state = LINK_CLOSED;
     peer_link_free(link);
@@ -78,22 +78,22 @@ Test(nats_link, parses_messages_split_at_any_offset)
 {
     struct slice talk = slice_str(nats_talk);
     for (size_t cut = 0; cut <= talk.len; cut++) {
-        struct peer_link link = fresh(&nats_protocol);
+        struct peer_link link = new_link(&nats_protocol);
         feed_cut(&link, talk, cut);
         expect(!link.ending && link.rest.len == 0, "cut at %zu", cut);
         expect(seen.ready == 1 && seen.gone == 1 && seen.items[0] == 42, "cut at %zu", cut);
         expect(seen.answers == 3 && seen.numbers[0] == 5 && seen.numbers[1] == 6 && seen.numbers[2] == 7);
         expect(seen.failures == 2, "no responders, and an error");
-        finish(&link);
+        free_link(&link);
     }
 }
 
 Test(nats_link, stores_the_stream_sequence_from_which_a_watch_resumes)
 {
-    struct peer_link link = fresh(&nats_protocol);
+    struct peer_link link = new_link(&nats_protocol);
     peer_link_feed(&link, slice_str("PONG\r\nMSG $KV.items.00000043 2 $JS.ACK.KV_items.c.1.977.3.16.0 1\r\na\r\n"));
     expect_eq(link.position, 977);
-    finish(&link);
+    free_link(&link);
 }
 
 Test(nats_link, rejects_malformed_messages)
@@ -101,11 +101,11 @@ Test(nats_link, rejects_malformed_messages)
     static const char *const bad[] = {"MSG a 1\r\n", "MSG a b 4\r\nabcd\r\n", "HMSG a 1 9 4\r\nabcd\r\n",
                                       "MSG a 1 99999999999\r\n", "-ERR 'Authorization Violation'\r\n"};
     for (size_t i = 0; i < 5; i++) {
-        struct peer_link link = fresh(&nats_protocol);
+        struct peer_link link = new_link(&nats_protocol);
         peer_link_feed(&link, slice_str("PONG\r\n"));
         peer_link_feed(&link, slice_str(bad[i]));
         expect(link.ending, "%s", bad[i]);
-        finish(&link);
+        free_link(&link);
     }
 }
 

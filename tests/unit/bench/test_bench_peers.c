@@ -246,7 +246,7 @@ Test(redis_push, waits_for_an_incomplete_push)
 
 Test(redis_push, anything_else_is_malformed)
 {
-    static const char *const texts[] = {"-ERR no\r\n",
+    static const char *const strings[] = {"-ERR no\r\n",
                                         "+OK\r\n",
                                         "*2\r\n$7\r\nmessage\r\n$3\r\ndel\r\n",
                                         "*3\r\n$4\r\npong\r\n$0\r\n\r\n$0\r\n\r\n",
@@ -256,6 +256,6 @@ Test(redis_push, anything_else_is_malformed)
                                         "*x\r\n",
                                         "*3\r\n$-1\r\n"};
     struct redis_push push;
-    for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++)
-        expect_eq(redis_push_take(slice_str(texts[i]), &push), REDIS_PUSH_MALFORMED, "%s", texts[i]);
+    for (size_t i = 0; i < sizeof strings / sizeof strings[0]; i++)
+        expect_eq(redis_push_take(slice_str(strings[i]), &push), REDIS_PUSH_MALFORMED, "%s", strings[i]);
 }

@@ -16,14 +16,14 @@ static void make_steady(struct standstill_item items[N])
 }
 
 /* Simulates a stall: calls that are due or in progress in [from_ns, to_ns) complete in sequence from to_ns. */
-static void stop(struct standstill_item items[N], int64_t from_ns, int64_t to_ns)
+static void simulate_stall(struct standstill_item items[N], int64_t from_ns, int64_t to_ns)
 {
     for (int64_t i = 0; i < N; i++)
         if (items[i].done_ns >= from_ns && items[i].due_ns < to_ns)
             items[i].done_ns = to_ns + i * 1000;
 }
 
-static int64_t longest(struct standstill_item items[N])
+static int64_t longest_stall(struct standstill_item items[N])
 {
     return standstill_longest(items, N, 0, INT64_MAX);
 }
@@ -32,7 +32,7 @@ Test(standstill, an_undisturbed_stream_stalls_no_longer_than_its_latency)
 {
     struct standstill_item items[N];
     make_steady(items);
-    expect_eq(longest(items), MS);
+    expect_eq(longest_stall(items), MS);
     expect_eq(standstill_longest(items, 0, 0, INT64_MAX), 0);
 }
 
@@ -40,9 +40,9 @@ Test(standstill, a_stall_lasts_from_the_first_waiting_item_to_the_next_completio
 {
     struct standstill_item items[N];
     make_steady(items);
-    stop(items, BEGIN + 503 * MS, BEGIN + 753 * MS);
+    simulate_stall(items, BEGIN + 503 * MS, BEGIN + 753 * MS);
     /* The first call in the stall was due 2 ms after the stall began. */
-    expect_eq(longest(items) / MS, 248);
+    expect_eq(longest_stall(items) / MS, 248);
     expect_eq(standstill_longest(items, N, 0, BEGIN + 503 * MS), MS, "before it");
     expect_eq(standstill_longest(items, N, BEGIN + 800 * MS, INT64_MAX), MS, "and after it");
 }
@@ -52,7 +52,7 @@ Test(standstill, progress_before_a_fault_takes_effect_does_not_hide_the_stall)
     struct standstill_item items[N];
     make_steady(items);
     /* The fault nominally starts at 500 ms, but three more calls complete before it takes effect. */
-    stop(items, BEGIN + 516 * MS + 1, BEGIN + 760 * MS);
+    simulate_stall(items, BEGIN + 516 * MS + 1, BEGIN + 760 * MS);
     expect_eq(standstill_longest(items, N, BEGIN + 500 * MS, INT64_MAX) / MS, 240);
 }
 

@@ -14,7 +14,7 @@
 #define NODES 3
 #define ITEMS 60
 /* Only a failing test reaches this timeout. */
-#define PATIENCE_MS 60000
+#define WAIT_TIMEOUT_MS 60000
 #define MS 1000000LL
 
 static struct bench_loop *loop;
@@ -58,7 +58,7 @@ static void assert_each_ended(void)
 static void send_all(void)
 {
     writer_pool_send_closed(pool, writes, ITEMS, 8, NULL, NULL);
-    expect(lapse_is_ok(writer_pool_wait(pool, PATIENCE_MS, &error)), "%s", error.message);
+    expect(lapse_is_ok(writer_pool_wait(pool, WAIT_TIMEOUT_MS, &error)), "%s", error.message);
 }
 
 Test(bench_pool, spreads_writes_over_all_nodes)
@@ -91,7 +91,7 @@ Test(bench_pool, resumes_after_all_nodes_were_down)
     writer_pool_send_closed(pool, writes, ITEMS, ITEMS, NULL, NULL);
     pause_ms(100);
     fake_system_set(fake, 3, FAKE_UP);
-    expect(lapse_is_ok(writer_pool_wait(pool, PATIENCE_MS, &error)), "%s", error.message);
+    expect(lapse_is_ok(writer_pool_wait(pool, WAIT_TIMEOUT_MS, &error)), "%s", error.message);
     assert_each_ended();
 }
 
@@ -117,11 +117,11 @@ Test(bench_pool, reports_rejected_writes)
 {
     fake_system_set(fake, 1, FAKE_REFUSES);
     writer_pool_send_closed(pool, writes, ITEMS, 8, NULL, NULL);
-    expect_eq(writer_pool_wait(pool, PATIENCE_MS, &error).code, LAPSE_INTERNAL);
+    expect_eq(writer_pool_wait(pool, WAIT_TIMEOUT_MS, &error).code, LAPSE_INTERNAL);
     expect_neq(strstr(error.message, "no such thing"), NULL, "%s", error.message);
 }
 
-static void stamp(void *arg, struct writer_pool_write *write)
+static void prepare_write(void *arg, struct writer_pool_write *write)
 {
     write->ttl_ms = 5000 + (int64_t)write->item;
     ++*(uint32_t *)arg;
@@ -133,8 +133,8 @@ Test(bench_pool, prepares_each_write_once_before_it_is_sent)
     fake_system_set(fake, 2, FAKE_DEAD);
     for (uint32_t i = 0; i < ITEMS; i++)
         writes[i].verb = WRITER_POOL_MAKE;
-    writer_pool_send_closed(pool, writes, ITEMS, 8, stamp, &prepared);
-    expect(lapse_is_ok(writer_pool_wait(pool, PATIENCE_MS, &error)), "%s", error.message);
+    writer_pool_send_closed(pool, writes, ITEMS, 8, prepare_write, &prepared);
+    expect(lapse_is_ok(writer_pool_wait(pool, WAIT_TIMEOUT_MS, &error)), "%s", error.message);
     expect_eq(prepared, ITEMS, "%u, although attempts were repeated", prepared);
     expect_eq(writes[7].ttl_ms, 5007);
 }
@@ -158,7 +158,7 @@ Test(bench_pool, starts_each_paced_write_when_it_is_due_whatever_became_of_the_o
     int64_t healed_ns = bench_now_ns();
     for (uint32_t node = 1; node <= NODES; node++)
         fake_system_set(fake, node, FAKE_UP);
-    expect(lapse_is_ok(writer_pool_wait(pool, PATIENCE_MS, &error)), "%s", error.message);
+    expect(lapse_is_ok(writer_pool_wait(pool, WAIT_TIMEOUT_MS, &error)), "%s", error.message);
     for (uint32_t i = 0; i < ITEMS; i++) {
         expect_geq(writes[i].sent_ns, writes[i].due_ns, "write %u began early", i);
         expect_lt(writes[i].sent_ns, healed_ns, "write %u waited for the others", i);
@@ -175,7 +175,7 @@ Test(bench_pool, resends_a_write_that_its_node_has_lost)
     writer_pool_resend(pool);
     writer_pool_send_closed(pool, writes, ITEMS, 8, NULL, NULL);
     fake_system_set(fake, 2, FAKE_UP);
-    expect(lapse_is_ok(writer_pool_wait(pool, PATIENCE_MS, &error)), "%s", error.message);
+    expect(lapse_is_ok(writer_pool_wait(pool, WAIT_TIMEOUT_MS, &error)), "%s", error.message);
     assert_each_ended();
     expect_eq(fake_system_calls(fake, 1) + fake_system_calls(fake, 3), 0);
 }
@@ -185,7 +185,7 @@ Test(bench_pool, stops_before_writes_that_are_not_due)
     send_paced(3600 * 1000 * MS / ITEMS);
     uint32_t sent = writer_pool_stop(pool);
     expect_lt(sent, ITEMS);
-    expect(lapse_is_ok(writer_pool_wait(pool, PATIENCE_MS, &error)), "%s", error.message);
+    expect(lapse_is_ok(writer_pool_wait(pool, WAIT_TIMEOUT_MS, &error)), "%s", error.message);
     for (uint32_t i = 0; i < ITEMS; i++)
         expect_eq(writes[i].acked_ns != 0, i < sent);
 }
@@ -233,7 +233,7 @@ Test(bench_pool, the_record_waits_for_every_watcher)
 {
     struct watcher_times *times = watcher_times_of(2);
     send_all();
-    expect_eq(missing_of(times, PATIENCE_MS), 0);
+    expect_eq(missing_of(times, WAIT_TIMEOUT_MS), 0);
     for (uint32_t i = 0; i < ITEMS; i++) {
         expect_geq(watcher_times_first_ns(times, i), writes[i].sent_ns);
         expect_geq(watcher_times_last_ns(times, i), watcher_times_first_ns(times, i));
@@ -259,7 +259,7 @@ Test(bench_pool, the_record_does_not_wait_for_a_node_that_is_left_out)
     fake_system_deafen(fake, 3, true);
     watcher_times_await(times, 3, false);
     send_all();
-    expect_eq(missing_of(times, PATIENCE_MS), 0);
+    expect_eq(missing_of(times, WAIT_TIMEOUT_MS), 0);
     expect(lapse_is_ok(watcher_times_take_in(times, 2, &error)), "%s", error.message);
     expect_eq(missing_of(times, 50), ITEMS, "the watcher missed the events during its absence");
     watcher_times_close(times);
@@ -273,7 +273,7 @@ Test(bench_pool, the_record_keeps_the_first_delivery_time_of_each_watcher)
     int64_t between_ns = bench_now_ns();
     fake_system_deafen(fake, 2, false);
     send_all();
-    expect_eq(missing_of(times, PATIENCE_MS), 0);
+    expect_eq(missing_of(times, WAIT_TIMEOUT_MS), 0);
     for (uint32_t i = 0; i < ITEMS; i++) {
         expect_lt(watcher_times_first_ns(times, i), between_ns);
         expect_gt(watcher_times_last_ns(times, i), between_ns);
@@ -328,7 +328,7 @@ Test(bench_pool, pacer_fires_once_and_not_before_its_latest_deadline)
         alarm.at_ns = from_now_ns[i] == INT64_MIN ? 0 : bench_now_ns() + from_now_ns[i];
         bench_gate_expect(alarm.gate, 1);
         bench_loop_call(loop, alarm_set, &alarm);
-        expect(bench_gate_wait(alarm.gate, PATIENCE_MS));
+        expect(bench_gate_wait(alarm.gate, WAIT_TIMEOUT_MS));
         expect_geq(alarm.called_ns, alarm.at_ns);
         bench_loop_call(loop, alarm_close, &alarm);
         bench_gate_free(alarm.gate);

@@ -71,9 +71,9 @@ static struct grant_id id_of(uint32_t number)
 
 const char *fake_edge_id(uint32_t number)
 {
-    static char texts[8][GRANT_ID_TEXT_SIZE];
+    static char strings[8][GRANT_ID_TEXT_SIZE];
     static unsigned next;
-    char *text = texts[next++ % 8];
+    char *text = strings[next++ % 8];
     grant_id_format(id_of(number), text);
     return text;
 }
@@ -236,7 +236,7 @@ static void send_registered(struct fake_edge *edge, struct grpc_call *call, uint
     send_buf(call, &bytes);
 }
 
-static void push(struct fake_edge *edge, struct fake_stream *stream)
+static void push_event(struct fake_edge *edge, struct fake_stream *stream)
 {
     struct buf bytes;
     for (; stream->sent < edge->n_log; stream->sent++) {
@@ -279,7 +279,7 @@ static void note_registration(struct fake_messages *messages, const lapse_v1_Reg
 }
 
 /* Returns the index of the first log entry after `revision`. */
-static uint32_t behind(const struct fake_edge *edge, uint64_t revision)
+static uint32_t first_index_after(const struct fake_edge *edge, uint64_t revision)
 {
     uint32_t i = 0;
     while (i < edge->n_log && edge->log[i].revision <= revision)
@@ -312,8 +312,8 @@ static void on_registration(struct fake_edge_node *node, struct grpc_call *call,
     stream->told = resume || edge->holds_snapshots ? message->revision : edge->revision;
     if (message->epoch != edge->epoch && edge->holds_snapshots)
         stream->told = 0;
-    stream->sent = behind(edge, resume ? message->revision : edge->revision);
-    push(edge, stream);
+    stream->sent = first_index_after(edge, resume ? message->revision : edge->revision);
+    push_event(edge, stream);
 }
 
 static void on_ping(struct fake_edge_node *node, struct grpc_call *call, uint64_t sequence)
@@ -326,7 +326,7 @@ static void on_ping(struct fake_edge_node *node, struct grpc_call *call, uint64_
                  edge->no_time ? 0 : (uint64_t)(edge->time_base_us + clock_boot_us()));
 }
 
-static void append(struct fake_edge *edge, const struct fake_grant *grant)
+static void append_event(struct fake_edge *edge, const struct fake_grant *grant)
 {
     CHECK(edge->n_log < FAKE_LOG_MAX && grant->number < ARRAY_LEN(edge->grants));
     edge->grants[grant->number] = *grant;
@@ -340,7 +340,7 @@ static void wake_all(struct fake_edge *edge)
         CHECK(uv_async_send(&edge->nodes[i]->wake) == 0);
 }
 
-static enum lapse_code spend(struct fake_edge *edge, const lapse_v1_UseReport *use)
+static enum lapse_code spend_uses(struct fake_edge *edge, const lapse_v1_UseReport *use)
 {
     for (uint32_t i = 0; i < ARRAY_LEN(edge->grants); i++) {
         struct fake_grant grant = edge->grants[i];
@@ -350,7 +350,7 @@ static enum lapse_code spend(struct fake_edge *edge, const lapse_v1_UseReport *u
             return LAPSE_FAILED_PRECONDITION;
         grant.uses += use->count;
         grant.state = grant.uses == grant.max_uses ? GRANT_EXHAUSTED : GRANT_ACTIVE;
-        append(edge, &grant);
+        append_event(edge, &grant);
         return LAPSE_OK;
     }
     return LAPSE_NOT_FOUND;
@@ -394,8 +394,8 @@ static void on_use(struct fake_edge_node *node, struct grpc_call *call, const la
     enum lapse_code code = edge->refuses_uses;
     edge->refuses_uses = LAPSE_OK;
     if (code == LAPSE_OK && use->count > 0)
-        code = spend(edge, use);
-    push(edge, grpc_call_data(call)); /* The event precedes the response. */
+        code = spend_uses(edge, use);
+    push_event(edge, grpc_call_data(call)); /* The event precedes the response. */
     encode_result(use->request_id, code, &bytes);
     send_buf(call, &bytes);
 }
@@ -567,7 +567,7 @@ static bool on_open(struct grpc_connection *connection, const struct stream_peer
     return true;
 }
 
-static lapse_result admit(struct grpc_connection *connection, const struct grpc_method *method,
+static lapse_result admit_call(struct grpc_connection *connection, const struct grpc_method *method,
                           struct lapse_error *error)
 {
     (void)connection, (void)method, (void)error;
@@ -648,7 +648,7 @@ static void on_wake(uv_async_t *async)
     struct errand *errand;
     pthread_mutex_lock(&node->edge->lock);
     for (stream = TAILQ_FIRST(&node->streams); stream != NULL; stream = TAILQ_NEXT(stream, entry))
-        push(node->edge, stream);
+        push_event(node->edge, stream);
     while ((errand = STAILQ_FIRST(&node->errands)) != NULL) {
         STAILQ_REMOVE_HEAD(&node->errands, entry);
         run_errand(node, errand);
@@ -762,7 +762,7 @@ struct fake_edge *fake_edge_new(void)
     edge->revision = 10;
     edge->ttl_ms = 3000;
     edge->time_base_us = 1750000000000000 - clock_boot_us();
-    edge->pki = fixture_authority("test.lapse");
+    edge->pki = fixture_ca("test.lapse");
     fixture_issue(edge->pki, "lapse/node/1", "node");
     fixture_issue(edge->pki, "edge/eu-1", "edge");
     CHECK(lapse_is_ok(recovery_key_make(edge->pki, NULL, NULL)));
@@ -782,7 +782,7 @@ void fake_edge_free(struct fake_edge *edge)
 uint64_t fake_edge_put(struct fake_edge *edge, const struct fake_grant *grant)
 {
     pthread_mutex_lock(&edge->lock);
-    append(edge, grant);
+    append_event(edge, grant);
     uint64_t revision = edge->revision;
     wake_all(edge);
     pthread_mutex_unlock(&edge->lock);

@@ -96,7 +96,7 @@ static void hang_up(struct grpc_call *call)
 }
 
 /* Applies the node's fault mode. Returns true if that has handled the call. */
-static bool misbehave(struct grpc_call *call)
+static bool apply_fault(struct grpc_call *call)
 {
     struct fake_node *node = node_of(call);
     atomic_fetch_add(&node->calls, 1);
@@ -138,7 +138,7 @@ static void on_revoke(struct grpc_call *call, struct slice message)
     static __thread lapse_v1_EndRequest request;
     struct buf answer;
     struct grant grant;
-    if (misbehave(call))
+    if (apply_fault(call))
         return;
     CHECK(lapse_is_ok(proto_decode(lapse_v1_EndRequest_fields, message, &request, NULL)));
     pthread_mutex_lock(&node->cluster->lock);
@@ -165,7 +165,7 @@ static void on_get(struct grpc_call *call, struct slice message)
     struct buf answer;
     struct grant grant;
     (void)message;
-    if (misbehave(call))
+    if (apply_fault(call))
         return;
     grant_of(7, &grant);
     struct position position = point_now(node->cluster);
@@ -183,7 +183,7 @@ static void on_request(struct grpc_call *call, struct slice message)
     struct command command;
     struct lapse_error error;
     struct buf answer;
-    if (misbehave(call))
+    if (apply_fault(call))
         return;
     if (!lapse_is_ok(proto_decode(lapse_v1_RequestRequest_fields, message, &request, &error)) ||
         !lapse_is_ok(proto_request_borrow(&request, &command, &error))) {
@@ -204,7 +204,7 @@ static void on_transfer(struct grpc_call *call, struct slice message)
     struct fake_node *node = node_of(call);
     static const uint8_t leader_two[] = {0x08, 0x02};
     (void)message;
-    if (misbehave(call))
+    if (apply_fault(call))
         return;
     pthread_mutex_lock(&node->cluster->lock);
     node->cluster->attempts++;
@@ -222,11 +222,11 @@ static void on_backup(struct grpc_call *call, struct slice message)
     lapse_v1_BackupRequest request;
     struct buf bytes;
     CHECK(lapse_is_ok(proto_decode(lapse_v1_BackupRequest_fields, message, &request, NULL)));
-    if (misbehave(call))
+    if (apply_fault(call))
         return;
     if (request.offset == 2 * FAKE_PIECE && atomic_load(&node->mode) == FAKE_CUTS_SNAPSHOT) {
         atomic_store(&node->mode, FAKE_SERVES);
-        grpc_call_finish(call, LAPSE_NOT_FOUND, "begin anew");
+        grpc_call_finish(call, LAPSE_NOT_FOUND, "start over");
         return;
     }
     buf_init(&bytes, LIMIT_MESSAGE_OUT);
@@ -277,7 +277,7 @@ static void send_snapshot(struct grpc_call *call, struct fake_node *node)
     buf_free(&bytes);
 }
 
-static void push(struct fake_node *node, struct watch *watch)
+static void push_events(struct fake_node *node, struct watch *watch)
 {
     struct fake_cluster *cluster = node->cluster;
     uint64_t epoch = cluster->epoch + (atomic_load(&node->mode) == FAKE_BRINGS_ANOTHER_EPOCH);
@@ -318,14 +318,14 @@ static void begin_watch(struct fake_node *node, struct grpc_call *call, const la
     if (resync || request->snapshot)
         send_snapshot(call, node);
     buf_free(&bytes);
-    push(node, watch);
+    push_events(node, watch);
 }
 
 static void on_watch(struct grpc_call *call, struct slice message)
 {
     struct fake_node *node = node_of(call);
     static __thread lapse_v1_WatchRequest request;
-    if (misbehave(call))
+    if (apply_fault(call))
         return;
     CHECK(lapse_is_ok(proto_decode(lapse_v1_WatchRequest_fields, message, &request, NULL)));
     pthread_mutex_lock(&node->cluster->lock);
@@ -413,7 +413,7 @@ static bool on_open(struct grpc_connection *connection, const struct stream_peer
     return true;
 }
 
-static lapse_result admit(struct grpc_connection *connection, const struct grpc_method *method,
+static lapse_result admit_call(struct grpc_connection *connection, const struct grpc_method *method,
                           struct lapse_error *error)
 {
     (void)connection, (void)method, (void)error;
@@ -475,7 +475,7 @@ static void on_wake(uv_async_t *async)
     }
     pthread_mutex_lock(&node->cluster->lock);
     for (watch = TAILQ_FIRST(&node->watches); watch != NULL; watch = TAILQ_NEXT(watch, entry))
-        push(node, watch);
+        push_events(node, watch);
     pthread_mutex_unlock(&node->cluster->lock);
 }
 
@@ -581,7 +581,7 @@ struct fake_cluster *fake_cluster_new(void)
     CHECK(pthread_mutex_init(&cluster->lock, NULL) == 0);
     cluster->epoch = 1;
     cluster->snapshot_grants = 10;
-    cluster->pki = fixture_authority("test.lapse");
+    cluster->pki = fixture_ca("test.lapse");
     fixture_issue(cluster->pki, "lapse/node/1", "node");
     fixture_issue(cluster->pki, "user/dev1", "dev1");
     return cluster;

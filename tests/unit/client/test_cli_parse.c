@@ -19,7 +19,7 @@
 #define ARGS_MAX 32
 
 /* Splits `line` at spaces and calls cli_parse. */
-static lapse_result parse(struct cli *cli, const char *line, struct lapse_error *error)
+static lapse_result parse_line(struct cli *cli, const char *line, struct lapse_error *error)
 {
     static char text[1024];
     char *argv[ARGS_MAX + 1] = {0};
@@ -52,7 +52,7 @@ Test(cli, reads_flags_before_between_and_after_the_commands_words)
         "lapse cluster roles set --output json" REMOTE " -- m approver"};
     clear_environment();
     for (size_t i = 0; i < sizeof lines / sizeof lines[0]; i++) {
-        expect(lapse_is_ok(parse(&cli, lines[i], &error)), "%s: %s", lines[i], error.message);
+        expect(lapse_is_ok(parse_line(&cli, lines[i], &error)), "%s: %s", lines[i], error.message);
         expect_str_eq(cli.command->name, "cluster roles set");
         expect_eq(cli.n_operands, 2, "%s", lines[i]);
         expect_str_eq(cli.operands[0], "m");
@@ -65,11 +65,11 @@ Test(cli, rejects_a_timeout_that_is_out_of_range)
     struct cli cli;
     struct lapse_error error;
     clear_environment();
-    expect(lapse_is_ok(parse(&cli, "lapse get x --timeout 1h" REMOTE, &error)), "%s", error.message);
+    expect(lapse_is_ok(parse_line(&cli, "lapse get x --timeout 1h" REMOTE, &error)), "%s", error.message);
     expect_eq(cli_number(&cli, "timeout"), 3600000);
-    expect_eq(parse(&cli, "lapse get x --timeout 61m" REMOTE, &error).code, LAPSE_INVALID_ARGUMENT);
+    expect_eq(parse_line(&cli, "lapse get x --timeout 61m" REMOTE, &error).code, LAPSE_INVALID_ARGUMENT);
     expect_str_eq(error.message, "--timeout: \"61m\" is not a duration of at most 1h");
-    expect_eq(parse(&cli, "lapse console --timeout 2h" REMOTE, &error).code, LAPSE_INVALID_ARGUMENT);
+    expect_eq(parse_line(&cli, "lapse console --timeout 2h" REMOTE, &error).code, LAPSE_INVALID_ARGUMENT);
 }
 
 Test(cli, unset_flags_fall_back_to_the_environment_and_then_the_default)
@@ -82,13 +82,13 @@ Test(cli, unset_flags_fall_back_to_the_environment_and_then_the_default)
     setenv("LAPSE_KEY", "k", 1);
     setenv("LAPSE_CA_FILE", "a", 1);
     setenv("LAPSE_TIMEOUT", "2s", 1);
-    expect(lapse_is_ok(parse(&cli, "lapse get X --key mine", &error)), "%s", error.message);
+    expect(lapse_is_ok(parse_line(&cli, "lapse get X --key mine", &error)), "%s", error.message);
     expect_str_eq(cli_text(&cli, "endpoints"), "e:1");
     expect_str_eq(cli_text(&cli, "key"), "mine");
     expect_eq(cli_number(&cli, "timeout"), 2000);
     expect_str_eq(cli_text(&cli, "output"), "table");
     setenv("LAPSE_OUTPUT", "yaml", 1);
-    expect(!lapse_is_ok(parse(&cli, "lapse get X", &error)));
+    expect(!lapse_is_ok(parse_line(&cli, "lapse get X", &error)));
     expect_not_null(strstr(error.message, "LAPSE_OUTPUT"), "%s", error.message);
     clear_environment();
 }
@@ -135,7 +135,7 @@ Test(cli, errors_give_the_cause_and_the_next_step)
     struct lapse_error error;
     clear_environment();
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        expect(!lapse_is_ok(parse(&cli, cases[i].line, &error)), "%s", cases[i].line);
+        expect(!lapse_is_ok(parse_line(&cli, cases[i].line, &error)), "%s", cases[i].line);
         expect_not_null(strstr(error.message, cases[i].says), "%s: %s", cases[i].line, error.message);
     }
 }
@@ -169,10 +169,10 @@ Test(cli, help_is_shown_even_if_arguments_are_missing)
     struct cli cli;
     struct lapse_error error;
     clear_environment();
-    expect(lapse_is_ok(parse(&cli, "lapse request --help", &error)), "%s", error.message);
+    expect(lapse_is_ok(parse_line(&cli, "lapse request --help", &error)), "%s", error.message);
     expect(cli.help);
     expect_str_eq(cli.command->name, "request");
-    expect(lapse_is_ok(parse(&cli, "lapse -h", &error)));
+    expect(lapse_is_ok(parse_line(&cli, "lapse -h", &error)));
     expect(cli.help && cli.command == NULL && cli.n_operands == 0);
 }
 
@@ -186,7 +186,7 @@ Test(cli, a_group_of_commands_has_help)
     size_t size;
     clear_environment();
     for (size_t i = 0; i < sizeof lines / sizeof lines[0]; i++) {
-        expect(lapse_is_ok(parse(&cli, lines[i], &error)), "%s: %s", lines[i], error.message);
+        expect(lapse_is_ok(parse_line(&cli, lines[i], &error)), "%s: %s", lines[i], error.message);
         expect(cli.help && cli.command == NULL && cli.n_operands > 0, "%s", lines[i]);
         FILE *out = open_memstream(&text, &size);
         expect(cli_print_group(out, cli.operands, cli.n_operands), "%s", lines[i]);
@@ -194,8 +194,8 @@ Test(cli, a_group_of_commands_has_help)
         expect_not_null(strstr(text, cli.operands[0]), "%s", lines[i]);
         free(text);
     }
-    expect(!lapse_is_ok(parse(&cli, "lapse clutser --help", &error)));
-    expect(!lapse_is_ok(parse(&cli, "lapse cluster", &error)));
+    expect(!lapse_is_ok(parse_line(&cli, "lapse clutser --help", &error)));
+    expect(!lapse_is_ok(parse_line(&cli, "lapse cluster", &error)));
 }
 
 Test(cli, lists_are_split_at_commas_and_may_be_repeated)
@@ -205,7 +205,7 @@ Test(cli, lists_are_split_at_commas_and_may_be_repeated)
     struct cli_filter filter;
     char **values;
     clear_environment();
-    expect(lapse_is_ok(parse(&cli, "lapse list --state ACTIVE,PENDING --state TIMED_OUT,ACTIVE" REMOTE, &error)), "%s",
+    expect(lapse_is_ok(parse_line(&cli, "lapse list --state ACTIVE,PENDING --state TIMED_OUT,ACTIVE" REMOTE, &error)), "%s",
            error.message);
     size_t n = cli_list(&cli, "state", &values);
     expect_eq(n, 4);
@@ -397,9 +397,9 @@ Test(cli, each_grant_string_is_accepted_by_request_and_extend_and_is_shown)
     clear_environment();
     expect(lapse_is_ok(codec_decode(&schema_grant, slice_of(NULL, 0), &grant, NULL)));
 #define GIVE(name, max, number, flag, ...)                                                                             \
-    expect(lapse_is_ok(parse(&cli, "lapse extend G --reason j --" flag " t" REMOTE, &error)), "%s", error.message);    \
+    expect(lapse_is_ok(parse_line(&cli, "lapse extend G --reason j --" flag " t" REMOTE, &error)), "%s", error.message);    \
     expect_str_eq(cli_text(&cli, flag), "t");                                                                          \
-    expect(lapse_is_ok(parse(&cli, "lapse request --resource r --action a --reason j --" flag " t" REMOTE, &error)));  \
+    expect(lapse_is_ok(parse_line(&cli, "lapse request --resource r --action a --reason j --" flag " t" REMOTE, &error)));  \
     expect_str_eq(cli_text(&cli, flag), "t");                                                                          \
     grant.name = "the " #name;
     GRANT_STRINGS(GIVE)
@@ -429,7 +429,7 @@ Test(cli, every_command_can_be_found_and_has_examples_that_parse)
         for (const struct cli_example *e = command->examples; e != NULL && e->what != NULL; e++)
             expect_not_null(strstr(e->text, command->name), "an example of %s: %s", command->name, e->text);
     }
-    expect(lapse_is_ok(parse(&cli, "lapse", &error)) && cli.help && cli.command == NULL);
+    expect(lapse_is_ok(parse_line(&cli, "lapse", &error)) && cli.help && cli.command == NULL);
 }
 
 static void print_overview(FILE *out, const void *all)
@@ -460,7 +460,7 @@ static void print_completion(FILE *out, const void *arg)
 }
 
 /* Runs the completion script in a real bash and returns the completions for a line that ends at the cursor. */
-static char *completed(const char *line)
+static char *run_completion(const char *line)
 {
     char *script = captured(print_completion, "bash"), *reply = NULL, path[] = "/tmp/lapse-completion-XXXXXX",
          command[512];
@@ -502,7 +502,7 @@ Test(cli, bash_completes_commands_flags_and_values)
                  {"lapse request --reason ''", "\n"},
                  {"lapse completion z", "zsh\n"}};
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        char *reply = completed(cases[i].line);
+        char *reply = run_completion(cases[i].line);
         expect_str_eq(reply, cases[i].offers, "%s", cases[i].line);
         free(reply);
     }

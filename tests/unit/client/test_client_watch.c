@@ -136,7 +136,7 @@ static void setup(struct fixture *f, int nodes)
     expect(lapse_is_ok(lapse_client_new(&options, &f->client, &error)), "%s", error.message);
 }
 
-static void start(struct fixture *f, const struct lapse_watch_options *options)
+static void start_watch(struct fixture *f, const struct lapse_watch_options *options)
 {
     struct lapse_error error = {0};
     expect(lapse_is_ok(lapse_watch_start(f->client, options, &callbacks, &f->seen, &f->watch, &error)), "%s",
@@ -163,7 +163,7 @@ Test(watch, begins_now_and_sees_each_event_once)
     struct fixture f;
     setup(&f, 1);
     fake_cluster_publish(f.cluster, 5);
-    start(&f, &(struct lapse_watch_options){0});
+    start_watch(&f, &(struct lapse_watch_options){0});
     WAIT_FOR(&f.seen, f.seen.n_progress > 0);
     expect_eq(f.seen.revision, 5);
     fake_cluster_publish(f.cluster, 100);
@@ -179,7 +179,7 @@ Test(watch, resumes_after_a_given_revision)
     setup(&f, 1);
     fake_cluster_publish(f.cluster, 50);
     f.seen.epoch = 1;
-    start(&f, &(struct lapse_watch_options){.epoch = 1, .revision = 20});
+    start_watch(&f, &(struct lapse_watch_options){.epoch = 1, .revision = 20});
     WAIT_FOR(&f.seen, f.seen.revision == 50);
     assert_dense(&f, 21, 50);
     teardown(&f);
@@ -189,7 +189,7 @@ Test(watch, G7_loses_and_doubles_no_event_while_nodes_die_one_after_another)
 {
     struct fixture f;
     setup(&f, 3);
-    start(&f, &(struct lapse_watch_options){0});
+    start_watch(&f, &(struct lapse_watch_options){0});
     WAIT_FOR(&f.seen, f.seen.n_progress > 0);
     for (int round = 0; round < 12; round++) {
         struct fake_node *victim = f.cluster->nodes[0];
@@ -214,7 +214,7 @@ Test(watch, skips_what_a_lagging_node_sends_again)
     setup(&f, 1);
     struct fake_node *node = f.cluster->nodes[0];
     uint16_t port = fake_node_port(node);
-    start(&f, &(struct lapse_watch_options){0});
+    start_watch(&f, &(struct lapse_watch_options){0});
     WAIT_FOR(&f.seen, f.seen.n_progress > 0);
     fake_cluster_publish(f.cluster, 10);
     WAIT_FOR(&f.seen, f.seen.revision == 10);
@@ -230,7 +230,7 @@ Test(watch, leaves_a_node_that_sends_events_out_of_order)
 {
     struct fixture f;
     setup(&f, 1);
-    start(&f, &(struct lapse_watch_options){0});
+    start_watch(&f, &(struct lapse_watch_options){0});
     WAIT_FOR(&f.seen, f.seen.n_progress > 0);
     fake_node_set_mode(f.cluster->nodes[0], FAKE_DISORDERS);
     fake_cluster_publish(f.cluster, 2);
@@ -249,7 +249,7 @@ Test(watch, leaves_a_node_that_changes_the_epoch_without_a_resync)
 {
     struct fixture f;
     setup(&f, 1);
-    start(&f, &(struct lapse_watch_options){0});
+    start_watch(&f, &(struct lapse_watch_options){0});
     WAIT_FOR(&f.seen, f.seen.n_progress > 0);
     fake_node_set_mode(f.cluster->nodes[0], FAKE_BRINGS_ANOTHER_EPOCH);
     fake_cluster_publish(f.cluster, 1);
@@ -267,7 +267,7 @@ Test(watch, begins_with_a_snapshot_on_request)
     struct fixture f;
     setup(&f, 1);
     fake_cluster_set(f.cluster, 1, 30, 0, 25);
-    start(&f, &(struct lapse_watch_options){.snapshot = true});
+    start_watch(&f, &(struct lapse_watch_options){.snapshot = true});
     WAIT_FOR(&f.seen, f.seen.n_snapshots > 0);
     expect_eq(f.seen.n_grants, 25);
     expect_eq(f.seen.n_resyncs, 0);
@@ -283,7 +283,7 @@ Test(watch, an_interrupted_snapshot_is_announced_and_restarted)
     setup(&f, 1);
     fake_cluster_set(f.cluster, 1, 30, 0, 20);
     fake_node_set_mode(f.cluster->nodes[0], FAKE_CUTS_SNAPSHOT);
-    start(&f, &(struct lapse_watch_options){.snapshot = true});
+    start_watch(&f, &(struct lapse_watch_options){.snapshot = true});
     WAIT_FOR(&f.seen, f.seen.n_snapshots > 0);
     expect_eq(f.seen.n_resyncs, 1, "the contents of the first snapshot must be dropped");
     expect_eq(f.seen.n_grants, 20);
@@ -296,7 +296,7 @@ Test(watch, a_compacted_revision_causes_a_resync)
     setup(&f, 1);
     fake_cluster_set(f.cluster, 1, 1000, 900, 7);
     f.seen.epoch = 1;
-    start(&f, &(struct lapse_watch_options){.epoch = 1, .revision = 5});
+    start_watch(&f, &(struct lapse_watch_options){.epoch = 1, .revision = 5});
     WAIT_FOR(&f.seen, f.seen.n_snapshots > 0);
     expect_eq(f.seen.n_resyncs, 1);
     expect_eq(f.seen.n_grants, 7);
@@ -310,7 +310,7 @@ Test(watch, a_restored_cluster_is_not_mistaken_for_the_old_one)
     setup(&f, 1);
     struct fake_node *node = f.cluster->nodes[0];
     uint16_t port = fake_node_port(node);
-    start(&f, &(struct lapse_watch_options){0});
+    start_watch(&f, &(struct lapse_watch_options){0});
     WAIT_FOR(&f.seen, f.seen.n_progress > 0);
     fake_cluster_publish(f.cluster, 10);
     WAIT_FOR(&f.seen, f.seen.revision == 10);
@@ -331,7 +331,7 @@ Test(watch, leaves_a_node_that_falls_silent)
     setup(&f, 2);
     fake_node_set_mode(f.cluster->nodes[0], FAKE_SILENT);
     fake_node_set_mode(f.cluster->nodes[1], FAKE_SILENT);
-    start(&f, &(struct lapse_watch_options){.progress_ms = 100});
+    start_watch(&f, &(struct lapse_watch_options){.progress_ms = 100});
     WAIT_FOR(&f.seen, f.seen.n_failures >= 2);
     expect_not_null(strstr(f.seen.failure, "no message was received for 300 ms"), "%s", f.seen.failure);
     fake_node_set_mode(f.cluster->nodes[0], FAKE_SERVES);
@@ -345,7 +345,7 @@ Test(watch, ends_when_the_caller_may_not_watch)
     struct fixture f;
     setup(&f, 1);
     fake_node_set_mode(f.cluster->nodes[0], FAKE_REFUSES);
-    start(&f, &(struct lapse_watch_options){0});
+    start_watch(&f, &(struct lapse_watch_options){0});
     WAIT_FOR(&f.seen, f.seen.n_ends == 1);
     expect_eq(f.seen.end, LAPSE_PERMISSION_DENIED);
     teardown(&f);
@@ -355,7 +355,7 @@ Test(watch, may_be_stopped_after_its_client_was_freed)
 {
     struct fixture f;
     setup(&f, 1);
-    start(&f, &(struct lapse_watch_options){0});
+    start_watch(&f, &(struct lapse_watch_options){0});
     WAIT_FOR(&f.seen, f.seen.n_progress > 0);
     lapse_client_free(f.client);
     expect_eq(f.seen.n_ends, 1);

@@ -9,7 +9,7 @@
 
 static const struct evidence_proof proof = {true, "verified", "test", 1, 9, 1, T0};
 
-static const char *standing(const json_t *document, const char *what)
+static const char *check_status(const json_t *document, const char *what)
 {
     size_t i;
     json_t *check;
@@ -20,13 +20,13 @@ static const char *standing(const json_t *document, const char *what)
     return "no such check";
 }
 
-static void must_stand(const json_t *document, const char *what, const char *as)
+static void expect_check_status(const json_t *document, const char *what, const char *as)
 {
-    expect_str_eq(standing(document, what), as, "%s is %s", what, standing(document, what));
+    expect_str_eq(check_status(document, what), as, "%s is %s", what, check_status(document, what));
 }
 
 /* Adds a record in the store's format. Only the fields that are set matter. */
-static void tell(struct evidence *evidence, uint64_t revision, json_t *event)
+static void add_record(struct evidence *evidence, uint64_t revision, json_t *event)
 {
     static const uint8_t hash[LAPSE_AUDIT_HASH_BYTES];
     struct lapse_audit_record record = {.epoch = 1, .revision = revision, .hash = {(uint8_t *)hash, sizeof hash}};
@@ -35,7 +35,7 @@ static void tell(struct evidence *evidence, uint64_t revision, json_t *event)
     json_decref(event);
 }
 
-static json_t *sweep_event(const char *type, int id, const char *resource, const char *label)
+static json_t *bulk_revocation_event(const char *type, int id, const char *resource, const char *label)
 {
     return json_pack("{s:s, s:{s:i, s:s, s:s, s:s, s:s}}", "type", type, "bulk_revocation", "id", id, "by", "user:ops",
                      "reason", "left", "resource", resource, "label", label);
@@ -50,7 +50,7 @@ static json_t *enforced_event(int id)
 static void must_be_enforced(struct evidence *evidence, const char *as)
 {
     json_t *document = evidence_document(evidence, &proof, T0);
-    must_stand(document, "Enforcement", as);
+    expect_check_status(document, "Enforcement", as);
     json_decref(document);
 }
 
@@ -75,12 +75,12 @@ static json_t *receipts_event(int barrier, const char *point, const char *level)
 Test(evidence, receipts_without_the_event_enforced_need_the_outcome_from_a_node)
 {
     struct evidence *evidence = evidence_new("g1", false);
-    tell(evidence, 10, grant_event("EVENT_REQUESTED", ""));
-    tell(evidence, 14, named_end("parent ended", 15, 2));
-    tell(evidence, 16, receipts_event(15, "edge-1", "RECEIPT_ENFORCED"));
-    tell(evidence, 17, receipts_event(13, "edge-2", "RECEIPT_ENFORCED"));
+    add_record(evidence, 10, grant_event("EVENT_REQUESTED", ""));
+    add_record(evidence, 14, named_end("parent ended", 15, 2));
+    add_record(evidence, 16, receipts_event(15, "edge-1", "RECEIPT_ENFORCED"));
+    add_record(evidence, 17, receipts_event(13, "edge-2", "RECEIPT_ENFORCED"));
     must_be_enforced(evidence, "MISSING");
-    tell(evidence, 18, receipts_event(15, "edge-2", "RECEIPT_LEFT"));
+    add_record(evidence, 18, receipts_event(15, "edge-2", "RECEIPT_LEFT"));
     must_be_enforced(evidence, "MISSING");
     evidence_barrier(evidence, &(struct lapse_barrier){.id = 15, .points = 2, .outcome = LAPSE_OUTCOME_ENFORCED});
     must_be_enforced(evidence, "PRESENT");
@@ -97,11 +97,11 @@ Test(evidence, a_descendant_that_ended_later_has_the_barrier_of_its_ancestor)
     json_object_set_new(json_object_get(request, "grant"), "parent", json_string("p1"));
     json_object_set_new(json_object_get(above, "grant"), "id", json_string("p1"));
     json_object_set_new(json_object_get(end, "grant"), "parent", json_string("p1"));
-    tell(evidence, 10, request);
-    tell(evidence, 13, above);
-    tell(evidence, 14, receipts_event(13, "edge-1", "RECEIPT_ENFORCED"));
-    tell(evidence, 15, enforced_event(13));
-    tell(evidence, 16, end);
+    add_record(evidence, 10, request);
+    add_record(evidence, 13, above);
+    add_record(evidence, 14, receipts_event(13, "edge-1", "RECEIPT_ENFORCED"));
+    add_record(evidence, 15, enforced_event(13));
+    add_record(evidence, 16, end);
     must_be_enforced(evidence, "PRESENT");
     evidence_free(evidence);
 }
@@ -109,12 +109,12 @@ Test(evidence, a_descendant_that_ended_later_has_the_barrier_of_its_ancestor)
 Test(evidence, no_required_confirmations_differs_from_unknown)
 {
     struct evidence *evidence = evidence_new("g1", false);
-    tell(evidence, 10, grant_event("EVENT_REQUESTED", ""));
-    tell(evidence, 14, grant_event("EVENT_REVOKED", "left"));
+    add_record(evidence, 10, grant_event("EVENT_REQUESTED", ""));
+    add_record(evidence, 14, grant_event("EVENT_REVOKED", "left"));
     must_be_enforced(evidence, "MISSING");
     evidence_free(evidence);
     evidence = evidence_new("g1", false);
-    tell(evidence, 14, named_end("left", 14, 0));
+    add_record(evidence, 14, named_end("left", 14, 0));
     must_be_enforced(evidence, "NOT_NEEDED");
     evidence_free(evidence);
 }
@@ -122,16 +122,16 @@ Test(evidence, no_required_confirmations_differs_from_unknown)
 Test(evidence, of_two_concurrent_bulk_revocations_the_named_one_must_be_confirmed)
 {
     struct evidence *evidence = evidence_new("g1", false);
-    tell(evidence, 10, grant_event("EVENT_REQUESTED", ""));
-    tell(evidence, 11, sweep_event("EVENT_BULK_REVOCATION_STARTED", 11, "db/*", ""));
-    tell(evidence, 12, sweep_event("EVENT_BULK_REVOCATION_STARTED", 12, "db/*", "team=a"));
-    tell(evidence, 14, named_end("left", 12, -1));
-    tell(evidence, 15, enforced_event(11));
+    add_record(evidence, 10, grant_event("EVENT_REQUESTED", ""));
+    add_record(evidence, 11, bulk_revocation_event("EVENT_BULK_REVOCATION_STARTED", 11, "db/*", ""));
+    add_record(evidence, 12, bulk_revocation_event("EVENT_BULK_REVOCATION_STARTED", 12, "db/*", "team=a"));
+    add_record(evidence, 14, named_end("left", 12, -1));
+    add_record(evidence, 15, enforced_event(11));
     must_be_enforced(evidence, "MISSING");
-    json_t *end = sweep_event("EVENT_BULK_REVOCATION_COMPLETED", 12, "db/*", "team=a");
+    json_t *end = bulk_revocation_event("EVENT_BULK_REVOCATION_COMPLETED", 12, "db/*", "team=a");
     json_object_set_new(end, "barrier_id", json_integer(12));
     json_object_set_new(end, "barrier_points", json_integer(0));
-    tell(evidence, 16, end);
+    add_record(evidence, 16, end);
     must_be_enforced(evidence, "NOT_NEEDED");
     evidence_free(evidence);
 }
@@ -149,8 +149,8 @@ static json_t *exposure_event(int revision, int id, const char *resolution)
 static struct evidence *exposed_evidence(int n)
 {
     struct evidence *evidence = evidence_new("g1", false);
-    tell(evidence, 14, named_end("left", 14, 0));
-    tell(evidence, 15,
+    add_record(evidence, 14, named_end("left", 14, 0));
+    add_record(evidence, 15,
          json_pack("{s:s, s:{s:i, s:b, s:s, s:i}, s:[{s:i, s:s}]}", "type", "EVENT_BARRIER_COMPLETED", "barrier", "id",
                    14, "done", 1, "outcome", "OUTCOME_NOT_ENDED", "exposures", n, "exposures", "id", 12, "kind",
                    "EXPOSURE_ABSENT"));
@@ -161,17 +161,17 @@ static struct evidence *exposed_evidence(int n)
 Test(evidence, follows_an_exposure_that_is_replaced_and_then_divided)
 {
     struct evidence *evidence = exposed_evidence(1);
-    tell(evidence, 20, exposure_event(20, 20, NULL));
-    tell(evidence, 21, exposure_event(21, 12, "RESOLUTION_REPLACED"));
+    add_record(evidence, 20, exposure_event(20, 20, NULL));
+    add_record(evidence, 21, exposure_event(21, 12, "RESOLUTION_REPLACED"));
     must_be_enforced(evidence, "NOT_ENDED");
-    tell(evidence, 30, exposure_event(30, 20, "RESOLUTION_ATTESTED"));
-    tell(evidence, 31, exposure_event(31, 31, NULL));
+    add_record(evidence, 30, exposure_event(30, 20, "RESOLUTION_ATTESTED"));
+    add_record(evidence, 31, exposure_event(31, 31, NULL));
     must_be_enforced(evidence, "NOT_ENDED");
-    tell(evidence, 40, exposure_event(40, 40, NULL)); /* unrelated */
-    tell(evidence, 50, exposure_event(50, 31, "RESOLUTION_MAX_WORK"));
+    add_record(evidence, 40, exposure_event(40, 40, NULL)); /* unrelated */
+    add_record(evidence, 50, exposure_event(50, 31, "RESOLUTION_MAX_WORK"));
     json_t *document = evidence_document(evidence, &proof, T0);
-    must_stand(document, "Enforcement", "PRESENT");
-    must_stand(document, "Exposure", "ATTESTED");
+    expect_check_status(document, "Enforcement", "PRESENT");
+    expect_check_status(document, "Exposure", "ATTESTED");
     json_decref(document);
     evidence_free(evidence);
 }
@@ -179,7 +179,7 @@ Test(evidence, follows_an_exposure_that_is_replaced_and_then_divided)
 Test(evidence, does_not_conclude_success_if_the_event_has_omitted_exposures)
 {
     struct evidence *evidence = exposed_evidence(9);
-    tell(evidence, 20, exposure_event(20, 12, "RESOLUTION_VERIFIED"));
+    add_record(evidence, 20, exposure_event(20, 12, "RESOLUTION_VERIFIED"));
     must_be_enforced(evidence, "NOT_ENDED");
     evidence_free(evidence);
 }
@@ -189,13 +189,13 @@ Test(evidence, a_repeated_start_does_not_reopen_a_session)
     static const char form[] = "{s:s, s:{s:s, s:s, s:s, s:I, s:I}}";
     static const char *const types[] = {"EVENT_SESSION_STARTED", "EVENT_SESSION_ENDED", "EVENT_SESSION_STARTED"};
     struct evidence *evidence = evidence_new("g1", true);
-    tell(evidence, 10, grant_event("EVENT_REQUESTED", ""));
+    add_record(evidence, 10, grant_event("EVENT_REQUESTED", ""));
     for (uint64_t i = 0; i < 3; i++)
-        tell(evidence, 11 + i,
+        add_record(evidence, 11 + i,
              json_pack(form, "type", types[i], "session", "id", "77", "point", "a", "grant_id", "g1", "started_ms", T0,
                        "ended_ms", i == 1 ? T0 + 1 : 0));
     json_t *document = evidence_document(evidence, &proof, T0);
-    must_stand(document, "Sessions", "PRESENT");
+    expect_check_status(document, "Sessions", "PRESENT");
     json_decref(document);
     evidence_free(evidence);
 }
@@ -208,12 +208,12 @@ Test(evidence, incompletely_logged_statements_are_reported_as_missing)
     const char *const standings[] = {"PRESENT", "MISSING", "no such check"};
     for (int i = 0; i < 3; i++) {
         struct evidence *evidence = evidence_new("g1", true);
-        tell(evidence, 10, grant_event("EVENT_REQUESTED", ""));
-        tell(evidence, 11,
+        add_record(evidence, 10, grant_event("EVENT_REQUESTED", ""));
+        add_record(evidence, 11,
              json_pack(form, "type", "EVENT_SESSION_ENDED", "session", "id", "77", "point", "a", "grant_id", "g1",
                        "record", records[i], "started_ms", T0, "ended_ms", T0 + 1));
         json_t *document = evidence_document(evidence, &proof, T0);
-        must_stand(document, "Statements", standings[i]);
+        expect_check_status(document, "Statements", standings[i]);
         json_decref(document);
         evidence_free(evidence);
     }
@@ -223,20 +223,20 @@ Test(evidence, incompletely_logged_statements_are_reported_as_missing)
 Test(evidence, a_point_cannot_end_the_session_of_another)
 {
     struct evidence *evidence = evidence_new("g1", true);
-    tell(evidence, 10, grant_event("EVENT_REQUESTED", ""));
+    add_record(evidence, 10, grant_event("EVENT_REQUESTED", ""));
     static const char form[] = "{s:s, s:{s:s, s:s, s:s, s:I, s:I}}";
-    tell(evidence, 11,
+    add_record(evidence, 11,
          json_pack(form, "type", "EVENT_SESSION_STARTED", "session", "id", "77", "point", "a", "grant_id", "g1",
                    "started_ms", T0, "ended_ms", (json_int_t)0));
-    tell(evidence, 12,
+    add_record(evidence, 12,
          json_pack(form, "type", "EVENT_SESSION_STARTED", "session", "id", "77", "point", "b", "grant_id", "g1",
                    "started_ms", T0, "ended_ms", (json_int_t)0));
-    tell(evidence, 13,
+    add_record(evidence, 13,
          json_pack(form, "type", "EVENT_SESSION_ENDED", "session", "id", "77", "point", "b", "grant_id", "g1",
                    "started_ms", T0, "ended_ms", T0 + 1));
-    tell(evidence, 14, grant_event("EVENT_REVOKED", "left"));
+    add_record(evidence, 14, grant_event("EVENT_REVOKED", "left"));
     json_t *document = evidence_document(evidence, &proof, T0);
-    must_stand(document, "Sessions", "MISSING");
+    expect_check_status(document, "Sessions", "MISSING");
     json_decref(document);
     evidence_free(evidence);
 }
@@ -244,12 +244,12 @@ Test(evidence, a_point_cannot_end_the_session_of_another)
 Test(evidence, reports_when_records_are_omitted)
 {
     struct evidence *evidence = evidence_new("g1", true);
-    tell(evidence, 1, grant_event("EVENT_REQUESTED", ""));
+    add_record(evidence, 1, grant_event("EVENT_REQUESTED", ""));
     for (uint64_t revision = 2; revision < 5100; revision++)
-        tell(evidence, revision, grant_event("EVENT_TOKEN_SET", ""));
-    tell(evidence, 5100, grant_event("EVENT_REVOKED", "left"));
+        add_record(evidence, revision, grant_event("EVENT_TOKEN_SET", ""));
+    add_record(evidence, 5100, grant_event("EVENT_REVOKED", "left"));
     json_t *document = evidence_document(evidence, &proof, T0);
-    must_stand(document, "Timeline", "MISSING");
+    expect_check_status(document, "Timeline", "MISSING");
     expect(json_is_false(audit_member(document, "complete")));
     json_decref(document);
     evidence_free(evidence);
@@ -266,11 +266,11 @@ Test(evidence, a_name_truncated_inside_a_character_loses_no_step)
         json_t *request = grant_event("EVENT_REQUESTED", "");
         json_object_set_new(json_object_get(request, "grant"), "requester", json_string(long_name + shift));
         json_object_set_new(json_object_get(request, "grant"), "policy", json_string(long_name + shift));
-        tell(evidence, 10, request);
+        add_record(evidence, 10, request);
         json_t *document = evidence_document(evidence, &proof, T0);
         const char *title = audit_text(json_array_get(audit_member(document, "timeline"), 0), "title");
         expect_eq(strncmp(title, "Requested by ", 13), 0, "%s", title);
-        must_stand(document, "Policy", "MISSING");
+        expect_check_status(document, "Policy", "MISSING");
         json_decref(document);
         evidence_free(evidence);
     }

@@ -10,7 +10,7 @@
 TestSuite(evidence, .init = setup, .fini = teardown);
 
 /* Gathers the evidence for grant `number` from the records starting at `from`. */
-static struct evidence *gather(uint64_t number, uint64_t from)
+static struct evidence *gather_evidence(uint64_t number, uint64_t from)
 {
     struct evidence *evidence = evidence_new(grant_text(number), from == 1);
     for (uint64_t revision = from; revision <= fixture.n; revision++) {
@@ -24,14 +24,14 @@ static struct evidence *gather(uint64_t number, uint64_t from)
 
 static json_t *document_from(uint64_t number, uint64_t from)
 {
-    struct evidence *evidence = gather(number, from);
+    struct evidence *evidence = gather_evidence(number, from);
     expect(evidence_found(evidence));
     json_t *document = evidence_document(evidence, &proof, fixture.now_ms);
     evidence_free(evidence);
     return document;
 }
 
-static const char *standing(const json_t *document, const char *what)
+static const char *check_status(const json_t *document, const char *what)
 {
     size_t i;
     json_t *check;
@@ -42,9 +42,9 @@ static const char *standing(const json_t *document, const char *what)
     return "no such check";
 }
 
-static void must_stand(const json_t *document, const char *what, const char *as)
+static void expect_check_status(const json_t *document, const char *what, const char *as)
 {
-    expect_str_eq(standing(document, what), as, "%s is %s", what, standing(document, what));
+    expect_str_eq(check_status(document, what), as, "%s is %s", what, check_status(document, what));
 }
 
 Test(evidence, covers_a_grant_from_its_request_to_its_end)
@@ -72,9 +72,9 @@ Test(evidence, reports_that_a_live_grant_has_not_ended)
 {
     export_fixture_grant(&fixture, 1);
     json_t *document = document_from(1, 1);
-    must_stand(document, "End", "OPEN");
-    must_stand(document, "Decision", "PRESENT");
-    must_stand(document, "Enforcement", "NOT_NEEDED");
+    expect_check_status(document, "End", "OPEN");
+    expect_check_status(document, "Decision", "PRESENT");
+    expect_check_status(document, "Enforcement", "NOT_NEEDED");
     expect(json_is_false(audit_member(document, "complete")));
     json_decref(document);
 }
@@ -84,7 +84,7 @@ Test(evidence, reports_a_missing_confirmation)
     export_fixture_grant(&fixture, 1);
     revoke_at_point(1, 5, 40, 0);
     json_t *document = document_from(1, 1);
-    must_stand(document, "Enforcement", "MISSING");
+    expect_check_status(document, "Enforcement", "MISSING");
     json_decref(document);
 }
 
@@ -93,7 +93,7 @@ Test(evidence, reports_a_session_that_could_not_be_terminated)
     export_fixture_grant(&fixture, 1);
     revoke_at_point(1, 5, 40, RECEIPT_FAILED);
     json_t *document = document_from(1, 1);
-    must_stand(document, "Enforcement", "MISSING");
+    expect_check_status(document, "Enforcement", "MISSING");
     expect_str_eq(audit_text(json_array_get(audit_member(document, "enforcement.receipts"), 0), "level"),
                   "RECEIPT_FAILED");
     json_decref(document);
@@ -104,7 +104,7 @@ Test(evidence, needs_no_receipts_without_enforcement_points)
     export_fixture_grant(&fixture, 1);
     export_fixture_do(&fixture, fixture_about(COMMAND_REVOKE, 1, "user:ops"));
     json_t *document = document_from(1, 1);
-    must_stand(document, "Enforcement", "NOT_NEEDED");
+    expect_check_status(document, "Enforcement", "NOT_NEEDED");
     expect(json_is_true(audit_member(document, "complete")));
     json_decref(document);
 }
@@ -117,24 +117,24 @@ Test(evidence, knows_the_required_confirmations_when_the_records_begin_later)
     uint64_t from = fixture.n - 2;
     export_fixture_do(&fixture, fixture_about(COMMAND_REVOKE, 1, "user:ops"));
     json_t *document = document_from(1, from);
-    must_stand(document, "Enforcement", "NOT_NEEDED");
+    expect_check_status(document, "Enforcement", "NOT_NEEDED");
     expect(json_is_integer(audit_member(document, "enforcement.points")));
     json_decref(document);
     export_fixture_grant(&fixture, 2);
     from = fixture.n - 2;
     revoke_at_point(2, 5, 40, 0);
     document = document_from(2, from);
-    must_stand(document, "Enforcement", "MISSING");
+    expect_check_status(document, "Enforcement", "MISSING");
     expect_eq(audit_number(document, "enforcement.points"), 1);
     json_decref(document);
 }
 
-static void must_stand_with(const struct lapse_barrier *barrier, uint64_t from, const char *as)
+static void expect_status_with_barrier(const struct lapse_barrier *barrier, uint64_t from, const char *as)
 {
-    struct evidence *evidence = gather(1, from);
+    struct evidence *evidence = gather_evidence(1, from);
     evidence_barrier(evidence, barrier);
     json_t *document = evidence_document(evidence, &proof, fixture.now_ms);
-    must_stand(document, "Enforcement", as);
+    expect_check_status(document, "Enforcement", as);
     expect_eq(json_is_true(audit_member(document, "complete")), strcmp(as, "NOT_NEEDED") == 0);
     json_decref(document);
     evidence_free(evidence);
@@ -148,26 +148,26 @@ Test(evidence, does_not_accept_a_node_assertion_instead_of_receipts)
     revoke_at_point(1, 5, 40, 0);
     struct lapse_barrier said = {
         .id = fixture.n, .grant_id = grant_text(1), .grants = 1, .points = 1, .enforced = 1, .done = true};
-    must_stand_with(&said, 1, "OPEN");
+    expect_status_with_barrier(&said, 1, "OPEN");
     said.points = said.enforced = 0;
-    must_stand_with(&said, 1, "MISSING");
-    must_stand_with(&said, later, "MISSING");
+    expect_status_with_barrier(&said, 1, "MISSING");
+    expect_status_with_barrier(&said, later, "MISSING");
     said.untracked = true;
-    must_stand_with(&said, later, "MISSING");
+    expect_status_with_barrier(&said, later, "MISSING");
     said = (struct lapse_barrier){.id = fixture.n, .grant_id = "another one", .done = true};
-    must_stand_with(&said, later, "MISSING");
+    expect_status_with_barrier(&said, later, "MISSING");
 }
 
 Test(evidence, finds_the_bulk_revocation_that_ended_the_grant)
 {
-    struct command sweep = {.type = COMMAND_REVOKE_MATCHING,
+    struct command bulk = {.type = COMMAND_REVOKE_MATCHING,
                             .principal = slice_str("user:ops"),
                             .revoke_matching.reason = slice_str("left")};
-    sweep.revoke_matching.filter.subject = slice_str("user:dev1");
+    bulk.revoke_matching.filter.subject = slice_str("user:dev1");
     export_fixture_grant(&fixture, 1);
     export_fixture_grant(&fixture, 2);
     export_fixture_do(&fixture, fixture_register("edge-5", 5, "db/*"));
-    uint64_t barrier = export_fixture_do(&fixture, sweep).revision;
+    uint64_t barrier = export_fixture_do(&fixture, bulk).revision;
     fixture.now_ms += 25;
     for (uint64_t revision = 1; revision <= fixture.n; revision++) {
         json_t *event = export_fixture_event(&fixture, revision);
@@ -177,7 +177,7 @@ Test(evidence, finds_the_bulk_revocation_that_ended_the_grant)
     }
     export_fixture_do(&fixture, fixture_receipt(barrier, 5, RECEIPT_ENFORCED, fixture.now_ms));
     json_t *document = document_from(2, 1);
-    must_stand(document, "Enforcement", "PRESENT");
+    expect_check_status(document, "Enforcement", "PRESENT");
     expect_eq(json_array_size(audit_member(document, "enforcement.receipts")), 1u);
     json_decref(document);
 }
@@ -189,13 +189,13 @@ Test(evidence, lists_sessions_and_marks_those_that_outlived_the_grant)
     export_fixture_do(&fixture, session(COMMAND_REPORT_SESSION_START, 1, 5));
     export_fixture_do(&fixture, fixture_about(COMMAND_COMPLETE, 1, "user:dev1"));
     json_t *document = document_from(1, 1);
-    must_stand(document, "Sessions", "MISSING");
+    expect_check_status(document, "Sessions", "MISSING");
     json_decref(document);
     fixture.now_ms += 3700;
     export_fixture_do(&fixture, session(COMMAND_REPORT_SESSION_END, 1, 5));
     document = document_from(1, 1);
     const json_t *told = json_array_get(audit_member(document, "sessions"), 0);
-    must_stand(document, "Sessions", "PRESENT");
+    expect_check_status(document, "Sessions", "PRESENT");
     expect_eq(audit_number(told, "after_end_ms"), 3700);
     expect_str_eq(audit_text(told, "description"), "psql from 10.2.0.9");
     json_decref(document);
@@ -255,7 +255,7 @@ Test(evidence, of_a_child_is_complete_however_its_parent_ended)
         uint64_t barrier = fixture.n;
         export_fixture_do(&fixture, fixture_receipt(barrier, 5, RECEIPT_ENFORCED, fixture.now_ms));
         json_t *document = document_from(child, from);
-        must_stand(document, "Enforcement", "PRESENT");
+        expect_check_status(document, "Enforcement", "PRESENT");
         expect(json_is_true(audit_member(document, "complete")));
         expect_eq(json_array_size(audit_member(document, "enforcement.receipts")), 1u);
         json_decref(document);
@@ -269,14 +269,14 @@ Test(evidence, reports_a_request_that_is_missing_from_the_records)
 {
     export_fixture_grant(&fixture, 1);
     json_t *document = document_from(1, fixture.n);
-    must_stand(document, "Request", "MISSING");
-    must_stand(document, "Decision", "MISSING");
+    expect_check_status(document, "Request", "MISSING");
+    expect_check_status(document, "Decision", "MISSING");
     json_decref(document);
 }
 
 Test(evidence, an_unknown_grant_is_not_found)
 {
-    struct evidence *evidence = gather(77, 1);
+    struct evidence *evidence = gather_evidence(77, 1);
     expect(!evidence_found(evidence));
     expect_eq(evidence_first(evidence), 0u);
     evidence_free(evidence);
@@ -287,9 +287,9 @@ Test(evidence, is_not_complete_when_the_chain_is_not_verified)
     static const struct evidence_proof none = {false, "no keys were given", "test", 1, 0, 0, 0};
     export_fixture_grant(&fixture, 1);
     export_fixture_do(&fixture, fixture_about(COMMAND_REVOKE, 1, "user:ops"));
-    struct evidence *evidence = gather(1, 1);
+    struct evidence *evidence = gather_evidence(1, 1);
     json_t *document = evidence_document(evidence, &none, fixture.now_ms);
-    must_stand(document, "Chain", "MISSING");
+    expect_check_status(document, "Chain", "MISSING");
     expect(json_is_false(audit_member(document, "complete")));
     json_decref(document);
     evidence_free(evidence);

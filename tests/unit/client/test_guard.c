@@ -338,7 +338,7 @@ static int64_t registered_ms(struct fixture *f, uint32_t n)
 }
 
 /* Opens a guard with a fresh one-minute lease, so that it reconnects in the last quarter of the window. */
-static void begin_in_a_crowd(struct fixture *f, uint32_t reconnect_window_ms)
+static void start_on_overloaded_node(struct fixture *f, uint32_t reconnect_window_ms)
 {
     prepare(f);
     f->options.lease_ms = 60000;
@@ -351,7 +351,7 @@ static void begin_in_a_crowd(struct fixture *f, uint32_t reconnect_window_ms)
 Test(guard, delays_its_reconnect_after_a_node_failure_and_keeps_deciding)
 {
     struct fixture f;
-    begin_in_a_crowd(&f, 400);
+    start_on_overloaded_node(&f, 400);
     int64_t cut_ms = clock_boot_ms();
     fake_edge_cut(f.node);
     WAIT_UNTIL(status_of(&f).reconnects == 1);
@@ -363,7 +363,7 @@ Test(guard, delays_its_reconnect_after_a_node_failure_and_keeps_deciding)
 Test(guard, delays_its_handshake_unless_a_reload_is_requested)
 {
     struct fixture f;
-    begin_in_a_crowd(&f, 40000);
+    start_on_overloaded_node(&f, 40000);
     uint16_t port = fake_edge_port(f.node);
     fake_edge_stop(f.node);
     WAIT_UNTIL(status_of(&f).reconnects == 1);

@@ -1,7 +1,7 @@
 /* Tests use batches against a node that does not respond, rejects them, or goes down (guard_fixture.h). */
 #include "tests/unit/client/guard_fixture.h"
 
-static void use(struct fixture *f)
+static void use_grant(struct fixture *f)
 {
     WAIT_UNTIL(permits(f));
 }
@@ -13,10 +13,10 @@ Test(guard_batches, an_unanswered_batch_blocks_no_confirmation_and_is_resent_unc
     begin(&f);
     said = &f.edge->messages;
     SET(f.edge, holds_uses, true);
-    use(&f);
+    use_grant(&f);
     WAIT_FOR(f.edge, said->n_batches > 0);
-    use(&f);
-    use(&f);
+    use_grant(&f);
+    use_grant(&f);
     const uint32_t pings = said->n_pings;
     const uint64_t revoked = fake_edge_put(f.edge, &(struct fake_grant){.number = 1, .state = GRANT_REVOKED});
     WAIT_FOR(f.edge, said->enforced >= revoked && said->n_pings > pings);
@@ -37,7 +37,7 @@ Test(guard_batches, a_rejected_batch_is_sent_again)
     begin(&f);
     const struct fake_messages *said = &f.edge->messages;
     SET(f.edge, refuses_uses, LAPSE_RESOURCE_EXHAUSTED);
-    use(&f);
+    use_grant(&f);
     WAIT_FOR(f.edge, said->n_batches >= 2);
     expect(said->batch_sequence == 1 && said->batch_count == 1);
     end(&f);
@@ -77,7 +77,7 @@ Test(guard_batches, a_moved_session_is_a_use_but_a_query_is_not_and_the_last_bat
     WAIT_FOR(f.edge, said->batch_sequence == 2);
     expect_eq(said->batch_count, 1);
     lapse_guard_session_close(session, NULL);
-    use(&f);
+    use_grant(&f);
     lapse_guard_close(f.guard);
     WAIT_FOR(f.edge, true);
     expect(said->batch_is_last && said->n_goodbyes == 1);

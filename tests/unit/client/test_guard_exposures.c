@@ -9,7 +9,7 @@ static const struct lapse_guard_session_result asked = {.tool_call_outcome = LAP
 
 /* Returns once the guard has handled all that the node has sent, and the node has received the guard's reaction. Each of
  * the two marks needs a turn of the guard's thread. */
-static struct fake_messages synchronize(struct fixture *f)
+static struct fake_messages wait_until_synchronized(struct fixture *f)
 {
     for (int i = 0; i < 2; i++) {
         const uint64_t revision = fake_edge_notify(f->edge, LAPSE_EVENT_ROLES_CHANGED);
@@ -31,7 +31,7 @@ static void begin_point(struct fixture *f, uint32_t terminate_timeout_ms)
     open_guard(f);
     ready(f);
     WAIT_FOR(f->edge, f->edge->messages.n_reports == 1);
-    (void)synchronize(f);
+    (void)wait_until_synchronized(f);
 }
 
 static struct lapse_guard_session *enter_at(struct fixture *f, const char *resource)
@@ -42,7 +42,7 @@ static struct lapse_guard_session *enter_at(struct fixture *f, const char *resou
     return session;
 }
 
-static struct lapse_guard_session *enter(struct fixture *f)
+static struct lapse_guard_session *start_session(struct fixture *f)
 {
     return enter_at(f, "db/prod/orders");
 }
@@ -119,9 +119,9 @@ Test(guard_exposures, a_revocation_whose_sessions_are_terminated_needs_no_report
     struct fixture f;
     begin_point(&f, 60000);
     SET(&f.seen, ends_at_once, true);
-    (void)enter(&f);
+    (void)start_session(&f);
     wait_confirmed(&f, revoke_grant(&f, 1));
-    expect_eq(synchronize(&f).n_reports, 1);
+    expect_eq(wait_until_synchronized(&f).n_reports, 1);
     end(&f);
 }
 
@@ -129,12 +129,12 @@ Test(guard_exposures, G5_a_revocation_is_not_confirmed_before_the_set_is_committ
 {
     struct fixture f;
     begin_point(&f, 50);
-    struct lapse_guard_session *session = enter(&f);
+    struct lapse_guard_session *session = start_session(&f);
     WAIT_FOR(f.edge, f.edge->messages.n_began == 1);
     SET(f.edge, holds_reports, true);
     const uint64_t revision = revoke_grant(&f, 1);
     WAIT_FOR(f.edge, f.edge->messages.n_reports == 2);
-    const struct fake_messages messages = synchronize(&f);
+    const struct fake_messages messages = wait_until_synchronized(&f);
     expect_lt(messages.enforced, revision);
     expect_eq(messages.n_reports, 2, "one report is in flight at a time");
     expect_str_eq(messages.report.grant, fake_edge_id(1));
@@ -155,7 +155,7 @@ Test(guard_exposures, G5_the_result_of_an_older_set_confirms_nothing_about_a_new
     struct fixture f;
     begin_point(&f, 60000);
     add_grant(&f);
-    struct lapse_guard_session *first = enter(&f), *second = enter_table(&f, 1);
+    struct lapse_guard_session *first = start_session(&f), *second = enter_table(&f, 1);
     WAIT_FOR(f.edge, f.edge->messages.n_began == 2);
     SET(f.edge, holds_reports, true);
     const uint64_t older = revoke_grant(&f, 1);
@@ -165,7 +165,7 @@ Test(guard_exposures, G5_the_result_of_an_older_set_confirms_nothing_about_a_new
     lapse_guard_session_failed(second, "second");
     fake_edge_result(f.edge, EXPOSURE_REPORT_ID, LAPSE_OK);
     WAIT_FOR(f.edge, f.edge->messages.report.n_sessions == 2);
-    expect_eq(synchronize(&f).enforced, older);
+    expect_eq(wait_until_synchronized(&f).enforced, older);
     fake_edge_result(f.edge, EXPOSURE_REPORT_ID, LAPSE_OK);
     wait_confirmed(&f, newer);
     end(&f);
@@ -175,11 +175,11 @@ Test(guard_exposures, G5_a_failed_session_does_not_confirm_for_one_that_is_still
 {
     struct fixture f;
     begin_point(&f, 60000);
-    struct lapse_guard_session *first = enter(&f), *second = enter(&f);
+    struct lapse_guard_session *first = start_session(&f), *second = start_session(&f);
     const uint64_t revision = revoke_grant(&f, 1);
     lapse_guard_session_close(first, &asked);
     WAIT_FOR(f.edge, f.edge->messages.n_abandoned == 1);
-    const struct fake_messages messages = synchronize(&f);
+    const struct fake_messages messages = wait_until_synchronized(&f);
     expect(messages.enforced < revision && messages.report.revision < revision);
     lapse_guard_session_close(second, NULL);
     wait_confirmed(&f, revision);
@@ -190,7 +190,7 @@ Test(guard_exposures, G5_a_report_is_retried_after_an_error_and_on_the_next_stre
 {
     struct fixture f;
     begin_point(&f, 60000);
-    struct lapse_guard_session *session = enter(&f);
+    struct lapse_guard_session *session = start_session(&f);
     const uint64_t revision = revoke_grant(&f, 1);
     SET(f.edge, refuses_reports, LAPSE_UNAVAILABLE);
     const int64_t start_ms = clock_boot_ms();
@@ -198,10 +198,10 @@ Test(guard_exposures, G5_a_report_is_retried_after_an_error_and_on_the_next_stre
     WAIT_FOR(f.edge, f.edge->messages.n_reports >= 4);
     expect_geq(clock_boot_ms() - start_ms, 190, "the guard pauses between attempts");
     SET(f.edge, holds_reports, true);
-    const uint32_t n_reports = synchronize(&f).n_reports;
+    const uint32_t n_reports = wait_until_synchronized(&f).n_reports;
     fake_edge_cut(f.node);
     WAIT_FOR(f.edge, f.edge->messages.n_registrations == 2 && f.edge->messages.n_reports > n_reports);
-    const struct fake_messages messages = synchronize(&f);
+    const struct fake_messages messages = wait_until_synchronized(&f);
     expect(messages.enforced < revision && messages.report.version == 2);
     expect_str_eq(messages.report.reason, failed.failure);
     SET(f.edge, refuses_reports, LAPSE_OK);
@@ -215,7 +215,7 @@ Test(guard_exposures, a_committed_set_is_sent_again_only_if_it_changes)
 {
     struct fixture f;
     begin_point(&f, 60000);
-    struct lapse_guard_session *session = enter(&f);
+    struct lapse_guard_session *session = start_session(&f);
     lapse_guard_session_failed(session, "the session is still allowed");
     const uint64_t locked = fake_edge_lock(f.edge, LOCK_RESOURCE, "db/prod/orders");
     WAIT_FOR(&f.seen, f.seen.n_ends == 1);
@@ -223,7 +223,7 @@ Test(guard_exposures, a_committed_set_is_sent_again_only_if_it_changes)
     wait_confirmed(&f, locked);
     lapse_guard_session_failed(session, "timeout");
     wait_confirmed(&f, revoke_grant(&f, 1));
-    expect_eq(synchronize(&f).n_reports, 2);
+    expect_eq(wait_until_synchronized(&f).n_reports, 2);
     lapse_guard_session_failed(session, "connection refused");
     WAIT_FOR(f.edge, f.edge->messages.n_reports == 3);
     expect_str_eq(f.edge->messages.report.reason, "connection refused");
@@ -234,10 +234,10 @@ Test(guard_exposures, an_unconfirmed_revocation_gets_a_report_once_its_sessions_
 {
     struct fixture f;
     begin_point(&f, 60000);
-    struct lapse_guard_session *session = enter(&f);
+    struct lapse_guard_session *session = start_session(&f);
     (void)revoke_grant(&f, 1);
     const uint64_t opened = fake_edge_notify(f.edge, LAPSE_EVENT_EXPOSURE_OPENED);
-    expect_eq(synchronize(&f).n_reports, 1);
+    expect_eq(wait_until_synchronized(&f).n_reports, 1);
     lapse_guard_session_close(session, NULL);
     WAIT_FOR(f.edge, f.edge->messages.report.revision >= opened);
     end(&f);
@@ -250,7 +250,7 @@ Test(guard_exposures, G8_a_set_that_is_too_large_is_truncated_until_it_fits)
     struct lapse_guard_session *sessions[SESSIONS];
     begin_point(&f, 50);
     for (size_t i = 0; i < SESSIONS; i++)
-        sessions[i] = enter(&f);
+        sessions[i] = start_session(&f);
     wait_confirmed(&f, revoke_grant(&f, 1));
     expect(f.edge->messages.report.truncated);
     for (size_t i = 1; i < SESSIONS; i++)
@@ -279,14 +279,14 @@ Test(guard_exposures, G5_an_abandoned_session_is_reported_when_its_access_ends)
 {
     struct fixture f;
     begin_point(&f, 60000);
-    lapse_guard_session_close(enter(&f), &asked);
+    lapse_guard_session_close(start_session(&f), &asked);
     wait_confirmed(&f, fake_edge_lock(f.edge, LOCK_RESOURCE, "db/prod/other"));
     expect_eq(f.edge->messages.n_abandoned, 0);
     const uint64_t locked = fake_edge_lock(f.edge, LOCK_RESOURCE, "db/prod/*");
     wait_confirmed(&f, locked);
     expect(f.edge->messages.n_abandoned == 1 && f.edge->messages.report.enforced < locked);
     wait_confirmed(&f, revoke_grant(&f, 1));
-    expect_eq(synchronize(&f).n_reports, 2, "the cluster keeps the exposure");
+    expect_eq(wait_until_synchronized(&f).n_reports, 2, "the cluster keeps the exposure");
     expect_eq(f.seen.n_ends, 0, "the application has released the session");
     (void)close_guard(&f);
     expect_not(f.edge->messages.not_ended);
@@ -298,7 +298,7 @@ Test(guard_exposures, G5_an_abandoned_call_is_reported_for_the_grant_of_its_twin
     struct fixture f;
     begin_point(&f, 60000);
     add_grant(&f);
-    struct lapse_guard_session *call = enter(&f), *twin = enter_table(&f, 1);
+    struct lapse_guard_session *call = start_session(&f), *twin = enter_table(&f, 1);
     const uint64_t revision = revoke_grant(&f, 2);
     lapse_guard_session_close(call, &(struct lapse_guard_session_result){
                                         .tool_call_outcome = LAPSE_TOOL_CALL_CANCEL_REQUESTED, .companion = twin});
@@ -361,12 +361,12 @@ Test(guard_exposures, G5_a_new_instance_reports_the_sessions_of_its_process_befo
 {
     struct fixture f;
     begin_point(&f, 50);
-    (void)enter(&f);
+    (void)start_session(&f);
     wait_confirmed(&f, revoke_grant(&f, 1));
     SET(f.edge, holds_reports, true);
     end_instance(&f);
     WAIT_FOR(f.edge, f.edge->messages.n_reports == 3);
-    const struct fake_messages messages = synchronize(&f);
+    const struct fake_messages messages = wait_until_synchronized(&f);
     expect(messages.enforced == 0 && messages.report.n_sessions == 1);
     expect_arr_neq(messages.registrations[0].instance, messages.registrations[1].instance, 16);
     expect_arr_eq(messages.registrations[0].process, messages.registrations[1].process, 16);
@@ -380,7 +380,7 @@ Test(guard_exposures, G5_a_closing_session_holds_back_the_confirmation_after_a_r
 {
     struct fixture f;
     begin_point(&f, 60000);
-    struct lapse_guard_session *session = enter(&f);
+    struct lapse_guard_session *session = start_session(&f);
     fake_edge_resync(f.edge, 1, 5000);
     wait_confirmed(&f, 5000);
     (void)fake_edge_lock(f.edge, LOCK_RESOURCE, "db/prod/orders");
@@ -388,7 +388,7 @@ Test(guard_exposures, G5_a_closing_session_holds_back_the_confirmation_after_a_r
     fake_edge_restore(f.edge, 2, 11, "recovery.key");
     fake_edge_cut(f.node);
     WAIT_FOR(f.edge, f.edge->messages.received == 11);
-    expect_eq(synchronize(&f).enforced, 0);
+    expect_eq(wait_until_synchronized(&f).enforced, 0);
     lapse_guard_session_failed(session, "timeout");
     wait_confirmed(&f, 11);
     expect_eq(f.edge->messages.report.n_sessions, 1);
@@ -404,7 +404,7 @@ Test(guard_exposures, a_scan_starts_only_while_the_guard_decides)
     open_guard(&f);
     WAIT_FOR(f.edge, f.edge->messages.n_reports > 0);
     lapse_guard_scan_complete(f.guard);
-    expect_eq(synchronize(&f).report.scan_revision, 0);
+    expect_eq(wait_until_synchronized(&f).report.scan_revision, 0);
     WAIT_FOR(&f.seen, true);
     expect_eq(f.seen.n_scans, 0);
     SET(f.edge, mute, false);
@@ -417,7 +417,7 @@ Test(guard_exposures, G5_a_scan_is_evidence_only_about_instances_that_ended_befo
     struct fixture f;
     begin_point(&f, 60000);
     const uint64_t ended = fake_edge_notify(f.edge, LAPSE_EVENT_POINT_ENDED);
-    expect_eq(synchronize(&f).report.scan_revision, 0);
+    expect_eq(wait_until_synchronized(&f).report.scan_revision, 0);
     expect_eq(f.seen.n_scans, 1, "one scan runs at a time");
     lapse_guard_scan_complete(f.guard);
     WAIT_FOR(f.edge, f.edge->messages.report.scan_revision != 0);
@@ -425,7 +425,7 @@ Test(guard_exposures, G5_a_scan_is_evidence_only_about_instances_that_ended_befo
     WAIT_FOR(&f.seen, f.seen.n_scans == 2);
     lapse_guard_scan_complete(f.guard);
     WAIT_FOR(f.edge, f.edge->messages.report.scan_revision >= ended);
-    (void)synchronize(&f);
+    (void)wait_until_synchronized(&f);
     expect_eq(f.seen.n_scans, 2);
     end(&f);
 }
@@ -434,10 +434,10 @@ Test(guard_exposures, G5_a_scan_is_evidence_only_after_the_closing_sessions_have
 {
     struct fixture f;
     begin_point(&f, 60000);
-    struct lapse_guard_session *session = enter(&f);
+    struct lapse_guard_session *session = start_session(&f);
     (void)revoke_grant(&f, 1);
     lapse_guard_scan_complete(f.guard);
-    expect_eq(synchronize(&f).report.scan_revision, 0);
+    expect_eq(wait_until_synchronized(&f).report.scan_revision, 0);
     lapse_guard_session_failed(session, "timeout");
     WAIT_FOR(f.edge, f.edge->messages.report.scan_revision != 0);
     expect_eq(f.edge->messages.report.n_sessions, 1);
@@ -470,7 +470,7 @@ Test(guard_exposures, G5_a_scan_that_started_under_an_earlier_instance_is_no_evi
     end_instance(&f);
     lapse_guard_scan_complete(f.guard);
     WAIT_FOR(&f.seen, f.seen.n_scans == 2);
-    expect_eq(synchronize(&f).report.scan_revision, 0);
+    expect_eq(wait_until_synchronized(&f).report.scan_revision, 0);
     lapse_guard_scan_complete(f.guard);
     WAIT_FOR(f.edge, f.edge->messages.report.scan_revision != 0);
     end(&f);
@@ -480,11 +480,11 @@ Test(guard_exposures, a_check_only_point_neither_scans_nor_reports)
 {
     struct fixture f;
     begin(&f);
-    struct lapse_guard_session *session = enter(&f);
+    struct lapse_guard_session *session = start_session(&f);
     const uint64_t revision = revoke_grant(&f, 1);
     lapse_guard_session_close(session, &failed);
     wait_confirmed(&f, revision);
-    expect(synchronize(&f).n_reports == 0 && f.seen.n_scans == 0);
+    expect(wait_until_synchronized(&f).n_reports == 0 && f.seen.n_scans == 0);
     end(&f);
 }
 
@@ -495,7 +495,7 @@ Test(guard_exposures, a_session_report_is_kept_until_its_result_and_the_end_foll
     struct fixture f;
     begin_point(&f, 60000);
     SET(f.edge, holds_reports, true);
-    lapse_guard_session_close(enter(&f), NULL);
+    lapse_guard_session_close(start_session(&f), NULL);
     WAIT_FOR(f.edge, f.edge->messages.n_began == 1);
     fake_edge_result(f.edge, SESSION_REPORT_ID "1", LAPSE_UNAVAILABLE);
     WAIT_FOR(f.edge, f.edge->messages.n_began == 2);
@@ -503,14 +503,14 @@ Test(guard_exposures, a_session_report_is_kept_until_its_result_and_the_end_foll
     WAIT_FOR(f.edge, f.edge->messages.n_began == 3);
     end_instance(&f);
     WAIT_FOR(f.edge, f.edge->messages.n_began == 4);
-    const struct fake_messages messages = synchronize(&f);
+    const struct fake_messages messages = wait_until_synchronized(&f);
     expect(messages.n_ended == 0 && messages.sequence == 1);
     fake_edge_result(f.edge, SESSION_REPORT_ID "1", LAPSE_OK);
     WAIT_FOR(f.edge, f.edge->messages.n_ended == 1);
     SET(f.edge, holds_reports, false);
     fake_edge_cut(f.node);
     WAIT_FOR(f.edge, f.edge->messages.n_ended == 2);
-    expect_eq(synchronize(&f).n_began, 4);
+    expect_eq(wait_until_synchronized(&f).n_began, 4);
     end(&f);
 }
 
@@ -518,12 +518,12 @@ Test(guard_exposures, an_open_session_is_reported_again_for_a_new_instance_but_n
 {
     struct fixture f;
     begin_point(&f, 60000);
-    (void)enter(&f);
+    (void)start_session(&f);
     WAIT_FOR(f.edge, f.edge->messages.n_began == 1);
-    (void)synchronize(&f);
+    (void)wait_until_synchronized(&f);
     fake_edge_cut(f.node);
     WAIT_FOR(f.edge, f.edge->messages.n_registrations == 2);
-    expect_eq(synchronize(&f).n_began, 1);
+    expect_eq(wait_until_synchronized(&f).n_began, 1);
     end_instance(&f);
     WAIT_FOR(f.edge, f.edge->messages.n_began == 2);
     end(&f);
@@ -534,7 +534,7 @@ Test(guard_exposures, a_rejected_session_report_is_not_repeated)
     struct fixture f;
     begin_point(&f, 60000);
     SET(f.edge, refuses_reports, LAPSE_NOT_FOUND);
-    lapse_guard_session_close(enter(&f), NULL);
+    lapse_guard_session_close(start_session(&f), NULL);
     expect_lt(close_guard(&f), LIMIT_USE_CLOSE_MS);
     expect(f.edge->messages.n_began == 1 && f.edge->messages.n_ended == 1);
     end(&f);
@@ -544,7 +544,7 @@ Test(guard_exposures, G5_closing_commits_abandoned_sessions_and_session_reports)
 {
     struct fixture f;
     begin_point(&f, 60000);
-    lapse_guard_session_close(enter(&f), &asked);
+    lapse_guard_session_close(start_session(&f), &asked);
     expect_lt(close_guard(&f), LIMIT_USE_CLOSE_MS);
     expect(f.edge->messages.n_abandoned == 1 && f.edge->messages.n_ended == 1);
     expect(f.edge->messages.n_goodbyes == 1 && !f.edge->messages.not_ended);
@@ -556,7 +556,7 @@ Test(guard_exposures, G5_the_goodbye_declares_an_abandoned_session_that_is_not_c
     struct fixture f;
     begin_point(&f, 60000);
     SET(f.edge, holds_reports, true);
-    lapse_guard_session_close(enter(&f), &failed);
+    lapse_guard_session_close(start_session(&f), &failed);
     (void)close_guard(&f);
     expect(f.edge->messages.n_goodbyes == 1 && f.edge->messages.not_ended);
     end(&f);

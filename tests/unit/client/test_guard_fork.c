@@ -149,7 +149,7 @@ static int check_in_thread_of_child(struct fixture *f)
     return answer == f ? DENIED : PERMITTED;
 }
 
-static void *read_for_good(void *arg)
+static void *read_forever(void *arg)
 {
     struct fixture *f = arg;
     bool over = false;
@@ -168,7 +168,7 @@ Test(guard_fork, a_child_of_a_busy_process_is_denied_immediately)
     struct fixture f;
     pthread_t reader;
     begin(&f);
-    expect_eq(pthread_create(&reader, NULL, read_for_good, &f), 0);
+    expect_eq(pthread_create(&reader, NULL, read_forever, &f), 0);
     for (int i = 0; i < 50; i++) {
         fake_edge_put(f.edge, &(struct fake_grant){.number = 5, .action = "drop", .state = GRANT_ACTIVE});
         expect_eq(in_child(&f, check_in_thread_of_child), DENIED);

@@ -5,14 +5,14 @@
 
 /* ---- The lock set in isolation */
 
-static struct lapse_lock make(enum lapse_lock_kind kind, const char *target, uint64_t revision)
+static struct lapse_lock build_lock(enum lapse_lock_kind kind, const char *target, uint64_t revision)
 {
     return (struct lapse_lock){.name = target, .kind = kind, .target = target, .revision = revision};
 }
 
-static bool put(struct guard_locks *locks, enum lapse_lock_kind kind, const char *target, uint64_t revision)
+static bool put_lock(struct guard_locks *locks, enum lapse_lock_kind kind, const char *target, uint64_t revision)
 {
-    struct lapse_lock lock = make(kind, target, revision);
+    struct lapse_lock lock = build_lock(kind, target, revision);
     return guard_locks_put(locks, &lock);
 }
 
@@ -62,8 +62,8 @@ Test(guard_locks, agree_with_lock_denies_for_every_lock)
         size_t n = next_random(&random) % ARRAY_LEN(made);
         for (size_t i = 0; i < n; i++) {
             bool subject = next_random(&random) % 2 == 0;
-            made[i] = subject ? make(LAPSE_LOCK_SUBJECT, principals[next_random(&random) % 8], 1)
-                              : make(LAPSE_LOCK_RESOURCE, resources[next_random(&random) % ARRAY_LEN(resources)], 1);
+            made[i] = subject ? build_lock(LAPSE_LOCK_SUBJECT, principals[next_random(&random) % 8], 1)
+                              : build_lock(LAPSE_LOCK_RESOURCE, resources[next_random(&random) % ARRAY_LEN(resources)], 1);
             made[i].name = names[i];
             made[i].other_names = &principals[next_random(&random) % 6];
             made[i].n_other_names = subject ? next_random(&random) % 3 : 0;
@@ -88,10 +88,10 @@ Test(guard_locks, an_outdated_lock_changes_nothing)
 {
     struct guard_locks *locks = guard_locks_new();
     const struct grant_query query = {.subject = slice_str("user:dev1")};
-    expect(put(locks, LAPSE_LOCK_SUBJECT, "user:dev1", 7));
+    expect(put_lock(locks, LAPSE_LOCK_SUBJECT, "user:dev1", 7));
     guard_locks_lift(locks, "user:dev1", 6);
     expect(denies(locks, &query), "lifted before it was locked again");
-    expect(put(locks, LAPSE_LOCK_SUBJECT, "user:dev1", 5));
+    expect(put_lock(locks, LAPSE_LOCK_SUBJECT, "user:dev1", 5));
     guard_locks_lift(locks, "user:dev1", 6);
     expect(denies(locks, &query));
     guard_locks_lift(locks, "user:dev2", 9);
@@ -108,23 +108,23 @@ Test(guard_locks, invalid_locks_are_rejected_and_irrelevant_ones_are_skipped)
     char longer[LIMIT_OBJECT_NAME + 2];
     memset(longer, 'x', sizeof longer - 1);
     longer[sizeof longer - 1] = '\0';
-    expect_not(put(locks, LAPSE_LOCK_SUBJECT, "", 1));
-    expect_not(put(locks, LAPSE_LOCK_SUBJECT, "user:dev1\n", 1));
-    expect_not(put(locks, LAPSE_LOCK_RESOURCE, "db//prod", 1));
-    expect_not(put(locks, LAPSE_LOCK_RESOURCE, longer, 1));
-    expect(put(locks, LAPSE_LOCK_POINT, "edge-1", 1));
-    expect(put(locks, (enum lapse_lock_kind)77, "?", 1));
+    expect_not(put_lock(locks, LAPSE_LOCK_SUBJECT, "", 1));
+    expect_not(put_lock(locks, LAPSE_LOCK_SUBJECT, "user:dev1\n", 1));
+    expect_not(put_lock(locks, LAPSE_LOCK_RESOURCE, "db//prod", 1));
+    expect_not(put_lock(locks, LAPSE_LOCK_RESOURCE, longer, 1));
+    expect(put_lock(locks, LAPSE_LOCK_POINT, "edge-1", 1));
+    expect(put_lock(locks, (enum lapse_lock_kind)77, "?", 1));
     expect_eq(guard_locks_count(locks), 0);
     for (unsigned i = 0; i < LIMIT_LOCKS; i++) {
         snprintf(longer, sizeof longer, "db/%u", i);
-        expect(put(locks, LAPSE_LOCK_RESOURCE, longer, 1));
+        expect(put_lock(locks, LAPSE_LOCK_RESOURCE, longer, 1));
     }
-    expect_not(put(locks, LAPSE_LOCK_RESOURCE, "db/more", 1), "a cluster has no more");
-    expect(put(locks, LAPSE_LOCK_RESOURCE, "db/7", 2), "but one may be replaced");
+    expect_not(put_lock(locks, LAPSE_LOCK_RESOURCE, "db/more", 1), "a cluster has no more");
+    expect(put_lock(locks, LAPSE_LOCK_RESOURCE, "db/7", 2), "but one may be replaced");
     const struct grant_query query = {.resource = slice_str("db/7")}, other = {.resource = slice_str("db/7000")};
     expect(denies(locks, &query));
     expect_not(denies(locks, &other));
-    struct lapse_lock leaver = make(LAPSE_LOCK_SUBJECT, "user:dev1", 3);
+    struct lapse_lock leaver = build_lock(LAPSE_LOCK_SUBJECT, "user:dev1", 3);
     leaver.name = "leaver:user:dev1";
     expect(guard_locks_put(locks, &leaver), "the locks of leavers have a separate limit");
     expect(
@@ -302,7 +302,7 @@ Test(guard_locks, an_invalid_lock_makes_the_guard_deny_until_the_next_snapshot)
     end(&f);
 }
 
-static void *crowd_main(void *arg)
+static void *worker_main(void *arg)
 {
     struct fixture *f = arg;
     const char *said = "";
@@ -320,7 +320,7 @@ Test(guard_locks, can_be_added_and_removed_under_concurrent_readers)
     char target[64][32];
     begin(&f);
     for (size_t i = 0; i < ARRAY_LEN(threads); i++)
-        expect_eq(pthread_create(&threads[i], NULL, crowd_main, &f), 0);
+        expect_eq(pthread_create(&threads[i], NULL, worker_main, &f), 0);
     for (unsigned round = 0; round < 200; round++) {
         snprintf(target[round % 64], sizeof target[0], "db/other-%u", round);
         fake_edge_lock(f.edge, LOCK_RESOURCE, target[round % 64]);

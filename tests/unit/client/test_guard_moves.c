@@ -4,12 +4,12 @@
 
 #define SOON_MS 400
 
-static struct fake_grant writing(uint32_t number, int64_t deadline_ms)
+static struct fake_grant write_grant_spec(uint32_t number, int64_t deadline_ms)
 {
     return (struct fake_grant){.number = number, .state = GRANT_ACTIVE, .action = "write", .deadline_ms = deadline_ms};
 }
 
-static void put(struct fixture *f, struct fake_grant grant)
+static void put_grant(struct fixture *f, struct fake_grant grant)
 {
     wait_revision(f, fake_edge_put(f->edge, &grant));
 }
@@ -24,10 +24,10 @@ static struct lapse_guard_session *begin_soon_over(struct fixture *f, int64_t ot
 {
     struct lapse_guard_decision decision;
     begin(f);
-    put(f, writing(2, fake_edge_time_ms(f->edge) + SOON_MS));
+    put_grant(f, write_grant_spec(2, fake_edge_time_ms(f->edge) + SOON_MS));
     struct lapse_guard_session *session = begin_session(f, "db/prod/orders", "write", &decision);
     expect_str_eq(decision.grant, fake_edge_id(2));
-    put(f, writing(3, other_deadline_ms));
+    put_grant(f, write_grant_spec(3, other_deadline_ms));
     return session;
 }
 
@@ -38,7 +38,7 @@ static void wait_moved(struct fixture *f, uint32_t times, uint32_t grant)
     expect_eq(f->seen.n_ends, 0, "%s", f->seen.reason);
 }
 
-static void finish(struct fixture *f, struct lapse_guard_session *session)
+static void close_session(struct fixture *f, struct lapse_guard_session *session)
 {
     lapse_guard_session_close(session, NULL);
     end(f);
@@ -60,7 +60,7 @@ Test(guard_moves, at_its_deadline_a_session_moves_to_another_grant_and_the_move_
     revision = end_grant(&f, 3, GRANT_REVOKED);
     WAIT_FOR(&f.seen, f.seen.n_ends == 1);
     expect_str_eq(f.seen.ended_grant, fake_edge_id(3));
-    finish(&f, session);
+    close_session(&f, session);
 }
 
 Test(guard_moves, sessions_of_a_completed_grant_move_to_another_grant)
@@ -73,7 +73,7 @@ Test(guard_moves, sessions_of_a_completed_grant_move_to_another_grant)
     fake_edge_resync(f.edge, 1, 500); /* The guard already knows how the grant ended. */
     WAIT_FOR(f.edge, f.edge->messages.enforced == 500);
     expect_eq(f.seen.n_ends, 0);
-    finish(&f, session);
+    close_session(&f, session);
 }
 
 Test(guard_moves, G5_a_revocation_terminates_sessions_despite_other_grants)
@@ -84,7 +84,7 @@ Test(guard_moves, G5_a_revocation_terminates_sessions_despite_other_grants)
     WAIT_FOR(&f.seen, f.seen.n_ends == 1);
     expect_str_eq(f.seen.reason, "REVOKED");
     expect_eq(f.seen.n_moves, 0);
-    finish(&f, session);
+    close_session(&f, session);
 }
 
 Test(guard_moves, a_session_does_not_move_to_a_counted_or_different_grant)
@@ -92,19 +92,19 @@ Test(guard_moves, a_session_does_not_move_to_a_counted_or_different_grant)
     struct fixture f;
     struct lapse_guard_decision decision;
     begin(&f);
-    put(&f, writing(2, fake_edge_time_ms(f.edge) + SOON_MS));
+    put_grant(&f, write_grant_spec(2, fake_edge_time_ms(f.edge) + SOON_MS));
     struct lapse_guard_session *session = begin_session(&f, "db/prod/orders", "write", &decision);
-    struct fake_grant counted = writing(3, 0), bound = writing(4, 0), other = writing(5, 0);
+    struct fake_grant counted = write_grant_spec(3, 0), bound = write_grant_spec(4, 0), other = write_grant_spec(5, 0);
     counted.max_uses = 5;
     bound.network = "10.2.0.0/16";
     other.resource = "db/prod/customers";
-    put(&f, counted);
-    put(&f, bound);
-    put(&f, other);
+    put_grant(&f, counted);
+    put_grant(&f, bound);
+    put_grant(&f, other);
     WAIT_FOR(&f.seen, f.seen.n_ends == 1);
     expect_str_eq(f.seen.reason, "EXPIRED");
     expect_eq(f.seen.n_moves, 0);
-    finish(&f, session);
+    close_session(&f, session);
 }
 
 Test(guard_moves, a_pinned_session_ends_with_its_grant)
@@ -114,16 +114,16 @@ Test(guard_moves, a_pinned_session_ends_with_its_grant)
     struct lapse_guard_session *session;
     struct lapse_error error;
     begin(&f);
-    put(&f, writing(2, fake_edge_time_ms(f.edge) + SOON_MS));
+    put_grant(&f, write_grant_spec(2, fake_edge_time_ms(f.edge) + SOON_MS));
     const struct lapse_guard_session_options options = {
         .query = {.subject = "user:dev1@example.com", .resource = "db/prod/orders", .action = "write"},
         .data = &f.seen,
         .pinned = true};
     expect(lapse_is_ok(lapse_guard_session_begin(f.guard, &options, &decision, &session, &error)));
-    put(&f, writing(3, 0));
+    put_grant(&f, write_grant_spec(3, 0));
     WAIT_FOR(&f.seen, f.seen.n_ends == 1);
     expect_eq(f.seen.n_moves, 0);
-    finish(&f, session);
+    close_session(&f, session);
 }
 
 /* The revocation is committed just before the deadline, but its event arrives after the deadline. */
@@ -148,16 +148,16 @@ Test(guard_moves, G5_a_late_revocation_reaches_a_session_that_has_moved_twice)
 {
     struct fixture f;
     struct lapse_guard_session *session = begin_soon_over(&f, 1);
-    put(&f, writing(3, fake_edge_time_ms(f.edge) + 2 * SOON_MS));
+    put_grant(&f, write_grant_spec(3, fake_edge_time_ms(f.edge) + 2 * SOON_MS));
     wait_moved(&f, 1, 3);
-    put(&f, writing(4, 0));
+    put_grant(&f, write_grant_spec(4, 0));
     wait_moved(&f, 2, 4);
     uint64_t revision = end_grant(&f, 3, GRANT_EXPIRED);
     WAIT_FOR(f.edge, f.edge->messages.enforced == revision);
     (void)end_grant(&f, 2, GRANT_REVOKED);
     WAIT_FOR(&f.seen, f.seen.n_ends == 1);
     expect_str_eq(f.seen.ended_grant, fake_edge_id(2));
-    finish(&f, session);
+    close_session(&f, session);
 }
 
 Test(guard_moves, G5_a_session_ends_when_the_outcome_of_its_first_grant_is_unknown)
@@ -169,7 +169,7 @@ Test(guard_moves, G5_a_session_ends_when_the_outcome_of_its_first_grant_is_unkno
     fake_edge_resync(f.edge, 1, 500);
     WAIT_FOR(&f.seen, f.seen.n_ends == 1);
     expect_str_eq(f.seen.reason, "ENDED");
-    finish(&f, session);
+    close_session(&f, session);
 }
 
 Test(guard_moves, a_lock_ends_a_session_that_has_moved)
@@ -180,7 +180,7 @@ Test(guard_moves, a_lock_ends_a_session_that_has_moved)
     (void)fake_edge_lock(f.edge, LOCK_SUBJECT, "user:dev1@example.com");
     WAIT_FOR(&f.seen, f.seen.n_ends == 1);
     expect_str_eq(f.seen.reason, "LOCKED");
-    finish(&f, session);
+    close_session(&f, session);
 }
 
 /* ---- Warnings */
@@ -189,7 +189,7 @@ static struct lapse_guard_session *begin_with_minutes_left(struct fixture *f, in
 {
     struct lapse_guard_decision decision;
     begin(f);
-    put(f, writing(2, fake_edge_time_ms(f->edge) + left_ms));
+    put_grant(f, write_grant_spec(2, fake_edge_time_ms(f->edge) + left_ms));
     return begin_session(f, "db/prod/orders", "write", &decision);
 }
 
@@ -199,15 +199,15 @@ Test(guard_moves, the_user_is_warned_five_minutes_before_expiry)
     struct lapse_guard_session *session = begin_with_minutes_left(&f, 5 * 60000 + SOON_MS);
     WAIT_FOR(&f.seen, f.seen.n_warnings == 1);
     expect(f.seen.left_ms > 4 * 60000 && f.seen.left_ms <= 5 * 60000);
-    finish(&f, session);
+    close_session(&f, session);
 }
 
 Test(guard_moves, no_warning_is_sent_if_another_grant_continues_the_session)
 {
     struct fixture f;
     struct lapse_guard_session *session = begin_with_minutes_left(&f, 60000 + SOON_MS), *warned;
-    put(&f, writing(3, fake_edge_time_ms(f.edge) + 60 * 60000));
-    put(&f, (struct fake_grant){.number = 4,
+    put_grant(&f, write_grant_spec(3, fake_edge_time_ms(f.edge) + 60 * 60000));
+    put_grant(&f, (struct fake_grant){.number = 4,
                                 .state = GRANT_ACTIVE,
                                 .resource = "db/prod/customers",
                                 .deadline_ms = fake_edge_time_ms(f.edge) + 60000 + SOON_MS});
@@ -216,5 +216,5 @@ Test(guard_moves, no_warning_is_sent_if_another_grant_continues_the_session)
     WAIT_FOR(&f.seen, f.seen.n_warnings == 1);
     expect_eq(f.seen.last, warned);
     lapse_guard_session_close(warned, NULL);
-    finish(&f, session);
+    close_session(&f, session);
 }

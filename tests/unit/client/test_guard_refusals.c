@@ -5,14 +5,14 @@
 #include "client/lib/guard/limits.h"
 #include "tests/unit/unit.h"
 
-static void refuse(struct guard_refusals *refusals, const char *subject, const char *resource, int64_t now_us)
+static void count_refusal(struct guard_refusals *refusals, const char *subject, const char *resource, int64_t now_us)
 {
     const struct grant_query question = {
         .subject = slice_str(subject), .resource = slice_str(resource), .action = slice_str("read")};
     guard_refusals_count(refusals, &question, &(struct lapse_guard_decision){.verdict = "NO_GRANT"}, now_us);
 }
 
-static bool take(struct guard_refusals *refusals, struct guard_refusal *refusal)
+static bool take_refusal(struct guard_refusals *refusals, struct guard_refusal *refusal)
 {
     for (uint32_t set = 0; set < LIMIT_GUARD_REFUSAL_SETS; set++)
         if (guard_refusals_take(refusals, set, refusal))
@@ -25,15 +25,15 @@ Test(guard_refusals, a_flood_is_one_row_and_is_reported_once)
     struct guard_refusals *refusals = guard_refusals_new();
     struct guard_refusal refusal;
     for (int64_t i = 0; i < 100000; i++)
-        refuse(refusals, "user:dev1", "db/prod/orders", 1000 + i);
-    expect(take(refusals, &refusal));
+        count_refusal(refusals, "user:dev1", "db/prod/orders", 1000 + i);
+    expect(take_refusal(refusals, &refusal));
     expect_eq(refusal.count, 100000);
     expect_eq(refusal.first_us, 1000);
     expect_eq(refusal.last_us, 100999);
     expect_str_eq(refusal.subject, "user:dev1");
     expect_str_eq(refusal.resource, "db/prod/orders");
     expect_str_eq(refusal.reason, "NO_GRANT");
-    expect_not(take(refusals, &refusal));
+    expect_not(take_refusal(refusals, &refusal));
     guard_refusals_free(refusals);
 }
 
@@ -46,13 +46,13 @@ Test(guard_refusals, G8_one_subject_evicts_no_other)
     /* Some of these subjects share a set with the flood of refusals. */
     for (uint32_t i = 0; i < LIMIT_GUARD_REFUSAL_SETS; i++) {
         (void)snprintf(text, sizeof text, "user:dev%u", i);
-        refuse(refusals, text, "db/prod/orders", 1);
+        count_refusal(refusals, text, "db/prod/orders", 1);
     }
     for (uint32_t i = 0; i < 10000; i++) {
         (void)snprintf(text, sizeof text, "db/%u", i);
-        refuse(refusals, "user:mallory", text, 1000 + i);
+        count_refusal(refusals, "user:mallory", text, 1000 + i);
     }
-    for (; take(refusals, &refusal); n++)
+    for (; take_refusal(refusals, &refusal); n++)
         others += strcmp(refusal.subject, "user:mallory") != 0;
     expect_eq(others, LIMIT_GUARD_REFUSAL_SETS);
     expect_leq(n, LIMIT_GUARD_REFUSAL_SETS + LIMIT_GUARD_REFUSALS_PER_SET);

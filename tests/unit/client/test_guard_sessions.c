@@ -12,7 +12,7 @@ static struct lapse_guard_session *enter_for(struct fixture *f, const char *acti
 }
 
 /* Starts a read session, under grant 1 unless another grant matches. */
-static struct lapse_guard_session *enter(struct fixture *f)
+static struct lapse_guard_session *start_session(struct fixture *f)
 {
     return enter_for(f, "read");
 }
@@ -21,7 +21,7 @@ Test(guard_sessions, a_session_is_reported_and_holds_back_the_confirmation)
 {
     struct fixture f;
     begin(&f);
-    struct lapse_guard_session *session = enter(&f);
+    struct lapse_guard_session *session = start_session(&f);
     WAIT_FOR(f.edge, f.edge->messages.n_began == 1);
     expect_str_eq(f.edge->messages.began_grant, fake_edge_id(1));
     expect_str_eq(f.edge->messages.description, "sshd pts/3");
@@ -77,7 +77,7 @@ Test(guard_sessions, a_session_missing_from_a_snapshot_ends_before_later_revisio
     struct fixture f;
     begin(&f);
     WAIT_FOR(f.edge, f.edge->messages.enforced == 11);
-    struct lapse_guard_session *session = enter(&f);
+    struct lapse_guard_session *session = start_session(&f);
     fake_edge_put_silently(f.edge, &(struct fake_grant){.number = 1, .state = GRANT_REVOKED});
     fake_edge_resync(f.edge, 1, 500);
     WAIT_FOR(f.edge, f.edge->messages.received == 500);
@@ -92,7 +92,7 @@ Test(guard_sessions, an_offline_session_end_is_reported_later_with_its_time)
 {
     struct fixture f;
     begin(&f);
-    struct lapse_guard_session *session = enter(&f);
+    struct lapse_guard_session *session = start_session(&f);
     WAIT_FOR(f.edge, f.edge->messages.n_began == 1);
     uint16_t port = fake_edge_port(f.node);
     fake_edge_stop(f.node);
@@ -145,7 +145,7 @@ Test(guard_sessions, unrecorded_sessions_are_not_reported_but_delay_the_confirma
         .data = &f.seen,
         .unrecorded = true};
     expect(lapse_is_ok(lapse_guard_session_begin(f.guard, &options, &decision, &session, &error)));
-    struct lapse_guard_session *recorded = enter(&f);
+    struct lapse_guard_session *recorded = start_session(&f);
     uint64_t revision = fake_edge_put(f.edge, &(struct fake_grant){.number = 1, .state = GRANT_REVOKED});
     lapse_guard_session_close(recorded, NULL);
     WAIT_FOR(f.edge, f.edge->messages.n_ended == 1 && f.edge->messages.received == revision);
@@ -162,12 +162,12 @@ Test(guard_sessions, the_end_reason_of_the_application_is_recorded)
     struct fixture f;
     char longer[600];
     begin(&f);
-    lapse_guard_session_close(enter(&f), &(struct lapse_guard_session_result){.record = "3 statements\nsha256:4711"});
+    lapse_guard_session_close(start_session(&f), &(struct lapse_guard_session_result){.record = "3 statements\nsha256:4711"});
     WAIT_FOR(f.edge, f.edge->messages.n_ended == 1);
     expect_str_eq(f.edge->messages.record, "3 statements\nsha256:4711");
     memset(longer, 'x', sizeof longer);
     memcpy(longer + 511, "\xc3\xa4", 3); /* This character crosses the length limit. */
-    lapse_guard_session_close(enter(&f), &(struct lapse_guard_session_result){.record = longer});
+    lapse_guard_session_close(start_session(&f), &(struct lapse_guard_session_result){.record = longer});
     WAIT_FOR(f.edge, f.edge->messages.n_ended == 2);
     expect_eq(strlen(f.edge->messages.record), 511);
     end(&f);
@@ -179,7 +179,7 @@ Test(guard_sessions, an_offline_call_is_reported_with_its_start_and_end)
     begin(&f);
     uint16_t port = fake_edge_port(f.node);
     fake_edge_stop(f.node);
-    lapse_guard_session_close(enter(&f),
+    lapse_guard_session_close(start_session(&f),
                               &(struct lapse_guard_session_result){.tool_call_outcome = LAPSE_TOOL_CALL_COMPLETED});
     f.node = fake_edge_start(f.edge, port);
     WAIT_FOR(f.edge, f.edge->messages.n_ended == 1);
@@ -226,7 +226,7 @@ Test(guard_sessions, G5_nothing_passes_after_a_pause_that_was_longer_than_the_le
     f.options.termination = LAPSE_TERMINATION_ALWAYS;
     open_guard(&f);
     ready(&f);
-    struct lapse_guard_session *session = enter(&f);
+    struct lapse_guard_session *session = start_session(&f);
     expect(lapse_guard_session_is_valid(session));
     atomic_fetch_add(&f.guard->clock_shift_us, 3000000); /* The guard's thread is still asleep. */
     expect_not(lapse_guard_session_is_valid(session));
@@ -245,7 +245,7 @@ Test(guard_sessions, G3_nothing_passes_at_the_deadline_or_after_a_revocation)
     struct fake_grant grant = {.number = 2, .state = GRANT_ACTIVE, .action = "write"};
     grant.deadline_ms = fake_edge_time_ms(f.edge) + 600;
     wait_revision(&f, fake_edge_put(f.edge, &grant));
-    struct lapse_guard_session *session = enter_for(&f, "write"), *other = enter(&f);
+    struct lapse_guard_session *session = enter_for(&f, "write"), *other = start_session(&f);
     expect(lapse_guard_session_is_valid(session));
     bool passes = true;
     while (passes) {
@@ -271,7 +271,7 @@ Test(guard_sessions, stale_sessions_are_terminated_if_configured)
     f.edge->ttl_ms = 1000;
     open_guard(&f);
     ready(&f);
-    (void)enter(&f);
+    (void)start_session(&f);
     fake_edge_stop(f.node);
     WAIT_FOR(&f.seen, f.seen.n_ends == 1);
     expect_str_eq(f.seen.reason, "STALE");
@@ -337,7 +337,7 @@ Test(guard_sessions, a_guard_that_keeps_sessions_terminates_them_when_it_is_fenc
 {
     struct fixture f;
     begin(&f);
-    (void)enter(&f);
+    (void)start_session(&f);
     fake_edge_end(f.edge, GUARD_END_FENCED, LAPSE_FAILED_PRECONDITION);
     WAIT_FOR(&f.seen, f.seen.n_ends == 1);
     expect_str_eq(f.seen.reason, "FENCED");
@@ -358,7 +358,7 @@ Test(guard_sessions, the_maximum_duration_of_work_limits_sessions_without_a_leas
 
 /* ---- Uses */
 
-static lapse_result use(struct fixture *f, uint32_t timeout_ms, struct lapse_guard_decision *decision)
+static lapse_result use_grant(struct fixture *f, uint32_t timeout_ms, struct lapse_guard_decision *decision)
 {
     struct lapse_guard_query query = {.subject = "user:dev1@example.com", .resource = "db/prod/once", .action = "read"};
     struct lapse_error error;
@@ -380,9 +380,9 @@ Test(guard_sessions, each_use_of_a_counted_grant_is_spent_at_the_cluster)
     struct lapse_guard_query query = {.subject = "user:dev1@example.com", .resource = "db/prod/once", .action = "read"};
     expect_not(lapse_guard_check(f.guard, &query, &decision));
     expect_str_eq(decision.verdict, "USE_REQUIRED");
-    expect(lapse_is_ok(use(&f, 0, &decision)) && decision.permit);
-    expect(lapse_is_ok(use(&f, 0, &decision)) && decision.permit, "the last one, too: %s", decision.verdict);
-    expect(lapse_is_ok(use(&f, 0, &decision)) && !decision.permit);
+    expect(lapse_is_ok(use_grant(&f, 0, &decision)) && decision.permit);
+    expect(lapse_is_ok(use_grant(&f, 0, &decision)) && decision.permit, "the last one, too: %s", decision.verdict);
+    expect(lapse_is_ok(use_grant(&f, 0, &decision)) && !decision.permit);
     expect_eq(f.edge->messages.n_uses, 2);
     end(&f);
 }
@@ -397,12 +397,12 @@ Test(guard_sessions, a_share_of_uses_costs_one_round_trip)
     ready(&f);
     grant_uses(&f, 10);
     for (int i = 0; i < 8; i++)
-        expect(lapse_is_ok(use(&f, 0, &decision)) && decision.permit);
+        expect(lapse_is_ok(use_grant(&f, 0, &decision)) && decision.permit);
     expect_eq(f.edge->messages.n_uses, 2);
-    expect(lapse_is_ok(use(&f, 0, &decision)) && decision.permit, "with fewer left than a share");
+    expect(lapse_is_ok(use_grant(&f, 0, &decision)) && decision.permit, "with fewer left than a share");
     expect_eq(f.edge->grants[7].uses, 9);
-    expect(lapse_is_ok(use(&f, 0, &decision)) && decision.permit);
-    expect(lapse_is_ok(use(&f, 0, &decision)) && !decision.permit);
+    expect(lapse_is_ok(use_grant(&f, 0, &decision)) && decision.permit);
+    expect(lapse_is_ok(use_grant(&f, 0, &decision)) && !decision.permit);
     end(&f);
 }
 
@@ -413,12 +413,12 @@ Test(guard_sessions, a_use_is_retried_until_its_outcome_is_known)
     begin(&f);
     grant_uses(&f, 5);
     SET(f.edge, refuses_uses, LAPSE_UNAVAILABLE);
-    expect(lapse_is_ok(use(&f, 0, &decision)) && decision.permit);
+    expect(lapse_is_ok(use_grant(&f, 0, &decision)) && decision.permit);
     WAIT_FOR(f.edge, f.edge->messages.n_uses == 2 && f.edge->grants[7].uses == 1);
     SET(f.edge, holds_uses, true);
-    expect_eq(use(&f, 50, &decision).code, LAPSE_DEADLINE_EXCEEDED);
+    expect_eq(use_grant(&f, 50, &decision).code, LAPSE_DEADLINE_EXCEEDED);
     SET(f.edge, holds_uses, false);
-    expect(lapse_is_ok(use(&f, 0, &decision)) && decision.permit);
+    expect(lapse_is_ok(use_grant(&f, 0, &decision)) && decision.permit);
     end(&f);
 }
 
@@ -468,20 +468,20 @@ Test(guard_sessions, grants_beyond_its_limit_are_denied_and_reported)
     end(&f);
 }
 
-struct crowd {
+struct workers {
     struct fixture *f;
     _Atomic uint64_t revoked; /* Revision of grant 2's confirmed revocation. */
     _Atomic bool stop;
 };
 
 /* A check that starts after the confirmation must be denied (G5). */
-static void *crowd_main(void *arg)
+static void *worker_main(void *arg)
 {
-    struct crowd *crowd = arg;
-    while (!atomic_load(&crowd->stop)) {
-        bool revoked = atomic_load(&crowd->revoked) != 0;
-        struct lapse_guard_decision decision = ask(crowd->f, "write");
-        if (revoked && atomic_load(&crowd->revoked) != 0)
+    struct workers *workers = arg;
+    while (!atomic_load(&workers->stop)) {
+        bool revoked = atomic_load(&workers->revoked) != 0;
+        struct lapse_guard_decision decision = ask(workers->f, "write");
+        if (revoked && atomic_load(&workers->revoked) != 0)
             expect_not(decision.permit);
     }
     return NULL;
@@ -491,13 +491,13 @@ Test(guard_sessions, G5_no_check_that_begins_after_the_confirmation_permits)
 {
     struct fixture f;
     pthread_t threads[3];
-    struct crowd crowd = {.f = &f};
+    struct workers workers = {.f = &f};
     begin(&f);
     for (size_t i = 0; i < ARRAY_LEN(threads); i++)
-        pthread_create(&threads[i], NULL, crowd_main, &crowd);
+        pthread_create(&threads[i], NULL, worker_main, &workers);
     for (int round = 0; round < 300; round++) {
         struct fake_grant grant = {.number = 2, .state = GRANT_ACTIVE, .action = "write"};
-        atomic_store(&crowd.revoked, 0);
+        atomic_store(&workers.revoked, 0);
         (void)fake_edge_put(f.edge, &grant);
         for (uint32_t i = 10; i < 20; i++)
             (void)fake_edge_put(f.edge, &(struct fake_grant){.number = i + (uint32_t)round % 7,
@@ -505,10 +505,10 @@ Test(guard_sessions, G5_no_check_that_begins_after_the_confirmation_permits)
         grant.state = GRANT_REVOKED;
         uint64_t revision = fake_edge_put(f.edge, &grant);
         WAIT_FOR(f.edge, f.edge->messages.received >= revision);
-        atomic_store(&crowd.revoked, revision);
+        atomic_store(&workers.revoked, revision);
         usleep(200);
     }
-    atomic_store(&crowd.stop, true);
+    atomic_store(&workers.stop, true);
     for (size_t i = 0; i < ARRAY_LEN(threads); i++)
         pthread_join(threads[i], NULL);
     expect_gt(status_of(&f).checks_denied, 0);
@@ -519,19 +519,19 @@ Test(guard_sessions, concurrent_checks_and_sessions_continue_during_snapshots)
 {
     struct fixture f;
     pthread_t threads[3];
-    struct crowd crowd = {.f = &f};
+    struct workers workers = {.f = &f};
     begin(&f);
     f.seen.ends_at_once = true;
     for (size_t i = 0; i < ARRAY_LEN(threads); i++)
-        pthread_create(&threads[i], NULL, crowd_main, &crowd);
+        pthread_create(&threads[i], NULL, worker_main, &workers);
     for (uint64_t round = 1; round <= 50; round++) {
         for (uint32_t i = 10; i < 100; i++)
             fake_edge_put_silently(f.edge, &(struct fake_grant){.number = i, .state = GRANT_ACTIVE, .action = "count"});
-        (void)enter(&f);
+        (void)start_session(&f);
         fake_edge_resync(f.edge, 1, 1000 + round);
         wait_revision(&f, 1000 + round);
     }
-    atomic_store(&crowd.stop, true);
+    atomic_store(&workers.stop, true);
     for (size_t i = 0; i < ARRAY_LEN(threads); i++)
         pthread_join(threads[i], NULL);
     expect_eq(status_of(&f).sessions, 50);

@@ -8,7 +8,7 @@
 #define EPOCH 7
 #define SECOND 1000000ll
 
-static struct guard_state fresh(void)
+static struct guard_state new_state(void)
 {
     struct guard_state state;
     guard_state_init(&state);
@@ -19,7 +19,7 @@ static struct guard_state fresh(void)
 /* Returns a state that is complete and acknowledged at `revision`, but has no lease. */
 static struct guard_state complete_at(uint64_t revision)
 {
-    struct guard_state state = fresh();
+    struct guard_state state = new_state();
     expect(guard_state_snapshot_end(&state, EPOCH, revision));
     guard_state_receive(&state);
     guard_state_enforce(&state, revision);
@@ -35,7 +35,7 @@ static struct guard_state deciding_from(int64_t sent_us, uint32_t ttl_ms)
 
 Test(guard_state, nothing_is_decided_before_a_snapshot_and_a_lease)
 {
-    struct guard_state state = fresh();
+    struct guard_state state = new_state();
     expect_eq(guard_state_phase(&state, SECOND), GUARD_STARTING);
     guard_state_pong(&state, guard_state_ping(&state, SECOND), 3000, 1000 * SECOND);
     expect_eq(guard_state_phase(&state, SECOND), GUARD_STARTING, "a lease alone is not enough");
@@ -175,7 +175,7 @@ Test(guard_state, g5_events_only_go_forward)
 
 Test(guard_state, events_before_a_snapshot_or_within_one_are_refused)
 {
-    struct guard_state state = fresh();
+    struct guard_state state = new_state();
     expect_not(guard_state_event(&state, EPOCH, 5));
     expect_not(guard_state_progress(&state, EPOCH, 5));
     state = complete_at(10);
@@ -254,7 +254,7 @@ Test(guard_state, g5_a_snapshot_of_another_epoch_is_refused_whatever_was_announc
 
 Test(guard_state, a_guard_without_a_history_accepts_any)
 {
-    struct guard_state state = fresh();
+    struct guard_state state = new_state();
     expect_eq(guard_state_epoch(&state, EPOCH, false), GUARD_HISTORY_CONTINUES);
     expect(guard_state_snapshot_end(&state, EPOCH, 3));
     expect_eq(state.known.epoch, EPOCH);
@@ -317,38 +317,38 @@ Test(guard_state, a_fenced_point_denies_permanently)
 
 Test(guard_timeouts, a_point_with_a_short_lease_is_admitted_even_if_admission_takes_longer)
 {
-    struct guard_timeouts patience = {0};
-    expect_eq(guard_admission_timeout_us(&patience, SECOND), SECOND);
-    patience.given_up++;
-    expect_eq(guard_admission_timeout_us(&patience, SECOND), 2 * SECOND);
-    patience = (struct guard_timeouts){.took_us = 3 * SECOND / 2};
-    expect_eq(guard_admission_timeout_us(&patience, SECOND), 3 * SECOND, "the next time it knows");
+    struct guard_timeouts timeouts = {0};
+    expect_eq(guard_admission_timeout_us(&timeouts, SECOND), SECOND);
+    timeouts.given_up++;
+    expect_eq(guard_admission_timeout_us(&timeouts, SECOND), 2 * SECOND);
+    timeouts = (struct guard_timeouts){.took_us = 3 * SECOND / 2};
+    expect_eq(guard_admission_timeout_us(&timeouts, SECOND), 3 * SECOND, "the next time it knows");
 }
 
 Test(guard_timeouts, the_wait_for_a_node_is_bounded)
 {
-    struct guard_timeouts patience = {.given_up = UINT32_MAX, .took_us = 100 * SECOND};
-    expect_eq(guard_admission_timeout_us(&patience, SECOND), GUARD_TIMEOUT_US_MAX);
-    expect_eq(guard_admission_timeout_us(&patience, 60 * SECOND), 60 * SECOND);
-    expect_eq(guard_renewal_timeout_us(&patience, 3 * SECOND), 3 * SECOND, "at most one lease without renewals");
+    struct guard_timeouts timeouts = {.given_up = UINT32_MAX, .took_us = 100 * SECOND};
+    expect_eq(guard_admission_timeout_us(&timeouts, SECOND), GUARD_TIMEOUT_US_MAX);
+    expect_eq(guard_admission_timeout_us(&timeouts, 60 * SECOND), 60 * SECOND);
+    expect_eq(guard_renewal_timeout_us(&timeouts, 3 * SECOND), 3 * SECOND, "at most one lease without renewals");
 }
 
 Test(guard_timeouts, where_admissions_are_quick_a_third_of_the_lease_is_left_for_a_better_node)
 {
-    struct guard_timeouts patience = {.took_us = SECOND / 100};
-    expect_eq(guard_renewal_timeout_us(&patience, 3 * SECOND), 2 * SECOND);
+    struct guard_timeouts timeouts = {.took_us = SECOND / 100};
+    expect_eq(guard_renewal_timeout_us(&timeouts, 3 * SECOND), 2 * SECOND);
 }
 
 /* 6,700 points with leases of 15 s, whose pings are spread evenly. */
 Test(guard_timeouts, the_points_of_a_failed_node_return_at_a_limited_rate_and_the_most_urgent_first)
 {
     enum { N = 6700, LEASE_S = 15 };
-    const struct guard_timeouts patience = {.took_us = SECOND / 100};
+    const struct guard_timeouts timeouts = {.took_us = SECOND / 100};
     unsigned in_second[LEASE_S] = {0};
     int64_t urgent_until_us = 0, relaxed_from_us = INT64_MAX;
     for (int64_t i = 0; i < N; i++) {
         int64_t left_us = 10 * SECOND + 5 * SECOND * i / N;
-        int64_t wait_us = guard_reconnect_delay_us(&patience, LEASE_S * SECOND, left_us, N * 1000, (uint8_t)(i * 151));
+        int64_t wait_us = guard_reconnect_delay_us(&timeouts, LEASE_S * SECOND, left_us, N * 1000, (uint8_t)(i * 151));
         in_second[wait_us / SECOND]++;
         urgent_until_us = i < N / 4 ? max_i64(urgent_until_us, wait_us) : urgent_until_us;
         relaxed_from_us = i >= 3 * N / 4 ? min_i64(relaxed_from_us, wait_us) : relaxed_from_us;
@@ -364,8 +364,8 @@ Test(guard_timeouts, a_reconnect_delay_leaves_a_third_of_the_lease_and_the_admis
               48 * SECOND, "of a long lease a fifth is enough");
     for (int64_t took_us = 0; took_us <= 4 * SECOND; took_us += SECOND / 4)
         for (int64_t left_us = -SECOND; left_us <= 3 * SECOND; left_us += SECOND / 10) {
-            const struct guard_timeouts patience = {.took_us = took_us};
-            int64_t wait_us = guard_reconnect_delay_us(&patience, 3 * SECOND, left_us, UINT32_MAX * 1000ll, 255);
+            const struct guard_timeouts timeouts = {.took_us = took_us};
+            int64_t wait_us = guard_reconnect_delay_us(&timeouts, 3 * SECOND, left_us, UINT32_MAX * 1000ll, 255);
             expect(wait_us == 0 ||
                    (wait_us > 0 && left_us >= 2 * SECOND && left_us - wait_us >= max_i64(SECOND, 2 * took_us)));
         }

@@ -37,7 +37,7 @@ struct world {
     _Atomic(bool) stop;
 };
 
-static void put(struct world *world, enum lapse_grant_state state)
+static void put_grant(struct world *world, enum lapse_grant_state state)
 {
     char id[GRANT_ID_TEXT_SIZE];
     grant_id_format(id_of(1), id);
@@ -90,7 +90,7 @@ Test(guard_tally, each_permission_of_many_threads_is_counted_once_while_the_gran
     expect(lapse_is_ok(guard_reaper_new(&reaper, NULL)));
     struct world world = {.cache = guard_cache_new(reaper, 10), .tally = guard_tally_new()};
     guard_cache_share(world.cache);
-    put(&world, LAPSE_STATE_ACTIVE);
+    put_grant(&world, LAPSE_STATE_ACTIVE);
     for (int i = 0; i < THREADS; i++)
         expect_eq(pthread_create(&threads[i], NULL, check_on, &world), 0);
     for (int round = 0; round < ROUNDS; round++) {
@@ -102,7 +102,7 @@ Test(guard_tally, each_permission_of_many_threads_is_counted_once_while_the_gran
         wait_for_uses(&world);
         if (guard_tally_take(world.tally, round * 100000, &uses, &batch, &more))
             counted += sum_of(&uses);
-        put(&world, round < ROUNDS - 1 ? LAPSE_STATE_ACTIVE : LAPSE_STATE_REVOKED);
+        put_grant(&world, round < ROUNDS - 1 ? LAPSE_STATE_ACTIVE : LAPSE_STATE_REVOKED);
     }
     atomic_store(&world.stop, true);
     for (int i = 0; i < THREADS; i++)

@@ -4,7 +4,7 @@
 #include "client/audit/reports/html_page.h"
 #include "tests/unit/unit.h"
 
-static char *escaped(const char *raw)
+static char *escape_html(const char *raw)
 {
     char *text = NULL;
     size_t size;
@@ -34,7 +34,7 @@ Test(html, escapes_special_and_invisible_characters)
         {"\xC0\xBC", "&lt;0xC0&gt;&lt;0xBC&gt;"},
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        char *text = escaped(cases[i].raw);
+        char *text = escape_html(cases[i].raw);
         expect_str_eq(text, cases[i].shown);
         free(text);
     }

@@ -21,7 +21,7 @@ static lapse_result read_pattern(const char *pattern, struct issuer_file *file, 
     return result;
 }
 
-static void takes(const char *pattern, const char *text, bool taken)
+static void expect_pattern(const char *pattern, const char *text, bool taken)
 {
     struct issuer_file file = {0};
     struct lapse_error error;
@@ -34,15 +34,15 @@ static void takes(const char *pattern, const char *text, bool taken)
 
 Test(issuer_yaml, a_pattern_is_a_literal_or_a_prefix_with_an_asterisk)
 {
-    takes("shop/*", "shop/web", true);
-    takes("shop/*", "shop", false);
-    takes("*", "anything", true);
-    takes("main", "main2", false);
-    takes("corp.example", "corp.example", true);
-    takes("corp.example", "corpxexample", false);
-    takes("Database Admins", "Database Admins", true);
-    takes("CORP\\dba", "CORP\\dba", true);
-    takes("dev+test@corp.example (1)", "dev+test@corp.example (1)", true);
+    expect_pattern("shop/*", "shop/web", true);
+    expect_pattern("shop/*", "shop", false);
+    expect_pattern("*", "anything", true);
+    expect_pattern("main", "main2", false);
+    expect_pattern("corp.example", "corp.example", true);
+    expect_pattern("corp.example", "corpxexample", false);
+    expect_pattern("Database Admins", "Database Admins", true);
+    expect_pattern("CORP\\dba", "CORP\\dba", true);
+    expect_pattern("dev+test@corp.example (1)", "dev+test@corp.example (1)", true);
 }
 
 Test(issuer_yaml, a_regular_expression_is_rejected_with_its_position)

@@ -9,7 +9,7 @@ static const struct mcp_mappings mappings = {
     2, {{"query", "${database}/tables/${table_name}", "read"}, {"open", "${path:path}", "call"}}};
 
 /* Parses JSON in which single quotes replace double quotes. */
-static json_t *parse(const char *text)
+static json_t *parse_json(const char *text)
 {
     char copy[4096];
     (void)snprintf(copy, sizeof copy, "%s", text);
@@ -28,7 +28,7 @@ static void expect_all(enum mcp_kind kind, bool is_entry, const struct example *
 {
     for (const struct example *example = examples; example < examples + n; example++) {
         struct mcp_target target;
-        json_t *value = parse(example->json);
+        json_t *value = parse_json(example->json);
         bool has_one = is_entry ? mcp_target_of_entry(&mappings, "mcp/s", kind, value, &target)
                                 : lapse_is_ok(mcp_target_of_call(&mappings, "mcp/s", kind, value, &target, NULL));
         expect_eq(has_one, example->below != NULL, "%s", example->json);

@@ -6,7 +6,7 @@
 #include "tests/unit/unit.h"
 
 /* Returns the error code with which the message is rejected, or 0. In `text`, single quotes replace double quotes. */
-static int parse(const char *text, struct mcp_message *message)
+static int parse_message(const char *text, struct mcp_message *message)
 {
     char *copy = mem_strdup(text);
     for (char *at = copy; (at = strchr(at, '\'')) != NULL;)
@@ -29,7 +29,7 @@ Test(mcp_message, reads_and_tool_calls_are_checked_by_their_decoded_name)
         {REQUEST("completion/complete", "'ref':{'type':'ref/resource','uri':'test://{x}'}"), "test://{x}"}};
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
         struct mcp_message message;
-        expect_eq(parse(cases[i][0], &message), 0);
+        expect_eq(parse_message(cases[i][0], &message), 0);
         expect_eq(message.treatment, MCP_GUARDED);
         expect_str_eq(message.name, cases[i][1]);
         mcp_message_free(&message);
@@ -68,7 +68,7 @@ Test(mcp_message, ambiguous_messages_are_rejected)
         {REQUEST("ping", "'_meta':{'io.modelcontextprotocol/protocolVersion':'2031-01-01'}"), MCP_UNSUPPORTED_VERSION}};
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
         struct mcp_message message = {0};
-        expect_eq(parse(cases[i].text, &message), cases[i].code, "%s", cases[i].text);
+        expect_eq(parse_message(cases[i].text, &message), cases[i].code, "%s", cases[i].text);
         expect(message.json == NULL);
     }
 }
@@ -87,14 +87,14 @@ Test(mcp_message, a_server_may_send_unpaired_surrogates_and_numbers_beyond_64_bi
 /* A server that reads numbers as decimals would pay 19.989999999999998. */
 Test(mcp_message, a_number_keeps_its_digits)
 {
-    static const char *const texts[] = {"{\"a\":[19.99,{\"b\":0.1}],\"c\":7}",
+    static const char *const strings[] = {"{\"a\":[19.99,{\"b\":0.1}],\"c\":7}",
                                         "{\"a\":[0.5,{\"b\":0.30000000000000004}]}"};
-    for (size_t i = 0; i < ARRAY_LEN(texts); i++) {
+    for (size_t i = 0; i < ARRAY_LEN(strings); i++) {
         struct buf out;
-        json_t *message = mcp_message_read(slice_str(texts[i]));
+        json_t *message = mcp_message_read(slice_str(strings[i]));
         buf_init(&out, 100);
-        expect(lapse_is_ok(mcp_message_write(message, &out)) && slice_equal(buf_slice(&out), slice_str(texts[i])), "%s",
-               texts[i]);
+        expect(lapse_is_ok(mcp_message_write(message, &out)) && slice_equal(buf_slice(&out), slice_str(strings[i])), "%s",
+               strings[i]);
         buf_free(&out);
         json_decref(message);
     }

@@ -7,7 +7,7 @@
 #include "tests/unit/unit.h"
 
 /* Returns a configuration whose members are the digits of `ids`. */
-static struct membership configuration(const char *cluster, uint64_t epoch, uint64_t index, const char *ids)
+static struct membership build_configuration(const char *cluster, uint64_t epoch, uint64_t index, const char *ids)
 {
     struct membership membership = {.epoch = epoch, .index = index};
     (void)snprintf(membership.cluster, sizeof membership.cluster, "%s", cluster);
@@ -19,39 +19,39 @@ static struct membership configuration(const char *cluster, uint64_t epoch, uint
     return membership;
 }
 
-static bool update(struct membership *known, const char *cluster, uint64_t epoch, uint64_t index, const char *ids)
+static bool update_membership(struct membership *known, const char *cluster, uint64_t epoch, uint64_t index, const char *ids)
 {
-    const struct membership received = configuration(cluster, epoch, index, ids);
+    const struct membership received = build_configuration(cluster, epoch, index, ids);
     return membership_update(known, &received);
 }
 
 Test(membership, a_lagging_node_cannot_bring_a_removed_node_back)
 {
     struct membership known = {0};
-    expect(update(&known, "prod", 1, 1, "123"));
-    expect_not(update(&known, "prod", 1, 1, "123"));
-    expect(update(&known, "prod", 1, 7, "13"));
-    expect_not(update(&known, "prod", 1, 1, "123"));
-    expect(update(&known, "prod", 1, 9, "134"));
+    expect(update_membership(&known, "prod", 1, 1, "123"));
+    expect_not(update_membership(&known, "prod", 1, 1, "123"));
+    expect(update_membership(&known, "prod", 1, 7, "13"));
+    expect_not(update_membership(&known, "prod", 1, 1, "123"));
+    expect(update_membership(&known, "prod", 1, 9, "134"));
     expect(membership_is_removed(&known, 2) && !membership_is_removed(&known, 4));
-    expect(update(&known, "prod", 1, 12, "1234"), "an operator may add the ID again");
+    expect(update_membership(&known, "prod", 1, 12, "1234"), "an operator may add the ID again");
     expect_not(membership_is_removed(&known, 2));
 }
 
 Test(membership, a_restore_or_another_cluster_may_reuse_ids)
 {
-    struct membership known = configuration("prod", 1, 1, "123");
-    expect(update(&known, "prod", 1, 7, "13"));
-    expect(update(&known, "prod", 2, 3, "1"));
+    struct membership known = build_configuration("prod", 1, 1, "123");
+    expect(update_membership(&known, "prod", 1, 7, "13"));
+    expect(update_membership(&known, "prod", 2, 3, "1"));
     expect_eq(known.n_removed, 0);
-    expect_not(update(&known, "prod", 1, 99, "13"));
-    expect(update(&known, "rebuilt", 1, 1, "2"));
+    expect_not(update_membership(&known, "prod", 1, 99, "13"));
+    expect(update_membership(&known, "rebuilt", 1, 1, "2"));
     expect_eq(known.n_removed, 0);
 }
 
 Test(membership, an_endpoint_that_the_sender_does_not_know_is_kept)
 {
-    struct membership known = configuration("prod", 1, 1, "123"), received = known;
+    struct membership known = build_configuration("prod", 1, 1, "123"), received = known;
     received.nodes[1].endpoint[0] = '\0';
     expect_not(membership_update(&known, &received));
     expect_str_eq(membership_find(&known, 2)->endpoint, "node2:7400");
@@ -60,9 +60,9 @@ Test(membership, an_endpoint_that_the_sender_does_not_know_is_kept)
 Test(membership, a_truncated_file_is_ignored)
 {
     char path[] = "/tmp/lapse-members-XXXXXX";
-    struct membership saved = configuration("prod", 1, 1, "123"), loaded;
+    struct membership saved = build_configuration("prod", 1, 1, "123"), loaded;
     expect_eq(close(mkstemp(path)), 0);
-    expect(update(&saved, "prod", 1, 7, "13"));
+    expect(update_membership(&saved, "prod", 1, 7, "13"));
     (void)snprintf(saved.nodes[0].seed, sizeof saved.nodes[0].seed, "[::1]:7400");
     membership_save(path, &saved);
     membership_load(path, &loaded);

@@ -42,7 +42,7 @@ static struct site site_new(int64_t first_us, int64_t second_us, int64_t third_u
     return site;
 }
 
-static void call(struct lapse_client *client)
+static void call_revoke(struct lapse_client *client)
 {
     const struct lapse_end_args args = {
         .request_id = "one", .grant_id = "01JD8Z5M3N0V6Q2R4T8W9X1Y7Z", .reason = "left"};
@@ -65,7 +65,7 @@ static struct lapse_client *client_of(const struct site *site)
                                                  .backoff_max_ms = 10};
     struct lapse_client *client;
     expect(lapse_is_ok(lapse_client_new(&options, &client, NULL)));
-    call(client);
+    call_revoke(client);
     return client;
 }
 
@@ -87,7 +87,7 @@ Test(nearest, on_one_site_clients_spread_and_connect_once_also_when_a_node_dies)
     int most = had[0] >= 20 ? 0 : had[1] >= 20 ? 1 : 2;
     fake_node_stop(site.nodes[most]);
     for (size_t i = 0; i < ARRAY_LEN(clients); i++) {
-        call(clients[i]);
+        call_revoke(clients[i]);
         lapse_client_free(clients[i]);
     }
     for (int i = 0; i < 3; i++)
@@ -112,11 +112,11 @@ Test(nearest, an_idle_client_that_has_lost_its_connection_tries_the_near_node_ag
     struct site site = site_new(NEAR_US, FAR_US, FAR_US);
     struct lapse_client *client = client_of(&site);
     for (; fake_node_calls(site.nodes[0]) == 0; usleep(20000))
-        call(client);
+        call_revoke(client);
     fake_node_stop(site.nodes[0]);
     site.nodes[0] = fake_node_start(site.cluster, site.ports[0]);
     usleep(SURVEYS_US);
-    call(client);
+    call_revoke(client);
     lapse_client_free(client); /* Freed before any survey. */
     WAIT_UNTIL(fake_node_connections(site.nodes[0]) > 0);
     fake_cluster_free(site.cluster);
@@ -158,7 +158,7 @@ Test(nearest, a_client_that_leaves_an_open_connection_without_a_hint_connects_ag
     struct lapse_client *client = open_with_standby(&site);
     const uint32_t handshakes = fake_node_handshakes(site.nodes[1]);
     fake_node_set_mode(site.nodes[0], FAKE_UNAVAILABLE);
-    call(client);
+    call_revoke(client);
     expect_gt(fake_node_handshakes(site.nodes[1]), handshakes);
     lapse_client_free(client);
     fake_cluster_free(site.cluster);
@@ -183,7 +183,7 @@ Test(nearest, a_client_does_not_move_during_a_backup)
     expect(lapse_is_ok(lapse_backup(client, 60000, start_near_node, &site, NULL)));
     expect_eq(fake_node_calls(site.nodes[0]), 0);
     for (; fake_node_calls(site.nodes[0]) == 0; usleep(20000))
-        call(client);
+        call_revoke(client);
     lapse_client_free(client);
     fake_cluster_free(site.cluster);
 }
@@ -281,7 +281,7 @@ Test(nearest, calls_and_watches_return_to_the_near_node_once_it_has_a_quorum_and
         fake_node_set_mode(near, mode);
         trips_us[site.ports[0]] = NEAR_US;
         for (uint32_t until = fake_node_handshakes(near) + 3; fake_node_handshakes(near) < until; usleep(50000))
-            call(client);
+            call_revoke(client);
         expect_eq(fake_node_calls(near), 0);
     }
     fake_node_set_mode(near, FAKE_SERVES);
@@ -289,7 +289,7 @@ Test(nearest, calls_and_watches_return_to_the_near_node_once_it_has_a_quorum_and
         fake_cluster_publish(site.cluster, 1);
     fake_cluster_publish(site.cluster, 1);
     WAIT_UNTIL(revision == site.cluster->revision);
-    call(client);
+    call_revoke(client);
     expect_eq(fake_node_calls(near), 2);
     WAIT_UNTIL(fake_node_watches(site.nodes[1]) + fake_node_watches(site.nodes[2]) == 0);
     lapse_watch_stop(watch);

@@ -10,7 +10,7 @@
 #include "client/cli/policy/policy_test.h"
 #include "tests/unit/unit.h"
 
-static struct policy_file parse(const char *text)
+static struct policy_file parse_policy(const char *text)
 {
     struct policy_file file = {0};
     struct lapse_error error;
@@ -78,7 +78,7 @@ static const char everything[] =
 Test(policy_yaml, every_key_sets_its_field)
 {
 
-    struct policy_file file = parse(everything);
+    struct policy_file file = parse_policy(everything);
     const struct policy *policy = &file.policy;
     assert_slice(policy->name, "prod");
     assert_slice(policy->description, "all keys: # each");
@@ -120,7 +120,7 @@ Test(policy_yaml, every_key_sets_its_field)
 Test(policy_yaml, omitted_keys_get_the_schema_default)
 {
     struct policy_file file =
-        parse(RULE "    token: allowed\n    eligibility: optional\n    limits: {excess: refuse}\n");
+        parse_policy(RULE "    token: allowed\n    eligibility: optional\n    limits: {excess: refuse}\n");
     const struct policy_rule *rule = &file.policy.rules[0];
     expect_eq(file.policy.priority, 0);
     expect(!file.policy.revoke_disallowed && !rule->limits.hold && !rule->eligibility);
@@ -211,7 +211,7 @@ Test(policy_yaml, a_contradiction_is_reported_with_its_position_and_yaml_keys)
 }
 
 /* Returns `head`, then `each` repeated `n` times, then `tail`. */
-static char *repeated(const char *head, size_t n, const char *each, const char *tail)
+static char *repeat_string(const char *head, size_t n, const char *each, const char *tail)
 {
     char *text = NULL;
     size_t size;
@@ -226,16 +226,16 @@ static char *repeated(const char *head, size_t n, const char *each, const char *
 
 Test(policy_yaml, oversized_input_is_rejected)
 {
-    char *text = repeated("policy: p #", LIMIT_YAML_FILE, "%1.0zu", "\n");
+    char *text = repeat_string("policy: p #", LIMIT_YAML_FILE, "%1.0zu", "\n");
     assert_refused(text, "p.yaml: ", "longer than 524288 bytes");
     free(text);
-    text = repeated("policy: p\nrules: [", LIMIT_YAML_NODES, "a%zu,", "]\n");
+    text = repeat_string("policy: p\nrules: [", LIMIT_YAML_NODES, "a%zu,", "]\n");
     assert_refused(text, "p.yaml:2:", "more than 32768 values");
     free(text);
-    text = repeated("", LIMIT_YAML_KEYS + 1, "k%zu: x\n", "");
+    text = repeat_string("", LIMIT_YAML_KEYS + 1, "k%zu: x\n", "");
     assert_refused(text, "p.yaml:65:1: ", "more than 64 keys");
     free(text);
-    text = repeated("policy: p\nrules:\n", LIMIT_RULES_PER_POLICY + 1,
+    text = repeat_string("policy: p\nrules:\n", LIMIT_RULES_PER_POLICY + 1,
                     "  - {name: r%zu, requesters: [user:a], resources: [b]}\n", "");
     assert_refused(text, "p.yaml:3:3: ", "more than 128 rules");
     free(text);
@@ -253,7 +253,7 @@ Test(policy_yaml, a_missing_file_is_not_found)
 
 /* ---- Writing */
 
-static struct buf encoded(const struct policy *policy)
+static struct buf encode_policy(const struct policy *policy)
 {
     struct buf bytes;
     buf_init(&bytes, LIMIT_OBJECT_BYTES);
@@ -264,13 +264,13 @@ static struct buf encoded(const struct policy *policy)
 /* Checks that the written policy parses to the same policy and is written identically again. Returns the YAML. */
 static char *assert_round_trip(const struct policy *policy)
 {
-    struct buf text, again, bytes = encoded(policy), bytes_again;
+    struct buf text, again, bytes = encode_policy(policy), bytes_again;
     buf_init(&text, 1 << 20);
     buf_init(&again, 1 << 20);
     expect(lapse_is_ok(policy_yaml_put(policy, &text)));
     expect(lapse_is_ok(buf_append(&text, "", 1)));
-    struct policy_file file = parse((const char *)text.data);
-    bytes_again = encoded(&file.policy);
+    struct policy_file file = parse_policy((const char *)text.data);
+    bytes_again = encode_policy(&file.policy);
     expect(slice_equal(buf_slice(&bytes), buf_slice(&bytes_again)), "%s", (const char *)text.data);
     expect(lapse_is_ok(policy_yaml_put(&file.policy, &again)));
     expect(slice_equal(slice_str((const char *)text.data), buf_slice(&again)));
@@ -283,14 +283,14 @@ static char *assert_round_trip(const struct policy *policy)
 
 Test(policy_yaml, the_printed_policy_equals_the_applied_one)
 {
-    struct policy_file file = parse(everything);
+    struct policy_file file = parse_policy(everything);
     free(assert_round_trip(&file.policy));
     policy_file_free(&file);
 }
 
 Test(policy_yaml, any_string_survives_a_round_trip)
 {
-    static const char *const texts[] = {
+    static const char *const strings[] = {
         "plain",
         "two words",
         "true",
@@ -325,9 +325,9 @@ Test(policy_yaml, any_string_survives_a_round_trip)
         "\xEF\xBF\xBFz",
         "\xF0\x9F\x94\x91",
     };
-    for (size_t i = 0; i < ARRAY_LEN(texts); i++) {
-        struct policy_file file = parse(RULE);
-        file.policy.rules[0].description = slice_str(texts[i]);
+    for (size_t i = 0; i < ARRAY_LEN(strings); i++) {
+        struct policy_file file = parse_policy(RULE);
+        file.policy.rules[0].description = slice_str(strings[i]);
         free(assert_round_trip(&file.policy));
         policy_file_free(&file);
     }
@@ -335,8 +335,8 @@ Test(policy_yaml, any_string_survives_a_round_trip)
 
 Test(policy_yaml, long_lists_and_durations_survive_a_round_trip)
 {
-    char *text = repeated(RULE "    actions: [", 12, "some-long-action-%zu, ", "]\n    max_duration: 1d1h1m1s1ms\n");
-    struct policy_file file = parse(text);
+    char *text = repeat_string(RULE "    actions: [", 12, "some-long-action-%zu, ", "]\n    max_duration: 1d1h1m1s1ms\n");
+    struct policy_file file = parse_policy(text);
     char *shown = assert_round_trip(&file.policy);
     expect_not_null(strstr(shown, "      - some-long-action-11\n"), "%s", shown);
     expect_not_null(strstr(shown, "    max_duration: 1d1h1m1s1ms\n"), "%s", shown);
@@ -347,7 +347,7 @@ Test(policy_yaml, long_lists_and_durations_survive_a_round_trip)
 
 Test(policy_yaml, fields_added_by_the_store_are_printed_as_comments)
 {
-    struct policy_file file = parse(RULE);
+    struct policy_file file = parse_policy(RULE);
     struct buf out;
     file.policy.version = 3;
     file.policy.applied_by = slice_str("user:op");
@@ -397,7 +397,7 @@ Test(policy_test, an_invalid_test_is_rejected_with_line_and_column)
 
 static struct policy_outcome outcome_of(const char *policy_text, const char *test_text)
 {
-    struct policy_file file = parse(policy_text);
+    struct policy_file file = parse_policy(policy_text);
     struct policy_tests tests;
     struct policy_outcome outcome;
     struct lapse_error error;
@@ -492,11 +492,11 @@ Test(policy_test, groups_and_the_login_are_specified_in_the_request)
 
 Test(policy_test, policies_decide_in_the_order_of_the_cluster)
 {
-    struct policy_file a = parse(
+    struct policy_file a = parse_policy(
                            "policy: a\npriority: 2\nrules:\n  - {name: r, requesters: ['*'], resources: ['*']}\n"),
-                       b = parse(
+                       b = parse_policy(
                            "policy: b\npriority: 1\nrules:\n  - {name: r, requesters: ['*'], resources: ['*']}\n"),
-                       c = parse(
+                       c = parse_policy(
                            "policy: c\npriority: 1\nrules:\n  - {name: r, requesters: ['*'], resources: ['*']}\n");
     const struct policy *policies[] = {&a.policy, &c.policy, &b.policy}, *twice[] = {&a.policy, &a.policy};
     struct lapse_error error;
@@ -542,10 +542,10 @@ Test(policy_test, the_examples_that_come_with_lapse_pass_their_tests)
 
 static void assert_diff(const char *before, const char *after, const char *wanted)
 {
-    struct policy_file old = {0}, new = parse(after);
+    struct policy_file old = {0}, new = parse_policy(after);
     struct buf out;
     if (before != NULL)
-        old = parse(before);
+        old = parse_policy(before);
     buf_init(&out, 1 << 16);
     expect(lapse_is_ok(policy_diff_put(before == NULL ? NULL : &old.policy, &new.policy, &out)));
     expect(slice_equal(buf_slice(&out), slice_str(wanted)), "got:\n%.*s", (int)out.len, (const char *)out.data);
@@ -606,8 +606,8 @@ static struct lapse_grant grant_like(enum lapse_grant_state state)
 
 Test(policy_diff, predicts_the_effect_on_a_live_grant)
 {
-    struct policy_file same = parse(P R("a", "")), other = parse(P R("b", "")),
-                       end = parse("on_change: end\n" P R("b", "")), shorter = parse(P R("a", ", max_duration: 30m"));
+    struct policy_file same = parse_policy(P R("a", "")), other = parse_policy(P R("b", "")),
+                       end = parse_policy("on_change: end\n" P R("b", "")), shorter = parse_policy(P R("a", ", max_duration: 30m"));
     struct lapse_grant active = grant_like(LAPSE_STATE_ACTIVE), pending = grant_like(LAPSE_STATE_PENDING);
     expect_eq(policy_effect_of(&same.policy, &active), POLICY_STAYS);
     expect_eq(policy_effect_of(&other.policy, &active), POLICY_OUTLIVES);
@@ -626,7 +626,7 @@ Test(policy_diff, predicts_the_effect_on_a_live_grant)
 
 /* ---- The manual */
 
-static char *manual(void)
+static char *read_manual(void)
 {
     char path[512];
     snprintf(path, sizeof path, "%s/docs/man/lapse-policy.5", getenv("SOURCE_ROOT"));
@@ -651,7 +651,7 @@ static void assert_explained(const char *text, const struct yaml_key *keys)
 
 Test(policy_yaml, every_key_is_explained_in_the_manual)
 {
-    char *text = manual();
+    char *text = read_manual();
     assert_explained(text, policy_keys);
     assert_explained(text, policy_rule_keys);
     assert_explained(text, policy_test_keys);

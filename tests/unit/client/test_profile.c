@@ -10,7 +10,7 @@
 
 static char home[] = "/tmp/lapse-profile-XXXXXX";
 
-static void begin(void)
+static void setup(void)
 {
     expect_not_null(mkdtemp(home));
     setenv("HOME", home, 1);
@@ -26,12 +26,12 @@ static int remove_entry(const char *path, const struct stat *what, int type, str
     return remove(path);
 }
 
-static void end(void)
+static void teardown(void)
 {
     (void)nftw(home, remove_entry, 8, FTW_DEPTH | FTW_PHYS);
 }
 
-TestSuite(profile, .init = begin, .fini = end);
+TestSuite(profile, .init = setup, .fini = teardown);
 
 static const char *path_of_file(void)
 {
@@ -53,7 +53,7 @@ static void write_file(const char *text, mode_t mode)
     expect_eq(chmod(path_of_file(), mode), 0);
 }
 
-static lapse_result add(const char *name, const char *endpoints, struct lapse_error *error)
+static lapse_result add_profile(const char *name, const char *endpoints, struct lapse_error *error)
 {
     struct profiles profiles;
     const struct profile profile = {.name = name,
@@ -76,8 +76,8 @@ Test(profile, an_added_profile_is_readable_only_by_its_owner)
     struct profile *prod;
     struct lapse_error error;
     struct stat file;
-    expect(lapse_is_ok(add("prod", "a:1,b:1", &error)), "%s", error.message);
-    expect(lapse_is_ok(add("test", "c:1", &error)), "%s", error.message);
+    expect(lapse_is_ok(add_profile("prod", "a:1,b:1", &error)), "%s", error.message);
+    expect(lapse_is_ok(add_profile("test", "c:1", &error)), "%s", error.message);
     expect_eq(stat(path_of_file(), &file), 0);
     expect_eq(file.st_mode & 0777, 0600);
     expect(lapse_is_ok(profiles_open(&profiles, false, &error)), "%s", error.message);
@@ -100,9 +100,9 @@ Test(profile, a_change_that_fails_leaves_the_file_as_it_was)
                  {"new", "x:1 # mine", "comment"}};
     struct profiles profiles;
     struct lapse_error error;
-    expect(lapse_is_ok(add("prod", "a:1", &error)), "%s", error.message);
+    expect(lapse_is_ok(add_profile("prod", "a:1", &error)), "%s", error.message);
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        expect(!lapse_is_ok(add(cases[i].name, cases[i].endpoints, &error)), "%s", cases[i].says);
+        expect(!lapse_is_ok(add_profile(cases[i].name, cases[i].endpoints, &error)), "%s", cases[i].says);
         expect_not_null(strstr(error.message, cases[i].says), "%s", error.message);
     }
     expect(lapse_is_ok(profiles_open(&profiles, false, &error)), "%s", error.message);
@@ -136,7 +136,7 @@ Test(profile, an_invalid_or_world_readable_file_is_rejected_with_the_next_step)
 /* ---- Settings that a command reads from a profile */
 
 /* Parses `lapse whoami` followed by these arguments. */
-static void whoami(struct cli *cli, int n, char *const *words)
+static void parse_whoami(struct cli *cli, int n, char *const *words)
 {
     static char lapse[] = "lapse", command[] = "whoami";
     char *argv[8] = {lapse, command};
@@ -151,15 +151,15 @@ Test(profile, flags_override_variables_and_variables_override_the_profile)
     struct cli cli;
     struct lapse_error error;
     char flag[] = "--key=mine";
-    expect(lapse_is_ok(add("prod", "a:1", &error)), "%s", error.message);
-    whoami(&cli, 0, NULL);
+    expect(lapse_is_ok(add_profile("prod", "a:1", &error)), "%s", error.message);
+    parse_whoami(&cli, 0, NULL);
     expect_str_eq(cli.profile, "prod");
     expect(!cli.in_part);
     expect_str_eq(cli_text(&cli, "endpoints"), "a:1");
     profiles_close(&cli.profiles);
 
     setenv("LAPSE_ENDPOINTS", "variable:1", 1);
-    whoami(&cli, 1, (char *[]){flag});
+    parse_whoami(&cli, 1, (char *[]){flag});
     expect_str_eq(cli_text(&cli, "endpoints"), "variable:1");
     expect_str_eq(cli_text(&cli, "key"), "mine");
     expect_str_eq(cli_text(&cli, "cert"), "/pki/dev1.pem");
@@ -172,11 +172,11 @@ Test(profile, one_that_is_named_on_the_command_line_wins_over_variables)
     struct cli cli;
     struct lapse_error error;
     char flag[] = "--profile=test";
-    expect(lapse_is_ok(add("prod", "a:1", &error)), "%s", error.message);
-    expect(lapse_is_ok(add("test", "b:1", &error)), "%s", error.message);
+    expect(lapse_is_ok(add_profile("prod", "a:1", &error)), "%s", error.message);
+    expect(lapse_is_ok(add_profile("test", "b:1", &error)), "%s", error.message);
     setenv("LAPSE_ENDPOINTS", "variable:1", 1);
     setenv("LAPSE_PROFILE", "prod", 1);
-    whoami(&cli, 1, (char *[]){flag});
+    parse_whoami(&cli, 1, (char *[]){flag});
     expect_str_eq(cli_text(&cli, "endpoints"), "b:1");
     profiles_close(&cli.profiles);
 }
@@ -189,6 +189,6 @@ Test(profile, complete_flags_make_the_file_unnecessary)
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
         setenv(names[i], "variable", 1);
     write_file("this is not a file of profiles\n", 0644);
-    whoami(&cli, 0, NULL);
+    parse_whoami(&cli, 0, NULL);
     expect_null(cli.profile);
 }

@@ -212,7 +212,7 @@ static void must_be_complete(struct report *report, int expected, const char *wh
     json_decref(document);
 }
 
-static json_t *with(json_t *event, const char *member, json_t *value)
+static json_t *with_member(json_t *event, const char *member, json_t *value)
 {
     json_object_set_new(json_object_get(event, "grant"), member, value);
     return event;
@@ -220,14 +220,14 @@ static json_t *with(json_t *event, const char *member, json_t *value)
 
 static json_t *by_rule(json_t *event)
 {
-    return with(with(event, "automatic", json_true()), "rule", json_string("short"));
+    return with_member(with_member(event, "automatic", json_true()), "rule", json_string("short"));
 }
 
 Test(report, reports_a_break_glass_review_that_was_never_opened)
 {
     struct report *report = report_new(0, INT64_MAX);
     add_event(report, grant_event("EVENT_REQUESTED", ""));
-    add_event(report, by_rule(with(grant_event("EVENT_EXPIRED", "over"), "break_glass", json_true())));
+    add_event(report, by_rule(with_member(grant_event("EVENT_EXPIRED", "over"), "break_glass", json_true())));
     must_be_complete(report, 0, "no review");
     add_event(report, json_pack("{s:s, s:{s:s}}", "type", "EVENT_REVIEW_OPENED", "review", "name", "g1"));
     must_be_complete(report, 0, "it is open");
@@ -242,10 +242,10 @@ Test(report, infers_no_confirmation_from_a_parent_without_a_barrier)
     struct report *report = report_new(0, INT64_MAX);
     add_event(report, json_pack("{s:s, s:{s:s, s:[s]}}", "type", "EVENT_POINT_REGISTERED", "point", "id", "edge-1",
                                 "scope", "db/*"));
-    add_event(report, by_rule(with(grant_event("EVENT_REQUESTED", ""), "id", json_string("p"))));
+    add_event(report, by_rule(with_member(grant_event("EVENT_REQUESTED", ""), "id", json_string("p"))));
     add_event(report, by_rule(grant_event("EVENT_REQUESTED", "")));
-    add_event(report, by_rule(with(grant_event("EVENT_COMPLETED", "done"), "id", json_string("p"))));
-    add_event(report, by_rule(with(grant_event("EVENT_REVOKED", "parent ended"), "parent", json_string("p"))));
+    add_event(report, by_rule(with_member(grant_event("EVENT_COMPLETED", "done"), "id", json_string("p"))));
+    add_event(report, by_rule(with_member(grant_event("EVENT_REVOKED", "parent ended"), "parent", json_string("p"))));
     must_be_complete(report, 1, "the parent's is, the child's is not");
     report_free(report);
 }

@@ -21,7 +21,7 @@ static const struct review_limits limits = {.dormant_ms = 30 * DAY,
                                             .standing_share = 50};
 
 /* Returns the number of findings of this kind, and stores the last one in `last`. */
-static size_t count(const struct review *review, enum review_kind kind, const struct review_finding **last)
+static size_t count_findings(const struct review *review, enum review_kind kind, const struct review_finding **last)
 {
     size_t n = 0;
     for (size_t i = 0; i < review->n; i++)
@@ -51,7 +51,7 @@ static struct review of_eligibility(struct lapse_eligibility e)
 
 static const char *const orders[] = {"db/prod/orders"}, *const top[] = {"db/*"}, *const everything[] = {"*"};
 
-static struct lapse_eligibility fine(void)
+static struct lapse_eligibility compliant_eligibility(void)
 {
     return (struct lapse_eligibility){.name = "orders",
                                       .member = "user:dev1",
@@ -63,7 +63,7 @@ static struct lapse_eligibility fine(void)
                                       .uses = 3};
 }
 
-static struct review_span span(const char *subject, const char *resource, int64_t begin_ms, int64_t length_ms)
+static struct review_span build_span(const char *subject, const char *resource, int64_t begin_ms, int64_t length_ms)
 {
     return (struct review_span){.subject = subject,
                                 .resource = resource,
@@ -75,10 +75,10 @@ static struct review_span span(const char *subject, const char *resource, int64_
 
 Test(review_analysis, compliant_access_has_no_finding)
 {
-    struct review review = of_eligibility(fine());
+    struct review review = of_eligibility(compliant_eligibility());
     expect_eq(review.n, 0);
     review_free(&review);
-    struct review_span one = span("user:dev1", "db/prod/orders", NOW - HOUR, HOUR);
+    struct review_span one = build_span("user:dev1", "db/prod/orders", NOW - HOUR, HOUR);
     review = of_spans(&one, 1);
     expect_eq(review.n, 0);
     review_free(&review);
@@ -87,10 +87,10 @@ Test(review_analysis, compliant_access_has_no_finding)
 Test(review_analysis, eligibility_that_was_never_or_long_not_used_is_dormant)
 {
     const struct review_finding *found;
-    struct lapse_eligibility e = fine();
+    struct lapse_eligibility e = compliant_eligibility();
     e.uses = 0, e.used_ms = 0;
     struct review review = of_eligibility(e);
-    expect_eq(count(&review, REVIEW_DORMANT, &found), 1);
+    expect_eq(count_findings(&review, REVIEW_DORMANT, &found), 1);
     expect_str_eq(found->name, "orders");
     expect_not_null(strstr(found->detail, "never used"));
     review_free(&review);
@@ -98,10 +98,10 @@ Test(review_analysis, eligibility_that_was_never_or_long_not_used_is_dormant)
     review = of_eligibility(e);
     expect_eq(review.n, 0, "too new to be called unused");
     review_free(&review);
-    e = fine();
+    e = compliant_eligibility();
     e.used_ms = NOW - 30 * DAY;
     review = of_eligibility(e);
-    expect_eq(count(&review, REVIEW_DORMANT, &found), 1);
+    expect_eq(count_findings(&review, REVIEW_DORMANT, &found), 1);
     expect_not_null(strstr(found->detail, "30d"), "%s", found->detail);
     expect_eq(found->number, 30 * DAY);
     review_free(&review);
@@ -109,10 +109,10 @@ Test(review_analysis, eligibility_that_was_never_or_long_not_used_is_dormant)
 
 Test(review_analysis, eligibility_that_expires_soon_is_reported)
 {
-    struct lapse_eligibility e = fine();
+    struct lapse_eligibility e = compliant_eligibility();
     e.expires_ms = NOW + 14 * DAY;
     struct review review = of_eligibility(e);
-    expect_eq(count(&review, REVIEW_ENDS_SOON, NULL), 1);
+    expect_eq(count_findings(&review, REVIEW_ENDS_SOON, NULL), 1);
     review_free(&review);
     e.expires_ms++;
     review = of_eligibility(e);
@@ -123,17 +123,17 @@ Test(review_analysis, eligibility_that_expires_soon_is_reported)
 Test(review_analysis, eligibility_is_broad_by_its_resource_or_its_member)
 {
     const struct review_finding *found;
-    struct lapse_eligibility e = fine();
+    struct lapse_eligibility e = compliant_eligibility();
     e.resources = top;
     struct review review = of_eligibility(e);
-    expect_eq(count(&review, REVIEW_BROAD, &found), 1);
+    expect_eq(count_findings(&review, REVIEW_BROAD, &found), 1);
     expect_str_eq(found->what, "db/*");
     expect_not_null(strstr(found->detail, "any action"));
     review_free(&review);
-    e = fine();
+    e = compliant_eligibility();
     e.member = "spiffe://example.org/user/*";
     review = of_eligibility(e);
-    expect_eq(count(&review, REVIEW_BROAD, NULL), 1);
+    expect_eq(count_findings(&review, REVIEW_BROAD, NULL), 1);
     review_free(&review);
 }
 
@@ -159,17 +159,17 @@ Test(review_analysis, broad_long_and_ticketless_grants_are_counted_by_subject_an
 {
     const struct review_finding *found;
     struct review_span spans[] = {
-        span("user:dev1", "db/*", NOW - 4 * DAY, HOUR), span("user:dev1", "db/prod/orders", NOW - 3 * DAY, 13 * HOUR),
-        span("user:dev1", "db/*", NOW - 2 * DAY, HOUR), span("user:dev2", "db/prod/orders", NOW - 3 * DAY, 12 * HOUR),
-        span("user:dev1", "db/prod/orders", NOW - DAY, 12 * HOUR + MINUTE)};
+        build_span("user:dev1", "db/*", NOW - 4 * DAY, HOUR), build_span("user:dev1", "db/prod/orders", NOW - 3 * DAY, 13 * HOUR),
+        build_span("user:dev1", "db/*", NOW - 2 * DAY, HOUR), build_span("user:dev2", "db/prod/orders", NOW - 3 * DAY, 12 * HOUR),
+        build_span("user:dev1", "db/prod/orders", NOW - DAY, 12 * HOUR + MINUTE)};
     spans[3].ticket = "";
     struct review review = of_spans(spans, 5);
-    expect_eq(count(&review, REVIEW_BROAD, &found), 1);
+    expect_eq(count_findings(&review, REVIEW_BROAD, &found), 1);
     expect_eq(found->number, 2);
-    expect_eq(count(&review, REVIEW_LONG, &found), 1);
+    expect_eq(count_findings(&review, REVIEW_LONG, &found), 1);
     expect_str_eq(found->who, "user:dev1");
     expect_eq(found->number, 13 * HOUR);
-    expect_eq(count(&review, REVIEW_NO_TICKET, &found), 1);
+    expect_eq(count_findings(&review, REVIEW_NO_TICKET, &found), 1);
     expect_str_eq(found->who, "user:dev2");
     review_free(&review);
 }
@@ -178,31 +178,31 @@ Test(review_analysis, consecutive_grants_form_a_run_in_any_order)
 {
     const struct review_finding *found;
     struct review_span spans[] = {
-        span("user:dev1", "db/prod/orders", NOW - 5 * HOUR + 15 * MINUTE, HOUR), /* 10 minutes after the second. */
-        span("user:dev1", "db/prod/orders", NOW - 7 * HOUR, HOUR),
-        span("user:dev1", "db/prod/orders", NOW - 6 * HOUR + 5 * MINUTE, HOUR),
-        span("user:dev1", "db/prod/users", NOW - 4 * HOUR, HOUR),  /* Another resource. */
-        span("user:dev2", "db/prod/orders", NOW - 4 * HOUR, HOUR), /* Another subject. */
+        build_span("user:dev1", "db/prod/orders", NOW - 5 * HOUR + 15 * MINUTE, HOUR), /* 10 minutes after the second. */
+        build_span("user:dev1", "db/prod/orders", NOW - 7 * HOUR, HOUR),
+        build_span("user:dev1", "db/prod/orders", NOW - 6 * HOUR + 5 * MINUTE, HOUR),
+        build_span("user:dev1", "db/prod/users", NOW - 4 * HOUR, HOUR),  /* Another resource. */
+        build_span("user:dev2", "db/prod/orders", NOW - 4 * HOUR, HOUR), /* Another subject. */
     };
     struct review review = of_spans(spans, 5);
-    expect_eq(count(&review, REVIEW_RENEWED, &found), 1);
+    expect_eq(count_findings(&review, REVIEW_RENEWED, &found), 1);
     expect_eq(found->number, 3);
     expect_str_eq(found->what, "db/prod/orders");
     review_free(&review);
     spans[0].begin_ms += 1;
     review = of_spans(spans, 5);
-    expect_eq(count(&review, REVIEW_RENEWED, NULL), 0, "a longer pause than the gap");
+    expect_eq(count_findings(&review, REVIEW_RENEWED, NULL), 0, "a longer pause than the gap");
     review_free(&review);
 }
 
 Test(review_analysis, a_run_is_reported_by_its_longest_grant)
 {
     const struct review_finding *found;
-    struct review_span spans[] = {span("user:dev1", "a", NOW - 9 * HOUR, 5 * HOUR),
-                                  span("user:dev1", "a", NOW - 8 * HOUR, HOUR),
-                                  span("user:dev1", "a", NOW - 4 * HOUR, HOUR)};
+    struct review_span spans[] = {build_span("user:dev1", "a", NOW - 9 * HOUR, 5 * HOUR),
+                                  build_span("user:dev1", "a", NOW - 8 * HOUR, HOUR),
+                                  build_span("user:dev1", "a", NOW - 4 * HOUR, HOUR)};
     struct review review = of_spans(spans, 3);
-    expect_eq(count(&review, REVIEW_RENEWED, &found), 1);
+    expect_eq(count_findings(&review, REVIEW_RENEWED, &found), 1);
     expect_eq(found->number, 3, "the third begins as the first ends");
     review_free(&review);
 }
@@ -211,35 +211,35 @@ Test(review_analysis, most_of_the_time_is_standing_access_and_overlaps_count_onc
 {
     const struct review_finding *found;
     struct review_span spans[] = {
-        span("user:dev1", "a", FROM - 5 * DAY, 8 * DAY), /* 3 days are within the period. */
-        span("user:dev1", "a", FROM + DAY, 3 * DAY),     /* Adds 1 day. */
-        span("user:dev1", "a", NOW - DAY, 5 * DAY),      /* Adds 1 day, for a total of 5 out of 10. */
+        build_span("user:dev1", "a", FROM - 5 * DAY, 8 * DAY), /* 3 days are within the period. */
+        build_span("user:dev1", "a", FROM + DAY, 3 * DAY),     /* Adds 1 day. */
+        build_span("user:dev1", "a", NOW - DAY, 5 * DAY),      /* Adds 1 day, for a total of 5 out of 10. */
     };
     struct review review = of_spans(spans, 3);
-    expect_eq(count(&review, REVIEW_STANDING, NULL), 0, "half is not more than half");
+    expect_eq(count_findings(&review, REVIEW_STANDING, NULL), 0, "half is not more than half");
     review_free(&review);
     spans[1].end_ms += 3 * HOUR;
     review = of_spans(spans, 3);
-    expect_eq(count(&review, REVIEW_STANDING, &found), 1);
+    expect_eq(count_findings(&review, REVIEW_STANDING, &found), 1);
     expect_eq(found->number, 51);
     review_free(&review);
 }
 
 Test(review_analysis, roles_by_prefix_are_wide)
 {
-    static const char *const requester[] = {"requester"}, *const power[] = {"requester", "operator"};
+    static const char *const requester[] = {"requester"}, *const admin_roles[] = {"requester", "operator"};
     const struct lapse_role_binding roles[] = {
         {.member = "user:dev*", .roles = requester, .n_roles = 1},
         {.member = "user:*", .roles = requester, .n_roles = 1},
-        {.member = "user:ops*", .roles = power, .n_roles = 2},
-        {.member = "user:ops", .roles = power, .n_roles = 2},
+        {.member = "user:ops*", .roles = admin_roles, .n_roles = 2},
+        {.member = "user:ops", .roles = admin_roles, .n_roles = 2},
     };
     const struct review_finding *found;
     struct review review;
     const struct review_input input = {.from_ms = FROM, .now_ms = NOW, .roles = roles, .n_roles = ARRAY_LEN(roles)};
     review_analyze(&input, &limits, &review);
     expect_eq(review.n, 2);
-    expect_eq(count(&review, REVIEW_WIDE_ROLE, &found), 2);
+    expect_eq(count_findings(&review, REVIEW_WIDE_ROLE, &found), 2);
     expect_str_eq(found->who, "user:ops*");
     expect_str_eq(found->what, "requester,operator");
     review_free(&review);
@@ -247,10 +247,10 @@ Test(review_analysis, roles_by_prefix_are_wide)
 
 Test(review_analysis, everything_is_broad_too)
 {
-    struct lapse_eligibility e = fine();
+    struct lapse_eligibility e = compliant_eligibility();
     e.resources = everything;
     struct review review = of_eligibility(e);
-    expect_eq(count(&review, REVIEW_BROAD, NULL), 1);
+    expect_eq(count_findings(&review, REVIEW_BROAD, NULL), 1);
     review_free(&review);
 }
 
@@ -265,23 +265,23 @@ Test(review_analysis, a_probers_short_grants_are_one_finding)
     const struct review_input input = {
         .from_ms = FROM, .now_ms = NOW, .roles = &prober, .n_roles = 1, .spans = spans, .n_spans = ARRAY_LEN(spans)};
     for (size_t i = 0; i < ARRAY_LEN(spans); i++) {
-        spans[i] = span("user:probe", "db/prod/orders", NOW - DAY + (int64_t)i * MINUTE, MINUTE);
+        spans[i] = build_span("user:probe", "db/prod/orders", NOW - DAY + (int64_t)i * MINUTE, MINUTE);
         spans[i].ticket = "";
     }
     review_analyze(&input, &limits, &review);
     expect_eq(review.n, 1);
-    expect_eq(count(&review, REVIEW_PROBE, &found), 1);
+    expect_eq(count_findings(&review, REVIEW_PROBE, &found), 1);
     expect_eq(found->number, 40);
     review_free(&review);
     spans[0].begin_ms = FROM;
     spans[0].end_ms = NOW;
     review_analyze(&input, &limits, &review);
     expect_eq(review.n, 2);
-    expect_eq(count(&review, REVIEW_STANDING, &found), 1, "it has access all the time: that is no test");
+    expect_eq(count_findings(&review, REVIEW_STANDING, &found), 1, "it has access all the time: that is no test");
     review_free(&review);
     spans[7].length_ms = 11 * MINUTE;
     review_analyze(&input, &limits, &review);
-    expect_eq(count(&review, REVIEW_PROBE, NULL), 0);
-    expect(count(&review, REVIEW_RENEWED, NULL) == 1 && count(&review, REVIEW_NO_TICKET, NULL) == 1);
+    expect_eq(count_findings(&review, REVIEW_PROBE, NULL), 0);
+    expect(count_findings(&review, REVIEW_RENEWED, NULL) == 1 && count_findings(&review, REVIEW_NO_TICKET, NULL) == 1);
     review_free(&review);
 }

@@ -23,7 +23,7 @@ static void teardown(void)
 TestSuite(undo, .init = setup, .fini = teardown);
 
 /* Adds an event. Takes ownership of `object`. */
-static void happens(const char *actor, int64_t time_ms, const char *type, const char *member, json_t *object)
+static void add_event(const char *actor, int64_t time_ms, const char *type, const char *member, json_t *object)
 {
     json_t *event = json_pack("{s:i, s:I, s:s, s:s, s:o}", "revision", ++revision, "time_ms", (json_int_t)time_ms,
                               "type", type, "actor", actor, member, object);
@@ -34,7 +34,7 @@ static void happens(const char *actor, int64_t time_ms, const char *type, const 
 static void sets_role(const char *actor, int64_t time_ms, const char *member, const char *role)
 {
     json_t *roles = *role == '\0' ? json_array() : json_pack("[s]", role);
-    happens(actor, time_ms, "EVENT_ROLES_CHANGED", "roles", json_pack("{s:s, s:o}", "member", member, "roles", roles));
+    add_event(actor, time_ms, "EVENT_ROLES_CHANGED", "roles", json_pack("{s:s, s:o}", "member", member, "roles", roles));
 }
 
 /* Expects these undo commands, newest change first. The list ends with NULL. */
@@ -111,16 +111,16 @@ Test(undo, no_record_string_reaches_the_shell_unquoted)
 {
     json_t *lock = json_pack("{s:s, s:s, s:s}", "name", "subject:user:dev1", "target", "user:dev1", "reason",
                              "it's $(reboot)\n; reboot");
-    happens("user:ops", 900, "EVENT_LOCKED", "lock", json_incref(lock));
-    happens("user:thief", 1000, "EVENT_UNLOCKED", "lock", lock);
+    add_event("user:ops", 900, "EVENT_LOCKED", "lock", json_incref(lock));
+    add_event("user:thief", 1000, "EVENT_UNLOCKED", "lock", lock);
     EXPECT("lapse lock subject user:dev1 --reason 'it'\\''s $(reboot) ; reboot' --yes");
 }
 
 Test(undo, a_policy_comes_back_as_it_was)
 {
-    happens("user:ops", 900, "EVENT_POLICY_APPLIED", "policy",
+    add_event("user:ops", 900, "EVENT_POLICY_APPLIED", "policy",
             json_pack("{s:s, s:i, s:[s]}", "name", "production", "version", 7, "rules", "strict"));
-    happens("user:thief", 1000, "EVENT_POLICY_APPLIED", "policy",
+    add_event("user:thief", 1000, "EVENT_POLICY_APPLIED", "policy",
             json_pack("{s:s, s:i, s:[s]}", "name", "production", "version", 9, "rules", "lax"));
     EXPECT("lapse policy show production --version 7 >production-7.yaml && lapse policy apply production-7.yaml");
 }
@@ -135,7 +135,7 @@ Test(undo, live_grants_that_they_requested_or_approved_are_revoked)
     json_decref(grant);
 }
 
-static json_t *issuer(const char *name, const char *url)
+static json_t *issuer_json(const char *name, const char *url)
 {
     return json_pack("{s:s, s:s}", "name", name, "url", url);
 }
@@ -143,14 +143,14 @@ static json_t *issuer(const char *name, const char *url)
 /* With an issuer of their own, an attacker could log in again as any user. */
 Test(undo, issuers_are_restored)
 {
-    happens("user:thief", 1000, "EVENT_ISSUER_PUT", "issuer", issuer("mine", "https://thief.example"));
+    add_event("user:thief", 1000, "EVENT_ISSUER_PUT", "issuer", issuer_json("mine", "https://thief.example"));
     EXPECT("lapse issuer remove mine --accounts");
-    happens("user:ops", 900, "EVENT_ISSUER_PUT", "issuer", issuer("corp", "https://login.corp.example"));
-    happens("user:thief", 1001, "EVENT_ISSUER_PUT", "issuer", issuer("corp", "https://thief.example"));
+    add_event("user:ops", 900, "EVENT_ISSUER_PUT", "issuer", issuer_json("corp", "https://login.corp.example"));
+    add_event("user:thief", 1001, "EVENT_ISSUER_PUT", "issuer", issuer_json("corp", "https://thief.example"));
     EXPECT("lapse issuer apply corp.yaml", "lapse issuer remove mine --accounts");
 }
 
-static json_t *account(const char *id, const char *person, const char *origin, const char *by)
+static json_t *account_json(const char *id, const char *person, const char *origin, const char *by)
 {
     char name[64];
     snprintf(name, sizeof name, "corp %s", id);
@@ -161,19 +161,19 @@ static json_t *account(const char *id, const char *person, const char *origin, c
 /* This includes an account that was bound by a login with the stolen certificate. */
 Test(undo, account_owners_are_restored)
 {
-    happens("", 900, "EVENT_ACCOUNT_BOUND", "account", account("1", "user:boss", "ACCOUNT_FIRST_LOGIN", "user:boss"));
-    happens("user:thief", 1000, "EVENT_ACCOUNT_REMOVED", "account",
-            account("1", "user:boss", "ACCOUNT_FIRST_LOGIN", "user:boss"));
-    happens("user:thief", 1001, "EVENT_ACCOUNT_BOUND", "account",
-            account("2", "user:boss", "ACCOUNT_ADDED", "user:thief"));
-    happens("", 1002, "EVENT_ACCOUNT_BOUND", "account",
-            account("3", "user:thief", "ACCOUNT_BY_CERTIFICATE", "user:thief"));
+    add_event("", 900, "EVENT_ACCOUNT_BOUND", "account", account_json("1", "user:boss", "ACCOUNT_FIRST_LOGIN", "user:boss"));
+    add_event("user:thief", 1000, "EVENT_ACCOUNT_REMOVED", "account",
+            account_json("1", "user:boss", "ACCOUNT_FIRST_LOGIN", "user:boss"));
+    add_event("user:thief", 1001, "EVENT_ACCOUNT_BOUND", "account",
+            account_json("2", "user:boss", "ACCOUNT_ADDED", "user:thief"));
+    add_event("", 1002, "EVENT_ACCOUNT_BOUND", "account",
+            account_json("3", "user:thief", "ACCOUNT_BY_CERTIFICATE", "user:thief"));
     EXPECT("lapse account remove corp 3", "lapse account remove corp 2", "lapse account add user:boss corp 1");
 }
 
 Test(undo, a_logout_needs_nothing_but_another_login)
 {
-    happens("user:thief", 1000, "EVENT_LOCKED", "lock",
+    add_event("user:thief", 1000, "EVENT_LOCKED", "lock",
             json_pack("{s:s, s:s}", "name", "login:0101", "kind", "LOCK_LOGIN"));
     EXPECT_NOTHING();
 }

@@ -156,7 +156,7 @@ Test(who, lists_derived_grants_and_extensions)
     must_tell(began, INT64_MAX, ((const uint64_t[]){1, 2, 3, 0}), "and after");
 }
 
-static struct command session(enum command_type type, uint64_t grant, uint64_t number)
+static struct command session_command(enum command_type type, uint64_t grant, uint64_t number)
 {
     const bool starts = type == COMMAND_REPORT_SESSION_START;
     return fixture_session(type, number, 5, starts ? grant : 0, starts ? "psql" : "statements=3");
@@ -166,13 +166,13 @@ Test(who, lists_the_sessions_of_the_period_and_stopped_points)
 {
     export_fixture_do(&fixture, fixture_register("edge-5", 5, "db/*"));
     grant_for(1, "db/prod/orders");
-    export_fixture_do(&fixture, session(COMMAND_REPORT_SESSION_START, 1, 101));
+    export_fixture_do(&fixture, session_command(COMMAND_REPORT_SESSION_START, 1, 101));
     fixture.now_ms += 1000;
-    export_fixture_do(&fixture, session(COMMAND_REPORT_SESSION_END, 1, 101));
+    export_fixture_do(&fixture, session_command(COMMAND_REPORT_SESSION_END, 1, 101));
     int64_t from = fixture.now_ms += 1000;
-    export_fixture_do(&fixture, session(COMMAND_REPORT_SESSION_START, 1, 102));
+    export_fixture_do(&fixture, session_command(COMMAND_REPORT_SESSION_START, 1, 102));
     fixture.now_ms += 1000;
-    export_fixture_do(&fixture, session(COMMAND_REPORT_SESSION_END, 1, 102));
+    export_fixture_do(&fixture, session_command(COMMAND_REPORT_SESSION_END, 1, 102));
     export_fixture_do(&fixture, fixture_about(COMMAND_REVOKE, 1, "user:ops"));
     fixture.now_ms += 25;
     export_fixture_do(&fixture, fixture_receipt(fixture.n, 5, RECEIPT_ENFORCED, fixture.now_ms));

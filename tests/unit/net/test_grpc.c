@@ -34,7 +34,7 @@ static bool on_server_open(struct grpc_connection *opened, const struct stream_p
     return true;
 }
 
-static lapse_result admit(struct grpc_connection *from, const struct grpc_method *method, struct lapse_error *error)
+static lapse_result admit_call(struct grpc_connection *from, const struct grpc_method *method, struct lapse_error *error)
 {
     (void)from, (void)method;
     return lapse_is_ok(admission) ? admission : lapse_fail(error, admission.code, "not you");
@@ -61,9 +61,9 @@ static void on_channel_close(struct grpc_channel *closed, const struct lapse_err
     channel_closed = true;
 }
 
-static void begin(size_t chunk, const struct grpc_server_limits *limits)
+static void setup(size_t chunk, const struct grpc_server_limits *limits)
 {
-    static const struct grpc_server_handler server = {on_server_open, admit, on_server_close};
+    static const struct grpc_server_handler server = {on_server_open, admit_call, on_server_close};
     static const struct grpc_channel_handler client = {.on_goaway = on_goaway, .on_close = on_channel_close};
     static const struct grpc_channel_options options = {.authority = "lapse.test"};
     struct stream *a = NULL, *b = NULL;
@@ -76,7 +76,7 @@ static void begin(size_t chunk, const struct grpc_server_limits *limits)
         (void)uv_run(&loop, UV_RUN_ONCE);
 }
 
-static void end(void)
+static void teardown(void)
 {
     if (!channel_closed)
         grpc_channel_close(channel);
@@ -137,7 +137,7 @@ static void on_writable(struct grpc_request *request)
 
 static const struct grpc_request_handler recorder = {on_message, on_end, on_writable};
 
-static void call(struct record *record, const char *path, struct slice message, bool more, int64_t timeout_ms)
+static void start_call(struct record *record, const char *path, struct slice message, bool more, int64_t timeout_ms)
 {
     lapse_result result =
         grpc_channel_call(channel, path, NULL, message, more, timeout_ms, &recorder, record, &record->request);
@@ -151,10 +151,10 @@ static void run_until_ended(const struct record *record)
         (void)uv_run(&loop, UV_RUN_ONCE);
 }
 
-static struct record unary(const char *message)
+static struct record call_unary(const char *message)
 {
     struct record record = {0};
-    call(&record, ECHO_UNARY, slice_str(message), false, -1);
+    start_call(&record, ECHO_UNARY, slice_str(message), false, -1);
     run_until_ended(&record);
     return record;
 }
@@ -163,21 +163,21 @@ static const size_t chunks[] = {0, 1, 2, 9, 1000, 16384};
 
 static void call_each_kind(size_t chunk)
 {
-    begin(chunk, NULL);
-    struct record one = unary("hello");
+    setup(chunk, NULL);
+    struct record one = call_unary("hello");
     expect_eq(one.code, LAPSE_OK);
     expect_str_eq(one.last, "hello");
     expect_eq(one.n_messages, 1);
 
     struct record many = {0};
-    call(&many, ECHO_COUNT, slice_str("300"), false, -1);
+    start_call(&many, ECHO_COUNT, slice_str("300"), false, -1);
     run_until_ended(&many);
     expect_eq(many.code, LAPSE_OK);
     expect_eq(many.n_messages, 300);
     expect_str_eq(many.last, "299");
 
     struct record chat = {0};
-    call(&chat, ECHO_CHAT, slice_str("one"), true, -1);
+    start_call(&chat, ECHO_CHAT, slice_str("one"), true, -1);
     (void)grpc_request_send(chat.request, slice_str("two"));
     while (chat.n_messages < 2)
         (void)uv_run(&loop, UV_RUN_ONCE);
@@ -187,7 +187,7 @@ static void call_each_kind(size_t chunk)
     expect_eq(chat.code, LAPSE_OK);
     expect_eq(chat.n_messages, 3);
     expect_str_eq(chat.last, "three");
-    end();
+    teardown();
 }
 
 Test(grpc, calls_of_each_kind_work_however_bytes_arrive)
@@ -198,20 +198,20 @@ Test(grpc, calls_of_each_kind_work_however_bytes_arrive)
 
 Test(grpc, an_empty_message_is_a_message)
 {
-    begin(0, NULL);
-    struct record record = unary("");
+    setup(0, NULL);
+    struct record record = call_unary("");
     expect_eq(record.code, LAPSE_OK);
     expect_eq(record.n_messages, 1);
-    end();
+    teardown();
 }
 
 Test(grpc, a_message_of_the_largest_size_passes)
 {
-    begin(0, NULL);
+    setup(0, NULL);
     struct record record = {0};
     char *large = mem_alloc(LIMIT_MESSAGE_IN);
     memset(large, 'x', LIMIT_MESSAGE_IN);
-    call(&record, ECHO_UNARY, slice_of(large, LIMIT_MESSAGE_IN), false, -1);
+    start_call(&record, ECHO_UNARY, slice_of(large, LIMIT_MESSAGE_IN), false, -1);
     run_until_ended(&record);
     expect_eq(record.code, LAPSE_OK);
     expect_eq(record.bytes, LIMIT_MESSAGE_IN);
@@ -221,36 +221,36 @@ Test(grpc, a_message_of_the_largest_size_passes)
     expect_eq(mincore(connection->h2.mapping, connection->h2.mapping_used, resident), 0);
     expect_eq((resident[1] | resident[2] | resident[3] | resident[4]) & 1, 0);
     free(large);
-    end();
+    teardown();
 }
 
 Test(grpc, a_message_over_the_limit_is_refused_before_it_is_received)
 {
-    begin(0, NULL);
+    setup(0, NULL);
     struct record record = {0};
     char *large = mem_calloc(1, LIMIT_MESSAGE_IN + 1);
-    call(&record, ECHO_UNARY, slice_of(large, LIMIT_MESSAGE_IN + 1), false, -1);
+    start_call(&record, ECHO_UNARY, slice_of(large, LIMIT_MESSAGE_IN + 1), false, -1);
     run_until_ended(&record);
     expect_eq(record.code, LAPSE_RESOURCE_EXHAUSTED);
-    expect_eq(unary("and the connection lives on").code, LAPSE_OK);
+    expect_eq(call_unary("and the connection lives on").code, LAPSE_OK);
     free(large);
-    end();
+    teardown();
 }
 
 Test(grpc, a_status_carries_its_message_in_any_script)
 {
-    begin(0, NULL);
-    struct record record = unary("!5 kein Grant „π“ 100% 日本");
+    setup(0, NULL);
+    struct record record = call_unary("!5 kein Grant „π“ 100% 日本");
     expect_eq(record.code, LAPSE_NOT_FOUND);
     expect_str_eq(record.text, "kein Grant „π“ 100% 日本");
     expect_eq(record.n_messages, 0);
     expect(record.sent);
-    end();
+    teardown();
 }
 
 /* --- call IDs ----------------------------------------------------------------------------------------------------- */
 
-static struct record traced(const char *trace, const char *message)
+static struct record call_with_trace(const char *trace, const char *message)
 {
     struct record record = {0};
     lapse_result result = grpc_channel_call(channel, ECHO_UNARY, trace, slice_str(message), false, -1, &recorder,
@@ -263,21 +263,21 @@ static struct record traced(const char *trace, const char *message)
 Test(grpc, a_response_identifies_its_call)
 {
     static const char trace[] = "4bf92f3577b34da6a3ce929d0e0e4736";
-    begin(0, NULL);
-    expect_str_eq(traced(trace, "hello").id, trace);
-    expect_str_eq(traced(trace, "!5 no").id, trace, "a refusal, too");
-    struct record first = unary("hello"), second = unary("hello");
+    setup(0, NULL);
+    expect_str_eq(call_with_trace(trace, "hello").id, trace);
+    expect_str_eq(call_with_trace(trace, "!5 no").id, trace, "a refusal, too");
+    struct record first = call_unary("hello"), second = call_unary("hello");
     expect_eq(strlen(first.id), GRPC_TRACE_ID_SIZE - 1, "the server makes one: %s", first.id);
     expect_str_neq(first.id, second.id);
-    end();
+    teardown();
 }
 
 Test(grpc, a_call_name_set_by_the_application_survives_any_content)
 {
-    begin(0, NULL);
-    expect_str_eq(unary("=ticket-4711").id, "ticket-4711");
-    expect_str_eq(unary("=two\nlines: 50 % \xC3\xA9").id, "two\nlines: 50 % \xC3\xA9");
-    end();
+    setup(0, NULL);
+    expect_str_eq(call_unary("=ticket-4711").id, "ticket-4711");
+    expect_str_eq(call_unary("=two\nlines: 50 % \xC3\xA9").id, "two\nlines: 50 % \xC3\xA9");
+    teardown();
 }
 
 Test(grpc_wire, only_a_wellformed_traceparent_has_a_trace)
@@ -307,48 +307,48 @@ Test(grpc_wire, only_a_wellformed_traceparent_has_a_trace)
 
 Test(grpc, an_unknown_method_is_unimplemented)
 {
-    begin(0, NULL);
+    setup(0, NULL);
     struct record record = {0};
-    call(&record, "/test.Echo/Nothing", slice_str("x"), false, -1);
+    start_call(&record, "/test.Echo/Nothing", slice_str("x"), false, -1);
     run_until_ended(&record);
     expect_eq(record.code, LAPSE_UNIMPLEMENTED);
-    end();
+    teardown();
 }
 
 Test(grpc, a_call_that_is_not_admitted_never_reaches_its_method)
 {
-    begin(0, NULL);
+    setup(0, NULL);
     admission = lapse_failed(LAPSE_PERMISSION_DENIED);
-    struct record record = unary("hello");
+    struct record record = call_unary("hello");
     expect_eq(record.code, LAPSE_PERMISSION_DENIED);
     expect_str_eq(record.text, "not you");
-    end();
+    teardown();
 }
 
 /* --- flow control ------------------------------------------------------------------------------------------------- */
 
 Test(grpc, ten_thousand_messages_pass_with_a_bounded_queue)
 {
-    begin(4096, NULL);
+    setup(4096, NULL);
     struct record record = {0};
-    call(&record, ECHO_COUNT, slice_str("10000"), false, -1);
+    start_call(&record, ECHO_COUNT, slice_str("10000"), false, -1);
     run_until_ended(&record);
     expect_eq(record.code, LAPSE_OK);
     expect_eq(record.n_messages, 10000);
     expect_str_eq(record.last, "9999");
-    end();
+    teardown();
 }
 
 Test(grpc, a_paused_reader_stops_the_sender_and_loses_nothing)
 {
-    begin(0, &(struct grpc_server_limits){.call_queue_max = 4096});
+    setup(0, &(struct grpc_server_limits){.call_queue_max = 4096});
     struct record record = {.pause_at = 10}, other = {0};
     /* Far more than a stream's window. */
-    call(&record, ECHO_COUNT, slice_str("1000000"), false, -1);
+    start_call(&record, ECHO_COUNT, slice_str("1000000"), false, -1);
     while (record.n_messages < 10)
         (void)uv_run(&loop, UV_RUN_ONCE);
     /* Another call on the connection is not blocked. During its many round trips, the first sender fills its window. */
-    call(&other, ECHO_COUNT, slice_str("200000"), false, -1);
+    start_call(&other, ECHO_COUNT, slice_str("200000"), false, -1);
     run_until_ended(&other);
     expect_eq(other.n_messages, 200000);
     expect_eq(record.n_messages, 10, "paused");
@@ -360,32 +360,32 @@ Test(grpc, a_paused_reader_stops_the_sender_and_loses_nothing)
     expect_eq(record.code, LAPSE_OK);
     expect_eq(record.n_messages, 1000000);
     expect_str_eq(record.last, "999999");
-    end();
+    teardown();
 }
 
 Test(grpc, a_paused_call_ends_after_its_messages)
 {
-    begin(0, NULL);
+    setup(0, NULL);
     struct record record = {.pause_at = 1};
-    call(&record, ECHO_COUNT, slice_str("3"), false, -1);
-    (void)unary("until both sides are at rest");
-    (void)unary("once more");
+    start_call(&record, ECHO_COUNT, slice_str("3"), false, -1);
+    (void)call_unary("until both sides are at rest");
+    (void)call_unary("once more");
     expect_eq(record.n_messages, 1);
     expect_eq(record.n_ends, 0);
     grpc_request_pause(record.request, false);
     run_until_ended(&record);
     expect_eq(record.n_messages, 3);
     expect_eq(record.code, LAPSE_OK);
-    end();
+    teardown();
 }
 
 Test(grpc, a_streaming_client_receives_backpressure)
 {
-    begin(0, NULL);
+    setup(0, NULL);
     struct record record = {0};
     char message[1000] = "";
     unsigned sent = 1;
-    call(&record, ECHO_CHAT, slice_of(message, sizeof message), true, -1);
+    start_call(&record, ECHO_CHAT, slice_of(message, sizeof message), true, -1);
     while (grpc_request_send(record.request, slice_of(message, sizeof message)))
         sent++;
     sent++;
@@ -395,29 +395,29 @@ Test(grpc, a_streaming_client_receives_backpressure)
     grpc_request_half_close(record.request);
     run_until_ended(&record);
     expect_eq(record.n_messages, sent);
-    end();
+    teardown();
 }
 
 /* --- call termination --------------------------------------------------------------------------------------------- */
 
 Test(grpc, a_deadline_ends_the_call_on_both_sides)
 {
-    begin(0, NULL);
+    setup(0, NULL);
     struct record record = {0};
-    call(&record, ECHO_UNARY, slice_str("?"), false, 30);
+    start_call(&record, ECHO_UNARY, slice_str("?"), false, 30);
     run_until_ended(&record);
     expect_eq(record.code, LAPSE_DEADLINE_EXCEEDED);
     while (atomic_load(&echo_calls_open) > 0)
         (void)uv_run(&loop, UV_RUN_ONCE);
-    expect_eq(unary("the connection lives on").code, LAPSE_OK);
-    end();
+    expect_eq(call_unary("the connection lives on").code, LAPSE_OK);
+    teardown();
 }
 
 Test(grpc, a_cancelled_call_ends_once_and_from_the_loop)
 {
-    begin(0, NULL);
+    setup(0, NULL);
     struct record record = {0};
-    call(&record, ECHO_UNARY, slice_str("?"), false, -1);
+    start_call(&record, ECHO_UNARY, slice_str("?"), false, -1);
     while (atomic_load(&echo_calls_open) == 0)
         (void)uv_run(&loop, UV_RUN_ONCE);
     grpc_request_cancel(record.request);
@@ -427,59 +427,59 @@ Test(grpc, a_cancelled_call_ends_once_and_from_the_loop)
         (void)uv_run(&loop, UV_RUN_ONCE);
     expect_eq(record.n_ends, 1);
     expect_eq(record.code, LAPSE_CANCELLED);
-    end();
+    teardown();
 }
 
 Test(grpc, a_call_cancelled_before_it_left_was_never_sent)
 {
-    begin(0, NULL);
+    setup(0, NULL);
     struct record record = {0};
-    call(&record, ECHO_UNARY, slice_str("x"), false, -1);
+    start_call(&record, ECHO_UNARY, slice_str("x"), false, -1);
     grpc_request_cancel(record.request);
     run_until_ended(&record);
     expect_eq(record.code, LAPSE_CANCELLED);
     expect_not(record.sent);
-    end();
+    teardown();
 }
 
 Test(grpc, a_reader_may_cancel_among_messages)
 {
-    begin(0, NULL);
+    setup(0, NULL);
     struct record record = {.cancel_at = 5};
-    call(&record, ECHO_COUNT, slice_str("100000"), false, -1);
+    start_call(&record, ECHO_COUNT, slice_str("100000"), false, -1);
     run_until_ended(&record);
     expect_eq(record.n_messages, 5);
     expect_eq(record.code, LAPSE_CANCELLED);
-    end();
+    teardown();
 }
 
 Test(grpc, losing_the_connection_ends_every_call)
 {
-    begin(0, NULL);
+    setup(0, NULL);
     struct record waiting = {0}, unsent = {0};
-    call(&waiting, ECHO_UNARY, slice_str("?"), false, -1);
+    start_call(&waiting, ECHO_UNARY, slice_str("?"), false, -1);
     while (atomic_load(&echo_calls_open) == 0)
         (void)uv_run(&loop, UV_RUN_ONCE);
-    call(&unsent, ECHO_UNARY, slice_str("x"), false, -1);
+    start_call(&unsent, ECHO_UNARY, slice_str("x"), false, -1);
     stream_close(grpc_connection_stream(connection), &(struct lapse_error){LAPSE_UNAVAILABLE, "cut"});
     run_until_ended(&waiting);
     run_until_ended(&unsent);
     expect_eq(waiting.code, LAPSE_UNAVAILABLE);
     expect(waiting.sent);
     expect_eq(unsent.code, LAPSE_UNAVAILABLE);
-    end();
+    teardown();
 }
 
 Test(grpc, a_server_that_shuts_down_finishes_open_calls_and_takes_no_new_ones)
 {
-    begin(0, NULL);
+    setup(0, NULL);
     struct record chat = {0}, late = {0};
-    call(&chat, ECHO_CHAT, slice_str("one"), true, -1);
+    start_call(&chat, ECHO_CHAT, slice_str("one"), true, -1);
     while (chat.n_messages == 0)
         (void)uv_run(&loop, UV_RUN_ONCE);
     grpc_connection_shutdown(connection, 60000);
     /* This call is sent before the client receives GOAWAY. It is refused, and is known not to have been executed. */
-    call(&late, ECHO_UNARY, slice_str("late"), false, -1);
+    start_call(&late, ECHO_UNARY, slice_str("late"), false, -1);
     while (!goaway_seen)
         (void)uv_run(&loop, UV_RUN_ONCE);
     expect_not(grpc_channel_is_ready(channel));
@@ -494,34 +494,34 @@ Test(grpc, a_server_that_shuts_down_finishes_open_calls_and_takes_no_new_ones)
     while (connection != NULL)
         (void)uv_run(&loop, UV_RUN_ONCE);
     expect_eq(connection_why.code, LAPSE_OK, "%s", connection_why.message);
-    end();
+    teardown();
 }
 
 Test(grpc, a_shutdown_waits_no_longer_than_its_grace)
 {
-    begin(0, NULL);
+    setup(0, NULL);
     struct record record = {0};
-    call(&record, ECHO_UNARY, slice_str("?"), false, -1);
+    start_call(&record, ECHO_UNARY, slice_str("?"), false, -1);
     while (atomic_load(&echo_calls_open) == 0)
         (void)uv_run(&loop, UV_RUN_ONCE);
     grpc_connection_shutdown(connection, 3600000);
     grpc_connection_shutdown(connection, 20);
     run_until_ended(&record);
     expect_eq(record.code, LAPSE_UNAVAILABLE);
-    end();
+    teardown();
 }
 
 Test(grpc, a_thousand_calls_share_a_connection)
 {
     enum { CALLS = 1000, AT_ONCE = 100 };
     static struct record records[CALLS];
-    begin(0, NULL);
+    setup(0, NULL);
     unsigned started = 0, ended = 0;
     while (ended < CALLS) {
         while (started < CALLS && started - ended < AT_ONCE) {
             char text[16];
             (void)snprintf(text, sizeof text, "%u", started);
-            call(&records[started], ECHO_UNARY, slice_str(text), false, 60000);
+            start_call(&records[started], ECHO_UNARY, slice_str(text), false, 60000);
             started++;
         }
         (void)uv_run(&loop, UV_RUN_ONCE);
@@ -532,16 +532,16 @@ Test(grpc, a_thousand_calls_share_a_connection)
         expect_eq(records[i].code, LAPSE_OK);
         expect_eq(strtoul(records[i].last, NULL, 10), i);
     }
-    end();
+    teardown();
 }
 
 Test(grpc, a_quiet_connection_without_calls_is_closed)
 {
-    begin(0, &(struct grpc_server_limits){.idle_timeout_ms = 30});
-    expect_eq(unary("x").code, LAPSE_OK);
+    setup(0, &(struct grpc_server_limits){.idle_timeout_ms = 30});
+    expect_eq(call_unary("x").code, LAPSE_OK);
     while (!channel_closed)
         (void)uv_run(&loop, UV_RUN_ONCE);
-    end();
+    teardown();
 }
 
 static bool refuse_open(struct grpc_connection *opened, const struct stream_peer *peer)
@@ -561,7 +561,7 @@ Test(grpc, a_connection_that_the_application_refuses_is_closed)
     channel = grpc_channel_new(&loop, a, &(struct grpc_channel_options){.authority = "x"}, &client, NULL);
     while (!channel_closed)
         (void)uv_run(&loop, UV_RUN_ONCE);
-    end();
+    teardown();
 }
 
 /* The server never sends anything, because its side of the pair has no handler. */
@@ -576,10 +576,10 @@ Test(grpc, a_silent_server_times_out)
     while (!grpc_channel_is_ready(channel))
         (void)uv_run(&loop, UV_RUN_ONCE);
     struct record record = {0};
-    call(&record, ECHO_UNARY, slice_str("x"), false, -1);
+    start_call(&record, ECHO_UNARY, slice_str("x"), false, -1);
     run_until_ended(&record);
     expect_eq(record.code, LAPSE_UNAVAILABLE);
-    end();
+    teardown();
 }
 
 /* --- syntaxes ----------------------------------------------------------------------------------------------------- */
@@ -632,14 +632,14 @@ Test(grpc_wire, timeouts_survive_being_written)
 
 Test(grpc_wire, messages_survive_percent_encoding)
 {
-    static const char *const texts[] = {"", "plain", "100%", "%41", "line\nbreak", "ü – 日本 🙂"};
-    for (size_t i = 0; i < ARRAY_LEN(texts); i++) {
+    static const char *const strings[] = {"", "plain", "100%", "%41", "line\nbreak", "ü – 日本 🙂"};
+    for (size_t i = 0; i < ARRAY_LEN(strings); i++) {
         char encoded[256], decoded[256];
-        size_t len = grpc_message_encode(texts[i], encoded, sizeof encoded);
+        size_t len = grpc_message_encode(strings[i], encoded, sizeof encoded);
         for (size_t j = 0; j < len; j++)
             expect(encoded[j] >= 0x20 && encoded[j] <= 0x7E);
         grpc_message_decode(slice_of(encoded, len), decoded, sizeof decoded);
-        expect_str_eq(decoded, texts[i]);
+        expect_str_eq(decoded, strings[i]);
     }
 }
 

@@ -23,7 +23,7 @@ static void on_server_close(struct grpc_connection *closed, const struct lapse_e
     connection = NULL;
 }
 
-static void turn(void)
+static void run_loop(void)
 {
     (void)uv_run(&loop, UV_RUN_NOWAIT);
 }
@@ -38,10 +38,10 @@ static void begin_server(const struct grpc_server_limits *limits)
     connection = grpc_serve(&loop, b, echo_methods, ECHO_METHODS, limits, &handler, NULL);
     raw_begin(&raw, a, false);
     while (!raw.open)
-        turn();
+        run_loop();
 }
 
-static void greet(void)
+static void send_preface(void)
 {
     raw_send(&raw, RAW_PREFACE, strlen(RAW_PREFACE));
     raw_frame(&raw, F_SETTINGS, 0, 0, NULL, 0);
@@ -78,7 +78,7 @@ static const char *const count_fields[] = {
 static const char *const chat_fields[] = {
     REQUEST_FIELDS(ECHO_CHAT), "content-type", "application/grpc", "te", "trailers", NULL};
 
-static bool answered(const char *header)
+static bool has_response_header(const char *header)
 {
     return strstr(raw.headers, header) != NULL;
 }
@@ -88,7 +88,7 @@ static void expect_calm_down(void)
     run_until_closed();
     expect_eq(raw.goaway, NGHTTP2_ENHANCE_YOUR_CALM);
     while (connection != NULL)
-        turn();
+        run_loop();
     expect_eq(why.code, LAPSE_RESOURCE_EXHAUSTED, "%s", why.message);
 }
 
@@ -107,9 +107,9 @@ static void expect_alive(uint32_t stream_id)
 Test(grpc_hostile, a_plain_request_by_hand_works)
 {
     begin_server(NULL);
-    greet();
+    send_preface();
     expect_alive(1);
-    expect(answered(":status: 200\n") && answered("content-type: application/grpc\n") && answered("grpc-status: 0\n"),
+    expect(has_response_header(":status: 200\n") && has_response_header("content-type: application/grpc\n") && has_response_header("grpc-status: 0\n"),
            "%s", raw.headers);
     end_server();
 }
@@ -119,11 +119,11 @@ Test(grpc_hostile, a_plain_request_by_hand_works)
 static void expect_answer(const char *const *fields, const char *header)
 {
     begin_server(NULL);
-    greet();
+    send_preface();
     raw_headers(&raw, END_HEADERS, 1, fields);
     raw_message(&raw, END_STREAM, 1, 0, 1, "x");
     run_until_answered(1);
-    expect(answered(header), "'%s' is not in:\n%s", header, raw.headers);
+    expect(has_response_header(header), "'%s' is not in:\n%s", header, raw.headers);
     expect_eq(raw.data.len, 0);
     expect_alive(3);
     end_server();
@@ -186,7 +186,7 @@ Test(grpc_hostile, two_timeouts_are_an_invalid_argument)
 Test(grpc_hostile, a_status_only_response_is_trailers_only)
 {
     begin_server(NULL);
-    greet();
+    send_preface();
     raw_headers(&raw, END_HEADERS, 1, unary_fields);
     raw_message(&raw, END_STREAM, 1, 0, 5, "!5 no");
     run_until_answered(1);
@@ -202,7 +202,7 @@ Test(grpc_hostile, a_status_only_response_is_trailers_only)
 static void expect_message_refused(const char *header, uint32_t next_id)
 {
     run_until_answered(1);
-    expect(answered(header), "'%s' is not in:\n%s", header, raw.headers);
+    expect(has_response_header(header), "'%s' is not in:\n%s", header, raw.headers);
     expect_eq(raw.data.len, 0);
     expect_alive(next_id);
     end_server();
@@ -211,7 +211,7 @@ static void expect_message_refused(const char *header, uint32_t next_id)
 Test(grpc_hostile, a_compressed_message_is_unimplemented)
 {
     begin_server(NULL);
-    greet();
+    send_preface();
     raw_headers(&raw, END_HEADERS, 1, unary_fields);
     raw_message(&raw, END_STREAM, 1, 1, 1, "x");
     expect_message_refused("grpc-status: 12\n", 3);
@@ -220,7 +220,7 @@ Test(grpc_hostile, a_compressed_message_is_unimplemented)
 Test(grpc_hostile, a_message_that_claims_four_gigabytes_is_refused_by_its_prefix)
 {
     begin_server(NULL);
-    greet();
+    send_preface();
     raw_headers(&raw, END_HEADERS, 1, unary_fields);
     raw_message(&raw, 0, 1, 0, UINT32_MAX, "");
     expect_message_refused("grpc-status: 8\n", 3);
@@ -229,7 +229,7 @@ Test(grpc_hostile, a_message_that_claims_four_gigabytes_is_refused_by_its_prefix
 Test(grpc_hostile, a_unary_call_without_a_message_is_an_invalid_argument)
 {
     begin_server(NULL);
-    greet();
+    send_preface();
     raw_headers(&raw, END_HEADERS | END_STREAM, 1, unary_fields);
     expect_message_refused("grpc-status: 3\n", 3);
 }
@@ -237,7 +237,7 @@ Test(grpc_hostile, a_unary_call_without_a_message_is_an_invalid_argument)
 Test(grpc_hostile, a_unary_call_with_two_messages_is_an_invalid_argument)
 {
     begin_server(NULL);
-    greet();
+    send_preface();
     raw_headers(&raw, END_HEADERS, 1, unary_fields);
     raw_message(&raw, 0, 1, 0, 1, "x");
     raw_message(&raw, END_STREAM, 1, 0, 1, "y");
@@ -247,7 +247,7 @@ Test(grpc_hostile, a_unary_call_with_two_messages_is_an_invalid_argument)
 Test(grpc_hostile, a_message_cut_short_is_an_invalid_argument)
 {
     begin_server(NULL);
-    greet();
+    send_preface();
     raw_headers(&raw, END_HEADERS, 1, unary_fields);
     raw_message(&raw, END_STREAM, 1, 0, 10, "short");
     expect_message_refused("grpc-status: 3\n", 3);
@@ -256,7 +256,7 @@ Test(grpc_hostile, a_message_cut_short_is_an_invalid_argument)
 Test(grpc_hostile, a_streamed_message_cut_short_is_an_invalid_argument)
 {
     begin_server(NULL);
-    greet();
+    send_preface();
     raw_headers(&raw, END_HEADERS, 1, chat_fields);
     raw_message(&raw, END_STREAM, 1, 0, 10, "short");
     expect_message_refused("grpc-status: 3\n", 3);
@@ -267,12 +267,12 @@ Test(grpc_hostile, a_streamed_message_cut_short_is_an_invalid_argument)
 #define FLOOD 100000
 
 /* Waits until the peer has read everything that was sent, or has closed the connection. There is no timeout. */
-static void settle(void)
+static void wait_until_read(void)
 {
     while (raw.stream != NULL && stream_pending(raw.stream) > 0)
-        turn();
+        run_loop();
     for (int i = 0; i < 10; i++)
-        turn();
+        run_loop();
 }
 
 /* Sends `frames` frames in batches while reading, so that only the flood budget can stop it. */
@@ -282,9 +282,9 @@ static void flood(unsigned frames, void (*send)(unsigned i))
     for (unsigned i = 0; i < frames && !raw.closed; i++) {
         send(i);
         if (i % 50 == 0)
-            turn();
+            run_loop();
     }
-    settle();
+    wait_until_read();
     expect(raw.closed, "nothing stopped the flood");
     expect_calm_down();
     expect_eq(atomic_load(&grpc_server_counters.refused_floods), before + 1);
@@ -300,7 +300,7 @@ static void send_ping(unsigned i)
 Test(grpc_hostile, a_flood_of_pings_is_stopped)
 {
     begin_server(&(struct grpc_server_limits){.frames_per_second = 200});
-    greet();
+    send_preface();
     flood(FLOOD, send_ping);
 }
 
@@ -313,7 +313,7 @@ static void send_settings(unsigned i)
 Test(grpc_hostile, a_flood_of_settings_is_stopped)
 {
     begin_server(&(struct grpc_server_limits){.frames_per_second = 200});
-    greet();
+    send_preface();
     flood(FLOOD, send_settings);
 }
 
@@ -326,7 +326,7 @@ static void send_priority(unsigned i)
 Test(grpc_hostile, a_flood_of_priorities_is_stopped)
 {
     begin_server(&(struct grpc_server_limits){.frames_per_second = 200});
-    greet();
+    send_preface();
     flood(FLOOD, send_priority);
 }
 
@@ -340,7 +340,7 @@ static void send_window_update(unsigned i)
 Test(grpc_hostile, a_flood_of_window_updates_is_stopped)
 {
     begin_server(&(struct grpc_server_limits){.frames_per_second = 200});
-    greet();
+    send_preface();
     flood(FLOOD, send_window_update);
 }
 
@@ -353,7 +353,7 @@ static void send_unknown(unsigned i)
 Test(grpc_hostile, a_flood_of_unknown_frames_is_stopped)
 {
     begin_server(&(struct grpc_server_limits){.frames_per_second = 200});
-    greet();
+    send_preface();
     flood(FLOOD, send_unknown);
 }
 
@@ -366,7 +366,7 @@ static void send_empty_data(unsigned i)
 Test(grpc_hostile, a_flood_of_empty_data_is_stopped)
 {
     begin_server(&(struct grpc_server_limits){.frames_per_second = 200});
-    greet();
+    send_preface();
     raw_headers(&raw, END_HEADERS, 1, chat_fields);
     flood(FLOOD, send_empty_data);
 }
@@ -374,7 +374,7 @@ Test(grpc_hostile, a_flood_of_empty_data_is_stopped)
 Test(grpc_hostile, a_flood_of_empty_data_on_a_closed_stream_is_stopped)
 {
     begin_server(&(struct grpc_server_limits){.frames_per_second = 200});
-    greet();
+    send_preface();
     raw_headers(&raw, END_HEADERS, 1, chat_fields);
     raw_frame(&raw, F_RST_STREAM, 0, 1, "\0\0\0\10", 4);
     flood(FLOOD, send_empty_data);
@@ -389,7 +389,7 @@ static void send_rapid_reset(unsigned i)
 Test(grpc_hostile, rapid_resets_are_stopped)
 {
     begin_server(&(struct grpc_server_limits){.resets_per_second = 50});
-    greet();
+    send_preface();
     flood(FLOOD, send_rapid_reset);
 }
 
@@ -403,7 +403,7 @@ static void send_what_must_be_reset(unsigned i)
 Test(grpc_hostile, making_the_server_reset_streams_is_stopped)
 {
     begin_server(&(struct grpc_server_limits){.resets_per_second = 50});
-    greet();
+    send_preface();
     flood(FLOOD, send_what_must_be_reset);
 }
 
@@ -415,14 +415,14 @@ static void send_stream_too_many(unsigned i)
 Test(grpc_hostile, opening_more_streams_than_allowed_is_stopped)
 {
     begin_server(&(struct grpc_server_limits){.resets_per_second = 50, .streams_max = 10});
-    greet();
+    send_preface();
     flood(FLOOD, send_stream_too_many);
 }
 
 Test(grpc_hostile, answers_earn_window_updates_back)
 {
     begin_server(&(struct grpc_server_limits){.frames_per_second = 20});
-    greet();
+    send_preface();
     /* Send more WINDOW_UPDATE frames than the budget alone allows, each after a response. */
     for (unsigned i = 0; i < 200; i++) {
         expect_alive(1 + 2 * i);
@@ -438,7 +438,7 @@ Test(grpc_hostile, a_header_bomb_is_stopped_while_it_is_decompressed)
 {
     uint64_t before = atomic_load(&grpc_server_counters.refused_headers);
     begin_server(NULL);
-    greet();
+    send_preface();
     /* One field of 3 KB enters the dynamic table, then one byte each repeats it: 48 MB in all. */
     uint8_t block[16384];
     size_t len = 0;
@@ -460,16 +460,16 @@ Test(grpc_hostile, a_header_bomb_is_stopped_while_it_is_decompressed)
 Test(grpc_hostile, endless_headers_are_stopped)
 {
     begin_server(NULL);
-    greet();
+    send_preface();
     raw_headers(&raw, 0, 1, unary_fields);
     uint8_t block[256];
     size_t len = raw_field(block, "x-more", "and more");
     for (unsigned i = 0; i < 100000 && !raw.closed; i++) {
         raw_frame(&raw, F_CONTINUATION, 0, 1, block, len);
         if (i % 50 == 0)
-            turn();
+            run_loop();
     }
-    settle();
+    wait_until_read();
     expect(raw.closed, "nothing stopped them");
     expect_neq(raw.goaway, -1);
     end_server();
@@ -478,7 +478,7 @@ Test(grpc_hostile, endless_headers_are_stopped)
 Test(grpc_hostile, trailers_of_a_request_are_bounded_too)
 {
     begin_server(NULL);
-    greet();
+    send_preface();
     raw_headers(&raw, END_HEADERS, 1, unary_fields);
     uint8_t block[16384];
     size_t len = 0;
@@ -494,7 +494,7 @@ Test(grpc_hostile, trailers_of_a_request_are_bounded_too)
 Test(grpc_hostile, a_partial_request_times_out)
 {
     begin_server(&(struct grpc_server_limits){.request_timeout_ms = 30});
-    greet();
+    send_preface();
     raw_headers(&raw, END_HEADERS, 1, unary_fields);
     raw_message(&raw, 0, 1, 0, 10, "half");
     expect_calm_down();
@@ -504,7 +504,7 @@ Test(grpc_hostile, a_partial_request_times_out)
 Test(grpc_hostile, a_silent_stream_times_out)
 {
     begin_server(&(struct grpc_server_limits){.request_timeout_ms = 30});
-    greet();
+    send_preface();
     raw_headers(&raw, END_HEADERS, 1, chat_fields);
     expect_calm_down();
     end_server();
@@ -513,7 +513,7 @@ Test(grpc_hostile, a_silent_stream_times_out)
 Test(grpc_hostile, a_partial_message_on_a_stream_times_out)
 {
     begin_server(&(struct grpc_server_limits){.request_timeout_ms = 30});
-    greet();
+    send_preface();
     raw_headers(&raw, END_HEADERS, 1, chat_fields);
     raw_message(&raw, 0, 1, 0, 5, "whole");
     raw_message(&raw, 0, 1, 0, 10, "half");
@@ -525,14 +525,14 @@ Test(grpc_hostile, a_stream_may_be_silent_between_its_messages)
 {
     const struct timespec nap = {.tv_nsec = 100 * 1000 * 1000};
     begin_server(&(struct grpc_server_limits){.request_timeout_ms = 30});
-    greet();
+    send_preface();
     raw_headers(&raw, END_HEADERS, 1, chat_fields);
     raw_message(&raw, 0, 1, 0, 5, "whole");
     while (atomic_load(&echo_calls_open) == 0)
-        turn();
+        run_loop();
     CHECK(nanosleep(&nap, NULL) == 0);
     for (int i = 0; i < 3; i++)
-        turn();
+        run_loop();
     expect_alive(3);
     end_server();
 }
@@ -540,7 +540,7 @@ Test(grpc_hostile, a_stream_may_be_silent_between_its_messages)
 Test(grpc_hostile, a_partial_header_block_times_out)
 {
     begin_server(&(struct grpc_server_limits){.request_timeout_ms = 30});
-    greet();
+    send_preface();
     raw_headers(&raw, 0, 1, unary_fields);
     expect_calm_down();
     end_server();
@@ -551,7 +551,7 @@ Test(grpc_hostile, a_rejected_request_must_still_complete)
     const char *const fields[] = {
         REQUEST_FIELDS("/nothing"), "content-type", "application/grpc", "te", "trailers", NULL};
     begin_server(&(struct grpc_server_limits){.request_timeout_ms = 30});
-    greet();
+    send_preface();
     raw_headers(&raw, END_HEADERS, 1, fields);
     expect_calm_down();
     end_server();
@@ -570,7 +570,7 @@ Test(grpc_hostile, a_peer_without_http2_is_rejected)
     raw_send(&raw, "GET / HTTP/1.1\r\nHost: x\r\n\r\n", 27);
     run_until_closed();
     while (connection != NULL)
-        turn();
+        run_loop();
     expect_eq(why.code, LAPSE_UNAVAILABLE);
     end_server();
 }
@@ -585,7 +585,7 @@ Test(grpc_hostile, a_deadline_expires_even_if_the_response_is_not_read)
     raw_headers(&raw, END_HEADERS, 1, fields);
     raw_message(&raw, END_STREAM, 1, 0, 7, "1000000");
     run_until_answered(1);
-    expect(answered("grpc-status: 4\n"), "%s", raw.headers);
+    expect(has_response_header("grpc-status: 4\n"), "%s", raw.headers);
     expect_eq(raw.data.len, 0);
     end_server();
 }
@@ -600,7 +600,7 @@ Test(grpc_hostile, pending_responses_on_a_connection_are_bounded)
     raw_headers(&raw, END_HEADERS, 3, unary_fields);
     raw_message(&raw, END_STREAM, 3, 0, 1, "x");
     run_until_answered(1);
-    expect(answered("grpc-status: 8\n"), "%s", raw.headers);
+    expect(has_response_header("grpc-status: 8\n"), "%s", raw.headers);
     end_server();
 }
 
@@ -646,7 +646,7 @@ static void begin_client(void)
     channel = grpc_channel_new(&loop, a, &(struct grpc_channel_options){.authority = "x"}, &handler, NULL);
     raw_begin(&raw, b, true);
     while (!raw.open || !grpc_channel_is_ready(channel))
-        turn();
+        run_loop();
     raw_frame(&raw, F_SETTINGS, 0, 0, NULL, 0);
     expect(lapse_is_ok(grpc_channel_call(channel, ECHO_UNARY, NULL, slice_str("x"), false, -1, &recorder, NULL, NULL)));
     while (raw.ends == 0)
@@ -670,7 +670,7 @@ static void expect_end(enum lapse_code code)
 static const char *const answer_fields[] = {ANSWER_FIELDS, NULL};
 static const char *const ok_fields[] = {"grpc-status", "0", NULL};
 
-static void answer(const char *const *headers, const char *message, const char *const *trailers)
+static void send_response(const char *const *headers, const char *message, const char *const *trailers)
 {
     raw_headers(&raw, END_HEADERS, 1, headers);
     if (message != NULL)
@@ -681,9 +681,9 @@ static void answer(const char *const *headers, const char *message, const char *
 Test(grpc_answers, a_plain_handwritten_response_works)
 {
     begin_client();
-    expect(answered(":method: POST\n") && answered("te: trailers\n") && answered(":path: " ECHO_UNARY "\n"), "%s",
+    expect(has_response_header(":method: POST\n") && has_response_header("te: trailers\n") && has_response_header(":path: " ECHO_UNARY "\n"), "%s",
            raw.headers);
-    answer(answer_fields, "x", ok_fields);
+    send_response(answer_fields, "x", ok_fields);
     expect_end(LAPSE_OK);
     expect_eq(messages, 1);
 }
@@ -716,7 +716,7 @@ Test(grpc_answers, a_malformed_status_is_unknown)
 {
     const char *const trailers[] = {"grpc-status", "17", NULL};
     begin_client();
-    answer(answer_fields, "x", trailers);
+    send_response(answer_fields, "x", trailers);
     expect_end(LAPSE_UNKNOWN);
 }
 
@@ -776,9 +776,9 @@ Test(grpc_answers, a_flood_of_informational_responses_is_stopped)
     for (unsigned i = 0; i < 100000 && !channel_closed; i++) {
         raw_headers(&raw, END_HEADERS, 1, fields);
         if (i % 50 == 0)
-            turn();
+            run_loop();
     }
-    settle();
+    wait_until_read();
     expect(ends > 0, "nothing stopped the flood");
     expect_end(LAPSE_UNAVAILABLE);
     expect_eq(why.code, LAPSE_RESOURCE_EXHAUSTED);
@@ -790,9 +790,9 @@ Test(grpc_answers, a_server_that_floods_a_client_is_disconnected)
     for (unsigned i = 0; i < 100000 && !channel_closed; i++) {
         send_ping(i);
         if (i % 50 == 0)
-            turn();
+            run_loop();
     }
-    settle();
+    wait_until_read();
     expect(ends > 0, "nothing stopped the flood");
     expect_end(LAPSE_UNAVAILABLE);
     expect_eq(why.code, LAPSE_RESOURCE_EXHAUSTED);

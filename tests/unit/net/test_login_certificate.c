@@ -304,7 +304,7 @@ Test(login_certificate, names_are_accepted_up_to_the_maximum_length)
 #define DEV1 "URI:spiffe://example.org/user/dev1"
 #define NODE1 "URI:spiffe://example.org/lapse/node/1"
 
-static struct fixture_leaf leaf(const char *names, const char *by)
+static struct fixture_leaf leaf_spec(const char *names, const char *by)
 {
     return (struct fixture_leaf){.names = names, .signer = by, .usage = "clientAuth", .login_end_s = 7200};
 }
@@ -316,17 +316,17 @@ static struct fixture_leaf server_leaf(const char *by)
 
 Test(login_certificate, a_signer_cannot_issue_a_node_certificate)
 {
-    refuse_crafted(leaf("URI:spiffe://example.org/lapse/node/2", SIGNER), "cannot certify");
+    refuse_crafted(leaf_spec("URI:spiffe://example.org/lapse/node/2", SIGNER), "cannot certify");
 }
 
 Test(login_certificate, a_signer_cannot_issue_a_noncanonical_name)
 {
-    refuse_crafted(leaf("URI:lapse:user:dev1", SIGNER), "not a SPIFFE ID");
+    refuse_crafted(leaf_spec("URI:lapse:user:dev1", SIGNER), "not a SPIFFE ID");
 }
 
 Test(login_certificate, a_signer_cannot_bypass_the_deny_list)
 {
-    refuse_crafted(leaf("URI:spiffe://example.org/user/Dev1", SIGNER), "cannot certify");
+    refuse_crafted(leaf_spec("URI:spiffe://example.org/user/Dev1", SIGNER), "cannot certify");
 }
 
 Test(login_certificate, a_signer_cannot_issue_a_server_certificate)
@@ -336,22 +336,22 @@ Test(login_certificate, a_signer_cannot_issue_a_server_certificate)
 
 Test(login_certificate, a_signer_cannot_omit_the_login_expiry)
 {
-    struct fixture_leaf endless = leaf(DEV1, SIGNER);
+    struct fixture_leaf endless = leaf_spec(DEV1, SIGNER);
     endless.login_end_s = 0;
     refuse_crafted(endless, "lacks the login's expiry time");
 }
 
 Test(login_certificate, a_signer_cannot_issue_a_signer)
 {
-    struct fixture_leaf second = leaf("URI:spiffe://example.org", SIGNER);
+    struct fixture_leaf second = leaf_spec("URI:spiffe://example.org", SIGNER);
     second.constraints = "critical,CA:TRUE";
     fixture_craft(dir, "second", &second);
-    refuse_crafted(leaf(DEV1, "second"), "path length");
+    refuse_crafted(leaf_spec(DEV1, "second"), "path length");
 }
 
 Test(login_certificate, the_login_ca_signs_only_signers)
 {
-    refuse_crafted(leaf(DEV1, "login-ca"), "signed by a node's signer");
+    refuse_crafted(leaf_spec(DEV1, "login-ca"), "signed by a node's signer");
 }
 
 Test(login_certificate, another_ca_cannot_issue_login_names)
@@ -361,7 +361,7 @@ Test(login_certificate, another_ca_cannot_issue_login_names)
 
 /* Creates a third-party CA without the extensions that `lapse pki` adds for other programs. The rules must still
  * hold. */
-static void craft_bare_authority(const char *name, bool marked)
+static void craft_bare_ca(const char *name, bool marked)
 {
     const struct fixture_leaf wanted = {
         .names = "URI:spiffe://example.org", .constraints = "critical,CA:TRUE", .usage = "", .marked = marked};
@@ -383,39 +383,39 @@ static void craft_bare_signer(const char *name, const char *authority, bool mark
 
 Test(login_certificate, the_mark_alone_is_enough_to_refuse_a_server)
 {
-    craft_bare_authority("bare", true);
+    craft_bare_ca("bare", true);
     craft_bare_signer("signer", "bare", false);
     refuse_server(server_leaf("signer"), NULL, "for clients only");
 }
 
 Test(login_certificate, the_mark_alone_is_enough_to_refuse_a_longer_chain)
 {
-    craft_bare_authority("bare", true);
+    craft_bare_ca("bare", true);
     craft_bare_signer("signer", "bare", false);
     craft_bare_signer("second", "signer", false);
-    refuse_crafted(leaf(DEV1, "second"), "signed by a node's signer");
+    refuse_crafted(leaf_spec(DEV1, "second"), "signed by a node's signer");
 }
 
 Test(login_certificate, a_cross_signed_login_ca_stays_a_login_ca)
 {
-    craft_bare_authority("bare", false);
+    craft_bare_ca("bare", false);
     craft_bare_signer("marked", "bare", true);
-    refuse_crafted(leaf(NODE1, "marked"), "signed by a node's signer");
+    refuse_crafted(leaf_spec(NODE1, "marked"), "signed by a node's signer");
 }
 
 Test(login_certificate, a_signer_in_the_ca_file_is_not_a_trust_anchor)
 {
     expect_eq(rename(fixture_path(dir, SIGNER ".pem"), fixture_path(dir, "ca.pem")), 0);
     fixture_append(dir, SIGNER ".pem", "ca.pem");
-    refuse_crafted(leaf(NODE1, SIGNER), "untrusted CA");
+    refuse_crafted(leaf_spec(NODE1, SIGNER), "untrusted CA");
 }
 
 Test(login_certificate, the_login_rules_apply_when_the_ca_file_also_contains_the_signer)
 {
-    craft_bare_authority("bare", true);
+    craft_bare_ca("bare", true);
     craft_bare_signer("signer", "bare", false);
     fixture_append(dir, "ca.pem", "signer.pem");
-    refuse_crafted(leaf(NODE1, "signer"), "cannot certify");
+    refuse_crafted(leaf_spec(NODE1, "signer"), "cannot certify");
 }
 
 Test(login_certificate, a_stolen_signer_is_denied_by_its_thumbprint)

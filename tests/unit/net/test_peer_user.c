@@ -29,7 +29,7 @@ static pid_t connect_as(uid_t uid, const struct sockaddr *address, socklen_t len
 }
 
 /* Looks up the user of such a connection. Returns false if the user is unknown. */
-static bool find(int family, uid_t uid, bool closes, uid_t *found)
+static bool find_peer_user(int family, uid_t uid, bool closes, uid_t *found)
 {
     struct sockaddr_in6 v6 = {.sin6_family = AF_INET6, .sin6_addr = in6addr_loopback};
     struct sockaddr_in v4 = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
@@ -52,20 +52,20 @@ static bool find(int family, uid_t uid, bool closes, uid_t *found)
 Test(peer_user, is_the_user_who_connected)
 {
     uid_t found = 1;
-    expect(find(AF_INET, getuid(), false, &found));
+    expect(find_peer_user(AF_INET, getuid(), false, &found));
     expect_eq(found, getuid());
     if (getuid() != 0)
         unit_skip("only root can be somebody else");
-    expect(find(AF_INET, SOMEBODY, false, &found));
+    expect(find_peer_user(AF_INET, SOMEBODY, false, &found));
     expect_eq(found, SOMEBODY);
-    expect(find(AF_INET6, SOMEBODY, false, &found));
+    expect(find_peer_user(AF_INET6, SOMEBODY, false, &found));
     expect_eq(found, SOMEBODY);
 }
 
 Test(peer_user, is_not_root_when_the_socket_was_closed)
 {
     uid_t found;
-    expect_not(find(AF_INET, getuid() == 0 ? SOMEBODY : getuid(), true, &found),
+    expect_not(find_peer_user(AF_INET, getuid() == 0 ? SOMEBODY : getuid(), true, &found),
                "the kernel reports UID 0 for an orphaned socket");
 }
 

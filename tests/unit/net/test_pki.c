@@ -8,7 +8,7 @@ static char *dir;
 
 static void set_up(void)
 {
-    dir = fixture_authority("example.org");
+    dir = fixture_ca("example.org");
 }
 
 static void tear_down(void)
@@ -18,7 +18,7 @@ static void tear_down(void)
 
 TestSuite(pki, .init = set_up, .fini = tear_down);
 
-static lapse_result issue(const char *principal, const char *name, const char *const *hosts, uint32_t days,
+static lapse_result issue_leaf(const char *principal, const char *name, const char *const *hosts, uint32_t days,
                           struct lapse_error *error)
 {
     struct pki_request request = {principal, name, hosts, days};
@@ -30,7 +30,7 @@ static void expect_refused(const char *principal, const char *name, const char *
 {
     const char *hosts[] = {host, NULL};
     struct lapse_error error = {0};
-    expect_eq(issue(principal, name, hosts, days, &error).code, code, "%s", error.message);
+    expect_eq(issue_leaf(principal, name, hosts, days, &error).code, code, "%s", error.message);
     expect_not_null(strstr(error.message, message), "%s", error.message);
 }
 
@@ -45,7 +45,7 @@ Test(pki, a_leaf_verifies_under_its_ca_and_carries_its_names)
 {
     static const char *const hosts[] = {"127.0.0.1", "::1", "node1.example.org", "*.example.org", NULL};
     struct lapse_error error = {0};
-    expect(lapse_is_ok(issue("lapse/node/1", "node1", hosts, 10, &error)), "%s", error.message);
+    expect(lapse_is_ok(issue_leaf("lapse/node/1", "node1", hosts, 10, &error)), "%s", error.message);
     X509 *authority = fixture_read_certificate(fixture_path(dir, "ca.pem"));
     X509 *leaf = fixture_read_certificate(fixture_path(dir, "node1.pem"));
     X509_STORE *store = X509_STORE_new();
@@ -72,8 +72,8 @@ Test(pki, a_leaf_verifies_under_its_ca_and_carries_its_names)
 Test(pki, tls_accepts_a_leaf_as_an_identity)
 {
     struct lapse_error error = {0};
-    expect(lapse_is_ok(issue("user/dev1", "short", NULL, 1, &error)), "%s", error.message);
-    expect(lapse_is_ok(issue("spiffe://example.org/user/dev1", "full", NULL, 1, &error)), "%s", error.message);
+    expect(lapse_is_ok(issue_leaf("user/dev1", "short", NULL, 1, &error)), "%s", error.message);
+    expect(lapse_is_ok(issue_leaf("spiffe://example.org/user/dev1", "full", NULL, 1, &error)), "%s", error.message);
     struct tls_identity *one = fixture_identity(dir, "short"), *two = fixture_identity(dir, "full");
     expect_str_eq(tls_identity_principal(one), tls_identity_principal(two));
     tls_identity_unref(one);
@@ -102,7 +102,7 @@ Test(pki, certificates_are_backdated_five_minutes_and_a_leaf_expires_with_its_ca
 {
     struct lapse_error error = {0};
     int days = 0, seconds = 0;
-    expect(lapse_is_ok(issue("user/dev1", "dev1", NULL, 3650, &error)));
+    expect(lapse_is_ok(issue_leaf("user/dev1", "dev1", NULL, 3650, &error)));
     X509 *authority = fixture_read_certificate(fixture_path(dir, "ca.pem"));
     X509 *leaf = fixture_read_certificate(fixture_path(dir, "dev1.pem"));
     expect_eq(ASN1_TIME_compare(X509_get0_notAfter(leaf), X509_get0_notAfter(authority)), 0);
@@ -169,10 +169,10 @@ Test(pki, without_a_ca_nothing_is_issued)
 Test(pki, revocation_is_permanent_and_limited_to_leaves_of_the_ca)
 {
     struct lapse_error error = {0};
-    char *other = fixture_authority("example.org");
+    char *other = fixture_ca("example.org");
     const struct pki_request request = {"user/dev1", "foreign", NULL, 1};
-    expect(lapse_is_ok(issue("user/dev1", "first", NULL, 1, &error)), "%s", error.message);
-    expect(lapse_is_ok(issue("user/dev1", "second", NULL, 1, &error)), "%s", error.message);
+    expect(lapse_is_ok(issue_leaf("user/dev1", "first", NULL, 1, &error)), "%s", error.message);
+    expect(lapse_is_ok(issue_leaf("user/dev1", "second", NULL, 1, &error)), "%s", error.message);
     expect(lapse_is_ok(pki_issue(other, &request, &error)), "%s", error.message);
     expect(lapse_is_ok(pki_revoke(dir, fixture_path(dir, "first.pem"), NULL, &error)), "%s", error.message);
     expect(lapse_is_ok(pki_revoke(dir, fixture_path(dir, "second.pem"), NULL, &error)), "%s", error.message);
@@ -181,13 +181,13 @@ Test(pki, revocation_is_permanent_and_limited_to_leaves_of_the_ca)
     expect_eq(pki_revoke(dir, fixture_path(dir, "none.pem"), NULL, &error).code, LAPSE_NOT_FOUND);
     expect_eq(pki_revoke(dir, fixture_path(dir, "ca.pem"), NULL, &error).code, LAPSE_FAILED_PRECONDITION);
     expect_eq(pki_revoke(dir, fixture_path(other, "foreign.pem"), NULL, &error).code, LAPSE_FAILED_PRECONDITION);
-    expect(lapse_is_ok(issue("user/dev1", "third", NULL, 1, &error)), "the CA keeps issuing certificates: %s", error.message);
+    expect(lapse_is_ok(issue_leaf("user/dev1", "third", NULL, 1, &error)), "the CA keeps issuing certificates: %s", error.message);
     fixture_remove(other);
 }
 
 Test(pki, the_key_of_another_ca_is_detected)
 {
-    char *other = fixture_authority("example.org");
+    char *other = fixture_ca("example.org");
     expect_eq(rename(fixture_path(other, "ca.key"), fixture_path(dir, "ca.key")), 0);
     expect_refused("user/dev1", "dev1", NULL, 1, LAPSE_FAILED_PRECONDITION, "ca.key does not belong to ca.pem");
     fixture_remove(other);

@@ -9,7 +9,7 @@ static char *dir;
 static void set_up(void)
 {
     struct lapse_error error = {0};
-    dir = fixture_authority("example.org");
+    dir = fixture_ca("example.org");
     expect(lapse_is_ok(recovery_key_make(dir, NULL, &error)), "%s", error.message);
 }
 
@@ -26,14 +26,14 @@ static struct epoch_statement a_statement(void)
         .cluster = slice_str("prod"), .epoch = (1ull << 32) | 7, .revision = 42, .hash = {0xab, 1}};
 }
 
-static void sign(const struct epoch_statement *statement, uint8_t signature[EPOCH_SIGNATURE_BYTES])
+static void sign_epoch(const struct epoch_statement *statement, uint8_t signature[EPOCH_SIGNATURE_BYTES])
 {
     struct lapse_error error = {0};
     expect(lapse_is_ok(epoch_sign(statement, fixture_path(dir, "recovery.key"), NULL, signature, &error)), "%s",
            error.message);
 }
 
-static bool verifies(const struct epoch_statement *statement, const uint8_t signature[EPOCH_SIGNATURE_BYTES])
+static bool is_signature_valid(const struct epoch_statement *statement, const uint8_t signature[EPOCH_SIGNATURE_BYTES])
 {
     uint8_t key[RECOVERY_KEY_BYTES];
     struct lapse_error error = {0};
@@ -45,20 +45,20 @@ Test(recovery_key, a_signature_covers_one_start_of_one_epoch_of_one_cluster)
 {
     const struct epoch_statement statement = a_statement();
     uint8_t signature[EPOCH_SIGNATURE_BYTES];
-    sign(&statement, signature);
-    expect(verifies(&statement, signature));
+    sign_epoch(&statement, signature);
+    expect(is_signature_valid(&statement, signature));
     struct epoch_statement other = a_statement();
     other.cluster = slice_str("test");
-    expect(!verifies(&other, signature), "another cluster");
+    expect(!is_signature_valid(&other, signature), "another cluster");
     other = a_statement();
     other.epoch++;
-    expect(!verifies(&other, signature), "another epoch");
+    expect(!is_signature_valid(&other, signature), "another epoch");
     other = a_statement();
     other.revision++;
-    expect(!verifies(&other, signature), "another revision");
+    expect(!is_signature_valid(&other, signature), "another revision");
     other = a_statement();
     other.hash[31] ^= 1;
-    expect(!verifies(&other, signature), "another history");
+    expect(!is_signature_valid(&other, signature), "another history");
 }
 
 Test(recovery_key, unsigned_data_does_not_verify)
@@ -67,7 +67,7 @@ Test(recovery_key, unsigned_data_does_not_verify)
     uint8_t key[RECOVERY_KEY_BYTES] = {0}, zeros[EPOCH_SIGNATURE_BYTES] = {0};
     expect(!epoch_signature_verifies(&statement, slice_of(NULL, 0), slice_of(key, sizeof key)));
     expect(!epoch_signature_verifies(&statement, slice_of(zeros, sizeof zeros), slice_of(NULL, 0)));
-    expect(!verifies(&statement, zeros));
+    expect(!is_signature_valid(&statement, zeros));
 }
 
 Test(recovery_key, a_name_of_two_lines_is_refused)
@@ -112,5 +112,5 @@ Test(recovery_key, an_encrypted_key_signs_only_with_its_passphrase)
               LAPSE_FAILED_PRECONDITION);
     expect(
         lapse_is_ok(epoch_sign(&statement, fixture_path(dir, "recovery.key"), "a long passphrase", signature, NULL)));
-    expect(verifies(&statement, signature));
+    expect(is_signature_valid(&statement, signature));
 }

@@ -54,7 +54,7 @@ void freeaddrinfo(struct addrinfo *list)
 }
 
 /* Returns the addresses of NAME separated by spaces, or the error message. */
-static const char *resolve(enum resolver_use use, uint32_t timeout_ms)
+static const char *resolve_name(enum resolver_use use, uint32_t timeout_ms)
 {
     static struct lapse_error error;
     static char text[LIMIT_RESOLVER_ADDRESSES * RESOLVER_ADDRESS_SIZE];
@@ -91,7 +91,7 @@ TestSuite(resolver, .init = set_up, .fini = tear_down, .timeout = TEST_TIMEOUT_S
 Test(resolver, families_are_interleaved_before_the_limit_applies)
 {
     zone = "::1 ::2 ::2 ::3 ::4 ::5 ::6 ::7 ::8 ::9 10.0.0.1 10.0.0.2";
-    expect_str_eq(resolve(RESOLVER_CLUSTER, LONG_MS), "::1 10.0.0.1 ::2 10.0.0.2 ::3 ::4 ::5 ::6");
+    expect_str_eq(resolve_name(RESOLVER_CLUSTER, LONG_MS), "::1 10.0.0.1 ::2 10.0.0.2 ::3 ::4 ::5 ::6");
 }
 
 Test(resolver, requests_share_one_lookup_and_its_late_result_is_used)
@@ -99,42 +99,42 @@ Test(resolver, requests_share_one_lookup_and_its_late_result_is_used)
     zone = "10.0.0.1";
     is_held = true;
     for (int i = 0; i < 3 || lookups == 0; i++)
-        expect_not_null(strstr(resolve(RESOLVER_CLUSTER, 10), "still in progress"));
+        expect_not_null(strstr(resolve_name(RESOLVER_CLUSTER, 10), "still in progress"));
     expect_eq(lookups, 1);
     is_held = false;
-    while (strcmp(resolve(RESOLVER_CLUSTER, 0), "10.0.0.1") != 0)
+    while (strcmp(resolve_name(RESOLVER_CLUSTER, 0), "10.0.0.1") != 0)
         (void)usleep(1000);
 }
 
 Test(resolver, the_last_addresses_are_used_until_a_lookup_succeeds)
 {
     zone = "10.0.0.1";
-    expect_str_eq(resolve(RESOLVER_CLUSTER, LONG_MS), "10.0.0.1");
+    expect_str_eq(resolve_name(RESOLVER_CLUSTER, LONG_MS), "10.0.0.1");
     zone = "";
     start_lookup();
     start_lookup(); /* The previous lookup has failed by now. */
-    expect_str_eq(resolve(RESOLVER_CLUSTER, LONG_MS), "10.0.0.1");
+    expect_str_eq(resolve_name(RESOLVER_CLUSTER, LONG_MS), "10.0.0.1");
     is_held = true;
     resolver_refresh(0);
-    expect_str_eq(resolve(RESOLVER_CLUSTER, UINT32_MAX), "10.0.0.1");
+    expect_str_eq(resolve_name(RESOLVER_CLUSTER, UINT32_MAX), "10.0.0.1");
     zone = "10.0.0.2";
     is_held = false;
     start_lookup();
     start_lookup();
-    expect_str_eq(resolve(RESOLVER_CLUSTER, LONG_MS), "10.0.0.2");
+    expect_str_eq(resolve_name(RESOLVER_CLUSTER, LONG_MS), "10.0.0.2");
 }
 
 Test(resolver, a_failed_lookup_is_reported_with_its_cause)
 {
-    expect_str_eq(resolve(RESOLVER_CLUSTER, LONG_MS), "cannot resolve " NAME ": Temporary failure in name resolution");
+    expect_str_eq(resolve_name(RESOLVER_CLUSTER, LONG_MS), "cannot resolve " NAME ": Temporary failure in name resolution");
 }
 
 Test(resolver, saved_addresses_are_used_only_for_servers_that_tls_authenticates)
 {
     is_held = true;
     expect(lapse_is_ok(load_cache("other.example.org ::1\n" NAME " 10.0.0.1 ::2\n", NULL)));
-    expect_str_eq(resolve(RESOLVER_CLUSTER, UINT32_MAX), "10.0.0.1 ::2");
-    expect_not_null(strstr(resolve(RESOLVER_UNVERIFIED, 10), "still in progress"));
+    expect_str_eq(resolve_name(RESOLVER_CLUSTER, UINT32_MAX), "10.0.0.1 ::2");
+    expect_not_null(strstr(resolve_name(RESOLVER_UNVERIFIED, 10), "still in progress"));
 }
 
 Test(resolver, a_damaged_file_is_ignored_entirely)
@@ -147,7 +147,7 @@ Test(resolver, a_damaged_file_is_ignored_entirely)
         expect_eq(load_cache(text, &error).code, LAPSE_DATA_LOSS, "case %zu", i);
         expect_not_null(strstr(error.message, "line 2 of "));
     }
-    expect_not_null(strstr(resolve(RESOLVER_CLUSTER, LONG_MS), "cannot resolve"));
+    expect_not_null(strstr(resolve_name(RESOLVER_CLUSTER, LONG_MS), "cannot resolve"));
 }
 
 Test(resolver, a_full_cache_evicts_the_least_recently_used_name)
@@ -159,7 +159,7 @@ Test(resolver, a_full_cache_evicts_the_least_recently_used_name)
         expect(lapse_is_ok(buf_printf(&text, "name%u 10.0.0.1\n", LIMIT_RESOLVER_NAMES - 1 - i)));
     expect(lapse_is_ok(buf_append(&text, "", 1)) && lapse_is_ok(load_cache((const char *)text.data, NULL)));
     buf_free(&text);
-    expect_not_null(strstr(resolve(RESOLVER_CLUSTER, LONG_MS), "Temporary failure"));
+    expect_not_null(strstr(resolve_name(RESOLVER_CLUSTER, LONG_MS), "Temporary failure"));
     expect(lapse_is_ok(resolver_resolve("name2", RESOLVER_CLUSTER, LONG_MS, &found, NULL)));
     expect_eq(resolver_resolve("name0", RESOLVER_CLUSTER, LONG_MS, &found, NULL).code, LAPSE_UNAVAILABLE);
 }
@@ -271,7 +271,7 @@ Test(resolver, an_address_whose_handshake_times_out_is_tried_last)
     expect_eq(first.why.code, LAPSE_DEADLINE_EXCEEDED, "%s", first.why.message);
     start_lookup();
     start_lookup();
-    expect_str_eq(resolve(RESOLVER_CLUSTER, LONG_MS), "127.0.0.3 127.0.0.2");
+    expect_str_eq(resolve_name(RESOLVER_CLUSTER, LONG_MS), "127.0.0.3 127.0.0.2");
     expect_eq(close(frozen), 0);
 }
 

@@ -207,9 +207,9 @@ Test(tcp_stream, an_immediate_send_reaches_the_kernel_before_the_call_returns)
 
 Test(tcp_stream, a_peer_that_does_not_read_is_disconnected)
 {
-    const struct tcp_options impatient = {.stall_timeout_ms = 50};
+    const struct tcp_options short_timeout = {.stall_timeout_ms = 50};
     const char *address = listen_on("127.0.0.1:0", accept_one, false);
-    expect(lapse_is_ok(tcp_connect(&loop, address, &impatient, handler, &client, &client.stream, NULL)));
+    expect(lapse_is_ok(tcp_connect(&loop, address, &short_timeout, handler, &client, &client.stream, NULL)));
     while (!client.open || !server.open)
         (void)uv_run(&loop, UV_RUN_ONCE);
     stream_pause_reading(server.stream, true);

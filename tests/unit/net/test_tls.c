@@ -61,7 +61,7 @@ Test(tls, a_client_of_another_ca_is_refused)
 {
     char *mine = dir;
     listen_as("node", NULL);
-    dir = fixture_authority("example.org");
+    dir = fixture_ca("example.org");
     fixture_issue(dir, "user/dev1", "user");
     refuse_client((struct raw){.certificate = "user", .alpn = ALPN}, LAPSE_UNAUTHENTICATED,
                   "signed by an untrusted CA; compare ca.pem on both sides");
@@ -268,23 +268,23 @@ Test(tls, a_silent_client_is_cut_off_by_the_handshake_timeout)
 
 Test(tls, a_connection_burst_is_accepted_a_few_per_iteration)
 {
-    enum { CROWD = 60 };
-    static struct end clients[CROWD];
+    enum { BURST_SIZE = 60 };
+    static struct end clients[BURST_SIZE];
     unsigned most = 0;
-    crowded = true;
+    is_burst = true;
     listen_as("node", NULL);
-    for (size_t i = 0; i < CROWD; i++)
+    for (size_t i = 0; i < BURST_SIZE; i++)
         connect_as("user", NULL, &clients[i]);
-    while (crowd_opened < CROWD) {
-        unsigned before = crowd_opened;
+    while (burst_opened < BURST_SIZE) {
+        unsigned before = burst_opened;
         (void)uv_run(&loop, UV_RUN_ONCE);
-        most = crowd_opened - before > most ? crowd_opened - before : most;
+        most = burst_opened - before > most ? burst_opened - before : most;
     }
     /* The prepare phase and the poll phase of an iteration have separate budgets. */
     expect_leq(most, 2 * LIMIT_HANDSHAKE_STEPS);
-    for (size_t i = 0; i < CROWD; i++)
+    for (size_t i = 0; i < BURST_SIZE; i++)
         stream_close(clients[i].stream, NULL);
-    RUN_UNTIL(crowd_closed == CROWD);
+    RUN_UNTIL(burst_closed == BURST_SIZE);
 }
 
 Test(tls, a_loop_that_was_busy_before_a_connect_does_not_shorten_its_deadline)
@@ -382,7 +382,7 @@ Test(tls, a_reloaded_identity_finds_old_streams_invalid_and_refuses_new_ones)
 Test(tls, a_removed_ca_invalidates_old_streams)
 {
     struct end client = {0};
-    char *other = fixture_authority("example.org");
+    char *other = fixture_ca("example.org");
     listen_as("node", NULL);
     fixture_issue(other, "lapse/node/1", "node");
     connect_as("user", NULL, &client);
@@ -531,7 +531,7 @@ Test(tls, a_taken_port_is_an_error_and_a_shared_one_is_not)
 
 /* --- unauthenticated connections ---------------------------------------------------------------------------------- */
 
-#define STRANGERS 8
+#define PENDING_MAX 8
 
 /* Opens a connection from 127.0.0.`host` that sends nothing. */
 static int connect_silently(uint8_t host)
@@ -563,26 +563,26 @@ static bool was_sent_away(int fd)
 Test(tls, G8_silent_unauthenticated_connections_evict_each_other_and_block_no_client)
 {
     struct end client = {0};
-    int silent[3 * STRANGERS];
-    options.pending_max = STRANGERS;
+    int silent[3 * PENDING_MAX];
+    options.pending_max = PENDING_MAX;
     listen_as("node", NULL);
-    crowded = true;
+    is_burst = true;
     int other = come_silently(3);
-    for (int i = 0; i < 2 * STRANGERS; i++)
+    for (int i = 0; i < 2 * PENDING_MAX; i++)
         silent[i] = come_silently(2);
-    expect(was_sent_away(silent[0]) && !was_sent_away(silent[2 * STRANGERS - 1]));
+    expect(was_sent_away(silent[0]) && !was_sent_away(silent[2 * PENDING_MAX - 1]));
     expect_not(was_sent_away(other), "a client that fills all slots evicts only its own connections");
-    crowded = false;
+    is_burst = false;
     connect_as("user", NULL, &client);
     RUN_UNTIL(client.opened && server.opened);
     tls_stream_welcome(server.stream);
-    crowded = true;
-    for (int i = 2 * STRANGERS; i < 3 * STRANGERS; i++)
+    is_burst = true;
+    for (int i = 2 * PENDING_MAX; i < 3 * PENDING_MAX; i++)
         silent[i] = come_silently(1);
     expect_not(server.closed, "an authenticated client has a different kind of slot");
-    crowded = false;
+    is_burst = false;
     close_both(&client);
-    for (int i = 0; i < 3 * STRANGERS; i++)
+    for (int i = 0; i < 3 * PENDING_MAX; i++)
         (void)close(silent[i]);
     (void)close(other);
 }
@@ -593,14 +593,14 @@ Test(tls, a_waiting_connection_gets_a_slot_even_if_the_loop_is_late_and_idle)
     options.pending_max = 1;
     options.pending_grace_ms = 2400;
     listen_as("node", NULL);
-    crowded = true;
+    is_burst = true;
     silent[0] = come_silently(1);
     silent[1] = connect_silently(1);
     while (accepted < 2) {
         (void)uv_run(&loop, UV_RUN_ONCE);
         (void)usleep(20 * 1000);
     }
-    expect_eq(crowd_timed_out, 0);
+    expect_eq(burst_timed_out, 0);
     (void)close(silent[0]);
     (void)close(silent[1]);
 }
@@ -608,36 +608,36 @@ Test(tls, a_waiting_connection_gets_a_slot_even_if_the_loop_is_late_and_idle)
 Test(tls, of_two_pending_connections_from_one_address_the_one_with_a_certificate_stays)
 {
     struct end client = {0};
-    int silent[2 * STRANGERS];
-    options.pending_max = STRANGERS;
+    int silent[2 * PENDING_MAX];
+    options.pending_max = PENDING_MAX;
     /* All grace periods have expired, so eviction depends on progress, not on arrival time. */
     options.pending_grace_ms = 1;
     listen_as("node", NULL);
     connect_as("user", NULL, &client);
     RUN_UNTIL(client.opened && server.opened);
-    crowded = true;
-    for (int i = 0; i < 2 * STRANGERS; i++)
+    is_burst = true;
+    for (int i = 0; i < 2 * PENDING_MAX; i++)
         silent[i] = come_silently(1);
     expect_not(server.closed);
     expect(was_sent_away(silent[0]));
-    crowded = false;
+    is_burst = false;
     close_both(&client);
-    for (int i = 0; i < 2 * STRANGERS; i++)
+    for (int i = 0; i < 2 * PENDING_MAX; i++)
         (void)close(silent[i]);
 }
 
 Test(tls, simultaneous_clients_do_not_evict_each_other)
 {
-    static struct end clients[6 * STRANGERS];
-    options.pending_max = STRANGERS;
+    static struct end clients[6 * PENDING_MAX];
+    options.pending_max = PENDING_MAX;
     /* Long enough for all handshakes on a busy machine. */
     options.handshake_timeout_ms = options.connect_timeout_ms = options.pending_grace_ms = 100000;
     listen_as("node", NULL);
-    crowded = true;
+    is_burst = true;
     for (size_t i = 0; i < ARRAY_LEN(clients); i++)
         connect_as("user", NULL, &clients[i]);
-    RUN_UNTIL(crowd_opened == ARRAY_LEN(clients));
-    expect_eq(crowd_closed, 0);
+    RUN_UNTIL(burst_opened == ARRAY_LEN(clients));
+    expect_eq(burst_closed, 0);
     expect_eq(accepted, ARRAY_LEN(clients));
     for (size_t i = 0; i < ARRAY_LEN(clients); i++) {
         stream_close(clients[i].stream, NULL);
@@ -648,8 +648,8 @@ Test(tls, simultaneous_clients_do_not_evict_each_other)
 Test(tls, in_a_burst_slow_clients_get_more_time_but_cannot_prolong_it)
 {
     struct end client = {0};
-    int silent[STRANGERS + 1];
-    options.pending_max = STRANGERS;
+    int silent[PENDING_MAX + 1];
+    options.pending_max = PENDING_MAX;
     options.pending_grace_ms = 600; /* A silent connection gets 50 ms, or 400 ms during a reconnect burst. */
     listen_as("node", NULL);
     connect_as("user", NULL, &client);
@@ -659,14 +659,14 @@ Test(tls, in_a_burst_slow_clients_get_more_time_but_cannot_prolong_it)
     for (int i = 0; i < 1000; i++)
         tls_listener_extend_burst(listener);
     uint64_t began = uv_now(&loop);
-    crowded = true;
-    for (int i = 0; i <= STRANGERS; i++)
+    is_burst = true;
+    for (int i = 0; i <= PENDING_MAX; i++)
         silent[i] = come_silently(1);
     expect(was_sent_away(silent[0]));
     expect_geq(uv_now(&loop) - began, 400);
     expect_eq(listener->pending.burst_until, began + 4 * 600, "it can't be saved up");
-    crowded = false;
+    is_burst = false;
     close_both(&client);
-    for (int i = 0; i <= STRANGERS; i++)
+    for (int i = 0; i <= PENDING_MAX; i++)
         (void)close(silent[i]);
 }

@@ -286,8 +286,8 @@ Test(tls_stream, G8_a_principal_has_its_turn_however_many_connections_another_on
 
 Test(tls_stream, established_streams_precede_a_handshake_burst_which_still_completes)
 {
-    enum { CROWD = 24 };
-    static struct end clients[CROWD];
+    enum { BURST_SIZE = 24 };
+    static struct end clients[BURST_SIZE];
     static uint8_t block[4000000];
     struct end client = {0};
     options.handshake_timeout_ms = 10 * 60 * 1000;
@@ -307,15 +307,15 @@ Test(tls_stream, established_streams_precede_a_handshake_burst_which_still_compl
             shown++;
         }
     }
-    crowded = true;
-    for (size_t i = 0; i < CROWD; i++)
+    is_burst = true;
+    for (size_t i = 0; i < BURST_SIZE; i++)
         connect_as("user", NULL, &clients[i]);
-    RUN_UNTIL(crowd_opened == CROWD);
+    RUN_UNTIL(burst_opened == BURST_SIZE);
     expect_lt(server.received, sizeof block, "the burst did not wait for the end of the block");
     server.busy_ns = 0;
-    for (size_t i = 0; i < CROWD; i++)
+    for (size_t i = 0; i < BURST_SIZE; i++)
         stream_close(clients[i].stream, NULL);
-    RUN_UNTIL(crowd_closed == CROWD);
+    RUN_UNTIL(burst_closed == BURST_SIZE);
     close_both(&client);
 }
 
@@ -353,17 +353,17 @@ Test(tls_stream, simultaneous_closes_are_spread_over_many_iterations)
 {
     enum { N = 20 };
     static struct end clients[N];
-    crowded = true;
+    is_burst = true;
     listen_as("node", NULL);
     for (int i = 0; i < N; i++)
         connect_as("user", NULL, &clients[i]);
-    RUN_UNTIL(crowd_opened == N);
+    RUN_UNTIL(burst_opened == N);
     for (int i = 0; i < N; i++)
         stream_close(clients[i].stream, NULL);
-    while (crowd_closed < N) {
-        unsigned before = crowd_closed;
+    while (burst_closed < N) {
+        unsigned before = burst_closed;
         (void)uv_run(&loop, UV_RUN_ONCE);
-        expect_leq(crowd_closed - before, 2, "%u in one turn", crowd_closed - before);
+        expect_leq(burst_closed - before, 2, "%u in one turn", burst_closed - before);
     }
     for (int i = 0; i < N; i++)
         RUN_UNTIL(clients[i].closed);

@@ -22,7 +22,7 @@ static bool on_read(void *arg, bool again)
 }
 
 /* Changes the file. This repeats, because changes before the first poll has completed are not detected. */
-static void change(uv_timer_t *timer)
+static void change_file(uv_timer_t *timer)
 {
     const struct watched *watched = timer->data;
     FILE *file = fopen(watched->path, "a");
@@ -38,10 +38,10 @@ Test(tls_watch, files_that_are_replaced_again_immediately_are_checked, .timeout 
     uv_timer_t changes = {.data = &watched};
     const struct tls_files files = {.certificate = watched.path};
     (void)snprintf(watched.path, sizeof watched.path, "/tmp/lapse-tls-watch-%d", (int)getpid());
-    change(&changes);
+    change_file(&changes);
     expect_eq(uv_loop_init(&watched.loop), 0);
     expect_eq(uv_timer_init(&watched.loop, &changes), 0);
-    expect_eq(uv_timer_start(&changes, change, 100, 100), 0);
+    expect_eq(uv_timer_start(&changes, change_file, 100, 100), 0);
     tls_watch_start(&watched.watch, &watched.loop, &files, on_read, &watched);
     for (int i = 0; i < 3; i++)
         tls_watch_set_files(&watched.watch, &files);

@@ -18,7 +18,7 @@ struct client {
 };
 
 /* Connects from 127.0.0.`last`. */
-static struct client come(uint8_t last)
+static struct client connect_from(uint8_t last)
 {
     static int listener = -1;
     static struct sockaddr_in here = {.sin_family = AF_INET};
@@ -47,10 +47,10 @@ static bool is_out(const struct client *client)
 Test(visitors, silent_connections_of_one_network_evict_each_other)
 {
     visitors_init(&visitors, MAX, MAX);
-    struct client honest = come(1), waits = come(1), silent[2 * MAX];
+    struct client honest = connect_from(1), waits = connect_from(1), silent[2 * MAX];
     expect(visitors_work(&visitors, waits.visitor));
     for (int i = 0; i < 2 * MAX; i++)
-        silent[i] = come(2);
+        silent[i] = connect_from(2);
     expect(!is_out(&honest) && !is_out(&waits));
     expect(is_out(&silent[0]) && is_out(&silent[MAX]) && !is_out(&silent[MAX + 1]));
     (void)close(waits.far);
@@ -63,10 +63,10 @@ Test(visitors, one_network_leaves_active_slots_to_others)
 {
     int n = 0;
     visitors_init(&visitors, MAX, MAX);
-    while (visitors_work(&visitors, come(2).visitor))
+    while (visitors_work(&visitors, connect_from(2).visitor))
         n++;
     expect_eq(n, MAX / 2);
-    expect(visitors_work(&visitors, come(1).visitor));
+    expect(visitors_work(&visitors, connect_from(1).visitor));
 }
 
 static uint32_t network_of(const char *address)

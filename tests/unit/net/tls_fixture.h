@@ -19,7 +19,7 @@
 #include "tests/unit/unit.h"
 
 /* Creates a temporary directory with a CA for `domain`. The caller frees it with fixture_remove. */
-static inline char *fixture_authority(const char *domain)
+static inline char *fixture_ca(const char *domain)
 {
     char template[] = "/tmp/lapse-test-XXXXXX";
     struct lapse_error error = {0};

@@ -12,7 +12,7 @@ struct tls_options options;
 bool refuse_all;
 bool close_on_accept;
 
-static uint64_t mix(uint64_t sum, struct slice bytes)
+static uint64_t update_checksum(uint64_t sum, struct slice bytes)
 {
     for (size_t i = 0; i < bytes.len; i++)
         sum = sum * 31 + bytes.data[i];
@@ -32,7 +32,7 @@ static void on_data(struct stream *stream, struct slice bytes)
     struct end *end = stream->owner;
     end->received += bytes.len;
     end->data_calls++;
-    end->sum = mix(end->sum, bytes);
+    end->sum = update_checksum(end->sum, bytes);
     for (uint64_t until_ns = uv_hrtime() + end->busy_ns; uv_hrtime() < until_ns;)
         ;
     if (end->echo) {
@@ -78,21 +78,21 @@ static void on_close(struct stream *stream, const struct lapse_error *why)
 
 const struct stream_handler handler = {on_open, on_data, on_drain, on_close};
 
-bool crowded;
-unsigned crowd_opened, crowd_closed, crowd_timed_out;
+bool is_burst;
+unsigned burst_opened, burst_closed, burst_timed_out;
 
-static void crowd_open(struct stream *stream, const struct stream_peer *peer)
+static void on_burst_open(struct stream *stream, const struct stream_peer *peer)
 {
     (void)peer;
-    crowd_opened++;
+    burst_opened++;
     tls_stream_welcome(stream);
 }
 
-static void crowd_close(struct stream *stream, const struct lapse_error *why)
+static void on_burst_close(struct stream *stream, const struct lapse_error *why)
 {
     (void)stream;
-    crowd_closed++;
-    crowd_timed_out += why->code == LAPSE_DEADLINE_EXCEEDED;
+    burst_closed++;
+    burst_timed_out += why->code == LAPSE_DEADLINE_EXCEEDED;
 }
 
 bool on_accept(void *arg, struct stream *stream, const char *address)
@@ -102,8 +102,8 @@ bool on_accept(void *arg, struct stream *stream, const char *address)
     accepted++;
     if (refuse_all)
         return false;
-    if (crowded) {
-        stream_set_handler(stream, (struct stream_handler){.on_open = crowd_open, .on_close = crowd_close}, NULL);
+    if (is_burst) {
+        stream_set_handler(stream, (struct stream_handler){.on_open = on_burst_open, .on_close = on_burst_close}, NULL);
         return true;
     }
     bool echo = server.echo, close_on_data = server.close_on_data, pause_on_data = server.pause_on_data;
@@ -119,7 +119,7 @@ void set_up(void)
 {
     (void)signal(SIGPIPE, SIG_IGN);
     expect_eq(uv_loop_init(&loop), 0);
-    dir = fixture_authority("example.org");
+    dir = fixture_ca("example.org");
     fixture_issue(dir, "lapse/node/1", "node");
     fixture_issue(dir, "user/dev1", "user");
     /* Long timeouts, because the machine may be busy. */

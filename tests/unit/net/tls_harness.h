@@ -45,8 +45,8 @@ extern unsigned accepted;
 extern struct tls_options options;
 extern bool refuse_all;
 extern bool close_on_accept;
-extern bool crowded;
-extern unsigned crowd_opened, crowd_closed, crowd_timed_out;
+extern bool is_burst;
+extern unsigned burst_opened, burst_closed, burst_timed_out;
 extern const struct stream_handler handler; /* The stream's owner must be a struct end. */
 
 void set_up(void);

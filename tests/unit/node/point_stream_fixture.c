@@ -140,7 +140,7 @@ static void note_command(const struct core_call *call)
     } else if (command->type == COMMAND_REPORT_SESSION_END) {
         text = command->report_session_end.record;
     }
-    expect(slice_to_cstr(text, f.texts[f.n_written], sizeof f.texts[0]));
+    expect(slice_to_cstr(text, f.strings[f.n_written], sizeof f.strings[0]));
     f.n_written++;
 }
 
@@ -421,7 +421,7 @@ void fixture_end(void)
 
 /* --- the point ---------------------------------------------------------------------------------------------------- */
 
-static void summarize(const lapse_v1_SubscribeResponse *message, struct seen *seen)
+static void summarize_message(const lapse_v1_SubscribeResponse *message, struct seen *seen)
 {
     const char *text = "";
     char key[65];
@@ -487,7 +487,7 @@ static void on_message(struct grpc_request *request, struct slice bytes)
     lapse_result result = proto_decode(lapse_v1_SubscribeResponse_fields, bytes, message, &error);
     expect(lapse_is_ok(result), "%s", lapse_is_ok(result) ? "" : error.message);
     CHECK(f.n_seen < SEEN_MAX);
-    summarize(message, &f.seen[f.n_seen++]);
+    summarize_message(message, &f.seen[f.n_seen++]);
     free(message);
 }
 

@@ -51,7 +51,7 @@ struct fixture {
     uint32_t n_guard, n_scans;    /* Numbers of requests received. */
     char scope[LIMIT_SCOPE + 1];  /* Scope of the last request. */
     struct command written[ASKED_MAX];
-    char texts[ASKED_MAX][128]; /* Copies of the strings in `written`. */
+    char strings[ASKED_MAX][128]; /* Copies of the strings in `written`. */
     uint32_t n_written;
     struct buf snapshot; /* Result of a scan. */
     struct buf locks[2]; /* Results of a lock scan, one per slice. */

@@ -13,7 +13,7 @@ static const struct admission_limits limits = {.connections_max = 800,
                                                .writes_per_second = 10};
 
 /* Makes up to `n` connections as `principal`, and returns how many were admitted. */
-static uint32_t fill(struct admission *admission, const char *principal, enum place kind, uint32_t n)
+static uint32_t fill_slots(struct admission *admission, const char *principal, enum place kind, uint32_t n)
 {
     struct lapse_error error;
     for (uint32_t i = 0; i < n; i++) {
@@ -33,17 +33,17 @@ Test(admission, G8_bounded_connections_per_principal)
     struct admission *admission = admission_new(&limits);
     struct lapse_error error;
     enum place place = SLOT_OTHER;
-    expect_eq(fill(admission, "a", SLOT_OTHER, 1000), 334, "two thirds of the quota for its kind");
+    expect_eq(fill_slots(admission, "a", SLOT_OTHER, 1000), 334, "two thirds of the quota for its kind");
     struct admission_entry *entry = admission_enter(admission, "a");
     expect(lapse_is_ok(admission_take_slot(admission, entry, &place, SLOT_NONE, &error)));
     expect(lapse_is_ok(admission_take_slot(admission, entry, &place, SLOT_OTHER, &error)),
            "a released slot can be taken again");
-    expect_eq(fill(admission, "b", SLOT_ENFORCER, 1000), 244, "the second principal's share comes from the remaining slots");
+    expect_eq(fill_slots(admission, "b", SLOT_ENFORCER, 1000), 244, "the second principal's share comes from the remaining slots");
     admission_free(admission);
 
     admission = admission_new(&(struct admission_limits){.connections_max = 100000, .connections_per_principal = 5});
-    expect_eq(fill(admission, "a", SLOT_OTHER, 1000), 5);
-    expect_eq(fill(admission, "b", SLOT_OTHER, 1000), 5, "others are not concerned");
+    expect_eq(fill_slots(admission, "a", SLOT_OTHER, 1000), 5);
+    expect_eq(fill_slots(admission, "b", SLOT_OTHER, 1000), 5, "others are not concerned");
     admission_free(admission);
 }
 
@@ -54,16 +54,16 @@ Test(admission, G8_slots_of_operators_and_enforcement_points_are_reserved)
     uint32_t taken = 0;
     for (int i = 0; i < 1000; i++) {
         (void)snprintf(name, sizeof name, "requester%d", i);
-        taken += fill(admission, name, SLOT_OTHER, 1000);
+        taken += fill_slots(admission, name, SLOT_OTHER, 1000);
     }
     expect_eq(taken, 500);
     for (int i = 0; i < 1000; i++) {
         (void)snprintf(name, sizeof name, "enforcer%d", i);
-        taken += fill(admission, name, SLOT_ENFORCER, 1000);
+        taken += fill_slots(admission, name, SLOT_ENFORCER, 1000);
     }
     expect_eq(taken, 700);
-    expect_eq(fill(admission, "operator1", SLOT_OPERATOR, 1000), 67);
-    expect_gt(fill(admission, "operator2", SLOT_OPERATOR, 1000), 0, "not even another operator");
+    expect_eq(fill_slots(admission, "operator1", SLOT_OPERATOR, 1000), 67);
+    expect_gt(fill_slots(admission, "operator2", SLOT_OPERATOR, 1000), 0, "not even another operator");
     admission_free(admission);
 }
 
@@ -74,7 +74,7 @@ Test(admission, a_principal_with_a_new_role_moves_to_its_slots_if_any_are_free)
     struct lapse_error error;
     enum place first = SLOT_NONE, second = SLOT_NONE;
     struct admission_entry *a = admission_enter(admission, "a"), *b = admission_enter(admission, "b");
-    expect_eq(fill(admission, "c", SLOT_OTHER, 3) + fill(admission, "d", SLOT_OTHER, 1), 4);
+    expect_eq(fill_slots(admission, "c", SLOT_OTHER, 3) + fill_slots(admission, "d", SLOT_OTHER, 1), 4);
     expect(lapse_is_ok(admission_take_slot(admission, a, &first, SLOT_OTHER, &error)));
     expect_eq(admission_take_slot(admission, b, &second, SLOT_OTHER, &error).code, LAPSE_RESOURCE_EXHAUSTED);
     expect(lapse_is_ok(admission_take_slot(admission, a, &first, SLOT_OPERATOR, &error)));

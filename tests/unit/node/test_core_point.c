@@ -66,7 +66,7 @@ int64_t core_lease_time_us(const struct core *any)
     return 42000;
 }
 
-static void say(const char *word, uint64_t number)
+static void record_sent(const char *word, uint64_t number)
 {
     size_t len = strlen(said);
     (void)snprintf(said + len, sizeof said - len, "%s %u; ", word, (unsigned)number);
@@ -76,7 +76,7 @@ struct lease_stream *lease_node_open(struct lease_node *node, struct random_id i
 {
     (void)node;
     (void)now;
-    say("open", instance.bytes[0]);
+    record_sent("open", instance.bytes[0]);
     stream_owner = owner;
     return (struct lease_stream *)&a_stream;
 }
@@ -94,7 +94,7 @@ void lease_node_close(struct lease_node *node, struct lease_stream *stream, int6
     (void)node;
     (void)now;
     expect(stream_owner != NULL && stream == (struct lease_stream *)&a_stream);
-    say("close", 0);
+    record_sent("close", 0);
     stream_owner = NULL;
 }
 
@@ -110,8 +110,8 @@ void lease_node_ack(struct lease_node *node, struct lease_stream *stream, uint64
 {
     (void)node;
     (void)stream;
-    say("received", received);
-    say("enforced", enforced);
+    record_sent("received", received);
+    record_sent("enforced", enforced);
 }
 
 void lease_node_deregister(struct lease_node *node, struct lease_stream *stream, bool not_ended)
@@ -119,7 +119,7 @@ void lease_node_deregister(struct lease_node *node, struct lease_stream *stream,
     (void)not_ended;
     (void)node;
     (void)stream;
-    say("goodbye", 0);
+    record_sent("goodbye", 0);
 }
 
 /* --- the edge ----------------------------------------------------------------------------------------------------- */
@@ -127,7 +127,7 @@ void lease_node_deregister(struct lease_node *node, struct lease_stream *stream,
 static int an_owner;
 static char heard[256];
 
-static void hear(void *owner, const char *word, uint64_t number)
+static void record_received(void *owner, const char *word, uint64_t number)
 {
     size_t len = strlen(heard);
     expect_eq(owner, &an_owner);
@@ -136,19 +136,19 @@ static void hear(void *owner, const char *word, uint64_t number)
 
 static void on_admitted(void *owner, uint64_t revision, bool again)
 {
-    hear(owner, again ? "again" : "admitted", revision);
+    record_received(owner, again ? "again" : "admitted", revision);
 }
 
 static void on_pong(void *owner, uint64_t sequence, struct renewal renewal)
 {
-    hear(owner, "pong", sequence);
-    hear(owner, "ttl", renewal.ttl_ms);
+    record_received(owner, "pong", sequence);
+    record_received(owner, "ttl", renewal.ttl_ms);
     expect_eq(renewal.time_us, 42000);
 }
 
 static void on_ended(void *owner, enum lease_end why)
 {
-    hear(owner, "ended", why);
+    record_received(owner, "ended", why);
 }
 
 static const struct core_point_handler handler = {on_admitted, on_pong, on_ended};
@@ -159,7 +159,7 @@ static int64_t read_clock(void *arg)
     return now_us;
 }
 
-static void begin(void)
+static void setup(void)
 {
     renewal_source_init(&core.points.renewals, read_clock, NULL);
     CHECK(uv_loop_init(&loop) == 0);
@@ -167,7 +167,7 @@ static void begin(void)
     mailbox_init(&edge, &loop, 1, METRIC_EDGE_MAIL);
 }
 
-static void finish(void)
+static void teardown(void)
 {
     mailbox_close(&core.mailbox);
     mailbox_close(&edge);
@@ -175,10 +175,10 @@ static void finish(void)
     CHECK(uv_loop_close(&loop) == 0);
 }
 
-TestSuite(core_point, .init = begin, .fini = finish);
+TestSuite(core_point, .init = setup, .fini = teardown);
 
 /* Delivers all pending mail. */
-static void deliver(void)
+static void deliver_mail(void)
 {
     core_points_wake(&core);
     for (int i = 0; i < 5; i++)
@@ -197,24 +197,24 @@ static void said_is(const char *expected)
     said[0] = '\0';
 }
 
-static struct core_point *opened(void)
+static struct core_point *open_point(void)
 {
     struct core_point *point = core_point_open(&core, &edge, (struct random_id){{7}}, &handler, &an_owner);
     expect_not_null(point);
-    deliver();
+    deliver_mail();
     expect_eq(stream_owner, point);
     said_is("open 7; ");
     return point;
 }
 
-static void closed(struct core_point *point)
+static void close_point(struct core_point *point)
 {
     core_point_close(point);
-    deliver();
+    deliver_mail();
     heard_is("");
 }
 
-static bool ping(struct core_point *point, uint64_t sequence)
+static bool send_ping(struct core_point *point, uint64_t sequence)
 {
     return core_point_notify(point, &(struct core_point_notice){.type = POINT_PING, .sequence = sequence});
 }
@@ -223,129 +223,129 @@ static bool ping(struct core_point *point, uint64_t sequence)
 
 Test(core_point, an_admission_is_reported_when_the_store_has_applied_its_revision)
 {
-    struct core_point *point = opened();
+    struct core_point *point = open_point();
     applied = 9;
     core_point_on_admitted(point, 10);
     core_points_applied(&core);
-    deliver();
+    deliver_mail();
     heard_is("");
     applied = 10;
     core_points_applied(&core);
     core_points_applied(&core);
-    deliver();
+    deliver_mail();
     heard_is("admitted 10; ");
     core_point_on_admitted(point, 10);
-    deliver();
+    deliver_mail();
     heard_is("again 10; ");
-    closed(point);
+    close_point(point);
 }
 
 Test(core_point, a_later_admission_replaces_one_that_still_waits)
 {
-    struct core_point *point = opened();
+    struct core_point *point = open_point();
     core_point_on_admitted(point, 10);
     core_point_on_admitted(point, 20);
     applied = 15;
     core_points_applied(&core);
-    deliver();
+    deliver_mail();
     heard_is("");
     applied = 20;
     core_points_applied(&core);
-    deliver();
+    deliver_mail();
     heard_is("admitted 20; "); /* The first notification, so not "again". */
-    closed(point);
+    close_point(point);
 }
 
 Test(core_point, nothing_is_renewed_before_the_admission_revision_is_applied)
 {
-    struct core_point *point = opened();
+    struct core_point *point = open_point();
     core_point_on_admitted(point, 10);
-    expect(ping(point, 1));
-    deliver();
+    expect(send_ping(point, 1));
+    deliver_mail();
     heard_is("pong 1; ttl 0; ");
     applied = 10;
     core_points_applied(&core);
-    expect(ping(point, 2));
-    deliver();
+    expect(send_ping(point, 2));
+    deliver_mail();
     heard_is("admitted 10; pong 2; ttl 3000; ");
-    closed(point);
+    close_point(point);
 }
 
 Test(core_point, messages_of_a_point_arrive_in_order)
 {
-    struct core_point *point = opened();
+    struct core_point *point = open_point();
     expect(core_point_notify(point, &(struct core_point_notice){.type = POINT_ACK, .received = 5, .enforced = 4}));
     expect(core_point_notify(point, &(struct core_point_notice){.type = POINT_DEREGISTER}));
     core_point_close(point);
-    deliver();
+    deliver_mail();
     said_is("received 5; enforced 4; goodbye 0; close 0; ");
 }
 
 Test(core_point, the_edge_renews_only_while_no_message_to_the_core_is_in_flight)
 {
-    struct core_point *point = opened();
+    struct core_point *point = open_point();
     renewal_source_set(&core.points.renewals, now_us + 500000, 42000, now_us);
     expect_eq(core_point_renew(point).ttl_ms, 0, "the gate is closed");
     renewal_gate_open(gate, 3000, 3100000);
     expect_eq(core_point_renew(point).ttl_ms, 3000);
     expect(core_point_notify(point, &(struct core_point_notice){.type = POINT_ACK, .received = 5, .enforced = 4}));
     expect_eq(core_point_renew(point).ttl_ms, 0);
-    deliver();
+    deliver_mail();
     expect_eq(core_point_renew(point).ttl_ms, 3000);
-    expect(ping(point, 1));
+    expect(send_ping(point, 1));
     expect_eq(core_point_renew(point).ttl_ms, 0, "no pong overtakes another");
-    deliver();
+    deliver_mail();
     heard_is("pong 1; ttl 3000; ");
     expect_eq(core_point_renew(point).ttl_ms, 3000);
-    closed(point);
+    close_point(point);
 }
 
 Test(core_point, a_closed_stream_receives_nothing)
 {
-    struct core_point *point = opened();
-    expect(ping(point, 1));
+    struct core_point *point = open_point();
+    expect(send_ping(point, 1));
     core_point_on_admitted(point, 0);
     core_point_on_ended(point, LEASE_END_EXPIRED);
     core_point_close(point);
-    deliver();
+    deliver_mail();
     heard_is("");
     expect_null(core.points.first);
 }
 
 Test(core_point, an_ended_stream_is_notified_once_and_its_messages_are_dropped)
 {
-    struct core_point *point = opened();
+    struct core_point *point = open_point();
     core_point_on_admitted(point, 99);
     core_point_on_ended(point, LEASE_END_FENCED);
     expect_null(core.points.waiting);
-    expect(ping(point, 1));
+    expect(send_ping(point, 1));
     expect(core_point_notify(point, &(struct core_point_notice){.type = POINT_ACK, .received = 5, .enforced = 4}));
     applied = 99;
     core_points_applied(&core);
-    deliver();
+    deliver_mail();
     heard_is("ended 2; ");
-    closed(point);
+    close_point(point);
     said_is(""); /* lease_node has dropped the stream, so no close is sent. */
 }
 
 Test(core_point, an_overloaded_core_rejects_messages_but_not_a_close)
 {
-    struct core_point *point = opened();
+    struct core_point *point = open_point();
     for (uint32_t i = 0; i < CORE_MAILBOX_MAX; i++)
-        expect(ping(point, i));
-    expect_not(ping(point, 99));
+        expect(send_ping(point, i));
+    expect_not(send_ping(point, 99));
     expect_null(core_point_open(&core, &edge, (struct random_id){{8}}, &handler, &an_owner));
     core_point_close(point);
-    deliver();
+    deliver_mail();
     said_is("close 0; ");
 }
 
 Test(core_point, streams_that_outlive_the_leases_are_closed_without_them)
 {
-    struct core_point *point = opened();
+    struct core_point *point = open_point();
     core_points_end(&core);
-    expect(ping(point, 1));
-    closed(point);
+    expect(send_ping(point, 1));
+    close_point(point);
     said_is("");
 }
 
@@ -353,22 +353,22 @@ Test(core_point, each_of_many_waiting_streams_is_notified)
 {
     struct core_point *points[6];
     for (size_t i = 0; i < ARRAY_LEN(points); i++) {
-        points[i] = opened();
+        points[i] = open_point();
         core_point_on_admitted(points[i], i % 2 == 0 ? 10 : 20);
     }
     core_point_close(points[2]);
-    deliver();
+    deliver_mail();
     applied = 10;
     core_points_applied(&core);
-    deliver();
+    deliver_mail();
     heard_is("admitted 10; admitted 10; ");
     applied = 20;
     core_points_applied(&core);
-    deliver();
+    deliver_mail();
     heard_is("admitted 20; admitted 20; admitted 20; ");
     for (size_t i = 0; i < ARRAY_LEN(points); i++) {
         stream_owner = points[i]; /* One fake stream serves all points. */
         if (i != 2)
-            closed(points[i]);
+            close_point(points[i]);
     }
 }

@@ -90,7 +90,7 @@ static void on_drained(void *arg)
     is_drained = true;
 }
 
-static void dial(struct client *client, const char *name)
+static void connect_client(struct client *client, const char *name)
 {
     static const struct grpc_channel_handler handler = {on_open, on_goaway, on_close};
     const struct tls_options tls = {.alpn = "h2", .connect_timeout_ms = 60000, .handshake_timeout_ms = 60000};
@@ -103,14 +103,14 @@ static void dial(struct client *client, const char *name)
     client->channel = grpc_channel_new(&loop, stream, &options, &handler, client);
 }
 
-static void join(struct client *client, const char *name)
+static void wait_until_ready(struct client *client, const char *name)
 {
     unsigned before = opened;
-    dial(client, name);
+    connect_client(client, name);
     RUN_UNTIL(opened > before && grpc_channel_is_ready(client->channel));
 }
 
-static enum lapse_code call(struct client *client)
+static enum lapse_code run_call(struct client *client)
 {
     static const struct grpc_request_handler handler = {on_message, on_end, NULL};
     struct grpc_request *request;
@@ -128,7 +128,7 @@ static void set_up(void)
     static struct core core; /* It does not run, so its membership never changes. */
     (void)signal(SIGPIPE, SIG_IGN);
     expect_eq(uv_loop_init(&loop), 0);
-    dir = fixture_authority("example.org");
+    dir = fixture_ca("example.org");
     fixture_issue(dir, "lapse/node/1", "node");
     fixture_issue(dir, "user/dev1", "denied");
     fixture_issue(dir, "user/dev2", "other");
@@ -158,7 +158,7 @@ static void tear_down(void)
     fixture_remove(dir);
 }
 
-static void reload(void)
+static void reload_identity(void)
 {
     is_slow = true;
     edge_set_identity(edge, denying);
@@ -169,47 +169,47 @@ TestSuite(edge_reload, .init = set_up, .fini = tear_down, .timeout = 300);
 
 Test(edge_reload, a_denied_connection_that_no_slice_has_reached_gets_no_call)
 {
-    join(&denied, "denied");
-    join(&others[0], "other");
-    join(&others[1], "other");
-    expect_eq(call(&denied), LAPSE_OK);
-    reload();
-    expect_eq(call(&others[0]), LAPSE_OK);
-    expect_eq(call(&denied), LAPSE_UNAVAILABLE);
+    wait_until_ready(&denied, "denied");
+    wait_until_ready(&others[0], "other");
+    wait_until_ready(&others[1], "other");
+    expect_eq(run_call(&denied), LAPSE_OK);
+    reload_identity();
+    expect_eq(run_call(&others[0]), LAPSE_OK);
+    expect_eq(run_call(&denied), LAPSE_UNAVAILABLE);
     RUN_UNTIL(denied.channel == NULL);
 }
 
 Test(edge_reload, a_handshake_that_began_before_the_reload_is_judged_by_the_new_list)
 {
-    dial(&denied, "denied");
+    connect_client(&denied, "denied");
     RUN_UNTIL(edge->connections != NULL);
-    reload();
+    reload_identity();
     RUN_UNTIL(denied.channel == NULL || opened > 0);
     expect_eq(opened, 0);
 }
 
 Test(edge_reload, reloads_in_quick_succession_reach_the_oldest_connection_too)
 {
-    join(&denied, "denied");
-    join(&others[0], "other");
-    join(&others[1], "other");
+    wait_until_ready(&denied, "denied");
+    wait_until_ready(&others[0], "other");
+    wait_until_ready(&others[1], "other");
     for (int i = 0; i < 3; i++)
-        reload();
+        reload_identity();
     for (int i = 0; i < 3; i++)
-        expect_eq(call(&others[1]), LAPSE_OK);
+        expect_eq(run_call(&others[1]), LAPSE_OK);
     expect(denied.channel == NULL || !grpc_channel_is_ready(denied.channel));
 }
 
 Test(edge_reload, a_connection_that_a_slice_has_passed_is_verified_again_after_the_next_reload)
 {
-    join(&others[0], "other");
-    join(&others[1], "other");
-    join(&denied, "denied");
+    wait_until_ready(&others[0], "other");
+    wait_until_ready(&others[1], "other");
+    wait_until_ready(&denied, "denied");
     struct tls_identity *same = fixture_identity(dir, "node");
     is_slow = true;
     edge_set_identity(edge, same);
     tls_identity_unref(same);
-    reload();
+    reload_identity();
     expect_eq(uv_timer_again(&edge->tick), 0);
     RUN_UNTIL(denied.channel == NULL);
 }

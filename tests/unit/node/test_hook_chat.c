@@ -16,22 +16,22 @@ static struct hook_options bare = {.kind = HOOK_SLACK};
 static struct hook_digest digest;
 static struct buf headers, body;
 
-static void begin(void)
+static void setup(void)
 {
     buf_init(&headers, LIMIT_HEADER_BYTES);
     buf_init(&body, LIMIT_MESSAGE_OUT);
 }
 
-static void end(void)
+static void teardown(void)
 {
     hook_digest_clear(&digest);
     buf_free(&headers);
     buf_free(&body);
 }
 
-TestSuite(hook_chat, .init = begin, .fini = end);
+TestSuite(hook_chat, .init = setup, .fini = teardown);
 
-static void add(const struct hook_options *hook, const char *event)
+static void add_event(const struct hook_options *hook, const char *event)
 {
     struct lapse_error error = {.message = ""};
     struct buf bytes;
@@ -42,7 +42,7 @@ static void add(const struct hook_options *hook, const char *event)
 }
 
 /* Returns the message for all events that were added. */
-static json_t *message(const struct hook_options *hook)
+static json_t *render_message(const struct hook_options *hook)
 {
     json_error_t error;
     hook_digest_write(&digest, hook, &headers, &body);
@@ -53,7 +53,7 @@ static json_t *message(const struct hook_options *hook)
 
 static void expect_text(const struct hook_options *hook, const char *expected)
 {
-    json_t *value = message(hook);
+    json_t *value = render_message(hook);
     expect_str_eq(hook_text(value, "text"), expected);
     json_decref(value);
 }
@@ -74,7 +74,7 @@ static const char *of_grant(const char *type, const char *actor, const char *mor
 
 Test(hook_chat, a_request_message_has_the_subject_resource_duration_reason_approvers_and_link)
 {
-    add(&slack, of_grant("REQUESTED", "user:dev1",
+    add_event(&slack, of_grant("REQUESTED", "user:dev1",
                          PENDING ",\"justification\":\"the nightly export failed\",\"ticket\":\"OPS-12\""));
     expect_text(&slack, "`user:dev1` requested access: `insert`, `select` on `db/prod/orders` for 1h\n"
                         "Why: `the nightly export failed`\n"
@@ -85,7 +85,7 @@ Test(hook_chat, a_request_message_has_the_subject_resource_duration_reason_appro
 
 Test(hook_chat, without_a_console_a_request_message_shows_the_command)
 {
-    add(&bare, of_grant("REQUESTED", "user:lead", PENDING));
+    add_event(&bare, of_grant("REQUESTED", "user:lead", PENDING));
     expect_text(&bare, "`user:lead` requested access for `user:dev1`: `insert`, `select` on `db/prod/orders` for 1h\n"
                        "Who can approve: any approver\n"
                        "Decide: `lapse approve " GRANT "` or `lapse deny " GRANT "`");
@@ -93,7 +93,7 @@ Test(hook_chat, without_a_console_a_request_message_shows_the_command)
 
 Test(hook_chat, the_listed_approvers_are_those_of_the_current_step)
 {
-    add(&slack,
+    add_event(&slack,
         of_grant("APPROVED", "user:lead",
                  PENDING ",\"approvals\":[{\"approver\":\"user:lead\",\"comment\":\"go\"}],\"steps\":[{\"count\":"
                          "1,\"approvers\":\"group:lead\"},{\"count\":2,\"approvers\":\"group:dba user:cto\"}]"));
@@ -112,8 +112,8 @@ Test(hook_chat, the_listed_approvers_are_those_of_the_current_step)
 
 Test(hook_chat, user_input_is_escaped_for_slack)
 {
-    add(&slack, of_grant("REVOKED", "user:oncall", ",\"reason\":\"" HOSTILE "\""));
-    json_t *value = message(&slack), *element;
+    add_event(&slack, of_grant("REVOKED", "user:oncall", ",\"reason\":\"" HOSTILE "\""));
+    json_t *value = render_message(&slack), *element;
     expect_not_null(strstr(hook_text(value, "text"),
                            "\nWhy: `&lt;!channel&gt; &lt;@U123&gt; *b* _i_ 'c' &lt;http://evil.example|click&gt; "
                            "[x](http://evil.example) @all &amp; &lt;U+202E&gt;!`\n"));
@@ -138,8 +138,8 @@ static const json_t *card_of(const json_t *value)
 
 Test(hook_chat, user_input_is_escaped_for_teams)
 {
-    add(&teams, of_grant("REVOKED", "user:oncall", ",\"reason\":\"" HOSTILE "\""));
-    json_t *value = message(&teams);
+    add_event(&teams, of_grant("REVOKED", "user:oncall", ",\"reason\":\"" HOSTILE "\""));
+    json_t *value = render_message(&teams);
     const json_t *lines = json_object_get(card_of(value), "body"), *why = json_array_get(lines, 1);
     expect_eq(json_array_size(lines), 3);
     expect_str_eq(hook_text(why, "type"), "RichTextBlock", "a TextBlock has Markdown");
@@ -203,8 +203,8 @@ Test(hook_chat, each_event_has_its_sentence)
         else
             (void)snprintf(expected, sizeof expected, "%s", others[i - ARRAY_LEN(about_grants)].sentence);
         hook_digest_clear(&digest);
-        add(&slack, event);
-        json_t *value = message(&slack);
+        add_event(&slack, event);
+        json_t *value = render_message(&slack);
         char first[512];
         (void)snprintf(first, sizeof first, "%.*s", (int)strcspn(hook_text(value, "text"), "\n"),
                        hook_text(value, "text"));
@@ -215,13 +215,13 @@ Test(hook_chat, each_event_has_its_sentence)
 
 Test(hook_chat, irrelevant_events_are_not_posted)
 {
-    add(&slack, of_grant("REQUESTED", "user:dev1", ",\"automatic\":true")); /* APPROVED follows */
-    add(&slack,
+    add_event(&slack, of_grant("REQUESTED", "user:dev1", ",\"automatic\":true")); /* APPROVED follows */
+    add_event(&slack,
         "{\"revision\":9,\"barrier_id\":5,\"type\":\"EVENT_REVOKED\",\"grant\":{}}"); /* BULK_REVOCATION_COMPLETED follows */
-    add(&slack, "{\"revision\":9,\"type\":\"EVENT_LOCKED\",\"lock\":{\"kind\":\"LOCK_LOGIN\"}}");
-    add(&slack, "{\"revision\":9,\"type\":\"EVENT_BULK_REVOCATION_COMPLETED\",\"bulk_revocation\":{\"by\":\"user:hr\"}"
+    add_event(&slack, "{\"revision\":9,\"type\":\"EVENT_LOCKED\",\"lock\":{\"kind\":\"LOCK_LOGIN\"}}");
+    add_event(&slack, "{\"revision\":9,\"type\":\"EVENT_BULK_REVOCATION_COMPLETED\",\"bulk_revocation\":{\"by\":\"user:hr\"}"
                 "}"); /* It revoked no grant. */
-    add(&slack, "{\"revision\":9,\"type\":\"EVENT_LEVEL_RAISED\"}");
+    add_event(&slack, "{\"revision\":9,\"type\":\"EVENT_LEVEL_RAISED\"}");
     expect_eq(digest.n, 0);
     expect_not(hook_digest_add(&digest, &slack, slice_str("\x0A")), "no event");
 }
@@ -237,9 +237,9 @@ static int count_of(const char *text, const char *words)
 Test(hook_chat, a_thousand_events_are_one_message_with_notes_only_for_actions)
 {
     for (int i = 0; i < 1000; i++)
-        add(&slack, i == 500 ? of_grant("REQUESTED", "user:dev2", PENDING) : of_grant("REVOKED", "user:oncall", ""));
+        add_event(&slack, i == 500 ? of_grant("REQUESTED", "user:dev2", PENDING) : of_grant("REVOKED", "user:oncall", ""));
     expect_eq(digest.n, 1000);
-    json_t *value = message(&slack);
+    json_t *value = render_message(&slack);
     const char *text = hook_text(value, "text");
     expect_eq(count_of(text, "requested access"), 1);
     expect_eq(count_of(text, "revoked the access"), 0);
@@ -260,8 +260,8 @@ Test(hook_chat, a_message_never_exceeds_the_chat_limit)
     for (size_t k = 0; k < ARRAY_LEN(kinds); k++) {
         hook_digest_clear(&digest);
         for (uint32_t i = 0; i < 2 * HOOK_NOTES_MAX; i++)
-            add(kinds[k], of_grant("REQUESTED", "user:dev1", more));
-        json_decref(message(kinds[k]));
+            add_event(kinds[k], of_grant("REQUESTED", "user:dev1", more));
+        json_decref(render_message(kinds[k]));
         expect_leq(body.len, HOOK_CHAT_BYTES_MAX);
         expect_eq(digest.n, 2 * HOOK_NOTES_MAX, "those that were left out are counted");
         expect_geq(digest.n_notes, 1);
@@ -274,10 +274,10 @@ Test(hook_chat, only_the_expiry_of_a_role_is_posted)
     "{\"type\":\"EVENT_ROLES_CHANGED\",\"role_expiry\":{\"member\":\"user:lead1\",\"roles\":[\"approver\","            \
     "\"auditor\"],"                                                                                                    \
     "\"owner\":\"user:boss\"" more "}}"
-    add(&bare, OF_TERM(""));
-    add(&bare, OF_TERM(",\"ended\":\"REMOVED\""));
-    add(&bare, OF_TERM(",\"ended\":\"EXPIRED\""));
-    add(&bare, OF_TERM(",\"ended\":\"NOT_CERTIFIED\""));
+    add_event(&bare, OF_TERM(""));
+    add_event(&bare, OF_TERM(",\"ended\":\"REMOVED\""));
+    add_event(&bare, OF_TERM(",\"ended\":\"EXPIRED\""));
+    add_event(&bare, OF_TERM(",\"ended\":\"NOT_CERTIFIED\""));
     expect_text(&bare, "Roles expired for `user:lead1`: `approver`, `auditor`\nOwner: `user:boss`\n\n"
                        "Roles expired for `user:lead1` because they were not certified: `approver`, `auditor`\nOwner: "
                        "`user:boss`");
@@ -288,10 +288,10 @@ Test(hook_chat, only_leavers_who_had_access_are_posted)
 #define OF_LEAVER(type, state, person)                                                                                 \
     "{\"type\":\"EVENT_" type "\",\"leaver\":{\"scim_client\":\"hr\",\"state\":\"LEAVER_" state                        \
     "\",\"person\":\"" person "\"}}"
-    add(&bare, OF_LEAVER("DISABLED", "DISABLED", ""));
-    add(&bare, OF_LEAVER("NOT_DISABLED", "HELD", "user:dev2"));
-    add(&bare, OF_LEAVER("NOT_DISABLED", "LAST_OPERATOR", "user:ops"));
-    add(&bare, OF_LEAVER("DISABLED", "DISABLED", "user:dev1"));
+    add_event(&bare, OF_LEAVER("DISABLED", "DISABLED", ""));
+    add_event(&bare, OF_LEAVER("NOT_DISABLED", "HELD", "user:dev2"));
+    add_event(&bare, OF_LEAVER("NOT_DISABLED", "LAST_OPERATOR", "user:ops"));
+    add_event(&bare, OF_LEAVER("DISABLED", "DISABLED", "user:dev1"));
     expect_text(
         &bare, "The SCIM client `hr` tried to disable `user:ops`, who is the last operator and therefore keeps access: "
                "assign the operator role to another user\n\nThe SCIM client `hr` disabled `user:dev1`");

@@ -65,7 +65,7 @@ static void send_all(int fd, const char *text)
     (void)!send(fd, text, strlen(text), MSG_NOSIGNAL);
 }
 
-static void *receive(void *arg)
+static void *run_receiver(void *arg)
 {
     struct receiver *receiver = arg;
     int fd;
@@ -96,7 +96,7 @@ static void receiver_start(struct receiver *receiver)
            listen(receiver->listener, 8) == 0 &&
            getsockname(receiver->listener, (struct sockaddr *)&address, &len) == 0);
     receiver->port = ntohs(address.sin_port);
-    expect_eq(pthread_create(&receiver->thread, NULL, receive, receiver), 0);
+    expect_eq(pthread_create(&receiver->thread, NULL, run_receiver, receiver), 0);
 }
 
 static void receiver_stop(struct receiver *receiver)
@@ -149,7 +149,7 @@ static void asker_stop(struct asker *asker)
     buf_free(&asker->delivery.body);
 }
 
-static void deliver(struct asker *asker)
+static void deliver_request(struct asker *asker)
 {
     asker->answered = false;
     hook_deliver(asker->thread, &asker->delivery);
@@ -163,10 +163,10 @@ static void deliver_to(struct receiver *receiver, struct asker *asker, uint32_t 
     receiver_start(receiver);
     (void)snprintf(url, sizeof url, "http://127.0.0.1:%u/hook", receiver->port);
     asker_start(asker, url, timeout_ms);
-    deliver(asker);
+    deliver_request(asker);
 }
 
-static void end(struct receiver *receiver, struct asker *asker)
+static void teardown(struct receiver *receiver, struct asker *asker)
 {
     asker_stop(asker);
     receiver_stop(receiver);
@@ -190,7 +190,7 @@ Test(hook_deliver, a_2xx_status_is_success_regardless_of_the_body)
         struct asker asker;
         deliver_to(&receiver, &asker, cases[i].hangs ? 500 : 60000);
         expect(asker.delivery.taken, "%s: %s", cases[i].name, asker.delivery.message);
-        end(&receiver, &asker);
+        teardown(&receiver, &asker);
     }
 }
 
@@ -201,7 +201,7 @@ static void expect_way(struct receiver *proxy, const char *url, int connections,
     struct asker asker;
     int before = proxy->connections;
     asker_start(&asker, url, 60000);
-    deliver(&asker);
+    deliver_request(&asker);
     expect_eq(proxy->connections - before, connections, "%s", url);
     expect_not_null(strstr(asker.delivery.message, words), "%s: %s", url, asker.delivery.message);
     asker_stop(&asker);
@@ -249,7 +249,7 @@ Test(hook_deliver, any_other_status_is_a_failure_with_a_reason)
         expect_not(asker.delivery.taken, "case %zu", i);
         expect_neq(asker.delivery.message[0], '\0', "case %zu", i);
         expect_not_null(strstr(asker.delivery.message, cases[i].words), "case %zu: %s", i, asker.delivery.message);
-        end(&receiver, &asker);
+        teardown(&receiver, &asker);
     }
 }
 
@@ -273,7 +273,7 @@ Test(hook_deliver, a_receiver_may_request_a_delay)
         expect_not(asker.delivery.taken);
         expect(asker.delivery.retry_after_ms >= cases[i].least_ms && asker.delivery.retry_after_ms <= cases[i].most_ms,
                "case %zu", i);
-        end(&receiver, &asker);
+        teardown(&receiver, &asker);
     }
 }
 
@@ -287,7 +287,7 @@ Test(hook_deliver, posts_the_given_request_unchanged)
     expect_not_null(strstr(receiver.request, "\r\nContent-Length: 8\r\n"));
     expect_null(strstr(receiver.request, "Expect:"));
     expect_null(strstr(receiver.request, "x-www-form-urlencoded"));
-    end(&receiver, &asker);
+    teardown(&receiver, &asker);
 }
 
 Test(hook_deliver, a_hung_receiver_does_not_delay_shutdown)

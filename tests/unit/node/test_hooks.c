@@ -17,7 +17,7 @@ static char directory[] = "/tmp/lapse-hooks-XXXXXX";
 static struct buf headers, body, event;
 static struct hooks_config config;
 
-static void begin(void)
+static void setup(void)
 {
     expect_not_null(mkdtemp(directory));
     expect_eq(chdir(directory), 0);
@@ -26,7 +26,7 @@ static void begin(void)
     buf_init(&event, LIMIT_MESSAGE_OUT);
 }
 
-static void end(void)
+static void teardown(void)
 {
     hooks_config_free(&config);
     buf_free(&headers);
@@ -34,7 +34,7 @@ static void end(void)
     buf_free(&event);
 }
 
-TestSuite(hooks, .init = begin, .fini = end);
+TestSuite(hooks, .init = setup, .fini = teardown);
 
 static void write_file(const char *name, const char *text, mode_t mode)
 {
@@ -103,7 +103,7 @@ static enum hook_body make_of(struct slice bytes)
     return hook_body_make(&config.hooks[0], &record, 1767225601, &headers, &body);
 }
 
-static bool make(void)
+static bool build_delivery(void)
 {
     return make_of(buf_slice(&event)) == HOOK_BODY_READY;
 }
@@ -117,7 +117,7 @@ static struct grant some_grant(void)
                           .reason = slice_str("laptop \"lost\"")};
 }
 
-static json_t *parsed(struct slice text)
+static json_t *parse_body(struct slice text)
 {
     json_error_t error;
     json_t *value = json_loadb((const char *)text.data, text.len, JSON_REJECT_DUPLICATES, &error);
@@ -136,8 +136,8 @@ Test(hooks, a_json_delivery_is_a_cloud_event)
     struct grant grant = some_grant();
     read_config("[chat]\nurl = https://chat.example.org/hook\nauthorization-file = token\n");
     make_event(STORE_EVENT_REVOKED, &grant, NULL);
-    expect(make());
-    json_t *value = parsed(buf_slice(&body));
+    expect(build_delivery());
+    json_t *value = parse_body(buf_slice(&body));
     expect_str_eq(text_at(value, "id"), "7-42");
     expect_str_eq(text_at(value, "type"), "lapse.v1.REVOKED");
     expect_str_eq(text_at(value, "time"), "2026-01-01T00:00:00.123Z");
@@ -159,7 +159,7 @@ Test(hooks, a_delivery_is_signed_over_id_time_and_body)
     unsigned len = 0;
     read_config("[chat]\nurl = http://127.0.0.1:1/hook\nsecret-file = secret\n");
     make_event(STORE_EVENT_REVOKED, &grant, NULL);
-    expect(make());
+    expect(build_delivery());
     buf_init(&message, LIMIT_MESSAGE_OUT);
     expect(lapse_is_ok(buf_printf(&message, "7-42.1767225601.%.*s", (int)body.len, (const char *)body.data)));
     expect_not_null(HMAC(EVP_sha256(), "0123456789abcdef01234567", 24, message.data, message.len, mac, &len));
@@ -176,7 +176,7 @@ Test(hooks, a_delivery_is_signed_over_id_time_and_body)
     "audience = https://idp.example.org\nsigning-key-file = key.pem\n"
 
 /* Decodes one of a token's three parts into `out`. */
-static size_t part(struct slice token, int which, uint8_t *out)
+static size_t decode_token_part(struct slice token, int which, uint8_t *out)
 {
     char text[4096], *rest = NULL, *piece;
     expect(slice_to_cstr(token, text, sizeof text));
@@ -199,15 +199,15 @@ Test(hooks, a_caep_delivery_is_a_signed_security_event_token)
     uint8_t header[4096], claims[4096], signature[4096];
     read_config(CAEP);
     make_event(STORE_EVENT_REVOKED, &grant, NULL);
-    expect(make());
+    expect(build_delivery());
     struct slice token = buf_slice(&body);
-    size_t header_len = part(token, 0, header), claims_len = part(token, 1, claims);
-    expect_eq(part(token, 2, signature), 64);
-    json_t *value = parsed(slice_of(header, header_len));
+    size_t header_len = decode_token_part(token, 0, header), claims_len = decode_token_part(token, 1, claims);
+    expect_eq(decode_token_part(token, 2, signature), 64);
+    json_t *value = parse_body(slice_of(header, header_len));
     expect_str_eq(text_at(value, "typ"), "secevent+jwt");
     expect_str_eq(text_at(value, "alg"), "EdDSA");
     json_decref(value);
-    value = parsed(slice_of(claims, claims_len));
+    value = parse_body(slice_of(claims, claims_len));
     expect_str_eq(text_at(value, "iss"), "https://lapse.example.org");
     expect_str_eq(text_at(value, "jti"), "7-42");
     json_t *user = json_object_get(json_object_get(value, "sub_id"), "user");
@@ -240,7 +240,7 @@ Test(hooks, only_a_lock_on_a_subject_is_sent_as_caep)
         expect(lapse_is_ok(lock_encode(&lock, &value)));
         object.value = buf_slice(&value);
         make_event(STORE_EVENT_LOCKED, NULL, &object);
-        expect_eq(make(), kind == LOCK_SUBJECT);
+        expect_eq(build_delivery(), kind == LOCK_SUBJECT);
     }
     buf_free(&value);
 }
@@ -273,7 +273,7 @@ Test(hooks, oversized_strings_are_undeliverable_but_not_fatal)
         read_config(kind == 0 ? "[chat]\nurl = https://chat.example.org/hook\nsecret-file = secret\n" : CAEP);
         buf_free(&body);
         buf_init(&body, LIMIT_MESSAGE_OUT);
-        expect(make());
+        expect(build_delivery());
         size_t whole = body.len;
         for (size_t max = 1; max < whole; max++) {
             buf_free(&body);
@@ -287,7 +287,7 @@ Test(hooks, an_out_of_range_time_is_sent_as_the_epoch)
 {
     read_config("[chat]\nurl = https://chat.example.org/hook\n");
     expect_eq(make_of(slice_str("\x10\xFF\xFF\xFF\xFF\xFF\xFF\xFF\xFF\x7F\x18\x01")), HOOK_BODY_READY);
-    json_t *value = parsed(buf_slice(&body));
+    json_t *value = parse_body(buf_slice(&body));
     expect_str_eq(text_at(value, "time"), "1970-01-01T00:00:00.000Z");
     json_decref(value);
 }

@@ -16,21 +16,21 @@
 static struct http_server *server;
 static char reply[LIMIT_METRICS_BYTES];
 
-static void start(void)
+static void setup(void)
 {
     struct lapse_error error;
     expect(lapse_is_ok(http_start("127.0.0.1", 0, &server, &error)), "%s", error.message);
     expect_neq(http_port(server), 0);
 }
 
-static void stop(void)
+static void teardown(void)
 {
     http_stop(server);
 }
 
-TestSuite(http, .init = start, .fini = stop);
+TestSuite(http, .init = setup, .fini = teardown);
 
-static int dial(void)
+static int connect_to_server(void)
 {
     const struct sockaddr_in address = {
         .sin_family = AF_INET, .sin_port = htons(http_port(server)), .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
@@ -50,20 +50,20 @@ static void read_all(int fd)
 }
 
 /* Sends a request verbatim and returns everything received until the server closed the connection. */
-static const char *ask(const char *request)
+static const char *send_raw(const char *request)
 {
-    int fd = dial();
+    int fd = connect_to_server();
     expect_eq(send(fd, request, strlen(request), MSG_NOSIGNAL), (ssize_t)strlen(request));
     read_all(fd);
     (void)close(fd);
     return reply;
 }
 
-static const char *request(const char *method, const char *path)
+static const char *send_request(const char *method, const char *path)
 {
     char text[512];
     (void)snprintf(text, sizeof text, "%s %s HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n", method, path);
-    return ask(text);
+    return send_raw(text);
 }
 
 #define KEEP_ALIVE "GET /healthz HTTP/1.1\r\nHost: x\r\n\r\n"
@@ -81,7 +81,7 @@ static void assert_status(const char *answer, const char *status)
     expect_eq(strncmp(answer, line, strlen(line)), 0, "expected %s, got %.40s", status, answer);
 }
 
-static const char *body(const char *answer)
+static const char *response_body(const char *answer)
 {
     const char *end = strstr(answer, "\r\n\r\n");
     expect_not_null(end);
@@ -91,7 +91,7 @@ static const char *body(const char *answer)
 Test(http, metrics_are_served_in_prometheus_format)
 {
     metric_set(METRIC_REVISION, 4711);
-    const char *answer = request("GET", "/metrics");
+    const char *answer = send_request("GET", "/metrics");
     assert_status(answer, "200");
     expect_not_null(strstr(answer, "Content-Type: text/plain; version=0.0.4; charset=utf-8\r\n"));
     expect_not_null(strstr(answer, "\nlapse_revision 4711\n"));
@@ -99,46 +99,46 @@ Test(http, metrics_are_served_in_prometheus_format)
 
 Test(http, a_query_does_not_change_the_page)
 {
-    assert_status(request("GET", "/metrics?name=lapse_revision"), "200");
+    assert_status(send_request("GET", "/metrics?name=lapse_revision"), "200");
 }
 
 Test(http, a_living_process_is_healthy_even_when_it_is_not_ready)
 {
     metric_set(METRIC_READY, 0);
-    assert_status(request("GET", "/healthz"), "200");
+    assert_status(send_request("GET", "/healthz"), "200");
 }
 
 Test(http, readiness_follows_the_metric_and_gives_a_reason)
 {
     metric_set(METRIC_READY, 1);
-    assert_status(request("GET", "/readyz"), "200");
+    assert_status(send_request("GET", "/readyz"), "200");
     metric_set(METRIC_READY, 0);
     metric_set(METRIC_PEERS_UP, 1);
-    const char *answer = request("GET", "/readyz");
+    const char *answer = send_request("GET", "/readyz");
     assert_status(answer, "503");
-    expect_str_eq(body(answer), "not ready: no quorum has responded recently (connected peers: 1)\n");
+    expect_str_eq(response_body(answer), "not ready: no quorum has responded recently (connected peers: 1)\n");
 }
 
 Test(http, head_gives_the_headers_without_the_body)
 {
-    const char *answer = request("HEAD", "/healthz");
+    const char *answer = send_request("HEAD", "/healthz");
     assert_status(answer, "200");
     expect_not_null(strstr(answer, "Content-Length: 3\r\n"));
-    expect_str_eq(body(answer), "");
+    expect_str_eq(response_body(answer), "");
 }
 
 Test(http, other_paths_are_not_found)
 {
     const char *const paths[] = {"/", "/metric", "/metrics/", "/../metrics", "/debug/pprof", "//metrics"};
     for (size_t i = 0; i < ARRAY_LEN(paths); i++)
-        assert_status(request("GET", paths[i]), "404");
+        assert_status(send_request("GET", paths[i]), "404");
 }
 
 Test(http, other_methods_are_rejected_with_the_allowed_ones)
 {
     const char *const methods[] = {"POST", "PUT", "DELETE", "OPTIONS", "PATCH", "TRACE"};
     for (size_t i = 0; i < ARRAY_LEN(methods); i++) {
-        const char *answer = request(methods[i], "/metrics");
+        const char *answer = send_request(methods[i], "/metrics");
         assert_status(answer, "405");
         expect_not_null(strstr(answer, "Allow: GET, HEAD\r\n"));
     }
@@ -146,7 +146,7 @@ Test(http, other_methods_are_rejected_with_the_allowed_ones)
 
 Test(http, responses_have_headers_that_disable_content_sniffing)
 {
-    const char *answer = request("GET", "/healthz");
+    const char *answer = send_request("GET", "/healthz");
     expect_not_null(strstr(answer, "X-Content-Type-Options: nosniff\r\n"));
     expect_not_null(strstr(answer, "Cache-Control: no-store\r\n"));
     expect_not_null(strstr(answer, "Content-Security-Policy: default-src 'none'"));
@@ -154,7 +154,7 @@ Test(http, responses_have_headers_that_disable_content_sniffing)
 
 Test(http, a_connection_serves_request_after_request)
 {
-    int fd = dial();
+    int fd = connect_to_server();
     for (int i = 0; i < 3; i++)
         ask_again(fd);
     (void)close(fd);
@@ -162,9 +162,9 @@ Test(http, a_connection_serves_request_after_request)
 
 Test(http, a_body_is_not_read_and_its_connection_is_closed)
 {
-    assert_status(ask("POST /metrics HTTP/1.1\r\nHost: x\r\nContent-Length: 1000000\r\n\r\nabc"), "405");
-    assert_status(ask("GET /metrics HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nhello\r\n"), "200");
-    assert_status(request("GET", "/healthz"), "200");
+    assert_status(send_raw("POST /metrics HTTP/1.1\r\nHost: x\r\nContent-Length: 1000000\r\n\r\nabc"), "405");
+    assert_status(send_raw("GET /metrics HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nhello\r\n"), "200");
+    assert_status(send_request("GET", "/healthz"), "200");
 }
 
 Test(http, malformed_and_huge_headers_are_rejected_and_the_server_continues)
@@ -172,27 +172,27 @@ Test(http, malformed_and_huge_headers_are_rejected_and_the_server_continues)
     char *huge = mem_calloc(1, 4 * LIMIT_HTTP_CONNECTION_BYTES);
     (void)snprintf(huge, 64, "GET /healthz HTTP/1.1\r\nHost: x\r\nX: ");
     memset(huge + strlen(huge), 'x', 3 * LIMIT_HTTP_CONNECTION_BYTES);
-    int fd = dial();
+    int fd = connect_to_server();
     (void)send(fd, huge, strlen(huge), MSG_NOSIGNAL);
     read_all(fd);
     (void)close(fd);
     expect(reply[0] == '\0' || strncmp(reply, "HTTP/1.1 4", 10) == 0, "%.40s", reply);
-    (void)ask("\x16\x03\x01 nonsense\r\n\r\n");
-    assert_status(request("GET", "/healthz"), "200");
+    (void)send_raw("\x16\x03\x01 nonsense\r\n\r\n");
+    assert_status(send_request("GET", "/healthz"), "200");
     free(huge);
 }
 
 Test(http, G8_silent_connections_block_no_client)
 {
-    int silent[LIMIT_HTTP_CONNECTIONS + 2 * VISITORS_LEAVING], scraper = dial();
+    int silent[LIMIT_HTTP_CONNECTIONS + 2 * VISITORS_LEAVING], scraper = connect_to_server();
     for (size_t i = 0; i < ARRAY_LEN(silent); i++) {
-        silent[i] = dial();
+        silent[i] = connect_to_server();
         if (i % 16 != 0)
             continue;
-        assert_status(request("GET", "/healthz"), "200"); /* Ensures that all earlier connections have been accepted. */
+        assert_status(send_request("GET", "/healthz"), "200"); /* Ensures that all earlier connections have been accepted. */
         ask_again(scraper);                               /* An active connection is not evicted. */
     }
-    assert_status(request("GET", "/healthz"), "200");
+    assert_status(send_request("GET", "/healthz"), "200");
     ask_again(scraper);
     expect_eq(recv(silent[0], reply, sizeof reply, 0), 0, "the connection that was silent the longest was evicted");
     expect_lt(recv(silent[ARRAY_LEN(silent) - 1], reply, sizeof reply, MSG_DONTWAIT), 0);

@@ -24,7 +24,7 @@ static void on_mail(struct mail *mail)
         ;
 }
 
-static void post(uint32_t from, uint32_t to)
+static void post_mail(uint32_t from, uint32_t to)
 {
     for (uint32_t i = from; i < to; i++) {
         mails[i] = (struct numbered){.mail.run = on_mail, .number = i};
@@ -32,24 +32,24 @@ static void post(uint32_t from, uint32_t to)
     }
 }
 
-static void begin(void)
+static void setup(void)
 {
     CHECK(uv_loop_init(&loop) == 0);
     mailbox_init(&mailbox, &loop, MAILS, METRIC_EDGE_MAIL);
 }
 
-static void end(void)
+static void teardown(void)
 {
     mailbox_close(&mailbox);
     CHECK(uv_run(&loop, UV_RUN_DEFAULT) == 0);
     CHECK(uv_loop_close(&loop) == 0);
 }
 
-TestSuite(mailbox, .init = begin, .fini = end);
+TestSuite(mailbox, .init = setup, .fini = teardown);
 
 Test(mailbox, slow_messages_are_spread_over_many_iterations)
 {
-    post(0, MAILS);
+    post_mail(0, MAILS);
     while (run < MAILS) {
         uint32_t before = run;
         (void)uv_run(&loop, UV_RUN_ONCE);
@@ -60,19 +60,19 @@ Test(mailbox, slow_messages_are_spread_over_many_iterations)
 /* The loop sleeps unless it is woken, so a missing wake-up would make this test hang. */
 Test(mailbox, a_message_posted_after_deferred_ones_is_not_lost)
 {
-    post(0, 3);
+    post_mail(0, 3);
     (void)uv_run(&loop, UV_RUN_ONCE);
     expect_lt(run, 3);
-    post(3, 5);
+    post_mail(3, 5);
     while (run < 5)
         (void)uv_run(&loop, UV_RUN_ONCE);
 }
 
 Test(mailbox, a_close_runs_the_remaining_messages)
 {
-    post(0, 10);
+    post_mail(0, 10);
     (void)uv_run(&loop, UV_RUN_ONCE);
-    post(10, 12);
+    post_mail(10, 12);
     mailbox_close(&mailbox);
     expect_eq(run, 12);
     CHECK(uv_run(&loop, UV_RUN_DEFAULT) == 0);

@@ -14,7 +14,7 @@
 
 static char root[] = "/tmp/lapse-test-memory-XXXXXX";
 
-static void put(const char *path, const char *text)
+static void write_file(const char *path, const char *text)
 {
     char full[256];
     (void)snprintf(full, sizeof full, "%s/%s", root, path);
@@ -29,21 +29,21 @@ static void put(const char *path, const char *text)
     CHECK(fclose(file) == 0);
 }
 
-static void begin(void)
+static void setup(void)
 {
     CHECK(mkdtemp(root) != NULL);
-    put("proc/meminfo", "MemTotal:  8388608 kB\nMemFree: 1 kB\nMemAvailable: 4194304 kB\n");
-    put("proc/self/statm", "25600 12800 2560 1 0 6400 0\n");
+    write_file("proc/meminfo", "MemTotal:  8388608 kB\nMemFree: 1 kB\nMemAvailable: 4194304 kB\n");
+    write_file("proc/self/statm", "25600 12800 2560 1 0 6400 0\n");
 }
 
-static void end(void)
+static void teardown(void)
 {
     char command[sizeof root + 16];
     (void)snprintf(command, sizeof command, "rm -r %s", root);
     expect_eq(system(command), 0);
 }
 
-static struct memory_use look(uint64_t setting)
+static struct memory_use measure_memory(uint64_t setting)
 {
     struct memory memory;
     struct memory_use use;
@@ -52,18 +52,18 @@ static struct memory_use look(uint64_t setting)
     return use;
 }
 
-TestSuite(memory, .init = begin, .fini = end);
+TestSuite(memory, .init = setup, .fini = teardown);
 
 Test(memory, without_other_limits_the_host_memory_applies)
 {
-    struct memory_use use = look(0);
+    struct memory_use use = measure_memory(0);
     expect_eq(use.max, 8192 * MIB);
     expect_eq(use.used, 4096 * MIB);
 }
 
 Test(memory, a_setting_bounds_the_process_own_pages)
 {
-    struct memory_use use = look(100 * MIB);
+    struct memory_use use = measure_memory(100 * MIB);
     expect_eq(use.max, 100 * MIB);
     expect_eq(use.used, 40 * MIB);
     expect_str_eq(use.bound, "limits.memory-bytes");
@@ -71,35 +71,35 @@ Test(memory, a_setting_bounds_the_process_own_pages)
 
 Test(memory, the_tightest_of_all_cgroups_above_counts_without_the_file_cache)
 {
-    put("proc/self/mountinfo", "30 23 0:26 / /sys/fs/cgroup rw,nosuid shared:4 - cgroup2 cgroup2 rw,nsdelegate\n");
-    put("proc/self/cgroup", "0::/pod/node\n");
-    put("sys/fs/cgroup/pod/node/memory.max", "max\n");
-    put("sys/fs/cgroup/pod/node/memory.high", "max\n");
-    put("sys/fs/cgroup/pod/memory.max", "536870912\n");
-    put("sys/fs/cgroup/pod/memory.current", "419430400\n");
-    put("sys/fs/cgroup/pod/memory.stat", "anon 1\ninactive_file 104857600\nactive_file 104857600\n");
-    struct memory_use use = look(0);
+    write_file("proc/self/mountinfo", "30 23 0:26 / /sys/fs/cgroup rw,nosuid shared:4 - cgroup2 cgroup2 rw,nsdelegate\n");
+    write_file("proc/self/cgroup", "0::/pod/node\n");
+    write_file("sys/fs/cgroup/pod/node/memory.max", "max\n");
+    write_file("sys/fs/cgroup/pod/node/memory.high", "max\n");
+    write_file("sys/fs/cgroup/pod/memory.max", "536870912\n");
+    write_file("sys/fs/cgroup/pod/memory.current", "419430400\n");
+    write_file("sys/fs/cgroup/pod/memory.stat", "anon 1\ninactive_file 104857600\nactive_file 104857600\n");
+    struct memory_use use = measure_memory(0);
     expect_eq(use.max, 512 * MIB);
     expect_eq(use.used, 200 * MIB);
     expect(strstr(use.bound, "/pod") != NULL);
-    put("sys/fs/cgroup/pod/node/memory.max", "268435456\n");
-    put("sys/fs/cgroup/pod/node/memory.current", "1048576\n");
-    expect_eq(look(0).max, 256 * MIB);
+    write_file("sys/fs/cgroup/pod/node/memory.max", "268435456\n");
+    write_file("sys/fs/cgroup/pod/node/memory.current", "1048576\n");
+    expect_eq(measure_memory(0).max, 256 * MIB);
 }
 
 Test(memory, version_1_and_a_container_that_sees_only_its_own_part)
 {
-    put("proc/self/mountinfo", "35 31 0:32 /docker/c1 /sys/fs/cgroup/memory ro,nosuid - cgroup cgroup rw,memory\n"
+    write_file("proc/self/mountinfo", "35 31 0:32 /docker/c1 /sys/fs/cgroup/memory ro,nosuid - cgroup cgroup rw,memory\n"
                                "36 31 0:33 /docker/c1 /sys/fs/cgroup/cpu ro,nosuid - cgroup cgroup rw,cpu\n");
-    put("proc/self/cgroup", "5:cpu:/docker/c1\n4:memory:/docker/c1\n0::/\n");
-    put("sys/fs/cgroup/memory/memory.limit_in_bytes", "268435456\n");
-    put("sys/fs/cgroup/memory/memory.usage_in_bytes", "209715200\n");
-    put("sys/fs/cgroup/memory/memory.stat", "cache 5\ntotal_inactive_file 104857600\ntotal_active_file 0\n");
-    struct memory_use use = look(0);
+    write_file("proc/self/cgroup", "5:cpu:/docker/c1\n4:memory:/docker/c1\n0::/\n");
+    write_file("sys/fs/cgroup/memory/memory.limit_in_bytes", "268435456\n");
+    write_file("sys/fs/cgroup/memory/memory.usage_in_bytes", "209715200\n");
+    write_file("sys/fs/cgroup/memory/memory.stat", "cache 5\ntotal_inactive_file 104857600\ntotal_active_file 0\n");
+    struct memory_use use = measure_memory(0);
     expect_eq(use.max, 256 * MIB);
     expect_eq(use.used, 100 * MIB);
-    put("sys/fs/cgroup/memory/memory.limit_in_bytes", "9223372036854771712\n");
-    expect_eq(look(0).max, 8192 * MIB, "no limit");
+    write_file("sys/fs/cgroup/memory/memory.limit_in_bytes", "9223372036854771712\n");
+    expect_eq(measure_memory(0).max, 8192 * MIB, "no limit");
 }
 
 /* --- malloc itself ------------------------------------------------------------------------------------------------- */

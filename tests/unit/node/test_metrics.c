@@ -8,7 +8,7 @@
 #include "node/shared/metrics.h"
 #include "tests/unit/unit.h"
 
-static const char *render(struct buf *text)
+static const char *render_metrics(struct buf *text)
 {
     buf_init(text, LIMIT_METRICS_BYTES);
     expect(lapse_is_ok(metrics_render(text)));
@@ -28,7 +28,7 @@ Test(metrics, every_metric_is_rendered_with_help_type_and_value)
     metric_set(METRIC_TERM, 7);
     metric_add(METRIC_WRITES, 2);
     metric_add(METRIC_WRITES, 3);
-    const char *page = render(&text);
+    const char *page = render_metrics(&text);
 #define METRIC_ASSERT(id, type, name, help)                                                                            \
     expect_not_null(strstr(page, "# HELP " name " " help "\n# TYPE " name " " TYPE_##type "\n" name " "), "%s", name);
     METRICS(METRIC_ASSERT)
@@ -43,7 +43,7 @@ Test(metrics, milliseconds_are_exported_as_seconds)
     struct buf text;
     metric_set(METRIC_BARRIER_OLDEST_MS, 1250);
     metric_set(METRIC_TIME_AHEAD_MS, -40);
-    const char *page = render(&text);
+    const char *page = render_metrics(&text);
     expect_not_null(strstr(page, "\nlapse_barrier_oldest_seconds 1.25\n"));
     expect_not_null(strstr(page, "\nlapse_cluster_time_ahead_seconds -0.04\n"));
     buf_free(&text);
@@ -52,7 +52,7 @@ Test(metrics, milliseconds_are_exported_as_seconds)
 #define SECOND_NS (1000ull * 1000 * 1000)
 
 /* Simulates one loop iteration that works for `work_us` at `at_s`, between two sleeps. */
-static void turn(struct loop_meter *meter, uint64_t at_s, uint64_t work_us)
+static void simulate_iteration(struct loop_meter *meter, uint64_t at_s, uint64_t work_us)
 {
     uint64_t end_ns = at_s * SECOND_NS;
     if (meter->turned_ns == 0)
@@ -65,9 +65,9 @@ Test(metrics, iterations_of_the_core_loop_are_counted_without_their_sleep)
 {
     struct buf text;
     struct loop_meter meter = {0};
-    turn(&meter, 100, 700);
-    turn(&meter, 101, 20);
-    const char *page = render(&text);
+    simulate_iteration(&meter, 100, 700);
+    simulate_iteration(&meter, 101, 20);
+    const char *page = render_metrics(&text);
     expect_not_null(strstr(page, "\nlapse_core_loop_seconds_bucket{le=\"0.0005\"} 1\n"));
     expect_not_null(strstr(page, "\nlapse_core_loop_seconds_bucket{le=\"0.001\"} 2\n"));
     expect_not_null(strstr(page, "\nlapse_core_loop_seconds_sum 0.00072\n"));
@@ -84,7 +84,7 @@ Test(metrics, calls_are_counted_by_method_and_code)
         call_metrics_begun(i);
         call_metrics_ended(i, LAPSE_NOT_FOUND, 1500);
     }
-    const char *page = render(&text);
+    const char *page = render_metrics(&text);
 #define GET "{grpc_service=\"lapse.v1.Grants\",grpc_method=\"Get\""
     expect_not_null(strstr(page, "\ngrpc_server_started_total" GET "} 1\n"));
     expect_not_null(strstr(page, "\ngrpc_server_handled_total" GET ",grpc_code=\"NotFound\"} 1\n"));
@@ -109,13 +109,13 @@ Test(metrics, all_methods_fit_on_the_page)
             call_metrics_begun(i);
             call_metrics_ended(i, (enum lapse_code)code, 1000000);
         }
-    (void)render(&text);
+    (void)render_metrics(&text);
     buf_free(&text);
 }
 
 #define ROUNDS 50000
 
-static void *count(void *arg)
+static void *count_in_thread(void *arg)
 {
     (void)arg;
     for (int round = 0; round < ROUNDS; round++) {
@@ -130,10 +130,10 @@ Test(metrics, threads_lose_no_count)
     struct buf text;
     pthread_t threads[2];
     for (size_t i = 0; i < ARRAY_LEN(threads); i++)
-        expect_eq(pthread_create(&threads[i], NULL, count, NULL), 0);
+        expect_eq(pthread_create(&threads[i], NULL, count_in_thread, NULL), 0);
     for (size_t i = 0; i < ARRAY_LEN(threads); i++)
         expect_eq(pthread_join(threads[i], NULL), 0);
-    const char *page = render(&text);
+    const char *page = render_metrics(&text);
     expect_not_null(strstr(page, "\nlapse_writes_total 100000\n"));
     expect_not_null(strstr(page, "\nlapse_commit_seconds_count 100000\n"));
     expect_not_null(strstr(page, "\nlapse_commit_seconds_sum 0.3\n"));

@@ -6,29 +6,29 @@
 
 static struct oidc_line line;
 
-static void begin(void)
+static void setup(void)
 {
     oidc_line_init(&line);
 }
 
-static void finish(void)
+static void teardown(void)
 {
     oidc_line_free(&line);
 }
 
-static struct oidc_request ask(enum oidc_op op, uint32_t owner)
+static struct oidc_request build_request(enum oidc_op op, uint32_t owner)
 {
     return (struct oidc_request){.op = op, .owner = owner};
 }
 
 /* A renewal of the login with this key. */
-static struct oidc_request renewal(uint8_t key, const char *token)
+static struct oidc_request build_renewal(uint8_t key, const char *token)
 {
     struct oidc_request renewal = {.op = OIDC_REFRESH, .owner = key, .key = {key}, .refresh_token = slice_str(token)};
     return renewal;
 }
 
-static void answer(struct oidc_request *asked, const char *new_token)
+static void complete_request(struct oidc_request *asked, const char *new_token)
 {
     if (new_token != NULL)
         asked->new_refresh_token = arena_copy(&asked->arena, slice_str(new_token));
@@ -43,25 +43,25 @@ static void expect_shown(struct oidc_request *expected, const char *token)
            (const char *)expected->refresh_token.data);
 }
 
-Test(oidc_line, one_network_takes_turns_with_the_others_and_renewals_go_first, .init = begin, .fini = finish)
+Test(oidc_line, one_network_takes_turns_with_the_others_and_renewals_go_first, .init = setup, .fini = teardown)
 {
     static struct oidc_request greedy[LIMIT_OIDC_QUEUE];
     uint32_t n = 0;
-    for (greedy[0] = ask(OIDC_CODE, 1); oidc_line_put(&line, &greedy[n]); greedy[n] = ask(OIDC_CODE, 1))
+    for (greedy[0] = build_request(OIDC_CODE, 1); oidc_line_put(&line, &greedy[n]); greedy[n] = build_request(OIDC_CODE, 1))
         n++;
     expect_eq(n, LIMIT_OIDC_QUEUE / 2);
-    struct oidc_request other = ask(OIDC_CODE, 2), renews = renewal(3, "a");
+    struct oidc_request other = build_request(OIDC_CODE, 2), renews = build_renewal(3, "a");
     expect(oidc_line_put(&line, &other) && oidc_line_put(&line, &renews));
     expect_eq(oidc_line_take(&line, 1), &renews);
     expect_eq(oidc_line_take(&line, 1), &greedy[0]);
     expect_eq(oidc_line_take(&line, 1), &other);
 }
 
-Test(oidc_line, a_client_that_keeps_the_provider_busy_leaves_threads_to_others, .init = begin, .fini = finish)
+Test(oidc_line, a_client_that_keeps_the_provider_busy_leaves_threads_to_others, .init = setup, .fini = teardown)
 {
-    struct oidc_request greedy[LIMIT_OIDC_THREADS], other = ask(OIDC_CODE, 2), renews = renewal(3, "a");
+    struct oidc_request greedy[LIMIT_OIDC_THREADS], other = build_request(OIDC_CODE, 2), renews = build_renewal(3, "a");
     for (uint32_t i = 0; i < LIMIT_OIDC_THREADS; i++) {
-        greedy[i] = ask(OIDC_CODE, 1);
+        greedy[i] = build_request(OIDC_CODE, 1);
         expect(oidc_line_put(&line, &greedy[i]));
     }
     uint32_t n = 0;
@@ -72,31 +72,31 @@ Test(oidc_line, a_client_that_keeps_the_provider_busy_leaves_threads_to_others, 
     const struct oidc_request *first = oidc_line_take(&line, 1), *second = oidc_line_take(&line, 1);
     expect((first == &other && second == &renews) || (first == &renews && second == &other));
     expect_null(oidc_line_take(&line, 1));
-    answer(&other, NULL);
-    answer(&renews, NULL);
-    answer(&greedy[0], NULL);
+    complete_request(&other, NULL);
+    complete_request(&renews, NULL);
+    complete_request(&greedy[0], NULL);
     expect_eq(oidc_line_take(&line, 1), &greedy[n]);
 }
 
-Test(oidc_line, a_client_that_missed_the_response_continues_with_its_old_token, .init = begin, .fini = finish)
+Test(oidc_line, a_client_that_missed_the_response_continues_with_its_old_token, .init = setup, .fini = teardown)
 {
-    struct oidc_request first = renewal(1, "a"), again = renewal(1, "a"), later = renewal(1, "c"),
-                        thief = renewal(2, "a");
+    struct oidc_request first = build_renewal(1, "a"), again = build_renewal(1, "a"), later = build_renewal(1, "c"),
+                        thief = build_renewal(2, "a");
     expect(oidc_line_put(&line, &first));
     expect_shown(&first, "a");
     expect(oidc_line_put(&line, &again));
     expect_null(oidc_line_take(&line, 1), "the same login is renewed once at a time");
-    answer(&first, "b");
+    complete_request(&first, "b");
     expect_shown(&again, "b");
-    answer(&again, "c");
-    struct oidc_request stale = renewal(1, "b");
+    complete_request(&again, "c");
+    struct oidc_request stale = build_renewal(1, "b");
     expect(oidc_line_put(&line, &stale));
     expect_shown(&stale, "c");
-    answer(&stale, "c");
+    complete_request(&stale, "c");
     expect(oidc_line_put(&line, &later) && oidc_line_put(&line, &thief));
     expect_shown(&later, "c");
     expect_shown(&thief, "a");
-    answer(&later, "d");
-    answer(&thief, NULL);
+    complete_request(&later, "d");
+    complete_request(&thief, NULL);
     expect_eq(oidc_line_length(&line), 0);
 }

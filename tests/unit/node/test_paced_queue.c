@@ -37,7 +37,7 @@ static void run_ready_calls(void)
 }
 
 /* Adds one call for each character of `names`, and returns how many were accepted. */
-static uint32_t push(uint32_t owner, const char *names)
+static uint32_t push_calls(uint32_t owner, const char *names)
 {
     const uint32_t before = n_calls;
     for (; *names != '\0'; names++) {
@@ -51,10 +51,10 @@ TestSuite(paced_queue, .init = setup);
 
 Test(paced_queue, a_backlog_waits_while_the_call_of_another_principal_runs)
 {
-    push(DEV1, "abc");
+    push_calls(DEV1, "abc");
     run_ready_calls();
     cr_assert_str_eq(order, "a");
-    push(ONCALL, "X");
+    push_calls(ONCALL, "X");
     cr_assert_eq(paced_queue_ready_us(&queue, now_us, is_busy), now_us);
     run_ready_calls();
     cr_assert_str_eq(order, "aX");
@@ -66,8 +66,8 @@ Test(paced_queue, a_backlog_waits_while_the_call_of_another_principal_runs)
 
 Test(paced_queue, backlogs_alternate_until_the_queue_is_empty)
 {
-    push(DEV1, "abc");
-    push(DEV2, "123");
+    push_calls(DEV1, "abc");
+    push_calls(DEV2, "123");
     while ((now_us = paced_queue_ready_us(&queue, now_us, is_busy)) != INT64_MAX)
         cr_assert(paced_queue_run_next(&queue, now_us, is_busy, record_call));
     cr_assert_str_eq(order, "a1b2c3");
@@ -76,16 +76,16 @@ Test(paced_queue, backlogs_alternate_until_the_queue_is_empty)
 Test(paced_queue, a_backlog_also_waits_while_the_thread_is_not_busy)
 {
     is_busy = false;
-    push(DEV1, "abc");
+    push_calls(DEV1, "abc");
     run_ready_calls();
     cr_assert_str_eq(order, "a");
 }
 
 Test(paced_queue, a_single_call_waits_only_while_the_thread_is_busy)
 {
-    push(DEV1, "a");
+    push_calls(DEV1, "a");
     run_ready_calls();
-    push(DEV1, "b");
+    push_calls(DEV1, "b");
     run_ready_calls();
     cr_assert_str_eq(order, "a");
     is_busy = false;
@@ -96,7 +96,7 @@ Test(paced_queue, a_single_call_waits_only_while_the_thread_is_busy)
 Test(paced_queue, cheap_calls_run_together_until_their_delays_add_up)
 {
     cost_us = 50;
-    push(DEV1, "abcdef");
+    push_calls(DEV1, "abcdef");
     run_ready_calls();
     cr_assert_str_eq(order, "abc");
 }
@@ -104,7 +104,7 @@ Test(paced_queue, cheap_calls_run_together_until_their_delays_add_up)
 Test(paced_queue, calls_that_are_not_charged_are_not_delayed)
 {
     cost_us = 0;
-    push(DEV1, "abc");
+    push_calls(DEV1, "abc");
     run_ready_calls();
     cr_assert_str_eq(order, "abc");
 }
@@ -112,7 +112,7 @@ Test(paced_queue, calls_that_are_not_charged_are_not_delayed)
 Test(paced_queue, the_delay_after_a_stalled_call_is_bounded)
 {
     cost_us = 10 * PACED_QUEUE_DELAY_US_MAX;
-    push(DEV1, "ab");
+    push_calls(DEV1, "ab");
     cr_assert(paced_queue_run_next(&queue, now_us, is_busy, record_call));
     cr_assert_eq(paced_queue_ready_us(&queue, 0, is_busy), PACED_QUEUE_DELAY_US_MAX - PACED_QUEUE_SLACK_US);
 }
@@ -121,6 +121,6 @@ Test(paced_queue, one_principal_cannot_fill_the_queue)
 {
     char names[CALLS_MAX + 1] = "";
     memset(names, 'a', CALLS_MAX);
-    cr_assert_eq(push(DEV1, names), CALLS_MAX / 2);
-    cr_assert_eq(push(ONCALL, "X"), 1);
+    cr_assert_eq(push_calls(DEV1, names), CALLS_MAX / 2);
+    cr_assert_eq(push_calls(ONCALL, "X"), 1);
 }

@@ -67,7 +67,7 @@ Test(point_reports, a_session_is_written_in_the_name_of_its_instance)
     send_session(false, 5);
     expect_eq(f.n_written, 3);
     expect_eq(f.written[1].type, COMMAND_REPORT_SESSION_START);
-    expect_str_eq(f.texts[1], "sshd pts/5");
+    expect_str_eq(f.strings[1], "sshd pts/5");
     expect_arr_eq(f.written[1].report_session_start.instance.bytes, instance, 16);
     expect_eq(grant_id_compare(f.written[1].report_session_start.grant, some_grant()), 0);
     expect_eq(f.written[2].type, COMMAND_REPORT_SESSION_END);

@@ -52,7 +52,7 @@ Test(point_stream, a_new_point_is_checked_registered_admitted_and_gets_a_snapsho
     expect_eq(f.n_guard, 1);
     expect_eq(f.written[0].type, COMMAND_REGISTER_POINT);
     expect_str_eq(f.scope, "db/prod/* db/test/*", "sorted, each once");
-    expect_str_eq(f.texts[0], "edge-1");
+    expect_str_eq(f.strings[0], "edge-1");
     expect_eq(f.written[0].register_point.lease_ms, LIMIT_LEASE_MS_DEFAULT);
     expect_eq(f.n_opened, 1);
     expect_eq(f.n_seen, 0, "nothing before the leader has admitted it");
@@ -249,7 +249,7 @@ Test(point_stream, G8_bounded_a_principal_with_too_many_streams_is_refused)
 
 /* --- resuming ----------------------------------------------------------------------------------------------------- */
 
-static void resume(uint64_t epoch, uint64_t revision)
+static void resume_stream(uint64_t epoch, uint64_t revision)
 {
     lapse_v1_SubscribeRequest first = registration();
     first.kind.registration.epoch = epoch;
@@ -264,7 +264,7 @@ Test(point_stream, G7_gapless_a_point_resumes_after_its_cursor)
 {
     (void)append_event(STORE_EVENT_ACTIVATED, GRANT_ACTIVE, "db/prod/a");
     (void)append_event(STORE_EVENT_REVOKED, GRANT_REVOKED, "db/prod/a");
-    resume(EPOCH, 101);
+    resume_stream(EPOCH, 101);
     expect_eq(f.n_scans, 0);
     expect_eq(f.n_seen, 2, "registered, and the revocation");
     expect_eq(f.seen[1].revision, 102);
@@ -273,7 +273,7 @@ Test(point_stream, G7_gapless_a_point_resumes_after_its_cursor)
 
 Test(point_stream, a_cursor_of_another_epoch_gets_resync_and_a_snapshot)
 {
-    resume(EPOCH - 1, 500);
+    resume_stream(EPOCH - 1, 500);
     expect_eq(f.seen[1].kind, KIND(resync));
     expect_not_null(strstr(f.seen[1].text, "epoch"));
     expect_eq(f.seen[2].kind, KIND(snapshot_end));
@@ -284,7 +284,7 @@ Test(point_stream, a_cursor_of_another_epoch_gets_resync_and_a_snapshot)
 Test(point_stream, an_evicted_cursor_gets_resync_and_a_snapshot)
 {
     int64_t resyncs = metric_get(METRIC_POINT_RESYNCS);
-    resume(EPOCH, 99);
+    resume_stream(EPOCH, 99);
     expect_eq(f.seen[1].kind, KIND(resync));
     expect_eq(last_seen(KIND(snapshot_end))->revision, 100);
     expect_eq(metric_get(METRIC_POINT_RESYNCS), resyncs + 1);
@@ -294,7 +294,7 @@ Test(point_stream, a_cursor_from_before_the_registration_gets_a_snapshot)
 {
     (void)append_event(STORE_EVENT_ACTIVATED, GRANT_ACTIVE, "db/prod/a");
     f.registered_revision = 101;
-    resume(EPOCH, 100);
+    resume_stream(EPOCH, 100);
     expect_eq(f.seen[1].kind, KIND(resync));
     expect_not_null(strstr(f.seen[1].text, "registration"));
 }
@@ -303,7 +303,7 @@ Test(point_stream, a_revision_that_no_quorum_knows_of_is_refused_counted_and_not
 {
     int64_t lies = metric_get(METRIC_POINT_INVALID_CURSORS);
     f.quorum_revision = 100;
-    resume(EPOCH, 101);
+    resume_stream(EPOCH, 101);
     assert_ended(LAPSE_DATA_LOSS, "the cluster was rolled back");
     expect_eq(metric_get(METRIC_POINT_INVALID_CURSORS), lies + 1);
     expect_eq(f.n_written, 0);
@@ -785,7 +785,7 @@ Test(point_stream, in_another_epoch_nothing_of_the_old_one_may_be_acknowledged)
 Test(point_stream, what_was_received_elsewhere_may_be_acknowledged_again)
 {
     (void)append_event(STORE_EVENT_REVOKED, GRANT_REVOKED, "db/prod/a");
-    resume(EPOCH, 101);
+    resume_stream(EPOCH, 101);
     send_ack(101, 101);
     expect_not(f.ended);
     expect_eq(f.told[0].received, 101);

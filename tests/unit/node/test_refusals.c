@@ -7,7 +7,7 @@
 
 #define ROWS 64u
 
-static struct refusal refused(const char *caller, const char *resource, int64_t time_ms)
+static struct refusal build_refusal(const char *caller, const char *resource, int64_t time_ms)
 {
     return (struct refusal){.caller = slice_str(caller),
                             .subject = slice_str(caller),
@@ -19,23 +19,23 @@ static struct refusal refused(const char *caller, const char *resource, int64_t 
                             .count = 1};
 }
 
-static void refuse(struct refusals *refusals, const char *caller, const char *resource, int64_t time_ms)
+static void count_refusal(struct refusals *refusals, const char *caller, const char *resource, int64_t time_ms)
 {
-    const struct refusal refusal = refused(caller, resource, time_ms);
+    const struct refusal refusal = build_refusal(caller, resource, time_ms);
     refusals_count(refusals, &refusal);
 }
 
 /* Adds `n` refusals, each for a different resource. */
-static void flood(struct refusals *refusals, const char *caller, uint32_t n, int64_t time_ms)
+static void add_refusals(struct refusals *refusals, const char *caller, uint32_t n, int64_t time_ms)
 {
     char resource[32];
     for (uint32_t i = 0; i < n; i++) {
         (void)snprintf(resource, sizeof resource, "db/%u", i);
-        refuse(refusals, caller, resource, time_ms + i);
+        count_refusal(refusals, caller, resource, time_ms + i);
     }
 }
 
-static uint32_t find(const struct refusals *refusals, const char *subject, const char *resource, int64_t at_ms,
+static uint32_t find_refusals(const struct refusals *refusals, const char *subject, const char *resource, int64_t at_ms,
                      struct refusal found[LIMIT_REFUSALS_FOUND])
 {
     const struct refusals_query question = {slice_str(subject), slice_str(resource),
@@ -48,9 +48,9 @@ Test(refusals, G8_a_flood_of_one_refusal_is_one_row)
     struct refusals *refusals = refusals_new(ROWS);
     struct refusal found[LIMIT_REFUSALS_FOUND];
     for (int64_t i = 0; i < 100000; i++)
-        refuse(refusals, "user:dev1", "db/prod/orders", 1000 + i);
+        count_refusal(refusals, "user:dev1", "db/prod/orders", 1000 + i);
     expect_eq(refusals_rows(refusals), 1);
-    expect_eq(find(refusals, "user:dev1", "db/prod/orders", 0, found), 1);
+    expect_eq(find_refusals(refusals, "user:dev1", "db/prod/orders", 0, found), 1);
     expect_eq(found[0].count, 100000);
     expect_eq(found[0].first_ms, 1000);
     expect_eq(found[0].last_ms, 100999);
@@ -61,14 +61,14 @@ Test(refusals, G8_a_frequently_refused_principal_evicts_no_other)
 {
     struct refusals *refusals = refusals_new(ROWS);
     struct refusal found[LIMIT_REFUSALS_FOUND];
-    refuse(refusals, "user:dev1", "db/prod/orders", 1);
-    refuse(refusals, "user:dev2", "db/prod/orders", 2);
-    flood(refusals, "user:mallory", 10000, 1000);
+    count_refusal(refusals, "user:dev1", "db/prod/orders", 1);
+    count_refusal(refusals, "user:dev2", "db/prod/orders", 2);
+    add_refusals(refusals, "user:mallory", 10000, 1000);
     expect_leq(refusals_rows(refusals), ROWS);
-    expect_eq(find(refusals, "user:dev1", "db/prod/orders", 0, found), 1);
-    expect_eq(find(refusals, "user:dev2", "", 0, found), 1);
-    expect_eq(find(refusals, "user:mallory", "db/9999", 0, found), 1, "their newest is there");
-    expect_eq(find(refusals, "user:mallory", "db/0", 0, found), 0, "and their oldest is not");
+    expect_eq(find_refusals(refusals, "user:dev1", "db/prod/orders", 0, found), 1);
+    expect_eq(find_refusals(refusals, "user:dev2", "", 0, found), 1);
+    expect_eq(find_refusals(refusals, "user:mallory", "db/9999", 0, found), 1, "their newest is there");
+    expect_eq(find_refusals(refusals, "user:mallory", "db/0", 0, found), 0, "and their oldest is not");
     refusals_free(refusals);
 }
 
@@ -77,22 +77,22 @@ Test(refusals, G8_many_unknown_principals_or_subjects_of_one_point_evict_no_othe
     struct refusals *refusals = refusals_new(ROWS);
     struct refusal found[LIMIT_REFUSALS_FOUND], refusal;
     char name[32];
-    refuse(refusals, "user:dev1", "db/prod/orders", 1);
-    refusal = refused("spiffe://example.org/proxy", "db/prod/orders", 2);
+    count_refusal(refusals, "user:dev1", "db/prod/orders", 1);
+    refusal = build_refusal("spiffe://example.org/proxy", "db/prod/orders", 2);
     refusal.subject = slice_str("user:dev2");
     refusals_count(refusals, &refusal);
     for (uint32_t i = 0; i < 1000; i++) {
-        (void)snprintf(name, sizeof name, "user:stranger%u", i);
-        refusal = refused(name, "", 1000 + i);
+        (void)snprintf(name, sizeof name, "user:outsider%u", i);
+        refusal = build_refusal(name, "", 1000 + i);
         refusal.caller_has_no_role = true;
         refusals_count(refusals, &refusal);
         (void)snprintf(name, sizeof name, "db/%u", i);
-        refusal = refused("spiffe://example.org/proxy", name, 1000 + i);
+        refusal = build_refusal("spiffe://example.org/proxy", name, 1000 + i);
         refusal.subject = slice_str("user:mallory");
         refusals_count(refusals, &refusal);
     }
-    expect_eq(find(refusals, "user:dev1", "db/prod/orders", 0, found), 1);
-    expect_eq(find(refusals, "user:dev2", "db/prod/orders", 0, found), 1);
+    expect_eq(find_refusals(refusals, "user:dev1", "db/prod/orders", 0, found), 1);
+    expect_eq(find_refusals(refusals, "user:dev2", "db/prod/orders", 0, found), 1);
     refusals_free(refusals);
 }
 
@@ -100,17 +100,17 @@ Test(refusals, the_closest_refusals_come_first_and_old_ones_are_forgotten)
 {
     struct refusals *refusals = refusals_new(ROWS);
     struct refusal found[LIMIT_REFUSALS_FOUND];
-    refuse(refusals, "user:dev1", "db/a", 1000);
-    refuse(refusals, "user:dev1", "db/b", 5000);
-    refuse(refusals, "user:dev1", "db/c", 9000);
-    expect_eq(find(refusals, "user:dev1", "", 5100, found), 3);
+    count_refusal(refusals, "user:dev1", "db/a", 1000);
+    count_refusal(refusals, "user:dev1", "db/b", 5000);
+    count_refusal(refusals, "user:dev1", "db/c", 9000);
+    expect_eq(find_refusals(refusals, "user:dev1", "", 5100, found), 3);
     expect(slice_equal(found[0].resource, slice_str("db/b")));
-    expect_eq(find(refusals, "user:dev1", "db/*", 99999, found), 3, "a subtree has all below it");
+    expect_eq(find_refusals(refusals, "user:dev1", "db/*", 99999, found), 3, "a subtree has all below it");
     expect(slice_equal(found[0].resource, slice_str("db/c")));
     refusals_forget(refusals, 5000);
     expect_eq(refusals_rows(refusals), 2);
-    expect_eq(find(refusals, "user:dev1", "db/a", 0, found), 0);
-    refuse(refusals, "user:dev1", "db/b", 9500);
+    expect_eq(find_refusals(refusals, "user:dev1", "db/a", 0, found), 0);
+    count_refusal(refusals, "user:dev1", "db/b", 9500);
     expect_eq(refusals_rows(refusals), 2, "the next process still finds the remaining rows");
     refusals_free(refusals);
 }
@@ -118,12 +118,12 @@ Test(refusals, the_closest_refusals_come_first_and_old_ones_are_forgotten)
 Test(refusals, a_principal_without_a_role_gets_that_reason_for_any_request)
 {
     struct refusals *refusals = refusals_new(ROWS);
-    struct refusal found[LIMIT_REFUSALS_FOUND], refusal = refused("user:dev9", "", 1000);
+    struct refusal found[LIMIT_REFUSALS_FOUND], refusal = build_refusal("user:dev9", "", 1000);
     refusals_count(refusals, &refusal);
-    expect_eq(find(refusals, "user:dev9", "db/prod/orders", 0, found), 0, "a different call does not match");
+    expect_eq(find_refusals(refusals, "user:dev9", "db/prod/orders", 0, found), 0, "a different call does not match");
     refusal.caller_has_no_role = true;
     refusals_count(refusals, &refusal);
-    expect_eq(find(refusals, "user:dev9", "db/prod/orders", 0, found), 1);
+    expect_eq(find_refusals(refusals, "user:dev9", "db/prod/orders", 0, found), 1);
     refusals_free(refusals);
 }
 
@@ -134,11 +134,11 @@ Test(refusals, refusals_are_serialized_and_a_torn_tail_loses_only_its_entry)
     struct buf bytes;
     buf_init(&bytes, 1 << 20);
     for (int i = 0; i < 3; i++)
-        refuse(refusals, "user:dev1", "db/a", 1000 + i);
-    refuse(refusals, "user:dev1", "db/b", 5000);
+        count_refusal(refusals, "user:dev1", "db/a", 1000 + i);
+    count_refusal(refusals, "user:dev1", "db/b", 5000);
     expect(lapse_is_ok(refusals_save(refusals, &bytes)));
     expect(refusals_load(again, buf_slice(&bytes)));
-    expect_eq(find(again, "user:dev1", "db/a", 0, found), 1);
+    expect_eq(find_refusals(again, "user:dev1", "db/a", 0, found), 1);
     expect_eq(found[0].count, 3);
     expect_eq(found[0].first_ms, 1000);
     expect_not(refusals_load(torn, slice_of(bytes.data, bytes.len - 1)));
@@ -156,8 +156,8 @@ Test(refusals, long_strings_are_truncated_at_a_character_boundary)
     char path[LIMIT_PATH + 1] = "db/";
     for (size_t i = 3; i + 2 < sizeof path; i += 2)
         memcpy(path + i, "\xC3\xA4", 3);
-    refuse(refusals, "user:dev1", path, 1000);
-    expect_eq(find(refusals, "user:dev1", path, 0, found), 1);
+    count_refusal(refusals, "user:dev1", path, 1000);
+    expect_eq(find_refusals(refusals, "user:dev1", path, 0, found), 1);
     expect_eq(found[0].resource.len, LIMIT_RESOURCE - 1);
     expect(slice_is_text(found[0].resource, false));
     refusals_free(refusals);

@@ -8,7 +8,7 @@
 
 #define EPOCH 7
 
-static void append(struct ring *ring, uint64_t revision)
+static void append_event(struct ring *ring, uint64_t revision)
 {
     char payload[32];
     (void)snprintf(payload, sizeof payload, "event %llu", (unsigned long long)revision);
@@ -25,7 +25,7 @@ static struct ring *ring_with(uint32_t events_max, uint64_t newest)
     struct ring *ring = ring_new(events_max, 1 << 20);
     ring_reset(ring, EPOCH, 0, NULL);
     for (uint64_t revision = 1; revision <= newest; revision++)
-        append(ring, revision);
+        append_event(ring, revision);
     return ring;
 }
 
@@ -50,7 +50,7 @@ Test(ring, G7_gapless_a_cursor_reads_every_event_once_in_order)
     struct ring *ring = ring_with(16, 10);
     expect_eq(read_all(ring, 0), 10);
     expect_eq(read_all(ring, 10), 10);
-    append(ring, 11);
+    append_event(ring, 11);
     expect_eq(read_all(ring, 10), 11);
     ring_free(ring);
 }
@@ -88,7 +88,7 @@ Test(ring, a_reset_disconnects_every_cursor_but_the_one_at_its_revision)
     uint64_t cursor = 10;
     ring_reset(ring, EPOCH, 50, NULL);
     expect_eq(ring_read(ring, EPOCH, &cursor, events, 1, &n), RING_RESYNC);
-    append(ring, 51);
+    append_event(ring, 51);
     expect_eq(read_all(ring, 50), 51);
     ring_free(ring);
 }
@@ -99,7 +99,7 @@ Test(ring, G8_bounded_bytes_drop_the_oldest_but_never_the_newest)
     uint64_t epoch, oldest, newest;
     ring_reset(ring, EPOCH, 0, NULL);
     for (uint64_t revision = 1; revision <= 100; revision++)
-        append(ring, revision);
+        append_event(ring, revision);
     ring_bounds(ring, &epoch, &oldest, &newest);
     expect_eq(epoch, EPOCH);
     expect_eq(newest, 100);
@@ -116,7 +116,7 @@ Test(ring, an_event_outlives_the_ring_while_a_reader_holds_it)
     uint32_t n;
     uint64_t cursor = 0;
     expect_eq(ring_read(ring, EPOCH, &cursor, &event, 1, &n), RING_OK);
-    append(ring, 2);
+    append_event(ring, 2);
     ring_free(ring);
     expect(slice_equal(blob_slice(event->payload), slice_str("event 1")));
     expect(slice_equal(event->resource, slice_str("db/prod")));
@@ -162,7 +162,7 @@ Test(ring, G7_gapless_readers_on_other_threads_see_no_gap)
         expect_eq(pthread_create(&threads[i], NULL, read_while_written, &readers[i]), 0);
     }
     for (uint64_t revision = 1; revision <= THREADED_EVENTS; revision++)
-        append(ring, revision);
+        append_event(ring, revision);
     for (int i = 0; i < 3; i++) {
         expect_eq(pthread_join(threads[i], NULL), 0);
         expect_not(readers[i].failed);
@@ -178,7 +178,7 @@ Test(ring, the_use_of_a_grant_wakes_no_enforcement_point)
     const struct store_event used = {.revision = 2, .type = STORE_EVENT_USE_RECORDED};
     ring_append(ring, ring_event_new(&used, blob_new(slice_str("use"))));
     expect_eq(ring_news_for_points(ring), before);
-    append(ring, 3);
+    append_event(ring, 3);
     expect_neq(ring_news_for_points(ring), before);
     ring_free(ring);
 }

@@ -10,7 +10,7 @@
 #define OPERATIONS(list) "{'Operations':[" list "]}"
 
 /* JSON with single quotes; a backquote stands for an escaped double quote. */
-static json_t *parse(const char *text)
+static json_t *parse_json(const char *text)
 {
     char plain[1024], *at = plain;
     for (; *text != '\0'; text++) {
@@ -25,7 +25,7 @@ static json_t *parse(const char *text)
 
 static void expect_json(const json_t *json, const char *text)
 {
-    json_t *expected = parse(text);
+    json_t *expected = parse_json(text);
     char *shown = json_dumps(json, JSON_SORT_KEYS);
     expect(json_equal(json, expected), "%s is not %s", shown, text);
     free(shown);
@@ -33,12 +33,12 @@ static void expect_json(const json_t *json, const char *text)
 }
 
 /* Applies a PATCH or PUT to the inactive user dev1, or to the group of that name, and returns the result. */
-static struct scim_draft after(enum scim_type type, const char *text, struct scim_error *error)
+static struct scim_draft apply_update(enum scim_type type, const char *text, struct scim_error *error)
 {
     const struct scim_resource was = {
         .external_name = slice_str("dev1"), .external_id = slice_str("x1"), .inactive = type == SCIM_USERS};
     struct scim_draft draft;
-    json_t *body = parse(text);
+    json_t *body = parse_json(text);
     scim_draft_init(&draft, type, &was);
     if ((scim_member(body, "Operations") != NULL ? scim_draft_patch : scim_draft_replace)(&draft, body, error))
         error->type = "";
@@ -64,7 +64,7 @@ Test(scim, a_remove_of_one_member_leaves_the_others)
     };
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
         struct scim_error error;
-        struct scim_draft draft = after(SCIM_GROUPS, cases[i].body, &error);
+        struct scim_draft draft = apply_update(SCIM_GROUPS, cases[i].body, &error);
         expect(error.type[0] == '\0' && draft.replaces_members == cases[i].replaces, "%s", cases[i].body);
         expect_json(draft.members, cases[i].members);
         scim_draft_free(&draft);
@@ -94,7 +94,7 @@ Test(scim, active_may_be_a_string_and_only_unambiguous_values_change_it)
     };
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
         struct scim_error error;
-        struct scim_draft draft = after(SCIM_USERS, cases[i][0], &error);
+        struct scim_draft draft = apply_update(SCIM_USERS, cases[i][0], &error);
         expect_str_eq(error.type, "");
         expect_json(draft.attributes, cases[i][1]);
         scim_draft_free(&draft);
@@ -114,7 +114,7 @@ Test(scim, ambiguous_input_is_rejected_by_name)
     };
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
         struct scim_error error;
-        struct scim_draft draft = after(SCIM_USERS, cases[i][0], &error);
+        struct scim_draft draft = apply_update(SCIM_USERS, cases[i][0], &error);
         expect(strcmp(error.type, cases[i][1]) == 0, "%s: %s", cases[i][0], error.type);
         scim_draft_free(&draft);
     }
@@ -146,7 +146,7 @@ Test(scim, filters_match_as_the_rfc_says)
         {"((((((((userName pr))))))))", -1},
         {"userName pr)", -1},
     };
-    json_t *user = parse("{'userName':'Dev1','externalId':'x1','active':false,"
+    json_t *user = parse_json("{'userName':'Dev1','externalId':'x1','active':false,"
                          "'emails':[{'type':'work','value':'a@b'},{'type':'home','value':'c@d'}]}");
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
         struct scim_error error;

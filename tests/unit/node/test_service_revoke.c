@@ -33,7 +33,7 @@ Test(service_revoke, without_a_deadline_the_requested_wait_applies_within_bounds
 
 static const char *const some_id = "01JD8Z5M3N0V6Q2R4T8W9X1Y7Z";
 
-static lapse_result parse(enum core_op op, int wait, uint32_t wait_ms, struct core_call *copy)
+static lapse_result parse_request(enum core_op op, int wait, uint32_t wait_ms, struct core_call *copy)
 {
     struct core_call *call = core_call_new(op, "user:ops", 1000);
     lapse_v1_EndRequest message = {.wait = (lapse_v1_WaitLevel)wait, .wait_ms = wait_ms};
@@ -50,15 +50,15 @@ Test(service_revoke, the_wait_level_is_validated)
 {
     struct core_call call;
     int64_t before_us = clock_boot_us();
-    expect_eq(parse(CORE_WRITE, ENFORCED, 0, &call).code, LAPSE_OK);
+    expect_eq(parse_request(CORE_WRITE, ENFORCED, 0, &call).code, LAPSE_OK);
     expect_eq(call.wait, ENFORCED);
     expect_geq(call.wait_until_us, before_us + 950 * 1000);
-    expect_eq(parse(CORE_WRITE, 0, 0, &call).code, LAPSE_OK);
+    expect_eq(parse_request(CORE_WRITE, 0, 0, &call).code, LAPSE_OK);
     expect_eq(call.wait, 0);
-    expect_eq(parse(CORE_WRITE, 3, 0, &call).code, LAPSE_INVALID_ARGUMENT);
-    expect_eq(parse(CORE_WRITE, -1, 0, &call).code, LAPSE_INVALID_ARGUMENT);
-    expect_eq(parse(CORE_WRITE, 0, 5, &call).code, LAPSE_INVALID_ARGUMENT);
-    expect_eq(parse(CORE_REVOKE_FOLLOW, 0, 5, &call).code, LAPSE_OK);
+    expect_eq(parse_request(CORE_WRITE, 3, 0, &call).code, LAPSE_INVALID_ARGUMENT);
+    expect_eq(parse_request(CORE_WRITE, -1, 0, &call).code, LAPSE_INVALID_ARGUMENT);
+    expect_eq(parse_request(CORE_WRITE, 0, 5, &call).code, LAPSE_INVALID_ARGUMENT);
+    expect_eq(parse_request(CORE_REVOKE_FOLLOW, 0, 5, &call).code, LAPSE_OK);
     expect_eq(call.wait, ENFORCED, "a follower waits for the final outcome");
 }
 

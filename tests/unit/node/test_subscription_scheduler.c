@@ -83,7 +83,7 @@ const struct store *core_call_store(const struct core_call *call)
     return NULL;
 }
 
-static uint64_t newest(void)
+static uint64_t newest_revision(void)
 {
     uint64_t epoch = 0, oldest = 0, revision = 0;
     ring_bounds(f.ring, &epoch, &oldest, &revision);
@@ -95,19 +95,19 @@ bool core_submit(struct core *core, struct core_call *call)
     (void)core;
     CHECK(call->op == CORE_WATCH_OPEN);
     call->epoch = EPOCH;
-    call->revision = newest();
+    call->revision = newest_revision();
     call->roles = ROLE_OPERATOR;
     call->answered(call);
     return true;
 }
 
 /* Appends an event of about `bytes` at the next revision. */
-static void append(size_t bytes)
+static void append_event(size_t bytes)
 {
     uint8_t *text = mem_calloc(1, bytes + 1);
     memset(text, 'x', bytes);
     const struct grant grant = {.state = GRANT_ACTIVE, .justification = slice_of(text, bytes)};
-    const struct store_event event = {.type = STORE_EVENT_ACTIVATED, .revision = newest() + 1, .grant = &grant};
+    const struct store_event event = {.type = STORE_EVENT_ACTIVATED, .revision = newest_revision() + 1, .grant = &grant};
     const struct event_message words = {.revision = event.revision, .type = (uint32_t)event.type, .grant = &grant};
     struct buf encoded;
     buf_init(&encoded, LIMIT_MESSAGE_OUT);
@@ -186,17 +186,17 @@ static void on_channel_close(struct grpc_channel *channel, const struct lapse_er
     watcher->channel = NULL;
 }
 
-static void turn(void)
+static void run_iteration(void)
 {
     f.turn++;
     ring_confirm(f.ring, clock_boot_ms());
     (void)uv_run(&f.loop, UV_RUN_NOWAIT);
 }
 
-static void turns(int n)
+static void run_iterations(int n)
 {
     for (int i = 0; i < n; i++)
-        turn();
+        run_iteration();
 }
 
 static void begin_connection(struct watcher *watcher, const struct grpc_method *methods, size_t n)
@@ -215,14 +215,14 @@ static void begin_connection(struct watcher *watcher, const struct grpc_method *
     watcher->channel = grpc_channel_new(&f.loop, a, &options, &client_handler, watcher);
 }
 
-static void call(struct watcher *watcher, const char *path)
+static void start_call(struct watcher *watcher, const char *path)
 {
     static const struct grpc_request_handler handler = {.on_message = on_message, .on_end = on_end};
     CHECK(lapse_is_ok(grpc_channel_call(watcher->channel, path, NULL, slice_of(NULL, 0), false, -1, &handler, watcher,
                                         &watcher->request)));
 }
 
-static void begin(void)
+static void setup(void)
 {
     static const struct config config = {.node_id = 1};
     static const struct grpc_method question = {.path = "/test/Ask", .on_message = on_question};
@@ -241,10 +241,10 @@ static void begin(void)
     for (int i = 0; i < WATCHES; i++)
         begin_connection(&f.watchers[i], methods, n);
     begin_connection(&f.asker, &question, 1);
-    turns(10);
+    run_iterations(10);
     for (int i = 0; i < WATCHES; i++)
-        call(&f.watchers[i], "/lapse.v1.Grants/Watch");
-    turns(20);
+        start_call(&f.watchers[i], "/lapse.v1.Grants/Watch");
+    run_iterations(20);
     for (int i = 0; i < WATCHES; i++)
         expect(f.watchers[i].opened);
 }
@@ -253,12 +253,12 @@ static void end_connection(struct watcher *watcher)
 {
     if (watcher->channel != NULL)
         grpc_channel_close(watcher->channel);
-    turns(10);
+    run_iterations(10);
     expect(watcher->closed);
     admission_leave(f.edge.admission, watcher->server.entry);
 }
 
-static void end(void)
+static void teardown(void)
 {
     for (int i = 0; i < WATCHES; i++)
         end_connection(&f.watchers[i]);
@@ -272,7 +272,7 @@ static void end(void)
     ring_free(f.ring);
 }
 
-TestSuite(subscription_scheduler, .init = begin, .fini = end);
+TestSuite(subscription_scheduler, .init = setup, .fini = teardown);
 
 static uint32_t count_at(uint64_t revision)
 {
@@ -288,54 +288,54 @@ static uint32_t until_all_are_at(uint64_t revision)
     uint32_t before = f.turn;
     while (count_at(revision) < WATCHES) {
         expect_lt(f.turn - before, TURNS_MAX, "%u of %u are notified", count_at(revision), WATCHES);
-        turn();
+        run_iteration();
     }
     return f.turn - before;
 }
 
 Test(subscription_scheduler, G7_every_subscriber_is_notified_once_in_order_in_slices)
 {
-    append(10);
+    append_event(10);
     uint32_t n = until_all_are_at(FIRST + 1);
     expect_geq(n, 5, "not all in one turn");
     expect_leq(n, 40);
-    turns(50);
+    run_iterations(50);
     expect_eq(uv_is_active((uv_handle_t *)&f.edge.scheduler.awake), 0, "and then there is rest");
     expect_eq(uv_is_active((uv_handle_t *)&f.edge.scheduler.slice), 0);
 }
 
 Test(subscription_scheduler, a_response_does_not_wait_for_a_fan_out)
 {
-    call(&f.asker, "/test/Ask");
-    turns(10);
+    start_call(&f.asker, "/test/Ask");
+    run_iterations(10);
     expect_not_null(f.question);
-    append(10);
-    turn();
+    append_event(10);
+    run_iteration();
     answer_question();
     while (!f.answered)
-        turn();
+        run_iteration();
     expect_leq(count_at(FIRST + 1), WATCHES / 2, "%u were notified earlier", count_at(FIRST + 1));
     (void)until_all_are_at(FIRST + 1);
 }
 
 Test(subscription_scheduler, G7_events_in_the_midst_of_a_fan_out_reach_everybody)
 {
-    append(10);
-    turns(2);
-    append(10);
-    turns(3);
-    append(10);
+    append_event(10);
+    run_iterations(2);
+    append_event(10);
+    run_iterations(3);
+    append_event(10);
     (void)until_all_are_at(FIRST + 3);
 }
 
 Test(subscription_scheduler, no_subscriber_starves_under_continuous_events)
 {
     uint32_t gap_max = 0;
-    append(10);
+    append_event(10);
     (void)until_all_are_at(FIRST + 1);
     for (int round = 0; round < 300; round++) {
-        append(10); /* One event per iteration, before the previous one is delivered. */
-        turn();
+        append_event(10); /* One event per iteration, before the previous one is delivered. */
+        run_iteration();
         for (int i = 0; i < WATCHES; i++)
             gap_max = f.turn - f.watchers[i].told_at > gap_max ? f.turn - f.watchers[i].told_at : gap_max;
     }
@@ -345,20 +345,20 @@ Test(subscription_scheduler, no_subscriber_starves_under_continuous_events)
 
 Test(subscription_scheduler, a_slice_is_bounded_in_bytes_too)
 {
-    append(48 * 1024);
+    append_event(48 * 1024);
     uint32_t n = until_all_are_at(FIRST + 1);
     expect_geq(n, WATCHES / 4, "%u turns for %u MB", n, WATCHES * 48 / 1024);
 }
 
 Test(subscription_scheduler, watchers_that_leave_during_a_fan_out_keep_the_order_of_the_others)
 {
-    append(10);
-    turns(2);
+    append_event(10);
+    run_iterations(2);
     for (int i = 0; i < WATCHES; i += 3)
         grpc_request_cancel(f.watchers[i].request);
-    append(10);
+    append_event(10);
     for (int i = 0; i < 100; i++)
-        turn();
+        run_iteration();
     for (int i = 0; i < WATCHES; i++)
         expect(i % 3 == 0 ? f.watchers[i].request == NULL : f.watchers[i].newest == FIRST + 2, "watcher %d", i);
 }
@@ -369,11 +369,11 @@ Test(subscription_scheduler, G8_a_subscriber_that_does_not_read_blocks_no_other)
     for (int i = 0; i < SLOW; i++)
         grpc_request_pause(f.watchers[i].request, true);
     for (int k = 0; k < 200; k++) {
-        append(48 * 1024); /* 9 MB in all: more than a window and a queue */
-        turns(2);
+        append_event(48 * 1024); /* 9 MB in all: more than a window and a queue */
+        run_iterations(2);
     }
     for (int k = 0; k < TURNS_MAX && count_at(FIRST + 200) < WATCHES - SLOW; k++)
-        turn();
+        run_iteration();
     expect_eq(count_at(FIRST + 200), WATCHES - SLOW);
     for (int i = 0; i < SLOW; i++) {
         expect_lt(f.watchers[i].newest, FIRST + 200);

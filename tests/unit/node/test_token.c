@@ -14,7 +14,7 @@
 /* base64url of 32 zeros. */
 #define NONCE ", \"nonce\": \"AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA\""
 
-static cjose_jwk_t *rsa, *ec, *ec384, *stranger, *weak;
+static cjose_jwk_t *rsa, *ec, *ec384, *outsider, *weak;
 static struct token_keys *keys;
 static struct token_terms terms;
 
@@ -39,14 +39,14 @@ static cjose_jwk_t *new_ec(cjose_jwk_ec_curve curve, const char *id)
     return key;
 }
 
-static void begin(void)
+static void setup(void)
 {
     json_t *set = json_object(), *list = json_array();
     rsa = new_rsa(2048, "rsa");
     weak = new_rsa(1024, "weak");
     ec = new_ec(CJOSE_JWK_EC_P_256, "ec");
     ec384 = new_ec(CJOSE_JWK_EC_P_384, "ec384");
-    stranger = new_ec(CJOSE_JWK_EC_P_256, "ec");
+    outsider = new_ec(CJOSE_JWK_EC_P_256, "ec");
     add_public(list, weak);
     add_public(list, rsa);
     add_public(list, ec);
@@ -61,15 +61,15 @@ static void begin(void)
                                  .nonce = NONCE_IF_PRESENT};
 }
 
-static void end(void)
+static void teardown(void)
 {
-    cjose_jwk_t *all[] = {rsa, ec, ec384, stranger, weak};
+    cjose_jwk_t *all[] = {rsa, ec, ec384, outsider, weak};
     for (size_t i = 0; i < ARRAY_LEN(all); i++)
         cjose_jwk_release(all[i]);
     token_keys_free(keys);
 }
 
-TestSuite(token, .init = begin, .fini = end);
+TestSuite(token, .init = setup, .fini = teardown);
 
 /* Signs the claims with cjose, using the JSON header `header_text`. */
 static char *sign_with(const cjose_jwk_t *key, const char *header_text, const char *claims)
@@ -86,7 +86,7 @@ static char *sign_with(const cjose_jwk_t *key, const char *header_text, const ch
     return token;
 }
 
-static char *encode(const char *text)
+static char *encode_base64url(const char *text)
 {
     char *encoded = NULL;
     size_t len = 0;
@@ -97,7 +97,7 @@ static char *encode(const char *text)
 /* Builds a token without signing it. */
 static char *unsigned_token(const char *header, const char *claims, const char *signature)
 {
-    char *first = encode(header), *second = encode(claims);
+    char *first = encode_base64url(header), *second = encode_base64url(claims);
     char *token = mem_alloc(strlen(first) + strlen(second) + strlen(signature) + 3);
     (void)sprintf(token, "%s.%s.%s", first, second, signature);
     free(first);
@@ -105,7 +105,7 @@ static char *unsigned_token(const char *header, const char *claims, const char *
     return token;
 }
 
-static lapse_result verify(const char *token, struct lapse_error *error)
+static lapse_result verify_token(const char *token, struct lapse_error *error)
 {
     json_t *claims = NULL;
     lapse_result result = token_verify(slice_str(token), keys, &terms, &claims, error);
@@ -120,7 +120,7 @@ static lapse_result verify(const char *token, struct lapse_error *error)
 static void expect_reading(char *token, enum lapse_code code, const char *words)
 {
     struct lapse_error error = {.message = ""};
-    expect_eq(verify(token, &error).code, code, "%s: %s", words, error.message);
+    expect_eq(verify_token(token, &error).code, code, "%s: %s", words, error.message);
     expect_not_null(strstr(error.message, words), "\"%s\" is not in: %s", words, error.message);
     free(token);
 }
@@ -158,14 +158,14 @@ Test(token, another_key_or_a_changed_claim_fails_verification)
 {
     static const char wanted[] = "not signed by a key of its issuer";
     char *token = sign_with(ec, "{\"alg\": \"ES256\", \"kid\": \"ec\"}", CLAIMS(""));
-    char *forged = encode(CLAIMS(", \"groups\": [\"admins\"]"));
+    char *forged = encode_base64url(CLAIMS(", \"groups\": [\"admins\"]"));
     char *changed = mem_alloc(strlen(token) + strlen(forged) + 1);
     (void)sprintf(changed, "%.*s%s%s", (int)(strchr(token, '.') + 1 - token), token, forged, strrchr(token, '.'));
     free(forged);
     free(token);
     expect_reading(changed, LAPSE_NOT_FOUND, wanted);
-    expect_reading(sign_with(stranger, "{\"alg\": \"ES256\", \"kid\": \"ec\"}", CLAIMS("")), LAPSE_NOT_FOUND, wanted);
-    expect_reading(sign_with(stranger, "{\"alg\": \"ES256\"}", CLAIMS("")), LAPSE_NOT_FOUND, wanted);
+    expect_reading(sign_with(outsider, "{\"alg\": \"ES256\", \"kid\": \"ec\"}", CLAIMS("")), LAPSE_NOT_FOUND, wanted);
+    expect_reading(sign_with(outsider, "{\"alg\": \"ES256\"}", CLAIMS("")), LAPSE_NOT_FOUND, wanted);
     expect_reading(sign_with(ec, "{\"alg\": \"ES256\", \"kid\": \"new\"}", CLAIMS("")), LAPSE_NOT_FOUND, wanted);
     expect_reading(sign_with(weak, "{\"alg\": \"RS256\", \"kid\": \"weak\"}", CLAIMS("")), LAPSE_NOT_FOUND, wanted);
 }
@@ -208,7 +208,7 @@ static char *encode_bytes(const uint8_t *bytes, size_t len)
 }
 
 /* Replaces s with n - s on P-256. Any observer of a signature can derive this second valid signature. */
-static void mirror(uint8_t signature[64])
+static void negate_signature(uint8_t signature[64])
 {
     static const uint8_t n[32] = {0xff, 0xff, 0xff, 0xff, 0,    0,    0,    0,    0xff, 0xff, 0xff,
                                   0xff, 0xff, 0xff, 0xff, 0xff, 0xbc, 0xe6, 0xfa, 0xad, 0xa7, 0x17,
@@ -231,7 +231,7 @@ Test(token, is_recognized_with_another_signature)
     expect_eq(len, 64);
     memcpy(longer + 1, signature, 32);
     memcpy(longer + 34, signature + 32, 32);
-    mirror(signature);
+    negate_signature(signature);
     char *other = encode_bytes(signature, 64), *mirrored = with_signature(token, other);
     char *padded = encode_bytes(longer, sizeof longer);
     token_fingerprint(slice_str(mirrored), again);

@@ -29,7 +29,7 @@ static uint32_t put_count(struct filler *filler, const char *field, uint32_t n, 
     return (uint32_t)max;
 }
 
-static lapse_result filled(const struct filler *filler, struct lapse_error *error)
+static lapse_result fill_result(const struct filler *filler, struct lapse_error *error)
 {
     if (filler->too_long == NULL)
         return lapse_ok();
@@ -94,7 +94,7 @@ static void fill_lists(struct filler *filler, const struct grant *grant, lapse_v
     }
 }
 
-static void fill_texts(struct filler *filler, const struct grant *grant, lapse_v1_Grant *out)
+static void fill_strings(struct filler *filler, const struct grant *grant, lapse_v1_Grant *out)
 {
     PUT_TEXT(filler, grant->subject, out->subject);
     PUT_TEXT(filler, grant->resource, out->resource);
@@ -148,12 +148,12 @@ static lapse_result grant_fill(const struct grant *grant, lapse_v1_Grant *out, s
     put_id(grant->parent, out->parent);
     put_id(grant->extends, out->extends);
     out->state = (lapse_v1_GrantState)grant->state;
-    fill_texts(&filler, grant, out);
+    fill_strings(&filler, grant, out);
     fill_lists(&filler, grant, out);
     out->has_binding = !binding_is_empty(&grant->binding);
     fill_binding(&filler, &grant->binding, &out->binding);
     COPY_NUMBERS(grant, out);
-    return filled(&filler, error);
+    return fill_result(&filler, error);
 }
 
 lapse_result filter_fill(const struct store_filter *filter, lapse_v1_Filter *out, struct lapse_error *error)
@@ -174,7 +174,7 @@ lapse_result filter_fill(const struct store_filter *filter, lapse_v1_Filter *out
     for (int state = GRANT_PENDING; state <= GRANT_TIMED_OUT; state++)
         if (filter->states & 1u << state)
             out->states[out->states_count++] = (lapse_v1_GrantState)state;
-    return filled(&filler, error);
+    return fill_result(&filler, error);
 }
 
 /* --- test grants -------------------------------------------------------------------------------------------------- */
@@ -189,7 +189,7 @@ uint64_t any(uint64_t below)
 }
 
 /* Returns a random position in a static pool of characters, from which test strings are taken. */
-static const char *pool(void)
+static const char *random_pool_position(void)
 {
     static char characters[4096];
     if (characters[0] == '\0')
@@ -201,7 +201,7 @@ static const char *pool(void)
 struct slice text(size_t max)
 {
     size_t lengths[] = {0, 1, max, any(max + 1)};
-    return slice_of(pool(), lengths[any(4)]);
+    return slice_of(random_pool_position(), lengths[any(4)]);
 }
 
 struct slice some_text(size_t max)
@@ -293,7 +293,7 @@ struct grant full_grant(void)
         grant = some_grant();
     } while (grant.n_actions < LIMIT_ACTIONS || grant.n_labels == 0 || grant.n_approvals == 0 ||
              grant.binding.n_networks == 0);
-    grant.justification = slice_of(pool(), LIMIT_JUSTIFICATION);
+    grant.justification = slice_of(random_pool_position(), LIMIT_JUSTIFICATION);
     return grant;
 }
 

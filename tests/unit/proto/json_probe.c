@@ -19,7 +19,7 @@ static size_t from_hex(const char *hex, uint8_t *bytes)
     return len;
 }
 
-static void answer(const char *direction, const char *name, char *argument, struct buf *out)
+static void convert_input(const char *direction, const char *name, char *argument, struct buf *out)
 {
     struct lapse_error error = {.message = "the bytes are no such message"};
     if (strcmp(direction, "to-json") == 0) {
@@ -50,7 +50,7 @@ int main(void)
         line[len - 1] = '\0';
         CHECK(sscanf(line, "%15s %127s %n", direction, name, &at) == 2);
         buf_clear(&out);
-        answer(direction, name, line + at, &out);
+        convert_input(direction, name, line + at, &out);
         fflush(stdout);
     }
     buf_free(&out);

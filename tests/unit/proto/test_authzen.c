@@ -13,12 +13,12 @@
 static struct authzen_request question;
 static struct lapse_error error;
 
-static void parse(const char *json)
+static void parse_evaluation(const char *json)
 {
     expect(lapse_is_ok(authzen_parse(slice_str(json), &question, &error)), "%s: %s", json, error.message);
 }
 
-static void refuse(const char *json, const char *word)
+static void expect_rejected(const char *json, const char *word)
 {
     const struct authzen_request before = question;
     expect_eq(authzen_parse(slice_str(json), &question, &error).code, LAPSE_INVALID_ARGUMENT, "%s", json);
@@ -41,7 +41,7 @@ Test(authzen, a_subject_is_prefixed_with_its_type_unless_it_already_is)
         char json[512];
         snprintf(json, sizeof json, "{\"subject\":{\"type\":\"%s\",\"id\":\"%s\"}," REST "}", cases[i].type,
                  cases[i].id);
-        parse(json);
+        parse_evaluation(json);
         expect_str_eq(question.subject, cases[i].subject);
         expect_str_eq(question.resource, "db/orders");
         expect_str_eq(question.action, "read");
@@ -51,7 +51,7 @@ Test(authzen, a_subject_is_prefixed_with_its_type_unless_it_already_is)
 
 Test(authzen, the_context_carries_the_presented_credentials)
 {
-    parse("{" SUBJECT(
+    parse_evaluation("{" SUBJECT(
         "user", "dev1") "," REST ",\"context\":{\"spiffe_id\":\"spiffe://example.org/x\","
                         "\"address\":\"2001:db8::1\",\"certificate_sha256\":"
                         "\"00ff00ff00ff00ff00ff00ff00ff00ff00FF00FF00FF00FF00FF00FF00FF00FF\",\"token\":\"" TOKEN "\","
@@ -69,43 +69,43 @@ Test(authzen, the_context_carries_the_presented_credentials)
 
 Test(authzen, a_token_may_be_the_subject)
 {
-    parse("{" SUBJECT("token", TOKEN) "," REST "}");
+    parse_evaluation("{" SUBJECT("token", TOKEN) "," REST "}");
     expect_str_eq(question.subject, "");
     expect(question.has_token);
-    refuse("{" SUBJECT("token", TOKEN) "," REST ",\"context\":{\"token\":\"" TOKEN "\"}}", "context.token");
-    refuse("{" SUBJECT("token", "secret") "," REST "}", "subject.id is not a bearer token");
+    expect_rejected("{" SUBJECT("token", TOKEN) "," REST ",\"context\":{\"token\":\"" TOKEN "\"}}", "context.token");
+    expect_rejected("{" SUBJECT("token", "secret") "," REST "}", "subject.id is not a bearer token");
     expect_null(strstr(error.message, "secret"));
 }
 
 Test(authzen, missing_or_mistyped_fields_are_reported)
 {
     char longer[1000];
-    refuse("", "not a JSON object");
-    refuse("{\"subject\":\"lps_secret", "line 1");
+    expect_rejected("", "not a JSON object");
+    expect_rejected("{\"subject\":\"lps_secret", "line 1");
     expect_null(strstr(error.message, "secret"), "the error does not echo the input");
-    refuse("[]", "not a JSON object");
-    refuse("{}", "subject is missing");
-    refuse("{\"subject\":7}", "subject must be an object");
-    refuse("{\"subject\":{\"id\":\"dev1\"}}", "subject.type is missing");
-    refuse("{\"subject\":{\"type\":\"user\"}}", "subject.id is missing");
-    refuse("{\"subject\":{\"type\":\"user\",\"id\":7}}", "subject.id must be a string");
-    refuse("{\"subject\":{\"type\":\"\",\"id\":\"dev1\"}}", "subject.type must be a string");
-    refuse("{" SUBJECT("user", "dev1") "}", "resource is missing");
-    refuse("{" SUBJECT("user", "dev1") ",\"resource\":{\"id\":\"db\"}}", "resource.type is missing");
-    refuse("{" SUBJECT("user", "dev1") ",\"resource\":{\"type\":\"t\",\"id\":[]}}", "resource.id");
-    refuse("{" SUBJECT("user", "dev1") ",\"resource\":{\"type\":\"t\",\"id\":\"db\"}}", "action is missing");
-    refuse("{" SUBJECT("user", "dev1") ",\"resource\":{\"type\":\"t\",\"id\":\"db\"},\"action\":{}}",
+    expect_rejected("[]", "not a JSON object");
+    expect_rejected("{}", "subject is missing");
+    expect_rejected("{\"subject\":7}", "subject must be an object");
+    expect_rejected("{\"subject\":{\"id\":\"dev1\"}}", "subject.type is missing");
+    expect_rejected("{\"subject\":{\"type\":\"user\"}}", "subject.id is missing");
+    expect_rejected("{\"subject\":{\"type\":\"user\",\"id\":7}}", "subject.id must be a string");
+    expect_rejected("{\"subject\":{\"type\":\"\",\"id\":\"dev1\"}}", "subject.type must be a string");
+    expect_rejected("{" SUBJECT("user", "dev1") "}", "resource is missing");
+    expect_rejected("{" SUBJECT("user", "dev1") ",\"resource\":{\"id\":\"db\"}}", "resource.type is missing");
+    expect_rejected("{" SUBJECT("user", "dev1") ",\"resource\":{\"type\":\"t\",\"id\":[]}}", "resource.id");
+    expect_rejected("{" SUBJECT("user", "dev1") ",\"resource\":{\"type\":\"t\",\"id\":\"db\"}}", "action is missing");
+    expect_rejected("{" SUBJECT("user", "dev1") ",\"resource\":{\"type\":\"t\",\"id\":\"db\"},\"action\":{}}",
            "action.name is missing");
-    refuse("{" SUBJECT("user", "dev1") "," REST ",\"context\":[]}", "context must be an object");
-    refuse("{" SUBJECT("user", "dev1") "," REST ",\"context\":{\"address\":\"home\"}}", "IP address");
-    refuse("{" SUBJECT("user", "dev1") "," REST ",\"context\":{\"spiffe_id\":7}}", "context.spiffe_id");
-    refuse("{" SUBJECT("user", "dev1") "," REST ",\"context\":{\"certificate_sha256\":\"0x\"}}", "hexadecimal");
-    refuse("{" SUBJECT("user", "dev1") "," REST ",\"context\":{\"token\":7}}", "context.token is not a bearer token");
-    refuse("{" SUBJECT("user", "dev1") "," SUBJECT("user", "dev2") "," REST "}", "not a JSON object");
+    expect_rejected("{" SUBJECT("user", "dev1") "," REST ",\"context\":[]}", "context must be an object");
+    expect_rejected("{" SUBJECT("user", "dev1") "," REST ",\"context\":{\"address\":\"home\"}}", "IP address");
+    expect_rejected("{" SUBJECT("user", "dev1") "," REST ",\"context\":{\"spiffe_id\":7}}", "context.spiffe_id");
+    expect_rejected("{" SUBJECT("user", "dev1") "," REST ",\"context\":{\"certificate_sha256\":\"0x\"}}", "hexadecimal");
+    expect_rejected("{" SUBJECT("user", "dev1") "," REST ",\"context\":{\"token\":7}}", "context.token is not a bearer token");
+    expect_rejected("{" SUBJECT("user", "dev1") "," SUBJECT("user", "dev2") "," REST "}", "not a JSON object");
     snprintf(longer, sizeof longer, "{\"subject\":{\"type\":\"user\",\"id\":\"%0256d\"}," REST "}", 1);
-    refuse(longer, "longer than");
+    expect_rejected(longer, "longer than");
     snprintf(longer, sizeof longer, "{\"subject\":{\"type\":\"user\",\"id\":\"%0257d\"}," REST "}", 1);
-    refuse(longer, "subject.id must be");
+    expect_rejected(longer, "subject.id must be");
 }
 
 Test(authzen, a_response_has_a_decision_and_a_reason)

@@ -216,7 +216,7 @@ Test(grant, networks_are_canonical_cidr)
         REFUSED(network_validate(slice_str(bad[i]), &error));
 }
 
-static struct grant active(void)
+static struct grant active_grant(void)
 {
     struct grant grant = {.state = GRANT_ACTIVE, .not_before_ms = 100, .deadline_ms = 200, .max_uses = 2, .uses = 1};
     grant.subject = slice_str("user:dev1");
@@ -226,7 +226,7 @@ static struct grant active(void)
     return grant;
 }
 
-static struct grant_query question(void)
+static struct grant_query build_query(void)
 {
     return (struct grant_query){
         .subject = slice_str("user:dev1"), .resource = slice_str("db/prod/orders"), .action = slice_str("read")};
@@ -234,8 +234,8 @@ static struct grant_query question(void)
 
 Test(grant, the_first_failed_condition_is_the_verdict)
 {
-    struct grant grant = active();
-    struct grant_query query = question();
+    struct grant grant = active_grant();
+    struct grant_query query = build_query();
     expect_eq(grant_allows(&grant, &query, 100), GRANT_ALLOWS);
     grant.uses = 2;
     expect_eq(grant_allows(&grant, &query, 150), GRANT_USED_UP);
@@ -255,8 +255,8 @@ Test(grant, the_first_failed_condition_is_the_verdict)
 
 Test(grant, G3_nothing_is_allowed_at_or_after_the_deadline)
 {
-    struct grant grant = active();
-    struct grant_query query = question();
+    struct grant grant = active_grant();
+    struct grant_query query = build_query();
     expect_eq(grant_allows(&grant, &query, 199), GRANT_ALLOWS);
     expect_eq(grant_allows(&grant, &query, 200), GRANT_PAST_DEADLINE);
     expect_eq(grant_allows(&grant, &query, INT64_MAX), GRANT_PAST_DEADLINE);
@@ -266,16 +266,16 @@ Test(grant, G3_nothing_is_allowed_at_or_after_the_deadline)
 
 Test(grant, another_name_of_the_subject_is_another_subject)
 {
-    struct grant grant = active();
-    struct grant_query query = question();
+    struct grant grant = active_grant();
+    struct grant_query query = build_query();
     query.subject = slice_str("spiffe://evil.example/user/dev1");
     expect_eq(grant_allows(&grant, &query, 150), GRANT_OTHER_SUBJECT);
 }
 
 Test(grant, a_binding_must_be_presented)
 {
-    struct grant grant = active();
-    struct grant_query query = question();
+    struct grant grant = active_grant();
+    struct grant_query query = build_query();
     uint8_t thumb[32] = {1}, other[32] = {2};
     grant.binding.spiffe_id = slice_str("spiffe://example.org/laptop/1");
     expect_eq(grant_allows(&grant, &query, 150), GRANT_BINDING_MISSING);
@@ -304,12 +304,12 @@ Test(grant, an_address_must_be_in_one_of_the_networks)
         {"10.1.2.3/8", GRANT_BINDING_MISSING},
         {"0.0.0.0", GRANT_BINDING_MISSING},
     };
-    struct grant grant = active();
+    struct grant grant = active_grant();
     grant.binding.networks[0] = slice_str("10.0.0.0/8");
     grant.binding.networks[1] = slice_str("2001:db8::/41");
     grant.binding.n_networks = 2;
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
-        struct grant_query query = question();
+        struct grant_query query = build_query();
         query.address = slice_str(cases[i].address);
         expect_eq(grant_allows(&grant, &query, 150), cases[i].verdict, "%s", cases[i].address);
     }

@@ -51,7 +51,7 @@ static struct issuer *issuer_of(const char *members)
     return issuer;
 }
 
-static lapse_result identify(const char *members, const char *json, struct issuer_identity *identity,
+static lapse_result identify_token(const char *members, const char *json, struct issuer_identity *identity,
                              struct lapse_error *error)
 {
     struct issuer *issuer = issuer_of(members);
@@ -68,7 +68,7 @@ static void expect_named(const char *members, const char *json, const char *subj
 {
     static struct issuer_identity identity;
     struct lapse_error error = {.message = ""};
-    expect(lapse_is_ok(identify(members, json, &identity, &error)), "%s: %s", json, error.message);
+    expect(lapse_is_ok(identify_token(members, json, &identity, &error)), "%s: %s", json, error.message);
     expect_str_eq(identity.subject, subject);
 }
 
@@ -77,7 +77,7 @@ static void expect_nobody(const char *members, const char *json, enum lapse_code
     static struct issuer_identity identity;
     struct lapse_error error = {.message = ""};
     memset(&identity, 'x', sizeof identity);
-    expect_eq(identify(members, json, &identity, &error).code, code, "%s: %s", json, error.message);
+    expect_eq(identify_token(members, json, &identity, &error).code, code, "%s: %s", json, error.message);
     expect_not_null(strstr(error.message, words), "%s: %s", json, error.message);
     expect_eq(identity.subject[0], 'x', "untouched");
 }
@@ -86,7 +86,7 @@ static void expect_chosen(const char *members, const char *json, const char *par
 {
     static struct issuer_identity identity;
     struct lapse_error error = {.message = ""};
-    expect(lapse_is_ok(identify(members, json, &identity, &error)), "%s: %s", json, error.message);
+    expect(lapse_is_ok(identify_token(members, json, &identity, &error)), "%s: %s", json, error.message);
     expect_str_eq(identity.subject + identity.given, part);
 }
 
@@ -167,7 +167,7 @@ Test(issuer, a_user_has_a_name_groups_and_an_authentication_method)
 {
     static struct issuer_identity identity;
     struct lapse_error error = {.message = ""};
-    expect(lapse_is_ok(identify(BY_EMAIL,
+    expect(lapse_is_ok(identify_token(BY_EMAIL,
                                 "{\"sub\": \"7\", \"email\": \"dev1@corp.example\", \"groups\": [\"ops\", \"dba\", "
                                 "\"ops\"], \"auth_time\": 1700000000, \"acr\": \"mfa\"}",
                                 &identity, &error)),
@@ -230,7 +230,7 @@ Test(issuer, invalid_group_names_are_omitted_and_counted)
         "[\"c\"], \"*\", \"dba*\", "
         "\"%s\", \"%.*s\", \"dba\"]}",
         long_one, LIMIT_GROUP - 6, long_one);
-    expect(lapse_is_ok(identify(BY_EMAIL, json, &identity, &error)), "%s", error.message);
+    expect(lapse_is_ok(identify_token(BY_EMAIL, json, &identity, &error)), "%s", error.message);
     expect_eq(identity.n_groups, 2);
     expect_str_eq(identity.groups[0], "group:dba");
     expect_eq(identity.groups_omitted, 11);
@@ -242,7 +242,7 @@ Test(issuer, groups_have_the_names_that_directories_give_them)
                                         "group:Database%20Admins"};
     static struct issuer_identity identity;
     struct lapse_error error = {.message = ""};
-    expect(lapse_is_ok(identify(BY_EMAIL,
+    expect(lapse_is_ok(identify_token(BY_EMAIL,
                                 "{\"sub\": \"7\", \"email\": \"a@b\", \"groups\": [\"Database Admins\", "
                                 "\"/platform/oncall\", \"CORP\\\\dba\", \"50%ab\"]}",
                                 &identity, &error)),
@@ -263,7 +263,7 @@ Test(issuer, of_ten_thousand_groups_the_first_ones_stay)
     for (int i = 9999; i >= 0; i--)
         expect(lapse_is_ok(buf_printf(&json, ", \"g%04d\"", i)));
     expect(lapse_is_ok(buf_append(&json, "]}", 3)));
-    expect(lapse_is_ok(identify(BY_EMAIL, (const char *)json.data, &identity, &error)), "%s", error.message);
+    expect(lapse_is_ok(identify_token(BY_EMAIL, (const char *)json.data, &identity, &error)), "%s", error.message);
     expect_eq(identity.n_groups, LIMIT_LOGIN_GROUPS);
     expect_str_eq(identity.groups[0], "group:g0000");
     expect_str_eq(identity.groups[63], "group:g0063");
@@ -283,7 +283,7 @@ Test(issuer, groups_and_users_can_be_filtered)
     struct lapse_error error = {.message = ""};
     const char *members = PEOPLE ", \"person\": {\"name\": \"email\", \"groups\": \"realm.roles\", \"only_groups\": "
                                  "[\"db-.*\"], \"when\": [{\"claim\": \"hd\", \"pattern\": \"corp\\\\.example\"}]}";
-    expect(lapse_is_ok(identify(members,
+    expect(lapse_is_ok(identify_token(members,
                                 "{\"sub\": \"7\", \"email\": \"a@b\", \"hd\": \"corp.example\", \"realm\": "
                                 "{\"roles\": [\"db-1\", \"web\", 8]}}",
                                 &identity, &error)),
@@ -369,7 +369,7 @@ Test(issuer, a_claim_is_kept_whole_or_not_at_all)
         "{\"sub\": \"s\", \"k8s\": {\"pod\": \"a-7\"}, \"try\": 2, \"list\": [\"main\"], \"lines\": \"a\\nref=main\", "
         "\"long\": \"%0*d\", \"fits\": \"%0*d\"}",
         LIMIT_KEPT_CLAIM - 4, 0, LIMIT_KEPT_CLAIM - 5, 0);
-    expect(lapse_is_ok(identify(
+    expect(lapse_is_ok(identify_token(
                AGENTS("\"keep\": [\"k8s.pod\", \"k8s\", \"list\", \"lines\", \"long\", \"none\", \"try\", \"fits\"]"),
                token, &identity, &error)),
            "%s", error.message);
@@ -388,12 +388,12 @@ Test(issuer, the_responsible_person_is_one_name_of_a_person)
     struct issuer_identity identity;
     struct lapse_error error;
     char token[64];
-    expect(lapse_is_ok(identify(rule, "{\"sub\": \"s\", \"actor\": \"dev1\"}", &identity, &error)), "%s",
+    expect(lapse_is_ok(identify_token(rule, "{\"sub\": \"s\", \"actor\": \"dev1\"}", &identity, &error)), "%s",
            error.message);
     expect_str_eq(identity.responsible, "user:dev1@corp.example");
     for (size_t i = 0; i < ARRAY_LEN(hostile); i++) {
         (void)snprintf(token, sizeof token, "{\"sub\": \"s\", \"actor\": %s}", hostile[i]);
-        expect_eq(identify(rule, token, &identity, &error).code, LAPSE_INVALID_ARGUMENT, "%s", token);
+        expect_eq(identify_token(rule, token, &identity, &error).code, LAPSE_INVALID_ARGUMENT, "%s", token);
     }
     expect_refused(AGENTS("\"responsible\": \"{actor}\""), "responsible");
     expect_refused(AGENTS("\"responsible\": \"group:dba\""), "must be a user");

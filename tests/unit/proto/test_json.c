@@ -10,21 +10,21 @@
 
 static struct buf json, bytes;
 
-static void begin(void)
+static void setup(void)
 {
     buf_init(&json, LIMIT_MESSAGE_OUT);
     buf_init(&bytes, LIMIT_MESSAGE_OUT);
 }
 
-static void end(void)
+static void teardown(void)
 {
     buf_free(&json);
     buf_free(&bytes);
 }
 
-TestSuite(json, .init = begin, .fini = end);
+TestSuite(json, .init = setup, .fini = teardown);
 
-static json_t *parsed(void)
+static json_t *parse_output(void)
 {
     json_error_t error;
     json_t *value = json_loadb((const char *)json.data, json.len, JSON_REJECT_DUPLICATES, &error);
@@ -51,7 +51,7 @@ Test(json, an_event_has_the_names_of_its_schema)
                                   .actor = slice_str("user:ops")};
     expect(lapse_is_ok(event_encode(&event, &bytes)));
     expect(lapse_is_ok(json_of_message("lapse.v1.Event", buf_slice(&bytes), &json)));
-    json_t *value = parsed();
+    json_t *value = parse_output();
     json_t *shown = json_object_get(value, "grant");
     expect_str_eq(json_string_value(json_object_get(value, "revision")), "9007199254740993");
     expect_str_eq(json_string_value(json_object_get(value, "type")), "EVENT_REVOKED");

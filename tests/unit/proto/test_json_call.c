@@ -9,21 +9,21 @@
 static struct buf message, out;
 static struct lapse_error error;
 
-static void begin(void)
+static void setup(void)
 {
     buf_init(&message, LIMIT_MESSAGE_OUT);
     buf_init(&out, LIMIT_MESSAGE_OUT);
 }
 
-static void end(void)
+static void teardown(void)
 {
     buf_free(&message);
     buf_free(&out);
 }
 
-TestSuite(json_call, .init = begin, .fini = end);
+TestSuite(json_call, .init = setup, .fini = teardown);
 
-static const struct schema_method *method(const char *path)
+static const struct schema_method *find_method(const char *path)
 {
     const struct schema_method *found = schema_find_method(slice_str(path));
     expect_not_null(found, "%s", path);
@@ -49,12 +49,12 @@ static void expect_message(const char *name, const char *wanted)
 
 Test(json_call, a_method_is_found_by_its_path)
 {
-    const struct schema_method *get = method("/lapse.v1.Grants/Get"), *watch = method("/lapse.v1.Grants/Watch");
+    const struct schema_method *get = find_method("/lapse.v1.Grants/Get"), *watch = find_method("/lapse.v1.Grants/Watch");
     expect_str_eq(get->request, "lapse.v1.GetRequest");
     expect_str_eq(get->answer, "lapse.v1.GetResponse");
     expect(!get->client_streams && !get->server_streams);
     expect(!watch->client_streams && watch->server_streams && watch->reads_only);
-    expect(method("/lapse.v1.Enforcement/Subscribe")->client_streams);
+    expect(find_method("/lapse.v1.Enforcement/Subscribe")->client_streams);
     expect_null(schema_find_method(slice_str("/lapse.v1.Grants/Grow")));
     expect_null(schema_find_method(slice_str("lapse.v1.Grants/Get")));
     expect_null(schema_find_method(slice_str("")));
@@ -63,21 +63,21 @@ Test(json_call, a_method_is_found_by_its_path)
 /* Browsers may repeat a GET at any time. */
 Test(json_call, a_mutating_stream_is_marked_as_such)
 {
-    expect(!method("/lapse.v1.Grants/RevokeAndFollow")->reads_only);
-    expect(method("/lapse.v1.Audit/Tail")->reads_only);
-    expect(method("/lapse.v1.Audit/Evidence")->reads_only);
+    expect(!find_method("/lapse.v1.Grants/RevokeAndFollow")->reads_only);
+    expect(find_method("/lapse.v1.Audit/Tail")->reads_only);
+    expect(find_method("/lapse.v1.Audit/Evidence")->reads_only);
 }
 
 Test(json_call, an_empty_body_is_an_empty_message)
 {
-    expect(lapse_is_ok(json_call_read(method("/lapse.v1.Cluster/Status"), slice_str(""), &message, &error)));
+    expect(lapse_is_ok(json_call_read(find_method("/lapse.v1.Cluster/Status"), slice_str(""), &message, &error)));
     expect_eq(message.len, 0);
 }
 
 Test(json_call, a_wrong_field_is_reported)
 {
     lapse_result result =
-        json_call_read(method("/lapse.v1.Grants/Get"), slice_str("{\"grant\": \"01\"}"), &message, &error);
+        json_call_read(find_method("/lapse.v1.Grants/Get"), slice_str("{\"grant\": \"01\"}"), &message, &error);
     expect_eq(result.code, LAPSE_INVALID_ARGUMENT);
     expect_str_eq(error.message, "lapse.v1.GetRequest has no field \"grant\"");
 }
@@ -122,8 +122,8 @@ static struct json_stream stream;
 static lapse_result open_stream(const char *path, const char *request, const char *last_event_id)
 {
     buf_clear(&message);
-    expect(lapse_is_ok(json_call_read(method(path), slice_str(request), &message, &error)), "%s", error.message);
-    return json_stream_begin(&stream, method(path), slice_str(last_event_id), &message, &error);
+    expect(lapse_is_ok(json_call_read(find_method(path), slice_str(request), &message, &error)), "%s", error.message);
+    return json_stream_begin(&stream, find_method(path), slice_str(last_event_id), &message, &error);
 }
 
 static void expect_event(const char *json, const char *wanted)
@@ -208,7 +208,7 @@ Test(json_call, a_record_is_readable)
         "lapse.v1.QueryResponse",
         slice_str("{\"epoch\":1,\"records\":[{\"revision\":1},{\"revision\":2}],\"next_page_token\":\"3\"}"), &message,
         &error)));
-    expect(lapse_is_ok(json_call_write(method("/lapse.v1.Audit/Query"), buf_slice(&message), &out)));
+    expect(lapse_is_ok(json_call_write(find_method("/lapse.v1.Audit/Query"), buf_slice(&message), &out)));
     expect_out("{\"epoch\":\"1\",\"records\":[{\"revision\":\"1\"},{\"revision\":\"2\"}],\"next_page_token\":\"3\"}");
 }
 

@@ -81,7 +81,7 @@ static void on_connection_close(struct grpc_connection *gone, const struct lapse
     connection = NULL;
 }
 
-static void begin(void)
+static void setup(void)
 {
     static const struct grpc_server_handler handler = {.on_close = on_connection_close, .transcoder = &json_transcoder};
     struct stream *a = NULL, *b = NULL;
@@ -95,7 +95,7 @@ static void begin(void)
     raw_frame(&raw, F_SETTINGS, 0, 0, NULL, 0);
 }
 
-static void end(void)
+static void teardown(void)
 {
     if (raw.stream != NULL)
         stream_close(raw.stream, NULL);
@@ -106,7 +106,7 @@ static void end(void)
     raw_end(&raw);
 }
 
-TestSuite(json_transcoder, .init = begin, .fini = end);
+TestSuite(json_transcoder, .init = setup, .fini = teardown);
 
 static void run_until_ends(unsigned ends)
 {
@@ -118,7 +118,7 @@ static void run_until_ends(unsigned ends)
 #define GET(path) ":method", "GET", ":scheme", "https", ":path", (path), ":authority", "x"
 #define JSON "content-type", "application/json"
 
-static void ask(const char *const *fields, const char *body)
+static void send_request(const char *const *fields, const char *body)
 {
     static uint32_t stream_id;
     stream_id += stream_id == 0 ? 1 : 2;
@@ -140,7 +140,7 @@ static void expect_output(const char *header, const char *body)
 static void expect_answer(const char *const *fields, const char *request, const char *header, const char *body)
 {
     unsigned ends = raw.ends;
-    ask(fields, request);
+    send_request(fields, request);
     run_until_ends(ends + 1);
     expect_output(header, body);
 }
@@ -203,10 +203,10 @@ Test(json_transcoder, a_stream_is_events_that_are_resumed_by_their_id)
     const char *const fields[] = {GET("/lapse.v1.Grants/Watch?message=%7B%22epoch%22:1,%22revision%22:7%7D"), NULL};
     const char *const again[] = {GET("/lapse.v1.Grants/Watch?message=%7B%22epoch%22:1,%22revision%22:7%7D"),
                                  "last-event-id", "2-9", NULL};
-    ask(fields, NULL);
+    send_request(fields, NULL);
     run_until_data(first);
     expect_output(":status: 200\ncontent-type: text/event-stream\n", first);
-    ask(again, NULL);
+    send_request(again, NULL);
     run_until_data(second);
     expect_output(":status: 200\n", second);
 }
@@ -234,7 +234,7 @@ Test(json_transcoder, a_stream_that_never_begins_is_an_http_error)
 static void expect_refusal(const char *const *fields, const char *request, const char *header, const char *word)
 {
     unsigned ends = raw.ends;
-    ask(fields, request);
+    send_request(fields, request);
     run_until_ends(ends + 1);
     expect_not_null(strstr(raw.headers, header), "%s is not in\n%s", header, raw.headers);
     expect_not_null(memmem(raw.data.data, raw.data.len, word, strlen(word)), "%s is not in %.*s", word,
@@ -286,7 +286,7 @@ Test(json_transcoder, a_grpc_path_has_no_query)
     const char *const fields[] = {
         POST("/lapse.v1.Grants/Get?x"), "content-type", "application/grpc", "te", "trailers", NULL};
     unsigned ends = raw.ends;
-    ask(fields, "");
+    send_request(fields, "");
     run_until_ends(ends + 1);
     expect_not_null(strstr(raw.headers, "grpc-status: 12\n"), "%s", raw.headers);
 }

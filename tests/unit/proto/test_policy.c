@@ -133,7 +133,7 @@ struct item {
 
 #define ITEMS 6
 
-static uint32_t draw(uint32_t *state, uint32_t n)
+static uint32_t draw_random(uint32_t *state, uint32_t n)
 {
     *state = *state * 1664525u + 1013904223u;
     return (*state >> 16) % n;
@@ -146,9 +146,9 @@ static void draw_items(uint32_t *state, struct item items[ITEMS], char *pattern)
         bool takes[3];
     } kinds[] = {{"a", {1, 0, 0}}, {".", {1, 1, 1}}, {"[bc]", {0, 1, 1}}, {"[^b]", {1, 0, 1}}};
     for (uint32_t i = 0; i < ITEMS; i++) {
-        uint32_t kind = draw(state, 4), fewest = draw(state, 3) * draw(state, 25);
-        uint32_t most = fewest + draw(state, 2) * draw(state, 30);
-        bool open = draw(state, 4) == 0;
+        uint32_t kind = draw_random(state, 4), fewest = draw_random(state, 3) * draw_random(state, 25);
+        uint32_t most = fewest + draw_random(state, 2) * draw_random(state, 30);
+        bool open = draw_random(state, 4) == 0;
         memcpy(items[i].takes, kinds[kind].takes, sizeof items[i].takes);
         items[i].fewest = open ? 0 : fewest;
         items[i].most = open ? UINT32_MAX : most == 0 ? 1 : most;
@@ -185,9 +185,9 @@ Test(policy, random_patterns_agree_with_a_brute_force_matcher)
         draw_items(&state, items, pattern);
         if (!lapse_is_ok(text_pattern_validate(S(pattern), NULL)))
             continue; /* too many states */
-        uint32_t len = draw(&state, 2) * draw(&state, 150) + draw(&state, 40), mostly = draw(&state, 3);
+        uint32_t len = draw_random(&state, 2) * draw_random(&state, 150) + draw_random(&state, 40), mostly = draw_random(&state, 3);
         for (uint32_t c = 0; c < len; c++)
-            text[c] = (char)('a' + (draw(&state, 20) == 0 ? draw(&state, 3) : mostly));
+            text[c] = (char)('a' + (draw_random(&state, 20) == 0 ? draw_random(&state, 3) : mostly));
         text[len] = '\0';
         bool matches = text_matches(S(pattern), S(text));
         expect_eq(matches, naive_matches(items, text), "%s %s", pattern, text);

@@ -65,7 +65,7 @@ static const struct policy_rule *full_rules(void)
     return rules;
 }
 
-static struct policy full(void)
+static struct policy full_policy(void)
 {
     return (struct policy){
         .name = S("prod-db"),
@@ -83,7 +83,7 @@ static struct policy full(void)
     };
 }
 
-static struct policy simple(void)
+static struct policy simple_policy(void)
 {
     static struct slice everybody = {(const uint8_t *)"*", 1};
     static struct policy_rule rule;
@@ -91,7 +91,7 @@ static struct policy simple(void)
     return (struct policy){.name = S("p"), .rules = &rule, .n_rules = 1};
 }
 
-static struct buf encode(const struct policy *policy)
+static struct buf encode_policy(const struct policy *policy)
 {
     struct buf bytes;
     buf_init(&bytes, LIMIT_OBJECT_BYTES);
@@ -103,11 +103,11 @@ static struct buf encode(const struct policy *policy)
 
 Test(policy_codec, every_member_survives_a_round_trip_with_identical_bytes)
 {
-    struct policy policy = full(), *decoded = NULL;
-    struct buf bytes = encode(&policy);
+    struct policy policy = full_policy(), *decoded = NULL;
+    struct buf bytes = encode_policy(&policy);
     struct lapse_error error = {0};
     expect(lapse_is_ok(policy_decode(buf_slice(&bytes), &decoded, &error)), "%s", error.message);
-    struct buf again = encode(decoded);
+    struct buf again = encode_policy(decoded);
     expect(slice_equal(buf_slice(&bytes), buf_slice(&again)));
     expect(slice_equal(decoded->name, S("prod-db")));
     expect(decoded->revoke_disallowed && decoded->version == 12 && decoded->n_rules == 3 && decoded->priority == 5);
@@ -129,8 +129,8 @@ Test(policy_codec, every_member_survives_a_round_trip_with_identical_bytes)
 
 Test(policy_codec, a_decoded_policy_owns_all_it_points_to)
 {
-    struct policy policy = full(), *decoded = NULL;
-    struct buf bytes = encode(&policy);
+    struct policy policy = full_policy(), *decoded = NULL;
+    struct buf bytes = encode_policy(&policy);
     expect(lapse_is_ok(policy_decode(buf_slice(&bytes), &decoded, NULL)));
     memset(bytes.data, 'x', bytes.len);
     expect(slice_equal(decoded->rules[1].resources.items[1], S("host/a")));
@@ -142,8 +142,8 @@ Test(policy_codec, a_decoded_policy_owns_all_it_points_to)
 
 Test(policy_codec, truncated_input_is_rejected_at_any_offset)
 {
-    struct policy policy = full(), *decoded = NULL;
-    struct buf bytes = encode(&policy);
+    struct policy policy = full_policy(), *decoded = NULL;
+    struct buf bytes = encode_policy(&policy);
     /* A prefix that ends after the last rule, or after one of the store's fields, is also a complete policy. */
     uint32_t whole = 0;
     for (size_t len = 0; len < bytes.len; len++) {
@@ -195,7 +195,7 @@ Test(policy_codec, a_policy_has_one_encoding_only)
 
 Test(policy_codec, a_policy_that_is_too_large_is_refused)
 {
-    struct policy policy = simple(), *decoded = NULL;
+    struct policy policy = simple_policy(), *decoded = NULL;
     struct policy_rule rules[LIMIT_RULES_PER_POLICY + 1];
     char names[LIMIT_RULES_PER_POLICY + 1][8], resources[LIMIT_RULES_PER_POLICY + 1][16];
     struct slice patterns[LIMIT_RULES_PER_POLICY + 1];
@@ -210,12 +210,12 @@ Test(policy_codec, a_policy_that_is_too_large_is_refused)
     }
     policy.rules = rules;
     policy.n_rules = LIMIT_RULES_PER_POLICY;
-    struct buf bytes = encode(&policy);
+    struct buf bytes = encode_policy(&policy);
     expect(lapse_is_ok(policy_decode(buf_slice(&bytes), &decoded, &error)), "%s", error.message);
     policy_free(decoded);
     buf_free(&bytes);
     policy.n_rules++;
-    bytes = encode(&policy);
+    bytes = encode_policy(&policy);
     expect_bad_bytes(bytes.data, bytes.len, "has 129 rules; the limit is 128");
     buf_free(&bytes);
     static const uint8_t large[LIMIT_OBJECT_BYTES + 1];
@@ -241,7 +241,7 @@ static void expect_refused(const struct policy *policy, int rule, const char *me
 
 #define EXPECT_RULE(change, member, item, says)                                                                        \
     do {                                                                                                               \
-        struct policy policy = simple();                                                                               \
+        struct policy policy = simple_policy();                                                                               \
         struct policy_rule *rule = &policy.rules[0];                                                                   \
         change;                                                                                                        \
         expect_refused(&policy, 0, member, item, says);                                                                \
@@ -250,27 +250,27 @@ static void expect_refused(const struct policy *policy, int rule, const char *me
 
 Test(policy_validate, a_complete_policy_is_valid)
 {
-    struct policy policy = full();
+    struct policy policy = full_policy();
     struct lapse_error error = {0};
     expect(lapse_is_ok(policy_validate(&policy, NULL, &error)), "%s", error.message);
-    policy = simple();
+    policy = simple_policy();
     expect(lapse_is_ok(policy_validate(&policy, NULL, &error)), "%s", error.message);
 }
 
 Test(policy_validate, policy_fields_are_validated)
 {
-    struct policy policy = simple();
+    struct policy policy = simple_policy();
     policy.name = S("");
     expect_refused(&policy, -1, "name", -1, "name is missing");
     policy.name = S("a b");
     expect_refused(&policy, -1, "name", -1, "name may contain only");
-    policy = simple();
+    policy = simple_policy();
     policy.description = S("a\x01");
     expect_refused(&policy, -1, "description", -1, "control characters");
-    policy = simple();
+    policy = simple_policy();
     policy.source = S("two\nlines");
     expect_refused(&policy, -1, "source", -1, "one line");
-    policy = simple();
+    policy = simple_policy();
     policy.n_rules = 0;
     expect_refused(&policy, -1, "rules", -1, "missing");
 }
@@ -355,7 +355,7 @@ Test(policy_validate, a_deny_rule_has_only_selectors)
         "decide_within_ms", "justification",   "ticket",           "bind_spiffe_id", "bind_certificate", "bind_network",
         "max_uses",         "limits",          "delegation_depth", "token",          "delegates"};
     for (size_t i = 0; i < sizeof members / sizeof members[0]; i++) {
-        struct policy policy = simple();
+        struct policy policy = simple_policy();
         struct policy_rule *rule = &policy.rules[0];
         rule->deny = true;
         rule->break_glass = i == 0;
@@ -402,7 +402,7 @@ Test(policy_validate, a_step_must_list_enough_persons)
 
 Test(policy_validate, a_group_may_provide_several_approvers_and_the_requester)
 {
-    struct policy policy = simple();
+    struct policy policy = simple_policy();
     struct policy_rule *rule = &policy.rules[0];
     rule->n_steps = 1;
     rule->steps[0] = (struct policy_step){2, LIST(S("group:dba"))};
@@ -414,7 +414,7 @@ Test(policy_validate, a_group_may_provide_several_approvers_and_the_requester)
 
 Test(policy_validate, a_step_with_a_pattern_may_have_anybody)
 {
-    struct policy policy = simple();
+    struct policy policy = simple_policy();
     struct policy_rule *rule = &policy.rules[0];
     rule->n_steps = 3;
     rule->steps[0] = (struct policy_step){1, LIST(S("user:a"))};
@@ -429,7 +429,7 @@ Test(policy_validate, a_step_with_a_pattern_may_have_anybody)
 
 /* --- conflicts between rules -------------------------------------------------------------------------------------- */
 
-static struct policy pair(struct policy_rule first, struct policy_rule second)
+static struct policy two_rule_policy(struct policy_rule first, struct policy_rule second)
 {
     static struct policy_rule rules[2];
     rules[0] = first;
@@ -439,42 +439,42 @@ static struct policy pair(struct policy_rule first, struct policy_rule second)
 
 Test(policy_validate, two_rules_cannot_have_one_name)
 {
-    struct policy_rule rule = simple().rules[0];
-    struct policy policy = pair(rule, rule);
+    struct policy_rule rule = simple_policy().rules[0];
+    struct policy policy = two_rule_policy(rule, rule);
     expect_refused(&policy, 1, "name", -1, "an earlier rule has that name");
 }
 
 Test(policy_validate, a_rule_that_never_decides_is_refused)
 {
-    struct policy_rule all = simple().rules[0], part = all;
+    struct policy_rule all = simple_policy().rules[0], part = all;
     part.name = S("part");
     part.resources = PATTERNS(S("db/*"));
-    struct policy policy = pair(all, part);
+    struct policy policy = two_rule_policy(all, part);
     expect_refused(&policy, 1, "name", -1,
                    "rule part: name: this rule is unreachable, because rule r decides every request");
-    policy = pair(part, all);
+    policy = two_rule_policy(part, all);
     expect(lapse_is_ok(policy_validate(&policy, NULL, NULL)));
     /* The position of the deny rule does not matter. */
     all.deny = true;
-    policy = pair(part, all);
+    policy = two_rule_policy(part, all);
     expect_refused(&policy, 0, "name", -1, "rule r denies every request");
-    policy = pair(all, part);
+    policy = two_rule_policy(all, part);
     expect_refused(&policy, 1, "name", -1, "rule r denies every request");
 }
 
 Test(policy_validate, a_role_rule_after_a_pattern_rule_must_be_moved_first)
 {
-    struct policy_rule all = simple().rules[0], role = all;
+    struct policy_rule all = simple_policy().rules[0], role = all;
     role.name = S("on-call");
     role.resources = PATTERNS(S("lapse/roles/operator"));
-    struct policy policy = pair(all, role);
+    struct policy policy = two_rule_policy(all, role);
     expect_refused(&policy, 1, "name", -1, "grants a role, so it must come before rule r");
 }
 
 /* In each of these cases, the second rule decides some request. */
 Test(policy_validate, a_rule_with_fewer_requirements_or_a_wider_scope_is_not_shadowed)
 {
-    struct policy_rule base = simple().rules[0];
+    struct policy_rule base = simple_policy().rules[0];
     base.requesters = PATTERNS(S("user:dev*"));
     base.subjects = PATTERNS(S("user:*"));
     base.resources = PATTERNS(S("db/*"));
@@ -513,7 +513,7 @@ Test(policy_validate, a_rule_with_fewer_requirements_or_a_wider_scope_is_not_sha
             second.subjects.n = 0;
         if (i == 13)
             second.ticket.required = second.eligibility = true;
-        struct policy policy = pair(first, second);
+        struct policy policy = two_rule_policy(first, second);
         expect_eq(lapse_is_ok(policy_validate(&policy, NULL, NULL)), !hidden, "case %d", i);
     }
 }

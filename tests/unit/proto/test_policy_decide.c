@@ -30,7 +30,7 @@ static void known_usage(void *arg, const struct policy_request *request, const s
 }
 
 /* A request by dev1 for itself: read db/prod/orders for one hour. */
-static struct grant terms(void)
+static struct grant default_request(void)
 {
     return (struct grant){.subject = S("user:dev1"),
                           .resource = S("db/prod/orders"),
@@ -112,7 +112,7 @@ Test(policy_decide, a_rule_is_for_its_requesters_subjects_resources_and_actions)
     };
     const struct policy *policies[] = {&developers};
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        struct grant grant = terms();
+        struct grant grant = default_request();
         grant.subject = S(cases[i].subject);
         grant.resource = S(cases[i].resource);
         grant.n_actions = cases[i].actions[1] == NULL ? 1 : 2;
@@ -144,7 +144,7 @@ Test(policy_decide, the_first_rule_whose_requirements_are_met_decides)
     struct policy second = {.name = S("b"),
                             RULES({.name = S("long"), .requesters = LIST(S("*")), .resources = LIST(S("*"))})};
     const struct policy *policies[] = {&first, &second};
-    struct grant grant = terms();
+    struct grant grant = default_request();
     grant.duration_ms = MINUTES(10);
     expect_rule(decide_among(policies, 2, "user:dev1", &grant, NULL), "short");
     grant.duration_ms = MINUTES(10) + 1;
@@ -168,7 +168,7 @@ Test(policy_decide, a_refusal_names_the_first_requirement_of_the_first_rule_that
              .requesters = LIST(S("*")),
              .resources = LIST(S("*")),
              .ticket = {.required = true}})};
-    struct grant grant = terms();
+    struct grant grant = default_request();
     expect_refusal(decide_one(&policy, &grant), LAPSE_FAILED_PRECONDITION,
                    "policy db, rule short: a grant may last at most 10m");
 }
@@ -182,7 +182,7 @@ Test(policy_decide, a_request_that_names_a_policy_is_allowed_by_that_one_only)
         RULES({.name = S("ops"), .requesters = LIST(S("user:ops*")), .resources = LIST(S("*"))},
               {.name = S("never"), .deny = true, .requesters = LIST(S("*")), .resources = LIST(S("db/prod/secrets"))})};
     const struct policy *policies[] = {&a, &b};
-    struct grant grant = terms();
+    struct grant grant = default_request();
     grant.policy = S("a");
     expect_rule(decide_among(policies, 2, "user:dev1", &grant, NULL), "any");
     grant.policy = S("b");
@@ -207,7 +207,7 @@ Test(policy_decide, a_deny_rule_applies_at_any_position_and_gives_its_reason)
                                    .deny = true,
                                    .requesters = LIST(S("user:dev1")),
                                    .resources = LIST(S("db/prod/*"))})};
-    struct grant grant = terms();
+    struct grant grant = default_request();
     expect_refusal(decide_one(&policy, &grant), LAPSE_PERMISSION_DENIED,
                    "policy db, rule freeze denies this request: the quarter is being closed");
     grant.resource = S("db/test/orders");
@@ -223,7 +223,7 @@ Test(policy_decide, a_wider_request_does_not_bypass_a_deny_rule)
                                    .requesters = LIST(S("*")),
                                    .resources = LIST(S("db/prod/*")),
                                    .actions = LIST(S("delete"))})};
-    struct grant grant = terms();
+    struct grant grant = default_request();
     expect_rule(decide_one(&policy, &grant), "any");
     grant.actions[0] = S("delete");
     expect_refusal(decide_one(&policy, &grant), LAPSE_PERMISSION_DENIED, "rule keep denies");
@@ -249,7 +249,7 @@ Test(policy_decide, a_deny_rule_is_about_requester_and_subject)
                .subjects = LIST(S("robot:*")),
                .resources = LIST(S("*"))})};
     const struct policy *policies[] = {&policy};
-    struct grant grant = terms();
+    struct grant grant = default_request();
     grant.subject = S("user:dev2");
     expect_refusal(decide_among(policies, 1, "user:dev1", &grant, NULL), LAPSE_PERMISSION_DENIED, "out");
     expect_rule(decide_among(policies, 1, "user:dev2", &grant, NULL), "any");
@@ -263,7 +263,7 @@ Test(policy_decide, a_deny_rule_is_about_requester_and_subject)
 /* --- requirements ------------------------------------------------------------------------------------------------- */
 
 /* A rule with every requirement. */
-static struct policy demanding(void)
+static struct policy strict_policy(void)
 {
     static struct slice everybody = {(const uint8_t *)"*", 1};
     static struct policy_rule rule;
@@ -281,10 +281,10 @@ static struct policy demanding(void)
     return (struct policy){.name = S("p"), .rules = &rule, .n_rules = 1};
 }
 
-static struct grant complete(void)
+static struct grant complete_request(void)
 {
     static const uint8_t certificate[32];
-    struct grant grant = terms();
+    struct grant grant = default_request();
     grant.ticket = S("OPS-12");
     grant.binding.spiffe_id = S("user:dev1");
     grant.binding.certificate_sha256 = slice_of(certificate, sizeof certificate);
@@ -296,10 +296,10 @@ static struct grant complete(void)
 
 Test(policy_decide, each_requirement_that_is_not_met_is_reported)
 {
-    struct policy policy = demanding();
+    struct policy policy = strict_policy();
     const struct policy *policies[] = {&policy};
     struct known known = {.eligible = true};
-    struct grant good = complete(), grant = good;
+    struct grant good = complete_request(), grant = good;
     expect_rule(decide_among(policies, 1, "user:dev1", &grant, &known), "r");
 #define EXPECT(change, says)                                                                                           \
     do {                                                                                                               \
@@ -332,7 +332,7 @@ Test(policy_decide, a_workload_need_not_specify_its_own_spiffe_id)
         .name = S("p"),
         RULES({.name = S("r"), .requesters = LIST(S("*")), .resources = LIST(S("*")), .bind_spiffe_id = true})};
     const struct policy *policies[] = {&policy};
-    struct grant grant = terms();
+    struct grant grant = default_request();
     grant.subject = S("spiffe://x/ci/deploy");
     expect_rule(decide_among(policies, 1, "spiffe://x/ci/deploy", &grant, NULL), "r");
     grant.binding.spiffe_id = S("spiffe://x/ci/test");
@@ -351,7 +351,7 @@ Test(policy_decide, a_requester_delegates_its_grants_to_subjects_that_the_rule_n
                                    .delegation_depth = 1,
                                    .delegates = LIST(S("user:helper*"))})};
     const struct policy *policies[] = {&policy};
-    struct grant grant = terms();
+    struct grant grant = default_request();
     struct policy_request request = {S("user:dev1"), &grant, NOW, true};
     struct policy_decision decision;
     grant.subject = S("user:helper1");
@@ -365,8 +365,8 @@ Test(policy_decide, a_requester_delegates_its_grants_to_subjects_that_the_rule_n
 
 Test(policy_decide, a_deadline_is_measured_from_the_start_of_the_grant)
 {
-    struct policy policy = demanding();
-    struct grant grant = complete();
+    struct policy policy = strict_policy();
+    struct grant grant = complete_request();
     grant.duration_ms = 0;
     grant.deadline_ms = NOW + HOURS(1);
     expect_rule(decide_one(&policy, &grant), "r");
@@ -384,7 +384,7 @@ Test(policy_decide, an_optional_field_must_match_its_pattern_if_given)
                                    .requesters = LIST(S("*")),
                                    .resources = LIST(S("*")),
                                    .ticket = {.pattern = S("OPS-[0-9]+")}})};
-    struct grant grant = terms();
+    struct grant grant = default_request();
     expect_rule(decide_one(&policy, &grant), "r");
     grant.ticket = S("none");
     expect_refusal(decide_one(&policy, &grant), LAPSE_FAILED_PRECONDITION, "must match the pattern");
@@ -396,7 +396,7 @@ Test(policy_decide, break_glass_needs_a_rule_for_it_and_that_rule_serves_nothing
         .name = S("p"),
         RULES({.name = S("glass"), .break_glass = true, .requesters = LIST(S("*")), .resources = LIST(S("db/*"))},
               {.name = S("plain"), .requesters = LIST(S("*")), .resources = LIST(S("*"))})};
-    struct grant grant = terms();
+    struct grant grant = default_request();
     expect_rule(decide_one(&policy, &grant), "plain");
     grant.break_glass = true;
     expect_rule(decide_one(&policy, &grant), "glass");
@@ -406,7 +406,7 @@ Test(policy_decide, break_glass_needs_a_rule_for_it_and_that_rule_serves_nothing
 
 /* --- limits ------------------------------------------------------------------------------------------------------- */
 
-static struct policy limited(bool hold)
+static struct policy limited_policy(bool hold)
 {
     static struct slice everybody = {(const uint8_t *)"*", 1};
     static struct policy_rule rules[2];
@@ -428,10 +428,10 @@ static struct policy limited(bool hold)
 
 static struct outcome decide_used(bool hold, struct policy_usage usage)
 {
-    struct policy policy = limited(hold);
+    struct policy policy = limited_policy(hold);
     const struct policy *policies[] = {&policy};
     struct known known = {.usage = usage};
-    struct grant grant = terms();
+    struct grant grant = default_request();
     return decide_among(policies, 1, "user:dev1", &grant, &known);
 }
 
@@ -478,10 +478,10 @@ Test(policy_decide, manual_approval_covers_all_limits_except_concurrency)
 
 Test(policy_decide, subject_history_is_queried_only_for_a_rule_with_limits)
 {
-    struct policy policy = limited(false);
+    struct policy policy = limited_policy(false);
     const struct policy *policies[] = {&policy};
     struct known known = {.usage = {.since_end_ms = -1}};
-    struct grant grant = terms();
+    struct grant grant = default_request();
     grant.duration_ms = HOURS(2);
     expect_rule(decide_among(policies, 1, "user:dev1", &grant, &known), "lax");
     expect_eq(known.asked_usage, 0);
@@ -494,8 +494,8 @@ Test(policy_decide, subject_history_is_queried_only_for_a_rule_with_limits)
 
 Test(policy_decide, a_standing_grant_is_still_allowed_while_some_rule_covers_it)
 {
-    struct policy policy = demanding();
-    struct grant good = complete(), grant;
+    struct policy policy = strict_policy();
+    struct grant good = complete_request(), grant;
     good.requester = S("user:dev1");
     good.policy = S("p");
     good.state = GRANT_ACTIVE;
@@ -530,12 +530,12 @@ Test(policy_decide, a_standing_grant_is_still_allowed_while_some_rule_covers_it)
 
 Test(policy_decide, the_starter_policy_grants_one_resource_for_an_hour_and_explains_how_to_widen_it)
 {
-    struct grant grant = terms();
+    struct grant grant = default_request();
     expect(lapse_is_ok(policy_validate(&policy_starter, NULL, NULL)));
     expect_rule(decide_one(&policy_starter, &grant), "one-resource-for-an-hour");
 #define EXPECT_REFUSED(change, code, says)                                                                             \
     do {                                                                                                               \
-        grant = terms();                                                                                               \
+        grant = default_request();                                                                                               \
         change;                                                                                                        \
         expect_refusal(decide_one(&policy_starter, &grant), code, says);                                               \
         expect_refusal(decide_one(&policy_starter, &grant), code, "lapse policy show starter");                        \
@@ -547,7 +547,7 @@ Test(policy_decide, the_starter_policy_grants_one_resource_for_an_hour_and_expla
     EXPECT_REFUSED(grant.subject = S("user:dev2"), LAPSE_PERMISSION_DENIED, "no rule");
     EXPECT_REFUSED(grant.break_glass = true, LAPSE_PERMISSION_DENIED, "no rule");
 #undef EXPECT_REFUSED
-    grant = terms();
+    grant = default_request();
     grant.resource = S("lapse/roles/operator");
     grant.actions[0] = S("use");
     expect_refusal(decide_one(&policy_starter, &grant), LAPSE_PERMISSION_DENIED,
@@ -565,7 +565,7 @@ Test(policy_decide, a_fallback_rule_never_grants_what_another_rule_names)
               {.name = S("never"), .deny = true, .requesters = LIST(S("user:ext-*")), .resources = LIST(S("*"))})};
     const struct policy *orders[][2] = {{&own, &policy_starter}, {&policy_starter, &own}};
     for (size_t i = 0; i < 2; i++) {
-        struct grant grant = terms();
+        struct grant grant = default_request();
         expect_refusal(decide_among(orders[i], 2, "user:dev1", &grant, NULL), LAPSE_FAILED_PRECONDITION,
                        "needs a ticket");
         grant.subject = S("user:dev2");

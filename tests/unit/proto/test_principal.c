@@ -12,7 +12,7 @@ static struct slice text(const char *of)
     return slice_str(of);
 }
 
-static lapse_result make(const char *name, const char *own, char made[LIMIT_PRINCIPAL + 1], struct lapse_error *error)
+static lapse_result canonicalize_name(const char *name, const char *own, char made[LIMIT_PRINCIPAL + 1], struct lapse_error *error)
 {
     char room[LIMIT_PRINCIPAL];
     struct slice canonical;
@@ -22,13 +22,13 @@ static lapse_result make(const char *name, const char *own, char made[LIMIT_PRIN
     return result;
 }
 
-static void becomes(const char *name, const char *expected)
+static void expect_canonical(const char *name, const char *expected)
 {
     char made[LIMIT_PRINCIPAL + 1], again[LIMIT_PRINCIPAL + 1];
     struct lapse_error error = {0};
-    expect(lapse_is_ok(make(name, OWN, made, &error)), "%s: %s", name, error.message);
+    expect(lapse_is_ok(canonicalize_name(name, OWN, made, &error)), "%s: %s", name, error.message);
     expect_str_eq(made, expected, "%s became %s, not %s", name, made, expected);
-    expect(lapse_is_ok(make(made, OWN, again, &error)), "%s: %s", made, error.message);
+    expect(lapse_is_ok(canonicalize_name(made, OWN, again, &error)), "%s: %s", made, error.message);
     expect_str_eq(again, made, "made once more, %s became %s", made, again);
 }
 
@@ -45,16 +45,16 @@ Test(principal, a_person_has_one_name_however_it_is_written)
                                        "spiffe://dev.lapse/user/Dev1",
                                        "SPIFFE://Dev.Lapse/user/dev1"};
     for (size_t i = 0; i < ARRAY_LEN(same); i++)
-        becomes(same[i], "user:dev1");
+        expect_canonical(same[i], "user:dev1");
 }
 
 Test(principal, composed_and_decomposed_letters_are_one_name)
 {
-    becomes("user:J\xC3\xBCrgen", "user:j\xC3\xBCrgen");
-    becomes("user:ju\xCC\x88rgen", "user:j\xC3\xBCrgen");
-    becomes("user:JU\xCC\x88RGEN@corp.example", "user:j\xC3\xBCrgen");
-    becomes("user:\xCE\x91\xCE\xA9", "user:\xCE\xB1\xCF\x89");
-    becomes("user:stra\xC3\x9F"
+    expect_canonical("user:J\xC3\xBCrgen", "user:j\xC3\xBCrgen");
+    expect_canonical("user:ju\xCC\x88rgen", "user:j\xC3\xBCrgen");
+    expect_canonical("user:JU\xCC\x88RGEN@corp.example", "user:j\xC3\xBCrgen");
+    expect_canonical("user:\xCE\x91\xCE\xA9", "user:\xCE\xB1\xCF\x89");
+    expect_canonical("user:stra\xC3\x9F"
             "e",
             "user:stra\xC3\x9F"
             "e"); /* A different user than "strasse". */
@@ -62,14 +62,14 @@ Test(principal, composed_and_decomposed_letters_are_one_name)
 
 Test(principal, a_group_has_one_name_however_it_is_typed)
 {
-    becomes("group:Database Admins", "group:Database%20Admins");
-    becomes("group:Database%20Admins", "group:Database%20Admins");
-    becomes("group:CORP\\dba", "group:CORP%5Cdba");
-    becomes("group:CORP%5cdba", "group:CORP%5Cdba");
-    becomes("group:Database *", "group:Database%20*");
-    becomes("group:100%", "group:100%");
-    becomes("group:a%2520b", "group:a%2520b"); /* The group named "a%20b". */
-    becomes("group:dba", "group:dba");
+    expect_canonical("group:Database Admins", "group:Database%20Admins");
+    expect_canonical("group:Database%20Admins", "group:Database%20Admins");
+    expect_canonical("group:CORP\\dba", "group:CORP%5Cdba");
+    expect_canonical("group:CORP%5cdba", "group:CORP%5Cdba");
+    expect_canonical("group:Database *", "group:Database%20*");
+    expect_canonical("group:100%", "group:100%");
+    expect_canonical("group:a%2520b", "group:a%2520b"); /* The group named "a%20b". */
+    expect_canonical("group:dba", "group:dba");
 }
 
 Test(principal, confusable_group_names_are_rejected)
@@ -79,16 +79,16 @@ Test(principal, confusable_group_names_are_rejected)
     char made[LIMIT_PRINCIPAL + 1];
     struct lapse_error error = {0};
     for (size_t i = 0; i < ARRAY_LEN(bad); i++)
-        expect(!lapse_is_ok(make(bad[i], OWN, made, &error)) ||
+        expect(!lapse_is_ok(canonicalize_name(bad[i], OWN, made, &error)) ||
                    !lapse_is_ok(principal_validate(text(made), "group", &error)),
                "%s became %s", bad[i], made);
 }
 
 Test(principal, realistic_names_are_accepted)
 {
-    becomes("user:O'Neill@corp.example", "user:o'neill");
-    becomes("user:dev1+test@corp.example", "user:dev1+test");
-    becomes("dev7@hr.corp.example", "user:dev7@hr.corp.example");
+    expect_canonical("user:O'Neill@corp.example", "user:o'neill");
+    expect_canonical("user:dev1+test@corp.example", "user:dev1+test");
+    expect_canonical("dev7@hr.corp.example", "user:dev7@hr.corp.example");
 }
 
 Test(principal, others_keep_their_names)
@@ -102,65 +102,65 @@ Test(principal, others_keep_their_names)
                                        "",
                                        "*"};
     for (size_t i = 0; i < ARRAY_LEN(kept); i++)
-        becomes(kept[i], kept[i]);
-    becomes("user:Dev1@Partner.example", "user:dev1@partner.example"); /* Still a person, so in lower case. */
+        expect_canonical(kept[i], kept[i]);
+    expect_canonical("user:Dev1@Partner.example", "user:dev1@partner.example"); /* Still a person, so in lower case. */
 }
 
 Test(principal, user_patterns_have_a_canonical_form_too)
 {
-    becomes("user:Lead-*", "user:lead-*");
-    becomes("spiffe://corp.example/user/*", "user:*");
-    becomes("spiffe://corp.example/user/lead-*", "user:lead-*");
-    becomes("spiffe://corp.example/ci/*", "spiffe://corp.example/ci/*");
-    becomes("spiffe://partner.example/*", "spiffe://partner.example/*");
-    becomes("user:x@partner*", "user:x@partner*");
+    expect_canonical("user:Lead-*", "user:lead-*");
+    expect_canonical("spiffe://corp.example/user/*", "user:*");
+    expect_canonical("spiffe://corp.example/user/lead-*", "user:lead-*");
+    expect_canonical("spiffe://corp.example/ci/*", "spiffe://corp.example/ci/*");
+    expect_canonical("spiffe://partner.example/*", "spiffe://partner.example/*");
+    expect_canonical("user:x@partner*", "user:x@partner*");
 }
 
-static void refused(const char *name, const char *says)
+static void expect_rejected(const char *name, const char *says)
 {
     char made[LIMIT_PRINCIPAL + 1];
     struct lapse_error error = {0};
-    expect_eq(make(name, OWN, made, &error).code, LAPSE_INVALID_ARGUMENT, "%s", name);
+    expect_eq(canonicalize_name(name, OWN, made, &error).code, LAPSE_INVALID_ARGUMENT, "%s", name);
     expect_not_null(strstr(error.message, says), "%s: \"%s\" lacks \"%s\"", name, error.message, says);
 }
 
 Test(principal, a_logins_certificate_names_the_same_person)
 {
-    becomes("lapse:user:dev1%40partner.example", "user:dev1@partner.example");
-    becomes("lapse:user:dev1%40corp.example", "user:dev1");
-    becomes("lapse:user:J%C3%BCrgen", "user:j\xC3\xBCrgen");
-    becomes("lapse:user:a%252fb", "user:a%2fb");
-    becomes("lapse:user:..", "user:..");
-    refused("lapse:user:", "has an empty user name");
-    refused("lapse:user:%40corp.example",
+    expect_canonical("lapse:user:dev1%40partner.example", "user:dev1@partner.example");
+    expect_canonical("lapse:user:dev1%40corp.example", "user:dev1");
+    expect_canonical("lapse:user:J%C3%BCrgen", "user:j\xC3\xBCrgen");
+    expect_canonical("lapse:user:a%252fb", "user:a%2fb");
+    expect_canonical("lapse:user:..", "user:..");
+    expect_rejected("lapse:user:", "has an empty user name");
+    expect_rejected("lapse:user:%40corp.example",
             "has an empty user name"); /* Whether or not corp.example is a local domain. */
-    refused("lapse:user:%40partner.example", "has an empty user name");
-    refused("lapse:user:a%40b%40c", "two domains");
-    refused("lapse:user:%FF", "unprintable");
-    refused("lapse:user:a%20b", "has a space");
-    refused("lapse:user:%2A", "asterisk");
-    refused("lapse:user:dev*", "asterisk");
+    expect_rejected("lapse:user:%40partner.example", "has an empty user name");
+    expect_rejected("lapse:user:a%40b%40c", "two domains");
+    expect_rejected("lapse:user:%FF", "unprintable");
+    expect_rejected("lapse:user:a%20b", "has a space");
+    expect_rejected("lapse:user:%2A", "asterisk");
+    expect_rejected("lapse:user:dev*", "asterisk");
 }
 
 Test(principal, ambiguous_names_are_rejected_with_an_error)
 {
     char longest[LIMIT_PRINCIPAL + 1] = "user:";
-    refused("user:a@b@corp.example", "two domains");
-    refused("user:@corp.example", "has an empty user name");
-    refused("user:", "has an empty user name");
-    refused("spiffe://corp.example/*", "write user:*");
-    refused("spiffe://corp.example/us*", "write user:*");
-    refused("spiffe://corp*", "write user:*");
-    refused("spiffe://*", "write user:*");
-    refused("user:x@corp*", "write user:*");
-    refused("user:\xFF", "assigned Unicode characters");
+    expect_rejected("user:a@b@corp.example", "two domains");
+    expect_rejected("user:@corp.example", "has an empty user name");
+    expect_rejected("user:", "has an empty user name");
+    expect_rejected("spiffe://corp.example/*", "write user:*");
+    expect_rejected("spiffe://corp.example/us*", "write user:*");
+    expect_rejected("spiffe://corp*", "write user:*");
+    expect_rejected("spiffe://*", "write user:*");
+    expect_rejected("user:x@corp*", "write user:*");
+    expect_rejected("user:\xFF", "assigned Unicode characters");
     memset(longest + 5, 'a', LIMIT_PRINCIPAL - 5);
-    becomes(longest, longest);
+    expect_canonical(longest, longest);
     longest[LIMIT_PRINCIPAL - 1] = '\xC3'; /* A truncated last character. */
-    refused(longest, "assigned Unicode characters");
+    expect_rejected(longest, "assigned Unicode characters");
     memmove(longest, longest + 5, LIMIT_PRINCIPAL - 5); /* Removes "user:", which is then added back. */
     longest[LIMIT_PRINCIPAL - 6] = 'a';
-    refused(longest, "longer than");
+    expect_rejected(longest, "longer than");
 }
 
 Test(principal, names_of_other_domains_keep_their_domain)

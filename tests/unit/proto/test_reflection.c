@@ -53,19 +53,19 @@ Test(reflection, services_are_known_by_their_full_name_only)
 
 static struct buf answer;
 
-static void begin(void)
+static void setup(void)
 {
     buf_init(&answer, LIMIT_MESSAGE_OUT);
 }
 
-static void finish(void)
+static void teardown(void)
 {
     buf_free(&answer);
 }
 
-TestSuite(reflection, .init = begin, .fini = finish);
+TestSuite(reflection, .init = setup, .fini = teardown);
 
-static void ask(uint32_t field, const char *argument)
+static void send_request(uint32_t field, const char *argument)
 {
     struct buf request;
     struct lapse_error error = {0};
@@ -81,7 +81,7 @@ static void ask(uint32_t field, const char *argument)
 }
 
 /* Finds occurrence `i` of the field `number` in `message`. Returns false if there is none. */
-static bool nested(struct slice message, uint32_t number, size_t i, struct wire_field *value)
+static bool find_nested(struct slice message, uint32_t number, size_t i, struct wire_field *value)
 {
     struct wire_reader reader = wire_reader(message);
     while (wire_next(&reader, value))
@@ -94,39 +94,39 @@ static bool nested(struct slice message, uint32_t number, size_t i, struct wire_
 static void expect_files(size_t n, const char *first)
 {
     struct wire_field response, file, name;
-    expect(nested(buf_slice(&answer), 4, 0, &response));
+    expect(find_nested(buf_slice(&answer), 4, 0, &response));
     for (size_t i = 0; i < n; i++)
-        expect(nested(response.bytes, 1, i, &file), "file %zu", i);
-    expect_not(nested(response.bytes, 1, n, &file), "no more than %zu", n);
-    expect(nested(response.bytes, 1, 0, &file) && nested(file.bytes, 1, 0, &name));
+        expect(find_nested(response.bytes, 1, i, &file), "file %zu", i);
+    expect_not(find_nested(response.bytes, 1, n, &file), "no more than %zu", n);
+    expect(find_nested(response.bytes, 1, 0, &file) && find_nested(file.bytes, 1, 0, &name));
     expect(slice_equal(name.bytes, slice_str(first)));
 }
 
 static void expect_error(enum lapse_code code)
 {
     struct wire_field response, number;
-    expect(nested(buf_slice(&answer), 7, 0, &response));
-    expect(nested(response.bytes, 1, 0, &number));
+    expect(find_nested(buf_slice(&answer), 7, 0, &response));
+    expect(find_nested(response.bytes, 1, 0, &number));
     expect_eq(number.value, code);
 }
 
 Test(reflection, a_file_comes_with_what_it_imports)
 {
-    ask(3, "lapse/v1/grants.proto");
+    send_request(3, "lapse/v1/grants.proto");
     expect_files(3, "lapse/v1/grants.proto");
-    ask(3, "lapse/v1/grant.proto");
+    send_request(3, "lapse/v1/grant.proto");
     expect_files(2, "lapse/v1/grant.proto");
-    ask(4, "lapse.v1.Cluster.Status");
+    send_request(4, "lapse.v1.Cluster.Status");
     expect_files(3, "lapse/v1/cluster.proto");
 }
 
 Test(reflection, a_response_repeats_its_request)
 {
     struct wire_field field, file;
-    ask(4, "lapse.v1.Grants");
-    expect(nested(buf_slice(&answer), 1, 0, &field));
+    send_request(4, "lapse.v1.Grants");
+    expect(find_nested(buf_slice(&answer), 1, 0, &field));
     expect(slice_equal(field.bytes, slice_str("host")));
-    expect(nested(buf_slice(&answer), 2, 0, &field) && nested(field.bytes, 4, 0, &file));
+    expect(find_nested(buf_slice(&answer), 2, 0, &field) && find_nested(field.bytes, 4, 0, &file));
     expect(slice_equal(file.bytes, slice_str("lapse.v1.Grants")));
 }
 
@@ -152,12 +152,12 @@ Test(reflection, all_services_are_listed)
                                            "grpc.reflection.v1.ServerReflection",
                                            "grpc.reflection.v1alpha.ServerReflection"};
     struct wire_field list, service, name;
-    ask(7, "");
-    expect(nested(buf_slice(&answer), 6, 0, &list));
+    send_request(7, "");
+    expect(find_nested(buf_slice(&answer), 6, 0, &list));
     unsigned found = 0;
     size_t n = 0;
-    for (; nested(list.bytes, 1, n, &service); n++) {
-        expect(nested(service.bytes, 1, 0, &name));
+    for (; find_nested(list.bytes, 1, n, &service); n++) {
+        expect(find_nested(service.bytes, 1, 0, &name));
         for (size_t i = 0; i < ARRAY_LEN(expected); i++)
             found |= slice_equal(name.bytes, slice_str(expected[i])) ? 1u << i : 0;
     }
@@ -167,13 +167,13 @@ Test(reflection, all_services_are_listed)
 
 Test(reflection, an_unknown_symbol_is_an_error_in_the_response)
 {
-    ask(3, "nothing.proto");
+    send_request(3, "nothing.proto");
     expect_error(LAPSE_NOT_FOUND);
-    ask(4, "lapse.v1.Nothing");
+    send_request(4, "lapse.v1.Nothing");
     expect_error(LAPSE_NOT_FOUND);
-    ask(5, "");
+    send_request(5, "");
     expect_error(LAPSE_NOT_FOUND);
-    ask(6, "lapse.v1.Grant");
+    send_request(6, "lapse.v1.Grant");
     expect_error(LAPSE_NOT_FOUND);
     buf_clear(&answer);
     expect(lapse_is_ok(reflection_respond(slice_of(NULL, 0), &answer, NULL)));
@@ -255,7 +255,7 @@ static void on_end(struct grpc_request *request, enum lapse_code code, const cha
 
 static const struct grpc_request_handler recorder = {on_message, on_end, NULL};
 
-static void call(struct record *record, const char *path, const char *message, size_t len, bool more)
+static void start_call(struct record *record, const char *path, const char *message, size_t len, bool more)
 {
     expect(lapse_is_ok(
         grpc_channel_call(channel, path, NULL, slice_of(message, len), more, -1, &recorder, record, &record->request)));
@@ -267,10 +267,10 @@ static void wait_for(struct record *record, unsigned n)
         (void)uv_run(&loop, UV_RUN_ONCE);
 }
 
-static void check(const char *message, size_t len, enum lapse_code code, uint8_t status)
+static void check_health(const char *message, size_t len, enum lapse_code code, uint8_t status)
 {
     struct record record = {0};
-    call(&record, "/grpc.health.v1.Health/Check", message, len, false);
+    start_call(&record, "/grpc.health.v1.Health/Check", message, len, false);
     while (!record.ended)
         (void)uv_run(&loop, UV_RUN_ONCE);
     expect_eq(record.code, code);
@@ -281,14 +281,14 @@ static void check(const char *message, size_t len, enum lapse_code code, uint8_t
 Test(health, a_check_returns_the_state_of_known_services)
 {
     connect_both();
-    check("", 0, LAPSE_OK, 2);
+    check_health("", 0, LAPSE_OK, 2);
     health_set(true);
-    check("", 0, LAPSE_OK, 1);
-    check("\x0A\x0Flapse.v1.Grants", 17, LAPSE_OK, 1);
-    check("\x0A\x01x", 3, LAPSE_NOT_FOUND, 0);
-    check("\x0A\x7Fx", 3, LAPSE_INVALID_ARGUMENT, 0);
+    check_health("", 0, LAPSE_OK, 1);
+    check_health("\x0A\x0Flapse.v1.Grants", 17, LAPSE_OK, 1);
+    check_health("\x0A\x01x", 3, LAPSE_NOT_FOUND, 0);
+    check_health("\x0A\x7Fx", 3, LAPSE_INVALID_ARGUMENT, 0);
     health_set(false);
-    check("", 0, LAPSE_OK, 2);
+    check_health("", 0, LAPSE_OK, 2);
     disconnect();
 }
 
@@ -296,8 +296,8 @@ Test(health, a_watch_is_notified_of_each_change)
 {
     struct record known = {0}, unknown = {0};
     connect_both();
-    call(&known, "/grpc.health.v1.Health/Watch", "", 0, false);
-    call(&unknown, "/grpc.health.v1.Health/Watch", "\x0A\x01x", 3, false);
+    start_call(&known, "/grpc.health.v1.Health/Watch", "", 0, false);
+    start_call(&unknown, "/grpc.health.v1.Health/Watch", "\x0A\x01x", 3, false);
     wait_for(&known, 1);
     wait_for(&unknown, 1);
     expect_eq(known.last[1], 2);
@@ -319,7 +319,7 @@ Test(reflection, requests_are_served_over_both_versions)
     connect_both();
     for (size_t i = 0; i < REFLECTION_METHODS; i++) {
         struct record record = {0};
-        call(&record, reflection_methods[i].path, "\x3A\x00", 2, true);
+        start_call(&record, reflection_methods[i].path, "\x3A\x00", 2, true);
         wait_for(&record, 1);
         (void)grpc_request_send(record.request, slice_str("\x22\x0Flapse.v1.Grants"));
         wait_for(&record, 2);

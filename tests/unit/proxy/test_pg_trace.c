@@ -52,7 +52,7 @@ static void close_fixture(struct fixture *fixture)
 }
 
 /* Appends a message. In `body`, "|" represents NUL. */
-static void add(struct fixture *fixture, char type, const char *body)
+static void append_message(struct fixture *fixture, char type, const char *body)
 {
     char bytes[256];
     size_t len = strlen(body);
@@ -108,13 +108,13 @@ Test(pg_trace, a_query_ends_with_its_last_result)
     for (size_t piece = 1; piece < 40; piece += 3) {
         struct fixture fixture;
         open_fixture(&fixture);
-        add(&fixture, 'Q', "begin; update t set a = 1|");
+        append_message(&fixture, 'Q', "begin; update t set a = 1|");
         client_sends(&fixture, piece);
-        add(&fixture, 'C', "BEGIN|");
-        add(&fixture, 'C', "UPDATE 3|");
+        append_message(&fixture, 'C', "BEGIN|");
+        append_message(&fixture, 'C', "UPDATE 3|");
         server_sends(&fixture, piece);
         expect_trace(&fixture, "");
-        add(&fixture, 'Z', "T");
+        append_message(&fixture, 'Z', "T");
         server_sends(&fixture, piece);
         expect_trace(&fixture, "begin; update t set a = 1 -> UPDATE 3\n");
         close_fixture(&fixture);
@@ -125,20 +125,20 @@ Test(pg_trace, a_prepared_statement_is_logged_with_its_sql_each_time)
 {
     struct fixture fixture;
     open_fixture(&fixture);
-    add(&fixture, 'P', "s1|select $1||");
-    add(&fixture, 'B', "|s1|||||||");
-    add(&fixture, 'E', "|||||");
-    add(&fixture, 'B', "|s1|||||||");
-    add(&fixture, 'E', "|||||");
-    add(&fixture, 'S', "");
+    append_message(&fixture, 'P', "s1|select $1||");
+    append_message(&fixture, 'B', "|s1|||||||");
+    append_message(&fixture, 'E', "|||||");
+    append_message(&fixture, 'B', "|s1|||||||");
+    append_message(&fixture, 'E', "|||||");
+    append_message(&fixture, 'S', "");
     client_sends(&fixture, 7);
-    add(&fixture, '1', "");
-    add(&fixture, '2', "");
-    add(&fixture, 'D', "..row..");
-    add(&fixture, 'C', "SELECT 1|");
-    add(&fixture, '2', "");
-    add(&fixture, 'C', "SELECT 2|");
-    add(&fixture, 'Z', "I");
+    append_message(&fixture, '1', "");
+    append_message(&fixture, '2', "");
+    append_message(&fixture, 'D', "..row..");
+    append_message(&fixture, 'C', "SELECT 1|");
+    append_message(&fixture, '2', "");
+    append_message(&fixture, 'C', "SELECT 2|");
+    append_message(&fixture, 'Z', "I");
     server_sends(&fixture, 5);
     expect_trace(&fixture, "select $1 -> SELECT 1\nselect $1 -> SELECT 2\n");
     close_fixture(&fixture);
@@ -148,19 +148,19 @@ Test(pg_trace, pipelined_statements_after_an_error_are_skipped)
 {
     struct fixture fixture;
     open_fixture(&fixture);
-    add(&fixture, 'P', "a|select 1/0||");
-    add(&fixture, 'P', "b|delete from t||");
-    add(&fixture, 'B', "|a|||||||");
-    add(&fixture, 'E', "|||||");
-    add(&fixture, 'B', "|b|||||||");
-    add(&fixture, 'E', "|||||");
-    add(&fixture, 'S', "");
-    add(&fixture, 'Q', "select 2|");
+    append_message(&fixture, 'P', "a|select 1/0||");
+    append_message(&fixture, 'P', "b|delete from t||");
+    append_message(&fixture, 'B', "|a|||||||");
+    append_message(&fixture, 'E', "|||||");
+    append_message(&fixture, 'B', "|b|||||||");
+    append_message(&fixture, 'E', "|||||");
+    append_message(&fixture, 'S', "");
+    append_message(&fixture, 'Q', "select 2|");
     client_sends(&fixture, 1000);
-    add(&fixture, 'E', "SERROR|C22012|Mdivision by zero||");
-    add(&fixture, 'Z', "I");
-    add(&fixture, 'C', "SELECT 1|");
-    add(&fixture, 'Z', "I");
+    append_message(&fixture, 'E', "SERROR|C22012|Mdivision by zero||");
+    append_message(&fixture, 'Z', "I");
+    append_message(&fixture, 'C', "SELECT 1|");
+    append_message(&fixture, 'Z', "I");
     server_sends(&fixture, 1000);
     expect_trace(&fixture, "select 1/0 !! 22012\nselect 2 -> SELECT 1\n");
     close_fixture(&fixture);
@@ -171,20 +171,20 @@ Test(pg_trace, a_step_that_failed_or_was_skipped_changes_no_name)
 {
     struct fixture fixture;
     open_fixture(&fixture);
-    add(&fixture, 'P', "s|delete from t||");
-    add(&fixture, 'P', "s|select 1||");
-    add(&fixture, 'P', "|select 2||");
-    add(&fixture, 'S', "");
-    add(&fixture, 'B', "|s|||||||");
-    add(&fixture, 'E', "|||||");
-    add(&fixture, 'S', "");
+    append_message(&fixture, 'P', "s|delete from t||");
+    append_message(&fixture, 'P', "s|select 1||");
+    append_message(&fixture, 'P', "|select 2||");
+    append_message(&fixture, 'S', "");
+    append_message(&fixture, 'B', "|s|||||||");
+    append_message(&fixture, 'E', "|||||");
+    append_message(&fixture, 'S', "");
     client_sends(&fixture, 1000);
-    add(&fixture, '1', "");
-    add(&fixture, 'E', "SERROR|C42P05|Malready exists||");
-    add(&fixture, 'Z', "I");
-    add(&fixture, '2', "");
-    add(&fixture, 'C', "DELETE 3|");
-    add(&fixture, 'Z', "I");
+    append_message(&fixture, '1', "");
+    append_message(&fixture, 'E', "SERROR|C42P05|Malready exists||");
+    append_message(&fixture, 'Z', "I");
+    append_message(&fixture, '2', "");
+    append_message(&fixture, 'C', "DELETE 3|");
+    append_message(&fixture, 'Z', "I");
     server_sends(&fixture, 1000);
     expect_trace(&fixture, "select 1 !! 42P05\ndelete from t -> DELETE 3\n");
     close_fixture(&fixture);
@@ -195,24 +195,24 @@ Test(pg_trace, an_error_without_a_running_statement_belongs_to_a_step)
 {
     struct fixture fixture;
     open_fixture(&fixture);
-    add(&fixture, 'D', "Sunknown|");
+    append_message(&fixture, 'D', "Sunknown|");
     client_sends(&fixture, 1000);
-    add(&fixture, 'E', "C26000||");
+    append_message(&fixture, 'E', "C26000||");
     server_sends(&fixture, 1000);
-    add(&fixture, 'P', "s|select 1||");
-    add(&fixture, 'S', "");
-    add(&fixture, 'P', "s|delete from t||");
-    add(&fixture, 'B', "|s|||||||");
-    add(&fixture, 'D', "P|");
-    add(&fixture, 'E', "|||||");
-    add(&fixture, 'S', "");
+    append_message(&fixture, 'P', "s|select 1||");
+    append_message(&fixture, 'S', "");
+    append_message(&fixture, 'P', "s|delete from t||");
+    append_message(&fixture, 'B', "|s|||||||");
+    append_message(&fixture, 'D', "P|");
+    append_message(&fixture, 'E', "|||||");
+    append_message(&fixture, 'S', "");
     client_sends(&fixture, 1000);
-    add(&fixture, 'Z', "I");
-    add(&fixture, '1', "");
-    add(&fixture, '2', "");
-    add(&fixture, 'n', "");
-    add(&fixture, 'C', "DELETE 3|");
-    add(&fixture, 'Z', "I");
+    append_message(&fixture, 'Z', "I");
+    append_message(&fixture, '1', "");
+    append_message(&fixture, '2', "");
+    append_message(&fixture, 'n', "");
+    append_message(&fixture, 'C', "DELETE 3|");
+    append_message(&fixture, 'Z', "I");
     server_sends(&fixture, 1000);
     expect_trace(&fixture, " !! 26000\ndelete from t -> DELETE 3\n");
     close_fixture(&fixture);
@@ -222,21 +222,21 @@ Test(pg_trace, a_statement_that_sql_has_prepared_does_not_pose_as_another)
 {
     struct fixture fixture;
     open_fixture(&fixture);
-    add(&fixture, 'P', "s|select 1||");
-    add(&fixture, 'S', "");
-    add(&fixture, 'Q', "deallocate s; prepare s as delete from t|");
-    add(&fixture, 'B', "|s|||||||");
-    add(&fixture, 'E', "|||||");
-    add(&fixture, 'S', "");
+    append_message(&fixture, 'P', "s|select 1||");
+    append_message(&fixture, 'S', "");
+    append_message(&fixture, 'Q', "deallocate s; prepare s as delete from t|");
+    append_message(&fixture, 'B', "|s|||||||");
+    append_message(&fixture, 'E', "|||||");
+    append_message(&fixture, 'S', "");
     client_sends(&fixture, 1000);
-    add(&fixture, '1', "");
-    add(&fixture, 'Z', "I");
-    add(&fixture, 'C', "DEALLOCATE|");
-    add(&fixture, 'C', "PREPARE|");
-    add(&fixture, 'Z', "I");
-    add(&fixture, '2', "");
-    add(&fixture, 'C', "DELETE 3|");
-    add(&fixture, 'Z', "I");
+    append_message(&fixture, '1', "");
+    append_message(&fixture, 'Z', "I");
+    append_message(&fixture, 'C', "DEALLOCATE|");
+    append_message(&fixture, 'C', "PREPARE|");
+    append_message(&fixture, 'Z', "I");
+    append_message(&fixture, '2', "");
+    append_message(&fixture, 'C', "DELETE 3|");
+    append_message(&fixture, 'Z', "I");
     server_sends(&fixture, 1000);
     expect_trace(&fixture,
                  "select 1 -> (prepared)\ndeallocate s; prepare s as delete from t -> PREPARE\n -> DELETE 3\n");
@@ -248,29 +248,29 @@ Test(pg_trace, parameters_of_a_statement_are_counted)
 {
     struct fixture fixture;
     open_fixture(&fixture);
-    add(&fixture, 'P', "|select $1, $2||");
+    append_message(&fixture, 'P', "|select $1, $2||");
     client_sends(&fixture, 1000);
     /* No formats, and two values: "x", and NULL. */
     const char bind[] = "\0\0\0\0\0\2\0\0\0\1x\xff\xff\xff\xff\0";
     expect(lapse_is_ok(pg_write(&fixture.sent, 'B', slice_of(bind, sizeof bind))));
-    add(&fixture, 'E', "|||||");
-    add(&fixture, 'S', "");
+    append_message(&fixture, 'E', "|||||");
+    append_message(&fixture, 'S', "");
     client_sends(&fixture, 7);
-    add(&fixture, '1', "");
-    add(&fixture, '2', "");
-    add(&fixture, 'C', "SELECT 1|");
-    add(&fixture, 'Z', "I");
+    append_message(&fixture, '1', "");
+    append_message(&fixture, '2', "");
+    append_message(&fixture, 'C', "SELECT 1|");
+    append_message(&fixture, 'Z', "I");
     server_sends(&fixture, 1000);
     expect_eq(fixture.n_values, 2);
-    add(&fixture, 'Q', "copy t from stdin|");
+    append_message(&fixture, 'Q', "copy t from stdin|");
     client_sends(&fixture, 1000);
-    add(&fixture, 'G', "|||");
+    append_message(&fixture, 'G', "|||");
     server_sends(&fixture, 1000);
-    add(&fixture, 'd', "delete from t");
-    add(&fixture, 'c', "");
+    append_message(&fixture, 'd', "delete from t");
+    append_message(&fixture, 'c', "");
     client_sends(&fixture, 1000);
-    add(&fixture, 'C', "COPY 1|");
-    add(&fixture, 'Z', "I");
+    append_message(&fixture, 'C', "COPY 1|");
+    append_message(&fixture, 'Z', "I");
     server_sends(&fixture, 1000);
     expect_eq(fixture.copied, 13);
     expect_trace(&fixture, "select $1, $2 -> SELECT 1\ncopy t from stdin -> COPY 1\n");
@@ -282,11 +282,11 @@ Test(pg_trace, a_prepared_but_unexecuted_statement_is_logged_at_the_end)
 {
     struct fixture fixture;
     open_fixture(&fixture);
-    add(&fixture, 'P', "s|delete from t||");
-    add(&fixture, 'S', "");
+    append_message(&fixture, 'P', "s|delete from t||");
+    append_message(&fixture, 'S', "");
     client_sends(&fixture, 1000);
-    add(&fixture, '1', "");
-    add(&fixture, 'Z', "I");
+    append_message(&fixture, '1', "");
+    append_message(&fixture, 'Z', "I");
     server_sends(&fixture, 1000);
     expect_trace(&fixture, "");
     pg_trace_free(fixture.trace, ++fixture.now_us);
@@ -299,24 +299,24 @@ Test(pg_trace, copy_ignores_what_libpq_sends_ahead)
 {
     struct fixture fixture;
     open_fixture(&fixture);
-    add(&fixture, 'P', "|copy t from stdin||");
-    add(&fixture, 'B', "|||||||||");
-    add(&fixture, 'E', "|||||");
-    add(&fixture, 'S', "");
+    append_message(&fixture, 'P', "|copy t from stdin||");
+    append_message(&fixture, 'B', "|||||||||");
+    append_message(&fixture, 'E', "|||||");
+    append_message(&fixture, 'S', "");
     client_sends(&fixture, 1000);
-    add(&fixture, '1', "");
-    add(&fixture, '2', "");
-    add(&fixture, 'G', "...");
+    append_message(&fixture, '1', "");
+    append_message(&fixture, '2', "");
+    append_message(&fixture, 'G', "...");
     server_sends(&fixture, 1000);
-    add(&fixture, 'd', "1");
-    add(&fixture, 'c', "");
-    add(&fixture, 'S', "");
-    add(&fixture, 'Q', "select 1|");
+    append_message(&fixture, 'd', "1");
+    append_message(&fixture, 'c', "");
+    append_message(&fixture, 'S', "");
+    append_message(&fixture, 'Q', "select 1|");
     client_sends(&fixture, 1000);
-    add(&fixture, 'C', "COPY 1|");
-    add(&fixture, 'Z', "I");
-    add(&fixture, 'C', "SELECT 1|");
-    add(&fixture, 'Z', "I");
+    append_message(&fixture, 'C', "COPY 1|");
+    append_message(&fixture, 'Z', "I");
+    append_message(&fixture, 'C', "SELECT 1|");
+    append_message(&fixture, 'Z', "I");
     server_sends(&fixture, 1000);
     expect_trace(&fixture, "copy t from stdin -> COPY 1\nselect 1 -> SELECT 1\n");
     close_fixture(&fixture);
@@ -327,13 +327,13 @@ Test(pg_trace, a_failed_copy_hides_no_statement)
 {
     struct fixture fixture;
     open_fixture(&fixture);
-    add(&fixture, 'Q', "copy t from stdin|");
+    append_message(&fixture, 'Q', "copy t from stdin|");
     client_sends(&fixture, 1000);
-    add(&fixture, 'G', "...");
+    append_message(&fixture, 'G', "...");
     server_sends(&fixture, 1000);
-    add(&fixture, 'd', "bad");
+    append_message(&fixture, 'd', "bad");
     client_sends(&fixture, 1000);
-    add(&fixture, 'Q', "delete from t|");
+    append_message(&fixture, 'Q', "delete from t|");
     expect(!client_tries(&fixture, fixture.sent.len));
     close_fixture(&fixture);
 }
@@ -345,12 +345,12 @@ Test(pg_trace, a_statement_that_cannot_be_stored_is_logged_when_it_is_sent)
     open_fixture(&fixture);
     for (uint32_t i = 0; i <= PG_TRACE_NAMES_MAX; i++) {
         (void)snprintf(message, sizeof message, "s%u|select %u||", i, i);
-        add(&fixture, 'P', message);
+        append_message(&fixture, 'P', message);
     }
     client_sends(&fixture, 1000);
     expect(!pg_trace_is_full(fixture.trace));
     for (uint32_t i = 0; i <= PG_TRACE_NAMES_MAX; i++)
-        add(&fixture, '1', "");
+        append_message(&fixture, '1', "");
     server_sends(&fixture, 1000);
     expect_trace(&fixture, "select 1024 -> (sent)\n");
     close_fixture(&fixture);
@@ -361,11 +361,11 @@ Test(pg_trace, a_client_that_pipelines_too_far_must_wait)
     struct fixture fixture;
     open_fixture(&fixture);
     for (uint32_t i = 0; i < PG_TRACE_AHEAD_MAX; i++)
-        add(&fixture, 'Q', "select 1|");
+        append_message(&fixture, 'Q', "select 1|");
     client_sends(&fixture, 1000);
     expect(pg_trace_is_full(fixture.trace));
-    add(&fixture, 'C', "SELECT 1|");
-    add(&fixture, 'Z', "I");
+    append_message(&fixture, 'C', "SELECT 1|");
+    append_message(&fixture, 'Z', "I");
     server_sends(&fixture, 1000);
     expect(!pg_trace_is_full(fixture.trace));
     expect_trace(&fixture, "select 1 -> SELECT 1\n");
@@ -392,7 +392,7 @@ Test(pg_trace, statements_in_flight_are_logged_when_the_connection_ends)
 {
     struct fixture fixture;
     open_fixture(&fixture);
-    add(&fixture, 'Q', "update t set a = 1|");
+    append_message(&fixture, 'Q', "update t set a = 1|");
     client_sends(&fixture, 1000);
     pg_trace_free(fixture.trace, ++fixture.now_us);
     fixture.trace = NULL;

@@ -9,7 +9,7 @@ TestSuite(proxy_config, .init = make_file, .fini = remove_file);
 #define DATABASE "[database orders]\nresource = db/prod/orders\n"
 #define ORDERS DATABASE "server = unix:/run/postgresql/.s.PGSQL.5432\nrole.read = orders_read\n"
 
-static lapse_result load(const char *text, struct lapse_error *error)
+static lapse_result load_config(const char *text, struct lapse_error *error)
 {
     write_file(text);
     return proxy_config_load(file, &config, error);
@@ -18,7 +18,7 @@ static lapse_result load(const char *text, struct lapse_error *error)
 Test(proxy_config, the_example_is_valid)
 {
     struct lapse_error error;
-    expect(lapse_is_ok(load(proxy_config_example, &error)), "%s", error.message);
+    expect(lapse_is_ok(load_config(proxy_config_example, &error)), "%s", error.message);
     expect_eq(config.n_databases, 1);
     expect_str_eq(config.databases[0].roles[0].name, "orders_read");
     expect_str_eq(config.databases[0].control, "lapse_proxy");
@@ -50,11 +50,11 @@ Test(proxy_config, a_running_proxy_reloads_roles_and_settings_but_not_the_server
     struct lapse_error error;
     struct buf changed, held;
     struct proxy_config *running = malloc(sizeof *running), *registered = malloc(sizeof *registered);
-    expect(lapse_is_ok(load(HEAD ORDERS "role.write = orders_write\n", &error)), "%s", error.message);
+    expect(lapse_is_ok(load_config(HEAD ORDERS "role.write = orders_write\n", &error)), "%s", error.message);
     *registered = config;
-    expect(lapse_is_ok(load(HEAD ORDERS, &error)), "%s", error.message);
+    expect(lapse_is_ok(load_config(HEAD ORDERS, &error)), "%s", error.message);
     *running = config;
-    expect(lapse_is_ok(load(HEAD "connections-max = 7\n" ORDERS "role.write = orders_write\nset.work_mem = 1MB\n"
+    expect(lapse_is_ok(load_config(HEAD "connections-max = 7\n" ORDERS "role.write = orders_write\nset.work_mem = 1MB\n"
                                  "server = unix:/run/.s.PGSQL.5433\n[database bills]\nresource = db/prod/bills\n"
                                  "server = unix:/run/.s.PGSQL.5432\nrole.read = bills_read\n",
                             &error)),
@@ -71,7 +71,7 @@ Test(proxy_config, a_running_proxy_reloads_roles_and_settings_but_not_the_server
     expect_eq(running->n_databases, 1);
 
     /* A role that the proxy has not registered requires a restart. */
-    expect(lapse_is_ok(load(HEAD ORDERS "role.write = orders_admin\n", &error)), "%s", error.message);
+    expect(lapse_is_ok(load_config(HEAD ORDERS "role.write = orders_admin\n", &error)), "%s", error.message);
     buf_clear(&held);
     proxy_config_apply_live(running, registered, &config, &changed, &held);
     assert_names(&held, "database orders.role");
@@ -87,7 +87,7 @@ static void assert_in_manual(const char *page, const char *wrong)
 {
     char entry[64];
     struct lapse_error error;
-    lapse_result result = load(wrong, &error);
+    lapse_result result = load_config(wrong, &error);
     char *settings = strstr(error.message, "accepted: ");
     expect(!lapse_is_ok(result) && settings != NULL, "%s", error.message);
     for (char *save = NULL, *name = strtok_r(settings + strlen("accepted: "), ", ", &save); name != NULL;

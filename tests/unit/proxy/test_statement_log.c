@@ -35,7 +35,7 @@ static struct statement_lines *lines_of(struct fixture *fixture, const char *sub
     return statement_lines_new(fixture->log, &author);
 }
 
-static void run(struct statement_lines *lines, struct slice text)
+static void log_statement(struct statement_lines *lines, struct slice text)
 {
     const struct pg_statement statement = {.text = text, .len = (uint32_t)text.len, .result = slice_str("SELECT 1")};
     expect(statement_lines_write(lines, "01J", &statement));
@@ -48,7 +48,7 @@ static off_t size_of(const struct fixture *fixture)
     return there.st_size;
 }
 
-static void end(struct statement_lines *lines, const char *more)
+static void end_log(struct statement_lines *lines, const char *more)
 {
     char record[400];
     statement_lines_end(lines, "01J", 0, record, sizeof record);
@@ -80,11 +80,11 @@ Test(statement_log, a_flood_of_one_statement_is_counted_and_leaves_capacity_for_
     struct statement_lines *lines = lines_of(&fixture, "user:dev1");
     memset(comment, 1, sizeof comment);
     for (int i = 0; i < 20000; i++)
-        run(lines, slice_of(comment, sizeof comment));
+        log_statement(lines, slice_of(comment, sizeof comment));
     expect_lt(size_of(&fixture), LIMIT_STATEMENTS_BYTES * 3 / 4);
-    run(lines, slice_str("select 'secret'"));
+    log_statement(lines, slice_str("select 'secret'"));
     expect_not_null(strstr(last_line(&fixture), "select 'secret'"));
-    end(lines, "");
+    end_log(lines, "");
     close_fixture(&fixture);
 }
 
@@ -98,7 +98,7 @@ Test(statement_log, a_flood_hides_no_statement_that_only_begins_like_the_last)
     memset(text, 1, sizeof text);
     while (size_of(&fixture) < LIMIT_STATEMENTS_BYTES * 5 / 8) {
         text[0] = text[0] == 'a' ? 'b' : 'a';
-        run(lines, slice_of(text, sizeof text));
+        log_statement(lines, slice_of(text, sizeof text));
     }
     struct pg_statement cut = {.text = slice_of(text, 100), .len = 9000, .result = slice_str("SELECT 1")},
                         bound = {.text = slice_str("select f($1)"),
@@ -109,7 +109,7 @@ Test(statement_log, a_flood_hides_no_statement_that_only_begins_like_the_last)
         expect(statement_lines_write(lines, "01J", &cut));
     for (int i = 0; i < 3; i++)
         expect(statement_lines_write(lines, "01J", &bound));
-    end(lines, " incomplete: 3 cut off, 3 without values");
+    end_log(lines, " incomplete: 3 cut off, 3 without values");
     close_fixture(&fixture);
 }
 
@@ -122,12 +122,12 @@ Test(statement_log, a_flood_of_many_statements_is_truncated_and_marked_incomplet
     memset(comment, 1, sizeof comment);
     for (int i = 0; i < 20000; i++) {
         comment[0] = (char)('a' + i % 2);
-        run(lines, slice_of(comment, sizeof comment));
+        log_statement(lines, slice_of(comment, sizeof comment));
     }
     expect_lt(size_of(&fixture), LIMIT_STATEMENTS_BYTES * 5 / 4);
-    run(other, slice_str("select 'another person'"));
+    log_statement(other, slice_str("select 'another person'"));
     expect_not_null(strstr(last_line(&fixture), "another person"));
-    end(other, "");
+    end_log(other, "");
     char record[400];
     statement_lines_end(lines, "01J", 0, record, sizeof record);
     expect_not_null(strstr(record, " incomplete: "));
@@ -138,7 +138,7 @@ Test(statement_log, a_flood_of_many_statements_is_truncated_and_marked_incomplet
     off_t before = size_of(&fixture);
     for (int i = 0; i < 1000; i++) {
         comment[0] = (char)('a' + i % 2);
-        run(lines, slice_of(comment, sizeof comment));
+        log_statement(lines, slice_of(comment, sizeof comment));
     }
     expect_lt(size_of(&fixture) - before, LIMIT_STATEMENTS_BYTES / 4);
     statement_lines_end(lines, "01J", 0, record, sizeof record);
@@ -169,6 +169,6 @@ Test(statement_log, missing_statements_are_reported)
     statement.data = slice_str("1\n");
     expect(statement_lines_write(lines, "01J", &statement));
     expect_not_null(strstr(last_line(&fixture), "\"data\":\"1\\n\"}"));
-    end(lines, " incomplete: 1 cut off, 2 without values, 1 without data");
+    end_log(lines, " incomplete: 1 cut off, 2 without values, 1 without data");
     close_fixture(&fixture);
 }

@@ -168,7 +168,7 @@ struct fixture *fixture_new(uint32_t n, uint32_t voters)
 }
 
 /* Gives a joining node the members that it may respond to. */
-static void join(struct fixture_node *node)
+static void introduce_members(struct fixture_node *node)
 {
     struct members members = {.n = 0};
     for (uint32_t i = 0; i < node->fixture->n; i++) {
@@ -192,7 +192,7 @@ void fixture_start(struct fixture_node *node)
     expect(lapse_is_ok(replica_start(node->replica, &state, &error)), "%s", error.message);
     log_state_free(&state);
     if (node->n_members == 0)
-        join(node);
+        introduce_members(node);
 }
 
 static void drop_jobs(struct fixture_node *node)
@@ -275,7 +275,7 @@ static bool do_jobs(struct fixture_node *node)
     return any;
 }
 
-static bool deliver(struct fixture *fixture)
+static bool deliver_frames(struct fixture *fixture)
 {
     bool any = false;
     struct fixture_frame **end = fixture->frames_end;
@@ -295,7 +295,7 @@ static bool deliver(struct fixture *fixture)
     return any;
 }
 
-static void settle(struct fixture *fixture)
+static void run_until_idle(struct fixture *fixture)
 {
     bool again = true;
     for (int rounds = 0; again; rounds++) {
@@ -308,7 +308,7 @@ static void settle(struct fixture *fixture)
             again = do_jobs(node) || again;
             replica_flush(node->replica);
         }
-        again = deliver(fixture) || again;
+        again = deliver_frames(fixture) || again;
         for (uint32_t i = 0; i < fixture->n; i++)
             again = again || (fixture->nodes[i].jobs != NULL && !fixture->nodes[i].hold_disk);
     }
@@ -322,7 +322,7 @@ void fixture_run(struct fixture *fixture, int64_t ms)
             if (node->replica != NULL && replica_next_due_us(node->replica) <= fixture->now_us)
                 replica_tick(node->replica);
         }
-        settle(fixture);
+        run_until_idle(fixture);
     }
 }
 

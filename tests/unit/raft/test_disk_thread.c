@@ -45,7 +45,7 @@ static void remove_directory(const char *path)
     expect_eq(rmdir(path), 0);
 }
 
-static void submit(struct rig *rig, struct storage_job *job)
+static void submit_job(struct rig *rig, struct storage_job *job)
 {
     job->owner = rig;
     job->tag = 1000000 * (uint64_t)storage_job_queue(job) + ++rig->submitted;
@@ -55,7 +55,7 @@ static void submit(struct rig *rig, struct storage_job *job)
 static void submit_append(struct rig *rig)
 {
     uint64_t nonce = rig->next_append;
-    submit(rig, job_append(rig->next_append++, 1, &nonce, 1));
+    submit_job(rig, job_append(rig->next_append++, 1, &nonce, 1));
 }
 
 static struct storage_job *job_of(enum storage_job_type type, uint64_t index)
@@ -73,7 +73,7 @@ static void submit_save(struct rig *rig, uint64_t index)
     struct storage_job *job = job_of(STORAGE_SAVE, index);
     rig->view = store_freeze(rig->store);
     job->view = rig->view;
-    submit(rig, job);
+    submit_job(rig, job);
 }
 
 static void on_closed(void *arg)
@@ -99,9 +99,9 @@ static void on_done(void *arg, struct storage_job *job)
         store_view_free(rig->view);
         rig->view = NULL;
         if (more)
-            submit(rig, job_of(STORAGE_SNAPSHOT_COMMIT, job->meta.index));
+            submit_job(rig, job_of(STORAGE_SNAPSHOT_COMMIT, job->meta.index));
     } else if (job->type == STORAGE_SNAPSHOT_COMMIT && more) {
-        submit(rig, job_of(STORAGE_READ, 0));
+        submit_job(rig, job_of(STORAGE_READ, 0));
     } else if (job->type == STORAGE_READ) {
         rig->reads++;
         expect(job->chunk != NULL && job->chunk->len > 0);
@@ -195,7 +195,7 @@ Test(disk_thread, of_many_votes_that_wait_only_the_last_is_written)
     rig.node.disk->ops = &slow;
     expect_eq(sem_init(&disk_answers, 0, 0), 0);
     for (uint64_t term = 2; term < 1000; term++)
-        submit(&rig, job_vote(term, 3));
+        submit_job(&rig, job_vote(term, 3));
     expect_eq(sem_post(&disk_answers), 0);
     disk_thread_close(rig.thread, on_closed, &rig);
     expect_eq(uv_run(&rig.loop, UV_RUN_DEFAULT), 0);
@@ -221,8 +221,8 @@ Test(disk_thread, after_a_failure_the_log_queue_answers_aborted)
     expect_eq(uv_run(&rig.loop, UV_RUN_DEFAULT), 0);
     rig.closed = false;
     expect(lapse_is_ok(disk_thread_start(&rig.loop, rig.node.log, on_failed, &rig, &rig.thread, NULL)));
-    submit(&rig, job_of(STORAGE_SNAPSHOT_COMMIT, 5)); /* Fails, because no snapshot was saved. */
-    submit(&rig, job_vote(3, 3));
+    submit_job(&rig, job_of(STORAGE_SNAPSHOT_COMMIT, 5)); /* Fails, because no snapshot was saved. */
+    submit_job(&rig, job_vote(3, 3));
     submit_append(&rig);
     disk_thread_close(rig.thread, on_closed, &rig);
     expect_eq(uv_run(&rig.loop, UV_RUN_DEFAULT), 0);

@@ -8,7 +8,7 @@
 
 static uint64_t nonces[64];
 
-static struct node fresh(uint64_t segment_bytes)
+static struct node new_node(uint64_t segment_bytes)
 {
     struct node node = {.disk = virtual_disk_new(), .segment_bytes = segment_bytes};
     for (uint64_t i = 0; i < 64; i++)
@@ -18,13 +18,13 @@ static struct node fresh(uint64_t segment_bytes)
     return node;
 }
 
-static void reopen(struct node *node)
+static void reopen_node(struct node *node)
 {
     node_close(node);
     expect(lapse_is_ok(node_open(node)), "%s", node->error.message);
 }
 
-static bool holds(const struct node *node, uint64_t index, uint64_t term, uint64_t nonce)
+static bool has_entries(const struct node *node, uint64_t index, uint64_t term, uint64_t nonce)
 {
     const struct log_state *state = &node->state;
     return index >= state->first_index && index < state->first_index + state->n_entries &&
@@ -41,7 +41,7 @@ Test(log, an_empty_directory_has_to_be_formatted_first)
 
 Test(log, a_directory_is_formatted_only_once)
 {
-    struct node node = fresh(4096);
+    struct node node = new_node(4096);
     node_close(&node);
     struct disk *before = virtual_disk_clone(node.disk);
     expect_eq(node_format(&node, nonces, 2).code, LAPSE_FAILED_PRECONDITION);
@@ -52,7 +52,7 @@ Test(log, a_directory_is_formatted_only_once)
 
 Test(log, a_directory_without_identity_is_not_formatted_over)
 {
-    struct node node = fresh(4096);
+    struct node node = new_node(4096);
     node_close(&node);
     expect(virtual_disk_remove(node.disk, "identity"));
     expect_eq(node_format(&node, nonces, 2).code, LAPSE_FAILED_PRECONDITION);
@@ -62,9 +62,9 @@ Test(log, a_directory_without_identity_is_not_formatted_over)
 
 Test(log, bootstrap_entries_have_term_1)
 {
-    struct node node = fresh(4096);
+    struct node node = new_node(4096);
     expect(node.state.term == 1 && node.state.voted_for == 0);
-    expect(node.state.first_index == 1 && node.state.n_entries == 1 && holds(&node, 1, 1, nonces[1]));
+    expect(node.state.first_index == 1 && node.state.n_entries == 1 && has_entries(&node, 1, 1, nonces[1]));
     expect(strcmp(node.state.identity.cluster, FIXTURE_CLUSTER) == 0 && node.state.identity.node_id == 7);
     node_free(&node);
 }
@@ -79,26 +79,26 @@ Test(log, a_newcomer_is_empty_and_adopts_its_cluster_once)
     expect(lapse_is_ok(log_adopt_cluster(node.log, "prod-1", NULL)));
     expect(lapse_is_ok(log_adopt_cluster(node.log, "prod-1", NULL)));
     expect_eq(log_adopt_cluster(node.log, "other", NULL).code, LAPSE_FAILED_PRECONDITION);
-    reopen(&node);
+    reopen_node(&node);
     expect_str_eq(node.state.identity.cluster, "prod-1");
     node_free(&node);
 }
 
 Test(log, entries_of_every_size_are_read_back_across_segments)
 {
-    struct node node = fresh(1024);
+    struct node node = new_node(1024);
     expect(lapse_is_ok(node_append(&node, 2, 1, &nonces[2], 60)));
-    reopen(&node);
+    reopen_node(&node);
     expect_eq(node.state.n_entries, 61);
     for (uint64_t i = 1; i <= 61; i++)
-        expect(holds(&node, i, 1, nonces[i]), "entry %llu", (unsigned long long)i);
+        expect(has_entries(&node, i, 1, nonces[i]), "entry %llu", (unsigned long long)i);
     expect_not(node.state.torn_tail_cut);
     node_free(&node);
 }
 
 Test(log, an_entry_larger_than_a_segment_gets_a_segment_of_its_size)
 {
-    struct node node = fresh(1024);
+    struct node node = new_node(1024);
     struct storage_job *job = job_append(2, 1, &nonces[2], 1);
     uint8_t *large = mem_calloc(1, 300000);
     memset(large, 0xA5, 300000);
@@ -106,16 +106,16 @@ Test(log, an_entry_larger_than_a_segment_gets_a_segment_of_its_size)
     job->entries[0].data = blob_new(slice_of(large, 300000));
     expect(lapse_is_ok(node_do(&node, job)));
     expect(lapse_is_ok(node_append(&node, 3, 1, &nonces[3], 1)));
-    reopen(&node);
+    reopen_node(&node);
     expect(slice_equal(blob_slice(node.state.entries[1].data), slice_of(large, 300000)));
-    expect(holds(&node, 3, 1, nonces[3]));
+    expect(has_entries(&node, 3, 1, nonces[3]));
     free(large);
     node_free(&node);
 }
 
 Test(log, an_entry_larger_than_an_empty_segment_enlarges_it)
 {
-    struct node node = fresh(1024);
+    struct node node = new_node(1024);
     uint8_t *large = mem_calloc(1, 5000);
     expect(lapse_is_ok(node_append(&node, 2, 1, &nonces[2], 30)));
     uint64_t first = node.log->segments[node.log->n_segments - 1];
@@ -128,9 +128,9 @@ Test(log, an_entry_larger_than_an_empty_segment_enlarges_it)
         size_t segments = node.log->n_segments;
         expect(lapse_is_ok(node_do(&node, job)), "%s", node.error.message);
         expect_eq(node.log->n_segments, segments);
-        reopen(&node);
+        reopen_node(&node);
         expect_eq(node.state.n_entries, first);
-        expect(holds(&node, first - 1, 1, nonces[first - 1]));
+        expect(has_entries(&node, first - 1, 1, nonces[first - 1]));
         expect(slice_equal(blob_slice(node.state.entries[first - 1].data), slice_of(large, 5000)));
     }
     free(large);
@@ -139,7 +139,7 @@ Test(log, an_entry_larger_than_an_empty_segment_enlarges_it)
 
 Test(log, adjacent_appends_share_one_sync)
 {
-    struct node node = fresh(1 << 20);
+    struct node node = new_node(1 << 20);
     struct storage_job *jobs[8];
     /* Past the small first segment, so that none of the jobs has to start another. */
     expect(lapse_is_ok(node_append(&node, 2, 1, &nonces[2], 20)));
@@ -160,19 +160,19 @@ Test(log, adjacent_appends_share_one_sync)
 
 Test(log, an_append_replaces_conflicting_entries)
 {
-    struct node node = fresh(1024);
+    struct node node = new_node(1024);
     expect(lapse_is_ok(node_append(&node, 2, 1, &nonces[2], 40)));
     expect(lapse_is_ok(node_vote(&node, 3, 0)));
     expect(lapse_is_ok(node_append(&node, 7, 3, &nonces[50], 2)));
-    reopen(&node);
+    reopen_node(&node);
     expect_eq(node.state.n_entries, 8);
-    expect(holds(&node, 6, 1, nonces[6]) && holds(&node, 7, 3, nonces[50]) && holds(&node, 8, 3, nonces[51]));
+    expect(has_entries(&node, 6, 1, nonces[6]) && has_entries(&node, 7, 3, nonces[50]) && has_entries(&node, 8, 3, nonces[51]));
     node_free(&node);
 }
 
 Test(log, a_gap_is_refused_and_stops_the_log)
 {
-    struct node node = fresh(4096);
+    struct node node = new_node(4096);
     expect_eq(node_append(&node, 5, 1, nonces, 1).code, LAPSE_FAILED_PRECONDITION);
     expect_eq(node_append(&node, 2, 1, nonces, 1).code, LAPSE_ABORTED);
     node_free(&node);
@@ -180,7 +180,7 @@ Test(log, a_gap_is_refused_and_stops_the_log)
 
 Test(log, a_failed_sync_fails_its_whole_group_and_everything_after)
 {
-    struct node node = fresh(1 << 20);
+    struct node node = new_node(1 << 20);
     struct storage_job *jobs[4] = {job_append(2, 1, &nonces[2], 1), job_append(3, 1, &nonces[3], 1), job_vote(2, 1),
                                    job_append(4, 2, &nonces[4], 1)};
     for (int i = 0; i < 3; i++)
@@ -203,7 +203,7 @@ Test(log, a_failed_sync_fails_its_whole_group_and_everything_after)
 Test(log, a_failed_write_stops_the_log_at_any_write)
 {
     for (uint64_t n = 1; n <= 12; n++) {
-        struct node node = fresh(1024);
+        struct node node = new_node(1024);
         struct prng prng = {n};
         virtual_disk_fail_write(node.disk, n);
         uint64_t acked = 1;
@@ -222,7 +222,7 @@ Test(log, a_failed_write_stops_the_log_at_any_write)
 
 Test(log, a_full_disk_is_an_error_of_its_own_and_loses_nothing)
 {
-    struct node node = fresh(1024);
+    struct node node = new_node(1024);
     struct prng prng = {1};
     uint64_t acked = 1;
     virtual_disk_set_capacity(node.disk, 22000);
@@ -304,7 +304,7 @@ Test(log, the_last_space_of_a_disk_is_used_though_no_whole_segment_fits)
 
 Test(log, a_snapshot_releases_old_segments_and_snapshots)
 {
-    struct node node = fresh(1024);
+    struct node node = new_node(1024);
     expect(lapse_is_ok(node_append(&node, 2, 1, &nonces[2], 60)));
     size_t before = node.log->n_segments;
     expect(lapse_is_ok(node_snapshot(&node, 20, 1, 10)));
@@ -312,39 +312,39 @@ Test(log, a_snapshot_releases_old_segments_and_snapshots)
     expect(node.log->n_segments < before);
     uint64_t size = virtual_disk_size(node.disk, "00000000000000000020-00000000000000000001.snapshot");
     expect_eq(size, UINT64_MAX);
-    reopen(&node);
+    reopen_node(&node);
     expect(node.state.has_snapshot && node.state.snapshot.index == 60 && node.state.snapshot.configuration_index == 1);
     expect(slice_equal(blob_slice(node.state.snapshot.configuration), slice_str("configuration")));
     expect_eq(store_time_ms(node.state.store), 60);
     expect(node.state.first_index > 1 && node.state.first_index <= 50);
-    expect(holds(&node, 50, 1, nonces[50]) && holds(&node, 61, 1, nonces[61]));
+    expect(has_entries(&node, 50, 1, nonces[50]) && has_entries(&node, 61, 1, nonces[61]));
     node_free(&node);
 }
 
 Test(log, a_commit_without_a_saved_snapshot_is_refused)
 {
-    struct node node = fresh(4096);
+    struct node node = new_node(4096);
     expect_eq(node_commit(&node, 1, 1, 1).code, LAPSE_FAILED_PRECONDITION);
     node_free(&node);
 }
 
 Test(log, an_installed_snapshot_replaces_the_whole_log)
 {
-    struct node node = fresh(1024);
+    struct node node = new_node(1024);
     expect(lapse_is_ok(node_append(&node, 2, 1, &nonces[2], 30)));
     expect(lapse_is_ok(node_vote(&node, 4, 0)));
     expect(lapse_is_ok(node_install(&node, 1000, 4)), "%s", node.error.message);
     expect(lapse_is_ok(node_append(&node, 1001, 4, &nonces[5], 2)));
-    reopen(&node);
+    reopen_node(&node);
     expect(node.state.first_index == 1001 && node.state.n_entries == 2 && node.state.snapshot.index == 1000);
-    expect(holds(&node, 1002, 4, nonces[6]));
+    expect(has_entries(&node, 1002, 4, nonces[6]));
     expect_eq(store_time_ms(node.state.store), 1000);
     node_free(&node);
 }
 
 Test(log, a_damaged_transfer_is_never_installed)
 {
-    struct node node = fresh(4096);
+    struct node node = new_node(4096);
     struct blob *bytes = snapshot_bytes(50, 1);
     for (size_t at = 0; at < bytes->len; at += 7) {
         struct blob *bad = blob_new(blob_slice(bytes));
@@ -367,7 +367,7 @@ Test(log, a_damaged_transfer_is_never_installed)
 
 Test(log, a_transfer_out_of_order_is_refused)
 {
-    struct node node = fresh(4096);
+    struct node node = new_node(4096);
     struct storage_job *job = mem_calloc(1, sizeof *job);
     job->type = STORAGE_RECEIVE;
     job->offset = 10;
@@ -395,7 +395,7 @@ static lapse_result read_chunk(struct node *node, uint64_t offset, struct buf *o
 
 Test(log, a_snapshot_being_read_outlives_its_replacement)
 {
-    struct node node = fresh(1024);
+    struct node node = new_node(1024);
     struct buf out;
     uint64_t index;
     bool last;
@@ -447,7 +447,7 @@ static struct storage_job *backup_read_at(struct node *node, uint64_t offset)
 
 Test(log, a_backup_and_a_follower_read_a_snapshot_concurrently)
 {
-    struct node node = fresh(1024);
+    struct node node = new_node(1024);
     struct buf out;
     uint64_t index;
     bool last;
@@ -492,7 +492,7 @@ Test(log, a_backup_leaves_the_reserve_free)
 
 Test(log, the_bytes_read_are_those_a_follower_installs)
 {
-    struct node leader = fresh(1024), follower = fresh(1024);
+    struct node leader = new_node(1024), follower = new_node(1024);
     struct buf out;
     uint64_t index;
     bool last;
@@ -508,7 +508,7 @@ Test(log, the_bytes_read_are_those_a_follower_installs)
 
 Test(log, other_files_in_the_directory_are_left_alone)
 {
-    struct node node = fresh(1024);
+    struct node node = new_node(1024);
     node_close(&node);
     virtual_disk_put(node.disk, "audit.db", slice_str("evidence"));
     virtual_disk_put(node.disk, "saving.tmp", slice_str("unfinished"));
@@ -520,7 +520,7 @@ Test(log, other_files_in_the_directory_are_left_alone)
 
 Test(log, a_torn_last_write_is_cut_and_reported)
 {
-    struct node node = fresh(1 << 16);
+    struct node node = new_node(1 << 16);
     expect(lapse_is_ok(node_append(&node, 2, 1, &nonces[2], 10)));
     uint64_t end = node.log->tail.offset;
     char name[LOG_NAME_SIZE];
@@ -533,7 +533,7 @@ Test(log, a_torn_last_write_is_cut_and_reported)
     expect_not_null(strstr(node.state.note, name), "%s", node.state.note);
     expect_eq(node.state.n_entries, 11);
     expect(lapse_is_ok(node_append(&node, 12, 1, &nonces[12], 20)));
-    reopen(&node);
+    reopen_node(&node);
     expect(node.state.n_entries == 31 && !node.state.torn_tail_cut);
     node_free(&node);
 }

@@ -197,7 +197,7 @@ static void model_check(struct model *model, const char *what, uint64_t step)
     bool accepted = model_accepts(model);
     expect(accepted,
            "seed %llu step %llu: after %s the log holds %llu..%llu, snapshot %llu, term %llu; acknowledged %llu..%llu "
-           "snapshot %llu, under way to %llu..%llu snapshot %llu",
+           "snapshot %llu, in progress to %llu..%llu snapshot %llu",
            (unsigned long long)model->seed, (unsigned long long)step, what,
            (unsigned long long)model->node.state.first_index,
            (unsigned long long)(model->node.state.first_index + model->node.state.n_entries - 1),
@@ -278,7 +278,7 @@ Test(log_crash, acknowledged_entries_and_votes_survive_random_crashes, .timeout 
 /* ---- a crash at every operation of a fixed scenario ---- */
 
 /* Runs the scenario until an operation is not acknowledged. Returns true if the scenario completed. */
-static bool run_story(struct model *model)
+static bool run_scenario(struct model *model)
 {
     if (!op_format(model) || !op_open(model))
         return false;
@@ -300,7 +300,7 @@ static bool run_story(struct model *model)
 }
 
 /* A crash inside log_format loses no acknowledged data, so formatting again must succeed. */
-static void reformat(struct model *model)
+static void reformat_directory(struct model *model)
 {
     node_close(&model->node);
     if (lapse_is_ok(node_open(&model->node)))
@@ -310,18 +310,18 @@ static void reformat(struct model *model)
     expect(op_open(model));
 }
 
-static void crash_story_at(uint64_t stop, uint64_t seed)
+static void crash_scenario_at(uint64_t stop, uint64_t seed)
 {
     struct model *model = mem_calloc(1, sizeof *model);
     model_begin(model, 42, 2048);
     virtual_disk_stop_at(model->node.disk, stop);
-    bool ended = run_story(model);
+    bool ended = run_scenario(model);
     expect_not(ended);
     node_close(&model->node);
     model->prng.state = seed;
     virtual_disk_crash(model->node.disk, &model->prng);
     if (!model->formatted)
-        reformat(model);
+        reformat_directory(model);
     else
         expect(op_open(model), "stop %llu seed %llu: %s", (unsigned long long)stop, (unsigned long long)seed,
                model->node.error.message);
@@ -333,11 +333,11 @@ static void crash_story_at(uint64_t stop, uint64_t seed)
     free(model);
 }
 
-static uint64_t story_length(void)
+static uint64_t scenario_length(void)
 {
     struct model *model = mem_calloc(1, sizeof *model);
     model_begin(model, 42, 2048);
-    bool ended = run_story(model);
+    bool ended = run_scenario(model);
     expect(ended, "%s", model->node.error.message);
     uint64_t operations = virtual_disk_counts(model->node.disk).operations;
     node_free(&model->node);
@@ -347,10 +347,10 @@ static uint64_t story_length(void)
 
 Test(log_crash, a_crash_at_any_single_operation_is_recovered, .timeout = 0)
 {
-    uint64_t operations = story_length(), seeds = getenv("LAPSE_FEW") == NULL ? 12 : 2;
+    uint64_t operations = scenario_length(), seeds = getenv("LAPSE_FEW") == NULL ? 12 : 2;
     expect(operations > 200);
     for (uint64_t stop = 1; stop <= operations; stop++) {
         for (uint64_t seed = 1; seed <= seeds; seed++)
-            crash_story_at(stop, seed);
+            crash_scenario_at(stop, seed);
     }
 }

@@ -14,7 +14,7 @@ static uint64_t nonces[LAST + 1];
 
 /* Returns a small directory with every kind of content: several segments, a vote, a snapshot and unsynced
  * watermarks. */
-static struct node sample(void)
+static struct node sample_node(void)
 {
     struct node node = {.disk = virtual_disk_new(), .segment_bytes = 1024};
     for (uint64_t i = 0; i <= LAST; i++)
@@ -29,7 +29,7 @@ static struct node sample(void)
     return node;
 }
 
-static bool whole(const struct node *node)
+static bool is_intact(const struct node *node)
 {
     const struct log_state *state = &node->state;
     if (state->term != 2 || state->voted_for != 3 || !state->has_snapshot || state->snapshot.index != 12 ||
@@ -48,7 +48,7 @@ static bool whole(const struct node *node)
 
 /* Opens a damaged copy. It must either be intact, or be left unchanged and rejected with a message that names the file
  * and the recovery step. */
-static bool judge(struct node *node, const char *file, const char *how, uint64_t at)
+static bool check_damaged_copy(struct node *node, const char *file, const char *how, uint64_t at)
 {
     struct disk *before = virtual_disk_clone(node->disk);
     lapse_result verified = log_verify(node->disk, NULL);
@@ -56,7 +56,7 @@ static bool judge(struct node *node, const char *file, const char *how, uint64_t
     bool opened = lapse_is_ok(node_open(node));
     expect_eq(opened, lapse_is_ok(verified));
     if (opened) {
-        bool intact = whole(node);
+        bool intact = is_intact(node);
         expect(intact, "%s %s at %" PRIu64 ": opened with less than was acknowledged", file, how, at);
     } else {
         expect_eq(node->error.code, LAPSE_DATA_LOSS, "%s %s at %" PRIu64 ": %s", file, how, at, node->error.message);
@@ -68,7 +68,7 @@ static bool judge(struct node *node, const char *file, const char *how, uint64_t
     return opened;
 }
 
-static bool names(const struct node *node, const char *file)
+static bool error_names_file(const struct node *node, const char *file)
 {
     return strncmp(node->error.message, file, strlen(file)) == 0;
 }
@@ -83,7 +83,7 @@ struct damage_counts {
 };
 
 /* Returns the distance between tested bytes. */
-static uint64_t stride(void)
+static uint64_t test_stride(void)
 {
     return getenv("LAPSE_FEW") == NULL ? 1 : 5;
 }
@@ -92,11 +92,11 @@ static uint64_t stride(void)
 static void flip_file(const struct node *intact, const char *file, struct damage_counts *counts)
 {
     uint64_t size = virtual_disk_size(intact->disk, file);
-    for (uint64_t at = 0; at < size; at += stride()) {
+    for (uint64_t at = 0; at < size; at += test_stride()) {
         struct node node = {.disk = virtual_disk_clone(intact->disk), .segment_bytes = 1024};
         expect(virtual_disk_flip(node.disk, file, at, (uint8_t)(1u << (at % 8))));
-        bool opened = judge(&node, file, "flipped", at);
-        expect(opened || names(&node, file), "%s flipped at %" PRIu64 ": %s", file, at, node.error.message);
+        bool opened = check_damaged_copy(&node, file, "flipped", at);
+        expect(opened || error_names_file(&node, file), "%s flipped at %" PRIu64 ": %s", file, at, node.error.message);
         expect(opened || !is_repairable(file), "%s", node.error.message);
         counts->opened += opened;
         counts->refused += !opened;
@@ -106,7 +106,7 @@ static void flip_file(const struct node *intact, const char *file, struct damage
 
 Test(log_damage, any_flipped_byte_is_refused_or_harmless, .timeout = 0)
 {
-    struct node node = sample();
+    struct node node = sample_node();
     struct damage_counts counts = {0};
     size_t segments = 0;
     const char *file;
@@ -121,7 +121,7 @@ Test(log_damage, any_flipped_byte_is_refused_or_harmless, .timeout = 0)
         counts.opened += one.opened;
     }
     expect(segments >= 3);
-    expect(counts.refused * stride() > 3000 && counts.opened > 0);
+    expect(counts.refused * test_stride() > 3000 && counts.opened > 0);
     node_free(&node);
 }
 
@@ -135,14 +135,14 @@ static uint64_t used_bytes(struct disk *disk, const char *file)
 
 Test(log_damage, any_flipped_byte_of_any_record_is_refused, .timeout = 0)
 {
-    struct node intact = sample();
+    struct node intact = sample_node();
     const char *file;
     for (size_t i = 0; (file = virtual_disk_name(intact.disk, i)) != NULL; i++) {
         uint64_t used = strstr(file, ".segment") == NULL ? 0 : used_bytes(intact.disk, file);
-        for (uint64_t at = 0; at < used; at += stride()) {
+        for (uint64_t at = 0; at < used; at += test_stride()) {
             struct node node = {.disk = virtual_disk_clone(intact.disk), .segment_bytes = 1024};
             expect(virtual_disk_flip(node.disk, file, at, 0x40));
-            bool opened = judge(&node, file, "flipped", at);
+            bool opened = check_damaged_copy(&node, file, "flipped", at);
             expect_not(opened, "%s at %" PRIu64, file, at);
             node_free(&node);
         }
@@ -152,7 +152,7 @@ Test(log_damage, any_flipped_byte_of_any_record_is_refused, .timeout = 0)
 
 Test(log_damage, any_missing_file_is_refused)
 {
-    struct node intact = sample();
+    struct node intact = sample_node();
     const char *file;
     for (size_t i = 0; (file = virtual_disk_name(intact.disk, i)) != NULL; i++) {
         struct node node = {.disk = virtual_disk_clone(intact.disk), .segment_bytes = 1024};
@@ -165,7 +165,7 @@ Test(log_damage, any_missing_file_is_refused)
         } else {
             uint64_t first = UINT64_MAX;
             bool covered = segment_name_parse(file, &first) && first == 1;
-            bool opened = judge(&node, file, "removed", 0);
+            bool opened = check_damaged_copy(&node, file, "removed", 0);
             expect(opened == covered, "%s removed", file);
         }
         node_free(&node);
@@ -175,7 +175,7 @@ Test(log_damage, any_missing_file_is_refused)
 
 Test(log_damage, a_lost_snapshot_is_detected_when_the_log_begins_after_it)
 {
-    struct node node = sample();
+    struct node node = sample_node();
     char name[LOG_NAME_SIZE];
     expect(lapse_is_ok(node_open(&node)));
     expect(lapse_is_ok(node_snapshot(&node, 20, 2, 20)));
@@ -189,14 +189,14 @@ Test(log_damage, a_lost_snapshot_is_detected_when_the_log_begins_after_it)
 
 Test(log_damage, any_shortened_file_is_refused_or_harmless, .timeout = 0)
 {
-    struct node intact = sample();
+    struct node intact = sample_node();
     const char *file;
     for (size_t i = 0; (file = virtual_disk_name(intact.disk, i)) != NULL; i++) {
         uint64_t size = virtual_disk_size(intact.disk, file);
         for (uint64_t to = 0; to < size; to += 1 + to / 64) {
             struct node node = {.disk = virtual_disk_clone(intact.disk), .segment_bytes = 1024};
             expect(virtual_disk_shorten(node.disk, file, to));
-            (void)judge(&node, file, "shortened", to);
+            (void)check_damaged_copy(&node, file, "shortened", to);
             node_free(&node);
         }
     }
@@ -205,7 +205,7 @@ Test(log_damage, any_shortened_file_is_refused_or_harmless, .timeout = 0)
 
 Test(log_damage, zeroed_sectors_of_records_are_refused, .timeout = 0)
 {
-    struct node intact = sample();
+    struct node intact = sample_node();
     const char *file;
     for (size_t i = 0; (file = virtual_disk_name(intact.disk, i)) != NULL; i++) {
         uint64_t used = strstr(file, ".segment") == NULL ? 0 : used_bytes(intact.disk, file);
@@ -217,7 +217,7 @@ Test(log_damage, zeroed_sectors_of_records_are_refused, .timeout = 0)
             memset(bytes + at, 0, used - at < 64 ? (size_t)(used - at) : 64);
             virtual_disk_put(node.disk, file, slice_of(bytes, len));
             free(bytes);
-            bool opened = judge(&node, file, "zeroed", at);
+            bool opened = check_damaged_copy(&node, file, "zeroed", at);
             expect_not(opened, "%s at %" PRIu64, file, at);
             node_free(&node);
         }
@@ -228,7 +228,7 @@ Test(log_damage, zeroed_sectors_of_records_are_refused, .timeout = 0)
 Test(log_damage, a_vote_survives_damage_to_one_copy_and_not_to_both)
 {
     for (int copy = 0; copy < 2; copy++) {
-        struct node node = sample();
+        struct node node = sample_node();
         expect(virtual_disk_flip(node.disk, copy == 0 ? "vote-0" : "vote-1", 20, 1));
         expect(lapse_is_ok(node_open(&node)), "%s", node.error.message);
         expect(node.state.term == 2 && node.state.voted_for == 3);
@@ -240,7 +240,7 @@ Test(log_damage, a_vote_survives_damage_to_one_copy_and_not_to_both)
         node_close(&node);
         expect(virtual_disk_flip(node.disk, "vote-0", 20, 1) && virtual_disk_flip(node.disk, "vote-1", 20, 1));
         expect_eq(node_open(&node).code, LAPSE_DATA_LOSS);
-        expect(names(&node, "vote-"), "%s", node.error.message);
+        expect(error_names_file(&node, "vote-"), "%s", node.error.message);
         node_free(&node);
     }
 }
@@ -256,7 +256,7 @@ static void put_copy(struct disk *from, struct disk *to, const char *name)
 
 Test(log_damage, a_vote_copy_from_the_past_is_refused)
 {
-    struct node node = sample();
+    struct node node = sample_node();
     struct disk *old = virtual_disk_clone(node.disk);
     expect(lapse_is_ok(node_open(&node)));
     for (uint64_t term = 3; term < 6; term++)
@@ -291,12 +291,12 @@ static void lose_last_entry(struct node *node, bool restart, char name[LOG_NAME_
 
 Test(log_damage, less_log_than_was_acknowledged_is_refused)
 {
-    struct node node = sample();
+    struct node node = sample_node();
     char name[LOG_NAME_SIZE];
     lose_last_entry(&node, false, name);
     expect_eq(node_open(&node).code, LAPSE_DATA_LOSS);
     expect_not_null(strstr(node.error.message, "the log ends at entry"), "%s", node.error.message);
-    expect(names(&node, name), "%s", node.error.message);
+    expect(error_names_file(&node, name), "%s", node.error.message);
     node_free(&node);
 }
 
@@ -304,7 +304,7 @@ Test(log_damage, less_log_than_was_acknowledged_is_refused)
  * extent. */
 Test(log_damage, less_log_than_the_durable_mark_knows_is_refused_without_hints)
 {
-    struct node node = sample();
+    struct node node = sample_node();
     char name[LOG_NAME_SIZE];
     lose_last_entry(&node, true, name);
     virtual_disk_put(node.disk, "mark", slice_of(NULL, 0));
@@ -315,7 +315,7 @@ Test(log_damage, less_log_than_the_durable_mark_knows_is_refused_without_hints)
 /* A synced entry is damaged and no watermark covers it. The later records prove that it had been written. */
 Test(log_damage, a_later_record_proves_that_a_bad_one_is_corrupt)
 {
-    struct node node = sample();
+    struct node node = sample_node();
     char name[LOG_NAME_SIZE];
     uint64_t more[3] = {5, 6, 7};
     expect(lapse_is_ok(node_open(&node)));

@@ -9,7 +9,7 @@
 #include "tests/sim/prng.h"
 #include "tests/unit/unit.h"
 
-static struct message sample(enum message_type type)
+static struct message sample_message(enum message_type type)
 {
     return (struct message){.type = type,
                             .envelope = {.term = 7,
@@ -24,7 +24,7 @@ static struct message sample(enum message_type type)
                                          .upper_us = 1800000000005000}};
 }
 
-static struct buf encode(const struct message *message)
+static struct buf encode_message(const struct message *message)
 {
     struct buf out;
     buf_init(&out, LIMIT_PEER_FRAME);
@@ -32,7 +32,7 @@ static struct buf encode(const struct message *message)
     return out;
 }
 
-static struct message decode(const struct buf *frame)
+static struct message decode_message(const struct buf *frame)
 {
     struct message message;
     struct lapse_error error;
@@ -40,7 +40,7 @@ static struct message decode(const struct buf *frame)
     return message;
 }
 
-static bool accepted(struct slice frame)
+static bool is_accepted(struct slice frame)
 {
     struct message message;
     struct lapse_error error;
@@ -50,9 +50,9 @@ static bool accepted(struct slice frame)
 }
 
 /* Returns a message of the given type with all its fields set. */
-static struct message full(enum message_type type, struct buf *list)
+static struct message full_message(enum message_type type, struct buf *list)
 {
-    struct message message = sample(type);
+    struct message message = sample_message(type);
     struct blob *data = blob_new(slice_str("content"));
     struct log_entry entry = {.term = 5, .type = 1, .data = data}, barrier = {.term = 6, .type = 2, .data = NULL};
     lapse_result result = lapse_ok();
@@ -126,10 +126,10 @@ Test(message, every_type_survives_a_round_trip)
     for (unsigned type = 1; type < MESSAGE_TYPES; type++) {
         struct buf list;
         buf_init(&list, 1 << 20);
-        struct message message = full((enum message_type)type, &list);
-        struct buf frame = encode(&message);
-        struct message read = decode(&frame);
-        struct buf again = encode(&read);
+        struct message message = full_message((enum message_type)type, &list);
+        struct buf frame = encode_message(&message);
+        struct message read = decode_message(&frame);
+        struct buf again = encode_message(&read);
         expect_eq(read.type, message.type);
         expect(slice_equal(buf_slice(&frame), buf_slice(&again)), "type %u", type);
         expect(read.envelope.term == 7 && read.envelope.leading && read.envelope.life == 0xDEADBEEF00000001);
@@ -144,16 +144,16 @@ Test(message, each_type_has_its_own_fields)
 {
     struct buf list;
     buf_init(&list, 1 << 20);
-    struct message message = full(MESSAGE_CHUNK, &list);
-    struct buf frame = encode(&message);
-    struct message_chunk chunk = decode(&frame).chunk;
+    struct message message = full_message(MESSAGE_CHUNK, &list);
+    struct buf frame = encode_message(&message);
+    struct message_chunk chunk = decode_message(&frame).chunk;
     expect(chunk.term == 6 && chunk.index == 9 && chunk.sequence == 11 && chunk.offset == 12 && chunk.size == 19);
     expect(chunk.configuration_index == 1 && slice_equal(chunk.configuration, slice_str("members")));
     expect(slice_equal(chunk.data, slice_str("content")) && chunk.last);
     buf_free(&frame);
-    message = full(MESSAGE_VOTE_REQUEST, &list);
-    frame = encode(&message);
-    struct message_vote_request vote = decode(&frame).vote_request;
+    message = full_message(MESSAGE_VOTE_REQUEST, &list);
+    frame = encode_message(&message);
+    struct message_vote_request vote = decode_message(&frame).vote_request;
     expect(vote.term == 8 && vote.index == 9 && vote.index_term == 6 && vote.pre_vote && vote.disrupt_leader);
     buf_free(&frame);
     buf_free(&list);
@@ -163,9 +163,9 @@ Test(message, lists_are_read_item_by_item)
 {
     struct buf list;
     buf_init(&list, 1 << 20);
-    struct message message = full(MESSAGE_APPEND, &list);
-    struct buf frame = encode(&message);
-    struct message read = decode(&frame);
+    struct message message = full_message(MESSAGE_APPEND, &list);
+    struct buf frame = encode_message(&message);
+    struct message read = decode_message(&frame);
     struct message_entry entry;
     expect_eq(read.append.n_entries, 2);
     expect(message_entry_next(&read.append.entries, &entry));
@@ -179,12 +179,12 @@ Test(message, lists_are_read_item_by_item)
 
 static void assert_refused(void (*change)(struct wire_writer *wire))
 {
-    struct message probe = sample(MESSAGE_PROBE);
-    struct buf frame = encode(&probe);
-    expect(accepted(buf_slice(&frame)));
+    struct message probe = sample_message(MESSAGE_PROBE);
+    struct buf frame = encode_message(&probe);
+    expect(is_accepted(buf_slice(&frame)));
     struct wire_writer wire = wire_writer(&frame);
     change(&wire);
-    expect(!accepted(buf_slice(&frame)));
+    expect(!is_accepted(buf_slice(&frame)));
     buf_free(&frame);
 }
 
@@ -218,36 +218,36 @@ Test(message, fields_that_are_unknown_out_of_order_or_of_another_type_are_refuse
 
 Test(message, a_frame_without_run_id_stamp_or_type_is_rejected)
 {
-    struct message message = sample(MESSAGE_PROBE);
+    struct message message = sample_message(MESSAGE_PROBE);
     message.envelope.life = 0;
-    struct buf frame = encode(&message);
-    expect(!accepted(buf_slice(&frame)));
+    struct buf frame = encode_message(&message);
+    expect(!is_accepted(buf_slice(&frame)));
     buf_free(&frame);
-    message = sample(MESSAGE_PROBE);
+    message = sample_message(MESSAGE_PROBE);
     message.envelope.stamp = 0;
-    frame = encode(&message);
-    expect(!accepted(buf_slice(&frame)));
+    frame = encode_message(&message);
+    expect(!is_accepted(buf_slice(&frame)));
     buf_free(&frame);
-    expect(!accepted(slice_of(NULL, 0)));
-    expect(!accepted(slice_str("\x08\x0e")));
+    expect(!is_accepted(slice_of(NULL, 0)));
+    expect(!is_accepted(slice_str("\x08\x0e")));
 }
 
 Test(message, frames_over_a_limit_are_rejected)
 {
     static uint8_t big[LIMIT_SNAPSHOT_CHUNK + 1];
-    struct message chunk = sample(MESSAGE_CHUNK);
+    struct message chunk = sample_message(MESSAGE_CHUNK);
     chunk.chunk.data = slice_of(big, LIMIT_SNAPSHOT_CHUNK);
-    struct buf frame = encode(&chunk);
-    expect(accepted(buf_slice(&frame)));
+    struct buf frame = encode_message(&chunk);
+    expect(is_accepted(buf_slice(&frame)));
     buf_free(&frame);
     chunk.chunk.data = slice_of(big, LIMIT_SNAPSHOT_CHUNK + 1);
-    frame = encode(&chunk);
-    expect(!accepted(buf_slice(&frame)));
+    frame = encode_message(&chunk);
+    expect(!is_accepted(buf_slice(&frame)));
     buf_free(&frame);
-    struct message late = sample(MESSAGE_PROBE);
+    struct message late = sample_message(MESSAGE_PROBE);
     late.envelope.wall_ms = INT64_MAX;
-    frame = encode(&late);
-    expect(!accepted(buf_slice(&frame)), "times that could overflow");
+    frame = encode_message(&late);
+    expect(!is_accepted(buf_slice(&frame)), "times that could overflow");
     buf_free(&frame);
 }
 
@@ -257,8 +257,8 @@ Test(message, damaged_frames_are_refused_or_read_and_never_more)
     for (uint32_t round = 0; round < 200000; round++) {
         struct buf list;
         buf_init(&list, 1 << 20);
-        struct message message = full((enum message_type)(1 + prng_below(&prng, MESSAGE_TYPES - 1)), &list), read;
-        struct buf frame = encode(&message);
+        struct message message = full_message((enum message_type)(1 + prng_below(&prng, MESSAGE_TYPES - 1)), &list), read;
+        struct buf frame = encode_message(&message);
         for (uint64_t n = 1 + prng_below(&prng, 3); n > 0; n--)
             frame.data[prng_below(&prng, frame.len)] ^= (uint8_t)(1u << prng_below(&prng, 8));
         frame.len -= prng_chance(&prng, 20) ? prng_below(&prng, frame.len) : 0;

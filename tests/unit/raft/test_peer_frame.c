@@ -6,7 +6,7 @@
 static unsigned collected_count;
 static struct buf collected;
 
-static bool collect(void *arg, struct slice frame)
+static bool collect_frame(void *arg, struct slice frame)
 {
     (void)arg;
     collected_count++;

@@ -136,7 +136,7 @@ static void start_as(struct node *node, uint64_t id, const char *certificate, co
     tls_identity_unref(identity);
 }
 
-static void start(uint64_t id, const char *cluster)
+static void start_node(uint64_t id, const char *cluster)
 {
     char name[16];
     (void)snprintf(name, sizeof name, "n%d", (int)id);
@@ -151,13 +151,13 @@ static void set_peer(struct node *node, struct node *other, uint64_t id)
     expect(lapse_is_ok(peers_set(node->peers, id, address, &error)), "%s", error.message);
 }
 
-static void introduce(uint64_t a, uint64_t b)
+static void introduce_peer(uint64_t a, uint64_t b)
 {
     set_peer(&nodes[a], &nodes[b], b);
     set_peer(&nodes[b], &nodes[a], a);
 }
 
-static bool linked(uint64_t a, uint64_t b)
+static bool is_linked(uint64_t a, uint64_t b)
 {
     return peers_is_up(nodes[a].peers, b, true) && peers_is_up(nodes[b].peers, a, false);
 }
@@ -173,7 +173,7 @@ static void set_up(void)
 {
     (void)signal(SIGPIPE, SIG_IGN);
     expect_eq(uv_loop_init(&loop), 0);
-    dir = fixture_authority("example.org");
+    dir = fixture_ca("example.org");
     fixture_issue(dir, "lapse/node/1", "n1");
     fixture_issue(dir, "lapse/node/2", "n2");
     fixture_issue(dir, "lapse/node/3", "n3");
@@ -197,14 +197,14 @@ TestSuite(peers, .init = set_up, .fini = tear_down, .timeout = 300);
 Test(peers, three_nodes_exchange_frames_both_ways)
 {
     for (uint64_t id = 1; id <= 3; id++)
-        start(id, "lab-1");
-    introduce(1, 2);
-    introduce(2, 3);
-    introduce(1, 3);
+        start_node(id, "lab-1");
+    introduce_peer(1, 2);
+    introduce_peer(2, 3);
+    introduce_peer(1, 3);
     for (uint64_t a = 1; a <= 3; a++)
         for (uint64_t b = 1; b <= 3; b++)
             if (a != b)
-                RUN_UNTIL(linked(a, b));
+                RUN_UNTIL(is_linked(a, b));
     for (uint64_t a = 1; a <= 3; a++)
         for (uint64_t b = 1; b <= 3; b++)
             if (a != b)
@@ -218,11 +218,11 @@ Test(peers, three_nodes_exchange_frames_both_ways)
 
 Test(peers, a_node_reports_its_log_position)
 {
-    start(1, "lab-1");
-    start(2, "lab-1");
+    start_node(1, "lab-1");
+    start_node(2, "lab-1");
     peers_set_position(nodes[1].peers, (struct log_position){3, 40});
-    introduce(1, 2);
-    RUN_UNTIL(linked(1, 2) && linked(2, 1));
+    introduce_peer(1, 2);
+    RUN_UNTIL(is_linked(1, 2) && is_linked(2, 1));
     expect(nodes[2].heard.term == 3 && nodes[2].heard.index == 40, "when a link begins");
     peers_set_position(nodes[1].peers, (struct log_position){3, 41});
     peers_tell_position(nodes[1].peers);
@@ -232,37 +232,37 @@ Test(peers, a_node_reports_its_log_position)
 
 Test(peers, nodes_send_the_membership_to_known_peers)
 {
-    start(1, "lab-1");
-    start(2, "lab-1");
+    start_node(1, "lab-1");
+    start_node(2, "lab-1");
     set_peer(&nodes[1], &nodes[2], 2); /* Node 2 does not know node 1. */
-    RUN_UNTIL(linked(1, 2));
+    RUN_UNTIL(is_linked(1, 2));
     expect_str_eq(nodes[2].members, "a configuration");
     expect_str_eq(nodes[1].members, "");
     set_peer(&nodes[2], &nodes[1], 1);
-    RUN_UNTIL(linked(2, 1));
+    RUN_UNTIL(is_linked(2, 1));
     expect_str_eq(nodes[1].members, "a configuration");
 }
 
 Test(peers, a_frame_that_no_correct_node_sends_ends_its_link)
 {
-    start(1, "lab-1");
-    start(2, "lab-1");
-    introduce(1, 2);
-    RUN_UNTIL(linked(1, 2) && linked(2, 1));
+    start_node(1, "lab-1");
+    start_node(2, "lab-1");
+    introduce_peer(1, 2);
+    RUN_UNTIL(is_linked(1, 2) && is_linked(2, 1));
     peers_send(nodes[1].peers, 2, slice_str("nonsense"));
     RUN_UNTIL(nodes[2].downs == 1);
     expect_str_eq(nodes[2].last_error.message, "it sent nonsense");
-    RUN_UNTIL(linked(1, 2)); /* The peer may reconnect. */
+    RUN_UNTIL(is_linked(1, 2)); /* The peer may reconnect. */
 }
 
 Test(peers, a_rolled_back_node_is_notified)
 {
-    start(1, "lab-1");
-    start(2, "lab-1");
+    start_node(1, "lab-1");
+    start_node(2, "lab-1");
     nodes[1].suspects = true;
-    introduce(1, 2);
+    introduce_peer(1, 2);
     RUN_UNTIL(nodes[2].accused > 0);
-    expect(!linked(1, 2) && !linked(2, 1));
+    expect(!is_linked(1, 2) && !is_linked(2, 1));
     expect_eq(nodes[1].accused, 0);
 }
 
@@ -270,10 +270,10 @@ Test(peers, frames_of_all_sizes_arrive_whole)
 {
     static uint8_t bytes[LIMIT_PEER_FRAME];
     static const size_t sizes[] = {1, 3, 4, 16379, 16380, 16381, 32768, 100000, LIMIT_PEER_FRAME};
-    start(1, "lab-1");
-    start(2, "lab-1");
-    introduce(1, 2);
-    RUN_UNTIL(linked(1, 2));
+    start_node(1, "lab-1");
+    start_node(2, "lab-1");
+    introduce_peer(1, 2);
+    RUN_UNTIL(is_linked(1, 2));
     for (size_t i = 0; i < ARRAY_LEN(sizes); i++) {
         bytes[sizes[i] - 1] = (uint8_t)(i + 1);
         peers_send(nodes[1].peers, 2, slice_of(bytes, sizes[i]));
@@ -289,11 +289,11 @@ Test(peers, a_full_queue_and_a_missing_link_drop_whole_frames_and_count_them)
 {
     static uint8_t bytes[60000];
     start_as(&nodes[1], 1, "n1", "lab-1", 200000);
-    start(2, "lab-1");
+    start_node(2, "lab-1");
     set_peer(&nodes[1], &nodes[2], 2);
     peers_send(nodes[1].peers, 2, slice_of(bytes, sizeof bytes));
     expect_eq(peers_dropped(nodes[1].peers, 2), 1);
-    RUN_UNTIL(linked(1, 2));
+    RUN_UNTIL(is_linked(1, 2));
     for (int i = 0; i < 5; i++)
         peers_send(nodes[1].peers, 2, slice_of(bytes, sizeof bytes));
     expect_eq(peers_dropped(nodes[1].peers, 2), 3);
@@ -307,16 +307,16 @@ Test(peers, a_full_queue_and_a_missing_link_drop_whole_frames_and_count_them)
 
 Test(peers, a_restarted_peer_is_found_again)
 {
-    start(1, "lab-1");
-    start(2, "lab-1");
-    introduce(1, 2);
-    RUN_UNTIL(linked(1, 2) && linked(2, 1));
+    start_node(1, "lab-1");
+    start_node(2, "lab-1");
+    introduce_peer(1, 2);
+    RUN_UNTIL(is_linked(1, 2) && is_linked(2, 1));
     close_node(&nodes[2]);
     RUN_UNTIL(!peers_is_up(nodes[1].peers, 2, true) && !peers_is_up(nodes[1].peers, 2, false));
     expect_geq(nodes[1].downs, 1);
-    start(2, "lab-1");
-    introduce(1, 2);
-    RUN_UNTIL(linked(1, 2) && linked(2, 1));
+    start_node(2, "lab-1");
+    introduce_peer(1, 2);
+    RUN_UNTIL(is_linked(1, 2) && is_linked(2, 1));
     peers_send(nodes[1].peers, 2, slice_str("again"));
     RUN_UNTIL(nodes[2].frames == 1);
 }
@@ -325,8 +325,8 @@ Test(peers, a_peer_that_was_away_is_dialled_until_it_is_there)
 {
     struct lapse_error error = {0};
     char address[40];
-    start(1, "lab-1");
-    start(2, "lab-1");
+    start_node(1, "lab-1");
+    start_node(2, "lab-1");
     uint16_t port = peers_port(nodes[2].peers);
     (void)snprintf(address, sizeof address, "127.0.0.1:%u", port);
     close_node(&nodes[2]);
@@ -340,15 +340,15 @@ Test(peers, a_peer_that_was_away_is_dialled_until_it_is_there)
     nodes[2] = (struct node){.id = 2};
     expect(lapse_is_ok(peers_start(&loop, &options, identity, &handler, &nodes[2], &nodes[2].peers, &error)));
     tls_identity_unref(identity);
-    RUN_UNTIL(linked(1, 2));
+    RUN_UNTIL(is_linked(1, 2));
 }
 
 Test(peers, a_removed_peer_is_dialled_no_more)
 {
-    start(1, "lab-1");
-    start(2, "lab-1");
-    introduce(1, 2);
-    RUN_UNTIL(linked(1, 2) && linked(2, 1));
+    start_node(1, "lab-1");
+    start_node(2, "lab-1");
+    introduce_peer(1, 2);
+    RUN_UNTIL(is_linked(1, 2) && is_linked(2, 1));
     peers_remove(nodes[2].peers, 1);
     peers_remove(nodes[1].peers, 2);
     RUN_UNTIL(nodes[1].downs == 2 && nodes[2].downs == 2);
@@ -359,11 +359,11 @@ Test(peers, a_removed_peer_is_dialled_no_more)
 
 Test(peers, a_moved_peer_is_dialled_at_its_new_address)
 {
-    start(1, "lab-1");
-    start(2, "lab-1");
+    start_node(1, "lab-1");
+    start_node(2, "lab-1");
     start_as(&nodes[3], 2, "n2", "lab-1", 0); /* Node 2 at its new address. */
     set_peer(&nodes[1], &nodes[2], 2);
-    RUN_UNTIL(linked(1, 2));
+    RUN_UNTIL(is_linked(1, 2));
     set_peer(&nodes[1], &nodes[3], 2);
     RUN_UNTIL(peers_is_up(nodes[1].peers, 2, true) && peers_is_up(nodes[3].peers, 1, false));
     peers_send(nodes[1].peers, 2, slice_str("hello there"));
@@ -373,10 +373,10 @@ Test(peers, a_moved_peer_is_dialled_at_its_new_address)
 
 Test(peers, a_set_may_be_closed_from_its_own_callback)
 {
-    start(1, "lab-1");
-    start(2, "lab-1");
-    introduce(1, 2);
-    RUN_UNTIL(linked(1, 2) && linked(2, 1));
+    start_node(1, "lab-1");
+    start_node(2, "lab-1");
+    introduce_peer(1, 2);
+    RUN_UNTIL(is_linked(1, 2) && is_linked(2, 1));
     nodes[2].close_on_frame = true;
     for (int i = 0; i < 10; i++)
         peers_send(nodes[1].peers, 2, slice_str("stop"));
@@ -386,7 +386,7 @@ Test(peers, a_set_may_be_closed_from_its_own_callback)
 
 /* ---- detecting that a process has exited ---- */
 
-static void turn(unsigned times)
+static void run_loop(unsigned times)
 {
     while (times-- > 0)
         (void)uv_run(&loop, UV_RUN_ONCE);
@@ -395,17 +395,17 @@ static void turn(unsigned times)
 Test(peers, each_process_exit_is_detected_once)
 {
     struct lapse_error error = {0};
-    start(1, "lab-1");
-    start(2, "lab-1");
+    start_node(1, "lab-1");
+    start_node(2, "lab-1");
     uint16_t port = peers_port(nodes[2].peers);
     for (unsigned times = 1; times <= 2; times++) {
-        introduce(1, 2);
-        RUN_UNTIL(linked(1, 2) && linked(2, 1));
+        introduce_peer(1, 2);
+        RUN_UNTIL(is_linked(1, 2) && is_linked(2, 1));
         expect_eq(nodes[1].gone, times - 1);
         close_node(&nodes[2]);
         RUN_UNTIL(nodes[1].gone == times);
         expect_eq(nodes[1].last_gone, 2);
-        turn(20); /* Further attempts are not reported. */
+        run_loop(20); /* Further attempts are not reported. */
         expect_eq(nodes[1].gone, times);
         struct peers_options options = {2, "lab-1", "127.0.0.1", port, 0, 50, 7};
         struct tls_identity *identity = fixture_identity(dir, "n2");
@@ -417,15 +417,15 @@ Test(peers, each_process_exit_is_detected_once)
 
 Test(peers, a_process_that_still_holds_a_link_to_us_is_not_gone)
 {
-    start(1, "lab-1");
-    start(2, "lab-1");
+    start_node(1, "lab-1");
+    start_node(2, "lab-1");
     start_as(&nodes[3], 3, "n3", "lab-1", 0);
-    introduce(1, 2);
-    RUN_UNTIL(linked(1, 2) && linked(2, 1));
+    introduce_peer(1, 2);
+    RUN_UNTIL(is_linked(1, 2) && is_linked(2, 1));
     set_peer(&nodes[1], &nodes[3], 2); /* This port is about to refuse connections. */
     close_node(&nodes[3]);
     RUN_UNTIL(strstr(nodes[1].last_error.message, "refused") != NULL);
-    turn(20);
+    run_loop(20);
     expect(peers_is_up(nodes[1].peers, 2, false));
     expect_eq(nodes[1].gone, 0);
     close_node(&nodes[2]);
@@ -434,12 +434,12 @@ Test(peers, a_process_that_still_holds_a_link_to_us_is_not_gone)
 
 Test(peers, a_peer_that_was_never_there_is_not_gone)
 {
-    start(1, "lab-1");
-    start(2, "lab-1");
+    start_node(1, "lab-1");
+    start_node(2, "lab-1");
     set_peer(&nodes[1], &nodes[2], 2);
     close_node(&nodes[2]);
     RUN_UNTIL(nodes[1].downs > 0);
-    turn(20);
+    run_loop(20);
     expect_eq(nodes[1].gone, 0);
 }
 
@@ -447,8 +447,8 @@ Test(peers, a_peer_that_was_never_there_is_not_gone)
 
 Test(peers, another_cluster_is_rejected_with_the_reason)
 {
-    start(1, "lab-1");
-    start(2, "lab-2");
+    start_node(1, "lab-1");
+    start_node(2, "lab-2");
     set_peer(&nodes[1], &nodes[2], 2);
     RUN_UNTIL(nodes[1].downs > 0 && nodes[2].downs > 0);
     expect_not_null(
@@ -461,22 +461,22 @@ Test(peers, another_cluster_is_rejected_with_the_reason)
 
 Test(peers, a_new_node_without_a_cluster_is_accepted_until_it_has_another_cluster_id)
 {
-    start(1, "lab-1");
-    start(2, "");
-    introduce(1, 2);
-    RUN_UNTIL(linked(1, 2) && linked(2, 1));
+    start_node(1, "lab-1");
+    start_node(2, "");
+    introduce_peer(1, 2);
+    RUN_UNTIL(is_linked(1, 2) && is_linked(2, 1));
     peers_set_cluster(nodes[2].peers, "lab-1");
     for (int i = 0; i < 10; i++)
         (void)uv_run(&loop, UV_RUN_NOWAIT);
-    expect(linked(1, 2) && linked(2, 1));
+    expect(is_linked(1, 2) && is_linked(2, 1));
     peers_set_cluster(nodes[2].peers, "lab-9");
     RUN_UNTIL(nodes[1].downs >= 2 && !peers_is_up(nodes[1].peers, 2, true));
 }
 
 Test(peers, a_node_under_another_ones_address_is_refused)
 {
-    start(1, "lab-1");
-    start(3, "lab-1");
+    start_node(1, "lab-1");
+    start_node(3, "lab-1");
     set_peer(&nodes[1], &nodes[3], 2); /* node 2's address leads to node 3 */
     RUN_UNTIL(nodes[1].downs > 0);
     expect_eq(nodes[1].last_error.code, LAPSE_UNAUTHENTICATED);
@@ -487,23 +487,23 @@ Test(peers, a_node_under_another_ones_address_is_refused)
 
 Test(peers, a_second_process_with_the_same_identity_is_refused_while_the_first_lives)
 {
-    start(1, "lab-1");
-    start(2, "lab-1");
+    start_node(1, "lab-1");
+    start_node(2, "lab-1");
     set_peer(&nodes[2], &nodes[1], 1);
-    RUN_UNTIL(linked(2, 1));
+    RUN_UNTIL(is_linked(2, 1));
     start_as(&nodes[3], 2, "n2", "lab-1", 0);
     set_peer(&nodes[3], &nodes[1], 1);
     RUN_UNTIL(nodes[3].downs > 0 && nodes[1].downs > 0);
     expect_not_null(strstr(nodes[3].last_error.message, "another process is connected as node 2"), "%s",
                     nodes[3].last_error.message);
-    expect(linked(2, 1));
+    expect(is_linked(2, 1));
     close_node(&nodes[2]);
     RUN_UNTIL(peers_is_up(nodes[3].peers, 1, true)); /* Accepted once the first process is gone. */
 }
 
 Test(peers, a_node_that_dials_itself_under_another_address_is_notified)
 {
-    start(1, "lab-1");
+    start_node(1, "lab-1");
     start_as(&nodes[3], 1, "n1", "lab-1", 0);
     struct node *twin = &nodes[3];
     char address[40];
@@ -530,7 +530,7 @@ Test(peers, an_invalid_address_is_rejected)
 {
     struct lapse_error error = {0};
     static const char *const bad[] = {"", "host", "host:", "host:0", "host:65536", "host:1x", ":7400", "host:-1"};
-    start(1, "lab-1");
+    start_node(1, "lab-1");
     for (size_t i = 0; i < ARRAY_LEN(bad); i++)
         expect_eq(peers_set(nodes[1].peers, 2, bad[i], &error).code, LAPSE_INVALID_ARGUMENT, "%s", bad[i]);
 }
@@ -607,7 +607,7 @@ Test(peers, a_hello_with_an_id_that_the_certificate_does_not_bear_is_refused)
 {
     struct rogue rogue;
     struct peer_hello hello = good_hello;
-    start(1, "lab-1");
+    start_node(1, "lab-1");
     rogue_connect(&rogue, "n2");
     hello.node = 3;
     rogue_hello(&rogue, hello);
@@ -618,7 +618,7 @@ Test(peers, another_protocol_version_is_refused)
 {
     struct rogue rogue;
     struct peer_hello hello = good_hello;
-    start(1, "lab-1");
+    start_node(1, "lab-1");
     rogue_connect(&rogue, "n2");
     hello.version = 3;
     rogue_hello(&rogue, hello);
@@ -629,7 +629,7 @@ Test(peers, a_node_of_a_preview_release_is_refused_with_the_migration)
 {
     struct rogue rogue;
     struct peer_hello hello = good_hello;
-    start(1, "lab-1");
+    start_node(1, "lab-1");
     rogue_connect(&rogue, "n2");
     hello.version = 1;
     hello.level = 4;
@@ -642,7 +642,7 @@ Test(peers, our_own_identity_dialling_us_is_refused)
 {
     struct rogue rogue;
     struct peer_hello hello = good_hello;
-    start(1, "lab-1");
+    start_node(1, "lab-1");
     rogue_connect(&rogue, "n1");
     hello.node = 1;
     rogue_hello(&rogue, hello);
@@ -652,7 +652,7 @@ Test(peers, our_own_identity_dialling_us_is_refused)
 Test(peers, a_user_certificate_is_rejected)
 {
     struct rogue rogue;
-    start(1, "lab-1");
+    start_node(1, "lab-1");
     rogue_connect(&rogue, "user");
     expect_turned_away(&rogue, "this port is for nodes only");
 }
@@ -660,7 +660,7 @@ Test(peers, a_user_certificate_is_rejected)
 Test(peers, garbage_instead_of_a_hello_is_refused)
 {
     struct rogue rogue;
-    start(1, "lab-1");
+    start_node(1, "lab-1");
     rogue_connect(&rogue, "n2");
     rogue_write(&rogue, "\0\0\0\5garbage", 11);
     expect_turned_away(&rogue, "Hello is malformed");
@@ -669,7 +669,7 @@ Test(peers, garbage_instead_of_a_hello_is_refused)
 Test(peers, a_hello_that_is_too_long_is_refused_by_its_header)
 {
     struct rogue rogue;
-    start(1, "lab-1");
+    start_node(1, "lab-1");
     rogue_connect(&rogue, "n2");
     rogue_write(&rogue, "\0\0\6\1", 4);
     expect_turned_away(&rogue, "a frame of 1537 bytes; at most 1536");
@@ -678,7 +678,7 @@ Test(peers, a_hello_that_is_too_long_is_refused_by_its_header)
 Test(peers, an_oversized_or_empty_frame_ends_the_link)
 {
     struct rogue rogue;
-    start(1, "lab-1");
+    start_node(1, "lab-1");
     rogue_connect(&rogue, "n2");
     rogue_hello(&rogue, good_hello);
     RUN_UNTIL(peers_is_up(nodes[1].peers, 2, false));
@@ -696,7 +696,7 @@ Test(peers, a_reconnecting_unknown_peer_does_not_flood_the_log)
 {
     const unsigned times = 2 * LIMIT_PEER_REFUSALS;
     struct rogue rogue;
-    start(1, "lab-1");
+    start_node(1, "lab-1");
     for (unsigned i = 0; i < times; i++) {
         rogue_connect(&rogue, "n2");
         rogue_hello(&rogue, good_hello);
@@ -712,7 +712,7 @@ Test(peers, a_reconnecting_unknown_peer_does_not_flood_the_log)
 Test(peers, a_process_that_reconnects_replaces_its_old_link)
 {
     struct rogue first, second;
-    start(1, "lab-1");
+    start_node(1, "lab-1");
     rogue_connect(&first, "n2");
     rogue_hello(&first, good_hello);
     RUN_UNTIL(peers_is_up(nodes[1].peers, 2, false));
@@ -735,10 +735,10 @@ Test(peers, a_peer_denied_by_a_new_identity_loses_its_links)
     struct lapse_error error = {0};
     struct tls_identity *denying = NULL;
     struct tls_files files = fixture_files(dir, "n1");
-    start(1, "lab-1");
-    start(2, "lab-1");
-    introduce(1, 2);
-    RUN_UNTIL(linked(1, 2) && linked(2, 1));
+    start_node(1, "lab-1");
+    start_node(2, "lab-1");
+    introduce_peer(1, 2);
+    RUN_UNTIL(is_linked(1, 2) && is_linked(2, 1));
     FILE *file = fopen(fixture_path(dir, "deny"), "w");
     expect_not_null(file);
     (void)fputs("spiffe://example.org/lapse/node/2\n", file);
@@ -756,10 +756,10 @@ Test(peers, a_renewed_certificate_is_seen_by_others_and_no_link_is_down_for_it)
     struct lapse_error error = {0};
     const struct pki_request ten_days = {"lapse/node/1", "renewed", NULL, 10};
     struct validity before, now;
-    start(1, "lab-1");
-    start(2, "lab-1");
-    introduce(1, 2);
-    RUN_UNTIL(linked(1, 2) && linked(2, 1));
+    start_node(1, "lab-1");
+    start_node(2, "lab-1");
+    introduce_peer(1, 2);
+    RUN_UNTIL(is_linked(1, 2) && is_linked(2, 1));
     expect(peers_certificate(nodes[2].peers, 1, &before));
     expect(lapse_is_ok(pki_issue(dir, &ten_days, &error)), "%s", error.message);
     struct tls_identity *renewed = fixture_identity(dir, "renewed");
@@ -771,5 +771,5 @@ Test(peers, a_renewed_certificate_is_seen_by_others_and_no_link_is_down_for_it)
     expect(peers_certificate(nodes[2].peers, 1, &now));
     expect_lt(now.until_s, before.until_s);
     expect_eq(nodes[1].downs + nodes[2].downs, 0);
-    expect(linked(1, 2) && linked(2, 1));
+    expect(is_linked(1, 2) && is_linked(2, 1));
 }

@@ -445,7 +445,7 @@ Test(replica, G8_under_memory_pressure_the_largest_consumers_are_rejected_first)
     fixture_free(fixture);
 }
 
-#define CROWD 1000u
+#define BURST_SIZE 1000u
 
 /* Removes the role that fixture_fill() assigned to this principal. */
 static void end_role(struct fixture_node *node, struct fixture_write *write, uint32_t principal)
@@ -459,38 +459,38 @@ static void end_role(struct fixture_node *node, struct fixture_write *write, uin
 
 Test(replica, revocations_overtake_grants_on_every_path)
 {
-    static struct fixture_write crowd[CROWD];
+    static struct fixture_write burst[BURST_SIZE];
     struct fixture *fixture = three();
     struct fixture_node *ways[] = {fixture_leader(fixture), fixture_follower(fixture)};
     fixture_fill(ways[0], 2, 1);
     for (uint32_t i = 0; i < 2; i++) {
         struct fixture_write end;
-        for (uint32_t k = 0; k < CROWD; k++)
-            fixture_write(ways[i], &crowd[k], 10 + i * CROWD + k, 0, 5000);
+        for (uint32_t k = 0; k < BURST_SIZE; k++)
+            fixture_write(ways[i], &burst[k], 10 + i * BURST_SIZE + k, 0, 5000);
         end_role(ways[i], &end, 1 + i);
         fixture_run(fixture, 100);
         expect_eq(end.outcome.error.code, LAPSE_OK, "%s", end.outcome.error.message);
-        expect_eq(crowd[CROWD - 1].done, 1);
-        expect_lt(end.applied, crowd[CROWD - 1].applied);
-        expect_eq(end.applied, crowd[0].applied, "in the very first entry");
+        expect_eq(burst[BURST_SIZE - 1].done, 1);
+        expect_lt(end.applied, burst[BURST_SIZE - 1].applied);
+        expect_eq(end.applied, burst[0].applied, "in the very first entry");
     }
     fixture_free(fixture);
 }
 
 Test(replica, a_flood_of_revocations_leaves_slots_for_other_writes)
 {
-    static struct fixture_write crowd[CROWD];
+    static struct fixture_write burst[BURST_SIZE];
     struct fixture *fixture = three();
     struct fixture_node *leader = fixture_leader(fixture);
     struct fixture_write other;
-    fixture_fill(leader, CROWD, 1);
-    for (uint32_t k = 0; k < CROWD; k++)
-        end_role(leader, &crowd[k], 1 + k);
-    fixture_write(leader, &other, CROWD + 1, 0, 5000);
+    fixture_fill(leader, BURST_SIZE, 1);
+    for (uint32_t k = 0; k < BURST_SIZE; k++)
+        end_role(leader, &burst[k], 1 + k);
+    fixture_write(leader, &other, BURST_SIZE + 1, 0, 5000);
     fixture_run(fixture, 100);
     expect_eq(other.done, 1);
-    expect_eq(other.applied, crowd[0].applied);
-    expect_lt(other.applied, crowd[CROWD - 1].applied);
+    expect_eq(other.applied, burst[0].applied);
+    expect_lt(other.applied, burst[BURST_SIZE - 1].applied);
     fixture_free(fixture);
 }
 

@@ -39,7 +39,7 @@ static void on_done(struct replica_backup *backup, const struct storage_job *job
     read_on(taken);
 }
 
-static struct taken *take(struct fixture_node *node, bool reads)
+static struct taken *begin_backup(struct fixture_node *node, bool reads)
 {
     struct taken *taken = mem_calloc(1, sizeof *taken);
     *taken = (struct taken){
@@ -49,7 +49,7 @@ static struct taken *take(struct fixture_node *node, bool reads)
     return taken;
 }
 
-static void end(struct taken *taken)
+static void end_backup(struct taken *taken)
 {
     replica_backup_end(taken->node->replica, &taken->backup);
     taken->disk->ops->close(taken->disk, taken->file);
@@ -92,7 +92,7 @@ Test(replica_backup, is_consistent_while_writes_and_snapshots_continue)
     fixture_run(fixture, 50);
     uint64_t revision = store_revision(replica_store(node->replica));
     struct store_digest digest = store_digest(replica_store(node->replica));
-    struct taken *taken = take(node, false);
+    struct taken *taken = begin_backup(node, false);
     fixture_run(fixture, 50);
     expect_eq(taken->saved, 1);
     uint64_t before = fixture_status(node).snapshots_taken;
@@ -103,7 +103,7 @@ Test(replica_backup, is_consistent_while_writes_and_snapshots_continue)
     read_on(taken);
     fixture_run(fixture, 50);
     expect_restored(taken, revision, digest);
-    end(taken);
+    end_backup(taken);
     fixture_free(fixture);
 }
 
@@ -114,17 +114,17 @@ Test(replica_backup, a_second_backup_waits_for_the_first)
     struct replica_backup other = {.done = on_done};
     struct lapse_error error;
     node->hold_disk = true;
-    struct taken *first = take(node, true);
+    struct taken *first = begin_backup(node, true);
     fixture_run(fixture, 1); /* Its file is being written. */
     expect_eq(replica_backup_begin(node->replica, &other, &error).code, LAPSE_UNAVAILABLE);
     replica_backup_end(node->replica, &other); /* It never began, so this has no effect. */
     expect_eq(replica_backup_begin(node->replica, &other, &error).code, LAPSE_UNAVAILABLE);
-    end(first);
-    struct taken *second = take(node, true);
+    end_backup(first);
+    struct taken *second = begin_backup(node, true);
     node->hold_disk = false;
     fixture_run(fixture, 50);
     expect_restored(second, store_revision(replica_store(node->replica)), store_digest(replica_store(node->replica)));
-    end(second);
+    end_backup(second);
     fixture_run(fixture, 50);
     fixture_free(fixture);
 }
@@ -138,7 +138,7 @@ Test(replica_backup, a_follower_takes_the_leaders_snapshot_once_its_backup_is_wr
     for (uint32_t i = 0; i < 30; i++)
         fixture_fill(fixture_leader(fixture), 1, i + 1);
     behind->hold_disk = true;
-    struct taken *taken = take(behind, true);
+    struct taken *taken = begin_backup(behind, true);
     behind->cut_off = false;
     fixture_run(fixture, 1000);
     expect_eq(fixture_status(behind).snapshots_installed, 0);
@@ -146,6 +146,6 @@ Test(replica_backup, a_follower_takes_the_leaders_snapshot_once_its_backup_is_wr
     fixture_run(fixture, 3000);
     expect_eq(fixture_status(behind).snapshots_installed, 1);
     expect(taken->whole);
-    end(taken);
+    end_backup(taken);
     fixture_free(fixture);
 }

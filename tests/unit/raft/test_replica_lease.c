@@ -4,7 +4,7 @@
 #include "tests/unit/raft/replica_fixture.h"
 #include "tests/unit/unit.h"
 
-static void send(struct fixture_node *from, uint64_t to, const char *text)
+static void send_lease_frame(struct fixture_node *from, uint64_t to, const char *text)
 {
     replica_send_lease(from->replica, to, slice_str(text));
 }
@@ -13,7 +13,7 @@ Test(replica_lease, a_frame_arrives_with_the_run_id_and_term_of_its_sender)
 {
     struct fixture *fixture = three();
     struct fixture_node *leader = fixture_leader(fixture), *other = fixture_follower(fixture);
-    send(other, leader->id, "report");
+    send_lease_frame(other, leader->id, "report");
     fixture_run(fixture, 2);
     expect(leader->leases == 1 && leader->lease_from == other->id);
     expect_str_eq(leader->lease, "report");
@@ -26,7 +26,7 @@ Test(replica_lease, a_frame_to_ourselves_comes_back_with_a_later_flush)
 {
     struct fixture *fixture = three();
     struct fixture_node *leader = fixture_leader(fixture);
-    send(leader, leader->id, "ping");
+    send_lease_frame(leader, leader->id, "ping");
     expect_eq(leader->leases, 0, "not on the caller's stack");
     expect_eq(replica_next_due_us(leader->replica), 0);
     fixture_run(fixture, 1);
@@ -45,8 +45,8 @@ Test(replica_lease, a_frame_of_an_earlier_term_is_dropped)
     expect_neq(next, leader);
     uint32_t before = next->leases;
     leader->cut_off = false;
-    send(leader, next->id, "of the old term");
-    send(leader, leader->id, "of the old term");
+    send_lease_frame(leader, next->id, "of the old term");
+    send_lease_frame(leader, leader->id, "of the old term");
     fixture_run(fixture, 100);
     expect_eq(next->leases, before);
     fixture_free(fixture);

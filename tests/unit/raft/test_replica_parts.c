@@ -16,13 +16,13 @@ static const uint64_t trio[] = {1, 2, 3}, alone = 3;
 /* --- Cluster time --- */
 
 /* Establishes cluster time as node 3, whose wall clock reads `wall_us`. The other voters have one second to respond. */
-static bool establish(struct cluster_clock *clock, const uint64_t *voters, uint32_t n, int64_t now_us, int64_t wall_us)
+static bool establish_time(struct cluster_clock *clock, const uint64_t *voters, uint32_t n, int64_t now_us, int64_t wall_us)
 {
     return cluster_clock_establish(clock, &(struct clock_voters){3, voters, n, wall_us}, now_us, SECOND);
 }
 
 /* Delivers a clock sample from a sender whose own bounds are exact. */
-static void hear(struct cluster_clock *clock, uint64_t from, bool leader, uint64_t era, int64_t time_us,
+static void deliver_sample(struct cluster_clock *clock, uint64_t from, bool leader, uint64_t era, int64_t time_us,
                  int64_t wall_us, int64_t echo_us, int64_t now_us)
 {
     struct clock_sample sample = {from, leader, era, time_us, wall_us, echo_us, time_us};
@@ -35,7 +35,7 @@ Test(cluster_clock, a_follower_knows_two_bounds_and_the_truth_lies_between)
     cluster_clock_init(&clock);
     expect_eq(cluster_clock_now(&clock, 5 * SECOND), 0);
     /* True cluster time is boot time + 100 s. The request takes 3 ms and the response 2 ms. */
-    hear(&clock, 1, true, 1, 105 * SECOND + 3000, 0, 5 * SECOND, 5 * SECOND + 5000);
+    deliver_sample(&clock, 1, true, 1, 105 * SECOND + 3000, 0, 5 * SECOND, 5 * SECOND + 5000);
     int64_t truth = 105 * SECOND + 5000;
     expect_eq(cluster_clock_now(&clock, 5 * SECOND + 5000), truth - 2000);
     expect_geq(cluster_clock_upper(&clock, 5 * SECOND + 5000), truth);
@@ -51,7 +51,7 @@ static int64_t get_fast_leader_time(int64_t boot_us)
 /* Receives a frame from that leader without any delay, so that only the allowance for drift keeps the bound valid. */
 static void receive_from_fast_leader(struct cluster_clock *clock, int64_t boot_us)
 {
-    hear(clock, 1, true, 1, get_fast_leader_time(boot_us), 0, boot_us, boot_us);
+    deliver_sample(clock, 1, true, 1, get_fast_leader_time(boot_us), 0, boot_us, boot_us);
 }
 
 Test(cluster_clock, G3_the_upper_bound_holds_and_stays_close_while_a_faster_leader_sends_frames)
@@ -73,7 +73,7 @@ Test(cluster_clock, G3_the_upper_bound_holds_during_and_after_a_partition)
     receive_from_fast_leader(&clock, SECOND);
     expect_geq(cluster_clock_upper(&clock, 5 * SECOND), get_fast_leader_time(5 * SECOND));
     /* The first frame after the partition echoes a stamp from before it. */
-    hear(&clock, 1, true, 1, get_fast_leader_time(5 * SECOND), 0, SECOND, 5 * SECOND);
+    deliver_sample(&clock, 1, true, 1, get_fast_leader_time(5 * SECOND), 0, SECOND, 5 * SECOND);
     expect_geq(cluster_clock_upper(&clock, 5 * SECOND), get_fast_leader_time(5 * SECOND));
 }
 
@@ -94,7 +94,7 @@ Test(cluster_clock, G3_the_upper_bound_of_a_former_leader_holds_for_a_faster_suc
     struct cluster_clock clock;
     cluster_clock_init(&clock);
     cluster_clock_begin_leading(&clock, 9, SECOND);
-    expect(establish(&clock, &alone, 1, SECOND, get_fast_leader_time(SECOND)));
+    expect(establish_time(&clock, &alone, 1, SECOND, get_fast_leader_time(SECOND)));
     cluster_clock_end_leading(&clock, SECOND);
     expect_geq(cluster_clock_upper(&clock, 60 * SECOND), get_fast_leader_time(60 * SECOND));
 }
@@ -103,7 +103,7 @@ Test(cluster_clock, G3_the_upper_bound_follows_a_new_leader_that_continues_from_
 {
     struct cluster_clock clock;
     cluster_clock_init(&clock);
-    hear(&clock, 1, true, 1, WALL + 5 * SECOND, 0, 5 * SECOND, 5 * SECOND);
+    deliver_sample(&clock, 1, true, 1, WALL + 5 * SECOND, 0, 5 * SECOND, 5 * SECOND);
     /* The new leader is 80 ms ahead. Its frame takes 90 ms, so it does not contradict the old bound. */
     const int64_t sent_us = 5 * SECOND + 10000, received_us = sent_us + 90000, time_us = WALL + sent_us + 80000;
     struct clock_sample sample = {2, true, 1, time_us, 0, sent_us, time_us, .term = 2};
@@ -115,8 +115,8 @@ Test(cluster_clock, G3_the_upper_bound_follows_a_small_step_of_the_same_leader)
 {
     struct cluster_clock clock;
     cluster_clock_init(&clock);
-    hear(&clock, 1, true, 1, WALL + 5 * SECOND, 0, 5 * SECOND, 5 * SECOND);
-    hear(&clock, 1, true, 1, WALL + 6 * SECOND + 80000, 0, 6 * SECOND, 6 * SECOND);
+    deliver_sample(&clock, 1, true, 1, WALL + 5 * SECOND, 0, 5 * SECOND, 5 * SECOND);
+    deliver_sample(&clock, 1, true, 1, WALL + 6 * SECOND + 80000, 0, 6 * SECOND, 6 * SECOND);
     expect_geq(cluster_clock_upper(&clock, 6 * SECOND), WALL + 6 * SECOND + 80000);
 }
 
@@ -124,8 +124,8 @@ Test(cluster_clock, a_late_frame_does_not_lower_the_estimate)
 {
     struct cluster_clock clock;
     cluster_clock_init(&clock);
-    hear(&clock, 1, true, 1, 105 * SECOND, 0, 0, 5 * SECOND);
-    hear(&clock, 1, true, 1, 105 * SECOND + 1000, 0, 0, 6 * SECOND + 500000);
+    deliver_sample(&clock, 1, true, 1, 105 * SECOND, 0, 0, 5 * SECOND);
+    deliver_sample(&clock, 1, true, 1, 105 * SECOND + 1000, 0, 0, 6 * SECOND + 500000);
     expect_eq(cluster_clock_now(&clock, 6 * SECOND + 500000), 106 * SECOND + 500000);
 }
 
@@ -133,11 +133,11 @@ Test(cluster_clock, a_new_leader_continues_from_the_best_estimate_among_its_vote
 {
     struct cluster_clock clock;
     cluster_clock_init(&clock);
-    hear(&clock, 1, true, 4, 105 * SECOND, WALL, 5 * SECOND - 1000, 5 * SECOND);
-    hear(&clock, 2, false, 4, 106 * SECOND + 7, WALL, 6 * SECOND - 1000, 6 * SECOND);
+    deliver_sample(&clock, 1, true, 4, 105 * SECOND, WALL, 5 * SECOND - 1000, 5 * SECOND);
+    deliver_sample(&clock, 2, false, 4, 106 * SECOND + 7, WALL, 6 * SECOND - 1000, 6 * SECOND);
     cluster_clock_begin_leading(&clock, 9, 6 * SECOND);
     expect_eq(cluster_clock_now(&clock, 6 * SECOND), 0, "not before it is established");
-    expect(establish(&clock, trio, 3, 6 * SECOND, WALL + 3600 * SECOND));
+    expect(establish_time(&clock, trio, 3, 6 * SECOND, WALL + 3600 * SECOND));
     expect_eq(cluster_clock_now(&clock, 6 * SECOND), 106 * SECOND + 7, "wall clocks play no part");
     expect_eq(cluster_clock_era(&clock), 4);
 }
@@ -146,10 +146,10 @@ Test(cluster_clock, an_estimate_of_a_later_era_replaces_a_greater_one_of_an_earl
 {
     struct cluster_clock clock;
     cluster_clock_init(&clock);
-    hear(&clock, 1, true, 4, 9000 * SECOND, WALL, 5 * SECOND - 1000, 5 * SECOND);
-    hear(&clock, 2, false, 8, 106 * SECOND, WALL, 6 * SECOND - 1000, 6 * SECOND);
+    deliver_sample(&clock, 1, true, 4, 9000 * SECOND, WALL, 5 * SECOND - 1000, 5 * SECOND);
+    deliver_sample(&clock, 2, false, 8, 106 * SECOND, WALL, 6 * SECOND - 1000, 6 * SECOND);
     cluster_clock_begin_leading(&clock, 9, 6 * SECOND);
-    expect(establish(&clock, trio, 3, 6 * SECOND, WALL));
+    expect(establish_time(&clock, trio, 3, 6 * SECOND, WALL));
     expect_eq(cluster_clock_now(&clock, 6 * SECOND), 106 * SECOND);
     expect_eq(cluster_clock_era(&clock), 8);
 }
@@ -159,9 +159,9 @@ Test(cluster_clock, with_wide_bounds_a_leader_continues_from_an_early_time)
     struct cluster_clock clock;
     cluster_clock_init(&clock);
     /* A frame that waited for 2 s while this process was paused. */
-    hear(&clock, 1, true, 1, 105 * SECOND, WALL, 5 * SECOND, 7 * SECOND);
+    deliver_sample(&clock, 1, true, 1, 105 * SECOND, WALL, 5 * SECOND, 7 * SECOND);
     cluster_clock_begin_leading(&clock, 9, 7 * SECOND);
-    expect(establish(&clock, trio, 3, 7 * SECOND, WALL));
+    expect(establish_time(&clock, trio, 3, 7 * SECOND, WALL));
     expect_eq(cluster_clock_now(&clock, 7 * SECOND), 107 * SECOND);
 }
 
@@ -182,7 +182,7 @@ Test(cluster_clock, a_new_leader_of_distant_nodes_continues_from_the_time_of_the
                                       .round_trip_us = 2 * way_us};
         (void)cluster_clock_observe(&clock, &sample, 5 * SECOND, WALL);
         cluster_clock_begin_leading(&clock, 9, 6 * SECOND);
-        expect(establish(&clock, trio, 3, 6 * SECOND, WALL));
+        expect(establish_time(&clock, trio, 3, 6 * SECOND, WALL));
         expect_eq(cluster_clock_now(&clock, 6 * SECOND), 106 * SECOND);
     }
 }
@@ -195,7 +195,7 @@ Test(cluster_clock, G3_a_long_distance_does_not_explain_a_delayed_frame)
     struct clock_sample sample = {1, true, 1, 105 * SECOND, 0, 5 * SECOND, 105 * SECOND, 300000};
     (void)cluster_clock_observe(&clock, &sample, 5 * SECOND + 800000, WALL);
     cluster_clock_begin_leading(&clock, 9, 6 * SECOND);
-    expect(establish(&clock, trio, 3, 6 * SECOND, WALL));
+    expect(establish_time(&clock, trio, 3, 6 * SECOND, WALL));
     expect_geq(cluster_clock_now(&clock, 6 * SECOND), 106 * SECOND);
 }
 
@@ -207,7 +207,7 @@ Test(cluster_clock, a_round_trip_measured_wrong_moves_time_no_further_than_its_b
     struct clock_sample sample = {1, true, 1, 105 * SECOND - 1000, 0, 5 * SECOND - 2000, 105 * SECOND, 3 * SECOND};
     (void)cluster_clock_observe(&clock, &sample, 5 * SECOND, WALL);
     cluster_clock_begin_leading(&clock, 9, 6 * SECOND);
-    expect(establish(&clock, trio, 3, 6 * SECOND, WALL));
+    expect(establish_time(&clock, trio, 3, 6 * SECOND, WALL));
     expect_eq(cluster_clock_now(&clock, 6 * SECOND), 106 * SECOND);
 }
 
@@ -215,11 +215,11 @@ Test(cluster_clock, a_voter_with_better_bounds_narrows_wide_ones)
 {
     struct cluster_clock clock;
     cluster_clock_init(&clock);
-    hear(&clock, 1, true, 1, 105 * SECOND, WALL, 5 * SECOND, 7 * SECOND);
+    deliver_sample(&clock, 1, true, 1, 105 * SECOND, WALL, 5 * SECOND, 7 * SECOND);
     struct clock_sample voter = {2, false, 1, 106 * SECOND, WALL, 7 * SECOND - 1000, 106 * SECOND + 5000};
     (void)cluster_clock_observe(&clock, &voter, 7 * SECOND, WALL);
     cluster_clock_begin_leading(&clock, 9, 7 * SECOND);
-    expect(establish(&clock, trio, 3, 7 * SECOND, WALL));
+    expect(establish_time(&clock, trio, 3, 7 * SECOND, WALL));
     expect_eq(cluster_clock_now(&clock, 7 * SECOND), 106 * SECOND);
 }
 
@@ -231,11 +231,11 @@ Test(cluster_clock, G3_a_frame_without_an_echo_may_be_arbitrarily_old)
     for (int others = 0; others < 2; others++) {
         struct cluster_clock clock;
         cluster_clock_init(&clock);
-        hear(&clock, 1, true, 1, WALL + 5 * SECOND, WALL + 5 * SECOND, 0, now_us - 2 * SECOND);
+        deliver_sample(&clock, 1, true, 1, WALL + 5 * SECOND, WALL + 5 * SECOND, 0, now_us - 2 * SECOND);
         cluster_clock_begin_leading(&clock, 9, now_us - 2 * SECOND);
         if (others > 0)
-            hear(&clock, 2, false, 0, 0, WALL + now_us, now_us - 1000, now_us);
-        expect(establish(&clock, trio, 3, now_us, WALL + now_us));
+            deliver_sample(&clock, 2, false, 0, 0, WALL + now_us, now_us - 1000, now_us);
+        expect(establish_time(&clock, trio, 3, now_us, WALL + now_us));
         expect_eq(clock.in_doubt, others == 0, "its wall clock makes no majority, either");
         expect(others == 0 || cluster_clock_now(&clock, now_us) == WALL + now_us);
     }
@@ -245,9 +245,9 @@ Test(cluster_clock, a_frame_without_an_echo_gives_a_lower_bound)
 {
     struct cluster_clock clock;
     cluster_clock_init(&clock);
-    hear(&clock, 1, true, 1, WALL + 9 * SECOND, 0, 0, 5 * SECOND);
+    deliver_sample(&clock, 1, true, 1, WALL + 9 * SECOND, 0, 0, 5 * SECOND);
     cluster_clock_begin_leading(&clock, 9, 6 * SECOND);
-    expect(establish(&clock, &alone, 1, 6 * SECOND, WALL + 6 * SECOND));
+    expect(establish_time(&clock, &alone, 1, 6 * SECOND, WALL + 6 * SECOND));
     expect_eq(cluster_clock_now(&clock, 6 * SECOND), WALL + 10 * SECOND);
 }
 
@@ -256,13 +256,13 @@ Test(cluster_clock, G3_no_node_adopts_an_unverified_time)
     struct clock_memory memory;
     struct cluster_clock clock;
     cluster_clock_init(&clock);
-    struct clock_sample doubt = {1, true, 4, WALL, 0, 5 * SECOND - 1000, 0};
-    (void)cluster_clock_observe(&clock, &doubt, 5 * SECOND, WALL);
+    struct clock_sample unverified = {1, true, 4, WALL, 0, 5 * SECOND - 1000, 0};
+    (void)cluster_clock_observe(&clock, &unverified, 5 * SECOND, WALL);
     expect(cluster_clock_memory(&clock, 5 * SECOND, &memory));
     expect_eq(memory.upper, CLOCK_NONE);
     expect_eq(memory.ceiling_us, CLOCK_NONE);
     cluster_clock_begin_leading(&clock, 9, 6 * SECOND);
-    expect(establish(&clock, &alone, 1, 6 * SECOND, WALL + 3600 * SECOND));
+    expect(establish_time(&clock, &alone, 1, 6 * SECOND, WALL + 3600 * SECOND));
     expect_eq(cluster_clock_now(&clock, 6 * SECOND), WALL + 3600 * SECOND, "the wall clocks are used");
 }
 
@@ -270,8 +270,8 @@ Test(cluster_clock, while_time_is_unverified_a_new_leader_continues_from_the_las
 {
     struct cluster_clock clock;
     cluster_clock_init(&clock);
-    struct clock_sample doubt = {1, true, 4, WALL, 0, 5 * SECOND - 1000, 0};
-    (void)cluster_clock_observe(&clock, &doubt, 5 * SECOND, WALL);
+    struct clock_sample unverified = {1, true, 4, WALL, 0, 5 * SECOND - 1000, 0};
+    (void)cluster_clock_observe(&clock, &unverified, 5 * SECOND, WALL);
     cluster_clock_begin_leading(&clock, 9, 6 * SECOND);
     struct clock_voters voters = {3, trio, 3, WALL + 3600 * SECOND};
     cluster_clock_continue_unverified(&clock, &voters, 6 * SECOND);
@@ -287,12 +287,12 @@ Test(cluster_clock, a_cold_start_takes_the_median_and_begins_an_era)
     struct cluster_clock clock;
     cluster_clock_init(&clock);
     cluster_clock_begin_leading(&clock, 9, 6 * SECOND);
-    expect(!establish(&clock, trio, 3, 6 * SECOND, WALL), "one of three is not a majority");
-    expect(!establish(&clock, trio, 3, 60 * SECOND, WALL));
-    hear(&clock, 1, false, 0, 0, WALL + 86400 * SECOND, 6 * SECOND - 1000, 6 * SECOND);
-    expect(!establish(&clock, trio, 3, 6 * SECOND, WALL), "the third may answer");
-    hear(&clock, 2, false, 0, 0, WALL + SECOND, 6 * SECOND - 1000, 6 * SECOND);
-    expect(establish(&clock, trio, 3, 6 * SECOND, WALL));
+    expect(!establish_time(&clock, trio, 3, 6 * SECOND, WALL), "one of three is not a majority");
+    expect(!establish_time(&clock, trio, 3, 60 * SECOND, WALL));
+    deliver_sample(&clock, 1, false, 0, 0, WALL + 86400 * SECOND, 6 * SECOND - 1000, 6 * SECOND);
+    expect(!establish_time(&clock, trio, 3, 6 * SECOND, WALL), "the third may answer");
+    deliver_sample(&clock, 2, false, 0, 0, WALL + SECOND, 6 * SECOND - 1000, 6 * SECOND);
+    expect(establish_time(&clock, trio, 3, 6 * SECOND, WALL));
     expect_eq(cluster_clock_now(&clock, 6 * SECOND), WALL + SECOND);
     expect_eq(cluster_clock_era(&clock), 9);
 }
@@ -302,8 +302,8 @@ Test(cluster_clock, of_two_wall_clocks_the_later_counts_so_that_no_grant_is_prol
     struct cluster_clock clock;
     cluster_clock_init(&clock);
     cluster_clock_begin_leading(&clock, 9, 6 * SECOND);
-    hear(&clock, 1, false, 0, 0, WALL - 3600 * SECOND, 6 * SECOND - 1000, 6 * SECOND);
-    expect(establish(&clock, trio, 3, 8 * SECOND, WALL));
+    deliver_sample(&clock, 1, false, 0, 0, WALL - 3600 * SECOND, 6 * SECOND - 1000, 6 * SECOND);
+    expect(establish_time(&clock, trio, 3, 8 * SECOND, WALL));
     expect_eq(cluster_clock_now(&clock, 8 * SECOND), WALL);
 }
 
@@ -313,7 +313,7 @@ Test(cluster_clock, a_cold_start_never_begins_before_what_was_applied)
     cluster_clock_init(&clock);
     cluster_clock_applied(&clock, WALL / 1000 + 5000, 5 * SECOND);
     cluster_clock_begin_leading(&clock, 9, 6 * SECOND);
-    expect(establish(&clock, &alone, 1, 6 * SECOND, WALL));
+    expect(establish_time(&clock, &alone, 1, 6 * SECOND, WALL));
     expect_eq(cluster_clock_stamp_ms(&clock, 6 * SECOND), WALL / 1000 + 5000);
     expect_eq(cluster_clock_stamp_ms(&clock, 7 * SECOND), WALL / 1000 + 6000, "and it runs from there");
     expect_eq(cluster_clock_when(&clock, WALL / 1000 + 6000), 7 * SECOND);
@@ -324,7 +324,7 @@ Test(cluster_clock, a_deposed_leader_keeps_its_time_as_an_estimate)
     struct cluster_clock clock;
     cluster_clock_init(&clock);
     cluster_clock_begin_leading(&clock, 9, 6 * SECOND);
-    expect(establish(&clock, &alone, 1, 6 * SECOND, WALL));
+    expect(establish_time(&clock, &alone, 1, 6 * SECOND, WALL));
     cluster_clock_end_leading(&clock, 7 * SECOND);
     expect_eq(cluster_clock_now(&clock, 8 * SECOND), WALL + 2 * SECOND);
 }
@@ -347,9 +347,9 @@ Test(cluster_clock, a_delayed_wall_clock_report_counts_as_early_and_never_late)
     struct cluster_clock clock;
     cluster_clock_init(&clock);
     cluster_clock_begin_leading(&clock, 9, 6 * SECOND);
-    hear(&clock, 1, false, 0, 0, WALL, 5 * SECOND, 7 * SECOND);
-    hear(&clock, 2, false, 0, 0, WALL - 3600 * SECOND, 7 * SECOND - 1000, 7 * SECOND);
-    expect(establish(&clock, trio, 3, 7 * SECOND, WALL + 3600 * SECOND));
+    deliver_sample(&clock, 1, false, 0, 0, WALL, 5 * SECOND, 7 * SECOND);
+    deliver_sample(&clock, 2, false, 0, 0, WALL - 3600 * SECOND, 7 * SECOND - 1000, 7 * SECOND);
+    expect(establish_time(&clock, trio, 3, 7 * SECOND, WALL + 3600 * SECOND));
     expect_eq(cluster_clock_now(&clock, 7 * SECOND), WALL + 2 * SECOND);
 }
 
@@ -361,7 +361,7 @@ Test(cluster_clock, implausible_wall_clocks_leave_time_unverified)
         cluster_clock_init(&clock);
         cluster_clock_applied(&clock, WALL / 1000, 5 * SECOND);
         cluster_clock_begin_leading(&clock, 9, 6 * SECOND);
-        expect(establish(&clock, &alone, 1, 7 * SECOND, walls[i]));
+        expect(establish_time(&clock, &alone, 1, 7 * SECOND, walls[i]));
         expect(clock.in_doubt);
         expect_eq(cluster_clock_stamp_ms(&clock, 7 * SECOND), WALL / 1000, "time continues from the applied time");
     }
@@ -372,7 +372,7 @@ Test(cluster_clock, a_leader_continues_from_a_later_time_that_it_applies)
     struct cluster_clock clock;
     cluster_clock_init(&clock);
     cluster_clock_begin_leading(&clock, 9, 6 * SECOND);
-    expect(establish(&clock, &alone, 1, 6 * SECOND, WALL));
+    expect(establish_time(&clock, &alone, 1, 6 * SECOND, WALL));
     cluster_clock_applied(&clock, WALL / 1000 + 5000, 7 * SECOND);
     expect_eq(cluster_clock_now(&clock, 8 * SECOND), WALL + 6 * SECOND);
 }
@@ -383,7 +383,7 @@ Test(cluster_clock, a_slowed_clock_runs_at_half_speed_however_often_it_is_read)
         struct cluster_clock clock;
         cluster_clock_init(&clock);
         cluster_clock_begin_leading(&clock, 9, 6 * SECOND);
-        expect(establish(&clock, &alone, 1, 6 * SECOND, WALL));
+        expect(establish_time(&clock, &alone, 1, 6 * SECOND, WALL));
         int64_t until_ms = WALL / 1000 + 1000, now_us = 6 * SECOND;
         cluster_clock_slow(&clock, until_ms, now_us);
         for (; now_us < 7 * SECOND; now_us += step_us)
@@ -450,7 +450,7 @@ Test(evidence, remaining_voters_keep_their_responses)
 
 /* --- The tail --- */
 
-static void append(struct tail *tail, uint64_t term, size_t bytes)
+static void append_entry(struct tail *tail, uint64_t term, size_t bytes)
 {
     static const uint8_t zeros[1 << 20];
     struct blob *data = bytes == 0 ? NULL : blob_new(slice_of(zeros, bytes));
@@ -462,7 +462,7 @@ Test(tail, it_knows_terms_and_sums_through_appends_truncations_and_snapshots)
     struct tail tail;
     tail_init(&tail, 1);
     for (uint64_t i = 1; i <= 1000; i++)
-        append(&tail, i / 100 + 1, 10);
+        append_entry(&tail, i / 100 + 1, 10);
     expect_eq(tail_last(&tail), 1000);
     expect_eq(tail_term(&tail, 250), 3);
     expect_eq(tail_bytes(&tail, 1, 1000), 10000);
@@ -475,13 +475,13 @@ Test(tail, it_knows_terms_and_sums_through_appends_truncations_and_snapshots)
     expect_eq(tail_bytes(&tail, 701, 900), 2000);
     expect_eq(tail_bytes(&tail, 1, 701), 10, "clipped to the stored range");
     for (uint64_t i = 0; i < 5000; i++)
-        append(&tail, 20, 1);
+        append_entry(&tail, 20, 1);
     expect_eq(tail_last(&tail), 5900);
     expect_eq(tail_bytes(&tail, 901, UINT64_MAX), 5000);
     tail_reset(&tail, 9000, 30);
     expect_eq(tail_last(&tail), 9000);
     expect_eq(tail_term(&tail, 9000), 30);
-    append(&tail, 30, 5);
+    append_entry(&tail, 30, 5);
     expect_eq(tail_last(&tail), 9001);
     tail_free(&tail);
 }
@@ -499,12 +499,12 @@ static struct flow flow_of(uint32_t entries, size_t bytes)
     struct flow flow = {.now_us = SECOND};
     tail_init(&flow.tail, 1);
     for (uint32_t i = 0; i < entries; i++)
-        append(&flow.tail, 1, bytes);
+        append_entry(&flow.tail, 1, bytes);
     return flow;
 }
 
 /* Sends everything that flow control allows, and returns the number of entries sent. */
-static uint32_t pump(struct flow *flow, uint64_t match, uint32_t *pieces)
+static uint32_t send_entries(struct flow *flow, uint64_t match, uint32_t *pieces)
 {
     struct sender_piece piece;
     uint32_t n = 0;
@@ -521,11 +521,11 @@ Test(sender, entries_in_flight_are_not_sent_twice)
     struct flow flow = flow_of(10, 100);
     uint32_t pieces;
     sender_hint(&flow.sender, 2, 0, 0, 5, 0, flow.now_us);
-    expect_eq(pump(&flow, 0, &pieces), 5);
+    expect_eq(send_entries(&flow, 0, &pieces), 5);
     sender_hint(&flow.sender, 2, 0, 0, 10, 0, flow.now_us);
-    expect_eq(pump(&flow, 0, &pieces), 5, "only new entries are sent");
+    expect_eq(send_entries(&flow, 0, &pieces), 5, "only new entries are sent");
     sender_hint(&flow.sender, 2, 0, 0, 10, 0, flow.now_us);
-    expect_eq(pump(&flow, 0, &pieces), 0);
+    expect_eq(send_entries(&flow, 0, &pieces), 0);
     expect_eq(pieces, 1, "a heartbeat instead");
     tail_free(&flow.tail);
 }
@@ -535,13 +535,13 @@ Test(sender, after_a_refusal_or_a_long_silence_everything_is_sent_again)
     struct flow flow = flow_of(10, 100);
     uint32_t pieces;
     sender_hint(&flow.sender, 2, 0, 0, 10, 0, flow.now_us);
-    expect_eq(pump(&flow, 0, &pieces), 10);
+    expect_eq(send_entries(&flow, 0, &pieces), 10);
     sender_rejected(&flow.sender, 2, 5, 0);
     sender_hint(&flow.sender, 2, 0, 0, 10, 0, flow.now_us);
-    expect_eq(pump(&flow, 0, &pieces), 10);
+    expect_eq(send_entries(&flow, 0, &pieces), 10);
     flow.now_us += SECOND;
     sender_hint(&flow.sender, 2, 0, 0, 10, 0, flow.now_us);
-    expect_eq(pump(&flow, 0, &pieces), 10);
+    expect_eq(send_entries(&flow, 0, &pieces), 10);
     tail_free(&flow.tail);
 }
 
@@ -550,12 +550,12 @@ Test(sender, bytes_in_flight_are_bounded_and_acknowledgements_open_the_window)
     struct flow flow = flow_of(100, 512 * 1024);
     uint32_t pieces;
     sender_hint(&flow.sender, 2, 0, 0, 100, 0, flow.now_us);
-    uint32_t first = pump(&flow, 0, &pieces);
+    uint32_t first = send_entries(&flow, 0, &pieces);
     expect(first >= 16 && first <= 18, "8 MiB and a piece at most, not %u entries", first);
     expect_geq(pieces, 8, "in pieces of a megabyte");
-    expect_eq(pump(&flow, 0, &pieces), 0);
-    expect_eq(pump(&flow, 10, &pieces), 10);
-    expect_gt(pump(&flow, first + 10, &pieces), 10);
+    expect_eq(send_entries(&flow, 0, &pieces), 0);
+    expect_eq(send_entries(&flow, 10, &pieces), 10);
+    expect_gt(send_entries(&flow, first + 10, &pieces), 10);
     tail_free(&flow.tail);
 }
 
@@ -565,7 +565,7 @@ Test(sender, a_heartbeat_follows_the_sent_entries_and_not_the_withheld_ones)
     struct sender_piece piece;
     uint32_t pieces;
     sender_hint(&flow.sender, 2, 0, 0, 100, 0, flow.now_us);
-    uint32_t sent = pump(&flow, 0, &pieces);
+    uint32_t sent = send_entries(&flow, 0, &pieces);
     sender_hint(&flow.sender, 2, 100, 1, 100, 0, flow.now_us);
     expect(sender_next(&flow.sender, &flow.tail, 2, 0, 0, flow.now_us, &piece));
     expect_eq(piece.n, 0);
@@ -579,7 +579,7 @@ Test(sender, a_commit_is_announced_once_and_only_as_far_as_it_was_acknowledged)
     struct sender_piece piece;
     uint32_t pieces;
     sender_hint(&flow.sender, 2, 0, 0, 10, 0, flow.now_us);
-    (void)pump(&flow, 0, &pieces);
+    (void)send_entries(&flow, 0, &pieces);
     expect(!sender_announce(&flow.sender, &flow.tail, 2, 0, 10, &piece));
     expect(sender_announce(&flow.sender, &flow.tail, 2, 6, 10, &piece));
     expect(piece.index == 6 && piece.n == 0);
@@ -617,14 +617,14 @@ Test(members, an_id_or_address_is_used_once)
 
 /* --- The outbox --- */
 
-static void note(void *arg, uint64_t to, struct slice frame)
+static void record_frame(void *arg, uint64_t to, struct slice frame)
 {
     char *seen = arg;
     (void)frame;
     seen[strlen(seen)] = (char)('0' + to);
 }
 
-static void push(struct outbox *outbox, uint64_t to)
+static void push_frame(struct outbox *outbox, uint64_t to)
 {
     struct buf frame;
     buf_init(&frame, 100);
@@ -636,11 +636,11 @@ Test(outbox, messages_after_a_barrier_wait_until_it_has_passed)
 {
     struct outbox outbox = {0};
     char seen[16] = "";
-    push(&outbox, 1);
+    push_frame(&outbox, 1);
     outbox_raise(&outbox);
-    push(&outbox, 2);
+    push_frame(&outbox, 2);
     outbox_raise(&outbox);
-    push(&outbox, 3);
+    push_frame(&outbox, 3);
     outbox_drain(&outbox, note, seen);
     expect_str_eq(seen, "1");
     outbox_pass(&outbox);

@@ -13,7 +13,7 @@ struct three {
     struct fixture_node *first, *b, *c; /* `first` is the initial leader. */
 };
 
-static struct three begin(void)
+static struct three start_cluster(void)
 {
     struct fixture *fixture = fixture_new(3, 3);
     fixture->options.heartbeat_ms = 50; /* These tests simulate minutes. */
@@ -24,7 +24,7 @@ static struct three begin(void)
     return (struct three){fixture, first, &fixture->nodes[first->id % 3], &fixture->nodes[(first->id + 1) % 3]};
 }
 
-static void prefer(struct fixture *fixture, const struct fixture_node *best, const struct fixture_node *next)
+static void set_preference(struct fixture *fixture, const struct fixture_node *best, const struct fixture_node *next)
 {
     struct leader_preference preference = {.n_nodes = (uint32_t)(best != NULL) + (next != NULL)};
     struct fixture_write write;
@@ -58,9 +58,9 @@ static struct fixture_node *leader_after(struct fixture *fixture, int64_t ms)
 
 Test(prefer, the_best_available_node_leads_and_leadership_is_stable)
 {
-    struct three t = begin();
+    struct three t = start_cluster();
     fixture_kill(t.b);
-    prefer(t.fixture, t.b, t.c);
+    set_preference(t.fixture, t.b, t.c);
     expect_eq(leader_after(t.fixture, ENOUGH_MS), t.c);
     fixture_start(t.b);
     expect_eq(leader_after(t.fixture, 2000), t.c, "it has only just begun");
@@ -72,9 +72,9 @@ Test(prefer, the_best_available_node_leads_and_leadership_is_stable)
 
 Test(prefer, a_cleared_preference_moves_nothing)
 {
-    struct three t = begin();
-    prefer(t.fixture, t.b, NULL);
-    prefer(t.fixture, NULL, NULL);
+    struct three t = start_cluster();
+    set_preference(t.fixture, t.b, NULL);
+    set_preference(t.fixture, NULL, NULL);
     expect_eq(leader_after(t.fixture, 2 * ENOUGH_MS), t.first);
     fixture_free(t.fixture);
 }
@@ -82,9 +82,9 @@ Test(prefer, a_cleared_preference_moves_nothing)
 Test(prefer, a_node_that_is_behind_or_full_or_keeps_restarting_is_not_tried)
 {
     for (int trouble = 0; trouble < 3; trouble++) {
-        struct three t = begin();
+        struct three t = start_cluster();
         t.b->hold_disk = trouble == 0;
-        prefer(t.fixture, t.b, NULL);
+        set_preference(t.fixture, t.b, NULL);
         for (uint32_t i = 0; i < 100; i++) {
             struct fixture_write write;
             replica_set_low_on_space(t.b->replica, trouble == 1);
@@ -103,8 +103,8 @@ Test(prefer, a_node_that_is_behind_or_full_or_keeps_restarting_is_not_tried)
 
 Test(prefer, a_transfer_holds_until_the_old_leader_has_restarted)
 {
-    struct three t = begin();
-    prefer(t.fixture, t.first, t.b);
+    struct three t = start_cluster();
+    set_preference(t.fixture, t.first, t.b);
     expect(lapse_is_ok(replica_transfer(t.first->replica, t.c->id, NULL)));
     expect_eq(leader_after(t.fixture, 30000), t.c);
     fixture_kill(t.b);
@@ -116,11 +116,11 @@ Test(prefer, a_transfer_holds_until_the_old_leader_has_restarted)
 
 Test(prefer, a_transfer_holds_for_ten_minutes_or_until_the_preference_is_set_again)
 {
-    struct three t = begin();
-    prefer(t.fixture, t.first, NULL);
+    struct three t = start_cluster();
+    set_preference(t.fixture, t.first, NULL);
     expect(lapse_is_ok(replica_transfer(t.first->replica, t.b->id, NULL)));
     expect_eq(leader_after(t.fixture, 2 * ENOUGH_MS), t.b);
-    prefer(t.fixture, t.first, NULL);
+    set_preference(t.fixture, t.first, NULL);
     expect_eq(leader_after(t.fixture, 1000), t.first);
     expect(lapse_is_ok(replica_transfer(t.first->replica, t.c->id, NULL)));
     if (getenv("LAPSE_LONG") != NULL) {
@@ -133,9 +133,9 @@ Test(prefer, a_transfer_holds_for_ten_minutes_or_until_the_preference_is_set_aga
 Test(prefer, a_leader_that_stops_hands_over_to_the_next_in_the_list)
 {
     for (int which = 0; which < 2; which++) {
-        struct three t = begin();
+        struct three t = start_cluster();
         struct fixture_node *next = which == 0 ? t.b : t.c;
-        prefer(t.fixture, t.first, next);
+        set_preference(t.fixture, t.first, next);
         fixture_run(t.fixture, ENOUGH_MS);
         expect(lapse_is_ok(replica_transfer(t.first->replica, 0, NULL)));
         expect_eq(leader_after(t.fixture, 100), next);
@@ -145,9 +145,9 @@ Test(prefer, a_leader_that_stops_hands_over_to_the_next_in_the_list)
 
 Test(prefer, the_leader_stays_during_an_upgrade)
 {
-    struct three t = begin();
+    struct three t = start_cluster();
     replica_set_upgrading(t.first->replica, true);
-    prefer(t.fixture, t.b, NULL);
+    set_preference(t.fixture, t.b, NULL);
     expect_eq(leader_after(t.fixture, 2 * ENOUGH_MS), t.first);
     replica_set_upgrading(t.first->replica, false);
     expect_eq(leader_after(t.fixture, 1000), t.b);
@@ -156,9 +156,9 @@ Test(prefer, the_leader_stays_during_an_upgrade)
 
 Test(prefer, a_node_that_dies_whenever_it_leads_is_tried_less_and_less_often)
 {
-    struct three t = begin();
+    struct three t = start_cluster();
     uint32_t tries[2] = {0};
-    prefer(t.fixture, t.b, NULL);
+    set_preference(t.fixture, t.b, NULL);
     for (uint32_t second = 0; second < 160; second++) {
         if (leader_after(t.fixture, 1000) != t.b)
             continue;

@@ -4,7 +4,7 @@
 
 #define WAY_MS 10
 
-static struct fixture *apart(uint32_t n, uint32_t voters)
+static struct fixture *start_split_cluster(uint32_t n, uint32_t voters)
 {
     struct fixture *fixture = fixture_new(n, voters);
     fixture_start_all(fixture);
@@ -33,7 +33,7 @@ static void cut_off_all_but(struct fixture *fixture, const struct fixture_node *
 
 Test(replica_read, of_three_voters_each_reads_in_one_round_trip)
 {
-    struct fixture *fixture = apart(3, 3);
+    struct fixture *fixture = start_split_cluster(3, 3);
     for (uint32_t i = 0; i < 3; i++)
         expect_eq(round_trips_of_a_read(&fixture->nodes[i]), 1, "node %u", i + 1);
     fixture_free(fixture);
@@ -41,7 +41,7 @@ Test(replica_read, of_three_voters_each_reads_in_one_round_trip)
 
 Test(replica_read, a_follower_does_not_wait_for_a_round_of_the_leader)
 {
-    struct fixture *fixture = apart(3, 3);
+    struct fixture *fixture = start_split_cluster(3, 3);
     struct fixture_read own, asked;
     fixture_read(fixture_follower(fixture), &asked, 1000);
     fixture_run(fixture, WAY_MS - 2);
@@ -54,7 +54,7 @@ Test(replica_read, a_follower_does_not_wait_for_a_round_of_the_leader)
 
 Test(replica_read, of_five_voters_a_follower_and_the_leader_are_not_enough)
 {
-    struct fixture *fixture = apart(5, 5);
+    struct fixture *fixture = start_split_cluster(5, 5);
     struct fixture_node *follower = fixture_follower(fixture);
     expect_eq(round_trips_of_a_read(follower), 2);
     cut_off_all_but(fixture, fixture_leader(fixture), follower);
@@ -64,7 +64,7 @@ Test(replica_read, of_five_voters_a_follower_and_the_leader_are_not_enough)
 
 Test(replica_read, with_five_voters_the_requesting_follower_need_not_answer_the_round)
 {
-    struct fixture *fixture = apart(5, 5);
+    struct fixture *fixture = start_split_cluster(5, 5);
     struct fixture_node *leader = fixture_leader(fixture), *follower = fixture_follower(fixture);
     struct fixture_node *third = fixture->nodes;
     while (third == leader || third == follower)
@@ -82,7 +82,7 @@ Test(replica_read, with_five_voters_the_requesting_follower_need_not_answer_the_
 
 Test(replica_read, the_read_request_of_a_removed_node_is_not_a_vote)
 {
-    struct fixture *fixture = apart(4, 4);
+    struct fixture *fixture = start_split_cluster(4, 4);
     struct fixture_node *leader = fixture_leader(fixture), *follower = fixture_follower(fixture);
     cut_off_all_but(fixture, leader, follower);
     expect(lapse_is_ok(replica_remove(leader->replica, follower->id, NULL)));
@@ -92,7 +92,7 @@ Test(replica_read, the_read_request_of_a_removed_node_is_not_a_vote)
 
 Test(replica_read, a_leader_that_removes_itself_is_not_half_of_a_majority)
 {
-    struct fixture *fixture = apart(3, 3);
+    struct fixture *fixture = start_split_cluster(3, 3);
     struct fixture_node *leader = fixture_leader(fixture), *follower = fixture_follower(fixture);
     cut_off_all_but(fixture, leader, follower);
     expect(lapse_is_ok(replica_remove(leader->replica, leader->id, NULL)));

@@ -218,7 +218,7 @@ static int64_t time_by_leader(struct fixture *fixture)
 
 /* Reboots all machines 20 s later with unsynchronized clocks. Such clocks are ignored for the first minute, so cluster
  * time is unverified. */
-static void reboot_into_doubt(struct fixture *fixture)
+static void reboot_with_unverified_time(struct fixture *fixture)
 {
     for (uint32_t i = 0; i < fixture->n; i++)
         fixture_kill(&fixture->nodes[i]);
@@ -236,7 +236,7 @@ Test(replica, G3_estimates_of_an_unverified_time_are_discarded_after_verificatio
     struct clock_memory clocks[3];
     activate_grant(fixture, 3600000);
     int64_t before_ms = time_by_leader(fixture);
-    reboot_into_doubt(fixture);
+    reboot_with_unverified_time(fixture);
     for (uint32_t i = 0; i < 3; i++)
         expect(replica_get_clock(fixture->nodes[i].replica, &clocks[i]));
     set_walls(fixture, true);
@@ -257,7 +257,7 @@ Test(replica, G3_time_keeps_running_while_a_majority_acknowledges_it)
     struct fixture *fixture = three();
     activate_grant(fixture, 3600000);
     int64_t behind_ms = time_by_leader(fixture) - fixture->now_us / 1000;
-    reboot_into_doubt(fixture);
+    reboot_with_unverified_time(fixture);
     set_walls(fixture, true);
     for (uint32_t i = 0; i < 3; i++)
         fixture->nodes[i].hold_disk = true;

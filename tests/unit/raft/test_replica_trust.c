@@ -299,7 +299,7 @@ Test(replica, a_snapshot_that_comes_faster_than_the_disk_writes_does_not_fill_th
     fixture_free(fixture);
 }
 
-static struct members only(uint64_t id)
+static struct members single_member(uint64_t id)
 {
     struct members members = {.n = 0};
     expect(lapse_is_ok(members_add(&members, &(struct replica_member){id, "n7:1", REPLICA_VOTER}, NULL)));
@@ -308,7 +308,7 @@ static struct members only(uint64_t id)
 
 static bool tells_of(struct replica *replica, uint64_t by, uint64_t id)
 {
-    struct members members = only(id);
+    struct members members = single_member(id);
     return replica_told_members(replica, by, UINT64_MAX, &members);
 }
 
@@ -328,7 +328,7 @@ Test(replica, a_removed_node_and_the_nodes_that_it_named_are_ignored)
 {
     struct fixture *fixture = three();
     struct fixture_node *leader = fixture_leader(fixture), *removed = fixture_follower(fixture);
-    struct members joined = only(removed->id);
+    struct members joined = single_member(removed->id);
     struct lapse_error error;
     replica_join(leader->replica, &joined);
     expect(tells_of(leader->replica, removed->id, removed->id));

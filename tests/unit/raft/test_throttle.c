@@ -6,7 +6,7 @@
 
 #define START_US (1000ll * 1000 * 1000)
 
-static struct throttle fresh(void)
+static struct throttle new_throttle(void)
 {
     struct throttle throttle;
     throttle_init(&throttle);
@@ -17,7 +17,7 @@ static struct throttle fresh(void)
  * continuously. */
 static uint32_t settled_slice(int64_t each_us, bool busy)
 {
-    struct throttle throttle = fresh();
+    struct throttle throttle = new_throttle();
     int64_t now_us = START_US;
     for (int i = 0; i < 20; i++) {
         int64_t took_us = throttle.slice * each_us;
@@ -39,7 +39,7 @@ Test(throttle, a_slice_is_sized_to_its_time_budget)
 
 Test(throttle, one_measurement_changes_a_slice_by_half_at_most)
 {
-    struct throttle throttle = fresh();
+    struct throttle throttle = new_throttle();
     throttle_advanced(&throttle, START_US, 10 * 1000 * 1000, true);
     expect_eq(throttle.slice, LIMIT_ADVANCE_BATCH / 2);
     throttle_advanced(&throttle, START_US, 1, true);
@@ -50,14 +50,14 @@ Test(throttle, one_measurement_changes_a_slice_by_half_at_most)
 
 Test(throttle, a_partial_slice_is_not_a_measurement)
 {
-    struct throttle throttle = fresh();
+    struct throttle throttle = new_throttle();
     throttle_advanced(&throttle, START_US, 10 * 1000 * 1000, false);
     expect_eq(throttle.slice, LIMIT_ADVANCE_BATCH);
 }
 
 Test(throttle, a_long_idle_writer_is_not_waited_for)
 {
-    struct throttle throttle = fresh();
+    struct throttle throttle = new_throttle();
     throttle_took_commands(&throttle, START_US);
     for (int i = 0; i < 20; i++)
         throttle_advanced(&throttle, START_US + 200 * 1000, throttle.slice * 5, true);
@@ -66,7 +66,7 @@ Test(throttle, a_long_idle_writer_is_not_waited_for)
 
 static int64_t advance_pause(uint32_t pressure)
 {
-    struct throttle throttle = fresh();
+    struct throttle throttle = new_throttle();
     throttle_set_pressure(&throttle, pressure);
     throttle_advanced(&throttle, START_US, 1000, false);
     return throttle.advance_us - START_US;
@@ -74,7 +74,7 @@ static int64_t advance_pause(uint32_t pressure)
 
 static int64_t commands_pause(uint32_t pressure)
 {
-    struct throttle throttle = fresh();
+    struct throttle throttle = new_throttle();
     throttle_set_pressure(&throttle, pressure);
     throttle_took_commands(&throttle, START_US);
     return throttle.commands_us - START_US;

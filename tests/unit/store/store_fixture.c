@@ -179,7 +179,7 @@ struct command fixture_attest(uint64_t id, struct exposure_selector selector)
                                                  .selector = buf_slice(&bytes)}};
 }
 
-struct command fixture_report_door(const char *prober, const struct probe_report *report)
+struct command fixture_report_probe(const char *prober, const struct probe_report *report)
 {
     static struct buf bytes;
     buf_free(&bytes);
@@ -240,7 +240,7 @@ struct store_outcome fixture_must(struct store *store, struct command command, i
     return outcome;
 }
 
-static void bind(struct store *store, const char *member, uint32_t roles)
+static void bind_roles(struct store *store, const char *member, uint32_t roles)
 {
     struct command command = {.type = COMMAND_SET_ROLES, .principal = slice_str("user:ops"), .set_roles.roles = roles};
     command.set_roles.member = slice_str(member);
@@ -253,10 +253,10 @@ struct store *fixture_store(const struct store_options *options)
     struct command init = {.type = COMMAND_INIT, .init = {.epoch = 1, .cluster = slice_str("test-1")}};
     init.init.first_operator = slice_str("user:ops");
     fixture_must(store, init, T0);
-    bind(store, "user:req*", ROLE_REQUESTER);
-    bind(store, "user:app1", ROLE_APPROVER);
-    bind(store, "user:app2", ROLE_APPROVER | ROLE_REQUESTER);
-    bind(store, "user:ep", ROLE_ENFORCER);
+    bind_roles(store, "user:req*", ROLE_REQUESTER);
+    bind_roles(store, "user:app1", ROLE_APPROVER);
+    bind_roles(store, "user:app2", ROLE_APPROVER | ROLE_REQUESTER);
+    bind_roles(store, "user:ep", ROLE_ENFORCER);
     return store;
 }
 

@@ -49,7 +49,7 @@ struct command fixture_attest(uint64_t id, struct exposure_selector selector);
 
 /* Return SET_CATALOG and REPORT_PROBE_RESULT. Their bytes are valid until the next call. */
 struct command fixture_set_catalog(const char *principal, const struct catalog *catalog);
-struct command fixture_report_door(const char *prober, const struct probe_report *report);
+struct command fixture_report_probe(const char *prober, const struct probe_report *report);
 
 /* Returns RECORD_USE by user:ep for `batch` with one use of `grant`, or none if `grant` is 0. Its bytes are valid until
  * the next call. */

@@ -14,7 +14,7 @@ const char *const model_networks[MODEL_NETWORKS] = {"10.0.0.0/8", "10.0.0.0/16",
 const char *const model_rule_names[MODEL_RULES] = {"", "automatic", "steps", "self"};
 const uint32_t model_rule_depths[MODEL_RULES] = {LIMIT_GRANT_DEPTH, LIMIT_GRANT_DEPTH - 1, 1, 2};
 
-static bool ended(int state)
+static bool is_ended(int state)
 {
     return state >= GRANT_EXPIRED;
 }
@@ -44,8 +44,8 @@ static int own_state(struct model *model, struct model_grant *grant)
 static int seen_state(struct model *model, struct model_grant *grant)
 {
     int state = own_state(model, grant);
-    for (struct model_grant *up = parent_of(model, grant); up != NULL && !ended(state); up = parent_of(model, up))
-        if (ended(own_state(model, up)))
+    for (struct model_grant *up = parent_of(model, grant); up != NULL && !is_ended(state); up = parent_of(model, up))
+        if (is_ended(own_state(model, up)))
             return state == GRANT_PENDING ? GRANT_CANCELLED : GRANT_REVOKED;
     return state;
 }
@@ -84,18 +84,18 @@ static struct model_grant *first_child(struct model *model, struct model_grant *
     struct model_grant *first = NULL;
     for (uint32_t i = 0; i < model->n_grants; i++) {
         struct model_grant *child = &model->grants[i];
-        if (is_child(child, parent) && !(live && ended(child->state)) &&
+        if (is_child(child, parent) && !(live && is_ended(child->state)) &&
             (first == NULL || child->requested_revision < first->requested_revision))
             first = child;
     }
     return first;
 }
 
-static void event(struct model *model, struct model_grant *grant, int state)
+static void emit_event(struct model *model, struct model_grant *grant, int state)
 {
     model->n_events++;
     grant->revision = ++model->revision;
-    if (ended(state)) {
+    if (is_ended(state)) {
         grant->ends++;
         int64_t latest_ms = grant->state == GRANT_PENDING ? grant->pending_until_ms : grant->deadline_ms;
         grant->end_recorded_ms = model->now_ms;
@@ -116,34 +116,34 @@ static struct model_grant *extension_of(struct model *model, struct model_grant 
 {
     for (uint32_t i = 0; i < model->n_grants; i++)
         if (model->grants[i].present && same_id(model->grants[i].extends, grant->id) &&
-            !ended(seen_state(model, &model->grants[i])))
+            !is_ended(seen_state(model, &model->grants[i])))
             return &model->grants[i];
     return NULL;
 }
 
 /* Returns the live grant that `grant` extends, or NULL. */
-static struct model_grant *extended(struct model *model, struct model_grant *grant)
+static struct model_grant *find_extended(struct model *model, struct model_grant *grant)
 {
     struct model_grant *old = grant_id_is_zero(grant->extends) ? NULL : model_find(model, grant->extends);
-    return old != NULL && !ended(seen_state(model, old)) ? old : NULL;
+    return old != NULL && !is_ended(seen_state(model, old)) ? old : NULL;
 }
 
-static void end(struct model *model, struct model_grant *grant, int state, const char *by)
+static void end_grant(struct model *model, struct model_grant *grant, int state, const char *by)
 {
     (void)snprintf(grant->ended_by, sizeof grant->ended_by, "%s", by);
-    event(model, grant, state);
+    emit_event(model, grant, state);
 }
 
 static void end_below(struct model *model, struct model_grant *above, struct model_grant *grant)
 {
     int own = own_state(model, grant);
-    if (ended(own) && grant->state != GRANT_APPROVED)
-        end(model, grant, own, "");
+    if (is_ended(own) && grant->state != GRANT_APPROVED)
+        end_grant(model, grant, own, "");
     else
-        end(model, grant, grant->state == GRANT_PENDING ? GRANT_CANCELLED : GRANT_REVOKED, above->ended_by);
+        end_grant(model, grant, grant->state == GRANT_PENDING ? GRANT_CANCELLED : GRANT_REVOKED, above->ended_by);
 }
 
-static void cascade(struct model *model, struct model_grant *root)
+static void cascade_end(struct model *model, struct model_grant *root)
 {
     struct model_grant *queue[LIMIT_CASCADE + 1], *child;
     uint32_t n = 0;
@@ -196,22 +196,22 @@ int64_t model_next_due(struct model *model)
     return due_ms;
 }
 
-static uint32_t count(struct model *model, bool want_ended)
+static uint32_t count_grants(struct model *model, bool want_ended)
 {
     uint32_t n = 0;
     for (uint32_t i = 0; i < model->n_grants; i++)
-        n += model->grants[i].present && ended(model->grants[i].state) == want_ended;
+        n += model->grants[i].present && is_ended(model->grants[i].state) == want_ended;
     return n;
 }
 
-static uint32_t trim(struct model *model)
+static uint32_t trim_grants(struct model *model)
 {
     uint32_t n = 0;
-    for (; count(model, true) > model->ended_max; n++) {
+    for (; count_grants(model, true) > model->ended_max; n++) {
         struct model_grant *oldest = NULL;
         for (uint32_t i = 0; i < model->n_grants; i++) {
             struct model_grant *grant = &model->grants[i];
-            if (!grant->present || !ended(grant->state) || first_child(model, grant, false) != NULL)
+            if (!grant->present || !is_ended(grant->state) || first_child(model, grant, false) != NULL)
                 continue;
             if (oldest == NULL || grant->end_recorded_ms < oldest->end_recorded_ms ||
                 (grant->end_recorded_ms == oldest->end_recorded_ms && memcmp(&grant->id, &oldest->id, 16) < 0))
@@ -227,12 +227,12 @@ static uint32_t trim(struct model *model)
 static struct model_grant *ended_above(struct model *model, struct model_grant *grant)
 {
     struct model_grant *up = parent_of(model, grant);
-    while (up != NULL && !ended(up->state))
+    while (up != NULL && !is_ended(up->state))
         up = parent_of(model, up);
     return up;
 }
 
-static enum lapse_code advance(struct model *model, const struct command *command)
+static enum lapse_code apply_advance(struct model *model, const struct command *command)
 {
     if (command->principal.len > 0)
         return LAPSE_PERMISSION_DENIED;
@@ -244,23 +244,23 @@ static enum lapse_code advance(struct model *model, const struct command *comman
         if (grant == NULL || due_ms > model->now_ms)
             break;
         if (grant->state == GRANT_PENDING)
-            end(model, grant, GRANT_TIMED_OUT, "");
+            end_grant(model, grant, GRANT_TIMED_OUT, "");
         else if (grant->state == GRANT_ACTIVE)
-            end(model, grant, GRANT_EXPIRED, "");
+            end_grant(model, grant, GRANT_EXPIRED, "");
         else if (grant->state == GRANT_APPROVED && ended_above(model, grant) != NULL)
             end_below(model, ended_above(model, grant), grant);
         else if (grant->state == GRANT_APPROVED)
-            event(model, grant, GRANT_ACTIVE);
+            emit_event(model, grant, GRANT_ACTIVE);
         else if (first_child(model, grant, true) != NULL)
             end_below(model, grant, first_child(model, grant, true));
         else
             grant->present = false;
-        done += trim(model);
+        done += trim_grants(model);
     }
     return LAPSE_OK;
 }
 
-static bool covers(const char *pattern, const char *path)
+static bool pattern_covers(const char *pattern, const char *path)
 {
     size_t len = strlen(pattern);
     if (strcmp(pattern, path) == 0 || strcmp(pattern, "*") == 0)
@@ -317,7 +317,7 @@ static bool pass_on(const struct model_grant *parent, struct model_grant *child)
     return inherit_networks(parent->networks, &child->networks) && is_own && has_certificate;
 }
 
-static bool inherit(const struct model_grant *parent, struct model_grant *child)
+static bool inherit_parameters(const struct model_grant *parent, struct model_grant *child)
 {
     if (strcmp(parent->subject, child->subject) != 0)
         return pass_on(parent, child);
@@ -376,7 +376,7 @@ static bool deep_enough(struct model *model, struct model_grant *grant)
 }
 
 /* Computes the start and deadline for a decision made now. Returns false if the parent's period leaves no time. */
-static bool times(struct model *model, struct model_grant *grant, int64_t *start, int64_t *deadline)
+static bool compute_times(struct model *model, struct model_grant *grant, int64_t *start, int64_t *deadline)
 {
     struct model_grant *parent = parent_of(model, grant);
     *start = grant->not_before_ms > model->now_ms ? grant->not_before_ms : model->now_ms;
@@ -388,7 +388,7 @@ static bool times(struct model *model, struct model_grant *grant, int64_t *start
     return *deadline > *start && !(parent->state == GRANT_APPROVED && *start < parent->not_before_ms);
 }
 
-static struct model_role *bound(struct model *model, const char *member)
+static struct model_role *find_binding(struct model *model, const char *member)
 {
     for (uint32_t i = 0; i < model->n_roles; i++)
         if (strcmp(model->roles[i].member, member) == 0)
@@ -398,28 +398,28 @@ static struct model_role *bound(struct model *model, const char *member)
 
 /* Returns true if the grant must wait for an unknown subject. The model has no logins, so only a certificate makes a
  * subject known. */
-static bool waits(struct model *model, const struct model_grant *grant)
+static bool must_wait(struct model *model, const struct model_grant *grant)
 {
-    const struct model_role *role = bound(model, grant->subject);
+    const struct model_role *role = find_binding(model, grant->subject);
     return model->logs_in && strcmp(grant->subject, grant->requester) != 0 && grant_id_is_zero(grant->extends) &&
            (role == NULL || !role->certified);
 }
 
-static uint32_t needed(const struct model_grant *grant)
+static uint32_t approvals_needed(const struct model_grant *grant)
 {
     return grant->rule == MODEL_AUTOMATIC ? 0 : grant->rule == MODEL_BUILT_IN ? 1 : 2;
 }
 
-static void decide(struct model *model, struct model_grant *grant, int64_t start, int64_t deadline)
+static void decide_grant(struct model *model, struct model_grant *grant, int64_t start, int64_t deadline)
 {
     grant->deadline_ms = deadline;
-    event(model, grant, GRANT_APPROVED);
+    emit_event(model, grant, GRANT_APPROVED);
     if (start <= model->now_ms)
-        event(model, grant, GRANT_ACTIVE);
+        emit_event(model, grant, GRANT_ACTIVE);
 }
 
 /* Applies a request to extend an existing grant. */
-static enum lapse_code extend(struct model *model, const struct grant *terms, struct model_grant *grant)
+static enum lapse_code apply_extension(struct model *model, const struct grant *terms, struct model_grant *grant)
 {
     struct model_grant *old = model_find(model, terms->extends);
     uint32_t live = 0;
@@ -427,7 +427,7 @@ static enum lapse_code extend(struct model *model, const struct grant *terms, st
         return LAPSE_NOT_FOUND;
     if (strcmp(old->requester, grant->requester) != 0 && strcmp(old->subject, grant->requester) != 0)
         return LAPSE_PERMISSION_DENIED;
-    for (struct model_grant *back = old; (back = extended(model, back)) != NULL;)
+    for (struct model_grant *back = old; (back = find_extended(model, back)) != NULL;)
         live++;
     if (seen_state(model, old) != GRANT_ACTIVE || old->max_uses > 0 || !grant_id_is_zero(old->parent) ||
         extension_of(model, old) != NULL || live == LIMIT_EXTENSIONS)
@@ -449,7 +449,7 @@ static enum lapse_code extend(struct model *model, const struct grant *terms, st
     return grant->deadline_ms > old->deadline_ms ? LAPSE_OK : LAPSE_OUT_OF_RANGE;
 }
 
-static enum lapse_code request(struct model *model, const struct command *command)
+static enum lapse_code apply_request(struct model *model, const struct command *command)
 {
     int64_t decided_start, decided_deadline;
     const struct grant *terms = &command->request.terms;
@@ -467,7 +467,7 @@ static enum lapse_code request(struct model *model, const struct command *comman
     grant.duration_ms = terms->duration_ms;
     grant.deadline_ms = terms->deadline_ms;
     if (!grant_id_is_zero(terms->extends)) {
-        enum lapse_code code = extend(model, terms, &grant);
+        enum lapse_code code = apply_extension(model, terms, &grant);
         if (code != LAPSE_OK)
             return code;
         start = grant.access_started_ms;
@@ -486,14 +486,14 @@ static enum lapse_code request(struct model *model, const struct command *comman
         int state = seen_state(model, parent);
         if (state != GRANT_APPROVED && state != GRANT_ACTIVE)
             return LAPSE_FAILED_PRECONDITION;
-        if (!covers(parent->resource, grant.resource) || (grant.actions & ~parent->actions) != 0)
+        if (!pattern_covers(parent->resource, grant.resource) || (grant.actions & ~parent->actions) != 0)
             return LAPSE_PERMISSION_DENIED;
         uint32_t depth = 0;
         for (struct model_grant *up = parent; up != NULL; up = parent_of(model, up))
             depth++;
         if (depth >= LIMIT_GRANT_DEPTH)
             return LAPSE_FAILED_PRECONDITION;
-        if (!inherit(parent, &grant))
+        if (!inherit_parameters(parent, &grant))
             return LAPSE_PERMISSION_DENIED;
         if (grant.deadline_ms > parent->deadline_ms)
             grant.deadline_ms = parent->deadline_ms;
@@ -504,7 +504,7 @@ static enum lapse_code request(struct model *model, const struct command *comman
         return LAPSE_FAILED_PRECONDITION;
     if (!deep_enough(model, &grant))
         return LAPSE_PERMISSION_DENIED;
-    if (count(model, false) >= model->live_max)
+    if (count_grants(model, false) >= model->live_max)
         return LAPSE_RESOURCE_EXHAUSTED;
     if (model_find(model, command->request.grant) != NULL)
         return LAPSE_ALREADY_EXISTS;
@@ -519,13 +519,13 @@ static enum lapse_code request(struct model *model, const struct command *comman
     CHECK(at < MODEL_GRANTS);
     grant.requested_revision = model->revision + 1;
     bool automatic = grant.rule == MODEL_AUTOMATIC;
-    if (automatic && !times(model, &grant, &decided_start, &decided_deadline))
+    if (automatic && !compute_times(model, &grant, &decided_start, &decided_deadline))
         return LAPSE_FAILED_PRECONDITION;
     model->n_grants = at == model->n_grants ? at + 1 : model->n_grants;
     model->grants[at] = grant;
-    event(model, &model->grants[at], GRANT_PENDING);
-    if (automatic && !waits(model, &grant))
-        decide(model, &model->grants[at], decided_start, decided_deadline);
+    emit_event(model, &model->grants[at], GRANT_PENDING);
+    if (automatic && !must_wait(model, &grant))
+        decide_grant(model, &model->grants[at], decided_start, decided_deadline);
     return LAPSE_OK;
 }
 
@@ -537,10 +537,10 @@ static bool has_approved(const struct model_grant *grant, const char *who)
     return false;
 }
 
-static enum lapse_code approve(struct model *model, struct model_grant *grant, const char *who)
+static enum lapse_code apply_approval(struct model *model, struct model_grant *grant, const char *who)
 {
     int64_t start, deadline;
-    if (grant->n_approvals == needed(grant))
+    if (grant->n_approvals == approvals_needed(grant))
         return LAPSE_FAILED_PRECONDITION;
     if (has_approved(grant, who))
         return LAPSE_PERMISSION_DENIED;
@@ -548,26 +548,26 @@ static enum lapse_code approve(struct model *model, struct model_grant *grant, c
     bool first = strcmp(who, "user:p0") == 0 || strcmp(who, "user:p1") == 0;
     if (grant->rule == MODEL_STEPS && grant->n_approvals == 0 && !first)
         return LAPSE_FAILED_PRECONDITION;
-    if (!times(model, grant, &start, &deadline))
+    if (!compute_times(model, grant, &start, &deadline))
         return LAPSE_FAILED_PRECONDITION;
     (void)snprintf(grant->approvers[grant->n_approvals], sizeof grant->approvers[0], "%s", who);
     grant->approval_revisions[grant->n_approvals++] = model->revision + 1;
-    if (grant->n_approvals < needed(grant) || waits(model, grant))
-        event(model, grant, GRANT_PENDING);
+    if (grant->n_approvals < approvals_needed(grant) || must_wait(model, grant))
+        emit_event(model, grant, GRANT_PENDING);
     else
-        decide(model, grant, start, deadline);
+        decide_grant(model, grant, start, deadline);
     return LAPSE_OK;
 }
 
-static enum lapse_code use(struct model *model, struct model_grant *grant, uint32_t uses, const char *who)
+static enum lapse_code apply_use(struct model *model, struct model_grant *grant, uint32_t uses, const char *who)
 {
     if (grant->max_uses > 0 && grant->uses + uses > grant->max_uses)
         return LAPSE_RESOURCE_EXHAUSTED;
     grant->uses += uses;
-    event(model, grant, GRANT_ACTIVE);
+    emit_event(model, grant, GRANT_ACTIVE);
     if (grant->uses == grant->max_uses) {
-        end(model, grant, GRANT_EXHAUSTED, who);
-        cascade(model, grant);
+        end_grant(model, grant, GRANT_EXHAUSTED, who);
+        cascade_end(model, grant);
     }
     return LAPSE_OK;
 }
@@ -577,18 +577,18 @@ static void end_others(struct model *model, struct model_grant *grant, int state
 {
     struct model_grant *others[LIMIT_EXTENSIONS], *other = grant;
     uint32_t n = 0;
-    while ((other = extended(model, other)) != NULL)
+    while ((other = find_extended(model, other)) != NULL)
         others[n++] = other;
     for (other = grant; (other = extension_of(model, other)) != NULL;)
         others[n++] = other;
     for (uint32_t i = 0; i < n; i++) {
-        end(model, others[i], others[i]->state == GRANT_PENDING ? GRANT_CANCELLED : state, who);
-        cascade(model, others[i]);
+        end_grant(model, others[i], others[i]->state == GRANT_PENDING ? GRANT_CANCELLED : state, who);
+        cascade_end(model, others[i]);
     }
 }
 
 /* `decides`: the grant is in a state in which an approver can decide. */
-static bool permitted(struct model *model, struct model_grant *grant, int type, const char *who, bool decides)
+static bool is_permitted(struct model *model, struct model_grant *grant, int type, const char *who, bool decides)
 {
     uint32_t roles = roles_of(model, who);
     bool requester = strcmp(who, grant->requester) == 0, subject = strcmp(who, grant->subject) == 0;
@@ -609,7 +609,7 @@ static bool permitted(struct model *model, struct model_grant *grant, int type, 
     }
 }
 
-static enum lapse_code about(struct model *model, const struct command *command)
+static enum lapse_code apply_grant_command(struct model *model, const struct command *command)
 {
     char who[32];
     struct model_grant *grant = model_find(model, command_get_grant(command));
@@ -617,37 +617,37 @@ static enum lapse_code about(struct model *model, const struct command *command)
     if (grant == NULL)
         return LAPSE_NOT_FOUND;
     int state = seen_state(model, grant);
-    if (!permitted(model, grant, command->type, who, state == GRANT_PENDING))
+    if (!is_permitted(model, grant, command->type, who, state == GRANT_PENDING))
         return LAPSE_PERMISSION_DENIED;
     bool pending = state == GRANT_PENDING, approved = state == GRANT_APPROVED, active = state == GRANT_ACTIVE;
     switch ((int)command->type) {
     case COMMAND_APPROVE:
-        return pending ? approve(model, grant, who) : LAPSE_FAILED_PRECONDITION;
+        return pending ? apply_approval(model, grant, who) : LAPSE_FAILED_PRECONDITION;
     case COMMAND_USE:
-        return active ? use(model, grant, command->use.count, who) : LAPSE_FAILED_PRECONDITION;
+        return active ? apply_use(model, grant, command->use.count, who) : LAPSE_FAILED_PRECONDITION;
     case COMMAND_DENY:
         if (!pending)
             return LAPSE_FAILED_PRECONDITION;
-        end(model, grant, GRANT_DENIED, who);
+        end_grant(model, grant, GRANT_DENIED, who);
         break;
     case COMMAND_CANCEL:
         if (!pending && !approved)
             return LAPSE_FAILED_PRECONDITION;
-        end(model, grant, GRANT_CANCELLED, who);
+        end_grant(model, grant, GRANT_CANCELLED, who);
         break;
     case COMMAND_COMPLETE:
         if (!active)
             return LAPSE_FAILED_PRECONDITION;
         end_others(model, grant, GRANT_COMPLETED, who);
-        end(model, grant, GRANT_COMPLETED, who);
+        end_grant(model, grant, GRANT_COMPLETED, who);
         break;
     default:
         if (!approved && !active)
             return LAPSE_FAILED_PRECONDITION;
         end_others(model, grant, GRANT_REVOKED, who);
-        end(model, grant, GRANT_REVOKED, who);
+        end_grant(model, grant, GRANT_REVOKED, who);
     }
-    cascade(model, grant);
+    cascade_end(model, grant);
     return LAPSE_OK;
 }
 
@@ -656,7 +656,7 @@ bool model_has_live_requests(struct model *model, struct slice member)
     const bool is_prefix = member.data[member.len - 1] == '*';
     for (uint32_t i = 0; i < model->n_grants; i++) {
         const struct slice requester = slice_str(model->grants[i].requester);
-        if (model->grants[i].present && !ended(model->grants[i].state) &&
+        if (model->grants[i].present && !is_ended(model->grants[i].state) &&
             (is_prefix ? slice_starts_with(requester, slice_of(member.data, member.len - 1))
                        : slice_equal(requester, member)))
             return true;
@@ -664,7 +664,7 @@ bool model_has_live_requests(struct model *model, struct slice member)
     return false;
 }
 
-static void bind(struct model *model, const char *member, uint32_t roles)
+static void bind_roles(struct model *model, const char *member, uint32_t roles)
 {
     uint32_t i = 0;
     while (i < model->n_roles && strcmp(model->roles[i].member, member) != 0)
@@ -706,13 +706,13 @@ static enum lapse_code set_roles(struct model *model, const struct command *comm
     /* The first operator's binding gets its expiry time with the first change of any roles. */
     for (struct model_role *role = model->roles; role < model->roles + model->n_roles; role++)
         if ((role->roles & ADMIN_ROLES) != 0 && role->expires_ms == 0 && strcmp(role->member, member) != 0)
-            bind(model, role->member, role->roles);
-    bind(model, member, command->set_roles.roles);
+            bind_roles(model, role->member, role->roles);
+    bind_roles(model, member, command->set_roles.roles);
     return LAPSE_OK;
 }
 
 /* Starts the grants that waited for `who`, in request order, unless their period has passed. */
-static void arrive(struct model *model, const char *who)
+static void start_waiting_grants(struct model *model, const char *who)
 {
     for (uint64_t revision = 1, last = model->revision; revision <= last; revision++)
         for (uint32_t i = 0; i < model->n_grants; i++) {
@@ -720,20 +720,20 @@ static void arrive(struct model *model, const char *who)
             int64_t start, deadline;
             if (!grant->present || grant->requested_revision != revision || strcmp(grant->subject, who) != 0 ||
                 strcmp(grant->requester, who) == 0 || seen_state(model, grant) != GRANT_PENDING ||
-                grant->n_approvals < needed(grant))
+                grant->n_approvals < approvals_needed(grant))
                 continue;
-            if (times(model, grant, &start, &deadline))
-                decide(model, grant, start, deadline);
+            if (compute_times(model, grant, &start, &deadline))
+                decide_grant(model, grant, start, deadline);
             else
-                end(model, grant, GRANT_DENIED, "");
+                end_grant(model, grant, GRANT_DENIED, "");
         }
 }
 
-static enum lapse_code certify(struct model *model, const struct command *command)
+static enum lapse_code apply_certification(struct model *model, const struct command *command)
 {
     char who[32];
     text_of(command->principal, who);
-    struct model_role *role = bound(model, who);
+    struct model_role *role = find_binding(model, who);
     if ((roles_of(model, who) & ROLE_OPERATOR) == 0)
         return LAPSE_PERMISSION_DENIED;
     if (role == NULL || (role->roles & ROLE_OPERATOR) == 0)
@@ -743,7 +743,7 @@ static enum lapse_code certify(struct model *model, const struct command *comman
     model->revision++;
     model->n_events++;
     if (arrives)
-        arrive(model, who);
+        start_waiting_grants(model, who);
     return LAPSE_OK;
 }
 
@@ -759,7 +759,7 @@ static enum lapse_code let_log_in(struct model *model, const struct command *com
     return LAPSE_OK;
 }
 
-static enum lapse_code govern(struct model *model, const struct command *command)
+static enum lapse_code apply_governance(struct model *model, const struct command *command)
 {
     char who[32];
     text_of(command->principal, who);
@@ -772,7 +772,7 @@ static enum lapse_code govern(struct model *model, const struct command *command
     return LAPSE_OK;
 }
 
-static enum lapse_code init(struct model *model, const struct command *command)
+static enum lapse_code apply_init(struct model *model, const struct command *command)
 {
     char member[32];
     if (command->principal.len > 0)
@@ -780,32 +780,32 @@ static enum lapse_code init(struct model *model, const struct command *command)
     if (model->initialised)
         return LAPSE_FAILED_PRECONDITION;
     text_of(command->init.first_operator, member);
-    bind(model, member, command->init.roles | ROLE_OPERATOR);
+    bind_roles(model, member, command->init.roles | ROLE_OPERATOR);
     model->initialised = true;
     return LAPSE_OK;
 }
 
-static enum lapse_code dispatch(struct model *model, const struct command *command)
+static enum lapse_code dispatch_command(struct model *model, const struct command *command)
 {
     if (!model->initialised && command->type != COMMAND_INIT && command->type != COMMAND_ADVANCE)
         return LAPSE_FAILED_PRECONDITION;
     switch (command->type) {
     case COMMAND_REQUEST:
-        return request(model, command);
+        return apply_request(model, command);
     case COMMAND_ADVANCE:
-        return advance(model, command);
+        return apply_advance(model, command);
     case COMMAND_SET_ROLES:
         return set_roles(model, command);
     case COMMAND_INIT:
-        return init(model, command);
+        return apply_init(model, command);
     case COMMAND_APPLY_POLICY:
-        return govern(model, command);
+        return apply_governance(model, command);
     case COMMAND_REGISTER_CERTIFICATE:
-        return certify(model, command);
+        return apply_certification(model, command);
     case COMMAND_PUT_ISSUER:
         return let_log_in(model, command);
     default:
-        return about(model, command);
+        return apply_grant_command(model, command);
     }
 }
 
@@ -818,7 +818,7 @@ static enum lapse_code apply_once(struct model *model, const struct command *com
 {
     static const struct request_key none;
     if (memcmp(&command->key, &none, sizeof none) == 0)
-        return dispatch(model, command);
+        return dispatch_command(model, command);
     for (uint32_t i = 0; i < model->n_keys; i++) {
         const struct model_key *entry = &model->keys[i];
         if (memcmp(&entry->key, &command->key, sizeof entry->key) != 0 ||
@@ -827,7 +827,7 @@ static enum lapse_code apply_once(struct model *model, const struct command *com
         model->repeated = entry->content == content;
         return entry->content == content ? LAPSE_OK : LAPSE_ALREADY_EXISTS;
     }
-    enum lapse_code code = dispatch(model, command);
+    enum lapse_code code = dispatch_command(model, command);
     if (code != LAPSE_OK || model->repeated)
         return code;
     if (model->n_keys == model->keys_max)
@@ -844,6 +844,6 @@ enum lapse_code model_apply(struct model *model, const struct command *command, 
     model->repeated = false;
     bool valid = command->type != COMMAND_REQUEST || command->request.terms.justification.len > 0;
     enum lapse_code code = valid ? apply_once(model, command, content) : LAPSE_INVALID_ARGUMENT;
-    (void)trim(model);
+    (void)trim_grants(model);
     return code;
 }

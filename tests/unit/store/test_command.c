@@ -36,7 +36,7 @@ static struct command full_request(void)
     return command;
 }
 
-static struct buf encode(const struct command *command)
+static struct buf encode_command(const struct command *command)
 {
     struct buf bytes;
     buf_init(&bytes, LIMIT_COMMAND_BYTES);
@@ -46,13 +46,13 @@ static struct buf encode(const struct command *command)
 }
 
 /* Checks that decoding and encoding the command again gives the same bytes, so that nothing is lost or added. */
-static void survives(const struct command *command)
+static void expect_round_trip(const struct command *command)
 {
     struct command decoded;
-    struct buf first = encode(command);
+    struct buf first = encode_command(command);
     lapse_result result = command_decode(buf_slice(&first), &decoded);
     expect(lapse_is_ok(result));
-    struct buf second = encode(&decoded);
+    struct buf second = encode_command(&decoded);
     expect(slice_equal(buf_slice(&first), buf_slice(&second)));
     buf_free(&first);
     buf_free(&second);
@@ -61,7 +61,7 @@ static void survives(const struct command *command)
 Test(command, every_command_survives_a_round_trip)
 {
     struct command request = full_request();
-    survives(&request);
+    expect_round_trip(&request);
     for (enum command_type type = COMMAND_REQUEST; type <= COMMAND_LAST; type++) {
         struct command command = fixture_about(type, 3, "user:app1"), decoded;
         fixture_set_comment(&command, "why\nnot");
@@ -71,15 +71,15 @@ Test(command, every_command_survives_a_round_trip)
             command_set_instance(&command, fixture_random_id(7));
         if (command_has_object(type))
             command_set_object(&command, slice_str("\x08\x01"));
-        survives(&command);
-        struct buf bytes = encode(&command);
+        expect_round_trip(&command);
+        struct buf bytes = encode_command(&command);
         expect(lapse_is_ok(command_decode(buf_slice(&bytes), &decoded)));
         expect_eq(decoded.type, type);
         expect(!command_has_key(buf_slice(&bytes)));
         expect_eq(command_content_hash(&decoded), command_content_hash(&command));
         buf_free(&bytes);
     }
-    survives(&(struct command){
+    expect_round_trip(&(struct command){
         .type = COMMAND_INIT,
         .init = {
             .cluster = slice_str("c1"), .epoch = 1ULL << 40, .first_operator = slice_str("user:ops"), .roles = 5}});
@@ -147,14 +147,14 @@ Test(command, enforcement_commands_survive_a_round_trip)
                                        full_session(COMMAND_REPORT_SESSION_END), full_bulk_revocation()};
     for (size_t i = 0; i < ARRAY_LEN(commands); i++) {
         expect_eq(command_validate(&commands[i], NULL).code, LAPSE_OK, "%zu", i);
-        survives(&commands[i]);
+        expect_round_trip(&commands[i]);
     }
 }
 
 Test(command, decoded_commands_of_enforcement_have_what_was_encoded)
 {
     struct command wanted = full_bulk_revocation(), decoded;
-    struct buf bytes = encode(&wanted);
+    struct buf bytes = encode_command(&wanted);
     lapse_result result = command_decode(buf_slice(&bytes), &decoded);
     expect(lapse_is_ok(result));
     expect(slice_equal(decoded.revoke_matching.filter.approver, slice_str("user:app1")));
@@ -163,7 +163,7 @@ Test(command, decoded_commands_of_enforcement_have_what_was_encoded)
     expect_eq(decoded.revoke_matching.filter.states, 1u << GRANT_ACTIVE);
     buf_free(&bytes);
     wanted = full_receipts();
-    bytes = encode(&wanted);
+    bytes = encode_command(&wanted);
     result = command_decode(buf_slice(&bytes), &decoded);
     expect(lapse_is_ok(result));
     struct receipt receipt;
@@ -199,7 +199,7 @@ Test(command, receipts_per_command_are_limited)
     struct command command = {.type = COMMAND_RECORD_RECEIPTS, .record_receipts.receipts = buf_slice(&bytes)};
     expect_gt(bytes.len, LIMIT_COMMAND_BYTES / 2);
     expect_eq(command_validate(&command, NULL).code, LAPSE_OK);
-    survives(&command);
+    expect_round_trip(&command);
     buf_free(&bytes);
 }
 
@@ -207,7 +207,7 @@ Test(command, a_decoded_request_has_all_its_terms)
 {
     struct command request = full_request(), decoded;
     request.request.terms.extends = fixture_id(6);
-    struct buf bytes = encode(&request);
+    struct buf bytes = encode_command(&request);
     lapse_result result = command_decode(buf_slice(&bytes), &decoded);
     expect(lapse_is_ok(result));
     const struct grant *terms = &decoded.request.terms;
@@ -291,7 +291,7 @@ Test(command, mutated_bytes_never_crash_and_what_is_accepted_is_canonical)
 {
     struct command request = full_request();
     struct fixture_random random = {77};
-    struct buf original = encode(&request);
+    struct buf original = encode_command(&request);
     uint32_t accepted = 0;
     for (int round = 0; round < 200000; round++) {
         struct command decoded;
@@ -304,7 +304,7 @@ Test(command, mutated_bytes_never_crash_and_what_is_accepted_is_canonical)
         if (lapse_is_ok(command_decode(slice_of(bytes, len), &decoded))) {
             struct lapse_error error;
             (void)lapse_is_ok(command_validate(&decoded, &error));
-            survives(&decoded);
+            expect_round_trip(&decoded);
             accepted++;
         }
         free(bytes);
@@ -313,7 +313,7 @@ Test(command, mutated_bytes_never_crash_and_what_is_accepted_is_canonical)
     buf_free(&original);
 }
 
-static enum lapse_code validate(const struct command *command)
+static enum lapse_code validate_command(const struct command *command)
 {
     struct lapse_error error = {0};
     lapse_result result = command_validate(command, &error);
@@ -327,7 +327,7 @@ static enum lapse_code validate(const struct command *command)
         struct grant *terms = &command.request.terms;                                                                  \
         terms->policy_version = 0;                                                                                     \
         change;                                                                                                        \
-        validate(&command);                                                                                            \
+        validate_command(&command);                                                                                            \
     })
 
 Test(command, a_request_cannot_set_fields_that_the_policy_decides)
@@ -387,7 +387,7 @@ Test(command, every_limit_of_a_request_is_checked)
     ({                                                                                                                 \
         struct command command = fixture_about(kind, 3, "user:app1");                                                  \
         change;                                                                                                        \
-        validate(&command);                                                                                            \
+        validate_command(&command);                                                                                            \
     })
 
 Test(command, every_limit_of_the_others_is_checked)
@@ -420,7 +420,7 @@ Test(command, every_limit_of_the_others_is_checked)
     ({                                                                                                                 \
         struct command command = made;                                                                                 \
         change;                                                                                                        \
-        validate(&command);                                                                                            \
+        validate_command(&command);                                                                                            \
     })
 
 Test(command, every_limit_of_a_registration_is_checked)
@@ -509,7 +509,7 @@ Test(command, a_scope_is_for_enforcers)
     bind.set_roles.roles = ROLE_ENFORCER | ROLE_AUDITOR;
     bind.set_roles.scope = slice_str("db/* web");
     expect_eq(CHANGED(bind, ), LAPSE_OK);
-    survives(&bind);
+    expect_round_trip(&bind);
     expect_eq(CHANGED(bind, command.set_roles.roles = ROLE_AUDITOR), LAPSE_INVALID_ARGUMENT);
     expect_eq(CHANGED(bind, command.set_roles.scope = slice_str("web db")), LAPSE_INVALID_ARGUMENT);
 }

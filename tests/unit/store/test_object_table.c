@@ -24,7 +24,7 @@ static struct object_table table;
 static struct store_digest sum;
 static uint64_t dice = 1;
 
-static uint32_t roll(uint32_t sides)
+static uint32_t roll_dice(uint32_t sides)
 {
     dice = dice * 6364136223846793005ull + 1442695040888963407ull;
     return (uint32_t)(dice >> 33) % sides;
@@ -37,20 +37,20 @@ static struct slice name_of(uint32_t i, char text[16])
     return slice_str(text);
 }
 
-static void put(enum object_kind kind, uint32_t i)
+static void put_object(enum object_kind kind, uint32_t i)
 {
     char name[16];
     struct entry *entry = &model[kind][i];
     entry->there = true;
-    entry->due_ms = roll(3) == 0 ? 0 : 1 + roll(20);
-    (void)snprintf(entry->value, sizeof entry->value, "%.*s", (int)roll(20), "abcdefghijklmnopqrstuvw");
+    entry->due_ms = roll_dice(3) == 0 ? 0 : 1 + roll_dice(20);
+    (void)snprintf(entry->value, sizeof entry->value, "%.*s", (int)roll_dice(20), "abcdefghijklmnopqrstuvw");
     const struct object object = {
         .kind = kind, .name = name_of(i, name), .value = slice_str(entry->value), .due_ms = entry->due_ms};
     const struct object *held = object_put(&table, &sum, &object);
     expect(held->name.data != object.name.data && slice_equal(held->value, object.value), "it is a copy");
 }
 
-static void take(enum object_kind kind, uint32_t i)
+static void remove_object(enum object_kind kind, uint32_t i)
 {
     char name[16];
     model[kind][i].there = false;
@@ -79,7 +79,7 @@ static void expect_sorted(enum object_kind kind)
 }
 
 /* Orders by time, then by kind, then by name in descending order. */
-static bool earlier(const struct object *a, const struct object *b)
+static bool is_earlier(const struct object *a, const struct object *b)
 {
     if (a->due_ms != b->due_ms)
         return a->due_ms < b->due_ms;
@@ -92,7 +92,7 @@ static void expect_due(void)
     for (int kind = 1; kind <= KINDS; kind++)
         for (uint32_t i = 0; i < table.kinds[kind].n; i++) {
             const struct object *object = object_at(&table, (enum object_kind)kind, i);
-            if (object->due_ms != 0 && (first == NULL || earlier(object, first)))
+            if (object->due_ms != 0 && (first == NULL || is_earlier(object, first)))
                 first = object;
         }
     expect_eq(object_next_due(&table), first);
@@ -128,19 +128,19 @@ static void write_all(struct held_object **held, uint32_t n, struct object_table
 Test(object_table, agrees_with_a_naive_table_under_random_operations)
 {
     for (uint32_t step = 0; step < 20000; step++) {
-        enum object_kind kind = (enum object_kind)(1 + roll(KINDS));
-        uint32_t i = roll(NAMES);
+        enum object_kind kind = (enum object_kind)(1 + roll_dice(KINDS));
+        uint32_t i = roll_dice(NAMES);
         const struct object *due = object_next_due(&table);
-        if (roll(8) == 0 && due != NULL) { /* Pick the object that is due next, as the timers do. */
+        if (roll_dice(8) == 0 && due != NULL) { /* Pick the object that is due next, as the timers do. */
             kind = due->kind;
             char text[16] = {0};
             memcpy(text, due->name.data, due->name.len);
             i = (uint32_t)strtoul(text + 1, NULL, 10);
         }
-        if (model[kind][i].there && roll(2) == 0)
-            take(kind, i);
+        if (model[kind][i].there && roll_dice(2) == 0)
+            remove_object(kind, i);
         else
-            put(kind, i);
+            put_object(kind, i);
         if (step % 16 == 0)
             expect_model();
     }
@@ -152,7 +152,7 @@ Test(object_table, the_digest_depends_only_on_the_content)
 {
     struct store_digest none = sum;
     for (uint32_t step = 0; step < 2000; step++)
-        put((enum object_kind)(1 + roll(KINDS)), roll(NAMES));
+        put_object((enum object_kind)(1 + roll_dice(KINDS)), roll_dice(NAMES));
     uint32_t n = 0;
     struct held_object **held = object_table_freeze(&table, &n);
     struct object_table again = {0};
@@ -163,7 +163,7 @@ Test(object_table, the_digest_depends_only_on_the_content)
     for (int kind = 1; kind <= KINDS; kind++)
         for (uint32_t i = 0; i < NAMES; i++)
             if (model[kind][i].there)
-                take((enum object_kind)kind, i);
+                remove_object((enum object_kind)kind, i);
     expect_eq(memcmp(&none, &sum, sizeof sum), 0);
     expect_null(object_next_due(&table));
     object_table_free(&again);
@@ -195,15 +195,15 @@ Test(object_table, a_view_is_stable_while_the_table_changes)
 {
     char name[16];
     for (uint32_t i = 0; i < NAMES; i++)
-        put(OBJECT_POLICY, i);
+        put_object(OBJECT_POLICY, i);
     uint32_t n = 0, m = 0;
     struct entry seen[NAMES];
     memcpy(seen, model[OBJECT_POLICY], sizeof seen);
     struct held_object **view = object_table_freeze(&table, &n);
     for (uint32_t i = 0; i < NAMES; i += 2)
-        take(OBJECT_POLICY, i);
+        remove_object(OBJECT_POLICY, i);
     for (uint32_t i = 1; i < NAMES; i += 4)
-        put(OBJECT_POLICY, i);
+        put_object(OBJECT_POLICY, i);
     struct held_object **second = object_table_freeze(&table, &m);
     expect_eq(n, NAMES);
     expect_eq(m, NAMES / 2);
@@ -221,7 +221,7 @@ Test(object_table, a_view_is_stable_while_the_table_changes)
 
 Test(object_table, an_object_may_be_replaced_by_its_own_bytes)
 {
-    put(OBJECT_LOCK, 1);
+    put_object(OBJECT_LOCK, 1);
     struct object same = *object_at(&table, OBJECT_LOCK, 0);
     struct store_digest before = sum;
     (void)object_put(&table, &sum, &same);

@@ -6,12 +6,12 @@
 #include "tests/unit/store/store_fixture.h"
 #include "tests/unit/unit.h"
 
-static struct store_outcome approve(struct store *store, uint64_t number, int64_t time_ms)
+static struct store_outcome approve_grant(struct store *store, uint64_t number, int64_t time_ms)
 {
     return fixture_must(store, fixture_about(COMMAND_APPROVE, number, "user:app1"), time_ms);
 }
 
-static struct grant get(const struct store *store, uint64_t number)
+static struct grant get_grant(const struct store *store, uint64_t number)
 {
     struct grant grant;
     bool found = store_get(store, fixture_id(number), &grant);
@@ -24,9 +24,9 @@ Test(store, an_approved_grant_is_active_until_its_deadline)
     struct store *store = fixture_store(NULL);
     fixture_must(store, fixture_request(1), T0 + 10);
     expect_eq(store_next_due_ms(store), T0 + 10 + LIMIT_PENDING_MS_DEFAULT);
-    struct store_outcome outcome = approve(store, 1, T0 + 20);
+    struct store_outcome outcome = approve_grant(store, 1, T0 + 20);
     expect_eq(outcome.n_events, 2, "APPROVED, then ACTIVATED");
-    struct grant grant = get(store, 1);
+    struct grant grant = get_grant(store, 1);
     expect_eq(grant.state, GRANT_ACTIVE);
     expect_eq(grant.deadline_ms, T0 + 20 + 60000);
     expect_eq(grant.activated_revision, grant.approved_revision + 1);
@@ -36,7 +36,7 @@ Test(store, an_approved_grant_is_active_until_its_deadline)
     fixture_must(store, fixture_advance(10), grant.deadline_ms - 1);
     expect_eq(fixture_state(store, 1), GRANT_ACTIVE);
     fixture_must(store, fixture_advance(10), grant.deadline_ms);
-    grant = get(store, 1);
+    grant = get_grant(store, 1);
     expect_eq(grant.state, GRANT_EXPIRED);
     expect_eq(grant.ended_by.len, 0);
     expect_eq(grant.ended_revision, store_revision(store));
@@ -49,8 +49,8 @@ Test(store, a_grant_for_later_waits_for_its_not_before)
     struct command request = fixture_request(1);
     request.request.terms.not_before_ms = T0 + 5000;
     fixture_must(store, request, T0);
-    expect_eq(approve(store, 1, T0).n_events, 1);
-    expect_eq(get(store, 1).deadline_ms, T0 + 5000 + 60000);
+    expect_eq(approve_grant(store, 1, T0).n_events, 1);
+    expect_eq(get_grant(store, 1).deadline_ms, T0 + 5000 + 60000);
     fixture_must(store, fixture_advance(1), T0 + 4999);
     expect_eq(fixture_state(store, 1), GRANT_APPROVED);
     fixture_must(store, fixture_advance(1), T0 + 5000);
@@ -64,7 +64,7 @@ Test(store, G3_past_its_deadline_a_grant_is_over_whether_advanced_or_not)
     static const char *const by[] = {"user:ep", "user:req1", "user:ops"};
     struct store *store = fixture_store(NULL);
     fixture_must(store, fixture_request(1), T0);
-    approve(store, 1, T0);
+    approve_grant(store, 1, T0);
     for (size_t i = 0; i < ARRAY_LEN(commands); i++) {
         struct store_outcome outcome = fixture_apply(store, fixture_about(commands[i], 1, by[i]), T0 + 60000);
         expect_eq(outcome.error.code, LAPSE_FAILED_PRECONDITION);
@@ -88,15 +88,15 @@ Test(store, access_ends_at_its_deadline_however_late_that_is_recorded)
     undecided.request.terms.pending_until_ms = T0 + 5000;
     later.request.terms.not_before_ms = T0 + 30000;
     fixture_must(store, fixture_request(1), T0);
-    approve(store, 1, T0);
+    approve_grant(store, 1, T0);
     fixture_must(store, undecided, T0);
     fixture_must(store, later, T0);
-    approve(store, 3, T0);
+    approve_grant(store, 3, T0);
     fixture_must(store, fixture_advance(10), T0 + 600000);
-    expect_eq(get(store, 1).ended_ms, T0 + 60000);
-    expect_eq(get(store, 1).end_recorded_ms, T0 + 600000);
-    expect_eq(get(store, 2).ended_ms, T0 + 5000);
-    struct grant missed = get(store, 3);
+    expect_eq(get_grant(store, 1).ended_ms, T0 + 60000);
+    expect_eq(get_grant(store, 1).end_recorded_ms, T0 + 600000);
+    expect_eq(get_grant(store, 2).ended_ms, T0 + 5000);
+    struct grant missed = get_grant(store, 3);
     expect_eq(missed.state, GRANT_EXPIRED);
     expect_eq(missed.ended_ms, missed.deadline_ms);
     expect_eq(missed.activated_ms, missed.deadline_ms, "it never allowed anything");
@@ -123,7 +123,7 @@ Test(store, time_never_runs_backwards)
     struct store *store = fixture_store(NULL);
     fixture_must(store, fixture_request(1), T0 + 500);
     fixture_must(store, fixture_request(2), T0);
-    expect_eq(get(store, 2).requested_ms, T0 + 500);
+    expect_eq(get_grant(store, 2).requested_ms, T0 + 500);
     fixture_apply(store, fixture_advance(1), INT64_MAX);
     expect_leq(store_time_ms(store), LIMIT_TIME_MS_MAX);
     fixture_apply(store, fixture_advance(1), INT64_MIN);
@@ -136,13 +136,13 @@ Test(store, uses_are_counted_and_the_last_one_ends_the_grant)
     struct command request = fixture_request(1), use = fixture_about(COMMAND_USE, 1, "user:ep");
     request.request.terms.max_uses = 5;
     fixture_must(store, request, T0);
-    approve(store, 1, T0);
+    approve_grant(store, 1, T0);
     use.use.count = 4;
     expect_eq(fixture_must(store, use, T0).n_events, 1);
     use.use.count = 2;
     struct store_outcome outcome = fixture_apply(store, use, T0);
     expect_eq(outcome.error.code, LAPSE_RESOURCE_EXHAUSTED);
-    expect_eq(get(store, 1).uses, 4);
+    expect_eq(get_grant(store, 1).uses, 4);
     use.use.count = 1;
     expect_eq(fixture_must(store, use, T0).n_events, 2, "USED, then EXHAUSTED");
     expect_eq(fixture_state(store, 1), GRANT_EXHAUSTED);
@@ -270,7 +270,7 @@ Test(store, a_child_has_no_more_than_its_parent)
     request.request.terms.resource = slice_str("db/prod/*");
     fixture_must(store, request, T0);
     expect_eq(fixture_apply(store, child_of(1, 2), T0).error.code, LAPSE_FAILED_PRECONDITION, "not decided yet");
-    approve(store, 1, T0);
+    approve_grant(store, 1, T0);
     request = child_of(1, 2);
     request.request.terms.resource = slice_str("db/*");
     expect_eq(fixture_apply(store, request, T0).error.code, LAPSE_PERMISSION_DENIED);
@@ -283,8 +283,8 @@ Test(store, a_child_has_no_more_than_its_parent)
     expect_eq(fixture_apply(store, request, T0).error.code, LAPSE_PERMISSION_DENIED, "the parent belongs to another user");
     expect_eq(fixture_apply(store, child_of(7, 2), T0).error.code, LAPSE_NOT_FOUND);
     fixture_must(store, child_of(1, 2), T0);
-    approve(store, 2, T0 + 30000);
-    expect_eq(get(store, 2).deadline_ms, T0 + 60000, "its parent's");
+    approve_grant(store, 2, T0 + 30000);
+    expect_eq(get_grant(store, 2).deadline_ms, T0 + 60000, "its parent's");
     store_free(store);
 }
 
@@ -295,10 +295,10 @@ Test(store, a_delegated_grant_is_bound_to_its_subject)
     struct command parent = fixture_request(1);
     parent.request.terms.binding.spiffe_id = slice_str("spiffe://x/user/dev1");
     fixture_must(store, parent, T0);
-    approve(store, 1, T0);
+    approve_grant(store, 1, T0);
     struct command child = child_of(1, 2);
     fixture_must(store, child, T0);
-    expect(slice_equal(get(store, 2).binding.spiffe_id, slice_str("spiffe://x/user/dev1")), "its holder's own");
+    expect(slice_equal(get_grant(store, 2).binding.spiffe_id, slice_str("spiffe://x/user/dev1")), "its holder's own");
     child = child_of(1, 3);
     child.principal = slice_str("user:dev1");
     struct command roles = {.type = COMMAND_SET_ROLES,
@@ -307,7 +307,7 @@ Test(store, a_delegated_grant_is_bound_to_its_subject)
     fixture_must(store, roles, T0);
     child.request.terms.subject = slice_str("spiffe://x/helper/a");
     fixture_must(store, child, T0);
-    expect(slice_equal(get(store, 3).binding.spiffe_id, slice_str("spiffe://x/helper/a")));
+    expect(slice_equal(get_grant(store, 3).binding.spiffe_id, slice_str("spiffe://x/helper/a")));
     child.request.grant = fixture_id(4);
     child.request.terms.binding.spiffe_id = slice_str("spiffe://x/helper/b");
     expect_eq(fixture_apply(store, child, T0).error.code, LAPSE_PERMISSION_DENIED);
@@ -318,14 +318,14 @@ Test(store, descendants_have_a_limited_depth)
 {
     struct store *store = fixture_store(NULL);
     fixture_must(store, fixture_request(1), T0);
-    approve(store, 1, T0);
+    approve_grant(store, 1, T0);
     for (uint64_t i = 2; i <= LIMIT_GRANT_DEPTH; i++) {
         fixture_must(store, child_of(i - 1, i), T0);
-        approve(store, i, T0);
+        approve_grant(store, i, T0);
     }
     expect_eq(fixture_apply(store, child_of(LIMIT_GRANT_DEPTH, 99), T0).error.code, LAPSE_FAILED_PRECONDITION);
     expect_eq(fixture_must(store, fixture_about(COMMAND_REVOKE, 1, "user:ops"), T0).n_events, LIMIT_GRANT_DEPTH);
-    struct grant last = get(store, LIMIT_GRANT_DEPTH);
+    struct grant last = get_grant(store, LIMIT_GRANT_DEPTH);
     expect_eq(last.state, GRANT_REVOKED);
     expect(slice_equal(last.reason, slice_str("parent ended")));
     expect(slice_equal(last.ended_by, slice_str("user:ops")));
@@ -337,10 +337,10 @@ Test(store, children_beyond_one_command_end_with_the_next_advances_and_allow_not
     const uint64_t n = 3 * LIMIT_CASCADE;
     struct store *store = fixture_store(NULL);
     fixture_must(store, fixture_request(1), T0);
-    approve(store, 1, T0);
+    approve_grant(store, 1, T0);
     for (uint64_t i = 2; i < 2 + n; i++) {
         fixture_must(store, child_of(1, i), T0);
-        approve(store, i, T0);
+        approve_grant(store, i, T0);
     }
     expect_eq(fixture_must(store, fixture_about(COMMAND_REVOKE, 1, "user:ops"), T0).n_events, 1 + LIMIT_CASCADE);
     expect_eq(fixture_state(store, 1 + n), GRANT_ACTIVE);
@@ -479,7 +479,7 @@ struct seen {
     uint32_t n, stop_after;
 };
 
-static bool see(void *arg, const struct grant *grant)
+static bool count_visit(void *arg, const struct grant *grant)
 {
     struct seen *seen = arg;
     seen->times[grant->id.bytes[14] << 8 | grant->id.bytes[15]]++;
@@ -501,7 +501,7 @@ static struct store *listed_store(uint64_t n)
         request.request.terms.policy = slice_str("prod");
         fixture_must(store, request, T0);
         if (i % 4 == 0)
-            approve(store, i, T0);
+            approve_grant(store, i, T0);
     }
     return store;
 }
@@ -537,7 +537,7 @@ Test(store, every_filter_lists_exactly_what_matches)
             uint32_t expected = 0;
             list_all(store, &filters[f], scan, &seen);
             for (uint64_t i = 1; i <= 300; i++) {
-                struct grant grant = get(store, i);
+                struct grant grant = get_grant(store, i);
                 bool matches = store_filter_matches(&filters[f], &grant);
                 expected += matches;
                 expect_eq(seen.times[i], matches, "filter %zu, grant %llu", f, (unsigned long long)i);
@@ -576,7 +576,7 @@ Test(store, a_listing_continues_while_grants_are_added_and_removed)
         for (uint64_t i = 1; i <= 300; i++) {
             expect_leq(seen.times[i], 1);
             if (!gone[i]) {
-                struct grant grant = get(store, i);
+                struct grant grant = get_grant(store, i);
                 expect_eq(seen.times[i], store_filter_matches(&filters[f], &grant), "grant %llu",
                           (unsigned long long)i);
             }
@@ -589,7 +589,7 @@ Test(store, children_are_listed_by_their_parent)
 {
     struct store *store = fixture_store(NULL);
     fixture_must(store, fixture_request(1), T0);
-    approve(store, 1, T0);
+    approve_grant(store, 1, T0);
     for (uint64_t i = 2; i < 50; i++)
         fixture_must(store, i % 2 == 0 ? child_of(1, i) : fixture_request(i), T0);
     fixture_must(store, fixture_about(COMMAND_CANCEL, 10, "user:req1"), T0);
@@ -618,7 +618,7 @@ Test(store, a_made_up_cursor_does_no_harm)
 
 /* Checking */
 
-static enum grant_verdict check(struct store *store, const char *subject, const char *resource, const char *action,
+static enum grant_verdict check_access(struct store *store, const char *subject, const char *resource, const char *action,
                                 int64_t now_ms, uint64_t *number)
 {
     struct grant_query query = {.subject = slice_str(subject)};
@@ -639,18 +639,18 @@ Test(store, a_check_finds_the_grant_with_the_latest_deadline_that_allows)
         request.request.terms.duration_ms = i == 2 ? 90000 : 60000;
         request.request.terms.resource = i == 3 ? slice_str("db/*") : slice_str("db/prod/orders");
         fixture_must(store, request, T0);
-        approve(store, i, T0);
+        approve_grant(store, i, T0);
     }
     uint64_t number;
-    expect_eq(check(store, "user:dev1", "db/prod/orders", "read", T0, &number), GRANT_ALLOWS);
+    expect_eq(check_access(store, "user:dev1", "db/prod/orders", "read", T0, &number), GRANT_ALLOWS);
     expect_eq(number, 2);
-    expect_eq(check(store, "user:dev1", "db/test", "read", T0, &number), GRANT_ALLOWS);
+    expect_eq(check_access(store, "user:dev1", "db/test", "read", T0, &number), GRANT_ALLOWS);
     expect_eq(number, 3);
-    expect_eq(check(store, "user:dev1", "db/prod/orders", "write", T0, &number), GRANT_OTHER_ACTION);
-    expect_eq(check(store, "user:dev1", "ssh/web1", "read", T0, &number), GRANT_OTHER_RESOURCE);
-    expect_eq(check(store, "user:dev2", "db/prod/orders", "read", T0, &number), GRANT_NOT_ACTIVE);
+    expect_eq(check_access(store, "user:dev1", "db/prod/orders", "write", T0, &number), GRANT_OTHER_ACTION);
+    expect_eq(check_access(store, "user:dev1", "ssh/web1", "read", T0, &number), GRANT_OTHER_RESOURCE);
+    expect_eq(check_access(store, "user:dev2", "db/prod/orders", "read", T0, &number), GRANT_NOT_ACTIVE);
     expect_eq(number, 0);
-    expect_eq(check(store, "user:dev1", "db/prod/orders", "read", T0 + 90000, &number), GRANT_PAST_DEADLINE);
+    expect_eq(check_access(store, "user:dev1", "db/prod/orders", "read", T0 + 90000, &number), GRANT_PAST_DEADLINE);
     store_free(store);
 }
 
@@ -667,13 +667,13 @@ Test(store, a_refusal_names_the_grant_that_would_have_allowed_and_has_just_ended
             request.request.terms.actions[0] = slice_str(i == 2 ? "write" : "read");
             request.request.terms.n_actions = 1;
             fixture_must(store, request, T0);
-            approve(store, i, T0);
+            approve_grant(store, i, T0);
         }
         for (uint64_t i = 3; i >= 1; i--)
             (void)fixture_must(store, fixture_about(COMMAND_REVOKE, i, "user:ops"), T0);
-        expect_eq(check(store, "user:dev1", "db/prod/orders", "read", T0, &number), GRANT_NOT_ACTIVE);
+        expect_eq(check_access(store, "user:dev1", "db/prod/orders", "read", T0, &number), GRANT_NOT_ACTIVE);
         expect_eq(number, 3);
-        expect_eq(check(store, "user:dev1", "db/prod/orders", "write", T0, &number), GRANT_NOT_ACTIVE);
+        expect_eq(check_access(store, "user:dev1", "db/prod/orders", "write", T0, &number), GRANT_NOT_ACTIVE);
         expect_eq(number, 2);
         store_free(store);
     }
@@ -731,15 +731,15 @@ Test(store, a_check_through_the_resource_index_gives_the_same_result)
         (void)snprintf(resource, sizeof resource, i == 150 ? "db/r150/*" : "db/r%d", (int)i);
         request.request.terms.resource = slice_str(resource);
         fixture_must(store, request, T0);
-        approve(store, i, T0);
+        approve_grant(store, i, T0);
     }
     uint64_t number;
-    expect_eq(check(store, "user:dev1", "db/r77", "read", T0, &number), GRANT_ALLOWS);
+    expect_eq(check_access(store, "user:dev1", "db/r77", "read", T0, &number), GRANT_ALLOWS);
     expect_eq(number, 77);
-    expect_eq(check(store, "user:dev1", "db/r150/a/b", "read", T0, &number), GRANT_ALLOWS);
+    expect_eq(check_access(store, "user:dev1", "db/r150/a/b", "read", T0, &number), GRANT_ALLOWS);
     expect_eq(number, 150);
-    expect_eq(check(store, "user:dev1", "db/r150", "read", T0, &number), GRANT_OTHER_RESOURCE);
-    expect_eq(check(store, "user:dev1", "db/r77", "write", T0, &number), GRANT_OTHER_ACTION);
+    expect_eq(check_access(store, "user:dev1", "db/r150", "read", T0, &number), GRANT_OTHER_RESOURCE);
+    expect_eq(check_access(store, "user:dev1", "db/r77", "write", T0, &number), GRANT_OTHER_ACTION);
     store_free(store);
 }
 
@@ -757,7 +757,7 @@ Test(store, a_grant_is_read_back_as_requested)
     request.request.terms.binding.n_networks = 1;
     request.request.terms.pending_until_ms = T0 + 77;
     fixture_must(store, request, T0);
-    struct grant grant = get(store, 1);
+    struct grant grant = get_grant(store, 1);
     expect(slice_equal(grant.justification, request.request.terms.justification));
     expect(slice_equal(grant.task, slice_str("task-7")));
     expect(slice_equal(grant.policy, slice_str("prod")));

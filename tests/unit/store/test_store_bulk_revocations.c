@@ -39,7 +39,7 @@ static void on_event(void *arg, const struct store_event *event)
     }
 }
 
-static struct store_outcome tell(struct store *store, struct command command, int64_t time_ms, struct telling *telling)
+static struct store_outcome apply_and_record(struct store *store, struct command command, int64_t time_ms, struct telling *telling)
 {
     struct store_outcome outcome;
     store_apply(store, &command, time_ms, on_event, telling, &outcome);
@@ -63,31 +63,31 @@ static struct command by_resource(const char *resource)
     return bulk_revocation_of((struct store_filter){.resource = slice_str(resource)});
 }
 
-static void request(struct store *store, uint64_t number, const char *subject)
+static void request_grant(struct store *store, uint64_t number, const char *subject)
 {
     struct command command = fixture_request(number);
     command.request.terms.subject = slice_str(subject);
     fixture_must(store, command, T0);
 }
 
-static void approve(struct store *store, uint64_t number)
+static void approve_grant(struct store *store, uint64_t number)
 {
     fixture_must(store, fixture_about(COMMAND_APPROVE, number, "user:app1"), T0);
 }
 
 /* Activates `n` grants of user:dev1, numbered from `first`. */
-static void activate(struct store *store, uint64_t first, uint32_t n)
+static void activate_grants(struct store *store, uint64_t first, uint32_t n)
 {
     for (uint64_t i = first; i < first + n; i++) {
-        request(store, i, "user:dev1");
-        approve(store, i);
+        request_grant(store, i, "user:dev1");
+        approve_grant(store, i);
     }
 }
 
 static void advance_to_end(struct store *store, struct telling *telling)
 {
     while (store_next_due_ms(store) <= T0)
-        (void)tell(store, fixture_advance(LIMIT_ADVANCE_BATCH), T0, telling);
+        (void)apply_and_record(store, fixture_advance(LIMIT_ADVANCE_BATCH), T0, telling);
 }
 
 static struct store *copy_of(struct store *store)
@@ -109,13 +109,13 @@ Test(store_bulk_revocations, an_operator_ends_all_grants_that_match_and_no_other
     struct store *store = fixture_store(NULL);
     struct telling telling = {0};
     struct grant grant;
-    request(store, 1, "user:dev1");
-    request(store, 2, "user:dev1");
-    approve(store, 2);
-    request(store, 3, "user:dev2");
-    approve(store, 3);
+    request_grant(store, 1, "user:dev1");
+    request_grant(store, 2, "user:dev1");
+    approve_grant(store, 2);
+    request_grant(store, 3, "user:dev2");
+    approve_grant(store, 3);
     uint64_t before = store_revision(store);
-    struct store_outcome outcome = tell(store, by_subject("user:dev1"), T0, &telling);
+    struct store_outcome outcome = apply_and_record(store, by_subject("user:dev1"), T0, &telling);
     expect_eq(outcome.error.code, LAPSE_OK);
     expect_eq(outcome.revision, before + 1, "that of BULK_REVOCATION_STARTED");
     expect_eq(telling.began, before + 1);
@@ -149,12 +149,12 @@ Test(store_bulk_revocations, states_restrict_the_selection)
 {
     struct store *store = fixture_store(NULL);
     struct command later = fixture_request(3), bulk_revocation = by_resource("db/*");
-    request(store, 1, "user:dev1");
-    request(store, 2, "user:dev1");
-    approve(store, 2);
+    request_grant(store, 1, "user:dev1");
+    request_grant(store, 2, "user:dev1");
+    approve_grant(store, 2);
     later.request.terms.not_before_ms = T0 + 1000;
     fixture_must(store, later, T0);
-    approve(store, 3);
+    approve_grant(store, 3);
     bulk_revocation.revoke_matching.filter.states = 1u << GRANT_APPROVED;
     fixture_must(store, bulk_revocation, T0);
     expect_eq(fixture_state(store, 1), GRANT_PENDING);
@@ -167,9 +167,9 @@ Test(store_bulk_revocations, an_empty_bulk_revocation_starts_and_completes)
 {
     struct store *store = fixture_store(NULL);
     struct telling telling = {0};
-    expect_eq(tell(store, by_subject("user:nobody"), T0, &telling).n_events, 2);
-    expect_eq(tell(store, by_resource("nothing/*"), T0, &telling).n_events, 2);
-    expect_eq(tell(store, bulk_revocation_of((struct store_filter){.parent = fixture_id(9)}), T0, &telling).n_events,
+    expect_eq(apply_and_record(store, by_subject("user:nobody"), T0, &telling).n_events, 2);
+    expect_eq(apply_and_record(store, by_resource("nothing/*"), T0, &telling).n_events, 2);
+    expect_eq(apply_and_record(store, bulk_revocation_of((struct store_filter){.parent = fixture_id(9)}), T0, &telling).n_events,
               2);
     expect_eq(telling.grants, 0);
     expect(store_next_due_ms(store) > T0);
@@ -181,9 +181,9 @@ Test(store_bulk_revocations, a_repeated_request_id_has_the_first_outcome)
     struct store *store = fixture_store(NULL);
     struct command command = by_subject("user:dev1");
     command.key = fixture_key(1);
-    activate(store, 1, 3);
+    activate_grants(store, 1, 3);
     struct store_outcome first = fixture_must(store, command, T0);
-    activate(store, 10, 1);
+    activate_grants(store, 10, 1);
     struct store_outcome second = fixture_must(store, command, T0);
     expect(second.repeated);
     expect_eq(second.revision, first.revision);
@@ -200,7 +200,7 @@ static void expect_refused(struct store *store, struct command command, int64_t 
               outcome.error.message);
 }
 
-static enum grant_verdict check(const struct store *store)
+static enum grant_verdict check_access(const struct store *store)
 {
     struct grant grant;
     bool found;
@@ -215,22 +215,22 @@ Test(store_bulk_revocations, a_selected_grant_counts_as_ended_before_its_event)
         struct store *store = fixture_store(NULL);
         struct telling telling = {0};
         struct command below = fixture_request(MANY + 10);
-        activate(store, 1, MANY);
-        request(store, MANY + 1, "user:dev1");
+        activate_grants(store, 1, MANY);
+        request_grant(store, MANY + 1, "user:dev1");
         struct command bulk_revocation = i == 0 ? by_subject("user:dev1") : by_resource("db/prod/*");
-        expect_eq(tell(store, bulk_revocation, T0, &telling).error.code, LAPSE_OK);
+        expect_eq(apply_and_record(store, bulk_revocation, T0, &telling).error.code, LAPSE_OK);
         expect_eq(telling.ended, 0, "%s: not all in one command", filters[i]);
         expect(store_next_due_ms(store) <= T0);
         expect_eq(fixture_state(store, MANY), GRANT_ACTIVE, "not reached yet");
-        expect_neq(check(store), GRANT_ALLOWS);
+        expect_neq(check_access(store), GRANT_ALLOWS);
         expect_refused(store, fixture_about(COMMAND_USE, MANY, "user:ep"), T0);
         expect_refused(store, fixture_about(COMMAND_REVOKE, MANY, "user:ops"), T0);
         expect_refused(store, fixture_about(COMMAND_COMPLETE, MANY, "user:dev1"), T0);
         expect_refused(store, fixture_about(COMMAND_APPROVE, MANY + 1, "user:app1"), T0);
         below.request.terms.parent = fixture_id(MANY);
         expect_refused(store, below, T0);
-        activate(store, MANY + 2, 1);
-        expect_eq(check(store), GRANT_ALLOWS, "later grants are not affected");
+        activate_grants(store, MANY + 2, 1);
+        expect_eq(check_access(store), GRANT_ALLOWS, "later grants are not affected");
         advance_to_end(store, &telling);
         expect_eq(telling.grants, MANY + 1);
         expect_eq(telling.n_revoked, MANY);
@@ -248,10 +248,10 @@ Test(store_bulk_revocations, a_selected_grant_is_not_activated_while_it_waits_fo
     struct command roles = {
         .type = COMMAND_SET_ROLES, .principal = slice_str("user:ops"), .set_roles.roles = ROLE_REQUESTER};
     struct grant grant;
-    activate(store, 1, MANY);
+    activate_grants(store, 1, MANY);
     later.request.terms.not_before_ms = T0 + 10;
     fixture_must(store, later, T0);
-    approve(store, MANY + 1);
+    approve_grant(store, MANY + 1);
     /* Not selected itself, but below a selected grant. */
     roles.set_roles.member = slice_str("user:dev1");
     fixture_must(store, roles, T0);
@@ -260,11 +260,11 @@ Test(store_bulk_revocations, a_selected_grant_is_not_activated_while_it_waits_fo
     child.request.terms.parent = fixture_id(MANY);
     child.request.terms.not_before_ms = T0 + 10;
     fixture_must(store, child, T0);
-    approve(store, MANY + 2);
-    expect_eq(tell(store, by_subject("user:dev1"), T0, &telling).error.code, LAPSE_OK);
+    approve_grant(store, MANY + 2);
+    expect_eq(apply_and_record(store, by_subject("user:dev1"), T0, &telling).error.code, LAPSE_OK);
     expect_refused(store, fixture_about(COMMAND_REVOKE, MANY + 1, "user:ops"), T0);
     expect_refused(store, fixture_about(COMMAND_REVOKE, MANY + 2, "user:ops"), T0);
-    (void)tell(store, fixture_advance(4), T0 + 10, &telling);
+    (void)apply_and_record(store, fixture_advance(4), T0 + 10, &telling);
     expect_eq(fixture_state(store, MANY), GRANT_ACTIVE, "not reached yet");
     expect_eq(fixture_state(store, MANY + 1), GRANT_REVOKED);
     expect(store_get(store, fixture_id(MANY + 2), &grant));
@@ -272,7 +272,7 @@ Test(store_bulk_revocations, a_selected_grant_is_not_activated_while_it_waits_fo
     expect(slice_equal(grant.reason, slice_str("parent ended")));
     expect(slice_equal(grant.ended_by, slice_str("user:ops")));
     while (store_next_due_ms(store) <= T0 + 10)
-        (void)tell(store, fixture_advance(LIMIT_ADVANCE_BATCH), T0 + 10, &telling);
+        (void)apply_and_record(store, fixture_advance(LIMIT_ADVANCE_BATCH), T0 + 10, &telling);
     expect_eq(telling.grants, MANY + 1);
     store_free(store);
 }
@@ -281,11 +281,11 @@ Test(store_bulk_revocations, an_approval_after_the_bulk_revocation_does_not_brin
 {
     struct store *store = fixture_store(NULL);
     struct telling telling = {0};
-    activate(store, 1, MANY);
-    request(store, MANY + 1, "user:dev1");
+    activate_grants(store, 1, MANY);
+    request_grant(store, MANY + 1, "user:dev1");
     struct command bulk_revocation = bulk_revocation_of((struct store_filter){.approver = slice_str("user:app1")});
-    expect_eq(tell(store, bulk_revocation, T0, &telling).error.code, LAPSE_OK);
-    approve(store, MANY + 1);
+    expect_eq(apply_and_record(store, bulk_revocation, T0, &telling).error.code, LAPSE_OK);
+    approve_grant(store, MANY + 1);
     expect_eq(telling.ended, 0, "the bulk revocation is still in progress");
     fixture_must(store, fixture_about(COMMAND_USE, MANY + 1, "user:ep"), T0);
     advance_to_end(store, &telling);
@@ -304,12 +304,12 @@ Test(store_bulk_revocations, descendants_end_with_their_ancestors)
     parent.request.terms.ticket = slice_str("T-1");
     parent.request.terms.resource = slice_str("db/prod/*");
     fixture_must(store, parent, T0);
-    approve(store, 1);
+    approve_grant(store, 1);
     child.request.terms.parent = fixture_id(1);
     fixture_must(store, child, T0);
-    approve(store, 2);
+    approve_grant(store, 2);
     struct command bulk_revocation = bulk_revocation_of((struct store_filter){.ticket = slice_str("T-1")});
-    expect_eq(tell(store, bulk_revocation, T0, &telling).n_events, 4);
+    expect_eq(apply_and_record(store, bulk_revocation, T0, &telling).n_events, 4);
     expect(store_get(store, fixture_id(2), &grant));
     expect_eq(grant.state, GRANT_REVOKED);
     expect(slice_equal(grant.reason, slice_str("parent ended")));
@@ -324,15 +324,15 @@ Test(store_bulk_revocations, a_short_bulk_revocation_does_not_wait_for_a_long_on
     struct telling telling = {0};
     struct grant grant;
     struct command mine = fixture_request(MANY + 1);
-    activate(store, 1, MANY);
+    activate_grants(store, 1, MANY);
     mine.request.terms.ticket = slice_str("T-1");
     fixture_must(store, mine, T0);
-    approve(store, MANY + 1);
-    (void)tell(store, by_resource("db/*"), T0, &telling);
+    approve_grant(store, MANY + 1);
+    (void)apply_and_record(store, by_resource("db/*"), T0, &telling);
     expect_eq(telling.ended, 0);
     struct command bulk_revocation = bulk_revocation_of((struct store_filter){.ticket = slice_str("T-1")});
     bulk_revocation.revoke_matching.reason = slice_str("ticket closed");
-    struct store_outcome outcome = tell(store, bulk_revocation, T0, &telling);
+    struct store_outcome outcome = apply_and_record(store, bulk_revocation, T0, &telling);
     expect_eq(telling.ended, outcome.revision + 2, "it also revokes the grants that the long one selects, because its barrier must not wait");
     expect(store_get(store, fixture_id(MANY + 1), &grant));
     expect(slice_equal(grant.reason, slice_str("ticket closed")));
@@ -347,8 +347,8 @@ Test(store_bulk_revocations, the_barrier_is_open_from_the_beginning_and_has_its_
     struct store *store = fixture_store(NULL);
     struct telling telling = {0};
     struct barrier barrier;
-    activate(store, 1, MANY);
-    struct store_outcome outcome = tell(store, by_resource("db/prod/*"), T0, &telling);
+    activate_grants(store, 1, MANY);
+    struct store_outcome outcome = apply_and_record(store, by_resource("db/prod/*"), T0, &telling);
     expect(store_barrier_get(store, outcome.revision, &barrier));
     expect_eq(barrier.revision, 0);
     expect_not(barrier.done);
@@ -357,7 +357,7 @@ Test(store_bulk_revocations, the_barrier_is_open_from_the_beginning_and_has_its_
     expect(store_barrier_get(store, outcome.revision, &barrier));
     expect_eq(barrier.revision, telling.ended);
     expect_eq(barrier.grants, MANY);
-    outcome = tell(store, by_subject("user:dev1"), T0, &telling);
+    outcome = apply_and_record(store, by_subject("user:dev1"), T0, &telling);
     expect(store_barrier_get(store, outcome.revision, &barrier));
     expect(slice_equal(barrier.scope, slice_str("*")));
     store_free(store);
@@ -367,21 +367,21 @@ Test(store_bulk_revocations, concurrent_bulk_revocations_are_limited)
 {
     struct store *store = fixture_store(NULL);
     struct telling telling = {0};
-    activate(store, 1, MANY);
+    activate_grants(store, 1, MANY);
     for (uint32_t i = 0; i < LIMIT_BULK_REVOCATIONS - LIMIT_BULK_REVOCATIONS_RESERVED; i++)
-        expect_eq(tell(store, by_resource("db/*"), T0, &telling).error.code, LAPSE_OK);
-    expect_eq(tell(store, by_resource("db/*"), T0, &telling).error.code, LAPSE_RESOURCE_EXHAUSTED);
+        expect_eq(apply_and_record(store, by_resource("db/*"), T0, &telling).error.code, LAPSE_OK);
+    expect_eq(apply_and_record(store, by_resource("db/*"), T0, &telling).error.code, LAPSE_RESOURCE_EXHAUSTED);
     struct store *copy = copy_of(store);
-    expect_eq(tell(copy, by_resource("db/*"), T0, &telling).error.code, LAPSE_RESOURCE_EXHAUSTED);
+    expect_eq(apply_and_record(copy, by_resource("db/*"), T0, &telling).error.code, LAPSE_RESOURCE_EXHAUSTED);
     store_free(copy);
-    expect_eq(tell(store, by_subject("user:dev2"), T0, &telling).error.code, LAPSE_OK, "a short one");
+    expect_eq(apply_and_record(store, by_subject("user:dev2"), T0, &telling).error.code, LAPSE_OK, "a short one");
     advance_to_end(store, &telling);
     expect_eq(telling.n_revoked, MANY);
-    expect_eq(tell(store, by_resource("db/*"), T0, &telling).error.code, LAPSE_OK);
+    expect_eq(apply_and_record(store, by_resource("db/*"), T0, &telling).error.code, LAPSE_OK);
     store_free(store);
 }
 
-static struct command offboard(const char *who)
+static struct command offboard_command(const char *who)
 {
     return (struct command){.type = COMMAND_OFFBOARD,
                             .principal = slice_str("user:ops"),
@@ -392,18 +392,18 @@ Test(store_bulk_revocations, offboardings_go_through_when_others_have_reached_th
 {
     struct store *store = fixture_store(NULL);
     struct telling telling = {0};
-    activate(store, 1, MANY);
+    activate_grants(store, 1, MANY);
     for (uint32_t i = 0; i < LIMIT_BULK_REVOCATIONS - LIMIT_BULK_REVOCATIONS_RESERVED; i++)
-        (void)tell(store, by_resource("db/*"), T0, &telling);
+        (void)apply_and_record(store, by_resource("db/*"), T0, &telling);
     for (uint32_t i = 0; i < LIMIT_BULK_REVOCATIONS_RESERVED - 1; i++)
-        fixture_must(store, offboard("user:dev1"), T0);
-    struct store_outcome outcome = fixture_apply(store, offboard("user:dev1"), T0);
+        fixture_must(store, offboard_command("user:dev1"), T0);
+    struct store_outcome outcome = fixture_apply(store, offboard_command("user:dev1"), T0);
     expect_eq(outcome.error.code, LAPSE_RESOURCE_EXHAUSTED);
     expect_not_null(strstr(outcome.error.message, "lock the subject meanwhile"), "%s", outcome.error.message);
-    fixture_must(store, offboard("user:dev2"), T0); /* A person with few grants needs no queue slot. */
+    fixture_must(store, offboard_command("user:dev2"), T0); /* A person with few grants needs no queue slot. */
     struct store *copy = copy_of(store);
     advance_to_end(copy, &telling);
-    fixture_must(copy, offboard("user:dev1"), T0);
+    fixture_must(copy, offboard_command("user:dev1"), T0);
     store_free(copy);
     store_free(store);
 }
@@ -419,7 +419,7 @@ static void restored_goes_on_equally(struct command bulk_revocation, uint32_t n)
     root.request.terms.duration_ms = 600000;
     fixture_open(store, "P");
     fixture_must(store, root, T0);
-    approve(store, 1);
+    approve_grant(store, 1);
     /* The order of their ids differs from that of their requests, and so does the order of slots in a restored
      * store. */
     for (uint64_t i = 0; i < n; i++) {
@@ -434,15 +434,15 @@ static void restored_goes_on_equally(struct command bulk_revocation, uint32_t n)
             command.principal = slice_str("user:req2");
         fixture_must(store, command, T0);
         if (i % 6 != 0) /* at most LIMIT_PENDING_PER_REQUESTER stay pending */
-            approve(store, 2 + (i * 7919) % n);
+            approve_grant(store, 2 + (i * 7919) % n);
     }
     struct store *copy = copy_of(store), *by_id = copy_of(store);
     store_free(store);
     store = by_id;
     int64_t now = T0;
     uint32_t every = getenv("LAPSE_FEW") == NULL ? 1 : 50; /* slices between two restores */
-    (void)tell(store, bulk_revocation, now, &a);
-    (void)tell(copy, bulk_revocation, now, &b);
+    (void)apply_and_record(store, bulk_revocation, now, &a);
+    (void)apply_and_record(copy, bulk_revocation, now, &b);
     expect_eq(a.ended, 0);
     for (uint32_t i = 0; a.ended == 0; i++) {
         expect(i < 200, "it comes to an end");
@@ -453,8 +453,8 @@ static void restored_goes_on_equally(struct command bulk_revocation, uint32_t n)
         }
         now += i % 3 == 0;
         struct command advance = fixture_advance(1 + (i * 97 + 900) % 2000);
-        (void)tell(store, advance, now, &a);
-        (void)tell(copy, advance, now, &b);
+        (void)apply_and_record(store, advance, now, &a);
+        (void)apply_and_record(copy, advance, now, &b);
         expect_eq(a.hash, b.hash, "slice %u", i);
         expect(i % every != 0 || fixture_same_digest(store, copy), "slice %u", i);
         expect_eq(store_next_due_ms(store), store_next_due_ms(copy));

@@ -34,19 +34,19 @@ static const char *const approvers[] = {"user:app1", "user:app2"};
 static const char *const words[] = {"A", "B", "C", ""};
 static const char *const bindings[] = {"spiffe://a/ci/x", "spiffe://a/ci/y", ""};
 static const char *const teams[] = {"blue", "red", ""};
-static const char *const label_texts[] = {"team=blue", "team=red", "team=", "tier=blue"};
+static const char *const label_strings[] = {"team=blue", "team=red", "team=", "tier=blue"};
 /* Includes names that differ from those in the grants. */
 static const char *const people[] = {"user:dev1", "user:dev1", "user:req2", "user:req1"};
 
 /* Ended grants are removed soon, from the middle of any list. */
 static const struct store_options options = {.ended_grants_max = 1000, .ended_retention_ms = 300};
 
-static bool chance(struct world *world, uint32_t percent)
+static bool draw_chance(struct world *world, uint32_t percent)
 {
     return fixture_pick(&world->random, 100) < percent;
 }
 
-#define PICK(world, texts) slice_str((texts)[fixture_pick(&(world)->random, ARRAY_LEN(texts))])
+#define PICK(world, strings) slice_str((strings)[fixture_pick(&(world)->random, ARRAY_LEN(strings))])
 
 static uint32_t number_of(struct grant_id id)
 {
@@ -83,7 +83,7 @@ static bool counts_as_live(const struct world *world, uint32_t number)
     return false;
 }
 
-static void mix(uint64_t *hash, const struct store_event *event)
+static void hash_event(uint64_t *hash, const struct store_event *event)
 {
     uint64_t parts[3] = {event->revision, event->type, event->grant == NULL ? 0 : number_of(event->grant->id)};
     if (event->bulk_revocation != NULL)
@@ -110,7 +110,7 @@ static void end_bulk_revocation(struct world *world, uint64_t id)
 static void on_event(void *arg, const struct store_event *event)
 {
     struct world *world = arg;
-    mix(&world->hash, event);
+    hash_event(&world->hash, event);
     if (event->type == STORE_EVENT_BULK_REVOCATION_COMPLETED)
         end_bulk_revocation(world, event->bulk_revocation->id);
     if (event->grant != NULL && slice_equal(event->grant->reason, slice_str("sweep")))
@@ -122,10 +122,10 @@ static void on_event(void *arg, const struct store_event *event)
 
 static void on_twin_event(void *arg, const struct store_event *event)
 {
-    mix(&((struct world *)arg)->twin_hash, event);
+    hash_event(&((struct world *)arg)->twin_hash, event);
 }
 
-static enum lapse_code apply(struct world *world, const struct command *command)
+static enum lapse_code apply_to_both(struct world *world, const struct command *command)
 {
     struct store_outcome outcome, twin;
     store_apply(world->store, command, world->now_ms, on_event, world, &outcome);
@@ -138,36 +138,36 @@ static enum lapse_code apply(struct world *world, const struct command *command)
     return outcome.error.code;
 }
 
-static void request(struct world *world)
+static void random_request(struct world *world)
 {
     if (world->n == GRANTS)
         return;
     struct command command = fixture_request(++world->n);
     struct grant parent;
     command.principal = PICK(world, requesters);
-    command.request.terms.subject = chance(world, 60) ? slice_str(subjects[0]) : PICK(world, subjects);
+    command.request.terms.subject = draw_chance(world, 60) ? slice_str(subjects[0]) : PICK(world, subjects);
     command.request.terms.resource = PICK(world, resources);
     command.request.terms.ticket = PICK(world, words);
     command.request.terms.policy = PICK(world, words);
     command.request.terms.binding.spiffe_id = PICK(world, bindings);
-    if (chance(world, 40))
+    if (draw_chance(world, 40))
         command.request.terms.labels[command.request.terms.n_labels++] =
             (struct grant_label){slice_str("team"), PICK(world, teams)};
     command.request.terms.duration_ms = 1 + fixture_pick(&world->random, 4000);
-    if (chance(world, 20))
+    if (draw_chance(world, 20))
         command.request.terms.not_before_ms = world->now_ms + fixture_pick(&world->random, 200);
-    if (chance(world, 30))
+    if (draw_chance(world, 30))
         command.request.terms.pending_until_ms = world->now_ms + 1 + fixture_pick(&world->random, 400);
     uint32_t other = 1 + fixture_pick(&world->random, world->n);
-    if (chance(world, 15) && other < world->n && store_get(world->store, fixture_id(other), &parent)) {
+    if (draw_chance(world, 15) && other < world->n && store_get(world->store, fixture_id(other), &parent)) {
         command.request.terms.parent = fixture_id(other);
-        command.request.terms.subject = chance(world, 90) ? parent.subject : command.request.terms.subject;
+        command.request.terms.subject = draw_chance(world, 90) ? parent.subject : command.request.terms.subject;
         command.request.terms.resource = parent.resource;
     }
-    (void)apply(world, &command);
+    (void)apply_to_both(world, &command);
     struct command decide = fixture_about(COMMAND_APPROVE, world->n, approvers[fixture_pick(&world->random, 2)]);
-    if (chance(world, 75))
-        (void)apply(world, &decide);
+    if (draw_chance(world, 75))
+        (void)apply_to_both(world, &decide);
 }
 
 static struct store_filter random_filter(struct world *world)
@@ -175,31 +175,31 @@ static struct store_filter random_filter(struct world *world)
     struct store_filter filter = {0};
     uint32_t some = fixture_pick(&world->random, GRANTS);
     do {
-        if (chance(world, 25))
+        if (draw_chance(world, 25))
             filter.subject = PICK(world, subjects);
-        if (chance(world, 25))
+        if (draw_chance(world, 25))
             filter.resource = PICK(world, resources);
-        if (chance(world, 10))
+        if (draw_chance(world, 10))
             filter.requester = PICK(world, requesters);
-        if (chance(world, 10))
+        if (draw_chance(world, 10))
             filter.approver = PICK(world, approvers);
-        if (chance(world, 8))
+        if (draw_chance(world, 8))
             filter.ticket = PICK(world, words);
-        if (chance(world, 8))
+        if (draw_chance(world, 8))
             filter.policy = PICK(world, words);
-        if (chance(world, 8))
+        if (draw_chance(world, 8))
             filter.parent = fixture_id(1 + some);
-        if (chance(world, 8))
+        if (draw_chance(world, 8))
             filter.binding = PICK(world, bindings);
-        if (chance(world, 8))
-            filter.label = PICK(world, label_texts);
-        if (chance(world, 8))
+        if (draw_chance(world, 8))
+            filter.label = PICK(world, label_strings);
+        if (draw_chance(world, 8))
             filter.person = PICK(world, people);
     } while (filter.subject.len + filter.resource.len + filter.requester.len + filter.approver.len + filter.ticket.len +
                      filter.policy.len + filter.binding.len + filter.label.len + filter.person.len ==
                  0 &&
              grant_id_is_zero(filter.parent));
-    filter.states = chance(world, 80) ? 0 : 2 * (1 + fixture_pick(&world->random, 7));
+    filter.states = draw_chance(world, 80) ? 0 : 2 * (1 + fixture_pick(&world->random, 7));
     return filter;
 }
 
@@ -215,12 +215,12 @@ static void bulk_revocation(struct world *world)
         bulk_revocation->takes[i] = store_get(world->store, fixture_id(i), &grant) && is_live(world, &grant) &&
                                     store_filter_matches(&command.revoke_matching.filter, &grant);
     bulk_revocation->id = store_revision(world->store) + 1;
-    expect_eq(apply(world, &command), LAPSE_OK);
+    expect_eq(apply_to_both(world, &command), LAPSE_OK);
     world->n_multiple += bulk_revocation->id != 0;
 }
 
 /* Tries to change a random grant. An operator may revoke exactly the grants that are decided and count as live. */
-static void poke(struct world *world)
+static void change_random_grant(struct world *world)
 {
     struct grant grant;
     uint32_t number = 1 + fixture_pick(&world->random, world->n);
@@ -228,15 +228,15 @@ static void poke(struct world *world)
     bool live = counts_as_live(world, number);
     if (!store_get(world->store, fixture_id(number), &grant))
         return;
-    if (grant.state == GRANT_PENDING && chance(world, 50)) {
+    if (grant.state == GRANT_PENDING && draw_chance(world, 50)) {
         /* A late approval must not put an old request under a bulk revocation. The parent may forbid the approval. */
         command = fixture_about(COMMAND_APPROVE, number, approvers[fixture_pick(&world->random, 2)]);
-        expect(apply(world, &command) != LAPSE_OK || live);
+        expect(apply_to_both(world, &command) != LAPSE_OK || live);
         return;
     }
     if (grant.state == GRANT_PENDING)
         command = fixture_about(COMMAND_CANCEL, number, "user:ops");
-    expect_eq(apply(world, &command), live ? LAPSE_OK : LAPSE_FAILED_PRECONDITION, "seed %llu: grant %u",
+    expect_eq(apply_to_both(world, &command), live ? LAPSE_OK : LAPSE_FAILED_PRECONDITION, "seed %llu: grant %u",
               (unsigned long long)world->seed, number);
 }
 
@@ -261,29 +261,29 @@ static uint64_t live_grants(const struct store *store)
     return counts.live;
 }
 
-static void fill(struct world *world)
+static void request_burst(struct world *world)
 {
     for (uint32_t i = 0; i < BURST; i++)
-        request(world);
+        random_request(world);
 }
 
-static void step(struct world *world)
+static void run_step(struct world *world)
 {
     struct command advance = fixture_advance(1 + fixture_pick(&world->random, 300));
     uint32_t dice = fixture_pick(&world->random, 100);
-    world->now_ms += chance(world, 30) ? fixture_pick(&world->random, 20) : 0;
+    world->now_ms += draw_chance(world, 30) ? fixture_pick(&world->random, 20) : 0;
     if (dice < 2 && live_grants(world->store) < BURST)
-        fill(world);
+        request_burst(world);
     else if (dice < 8 && world->n_bulk_revocations < BULK_REVOCATIONS)
         bulk_revocation(world);
     else if (dice < 30)
-        poke(world);
+        change_random_grant(world);
     else if (dice < 60)
-        request(world);
+        random_request(world);
     else if (dice < 63)
         restore_twin(world);
     else
-        (void)apply(world, &advance);
+        (void)apply_to_both(world, &advance);
 }
 
 static struct store *new_store(void)
@@ -299,18 +299,18 @@ static struct store *new_store(void)
 }
 
 /* Returns how many bulk revocations took more than one command. */
-static uint32_t run(uint64_t seed, uint32_t steps)
+static uint32_t run_seed(uint64_t seed, uint32_t steps)
 {
     struct world world = {.random = {seed}, .now_ms = T0, .seed = seed};
     struct command advance = fixture_advance(LIMIT_ADVANCE_BATCH);
     world.store = new_store();
     world.twin = new_store();
     world.bulk_revocations = calloc(BULK_REVOCATIONS, sizeof world.bulk_revocations[0]);
-    fill(&world);
+    request_burst(&world);
     for (uint32_t i = 0; i < steps; i++)
-        step(&world);
+        run_step(&world);
     while (store_next_due_ms(world.store) <= world.now_ms)
-        (void)apply(&world, &advance);
+        (void)apply_to_both(&world, &advance);
     for (uint32_t i = 0; i < world.n_bulk_revocations; i++)
         expect_eq(world.bulk_revocations[i].id, 0, "every bulk revocation completes");
     store_free(world.store);
@@ -325,6 +325,6 @@ Test(store_bulk_revocations, random_bulk_revocations_agree_with_a_naive_list_and
     uint64_t seed = from == NULL ? 1 : strtoull(from, NULL, 10);
     uint32_t n_multiple = 0, runs = getenv("LAPSE_FEW") == NULL ? 8 : 1;
     for (uint64_t i = 0; i < runs; i++)
-        n_multiple += run(seed + i, 400);
+        n_multiple += run_seed(seed + i, 400);
     expect(n_multiple > runs, "the runs are worth something");
 }

@@ -48,7 +48,7 @@ static void add_point(struct store *store, uint32_t i, const char *scope)
     fixture_must(store, command, T0);
 }
 
-static struct store *restored(struct store *store)
+static struct store *restore_copy(struct store *store)
 {
     struct buf bytes = fixture_snapshot(store, 4096);
     struct lapse_error error = {0};
@@ -151,7 +151,7 @@ static void count_receipts(void *arg, const struct store_event *event)
 }
 
 /* Records one receipt for `n` points, in shuffled order. */
-static void confirm(struct store *store, uint64_t barrier, uint32_t first, uint32_t n, struct evidence *evidence)
+static void confirm_barrier(struct store *store, uint64_t barrier, uint32_t first, uint32_t n, struct evidence *evidence)
 {
     struct random_id instances[POINTS];
     struct store_outcome outcome;
@@ -187,14 +187,14 @@ Test(many_points, G9_evidence_has_each_receipt_once_in_small_steps_also_after_a_
     uint64_t id;
     struct store *store = store_with_barrier(&id);
     struct evidence told = {0};
-    confirm(store, id, 0, 300, &told);
+    confirm_barrier(store, id, 0, 300, &told);
     expect_eq(told.receipts, LIMIT_RECEIPTS_PER_COMMAND);
     struct evidence told_by_copy = told;
-    struct store *copy = restored(store);
+    struct store *copy = restore_copy(store);
     for (uint32_t first = 200; first < POINTS; first += 100) { /* the first hundred are repeated */
         expect_not(points_barrier(store, id).done);
-        confirm(store, id, first, 100, &told);
-        confirm(copy, id, first, 100, &told_by_copy);
+        confirm_barrier(store, id, first, 100, &told);
+        confirm_barrier(copy, id, first, 100, &told_by_copy);
         expect(fixture_same_digest(store, copy), "the same events, too");
     }
     expect(told.enforced && told.receipts == POINTS && told.largest_step == LIMIT_RECEIPTS_PER_COMMAND);

@@ -42,12 +42,12 @@ static void on_event(void *arg, const struct store_event *event)
         expect_eq(event->grant->revision, event->revision);
 }
 
-static struct slice pick_text(struct world *world, const char *const *texts, uint32_t n)
+static struct slice pick_text(struct world *world, const char *const *strings, uint32_t n)
 {
-    return slice_str(texts[fixture_pick(&world->random, n)]);
+    return slice_str(strings[fixture_pick(&world->random, n)]);
 }
 
-static bool chance(struct world *world, uint32_t percent)
+static bool draw_chance(struct world *world, uint32_t percent)
 {
     return fixture_pick(&world->random, 100) < percent;
 }
@@ -69,14 +69,14 @@ static void random_binding(struct world *world, struct grant_binding *binding)
 {
     static const char *const names[] = {"spiffe://x/a", "spiffe://x/b"};
     static const char *const certificates[] = {"11111111111111111111111111111111", "22222222222222222222222222222222"};
-    if (chance(world, 10))
+    if (draw_chance(world, 10))
         binding->spiffe_id = pick_text(world, names, 2);
-    if (chance(world, 10))
+    if (draw_chance(world, 10))
         binding->certificate_sha256 = pick_text(world, certificates, 2);
-    if (chance(world, 70))
+    if (draw_chance(world, 70))
         return;
     for (uint32_t i = 0; i < MODEL_NETWORKS; i++)
-        if (chance(world, 40))
+        if (draw_chance(world, 40))
             binding->networks[binding->n_networks++] = slice_str(model_networks[i]);
 }
 
@@ -86,33 +86,33 @@ static struct command random_request(struct world *world)
     struct grant *terms = &command.request.terms;
     command.principal = pick_text(world, people, 6);
     command.request.grant =
-        fixture_id(chance(world, 95) ? ++world->n_ids : 1 + fixture_pick(&world->random, world->n_ids + 1));
-    terms->subject = chance(world, 40) ? command.principal : pick_text(world, people, 6);
+        fixture_id(draw_chance(world, 95) ? ++world->n_ids : 1 + fixture_pick(&world->random, world->n_ids + 1));
+    terms->subject = draw_chance(world, 40) ? command.principal : pick_text(world, people, 6);
     terms->resource = pick_text(world, resources, 6);
-    if (chance(world, 80))
+    if (draw_chance(world, 80))
         terms->actions[terms->n_actions++] = slice_str("read");
-    if (terms->n_actions == 0 || chance(world, 50))
+    if (terms->n_actions == 0 || draw_chance(world, 50))
         terms->actions[terms->n_actions++] = slice_str("write");
-    if (chance(world, 60))
+    if (draw_chance(world, 60))
         terms->duration_ms = 1 + fixture_pick(&world->random, 8000);
     else
         terms->deadline_ms = world->now_ms - 100 + fixture_pick(&world->random, 8000);
-    if (chance(world, 25))
+    if (draw_chance(world, 25))
         terms->not_before_ms = world->now_ms + fixture_pick(&world->random, 5000);
     if (terms->deadline_ms > 0 && terms->deadline_ms <= terms->not_before_ms)
         terms->not_before_ms = 0;
-    if (chance(world, 90))
+    if (draw_chance(world, 90))
         terms->pending_until_ms = world->now_ms - 10 + fixture_pick(&world->random, 5000);
-    terms->max_uses = chance(world, 30) ? 1 + fixture_pick(&world->random, 4) : 0;
-    const struct model_grant *parent = chance(world, 50) ? random_grant(world) : NULL;
+    terms->max_uses = draw_chance(world, 30) ? 1 + fixture_pick(&world->random, 4) : 0;
+    const struct model_grant *parent = draw_chance(world, 50) ? random_grant(world) : NULL;
     if (parent != NULL) {
         terms->parent = parent->id;
-        if (chance(world, 80))
+        if (draw_chance(world, 80))
             terms->subject = slice_str(parent->subject);
     }
     if (grant_id_compare(terms->parent, command.request.grant) == 0)
         memset(&terms->parent, 0, sizeof terms->parent);
-    terms->justification = slice_str(chance(world, 50) ? "why" : chance(world, 95) ? "why not" : "");
+    terms->justification = slice_str(draw_chance(world, 50) ? "why" : draw_chance(world, 95) ? "why not" : "");
     random_binding(world, &terms->binding);
     return command;
 }
@@ -126,11 +126,11 @@ static struct command random_extension(struct world *world)
     for (int i = 0; i < 10 && (old == NULL || old->state != GRANT_ACTIVE); i++)
         old = random_grant(world);
     terms->extends = old != NULL ? old->id : fixture_id(world->n_ids + 1);
-    command.principal = old != NULL && chance(world, 90) ? slice_str(old->requester) : pick_text(world, people, 6);
+    command.principal = old != NULL && draw_chance(world, 90) ? slice_str(old->requester) : pick_text(world, people, 6);
     terms->justification = slice_str("not done yet");
-    if (chance(world, 60))
+    if (draw_chance(world, 60))
         terms->duration_ms = 1 + fixture_pick(&world->random, 3000);
-    else if (chance(world, 50))
+    else if (draw_chance(world, 50))
         terms->deadline_ms = world->now_ms + fixture_pick(&world->random, 9000);
     return command;
 }
@@ -141,14 +141,14 @@ static struct command random_about(struct world *world)
                                               COMMAND_DENY,    COMMAND_CANCEL,   COMMAND_USE,
                                               COMMAND_USE,     COMMAND_COMPLETE, COMMAND_REVOKE};
     struct command command = {.type = types[fixture_pick(&world->random, 9)]};
-    const struct model_grant *grant = chance(world, 97) ? random_grant(world) : NULL;
+    const struct model_grant *grant = draw_chance(world, 97) ? random_grant(world) : NULL;
     command_set_grant(&command, grant != NULL ? grant->id : fixture_id(world->n_ids + 1));
     command.principal = pick_text(world, people, 6);
-    if (grant != NULL && chance(world, 20))
-        command.principal = slice_str(chance(world, 50) ? grant->requester : grant->subject);
+    if (grant != NULL && draw_chance(world, 20))
+        command.principal = slice_str(draw_chance(world, 50) ? grant->requester : grant->subject);
     if (command.type == COMMAND_USE)
         command.use.count = 1 + fixture_pick(&world->random, 3);
-    fixture_set_comment(&command, chance(world, 30) ? "because" : "");
+    fixture_set_comment(&command, draw_chance(world, 30) ? "because" : "");
     return command;
 }
 
@@ -156,7 +156,7 @@ static struct command random_roles(struct world *world)
 {
     struct command command = {.type = COMMAND_SET_ROLES, .principal = pick_text(world, people, 6)};
     command.set_roles.member = pick_text(world, members, 7);
-    command.set_roles.roles = chance(world, 60) ? ROLE_ALL & ~ROLE_PROBER : fixture_pick(&world->random, ROLE_PROBER);
+    command.set_roles.roles = draw_chance(world, 60) ? ROLE_ALL & ~ROLE_PROBER : fixture_pick(&world->random, ROLE_PROBER);
     return command;
 }
 
@@ -292,7 +292,7 @@ static uint64_t content_of(const struct command *command)
     return hash;
 }
 
-static void step(struct world *world, struct command *command, uint64_t seed, uint32_t number)
+static void run_step(struct world *world, struct command *command, uint64_t seed, uint32_t number)
 {
     struct store_outcome outcome;
     world->n_events = 0;
@@ -326,9 +326,9 @@ static void swap_for_restored(struct world *world)
     world->store = restored;
 }
 
-static void tick(struct world *world)
+static void advance_clock(struct world *world)
 {
-    if (chance(world, 60))
+    if (draw_chance(world, 60))
         world->now_ms += fixture_pick(&world->random, 150);
     if (fixture_pick(&world->random, 500) == 0)
         world->now_ms += fixture_pick(&world->random, 20000);
@@ -341,12 +341,12 @@ static void catch_up(struct world *world, struct store *twin, uint64_t seed, uin
 {
     struct command advance = fixture_advance(LIMIT_ADVANCE_BATCH);
     while (store_next_due_ms(world->store) <= world->now_ms) {
-        step(world, &advance, seed, number);
+        run_step(world, &advance, seed, number);
         fixture_must(twin, advance, world->now_ms);
     }
 }
 
-static void run(uint64_t seed, uint32_t steps)
+static void run_seed(uint64_t seed, uint32_t steps)
 {
     const struct store_options *options = &worlds[seed % 2];
     struct world world = {
@@ -361,17 +361,17 @@ static void run(uint64_t seed, uint32_t steps)
     world.model->keys_max = options->request_ids_max;
     for (uint32_t i = 0; i < steps; i++) {
         struct store_outcome outcome;
-        tick(&world);
+        advance_clock(&world);
         struct command command = random_command(&world);
-        if (command.type != COMMAND_ADVANCE && chance(&world, 50))
+        if (command.type != COMMAND_ADVANCE && draw_chance(&world, 50))
             command.key = fixture_key(1 + fixture_pick(&world.random, 100000));
-        if (last.type != 0 && chance(&world, 8)) {
+        if (last.type != 0 && draw_chance(&world, 8)) {
             struct grant_id id = command_get_grant(&command);
             bool request = command.type == COMMAND_REQUEST;
             command = last;
             if (command.type == COMMAND_REQUEST && request)
                 command.request.grant = id;
-            if (chance(&world, 20))
+            if (draw_chance(&world, 20))
                 fixture_set_comment(&command, "other");
         }
         /* A change of the requester role makes the store check the live grants. The model doesn't describe that work
@@ -383,7 +383,7 @@ static void run(uint64_t seed, uint32_t steps)
         }
         if (command.key.bytes[0] != 0)
             last = command;
-        step(&world, &command, seed, i);
+        run_step(&world, &command, seed, i);
         store_apply(twin, &command, world.now_ms, NULL, NULL, &outcome);
         if (command.type == COMMAND_SET_ROLES)
             catch_up(&world, twin, seed, i);
@@ -404,5 +404,5 @@ Test(store_model, long_random_runs_agree_with_the_naive_model)
     const char *from = getenv("STORE_MODEL_SEED");
     uint64_t seed = from == NULL ? 1 : strtoull(from, NULL, 10);
     for (uint64_t i = 0; i < 10; i++)
-        run(seed + i, 30000);
+        run_seed(seed + i, 30000);
 }

@@ -75,7 +75,7 @@ struct world {
     uint32_t n_expected, n_seen;
 };
 
-static uint32_t pick(struct world *world, uint32_t n)
+static uint32_t pick_random(struct world *world, uint32_t n)
 {
     return fixture_pick(&world->random, n);
 }
@@ -89,7 +89,7 @@ static void expect_event(struct world *world, enum store_event_type type, uint64
     world->revision++;
 }
 
-static bool waits(const struct m_barrier *barrier, uint32_t instance)
+static bool is_waiting(const struct m_barrier *barrier, uint32_t instance)
 {
     return !barrier->gone && barrier->done_place == 0 && barrier->in_scope[instance] && barrier->level[instance] == 0;
 }
@@ -134,7 +134,7 @@ static void m_fail(struct world *world, struct m_point *point, uint64_t barrier)
 static void done_if_all(struct world *world, struct m_barrier *barrier)
 {
     for (uint32_t i = 0; i < INSTANCES; i++)
-        if (waits(barrier, i))
+        if (is_waiting(barrier, i))
             return;
     barrier->done_place = ++world->done_places;
     barrier->done_ms = world->now_ms;
@@ -149,7 +149,7 @@ static void m_end(struct world *world, uint32_t instance, enum receipt_level lev
     expect_event(world, STORE_EVENT_POINT_ENDED, 0, (int)instance);
     m_resolve(world, &world->points[instance]);
     for (uint32_t i = 0; i < world->n_barriers; i++)
-        if (waits(&world->barriers[i], instance)) {
+        if (is_waiting(&world->barriers[i], instance)) {
             world->barriers[i].level[instance] = (int)level;
             done_if_all(world, &world->barriers[i]);
         }
@@ -158,7 +158,7 @@ static void m_end(struct world *world, uint32_t instance, enum receipt_level lev
             world->sessions[i].open = false;
 }
 
-static bool remembered(const struct world *world, uint32_t instance)
+static bool is_remembered(const struct world *world, uint32_t instance)
 {
     for (uint32_t i = 0; i < world->n_barriers; i++)
         if (!world->barriers[i].gone && world->barriers[i].in_scope[instance])
@@ -178,7 +178,7 @@ static enum lapse_code m_register(struct world *world, const struct m_point *wan
                        point->lease_ms == wanted->lease_ms
                    ? LAPSE_OK
                    : LAPSE_ALREADY_EXISTS;
-    if (remembered(world, instance))
+    if (is_remembered(world, instance))
         return LAPSE_FAILED_PRECONDITION;
     if (world->owners[wanted->id] != NULL && world->owners[wanted->id] != principals[wanted->principal].name)
         return LAPSE_PERMISSION_DENIED;
@@ -205,7 +205,7 @@ static void m_receipt(struct world *world, uint64_t barrier, uint32_t instance, 
 {
     for (uint32_t i = 0; i < world->n_barriers; i++) {
         struct m_barrier *found = &world->barriers[i];
-        if (found->id != barrier || !world->points[instance].registered || !waits(found, instance))
+        if (found->id != barrier || !world->points[instance].registered || !is_waiting(found, instance))
             continue;
         if (level == RECEIPT_FAILED)
             m_fail(world, &world->points[instance], barrier);
@@ -307,7 +307,7 @@ static void on_event(void *arg, const struct store_event *event)
     }
 }
 
-static void apply(struct world *world, const struct command *command, enum lapse_code expected)
+static void apply_command(struct world *world, const struct command *command, enum lapse_code expected)
 {
     struct store_outcome outcome, twin;
     world->n_seen = 0;
@@ -336,25 +336,25 @@ static void do_grant(struct world *world)
     uint32_t grant = world->n_grants++;
     struct command command = fixture_request(grant);
     CHECK(world->n_grants < GRANTS);
-    world->resource[grant] = pick(world, ARRAY_LEN(resources));
+    world->resource[grant] = pick_random(world, ARRAY_LEN(resources));
     world->active[grant] = true;
     command.request.terms.resource = slice_str(resources[world->resource[grant]].text);
     command.request.terms.duration_ms = LIMIT_DURATION_MS_MAX;
     begin(world);
     expect_event(world, STORE_EVENT_REQUESTED, 0, -1);
-    apply(world, &command, LAPSE_OK);
+    apply_command(world, &command, LAPSE_OK);
     command = fixture_about(COMMAND_APPROVE, grant, "user:app1");
     begin(world);
     expect_event(world, STORE_EVENT_APPROVED, 0, -1);
     expect_event(world, STORE_EVENT_ACTIVATED, 0, -1);
-    apply(world, &command, LAPSE_OK);
+    apply_command(world, &command, LAPSE_OK);
 }
 
 /* Picks one of the most recent grants. */
 static uint32_t some_grant(struct world *world)
 {
     uint32_t among = world->n_grants < 20 ? world->n_grants : 20;
-    return world->n_grants - 1 - pick(world, among);
+    return world->n_grants - 1 - pick_random(world, among);
 }
 
 static void do_revoke(struct world *world)
@@ -365,56 +365,56 @@ static void do_revoke(struct world *world)
         return;
     begin(world);
     m_revoke(world, grant);
-    apply(world, &command, LAPSE_OK);
+    apply_command(world, &command, LAPSE_OK);
 }
 
 static void do_register(struct world *world)
 {
-    uint32_t instance = pick(world, INSTANCES);
-    struct m_point wanted = {.id = pick(world, ARRAY_LEN(ids)),
-                             .principal = pick(world, 10) == 0 ? 2 : pick(world, 2),
-                             .scope = pick(world, ARRAY_LEN(scopes)),
+    uint32_t instance = pick_random(world, INSTANCES);
+    struct m_point wanted = {.id = pick_random(world, ARRAY_LEN(ids)),
+                             .principal = pick_random(world, 10) == 0 ? 2 : pick_random(world, 2),
+                             .scope = pick_random(world, ARRAY_LEN(scopes)),
                              .lease_ms = 3000};
-    if (world->points[instance].registered && pick(world, 2) == 0)
+    if (world->points[instance].registered && pick_random(world, 2) == 0)
         wanted = world->points[instance];
     struct command command = fixture_register(ids[wanted.id], 1000 + instance, scopes[wanted.scope].text);
     command.principal = slice_str(principals[wanted.principal].name);
     begin(world);
     enum lapse_code expected = m_register(world, &wanted, instance);
-    apply(world, &command, expected);
+    apply_command(world, &command, expected);
 }
 
 /* Picks a random instance, preferably a registered one. */
 static uint32_t some_instance(struct world *world)
 {
-    uint32_t instance = pick(world, INSTANCES);
+    uint32_t instance = pick_random(world, INSTANCES);
     for (int i = 0; i < 20 && !world->points[instance].registered; i++)
-        instance = pick(world, INSTANCES);
+        instance = pick_random(world, INSTANCES);
     return instance;
 }
 
 static void do_receipts(struct world *world)
 {
     struct buf bytes;
-    uint32_t n = 1 + pick(world, 6), among = world->n_barriers < 12 ? world->n_barriers : 12;
+    uint32_t n = 1 + pick_random(world, 6), among = world->n_barriers < 12 ? world->n_barriers : 12;
     buf_init(&bytes, LIMIT_COMMAND_BYTES);
     begin(world);
     for (uint32_t i = 0; i < n; i++) {
         uint32_t instance = some_instance(world);
-        struct receipt receipt = {.barrier = 1 + pick(world, (uint32_t)world->revision),
+        struct receipt receipt = {.barrier = 1 + pick_random(world, (uint32_t)world->revision),
                                   .instance = instance_id(instance),
                                   .level = RECEIPT_ENFORCED,
                                   .time_ms = world->now_ms};
-        if (among > 0 && pick(world, 10) > 0)
-            receipt.barrier = world->barriers[world->n_barriers - 1 - pick(world, among)].id;
-        if (pick(world, 8) == 0)
+        if (among > 0 && pick_random(world, 10) > 0)
+            receipt.barrier = world->barriers[world->n_barriers - 1 - pick_random(world, among)].id;
+        if (pick_random(world, 8) == 0)
             receipt.level = RECEIPT_FAILED;
         lapse_result result = receipts_add(&bytes, &receipt);
         expect(lapse_is_ok(result));
         m_receipt(world, receipt.barrier, instance, receipt.level);
     }
     struct command command = {.type = COMMAND_RECORD_RECEIPTS, .record_receipts.receipts = buf_slice(&bytes)};
-    apply(world, &command, LAPSE_OK);
+    apply_command(world, &command, LAPSE_OK);
     buf_free(&bytes);
 }
 
@@ -422,33 +422,33 @@ static void do_report(struct world *world)
 {
     const uint32_t instance = some_instance(world);
     struct m_point *point = &world->points[instance];
-    const struct exposure_report report = {.version = 1, .revision = world->revision - pick(world, 8)};
+    const struct exposure_report report = {.version = 1, .revision = world->revision - pick_random(world, 8)};
     struct command command = fixture_report(1000 + instance, report, NULL, 0);
     command.principal = slice_str(principals[point->principal].name);
     begin(world);
     if (point->registered)
         m_confirm(world, point, report.revision);
-    apply(world, &command, point->registered ? LAPSE_OK : LAPSE_ABORTED);
+    apply_command(world, &command, point->registered ? LAPSE_OK : LAPSE_ABORTED);
 }
 
 static void do_end(struct world *world)
 {
-    uint32_t instance = some_instance(world), how = 1 + pick(world, 3);
+    uint32_t instance = some_instance(world), how = 1 + pick_random(world, 3);
     struct command command = {.type = COMMAND_DEREGISTER_POINT,
                               .deregister_point = {.instance = instance_id(instance), .cause = how}};
     bool registered = world->points[instance].registered;
     begin(world);
     if (registered)
         m_end(world, instance, how == POINT_END_LEFT ? RECEIPT_LEFT : RECEIPT_LEASE_EXPIRED);
-    apply(world, &command, registered ? LAPSE_OK : LAPSE_NOT_FOUND);
+    apply_command(world, &command, registered ? LAPSE_OK : LAPSE_NOT_FOUND);
 }
 
 static void do_session(struct world *world)
 {
-    uint32_t session = pick(world, SESSIONS), instance = some_instance(world), grant = some_grant(world);
-    uint32_t principal = pick(world, 5) == 0 ? pick(world, 3) : world->points[instance].principal;
-    bool begins = pick(world, 3) > 0;
-    if (world->sessions[session].open && pick(world, 3) > 0) {
+    uint32_t session = pick_random(world, SESSIONS), instance = some_instance(world), grant = some_grant(world);
+    uint32_t principal = pick_random(world, 5) == 0 ? pick_random(world, 3) : world->points[instance].principal;
+    bool begins = pick_random(world, 3) > 0;
+    if (world->sessions[session].open && pick_random(world, 3) > 0) {
         instance = world->sessions[session].instance;
         grant = world->sessions[session].grant;
         principal = world->points[instance].principal;
@@ -461,7 +461,7 @@ static void do_session(struct world *world)
         command_set_grant(&command, fixture_id(grant));
     begin(world);
     enum lapse_code expected = m_session(world, begins, session, principal, instance, grant);
-    apply(world, &command, expected);
+    apply_command(world, &command, expected);
 }
 
 /* --- comparing ---------------------------------------------------------------------------------------------------- */
@@ -497,7 +497,7 @@ static void compare_barrier(struct world *world, const struct m_barrier *expecte
     for (uint32_t i = 0; i < INSTANCES; i++) {
         points += expected->in_scope[i];
         counts[expected->level[i]] += expected->in_scope[i];
-        expect_eq(store_barrier_waits_for(world->store, expected->id, instance_id(i)), waits(expected, i));
+        expect_eq(store_barrier_waits_for(world->store, expected->id, instance_id(i)), is_waiting(expected, i));
     }
     expect_eq(barrier.points, points);
     expect_eq(barrier.enforced, counts[RECEIPT_ENFORCED]);
@@ -512,7 +512,7 @@ static void compare_barrier(struct world *world, const struct m_barrier *expecte
         expect(store_barrier_of(world->store, fixture_id(expected->grant), &barrier) && barrier.id == expected->id);
 }
 
-static void compare(struct world *world)
+static void compare_with_model(struct world *world)
 {
     struct barrier open;
     uint64_t after = 0;
@@ -535,8 +535,8 @@ static void swap_for_restored(struct world *world)
 {
     static const struct store_options options = {.ended_retention_ms = RETENTION_MS};
     struct lapse_error error = {0};
-    struct buf bytes = fixture_snapshot(world->store, 1 + pick(world, 5000));
-    struct store *restored = fixture_restore(buf_slice(&bytes), 1 + pick(world, 5000), &options, &error);
+    struct buf bytes = fixture_snapshot(world->store, 1 + pick_random(world, 5000));
+    struct store *restored = fixture_restore(buf_slice(&bytes), 1 + pick_random(world, 5000), &options, &error);
     expect_not_null(restored, "%s", error.message);
     struct buf again = fixture_snapshot(restored, 100000);
     expect(slice_equal(buf_slice(&bytes), buf_slice(&again)));
@@ -558,10 +558,10 @@ static struct store *new_store(void)
     return store;
 }
 
-static void step(struct world *world)
+static void run_step(struct world *world)
 {
-    uint32_t dice = pick(world, 100);
-    world->now_ms += pick(world, 4) == 0 ? pick(world, 20) : 0;
+    uint32_t dice = pick_random(world, 100);
+    world->now_ms += pick_random(world, 4) == 0 ? pick_random(world, 20) : 0;
     if (world->n_grants == 0 || dice < 8)
         do_grant(world);
     else if (dice < 18)
@@ -590,10 +590,10 @@ Test(store_points_model, random_runs_agree_with_the_naive_model, .timeout = 600)
         world->now_ms = T0;
         world->revision = store_revision(world->store);
         for (uint32_t n = 0; n < STEPS; n++) {
-            step(world);
+            run_step(world);
             if (n % 20 == 0)
-                compare(world);
-            if (pick(world, 100) == 0)
+                compare_with_model(world);
+            if (pick_random(world, 100) == 0)
                 swap_for_restored(world);
         }
         expect_gt(world->done_places, 100, "the run must get somewhere");

@@ -239,7 +239,7 @@ static struct store *store_with_bound_parent(void)
     return store;
 }
 
-static struct command child(uint64_t parent, uint64_t number)
+static struct command child_request(uint64_t parent, uint64_t number)
 {
     struct command request = fixture_request(number);
     request.request.terms.parent = fixture_id(parent);
@@ -250,14 +250,14 @@ Test(store_rules, a_child_inherits_each_binding_it_leaves_empty)
 {
     struct grant parent, grant;
     struct store *store = store_with_bound_parent();
-    fixture_must(store, child(1, 3), T0);
+    fixture_must(store, child_request(1, 3), T0);
     expect(store_get(store, fixture_id(1), &parent) && store_get(store, fixture_id(3), &grant));
     expect(slice_equal(grant.binding.spiffe_id, slice_str("spiffe://example.org/proxy")));
     expect(slice_equal(grant.binding.certificate_sha256, parent.binding.certificate_sha256));
     expect_eq(grant.binding.n_networks, 2);
     expect(slice_equal(grant.binding.networks[1], slice_str("2001:db8::/32")));
     /* A child may bind what its parent leaves open. */
-    struct command bound = child(2, 4);
+    struct command bound = child_request(2, 4);
     bound.request.terms.binding.networks[0] = slice_str("192.168.0.0/16");
     bound.request.terms.binding.n_networks = 1;
     fixture_must(store, bound, T0);
@@ -271,9 +271,9 @@ Test(store_rules, an_inherited_binding_binds_the_grandchild_too)
 {
     struct grant grant;
     struct store *store = store_with_bound_parent();
-    fixture_must(store, child(1, 3), T0);
+    fixture_must(store, child_request(1, 3), T0);
     fixture_must(store, fixture_about(COMMAND_APPROVE, 3, "user:app1"), T0);
-    fixture_must(store, child(3, 4), T0);
+    fixture_must(store, child_request(3, 4), T0);
     expect(store_get(store, fixture_id(4), &grant));
     expect(slice_equal(grant.binding.spiffe_id, slice_str("spiffe://example.org/proxy")));
     store_free(store);
@@ -282,7 +282,7 @@ Test(store_rules, an_inherited_binding_binds_the_grandchild_too)
 static enum lapse_code with_network(struct store *store, const char *network)
 {
     static uint64_t number = 100;
-    struct command request = child(1, number++);
+    struct command request = child_request(1, number++);
     request.request.terms.binding.networks[0] = slice_str("10.0.2.0/24");
     request.request.terms.binding.networks[1] = slice_str(network);
     request.request.terms.binding.n_networks = 2;
@@ -293,7 +293,7 @@ Test(store_rules, a_child_is_not_bound_otherwise_than_its_parent)
 {
     static const uint8_t other[32] = {8};
     struct store *store = store_with_bound_parent();
-    struct command request = child(1, 3);
+    struct command request = child_request(1, 3);
     request.request.terms.binding.spiffe_id = slice_str("spiffe://example.org/other");
     struct store_outcome outcome = fixture_apply(store, request, T0);
     expect_eq(outcome.error.code, LAPSE_PERMISSION_DENIED);

@@ -54,7 +54,7 @@ static enum lapse_code log_in(struct store *store, const char *issuer, const cha
 }
 
 /* Logs in service accounts of one namespace until a login fails. Returns how many succeeded. */
-static uint32_t fill(struct store *store, const char *namespace, uint32_t first)
+static uint32_t fill_logins(struct store *store, const char *namespace, uint32_t first)
 {
     char subject[80];
     uint32_t n = first;
@@ -69,7 +69,7 @@ Test(shares, one_namespace_uses_only_its_own_login_quota)
     struct store *store = fixture_store(NULL);
     put_issuer(store, "corp");
     put_issuer(store, "kubernetes");
-    uint32_t n = fill(store, "shop", 0);
+    uint32_t n = fill_logins(store, "shop", 0);
     expect_eq(n, (LIMIT_LOGINS_LIVING + 2) / 3, "%u", n);
     expect_eq(log_in(store, "corp", "user:dev1", 1000000), LAPSE_OK);
     expect_eq(log_in(store, "kubernetes", "spiffe://example.org/k8s/bank/web", 1000001), LAPSE_OK);
@@ -99,7 +99,7 @@ Test(shares, a_logout_frees_the_quota_of_a_subject_of_maximum_length)
     memset(subject + strlen(subject), 'a', LIMIT_PRINCIPAL - strlen(subject));
     put_issuer(store, "kubernetes");
     expect_eq(log_in(store, "kubernetes", subject, 1000000), LAPSE_OK);
-    fill(store, "shop", 0);
+    fill_logins(store, "shop", 0);
     expect_eq(log_in(store, "kubernetes", "spiffe://example.org/k8s/shop/web", 1000001), LAPSE_RESOURCE_EXHAUSTED);
 
     const struct command log_out = {.type = COMMAND_LOG_OUT,

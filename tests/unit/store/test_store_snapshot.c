@@ -160,7 +160,7 @@ Test(store_snapshot, a_read_that_does_not_fit_can_be_done_again)
 
 /* Applies `n` random changes, which request, approve, end and evict grants. Strings are added and freed, and slots are
  * reused. */
-static void churn(struct store *store, struct fixture_random *random, uint64_t *next, int64_t *now_ms, uint32_t n)
+static void apply_random_changes(struct store *store, struct fixture_random *random, uint64_t *next, int64_t *now_ms, uint32_t n)
 {
     char text[40];
     for (uint32_t i = 0; i < n; i++) {
@@ -205,14 +205,14 @@ Test(store_snapshot, a_view_keeps_the_state_of_its_freeze)
     struct fixture_random random = {3};
     uint64_t next = 1;
     int64_t now_ms = T0;
-    churn(store, &random, &next, &now_ms, 20000);
+    apply_random_changes(store, &random, &next, &now_ms, 20000);
     for (int round = 0; round < 20; round++) {
         struct buf before = fixture_snapshot(store, 1u << 20), during;
         struct store_view *view = store_freeze(store);
         bool done = false;
         buf_init(&during, 1u << 24);
         while (!done) {
-            churn(store, &random, &next, &now_ms, 300);
+            apply_random_changes(store, &random, &next, &now_ms, 300);
             lapse_result result = store_view_read(view, 20000, &during, &done);
             expect(lapse_is_ok(result));
         }
@@ -220,7 +220,7 @@ Test(store_snapshot, a_view_keeps_the_state_of_its_freeze)
         expect(slice_equal(buf_slice(&before), buf_slice(&during)), "round %d", round);
         buf_free(&before);
         buf_free(&during);
-        churn(store, &random, &next, &now_ms, 500);
+        apply_random_changes(store, &random, &next, &now_ms, 500);
     }
     store_free(store);
 }
@@ -247,14 +247,14 @@ Test(store_snapshot, a_view_is_read_on_another_thread_while_the_owner_applies)
     struct fixture_random random = {4};
     uint64_t next = 1;
     int64_t now_ms = T0;
-    churn(store, &random, &next, &now_ms, 20000);
+    apply_random_changes(store, &random, &next, &now_ms, 20000);
     for (int round = 0; round < 10; round++) {
         struct buf before = fixture_snapshot(store, 1u << 20);
         struct reader reader = {.view = store_freeze(store)};
         pthread_t thread;
         buf_init(&reader.bytes, 1u << 24);
         expect_eq(pthread_create(&thread, NULL, read_all, &reader), 0);
-        churn(store, &random, &next, &now_ms, 5000);
+        apply_random_changes(store, &random, &next, &now_ms, 5000);
         expect_eq(pthread_join(thread, NULL), 0);
         store_view_free(reader.view);
         expect(slice_equal(buf_slice(&before), buf_slice(&reader.bytes)), "round %d", round);

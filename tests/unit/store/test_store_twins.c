@@ -55,7 +55,7 @@ static void keep_head(void *arg, const struct store_event *event)
     *(struct chain_head *)arg = *event->head;
 }
 
-static void remember(struct world *world, const struct command *command)
+static void remember_command(struct world *world, const struct command *command)
 {
     CHECK(world->n_missed < MISSED_MAX);
     struct missed *missed = &world->missed[world->n_missed++];
@@ -65,7 +65,7 @@ static void remember(struct world *world, const struct command *command)
     CHECK(lapse_is_ok(result));
 }
 
-static void compare(const struct world *world, const struct command *command, const struct store_outcome *a,
+static void compare_stores(const struct world *world, const struct command *command, const struct store_outcome *a,
                     const struct store_outcome *b)
 {
     unsigned long long seed = world->seed;
@@ -89,7 +89,7 @@ static bool is_a_callers(enum command_type type)
 }
 
 /* Predicts the effect of a command before it is applied. The prediction must not change the store. */
-static bool ask(struct world *world, const struct command *command, struct store_outcome *foreseen)
+static bool predict_outcome(struct world *world, const struct command *command, struct store_outcome *foreseen)
 {
     struct store_digest before = store_digest(world->store);
     if (!is_a_callers(command->type))
@@ -123,21 +123,21 @@ static void compare_foreseen(const struct world *world, const struct command *co
            "seed %llu: command %d has another outcome than was foreseen", seed, command->type);
 }
 
-static enum lapse_code apply(struct world *world, const struct command *command)
+static enum lapse_code apply_to_both(struct world *world, const struct command *command)
 {
     struct store_outcome outcome, twin;
     if (world->view != NULL)
-        remember(world, command);
+        remember_command(world, command);
     uint64_t revision = store_revision(world->store);
     struct store_outcome foreseen;
-    bool would = ask(world, command, &foreseen);
+    bool would = predict_outcome(world, command, &foreseen);
     bool had_way_in = fixture_has_way_in(world->store);
     store_apply(world->store, command, world->commands.now_ms, keep_head, &world->head, &outcome);
     expect(!had_way_in || fixture_has_way_in(world->store), "seed %llu: command %d takes the last way in",
            (unsigned long long)world->seed, command->type);
     compare_foreseen(world, command, would, &foreseen, &outcome);
     store_apply(world->twin, command, world->commands.now_ms, keep_head, &world->twin_head, &twin);
-    compare(world, command, &outcome, &twin);
+    compare_stores(world, command, &outcome, &twin);
     bool may_record = command->type == COMMAND_REQUEST && store_object_at(world->store, OBJECT_TASK, 0) != NULL;
     if (outcome.error.code != LAPSE_OK)
         expect_eq(store_revision(world->store), revision + (may_record && outcome.n_events == 1),
@@ -149,7 +149,7 @@ static enum lapse_code apply(struct world *world, const struct command *command)
     return outcome.error.code;
 }
 
-static void freeze(struct world *world)
+static void freeze_store(struct world *world)
 {
     if (world->view != NULL)
         return;
@@ -182,7 +182,7 @@ static void catch_up(struct world *world, struct store *store)
     world->n_missed = 0;
 }
 
-static void restore(struct world *world)
+static void restore_twin(struct world *world)
 {
     struct lapse_error error = {0};
     if (world->view == NULL || world->n_missed < world->read_at)
@@ -204,38 +204,38 @@ static void restore(struct world *world)
 
 /* --- a run -------------------------------------------------------------------------------------------------------- */
 
-static void lift(struct world *world, enum lock_kind kind, const char *target)
+static void lift_lock(struct world *world, enum lock_kind kind, const char *target)
 {
     char name[LOCK_NAME_SIZE];
     const struct command command = {
         .type = COMMAND_UNLOCK,
         .principal = slice_str("user:ops"),
         .unlock = {.name = lock_name(kind, slice_str(target), name), .reason = slice_str("needed")}};
-    (void)apply(world, &command);
+    (void)apply_to_both(world, &command);
 }
 
 /* Creates enough requests for one person that a bulk revocation needs several commands and others queue behind it. That
  * bulk revocation is often triggered by a policy that no longer allows the grants. */
-static void burst(struct world *world)
+static void request_burst(struct world *world)
 {
     struct command roles = {
         .type = COMMAND_SET_ROLES, .principal = slice_str("user:ops"), .set_roles.roles = ROLE_REQUESTER};
     roles.set_roles.member = slice_str("user:dev0");
-    (void)apply(world, &roles);
-    lift(world, LOCK_SUBJECT, "user:dev0");
-    lift(world, LOCK_RESOURCE, "web/shop");
-    lift(world, LOCK_RESOURCE, "web/*");
-    lift(world, LOCK_RESOURCE, "*");
+    (void)apply_to_both(world, &roles);
+    lift_lock(world, LOCK_SUBJECT, "user:dev0");
+    lift_lock(world, LOCK_RESOURCE, "web/shop");
+    lift_lock(world, LOCK_RESOURCE, "web/*");
+    lift_lock(world, LOCK_RESOURCE, "*");
     for (uint32_t i = 0; i < BURST; i++) {
         struct command command = fixture_request(++world->commands.n_grants);
         command.principal = command.request.terms.subject = slice_str("user:dev0");
         command.request.terms.resource = slice_str("web/shop");
         command.request.terms.duration_ms = 400;
-        (void)apply(world, &command);
+        (void)apply_to_both(world, &command);
     }
     for (int i = 0; i < 4; i++) {
         const struct command change = random_policy(&world->commands);
-        (void)apply(world, &change);
+        (void)apply_to_both(world, &change);
     }
 }
 
@@ -246,37 +246,37 @@ static void move_many(struct world *world)
                             .principal = slice_str("user:ops"),
                             .domains_revision = store_local_domains(world->store)->revision,
                             .set_roles = {.member = slice_str("spiffe://m/*"), .roles = ROLE_REQUESTER}};
-    (void)apply(world, &roles);
+    (void)apply_to_both(world, &roles);
     for (uint32_t i = 0; i <= LIMIT_MOVERS_DEFAULT; i++) {
         char name[16];
         struct command command = fixture_request(++world->commands.n_grants);
         (void)snprintf(name, sizeof name, "spiffe://m/%u", i);
         command.principal = command.request.terms.subject = slice_str(name);
         command.domains_revision = roles.domains_revision;
-        (void)apply(world, &command);
+        (void)apply_to_both(world, &command);
     }
     roles.set_roles.roles = 0;
-    (void)apply(world, &roles);
+    (void)apply_to_both(world, &roles);
 }
 
-static void step(struct world *world)
+static void run_step(struct world *world)
 {
     struct command command = random_command(&world->commands);
     command.domains_revision = store_local_domains(world->store)->revision - random_chance(&world->commands, 1);
     world->commands.now_ms += random_chance(&world->commands, 30) ? random_pick(&world->commands, 4) : 0;
-    (void)apply(world, &command);
+    (void)apply_to_both(world, &command);
     if (random_pick(&world->commands, 700) == 0 && world->view == NULL)
-        burst(world);
+        request_burst(world);
     if (random_pick(&world->commands, 200) == 0 && world->view == NULL)
         move_many(world);
     if (random_chance(&world->commands, 2))
-        freeze(world);
+        freeze_store(world);
     if (world->n_missed >= MISSED_MAX - 1)
         world->read_at = 0;
-    restore(world);
+    restore_twin(world);
 }
 
-static void bind(struct store *store, const char *member, uint32_t roles)
+static void bind_roles(struct store *store, const char *member, uint32_t roles)
 {
     struct command command = {.type = COMMAND_SET_ROLES, .principal = slice_str("user:ops"), .set_roles.roles = roles};
     command.set_roles.member = slice_str(member);
@@ -286,26 +286,26 @@ static void bind(struct store *store, const char *member, uint32_t roles)
 static struct store *new_store(void)
 {
     struct store *store = fixture_store(&options);
-    bind(store, "user:dev*", ROLE_REQUESTER);
-    bind(store, "user:app*", ROLE_APPROVER);
-    bind(store, "spiffe://a/*", ROLE_REQUESTER);
+    bind_roles(store, "user:dev*", ROLE_REQUESTER);
+    bind_roles(store, "user:app*", ROLE_APPROVER);
+    bind_roles(store, "spiffe://a/*", ROLE_REQUESTER);
     return store;
 }
 
-static void finish(struct world *world)
+static void finish_run(struct world *world)
 {
     struct command advance = fixture_advance(LIMIT_ADVANCE_BATCH);
     while (store_next_due_ms(world->store) <= world->commands.now_ms)
-        (void)apply(world, &advance);
+        (void)apply_to_both(world, &advance);
     world->read_at = 0;
-    restore(world);
+    restore_twin(world);
     store_free(world->store);
     store_free(world->twin);
     random_commands_free(&world->commands);
 }
 
 /* Adds to `done` how many commands of each type took effect. */
-static void run(uint64_t seed, uint32_t steps, uint32_t done[KINDS])
+static void run_seed(uint64_t seed, uint32_t steps, uint32_t done[KINDS])
 {
     struct world *world = calloc(1, sizeof *world);
     world->seed = seed;
@@ -313,8 +313,8 @@ static void run(uint64_t seed, uint32_t steps, uint32_t done[KINDS])
     world->commands.store = world->store = new_store();
     world->twin = new_store();
     for (uint32_t i = 0; i < steps; i++)
-        step(world);
-    finish(world);
+        run_step(world);
+    finish_run(world);
     for (int type = 0; type < KINDS; type++)
         done[type] += world->done[type];
     expect(world->n_restored > 0);
@@ -327,7 +327,7 @@ Test(store_twins, a_repeatedly_restored_store_behaves_like_one_that_never_was)
     uint64_t seed = from == NULL ? 1 : strtoull(from, NULL, 10), runs = count == NULL ? 24 : strtoull(count, NULL, 10);
     uint32_t done[KINDS] = {0};
     for (uint64_t i = 0; i < runs; i++)
-        run(seed + i, 4000, done);
+        run_seed(seed + i, 4000, done);
     if (getenv("STORE_TWINS_SHOW") != NULL)
         for (int type = COMMAND_REQUEST; type < KINDS; type++)
             fprintf(stderr, "command %d: %u\n", type, done[type]);

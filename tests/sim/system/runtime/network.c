@@ -177,17 +177,17 @@ static void send_segment(struct socket *socket, size_t len)
     sim_after(socket->arrival_us - sim_now_us(), receive_segment, segment, 0);
 }
 
-static void transmit(void *arg, uint64_t tag);
+static void transmit_segment(void *arg, uint64_t tag);
 
 static void schedule_transmit(struct socket *socket, int64_t delay_us)
 {
     if (!socket->is_transmit_scheduled)
-        sim_after(delay_us, transmit, socket, 0);
+        sim_after(delay_us, transmit_segment, socket, 0);
     socket->is_transmit_scheduled = true;
 }
 
 /* Sends one segment if the route and the receiver's window allow it. Otherwise check_connection retries. */
-static void transmit(void *arg, uint64_t tag)
+static void transmit_segment(void *arg, uint64_t tag)
 {
     struct socket *socket = arg;
     const struct host *host = socket->process->host;

@@ -103,7 +103,7 @@ void audit_world_free(struct audit_world *world)
 }
 
 /* Changes one character of the user-supplied text in a frame. */
-static void falsify(uint8_t *bytes, size_t len)
+static void falsify_frame(uint8_t *bytes, size_t len)
 {
     static const char word[] = "4711";
     for (size_t i = 0; i + sizeof word - 1 <= len; i++)
@@ -118,7 +118,7 @@ static void on_send(void *arg, uint64_t to, struct slice frame)
     struct blob *copy = blob_new(frame);
     atomic_fetch_add(&world->frames, 1);
     if (atomic_load(&world->liar) == node->id)
-        falsify(copy->data, copy->len);
+        falsify_frame(copy->data, copy->len);
     CHECK(pthread_mutex_lock(&world->lock) == 0);
     bool is_up = to >= 1 && to <= AUDIT_NODES && world->nodes[to - 1].audit != NULL;
     if (is_up)
@@ -245,7 +245,7 @@ static sqlite3 *open_file(const struct audit_node *node, uint64_t revision)
     return sqlite;
 }
 
-static int64_t number(sqlite3 *sqlite, const char *sql)
+static int64_t query_number(sqlite3 *sqlite, const char *sql)
 {
     sqlite3_stmt *statement = NULL;
     int64_t found = -1;
@@ -258,7 +258,7 @@ static int64_t number(sqlite3 *sqlite, const char *sql)
 int64_t audit_number(const struct audit_node *node, uint64_t revision, const char *sql)
 {
     sqlite3 *sqlite = open_file(node, revision);
-    int64_t found = sqlite == NULL ? -1 : number(sqlite, sql);
+    int64_t found = sqlite == NULL ? -1 : query_number(sqlite, sql);
     CHECK(sqlite3_close(sqlite) == SQLITE_OK);
     return found;
 }
@@ -288,7 +288,7 @@ static void for_each_segment(const struct audit_node *node, file_cb each, void *
 
 static void add_count(sqlite3 *sqlite, void *arg)
 {
-    *(int64_t *)arg += number(sqlite, "SELECT count(*) FROM records");
+    *(int64_t *)arg += query_number(sqlite, "SELECT count(*) FROM records");
 }
 
 int64_t audit_count(const struct audit_node *node)

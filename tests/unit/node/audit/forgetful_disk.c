@@ -33,7 +33,7 @@ static sqlite3_file *real_of(sqlite3_file *file)
     return ((struct file *)file)->real;
 }
 
-static void note(struct file *file, int64_t offset, int64_t len)
+static void record_change(struct file *file, int64_t offset, int64_t len)
 {
     struct change change = {.offset = offset};
     if (file->notes < 0)
@@ -60,13 +60,13 @@ static int on_close(sqlite3_file *file)
 
 static int on_write(sqlite3_file *file, const void *bytes, int n, sqlite3_int64 offset)
 {
-    note((struct file *)file, offset, n);
+    record_change((struct file *)file, offset, n);
     return real_of(file)->pMethods->xWrite(real_of(file), bytes, n, offset);
 }
 
 static int on_truncate(sqlite3_file *file, sqlite3_int64 size)
 {
-    note((struct file *)file, size, INT32_MAX);
+    record_change((struct file *)file, size, INT32_MAX);
     return real_of(file)->pMethods->xTruncate(real_of(file), size);
 }
 
@@ -206,7 +206,7 @@ static size_t find_changes(const uint8_t *notes, size_t len, size_t *starts)
     return n;
 }
 
-static void undo(const char *path, const uint8_t *notes, size_t len, unsigned kept)
+static void undo_changes(const char *path, const uint8_t *notes, size_t len, unsigned kept)
 {
     size_t *starts = mem_calloc(len / sizeof(struct change) + 1, sizeof *starts);
     size_t n = find_changes(notes, len, starts), left = n * kept / 100;
@@ -233,7 +233,7 @@ static void undo_file(const char *notes_path, unsigned kept)
     uint8_t *notes = mem_alloc((size_t)about.st_size + 1);
     CHECK(read(fd, notes, (size_t)about.st_size) == about.st_size);
     (void)close(fd);
-    undo(path, notes, (size_t)about.st_size, kept);
+    undo_changes(path, notes, (size_t)about.st_size, kept);
     free(notes);
     CHECK(unlink(notes_path) == 0);
 }

@@ -300,7 +300,7 @@ Test(audit, a_full_queue_causes_a_gap_and_never_blocks)
 
 /* --- a file that was changed -------------------------------------------------------------------------------------- */
 
-static void expect_mended(uint64_t revision, const char *damage)
+static void expect_repaired(uint64_t revision, const char *damage)
 {
     struct audit_world *world = world_with(3000);
     for (uint32_t i = 0; i < 2; i++) {
@@ -323,28 +323,28 @@ static void expect_mended(uint64_t revision, const char *damage)
 
 Test(audit, a_changed_event_is_found_at_start_and_repaired_from_a_peer)
 {
-    expect_mended(1234,
+    expect_repaired(1234,
                   "UPDATE records SET event = replace(CAST(event AS TEXT), '4711', '4712') WHERE revision = 1234");
 }
 
 Test(audit, a_changed_hash_is_found_at_start_and_repaired_from_a_peer)
 {
-    expect_mended(1234, "UPDATE records SET hash = zeroblob(32) WHERE revision = 1234");
+    expect_repaired(1234, "UPDATE records SET hash = zeroblob(32) WHERE revision = 1234");
 }
 
 Test(audit, a_column_that_differs_from_the_event_is_found_at_start)
 {
-    expect_mended(1234, "UPDATE records SET subject = 'user:nobody' WHERE revision = 1234");
+    expect_repaired(1234, "UPDATE records SET subject = 'user:nobody' WHERE revision = 1234");
 }
 
 Test(audit, a_deleted_record_is_found_at_start)
 {
-    expect_mended(1234, "DELETE FROM records WHERE revision = 1234");
+    expect_repaired(1234, "DELETE FROM records WHERE revision = 1234");
 }
 
 Test(audit, a_last_record_that_was_changed_is_found_by_the_stores_head)
 {
-    expect_mended(3000, "UPDATE records SET hash = zeroblob(32) WHERE revision = 3000");
+    expect_repaired(3000, "UPDATE records SET hash = zeroblob(32) WHERE revision = 3000");
 }
 
 Test(audit, a_file_that_is_not_a_database_is_quarantined)

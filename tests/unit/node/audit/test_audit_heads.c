@@ -21,7 +21,7 @@ static struct audit_claim claim_of(struct audit_node *node)
     return claim;
 }
 
-static enum audit_verdict check(struct audit_node *node, const struct audit_claim *claim, uint64_t upto)
+static enum audit_verdict check_head(struct audit_node *node, const struct audit_claim *claim, uint64_t upto)
 {
     struct audit_job job;
     audit_job_init(&job, AUDIT_CHECK);
@@ -44,15 +44,15 @@ Test(audit, a_returned_head_is_compared_with_the_local_records)
     struct audit_claim claim = claim_of(node), other;
     audit_node_tell(node, 500);
     AUDIT_EVENTUALLY(has_all(node, 500));
-    expect_eq(check(node, &claim, 400), AUDIT_AGREES);
-    expect_eq(check(node, &claim, claim.revision), AUDIT_AGREES);
-    expect_eq(check(node, &claim, claim.revision - 1), AUDIT_ROLLBACK, "the record was signed, but is now missing");
+    expect_eq(check_head(node, &claim, 400), AUDIT_AGREES);
+    expect_eq(check_head(node, &claim, claim.revision), AUDIT_AGREES);
+    expect_eq(check_head(node, &claim, claim.revision - 1), AUDIT_ROLLBACK, "the record was signed, but is now missing");
     other = claim;
     other.hash[5] ^= 1;
-    expect_eq(check(node, &other, 400), AUDIT_FORGED);
+    expect_eq(check_head(node, &other, 400), AUDIT_FORGED);
     other = claim;
     other.signature[5] ^= 1;
-    expect_eq(check(node, &other, 400), AUDIT_FORGED);
+    expect_eq(check_head(node, &other, 400), AUDIT_FORGED);
     audit_world_free(world);
 }
 
@@ -85,10 +85,10 @@ Test(audit, a_head_of_another_history_is_a_rollback)
     chain_grow(&fork->chain, 400);
     audit_node_tell(&fork->nodes[0], 400);
     AUDIT_EVENTUALLY(has_all(&fork->nodes[0], 400));
-    expect_eq(check(&fork->nodes[0], &claim, 400), AUDIT_ROLLBACK);
-    expect_eq(check(&fork->nodes[0], &claim, 200), AUDIT_ROLLBACK);
+    expect_eq(check_head(&fork->nodes[0], &claim, 400), AUDIT_ROLLBACK);
+    expect_eq(check_head(&fork->nodes[0], &claim, 200), AUDIT_ROLLBACK);
     claim.epoch--;
-    expect_eq(check(&fork->nodes[0], &claim, 400), AUDIT_FORGED);
+    expect_eq(check_head(&fork->nodes[0], &claim, 400), AUDIT_FORGED);
     audit_world_free(fork);
     audit_world_free(world);
 }
@@ -105,11 +105,11 @@ Test(audit, nodes_learn_each_others_keys_and_accept_each_others_heads)
     chain_grow(&world->chain, 300); /* Adds a registration after the head. */
     for (uint32_t i = 0; i < 2; i++)
         audit_node_tell(&world->nodes[i], 300);
-    expect_eq(check(&world->nodes[1], &claim, 300), AUDIT_UNKNOWN, "its key is not known yet");
+    expect_eq(check_head(&world->nodes[1], &claim, 300), AUDIT_UNKNOWN, "its key is not known yet");
     audit_connect(world);
     AUDIT_EVENTUALLY(audit_number(&world->nodes[1], AUDIT_CATALOG, "SELECT count(*) FROM keys") == 1);
     AUDIT_EVENTUALLY(has_all(&world->nodes[1], 300));
-    expect_eq(check(&world->nodes[1], &claim, 300), AUDIT_AGREES);
+    expect_eq(check_head(&world->nodes[1], &claim, 300), AUDIT_AGREES);
     audit_world_free(world);
 }
 

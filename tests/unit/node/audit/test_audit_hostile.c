@@ -20,7 +20,7 @@ static void start_with(struct audit_world *world, uint32_t i, uint64_t revision)
 }
 
 /* Simulates the replacement of the store by a snapshot at `revision`. */
-static void jump(struct audit_node *node, uint64_t revision)
+static void install_snapshot(struct audit_node *node, uint64_t revision)
 {
     audit_replaced(node->audit, &node->world->chain.places[revision]);
     node->told = revision;
@@ -100,7 +100,7 @@ Test(audit_hostile, a_node_with_zero_retention_does_not_affect_the_others)
     struct audit_node *node = &world->nodes[0];
     world->puppet = one_forgets;
     start_with(world, 0, 500);
-    jump(node, 1000);
+    install_snapshot(node, 1000);
     audit_node_tell(node, 1500);
     audit_set_peers(node->audit, (const uint64_t[]){2, 3}, 2);
     uint64_t frames = atomic_load(&world->frames);
@@ -140,7 +140,7 @@ Test(audit_hostile, records_that_only_this_node_has_are_not_removed_on_reports_f
     char command[256];
     world->puppet = one_forgets;
     start_with(world, 0, 2500);
-    jump(node, 3000);
+    install_snapshot(node, 3000);
     audit_node_tell(node, 3500);
     AUDIT_EVENTUALLY(audit_now(node).newest == 3500);
     audit_set_peers(node->audit, (const uint64_t[]){2}, 1);
@@ -193,7 +193,7 @@ Test(audit_hostile, untracked_gaps_are_all_closed_without_new_records)
     struct audit_node *node = &world->nodes[0];
     start_with(world, 0, 5);
     for (uint64_t at = 10; at <= EVENTS; at += 10) {
-        jump(node, at - 1);
+        install_snapshot(node, at - 1);
         audit_node_tell(node, at);
     }
     AUDIT_EVENTUALLY(audit_number(node, AUDIT_CATALOG, "SELECT count(*) FROM gaps") == LIMIT_AUDIT_GAPS);
@@ -211,12 +211,12 @@ Test(audit_hostile, two_nodes_complete_each_other_though_their_gaps_touch)
     struct audit_node *a = &world->nodes[0], *b = &world->nodes[1];
     start_with(world, 0, 100);
     start_with(world, 1, 50);
-    jump(a, 200);
+    install_snapshot(a, 200);
     audit_node_tell(a, 500);
-    jump(b, 100);
+    install_snapshot(b, 100);
     audit_node_tell(b, 200);
     AUDIT_EVENTUALLY(audit_now(b).newest == 200);
-    jump(b, 300);
+    install_snapshot(b, 300);
     audit_node_tell(b, 500);
     AUDIT_EVENTUALLY(audit_now(a).newest == 500 && audit_now(b).newest == 500);
     audit_connect(world);
@@ -230,9 +230,9 @@ Test(audit_hostile, adjacent_gaps_merge_and_are_not_corruption)
     struct audit_world *world = world_with(500);
     struct audit_node *node = &world->nodes[0];
     start_with(world, 0, 50);
-    jump(node, 100);
+    install_snapshot(node, 100);
     AUDIT_EVENTUALLY(((void)audit_flush(node->audit), audit_now(node).newest == 100));
-    jump(node, 300);
+    install_snapshot(node, 300);
     AUDIT_EVENTUALLY(((void)audit_flush(node->audit), audit_now(node).newest == 300));
     audit_node_tell(node, 500);
     start_with(world, 1, 500);
@@ -250,7 +250,7 @@ Test(audit_hostile, active_grants_are_not_reported_if_their_end_may_be_in_a_gap)
     struct audit_node *node = &world->nodes[0];
     struct audit_job job;
     start_with(world, 0, 50);
-    jump(node, 100);
+    install_snapshot(node, 100);
     audit_node_tell(node, 200);
     AUDIT_EVENTUALLY(audit_now(node).newest == 200);
     audit_job_init(&job, AUDIT_QUERY);
@@ -269,28 +269,28 @@ Test(audit_hostile, records_removed_between_two_pages_are_reported)
     enum { EVENTS = 9500 };
     struct audit_world *world = world_with(EVENTS);
     struct audit_node *node = &world->nodes[0];
-    struct audit_job page, story;
+    struct audit_job page, timeline;
     const struct grant_id id = made_grant_id(1);
     start_with(world, 0, EVENTS);
     AUDIT_EVENTUALLY(n_closed(node) == 9);
     audit_job_init(&page, AUDIT_QUERY);
     page.page = 100;
-    audit_job_init(&story, AUDIT_EVIDENCE);
-    memcpy(story.filter.grant, &id, sizeof id);
+    audit_job_init(&timeline, AUDIT_EVIDENCE);
+    memcpy(timeline.filter.grant, &id, sizeof id);
     audit_node_ask(node, &page);
-    audit_node_ask(node, &story);
-    expect(page.more && story.more);
+    audit_node_ask(node, &timeline);
+    expect(page.more && timeline.more);
     audit_node_stop(node);
     world->keep_ms = 499 * 1000;
     audit_node_start(world, 0, EVENTS);
     audit_set_time(node->audit, AUDIT_TIME_MS + EVENTS * 1000);
     AUDIT_EVENTUALLY(oldest(node) == 9001 && has_all(node, EVENTS));
     audit_node_ask(node, &page);
-    audit_node_ask(node, &story);
+    audit_node_ask(node, &timeline);
     expect_eq(page.error.code, LAPSE_OUT_OF_RANGE);
-    expect_eq(story.error.code, LAPSE_OUT_OF_RANGE);
+    expect_eq(timeline.error.code, LAPSE_OUT_OF_RANGE);
     audit_job_clear(&page);
-    audit_job_clear(&story);
+    audit_job_clear(&timeline);
     audit_world_free(world);
 }
 
@@ -302,7 +302,7 @@ Test(audit_hostile, a_caller_limited_to_its_own_records_also_sees_a_gap)
     struct audit_job job;
     const struct grant_id id = made_grant_id(1);
     start_with(world, 0, 1);
-    jump(node, 100);
+    install_snapshot(node, 100);
     audit_node_tell(node, 200);
     AUDIT_EVENTUALLY(audit_now(node).newest == 200);
     audit_job_init(&job, AUDIT_QUERY);

@@ -25,7 +25,7 @@ struct shared {
 };
 
 /* Runs one incarnation of the node, from the last durable revision until it is killed or has all records. */
-static void live(struct audit_world *world, struct shared *shared, bool forgetful)
+static void run_incarnation(struct audit_world *world, struct shared *shared, bool forgetful)
 {
     struct audit_node *node = &world->nodes[0];
     if (forgetful)
@@ -69,7 +69,7 @@ static void expect_nothing_lost(bool forgetful)
         pid_t pid = fork();
         CHECK(pid >= 0);
         if (pid == 0) {
-            live(world, shared, forgetful);
+            run_incarnation(world, shared, forgetful);
             _exit(0);
         }
         end_life(world, pid, round, forgetful);
@@ -77,7 +77,7 @@ static void expect_nothing_lost(bool forgetful)
                   (unsigned long long)atomic_load(&shared->durable));
     }
     /* Let the last incarnation finish, and compare it with a node that was never interrupted. */
-    live(world, shared, false);
+    run_incarnation(world, shared, false);
     expect_eq(atomic_load(&shared->bad), 0);
     audit_node_start(world, 1, 0);
     audit_node_tell(&world->nodes[1], RECORDS);

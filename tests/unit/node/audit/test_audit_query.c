@@ -19,7 +19,7 @@ static struct audit_world *running_world_with(uint32_t events)
 }
 
 /* Stores the revisions of a response's records in `out`, and returns their number. */
-static uint32_t revisions(const struct audit_job *job, uint64_t *out, uint32_t max)
+static uint32_t collect_revisions(const struct audit_job *job, uint64_t *out, uint32_t max)
 {
     struct wire_reader wire = wire_reader(buf_slice(&job->response));
     struct wire_field field, member;
@@ -41,7 +41,7 @@ static uint32_t revisions(const struct audit_job *job, uint64_t *out, uint32_t m
     return n;
 }
 
-static struct audit_job query(uint32_t page)
+static struct audit_job build_query(uint32_t page)
 {
     struct audit_job job;
     audit_job_init(&job, AUDIT_QUERY);
@@ -52,7 +52,7 @@ static struct audit_job query(uint32_t page)
 /* Pages through all records or, with `of_one`, through every tenth. */
 static void expect_pages(struct audit_node *node, bool descending, bool of_one)
 {
-    struct audit_job job = query(7);
+    struct audit_job job = build_query(7);
     uint64_t got[7], last = descending ? UINT64_MAX : 0;
     uint32_t n = 0;
     job.filter.subject = slice_str(of_one ? "user:dev3" : "");
@@ -60,7 +60,7 @@ static void expect_pages(struct audit_node *node, bool descending, bool of_one)
     do {
         audit_node_ask(node, &job);
         expect_eq(job.error.code, LAPSE_OK);
-        uint32_t found = revisions(&job, got, 7);
+        uint32_t found = collect_revisions(&job, got, 7);
         for (uint32_t i = 0; i < found; i++, n++) {
             expect(!of_one || (got[i] - 1) % 10 == 3);
             expect(descending ? got[i] < last : got[i] > last);
@@ -120,7 +120,7 @@ static void expect_revisions(struct audit_world *world, struct audit_job *job, c
     do {
         audit_node_ask(&world->nodes[0], job);
         expect_eq(job->error.code, LAPSE_OK, "%s", job->error.message);
-        uint32_t found = revisions(job, got, 8);
+        uint32_t found = collect_revisions(job, got, 8);
         for (uint32_t i = 0; i < found; i++, at++)
             expect(at < n && got[i] == expected[at], "%d instead of the expected", (int)got[i]);
     } while (job->more);
@@ -132,7 +132,7 @@ Test(audit_query, finds_grants_that_were_active_when_the_period_began)
 {
     struct audit_world *world = world_of_grants();
     for (uint32_t page = 1; page <= 3; page++) {
-        struct audit_job job = query(page), back = query(page);
+        struct audit_job job = build_query(page), back = build_query(page);
         job.filter.resource = slice_str("db/a");
         job.filter.from_ms = AUDIT_TIME_MS + 1000 * 21;
         job.filter.to_ms = AUDIT_TIME_MS + 1000 * 22;
@@ -142,7 +142,7 @@ Test(audit_query, finds_grants_that_were_active_when_the_period_began)
         expect_revisions(world, &job, (const uint64_t[]){3, 7, 21}, 3);
         expect_revisions(world, &back, (const uint64_t[]){21, 7, 3}, 3);
     }
-    struct audit_job job = query(10);
+    struct audit_job job = build_query(10);
     job.filter.resource = slice_str("db/a");
     job.filter.from_ms = AUDIT_TIME_MS + 1000 * 21;
     expect_revisions(world, &job, (const uint64_t[]){21, 22}, 2);
@@ -152,7 +152,7 @@ Test(audit_query, finds_grants_that_were_active_when_the_period_began)
 Test(audit_query, a_caller_limited_to_its_own_grants_sees_no_others)
 {
     struct audit_world *world = world_of_grants();
-    struct audit_job job = query(10), of_one = query(10), foreign = query(10);
+    struct audit_job job = build_query(10), of_one = build_query(10), foreign = build_query(10);
     job.viewer = of_one.viewer = slice_str("user:dev1");
     job.filter.resource = slice_str("db/a");
     expect_revisions(world, &job, (const uint64_t[]){2, 3, 22}, 3);
@@ -162,20 +162,20 @@ Test(audit_query, a_caller_limited_to_its_own_grants_sees_no_others)
     foreign.viewer = slice_str("user:dev2");
     memcpy(foreign.filter.grant, &mine, sizeof mine);
     expect_revisions(world, &foreign, NULL, 0);
-    struct audit_job story = query(100);
-    story.op = AUDIT_EVIDENCE;
-    story.viewer = slice_str("user:dev2");
-    memcpy(story.filter.grant, &mine, sizeof mine);
-    audit_node_ask(&world->nodes[0], &story);
-    expect_eq(story.error.code, LAPSE_NOT_FOUND);
-    audit_job_clear(&story);
+    struct audit_job timeline = build_query(100);
+    timeline.op = AUDIT_EVIDENCE;
+    timeline.viewer = slice_str("user:dev2");
+    memcpy(timeline.filter.grant, &mine, sizeof mine);
+    audit_node_ask(&world->nodes[0], &timeline);
+    expect_eq(timeline.error.code, LAPSE_NOT_FOUND);
+    audit_job_clear(&timeline);
     audit_world_free(world);
 }
 
 /* Pages through all matches and expects every tenth record. */
 static void expect_each_tenth(struct audit_node *node, struct audit_filter filter, bool descending, uint64_t events)
 {
-    struct audit_job job = query(LIMIT_PAGE);
+    struct audit_job job = build_query(LIMIT_PAGE);
     static uint64_t got[LIMIT_PAGE];
     uint64_t expected = descending ? events - events % 10 - 6 : 4;
     uint64_t n = 0;
@@ -184,7 +184,7 @@ static void expect_each_tenth(struct audit_node *node, struct audit_filter filte
     do {
         audit_node_ask(node, &job);
         expect_eq(job.error.code, LAPSE_OK);
-        uint32_t found = revisions(&job, got, LIMIT_PAGE);
+        uint32_t found = collect_revisions(&job, got, LIMIT_PAGE);
         for (uint32_t i = 0; i < found; i++, n++, expected += descending ? (uint64_t)-10 : 10)
             expect_eq(got[i], expected);
     } while (job.more);
@@ -211,7 +211,7 @@ Test(audit_query, matching_records_are_found_in_each_segment)
 Test(audit_query, all_conditions_of_a_filter_must_match)
 {
     struct audit_world *world = running_world_with(1000);
-    struct audit_job job = query(1000);
+    struct audit_job job = build_query(1000);
     struct grant_id grant = made_grant_id(3);
     uint64_t got[1000];
     memcpy(job.filter.grant, &grant, 16);
@@ -221,17 +221,17 @@ Test(audit_query, all_conditions_of_a_filter_must_match)
     job.filter.from_ms = AUDIT_TIME_MS + 500 * 1000;
     job.filter.to_ms = AUDIT_TIME_MS + 534 * 1000; /* Exactly the time of revision 534. */
     audit_node_ask(&world->nodes[0], &job);
-    expect_eq(revisions(&job, got, 1000), 3);
+    expect_eq(collect_revisions(&job, got, 1000), 3);
     expect_eq(got[0], 504);
     expect_eq(got[2], 524);
     job.filter.actor = slice_str("user:nobody");
     job.cursor = 0;
     audit_node_ask(&world->nodes[0], &job);
-    expect_eq(revisions(&job, got, 1000), 0);
+    expect_eq(collect_revisions(&job, got, 1000), 0);
     job.filter.actor = slice_str("user:oncall");
     job.filter.types = (struct event_types){{1 << 4}};
     audit_node_ask(&world->nodes[0], &job);
-    expect_eq(revisions(&job, got, 1000), 0);
+    expect_eq(collect_revisions(&job, got, 1000), 0);
     audit_job_clear(&job);
     audit_world_free(world);
 }
@@ -239,7 +239,7 @@ Test(audit_query, all_conditions_of_a_filter_must_match)
 Test(audit_query, a_query_waits_for_its_minimum_revision_until_its_deadline)
 {
     struct audit_world *world = running_world_with(100);
-    struct audit_job job = query(10);
+    struct audit_job job = build_query(10);
     job.upto = 101;
     job.deadline_us = clock_boot_us() + 50 * 1000;
     audit_node_ask(&world->nodes[0], &job);
@@ -253,7 +253,7 @@ Test(audit_query, a_gap_is_reported_and_not_skipped)
 {
     struct audit_world *world = running_world_with(100);
     struct audit_node *node = &world->nodes[0];
-    struct audit_job job = query(1000);
+    struct audit_job job = build_query(1000);
     uint64_t got[1000];
     chain_grow(&world->chain, 300);
     audit_replaced(node->audit, &world->chain.places[200]);
@@ -266,7 +266,7 @@ Test(audit_query, a_gap_is_reported_and_not_skipped)
     job.filter.from_ms = AUDIT_TIME_MS + 202 * 1000;
     audit_node_ask(node, &job);
     expect_eq(job.error.code, LAPSE_OK, "%s", job.error.message);
-    expect_eq(revisions(&job, got, 1000), 99);
+    expect_eq(collect_revisions(&job, got, 1000), 99);
     audit_job_clear(&job);
     audit_world_free(world);
 }
@@ -286,7 +286,7 @@ Test(audit_query, a_tail_resumes_at_its_position_and_ends_at_its_last_revision)
     while (job.cursor <= job.last) {
         audit_node_ask(node, &job);
         expect_eq(job.error.code, LAPSE_OK, "%s", job.error.message);
-        uint32_t n = revisions(&job, got, 100);
+        uint32_t n = collect_revisions(&job, got, 100);
         for (uint32_t i = 0; i < n; i++)
             expect_eq(got[i], next++);
     }

@@ -30,7 +30,7 @@ struct world_node *world_leader(struct world *world)
 
 /* --- The network --- */
 
-static void post(struct world *world, const struct world_node *from, uint64_t to, struct slice bytes)
+static void post_frame(struct world *world, const struct world_node *from, uint64_t to, struct slice bytes)
 {
     struct world_frame *frame = mem_calloc(1, sizeof *frame);
     *frame = (struct world_frame){.from = from->id, .to = to, .term = from->term, .life = from->life};
@@ -66,12 +66,12 @@ static void on_send(void *arg, uint64_t to, struct slice bytes)
         if (node->cut_off || world->nodes[to - 1].cut_off || prng_chance(&world->prng, world->lose))
             return;
         if (prng_chance(&world->prng, world->repeat))
-            post(world, node, to, bytes);
+            post_frame(world, node, to, bytes);
     }
-    post(world, node, to, bytes);
+    post_frame(world, node, to, bytes);
 }
 
-static void deliver(struct world *world, struct world_frame *frame)
+static void deliver_frame(struct world *world, struct world_frame *frame)
 {
     struct world_node *to = &world->nodes[frame->to - 1];
     bool passes = frame->from == frame->to || !(to->cut_off || world->nodes[frame->from - 1].cut_off);
@@ -96,7 +96,7 @@ static bool deliver_due(struct world *world)
             continue;
         }
         *at = frame->next;
-        deliver(world, frame);
+        deliver_frame(world, frame);
         buf_free(&frame->bytes);
         free(frame);
         at = &world->frames;
@@ -117,11 +117,11 @@ static struct world_point *point_of(struct world *world, const struct random_id 
     return NULL;
 }
 
-static void violate(struct world *world, const struct world_point *point, const char *what)
+static void record_violation(struct world *world, const struct world_point *point, const char *what)
 {
     world->violations++;
     if (world->broken == LEASE_BROKEN_NOTHING)
-        fprintf(stderr, "at %lld ms: point %llu %s; its promise ends at %lld ms\n", (long long)world->now_us / 1000,
+        fprintf(stderr, "at %lld ms: point %llu %s; its lease expires at %lld ms\n", (long long)world->now_us / 1000,
                 (unsigned long long)(point != NULL ? point->number : 0), what,
                 (long long)(point != NULL ? point->renewed_until_us / 1000 : 0));
 }
@@ -130,14 +130,14 @@ static void check_over(struct world *world, const struct random_id *instance)
 {
     const struct world_point *point = point_of(world, instance);
     if (point != NULL && point->renewed_until_us > world->now_us) /* NULL for instances that a restore registers. */
-        violate(world, point, "is declared over");
+        record_violation(world, point, "is declared over");
 }
 
 static void check_word(struct world *world, const struct world_point *point, uint64_t mark, uint64_t barrier,
                        const char *what)
 {
     if (mark < world_barrier(world, barrier).revision)
-        violate(world, point, what);
+        record_violation(world, point, what);
 }
 
 static void check_receipts(struct world *world, const struct command *command)
@@ -165,7 +165,7 @@ static void check_proposal(struct world *world, const struct command *command)
 
 /* --- The log --- */
 
-static void append(struct world *world, const struct buf *bytes)
+static void append_entry(struct world *world, const struct buf *bytes)
 {
     if (world->n_log == world->log_capacity) {
         world->log_capacity = world->log_capacity ? 2 * world->log_capacity : 64;
@@ -175,7 +175,7 @@ static void append(struct world *world, const struct buf *bytes)
     world->log[world->n_log++].time_ms = T0 + world->now_us / 1000;
 }
 
-static struct buf encode(const struct command *command)
+static struct buf encode_command(const struct command *command)
 {
     struct buf bytes;
     struct lapse_error error;
@@ -188,8 +188,8 @@ static struct buf encode(const struct command *command)
 
 void world_commit(struct world *world, const struct command *command)
 {
-    struct buf bytes = encode(command);
-    append(world, &bytes);
+    struct buf bytes = encode_command(command);
+    append_entry(world, &bytes);
 }
 
 static void on_propose(void *arg, const struct command *command)
@@ -203,13 +203,13 @@ static void on_propose(void *arg, const struct command *command)
     check_proposal(world, command);
     if (world->refuse)
         return;
-    struct buf bytes = encode(command);
+    struct buf bytes = encode_command(command);
     if (world->hold && world->n_held < ARRAY_LEN(world->held))
         world->held[world->n_held++] = bytes;
     else if (world->hold)
         buf_free(&bytes);
     else
-        append(world, &bytes);
+        append_entry(world, &bytes);
 }
 
 void world_release(struct world *world)
@@ -219,7 +219,7 @@ void world_release(struct world *world)
         struct command command;
         expect(lapse_is_ok(command_decode(buf_slice(&world->held[i]), &command)));
         check_proposal(world, &command); /* It must still be correct when it commits. */
-        append(world, &world->held[i]);
+        append_entry(world, &world->held[i]);
     }
     world->n_held = 0;
 }
@@ -240,7 +240,7 @@ static void tell_points(struct world *world, const struct world_node *node)
     }
 }
 
-static void apply(struct world *world, struct world_node *node)
+static void apply_entry(struct world *world, struct world_node *node)
 {
     bool any = false;
     for (; node->applied < world->n_log && !node->stuck && !node->cut_off && !node->paused; any = true) {
@@ -288,7 +288,7 @@ uint64_t world_revoke(struct world *world)
     world_commit(world, &request);
     world_commit(world, &approve);
     world_commit(world, &revoke);
-    apply(world, world_leader(world));
+    apply_entry(world, world_leader(world));
     bool found = store_barrier_of(world_leader(world)->store, fixture_id(number), &barrier);
     expect(found);
     return barrier.id;
@@ -343,7 +343,7 @@ static const struct lease_node_io node_io = {
 static const struct lease_leader_io leader_io = {
     .send = on_send, .propose = on_propose, .evidence_us = evidence_us, .time_ms = time_ms};
 
-static void start(struct world *world, struct world_node *node)
+static void start_node(struct world *world, struct world_node *node)
 {
     static const uint64_t ids[] = {1, 2, 3};
     node->life = prng_next(&world->prng) | 1;
@@ -414,7 +414,7 @@ void world_restart(struct world *world, uint32_t index)
         }
     }
     node->leads = node->paused = false;
-    start(world, node);
+    start_node(world, node);
 }
 
 /* Records contact with a majority if most nodes are reachable and in the leader's term. */
@@ -432,7 +432,7 @@ static void flush_node(struct world *world, struct world_node *node)
 {
     if (node->paused)
         return;
-    apply(world, node);
+    apply_entry(world, node);
     lease_node_flush(node->node, world_clock(node));
     if (!node->leads)
         return;
@@ -443,7 +443,7 @@ static void flush_node(struct world *world, struct world_node *node)
 
 /* --- Points --- */
 
-static void ping(struct world *world, struct world_point *point)
+static void send_ping(struct world *world, struct world_point *point)
 {
     struct world_node *node = &world->nodes[point->node];
     uint32_t ttl_ms = lease_node_renew(node->node, point->stream, world_clock(node));
@@ -460,7 +460,7 @@ static void flush_points(struct world *world)
         struct world_point *point = &world->points[i];
         if (point->stream != NULL && !point->silent && point->ping_due_us <= world->now_us &&
             !world->nodes[point->node].paused)
-            ping(world, point);
+            send_ping(world, point);
     }
 }
 
@@ -536,7 +536,7 @@ struct world *world_new(uint64_t seed, enum lease_broken broken)
         node->drift = (int)prng_below(&world->prng, 17) - 8;
         node->store = fixture_store(NULL);
         buf_init(&node->gone, LEASE_FRAME_MAX);
-        start(world, node);
+        start_node(world, node);
     }
     /* Advance far enough past the start of all processes that earlier incarnations have no effect. */
     world->now_us += 100000 * MS;

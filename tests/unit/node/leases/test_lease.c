@@ -16,13 +16,13 @@
 #define TERM_MS_MAX 3900
 #define FAR_MS_MAX 4500 /* With far nodes, X + Ln is 600 ms longer. */
 
-static struct world *quiet(enum lease_broken broken)
+static struct world *new_quiet_world(enum lease_broken broken)
 {
     return world_new(7, broken);
 }
 
 /* Finishes a scenario. A correct variant must have no violations, and a deliberately broken one must have some. */
-static void finish(struct world *world)
+static void finish_scenario(struct world *world)
 {
     if (world->broken == LEASE_BROKEN_NOTHING)
         expect_eq(world->violations, 0);
@@ -35,7 +35,7 @@ static void finish(struct world *world)
 
 Test(lease, a_revocation_is_enforced_within_a_millisecond_when_all_points_confirm)
 {
-    struct world *world = quiet(LEASE_BROKEN_NOTHING);
+    struct world *world = new_quiet_world(LEASE_BROKEN_NOTHING);
     for (uint32_t i = 0; i < WORLD_POINTS; i++)
         expect_gt(world_point(world, i % WORLD_NODES)->renewed_until_us, world->now_us);
     uint32_t proposals = world->proposals;
@@ -44,12 +44,12 @@ Test(lease, a_revocation_is_enforced_within_a_millisecond_when_all_points_confir
     struct barrier done = world_barrier(world, barrier);
     expect(done.points == WORLD_POINTS && done.enforced == WORLD_POINTS);
     expect_eq(world->proposals, proposals + 1, "one command for all");
-    finish(world);
+    finish_scenario(world);
 }
 
 Test(lease, several_barriers_are_closed_by_one_command)
 {
-    struct world *world = quiet(LEASE_BROKEN_NOTHING);
+    struct world *world = new_quiet_world(LEASE_BROKEN_NOTHING);
     (void)world_point(world, 0);
     (void)world_point(world, 1);
     uint64_t barriers[3];
@@ -60,12 +60,12 @@ Test(lease, several_barriers_are_closed_by_one_command)
         expect_leq(world_wait(world, barriers[i], 1000), 1);
     expect_leq(world->proposals, proposals + 2);
     expect_eq(world->receipts[RECEIPT_ENFORCED], 6);
-    finish(world);
+    finish_scenario(world);
 }
 
 Test(lease, a_point_keeps_getting_renewals_during_many_revocations)
 {
-    struct world *world = quiet(LEASE_BROKEN_NOTHING);
+    struct world *world = new_quiet_world(LEASE_BROKEN_NOTHING);
     struct world_point *point = world_point(world, 1);
     for (uint32_t i = 0; i < 100; i++) {
         (void)world_revoke(world);
@@ -73,14 +73,14 @@ Test(lease, a_point_keeps_getting_renewals_during_many_revocations)
     }
     expect_gt(point->renewed_until_us, world->now_us + 2000 * MS);
     expect(!point->over);
-    finish(world);
+    finish_scenario(world);
 }
 
 /* --- The table of bounds --- */
 
 static void a_deaf_point(enum lease_broken broken)
 {
-    struct world *world = quiet(broken);
+    struct world *world = new_quiet_world(broken);
     struct world_point *deaf = world_point(world, 1);
     (void)world_point(world, 2);
     deaf->deaf = true;
@@ -91,7 +91,7 @@ static void a_deaf_point(enum lease_broken broken)
         world_run(world, 200);
         expect(deaf->over && world->nodes[1].why == LEASE_END_EXPIRED);
     }
-    finish(world);
+    finish_scenario(world);
 }
 
 Test(lease, a_barrier_waits_for_the_lease_of_a_point_that_does_not_acknowledge)
@@ -106,11 +106,11 @@ Test(lease, the_oracle_detects_a_skipped_wait_for_the_point_lease)
 
 static void a_point_that_went_away(enum lease_broken broken)
 {
-    struct world *world = quiet(broken);
+    struct world *world = new_quiet_world(broken);
     world_disconnect(world, world_point(world, 1));
     int64_t waited = world_wait(world, world_revoke(world), 10000);
     expect(waited >= 0 && waited <= LEASE_MS_MAX);
-    finish(world);
+    finish_scenario(world);
 }
 
 Test(lease, a_barrier_waits_for_the_lease_of_a_closed_stream)
@@ -125,7 +125,7 @@ Test(lease, the_oracle_detects_a_skipped_wait_for_the_lease_of_a_closed_stream)
 
 static void a_silent_node(enum lease_broken broken)
 {
-    struct world *world = quiet(broken);
+    struct world *world = new_quiet_world(broken);
     struct world_point *point = world_point(world, 1);
     world_run(world, 1500);
     world->nodes[1].cut_off = true;
@@ -133,7 +133,7 @@ static void a_silent_node(enum lease_broken broken)
     expect(waited >= 0 && waited <= NODE_MS_MAX, "%lld", (long long)waited);
     uint32_t ttl_ms = lease_node_renew(world->nodes[1].node, point->stream, world_clock(&world->nodes[1]));
     expect(ttl_ms == 0 || broken != LEASE_BROKEN_NOTHING);
-    finish(world);
+    finish_scenario(world);
 }
 
 Test(lease, a_barrier_waits_for_the_leases_of_a_silent_node_and_its_points)
@@ -153,7 +153,7 @@ Test(lease, the_oracle_detects_forgotten_admissions)
 
 static void a_new_leader(enum lease_broken broken, int64_t evidence_age_us)
 {
-    struct world *world = quiet(broken);
+    struct world *world = new_quiet_world(broken);
     world->evidence_age_us = evidence_age_us;
     expect_gt(world_point(world, 1)->renewed_until_us, world->now_us);
     world_run(world, 1500);
@@ -163,7 +163,7 @@ static void a_new_leader(enum lease_broken broken, int64_t evidence_age_us)
     world_run(world, 20);
     int64_t waited = world_wait(world, world_revoke(world), 10000);
     expect(waited >= 0 && waited <= TERM_MS_MAX, "%lld", (long long)waited);
-    finish(world);
+    finish_scenario(world);
 }
 
 Test(lease, a_new_leader_waits_for_leases_of_its_predecessor)
@@ -193,9 +193,9 @@ Test(lease, a_lease_and_its_evidence_last_as_long_together_at_any_distance)
 /* --- Far nodes: older evidence suffices once the setting is committed --------------------------------------------- */
 
 /* Returns a world in which a leader's contact with other nodes is always at least `round_trip_us` old. */
-static struct world *apart(enum lease_broken broken, int64_t round_trip_us)
+static struct world *new_distant_world(enum lease_broken broken, int64_t round_trip_us)
 {
-    struct world *world = quiet(broken);
+    struct world *world = new_quiet_world(broken);
     world->evidence_age_us = round_trip_us;
     world_run(world, 1000);
     return world;
@@ -203,7 +203,7 @@ static struct world *apart(enum lease_broken broken, int64_t round_trip_us)
 
 Test(lease, distant_nodes_renew_once_all_know_the_distance)
 {
-    struct world *world = apart(LEASE_BROKEN_NOTHING, 650 * MS);
+    struct world *world = new_distant_world(LEASE_BROKEN_NOTHING, 650 * MS);
     world->refuse = true;
     expect_eq(world_point(world, 1)->renewed_until_us, 0, "the leader alone must not decide that");
     expect(!store_has_distant_nodes(world_leader(world)->store));
@@ -214,12 +214,12 @@ Test(lease, distant_nodes_renew_once_all_know_the_distance)
     uint32_t proposals = world->proposals;
     world_run(world, 2 * LEASE_FAR_AFTER_US / MS);
     expect_eq(world->proposals, proposals, "it is proposed once");
-    finish(world);
+    finish_scenario(world);
 }
 
 Test(lease, a_pause_of_the_others_does_not_make_them_far)
 {
-    struct world *world = apart(LEASE_BROKEN_NOTHING, 1 * MS);
+    struct world *world = new_distant_world(LEASE_BROKEN_NOTHING, 1 * MS);
     for (int i = 0; i < 10; i++) {
         world->nodes[1].paused = world->nodes[2].paused = true;
         world_run(world, LEASE_FAR_AFTER_US / MS + 500);
@@ -227,10 +227,10 @@ Test(lease, a_pause_of_the_others_does_not_make_them_far)
         world_run(world, 300);
     }
     expect(!store_has_distant_nodes(world_leader(world)->store));
-    finish(world);
+    finish_scenario(world);
 }
 
-static enum lease_loss lack(struct world *world, int64_t ms)
+static enum lease_loss lease_loss_reason(struct world *world, int64_t ms)
 {
     struct lease_node_status status;
     world_run(world, ms);
@@ -241,33 +241,33 @@ static enum lease_loss lack(struct world *world, int64_t ms)
 
 Test(lease, a_node_that_may_not_renew_knows_the_reason)
 {
-    struct world *world = apart(LEASE_BROKEN_NOTHING, 650 * MS);
+    struct world *world = new_distant_world(LEASE_BROKEN_NOTHING, 650 * MS);
     world->refuse = true;
-    expect_eq(lack(world, 1000), LEASE_LOSS_EVIDENCE);
+    expect_eq(lease_loss_reason(world, 1000), LEASE_LOSS_EVIDENCE);
     world_commit(world, &(struct command){.type = COMMAND_MARK_TIME_UNVERIFIED});
-    expect_eq(lack(world, 1000), LEASE_LOSS_TIME);
+    expect_eq(lease_loss_reason(world, 1000), LEASE_LOSS_TIME);
     world->nodes[1].cut_off = true;
-    expect_eq(lack(world, 3000), LEASE_LOSS_NO_RESPONSE);
-    finish(world);
+    expect_eq(lease_loss_reason(world, 3000), LEASE_LOSS_NO_RESPONSE);
+    finish_scenario(world);
 }
 
 Test(lease, a_node_that_is_behind_or_too_far_from_the_leader_knows_that)
 {
-    struct world *world = apart(LEASE_BROKEN_NOTHING, 1 * MS);
+    struct world *world = new_distant_world(LEASE_BROKEN_NOTHING, 1 * MS);
     world_point(world, 1)->deaf = true;
     world->nodes[1].stuck = true;
     (void)world_revoke(world);
-    expect_eq(lack(world, 1500), LEASE_LOSS_LAGGING);
+    expect_eq(lease_loss_reason(world, 1500), LEASE_LOSS_LAGGING);
     world->nodes[1].stuck = false;
     world->delay_us_min = 600 * MS;
-    expect_eq(lack(world, 3000), LEASE_LOSS_DISTANCE);
-    finish(world);
+    expect_eq(lease_loss_reason(world, 3000), LEASE_LOSS_DISTANCE);
+    finish_scenario(world);
 }
 
 /* The old leader renews the lease of a point that only it can reach, until its evidence is too old. */
 static void a_new_leader_far_away(enum lease_broken broken)
 {
-    struct world *world = apart(broken, 250 * MS);
+    struct world *world = new_distant_world(broken, 250 * MS);
     world_run(world, LEASE_FAR_AFTER_US / MS);
     expect(store_has_distant_nodes(world_leader(world)->store));
     expect_gt(world_point(world, 0)->renewed_until_us, world->now_us);
@@ -277,7 +277,7 @@ static void a_new_leader_far_away(enum lease_broken broken)
     world_run(world, 20);
     int64_t waited = world_wait(world, world_revoke(world), 10000);
     expect(waited >= 0 && waited <= FAR_MS_MAX, "%lld", (long long)waited);
-    finish(world);
+    finish_scenario(world);
 }
 
 Test(lease, a_new_leader_waits_longer_where_nodes_are_far)
@@ -297,13 +297,13 @@ Test(lease, the_oracle_detects_a_skipped_wait_for_earlier_terms)
 
 static void a_restarted_node(enum lease_broken broken)
 {
-    struct world *world = quiet(broken);
+    struct world *world = new_quiet_world(broken);
     (void)world_point(world, 1);
     world_restart(world, 1);
     world_run(world, 50);
     int64_t waited = world_wait(world, world_revoke(world), 10000);
     expect(waited >= 0 && waited <= LEASE_MS_MAX, "%lld", (long long)waited);
-    finish(world);
+    finish_scenario(world);
 }
 
 Test(lease, a_barrier_waits_for_leases_from_an_earlier_run_of_a_node)
@@ -318,7 +318,7 @@ Test(lease, the_oracle_detects_a_skipped_wait_for_earlier_runs)
 
 static void a_removed_node(enum lease_broken broken, bool then_a_new_leader)
 {
-    struct world *world = quiet(broken);
+    struct world *world = new_quiet_world(broken);
     (void)world_point(world, 1);
     world_run(world, 1500);
     world->nodes[1].cut_off = true;
@@ -329,7 +329,7 @@ static void a_removed_node(enum lease_broken broken, bool then_a_new_leader)
     }
     int64_t waited = world_wait(world, world_revoke(world), 10000);
     expect(waited >= 0 && waited <= TERM_MS_MAX, "%lld", (long long)waited);
-    finish(world);
+    finish_scenario(world);
 }
 
 Test(lease, the_leader_that_removed_a_node_waits_for_its_lease)
@@ -344,7 +344,7 @@ Test(lease, the_next_leader_also_waits_for_the_lease_of_a_removed_node)
 
 Test(lease, a_barrier_waits_for_the_lease_of_a_node_removed_before_it_reported)
 {
-    struct world *world = quiet(LEASE_BROKEN_NOTHING);
+    struct world *world = new_quiet_world(LEASE_BROKEN_NOTHING);
     (void)world_point(world, 1);
     world_run(world, 1500);
     world->nodes[1].cut_off = true;
@@ -353,7 +353,7 @@ Test(lease, a_barrier_waits_for_the_lease_of_a_node_removed_before_it_reported)
     world_set_members(world, 1);
     int64_t waited = world_wait(world, world_revoke(world), 10000);
     expect(waited >= 0 && waited <= TERM_MS_MAX, "%lld", (long long)waited);
-    finish(world);
+    finish_scenario(world);
 }
 
 Test(lease, the_oracle_detects_a_skipped_wait_for_removed_nodes)
@@ -365,7 +365,7 @@ Test(lease, the_oracle_detects_a_skipped_wait_for_removed_nodes)
 
 Test(lease, a_returning_node_does_not_renew_a_point_that_was_already_decided)
 {
-    struct world *world = quiet(LEASE_BROKEN_NOTHING);
+    struct world *world = new_quiet_world(LEASE_BROKEN_NOTHING);
     struct world_point *point = world_point(world, 1);
     /* Pause the node, because a lost report would restart its session. Frames sent to it are lost. */
     point->deaf = true;
@@ -382,12 +382,12 @@ Test(lease, a_returning_node_does_not_renew_a_point_that_was_already_decided)
     world_run(world, 1000);
     world_release(world);
     expect_geq(world_wait(world, barrier, 1000), 0);
-    finish(world);
+    finish_scenario(world);
 }
 
 Test(lease, a_cut_point_that_responds_late_needs_another_admission_for_a_renewal)
 {
-    struct world *world = quiet(LEASE_BROKEN_NOTHING);
+    struct world *world = new_quiet_world(LEASE_BROKEN_NOTHING);
     struct world_point *point = world_point(world, 1);
     point->deaf = true;
     uint64_t first = world_revoke(world);
@@ -399,12 +399,12 @@ Test(lease, a_cut_point_that_responds_late_needs_another_admission_for_a_renewal
     expect_eq(lease_node_renew(world->nodes[1].node, point->stream, world_clock(&world->nodes[1])), 0);
     world_run(world, 10);
     expect_geq(world_wait(world, first, 10000), 0);
-    finish(world);
+    finish_scenario(world);
 }
 
 Test(lease, a_duplicate_report_counts_once)
 {
-    struct world *world = quiet(LEASE_BROKEN_NOTHING);
+    struct world *world = new_quiet_world(LEASE_BROKEN_NOTHING);
     struct world_point *point = world_point(world, 1);
     struct world_node *from = &world->nodes[1], *to = &world->nodes[0];
     point->silent = true;
@@ -421,12 +421,12 @@ Test(lease, a_duplicate_report_counts_once)
     point->silent = true;
     from->paused = true;
     expect_geq(world_wait(world, world_revoke(world), 10000), 0);
-    finish(world);
+    finish_scenario(world);
 }
 
 Test(lease, a_late_response_before_the_lease_expires_counts)
 {
-    struct world *world = quiet(LEASE_BROKEN_NOTHING);
+    struct world *world = new_quiet_world(LEASE_BROKEN_NOTHING);
     struct world_point *point = world_point(world, 1);
     point->deaf = true;
     uint64_t barrier = world_revoke(world);
@@ -440,12 +440,12 @@ Test(lease, a_late_response_before_the_lease_expires_counts)
     expect_eq(world_barrier(world, barrier).enforced, 1);
     world_run(world, 1000);
     expect_gt(point->renewed_until_us, world->now_us + 2000 * MS, "its lease is renewed again");
-    finish(world);
+    finish_scenario(world);
 }
 
 Test(lease, a_stale_leader_that_wakes_up_grants_nothing)
 {
-    struct world *world = quiet(LEASE_BROKEN_NOTHING);
+    struct world *world = new_quiet_world(LEASE_BROKEN_NOTHING);
     (void)world_point(world, 0);
     world->nodes[0].cut_off = true;
     world_elect(world, 1);
@@ -453,23 +453,23 @@ Test(lease, a_stale_leader_that_wakes_up_grants_nothing)
     struct lease_node_status status;
     lease_node_get_status(world->nodes[0].node, world_clock(&world->nodes[0]), &status);
     expect(!status.holds_lease);
-    finish(world);
+    finish_scenario(world);
 }
 
 Test(lease, a_node_that_lags_behind_an_old_barrier_gets_no_lease)
 {
-    struct world *world = quiet(LEASE_BROKEN_NOTHING);
+    struct world *world = new_quiet_world(LEASE_BROKEN_NOTHING);
     struct world_point *point = world_point(world, 1);
     world->nodes[1].stuck = true;
     int64_t waited = world_wait(world, world_revoke(world), 10000);
     expect(waited >= 0 && waited <= 2 * 500 + LEASE_MS_MAX + 100, "%lld", (long long)waited);
     expect_leq(point->renewed_until_us, world->now_us);
-    finish(world);
+    finish_scenario(world);
 }
 
 Test(lease, a_point_gets_no_renewal_once_its_node_has_applied_a_barrier)
 {
-    struct world *world = quiet(LEASE_BROKEN_NOTHING);
+    struct world *world = new_quiet_world(LEASE_BROKEN_NOTHING);
     struct world_point *point = world_point(world, 0);
     struct world_node *node = &world->nodes[0];
     expect_gt(lease_node_renew(node->node, point->stream, world_clock(node)), 0);
@@ -477,12 +477,12 @@ Test(lease, a_point_gets_no_renewal_once_its_node_has_applied_a_barrier)
     (void)world_revoke(world);
     expect_eq(lease_node_renew(node->node, point->stream, world_clock(node)), 0);
     point->renewed_until_us = world->now_us + 3100 * MS; /* Accounts for the manual lease renewal above. */
-    finish(world);
+    finish_scenario(world);
 }
 
 Test(lease, a_point_gets_no_renewal_once_its_node_has_applied_its_end)
 {
-    struct world *world = quiet(LEASE_BROKEN_NOTHING);
+    struct world *world = new_quiet_world(LEASE_BROKEN_NOTHING);
     struct world_point *point = world_point(world, 1);
     struct world_node *node = &world->nodes[1];
     struct command end = {.type = COMMAND_DEREGISTER_POINT,
@@ -491,14 +491,14 @@ Test(lease, a_point_gets_no_renewal_once_its_node_has_applied_its_end)
     store_apply(node->store, &end, T0, NULL, NULL, &outcome);
     expect_eq(outcome.error.code, LAPSE_OK);
     expect_eq(lease_node_renew(node->node, point->stream, world_clock(node)), 0);
-    finish(world);
+    finish_scenario(world);
 }
 
 /* --- Other ways in which an instance ends ------------------------------------------------------------------------- */
 
 Test(lease, a_goodbye_ends_the_waiting_immediately)
 {
-    struct world *world = quiet(LEASE_BROKEN_NOTHING);
+    struct world *world = new_quiet_world(LEASE_BROKEN_NOTHING);
     struct world_point *point = world_point(world, 1);
     point->silent = true;
     uint64_t barrier = world_revoke(world);
@@ -507,12 +507,12 @@ Test(lease, a_goodbye_ends_the_waiting_immediately)
     int64_t waited = world_wait(world, barrier, 1000);
     expect(waited >= 0 && waited <= 10, "%lld", (long long)waited);
     expect_eq(world_barrier(world, barrier).left, 1);
-    finish(world);
+    finish_scenario(world);
 }
 
 Test(lease, unterminated_sessions_fail_after_one_lease_and_the_point_stays)
 {
-    struct world *world = quiet(LEASE_BROKEN_NOTHING);
+    struct world *world = new_quiet_world(LEASE_BROKEN_NOTHING);
     struct world_point *point = world_point(world, 1);
     point->busy = true;
     uint64_t barrier = world_revoke(world);
@@ -520,10 +520,10 @@ Test(lease, unterminated_sessions_fail_after_one_lease_and_the_point_stays)
     expect(waited >= LEASE_MS - 50 && waited <= LEASE_MS_MAX, "%lld", (long long)waited);
     expect_eq(world_barrier(world, barrier).failed, 1);
     expect(!point->over && point->renewed_until_us > world->now_us);
-    finish(world);
+    finish_scenario(world);
 }
 
-static void confirm(struct world *world, struct world_point *point)
+static void confirm_barrier(struct world *world, struct world_point *point)
 {
     point->busy = false;
     point->enforced = point->received;
@@ -532,25 +532,25 @@ static void confirm(struct world *world, struct world_point *point)
 
 Test(lease, a_reported_session_fails_its_revocation_as_soon_as_the_point_confirms)
 {
-    struct world *world = quiet(LEASE_BROKEN_NOTHING);
+    struct world *world = new_quiet_world(LEASE_BROKEN_NOTHING);
     struct world_point *point = world_point(world, 1);
     point->busy = true;
     uint64_t barrier = world_revoke(world);
     world_run(world, 2);
     world_report(world, point, world->n_grants);
-    confirm(world, point);
+    confirm_barrier(world, point);
     int64_t waited = world_wait(world, barrier, 1000);
     expect(waited >= 0 && waited <= 5, "%lld", (long long)waited);
     expect_eq(world_barrier(world, barrier).outcome, OUTCOME_FAILED);
     world_report(world, point, 0);
     world_run(world, 2);
     expect_eq(world_barrier(world, barrier).outcome, OUTCOME_ENFORCED, "the point has verified the termination");
-    finish(world);
+    finish_scenario(world);
 }
 
 Test(lease, a_goodbye_does_not_hide_a_reported_session)
 {
-    struct world *world = quiet(LEASE_BROKEN_NOTHING);
+    struct world *world = new_quiet_world(LEASE_BROKEN_NOTHING);
     struct world_point *point = world_point(world, 1);
     point->busy = true;
     uint64_t barrier = world_revoke(world);
@@ -560,13 +560,13 @@ Test(lease, a_goodbye_does_not_hide_a_reported_session)
     world_run(world, 100);
     expect_eq(world_barrier(world, barrier).outcome, OUTCOME_FAILED);
     expect(point->over);
-    finish(world);
+    finish_scenario(world);
 }
 
 /* The leader has decided the receipt for the first revocation, but the instance ends before that receipt is committed. */
 Test(lease, a_goodbye_with_open_sessions_affects_only_the_unconfirmed_revocation)
 {
-    struct world *world = quiet(LEASE_BROKEN_NOTHING);
+    struct world *world = new_quiet_world(LEASE_BROKEN_NOTHING);
     struct world_point *point = world_point(world, 1);
     world->refuse = true;
     uint64_t first = world_revoke(world);
@@ -580,12 +580,12 @@ Test(lease, a_goodbye_with_open_sessions_affects_only_the_unconfirmed_revocation
     expect_eq(world_barrier(world, first).left, 1);
     expect_eq(world_barrier(world, first).outcome, OUTCOME_ENFORCED);
     expect_eq(world_barrier(world, second).outcome, OUTCOME_NOT_ENDED);
-    finish(world);
+    finish_scenario(world);
 }
 
 Test(lease, applied_receipts_leave_the_queue_while_others_are_always_in_flight)
 {
-    struct world *world = quiet(LEASE_BROKEN_NOTHING);
+    struct world *world = new_quiet_world(LEASE_BROKEN_NOTHING);
     (void)world_point(world, 1);
     for (uint32_t i = 0; i < 20; i++) {
         world->hold = true;
@@ -599,12 +599,12 @@ Test(lease, applied_receipts_leave_the_queue_while_others_are_always_in_flight)
     }
     expect_lt(world_leader(world)->leader->n_receipts, 5);
     world_release(world);
-    finish(world);
+    finish_scenario(world);
 }
 
 Test(lease, a_reported_session_fails_only_the_revocation_of_its_grant)
 {
-    struct world *world = quiet(LEASE_BROKEN_NOTHING);
+    struct world *world = new_quiet_world(LEASE_BROKEN_NOTHING);
     struct world_point *point = world_point(world, 1);
     uint64_t barriers[3];
     point->busy = true;
@@ -615,17 +615,17 @@ Test(lease, a_reported_session_fails_only_the_revocation_of_its_grant)
     /* The confirmation arrives through another node, which has not seen the report's stream. */
     world_connect(world, point, 0);
     world_run(world, 20);
-    confirm(world, point);
+    confirm_barrier(world, point);
     expect_geq(world_wait(world, barriers[2], 10000), 0);
     expect_eq(world_barrier(world, barriers[0]).outcome, OUTCOME_ENFORCED);
     expect_eq(world_barrier(world, barriers[1]).outcome, OUTCOME_FAILED);
     expect_eq(world_barrier(world, barriers[2]).outcome, OUTCOME_ENFORCED);
-    finish(world);
+    finish_scenario(world);
 }
 
 Test(lease, G5_a_reported_session_outlives_a_change_of_leader_and_a_restart_of_its_node)
 {
-    struct world *world = quiet(LEASE_BROKEN_NOTHING);
+    struct world *world = new_quiet_world(LEASE_BROKEN_NOTHING);
     struct world_point *point = world_point(world, 1);
     point->busy = true;
     uint64_t barrier = world_revoke(world);
@@ -635,15 +635,15 @@ Test(lease, G5_a_reported_session_outlives_a_change_of_leader_and_a_restart_of_i
     world_elect(world, 2);
     world_connect(world, point, 2);
     world_run(world, 100);
-    confirm(world, point);
+    confirm_barrier(world, point);
     expect_geq(world_wait(world, barrier, 10000), 0);
     expect_eq(world_barrier(world, barrier).outcome, OUTCOME_FAILED);
-    finish(world);
+    finish_scenario(world);
 }
 
 Test(lease, a_fenced_instance_ends_when_its_lease_has_expired)
 {
-    struct world *world = quiet(LEASE_BROKEN_NOTHING);
+    struct world *world = new_quiet_world(LEASE_BROKEN_NOTHING);
     struct world_point *old = world_point(world, 1);
     struct command command = fixture_register("p1", 999, "db/prod/*");
     struct point registered;
@@ -654,13 +654,13 @@ Test(lease, a_fenced_instance_ends_when_its_lease_has_expired)
     world_run(world, 5000);
     expect(!store_point_get(world->nodes[0].store, fixture_random_id(old->number), &registered));
     expect(store_point_get(world->nodes[0].store, fixture_random_id(999), &registered));
-    finish(world);
+    finish_scenario(world);
 }
 
 /* No node reports the instance. With `others`, that many points register and leave before the leader checks. */
 static void fence_absent_instance(uint32_t others)
 {
-    struct world *world = quiet(LEASE_BROKEN_NOTHING);
+    struct world *world = new_quiet_world(LEASE_BROKEN_NOTHING);
     struct world_point *old = world_point(world, 1);
     struct command command = fixture_register("p1", 999, "db/prod/*");
     struct point registered;
@@ -676,7 +676,7 @@ static void fence_absent_instance(uint32_t others)
     }
     world_run(world, 10);
     expect(!store_point_get(world->nodes[0].store, fixture_random_id(old->number), &registered));
-    finish(world);
+    finish_scenario(world);
 }
 
 Test(lease, a_fenced_instance_without_a_stream_ends_immediately)
@@ -687,7 +687,7 @@ Test(lease, a_fenced_instance_without_a_stream_ends_immediately)
 
 Test(lease, points_of_one_node_share_their_receipts)
 {
-    struct world *world = quiet(LEASE_BROKEN_NOTHING);
+    struct world *world = new_quiet_world(LEASE_BROKEN_NOTHING);
     struct command last;
     struct receipt receipt;
     for (uint32_t i = 0; i < WORLD_POINTS; i++)
@@ -698,12 +698,12 @@ Test(lease, points_of_one_node_share_their_receipts)
     expect(lapse_is_ok(command_decode(buf_slice(&world->log[world->n_log - 1].bytes), &last)));
     expect(receipts_next(&last.record_receipts.receipts, &receipt));
     expect_eq(receipt.others.len, (WORLD_POINTS - 1) * sizeof(struct random_id));
-    finish(world);
+    finish_scenario(world);
 }
 
 Test(lease, a_point_without_a_stream_for_long_is_ended)
 {
-    struct world *world = quiet(LEASE_BROKEN_NOTHING);
+    struct world *world = new_quiet_world(LEASE_BROKEN_NOTHING);
     struct world_point *point = world_point(world, 1);
     struct point registered;
     world_disconnect(world, point);
@@ -711,12 +711,12 @@ Test(lease, a_point_without_a_stream_for_long_is_ended)
     expect(store_point_get(world->nodes[0].store, fixture_random_id(point->number), &registered));
     world_run(world, 6000);
     expect(!store_point_get(world->nodes[0].store, fixture_random_id(point->number), &registered));
-    finish(world);
+    finish_scenario(world);
 }
 
 Test(lease, a_newer_stream_of_an_instance_replaces_the_older_one)
 {
-    struct world *world = quiet(LEASE_BROKEN_NOTHING);
+    struct world *world = new_quiet_world(LEASE_BROKEN_NOTHING);
     struct world_point *point = world_point(world, 1);
     struct world_node *node = &world->nodes[1];
     point->stream = lease_node_open(node->node, fixture_random_id(point->number), point, world_clock(node));
@@ -724,23 +724,23 @@ Test(lease, a_newer_stream_of_an_instance_replaces_the_older_one)
     world_run(world, 1000);
     expect(node->ended == 1 && node->why == LEASE_END_REPLACED);
     expect_gt(point->renewed_until_us, world->now_us);
-    finish(world);
+    finish_scenario(world);
 }
 
 Test(lease, a_stream_of_an_unregistered_instance_is_ended)
 {
-    struct world *world = quiet(LEASE_BROKEN_NOTHING);
+    struct world *world = new_quiet_world(LEASE_BROKEN_NOTHING);
     world->n_points = 1;
     world->points[0] = (struct world_point){.number = 4711, .node = UINT32_MAX};
     world_connect(world, &world->points[0], 1);
     world_run(world, 300);
     expect(world->points[0].over && world->nodes[1].why == LEASE_END_UNKNOWN);
-    finish(world);
+    finish_scenario(world);
 }
 
 Test(lease, lost_proposals_are_retried)
 {
-    struct world *world = quiet(LEASE_BROKEN_NOTHING);
+    struct world *world = new_quiet_world(LEASE_BROKEN_NOTHING);
     (void)world_point(world, 1);
     world_point(world, 2)->deaf = true;
     world->refuse = true;
@@ -751,7 +751,7 @@ Test(lease, lost_proposals_are_retried)
     lease_leader_refused(world->nodes[0].leader, world_clock(&world->nodes[0]));
     int64_t waited = world_wait(world, barrier, 2000);
     expect(waited >= 0 && waited <= 1200, "%lld", (long long)waited);
-    finish(world);
+    finish_scenario(world);
 }
 
 /* --- after a restore --- */
@@ -810,7 +810,7 @@ Test(lease, G10_restorable_received_is_not_reported_before_the_cluster_is_open)
 
 Test(lease, a_barrier_follower_is_notified_of_missing_points_and_completion)
 {
-    struct world *world = quiet(LEASE_BROKEN_NOTHING);
+    struct world *world = new_quiet_world(LEASE_BROKEN_NOTHING);
     world_point(world, 1)->deaf = true;
     world_point(world, 2)->busy = true;
     uint64_t barrier = world_revoke(world);
@@ -825,7 +825,7 @@ Test(lease, a_barrier_follower_is_notified_of_missing_points_and_completion)
     world_run(world, 500);
     expect_eq(node->progress, told, "once");
     lease_node_unfollow(node->node, barrier);
-    finish(world);
+    finish_scenario(world);
 }
 
 /* --- Any schedule --- */
@@ -894,7 +894,7 @@ static void chaos_step(struct world *world, uint32_t *cut)
     }
 }
 
-static void chaos(uint64_t seed)
+static void run_chaos(uint64_t seed)
 {
     struct world *world = world_new(seed, LEASE_BROKEN_NOTHING);
     uint32_t cut = UINT32_MAX;
@@ -928,5 +928,5 @@ Test(lease, no_lease_is_ever_valid_when_its_expiry_is_declared)
 {
     uint64_t seeds = getenv("LAPSE_FEW") == NULL ? 150 : 50;
     for (uint64_t seed = 1; seed <= seeds; seed++)
-        chaos(seed);
+        run_chaos(seed);
 }

@@ -97,7 +97,7 @@ Test(lease_frame, a_truncated_frame_is_invalid_unless_it_ends_at_a_list_item)
     buf_free(&out);
 }
 
-static bool accepted(const struct lease_frame *head, const struct lease_item *item)
+static bool is_accepted(const struct lease_frame *head, const struct lease_item *item)
 {
     struct buf out = frame_of(head);
     struct lease_frame frame;
@@ -112,26 +112,26 @@ Test(lease_frame, contradictions_are_refused)
 {
     const struct lease_item good = {.instance = instance, .state = LEASE_CUT, .left_us = 1};
     struct lease_item item = good;
-    expect(accepted(&report_head, &good));
+    expect(is_accepted(&report_head, &good));
     item.request = 1;
-    expect(!accepted(&report_head, &item), "an admission request of a point that is cut");
+    expect(!is_accepted(&report_head, &item), "an admission request of a point that is cut");
     item = good, item.state = LEASE_REQUESTED;
-    expect(!accepted(&report_head, &item), "an admission request without a number");
+    expect(!is_accepted(&report_head, &item), "an admission request without a number");
     item = good, item.state = LEASE_ADMITTED;
-    expect(!accepted(&report_head, &item), "a lease end for a point that is still being renewed");
+    expect(!is_accepted(&report_head, &item), "a lease end for a point that is still being renewed");
     item = good, item.enforced = 2, item.received = 1;
-    expect(!accepted(&report_head, &item), "enforced before it was received");
+    expect(!is_accepted(&report_head, &item), "enforced before it was received");
     item = good, item.left_us = LEASE_TIME_MAX + 1;
-    expect(!accepted(&report_head, &item));
+    expect(!is_accepted(&report_head, &item));
     struct lease_frame head = report_head;
     head.report.sequence = 0;
-    expect(!accepted(&head, NULL), "a session without a sequence");
+    expect(!is_accepted(&head, NULL), "a session without a sequence");
     head.report.session = 0;
-    expect(accepted(&head, NULL) && !accepted(&head, &good), "a report without a session");
+    expect(is_accepted(&head, NULL) && !is_accepted(&head, &good), "a report without a session");
     head = (struct lease_frame){.kind = LEASE_ANSWER, .answer = {.sent_us = 1, .life = 1}};
-    expect(!accepted(&head, NULL), "an answer without a session");
+    expect(!is_accepted(&head, NULL), "an answer without a session");
     head = (struct lease_frame){.kind = LEASE_PROGRESS, .progress.barrier = 1};
-    expect(accepted(&head, NULL) && !accepted(&head, &good), "a report's item in progress");
+    expect(is_accepted(&head, NULL) && !is_accepted(&head, &good), "a report's item in progress");
 }
 
 Test(lease_frame, the_largest_items_fill_a_frame_to_its_limit_and_not_beyond)

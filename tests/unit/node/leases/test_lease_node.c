@@ -96,12 +96,12 @@ struct answer {
     int64_t sent_us;
 };
 
-static struct answer good(const struct desk *desk)
+static struct answer valid_response(const struct desk *desk)
 {
     return (struct answer){LIFE, 3, 1, desk->item.request, store_revision(desk->store), true, START_US};
 }
 
-static void say(struct desk *desk, struct answer answer, int64_t now_us)
+static void deliver_response(struct desk *desk, struct answer answer, int64_t now_us)
 {
     struct lease_frame head = {.kind = LEASE_ANSWER,
                                .answer = {.sent_us = (uint64_t)answer.sent_us,
@@ -124,7 +124,7 @@ static struct desk *in_session(void)
     struct desk *desk = desk_new();
     lease_node_flush(desk->node, START_US);
     expect(desk->frames == 1 && desk->head.report.session == 0, "only a ping, before there is a number");
-    say(desk, (struct answer){LIFE, 3, 1, 0, 1, false, START_US}, START_US);
+    deliver_response(desk, (struct answer){LIFE, 3, 1, 0, 1, false, START_US}, START_US);
     lease_node_flush(desk->node, START_US);
     expect(desk->frames == 2 && desk->head.report.session == 1 && desk->head.report.sequence == 1 &&
            desk->head.report.complete);
@@ -132,7 +132,7 @@ static struct desk *in_session(void)
     return desk;
 }
 
-static uint32_t renewal(struct desk *desk, int64_t now_us)
+static uint32_t renew_lease(struct desk *desk, int64_t now_us)
 {
     return lease_node_renew(desk->node, desk->stream, now_us);
 }
@@ -140,61 +140,61 @@ static uint32_t renewal(struct desk *desk, int64_t now_us)
 Test(lease_node, a_renewal_needs_a_node_lease_and_an_admission)
 {
     struct desk *desk = in_session();
-    struct answer answer = good(desk);
+    struct answer answer = valid_response(desk);
     answer.lease = false;
-    say(desk, answer, START_US);
-    expect_eq(renewal(desk, START_US), 0);
-    answer = good(desk);
+    deliver_response(desk, answer, START_US);
+    expect_eq(renew_lease(desk, START_US), 0);
+    answer = valid_response(desk);
     answer.request = 0;
-    say(desk, answer, START_US);
-    expect(renewal(desk, START_US) == 3000 && desk->admitted == 1);
+    deliver_response(desk, answer, START_US);
+    expect(renew_lease(desk, START_US) == 3000 && desk->admitted == 1);
     desk_free(desk);
 }
 
 Test(lease_node, a_node_lease_counts_from_the_sending_of_the_ping)
 {
     struct desk *desk = in_session();
-    say(desk, good(desk), START_US + 400000);
-    expect_eq(renewal(desk, START_US + LEASE_NODE_US - 1), 3000);
-    expect_eq(renewal(desk, START_US + LEASE_NODE_US), 0);
+    deliver_response(desk, valid_response(desk), START_US + 400000);
+    expect_eq(renew_lease(desk, START_US + LEASE_NODE_US - 1), 3000);
+    expect_eq(renew_lease(desk, START_US + LEASE_NODE_US), 0);
     desk_free(desk);
 }
 
 Test(lease_node, a_lease_between_distant_nodes_is_longer_but_bounded)
 {
     struct desk *desk = in_session();
-    struct answer answer = good(desk);
+    struct answer answer = valid_response(desk);
     answer.sent_us = START_US + LEASE_NODE_FAR_US - LEASE_NODE_US + 1;
-    say(desk, answer, START_US);
-    expect_eq(renewal(desk, START_US), 0, "no leader grants that");
+    deliver_response(desk, answer, START_US);
+    expect_eq(renew_lease(desk, START_US), 0, "no leader grants that");
     answer.sent_us--;
-    say(desk, answer, START_US);
-    expect_eq(renewal(desk, START_US + LEASE_NODE_FAR_US - 1), 3000);
-    expect_eq(renewal(desk, START_US + LEASE_NODE_FAR_US), 0);
+    deliver_response(desk, answer, START_US);
+    expect_eq(renew_lease(desk, START_US + LEASE_NODE_FAR_US - 1), 3000);
+    expect_eq(renew_lease(desk, START_US + LEASE_NODE_FAR_US), 0);
     desk_free(desk);
 }
 
 Test(lease_node, a_response_to_an_earlier_admission_request_admits_nothing)
 {
     struct desk *desk = in_session();
-    struct answer late = good(desk);
+    struct answer late = valid_response(desk);
     /* The node has reported the stream as gone, and the leader relies on that. */
     lease_node_close(desk->node, desk->stream, START_US);
     lease_node_flush(desk->node, START_US);
     expect_eq(desk->item.state, LEASE_GONE);
     desk->stream = lease_node_open(desk->node, fixture_random_id(1), desk, START_US);
     lease_node_flush(desk->node, START_US);
-    say(desk, late, START_US);
-    expect(renewal(desk, START_US) == 0 && desk->admitted == 0);
-    say(desk, good(desk), START_US);
-    expect_eq(renewal(desk, START_US), 3000);
+    deliver_response(desk, late, START_US);
+    expect(renew_lease(desk, START_US) == 0 && desk->admitted == 0);
+    deliver_response(desk, valid_response(desk), START_US);
+    expect_eq(renew_lease(desk, START_US), 3000);
     desk_free(desk);
 }
 
 Test(lease_node, an_unanswered_admission_request_is_retried_with_a_new_number)
 {
     struct desk *desk = in_session();
-    struct answer first = good(desk);
+    struct answer first = valid_response(desk);
     for (int64_t us = START_US; us <= START_US + 1300000; us += 100000)
         lease_node_flush(desk->node, us);
     expect_gt(desk->item.request, first.request);
@@ -204,18 +204,18 @@ Test(lease_node, an_unanswered_admission_request_is_retried_with_a_new_number)
 Test(lease_node, responses_for_other_runs_sessions_and_terms_are_ignored)
 {
     struct desk *desk = in_session();
-    struct answer other = good(desk);
+    struct answer other = valid_response(desk);
     other.life = LIFE + 1;
-    say(desk, other, START_US);
-    other = good(desk);
+    deliver_response(desk, other, START_US);
+    other = valid_response(desk);
     other.term = 2;
-    say(desk, other, START_US);
-    expect_eq(renewal(desk, START_US), 0);
+    deliver_response(desk, other, START_US);
+    expect_eq(renew_lease(desk, START_US), 0);
     /* In a new session, all admissions are requested again, and responses for the old session are void. */
-    struct answer older = good(desk);
-    say(desk, (struct answer){LIFE, 3, 2, 0, 1, false, START_US}, START_US);
-    say(desk, older, START_US);
-    expect_eq(renewal(desk, START_US), 0);
+    struct answer older = valid_response(desk);
+    deliver_response(desk, (struct answer){LIFE, 3, 2, 0, 1, false, START_US}, START_US);
+    deliver_response(desk, older, START_US);
+    expect_eq(renew_lease(desk, START_US), 0);
     lease_node_flush(desk->node, START_US);
     expect(desk->head.report.session == 2 && desk->head.report.sequence == 1 && desk->item.request > older.request);
     desk_free(desk);
@@ -224,32 +224,32 @@ Test(lease_node, responses_for_other_runs_sessions_and_terms_are_ignored)
 Test(lease_node, a_new_term_clears_the_lease_and_the_admission)
 {
     struct desk *desk = in_session();
-    say(desk, good(desk), START_US);
-    expect_eq(renewal(desk, START_US), 3000);
+    deliver_response(desk, valid_response(desk), START_US);
+    expect_eq(renew_lease(desk, START_US), 3000);
     lease_node_set_term(desk->node, 4, 0, START_US);
     struct lease_node_status status;
     lease_node_get_status(desk->node, START_US, &status);
-    expect(!status.holds_lease && status.admitted == 0 && renewal(desk, START_US) == 0);
+    expect(!status.holds_lease && status.admitted == 0 && renew_lease(desk, START_US) == 0);
     desk_free(desk);
 }
 
 Test(lease_node, a_store_that_lags_the_admission_renews_nothing)
 {
     struct desk *desk = in_session();
-    struct answer answer = good(desk);
+    struct answer answer = valid_response(desk);
     answer.revision++;
-    say(desk, answer, START_US);
-    expect(desk->admitted == 1 && renewal(desk, START_US) == 0);
+    deliver_response(desk, answer, START_US);
+    expect(desk->admitted == 1 && renew_lease(desk, START_US) == 0);
     fixture_must(desk->store, fixture_register("p2", 2, "*"), T0);
-    expect_eq(renewal(desk, START_US), 3000);
+    expect_eq(renew_lease(desk, START_US), 3000);
     desk_free(desk);
 }
 
 Test(lease_node, the_remaining_lease_is_reported_when_a_stream_closes)
 {
     struct desk *desk = in_session();
-    say(desk, good(desk), START_US);
-    expect_eq(renewal(desk, START_US), 3000);
+    deliver_response(desk, valid_response(desk), START_US);
+    expect_eq(renew_lease(desk, START_US), 3000);
     lease_node_close(desk->node, desk->stream, START_US + 1000000);
     lease_node_flush(desk->node, START_US + 1000000);
     expect_eq(desk->item.state, LEASE_GONE);
@@ -280,10 +280,10 @@ static struct renewal on_edge(struct desk *desk, int64_t now_us)
 static struct desk *with_open_gate(void)
 {
     struct desk *desk = in_session();
-    say(desk, good(desk), START_US);
+    deliver_response(desk, valid_response(desk), START_US);
     lease_node_flush(desk->node, START_US);
     expect_eq(on_edge(desk, START_US).ttl_ms, 0, "the first ping is the core's");
-    expect_eq(renewal(desk, START_US), 3000);
+    expect_eq(renew_lease(desk, START_US), 3000);
     expect_eq(on_edge(desk, START_US).ttl_ms, 3000);
     return desk;
 }
@@ -338,7 +338,7 @@ Test(lease_node, G5_whatever_ends_an_admission_closes_the_gate)
         if (way == 0)
             lease_node_set_term(desk->node, 4, LEADER, START_US);
         else if (way == 1)
-            say(desk, (struct answer){LIFE, 3, 2, 0, 1, false, START_US}, START_US);
+            deliver_response(desk, (struct answer){LIFE, 3, 2, 0, 1, false, START_US}, START_US);
         else if (way == 2)
             lease_node_deregister(desk->node, desk->stream, false);
         else if (way == 3)

@@ -72,7 +72,7 @@ static int64_t time_ms(void *arg)
     return T0;
 }
 
-static void run(struct desk *desk, int64_t ms)
+static void run_leader(struct desk *desk, int64_t ms)
 {
     desk->now_us += ms * MS;
     lease_leader_applied(desk->leader, true, desk->now_us);
@@ -80,7 +80,7 @@ static void run(struct desk *desk, int64_t ms)
 }
 
 /* Delivers one report with these items, without running the leader's loop. */
-static void report(struct desk *desk, const struct lease_item *items, uint32_t n, uint64_t follow)
+static void deliver_report(struct desk *desk, const struct lease_item *items, uint32_t n, uint64_t follow)
 {
     struct lease_frame head = {.kind = LEASE_REPORT,
                                .report = {.sent_us = (uint64_t)desk->now_us,
@@ -101,9 +101,9 @@ static void report(struct desk *desk, const struct lease_item *items, uint32_t n
     buf_free(&out);
 }
 
-static void ping(struct desk *desk)
+static void deliver_ping(struct desk *desk)
 {
-    report(desk, NULL, 0, 0);
+    deliver_report(desk, NULL, 0, 0);
 }
 
 static struct lease_item item_of(uint64_t point, enum lease_state state, uint64_t request, uint64_t received)
@@ -117,7 +117,7 @@ static struct lease_item item_of(uint64_t point, enum lease_state state, uint64_
 
 static void report_one(struct desk *desk, struct lease_item item)
 {
-    report(desk, &item, 1, 0);
+    deliver_report(desk, &item, 1, 0);
 }
 
 /* Returns a long-established leader and a node in its first session. */
@@ -136,9 +136,9 @@ static struct desk *desk_new(uint32_t points)
     desk->leader = lease_leader_new(desk->store, 0, LEASE_BROKEN_NOTHING, &io, desk);
     lease_leader_set_members(desk->leader, ids, ARRAY_LEN(ids), 0);
     lease_leader_begin(desk->leader, TERM, desk->now_us);
-    run(desk, 10000);
-    ping(desk);
-    run(desk, 1);
+    run_leader(desk, 10000);
+    deliver_ping(desk);
+    run_leader(desk, 1);
     expect(desk->session == 1 && !desk->leased, "a node gets a session first");
     return desk;
 }
@@ -150,7 +150,7 @@ static void desk_free(struct desk *desk)
     free(desk);
 }
 
-static uint64_t revoke(struct desk *desk, uint64_t number)
+static uint64_t revoke_grant(struct desk *desk, uint64_t number)
 {
     struct barrier barrier;
     fixture_must(desk->store, fixture_request(number), T0);
@@ -164,24 +164,24 @@ Test(lease_races, an_admission_request_retried_while_being_granted_revokes_nothi
 {
     struct desk *desk = desk_new(1);
     report_one(desk, item_of(1, LEASE_REQUESTED, 5, 0));
-    run(desk, 1);
+    run_leader(desk, 1);
     expect_eq(desk->admitted, 5);
     /* The first acknowledgement was sent before the admission arrived, and the second one after it. */
     report_one(desk, item_of(1, LEASE_REQUESTED, 5, 1));
     report_one(desk, item_of(1, LEASE_ADMITTED, 0, 2));
-    run(desk, 1);
-    (void)revoke(desk, 1);
+    run_leader(desk, 1);
+    (void)revoke_grant(desk, 1);
     for (uint32_t i = 0; i < 50; i++) {
-        ping(desk);
-        run(desk, 100);
+        deliver_ping(desk);
+        run_leader(desk, 100);
     }
     expect(desk->leased, "the node may now renew the point's lease");
     expect_eq(desk->receipts[RECEIPT_LEASE_EXPIRED], 0);
     for (uint32_t i = 0; i < 34; i++)
-        run(desk, 100);
+        run_leader(desk, 100);
     expect_eq(desk->receipts[RECEIPT_LEASE_EXPIRED], 0);
     for (uint32_t i = 0; i < 4; i++)
-        run(desk, 100);
+        run_leader(desk, 100);
     expect_eq(desk->receipts[RECEIPT_LEASE_EXPIRED], 1);
     desk_free(desk);
 }
@@ -195,10 +195,10 @@ Test(lease_races, a_retried_admission_request_waits_once)
         report_one(desk, item_of(2, LEASE_REQUESTED, 7, 0));
     }
     expect_eq(desk->leader->n_requests, 2);
-    run(desk, 1);
+    run_leader(desk, 1);
     expect_eq(desk->leader->n_requests, 0);
     report_one(desk, item_of(1, LEASE_REQUESTED, 100, 0));
-    run(desk, 1);
+    run_leader(desk, 1);
     expect_eq(desk->admitted, 100);
     desk_free(desk);
 }
@@ -207,14 +207,14 @@ Test(lease_races, the_end_of_an_instance_carries_the_revision_that_it_has_confir
 {
     struct desk *desk = desk_new(1);
     report_one(desk, item_of(1, LEASE_REQUESTED, 5, 0));
-    run(desk, 1);
-    uint64_t first = revoke(desk, 1), second = revoke(desk, 2);
-    run(desk, 1);
+    run_leader(desk, 1);
+    uint64_t first = revoke_grant(desk, 1), second = revoke_grant(desk, 2);
+    run_leader(desk, 1);
     struct lease_item item = item_of(1, LEASE_ADMITTED, 0, second);
     item.enforced = first;
     item.goodbye = item.not_ended = true;
     report_one(desk, item);
-    run(desk, 50);
+    run_leader(desk, 50);
     expect_eq(store_points(desk->store), 0);
     expect_eq(desk->confirmed_at_end, first);
     desk_free(desk);
@@ -227,24 +227,24 @@ Test(lease_races, progress_is_not_reported_before_all_points_were_scanned)
     struct lease_item items[POINTS];
     for (uint32_t i = 0; i < POINTS; i++)
         items[i] = item_of(i + 1, LEASE_REQUESTED, i + 1, 1);
-    report(desk, items, POINTS, 0);
-    run(desk, 1);
-    uint64_t first = revoke(desk, 1);
-    run(desk, 30);
+    deliver_report(desk, items, POINTS, 0);
+    run_leader(desk, 1);
+    uint64_t first = revoke_grant(desk, 1);
+    run_leader(desk, 30);
     /* The first point terminates its sessions slowly and is rechecked for that reason. The others are no longer waited
      * for. */
     for (uint32_t i = 0; i < POINTS; i++)
         items[i] = item_of(i + 1, LEASE_ADMITTED, 0, first);
     items[0].enforced = first - 1;
-    report(desk, items, POINTS, 0);
-    run(desk, 30);
-    uint64_t second = revoke(desk, 2);
+    deliver_report(desk, items, POINTS, 0);
+    run_leader(desk, 30);
+    uint64_t second = revoke_grant(desk, 2);
     items[0].received = second;
-    report(desk, items, 1, second);
-    run(desk, 1);
+    deliver_report(desk, items, 1, second);
+    run_leader(desk, 1);
     expect_eq(desk->progress, 0, "it is not known yet that others have not received");
     for (uint32_t i = 0; i < 10; i++)
-        run(desk, 30);
+        run_leader(desk, 30);
     expect_geq(desk->progress, 1);
     expect_eq(desk->first_level, LEASE_WAITING);
     desk_free(desk);
@@ -254,17 +254,17 @@ Test(lease_races, a_barrier_that_was_received_is_not_forgotten_when_a_newer_one_
 {
     struct desk *desk = desk_new(1);
     report_one(desk, item_of(1, LEASE_REQUESTED, 5, 0));
-    run(desk, 1);
-    uint64_t first = revoke(desk, 1), second = revoke(desk, 2);
+    run_leader(desk, 1);
+    uint64_t first = revoke_grant(desk, 1), second = revoke_grant(desk, 2);
     for (uint32_t i = 0; i < 10; i++)
-        run(desk, 30);
+        run_leader(desk, 30);
     struct lease_item item = item_of(1, LEASE_CUT, 0, first);
     item.enforced = first - 1;
     report_one(desk, item);
     /* Another leader's receipt entered the log first. */
     fixture_must(desk->store, fixture_receipt(second, 1, RECEIPT_ENFORCED, T0), T0);
     for (uint32_t i = 0; i < 40; i++)
-        run(desk, 100);
+        run_leader(desk, 100);
     struct barrier barrier;
     expect(store_barrier_get(desk->store, first, &barrier));
     expect(barrier.done && barrier.failed == 1);
@@ -274,15 +274,15 @@ Test(lease_races, a_barrier_that_was_received_is_not_forgotten_when_a_newer_one_
 Test(lease_races, a_receipt_is_proposed_once_while_another_point_is_waited_for)
 {
     struct desk *desk = desk_new(2);
-    const struct lease_item wishes[] = {item_of(1, LEASE_REQUESTED, 5, 0), item_of(2, LEASE_REQUESTED, 6, 0)};
-    report(desk, wishes, 2, 0);
-    run(desk, 1);
-    uint64_t barrier = revoke(desk, 1);
-    run(desk, 1);
+    const struct lease_item requests[] = {item_of(1, LEASE_REQUESTED, 5, 0), item_of(2, LEASE_REQUESTED, 6, 0)};
+    deliver_report(desk, requests, 2, 0);
+    run_leader(desk, 1);
+    uint64_t barrier = revoke_grant(desk, 1);
+    run_leader(desk, 1);
     report_one(desk, item_of(1, LEASE_ADMITTED, 0, barrier));
     /* The leader waits for the other point. Nothing else happens, so the store's revision does not change. */
     for (uint32_t i = 0; i < 30; i++)
-        run(desk, 100);
+        run_leader(desk, 100);
     expect_eq(desk->receipts[RECEIPT_ENFORCED], 1);
     expect_eq(desk->receipts[RECEIPT_LEASE_EXPIRED], 0);
     desk_free(desk);
@@ -295,11 +295,11 @@ Test(lease_races, many_expired_points_with_many_barriers_are_ended_in_small_batc
     struct desk *desk = desk_new(POINTS);
     uint32_t most = 0;
     for (uint64_t i = 1; i <= BARRIERS; i++)
-        revoke(desk, i);
+        revoke_grant(desk, i);
     for (uint32_t i = 0; i < 2000 && desk->receipts[RECEIPT_LEASE_EXPIRED] < POINTS; i++) {
         uint32_t before = desk->receipts[RECEIPT_LEASE_EXPIRED];
-        run(desk, 5);
-        ping(desk);
+        run_leader(desk, 5);
+        deliver_ping(desk);
         uint32_t ended = desk->receipts[RECEIPT_LEASE_EXPIRED] - before;
         most = ended > most ? ended : most;
     }

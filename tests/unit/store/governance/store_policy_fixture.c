@@ -1,7 +1,7 @@
 #include "tests/unit/store/governance/store_policy_fixture.h"
 #include "tests/unit/unit.h"
 
-static void hear(void *arg, const struct store_event *event)
+static void record_event(void *arg, const struct store_event *event)
 {
     struct heard *heard = arg;
     if (heard->n < 64)

@@ -5,7 +5,7 @@
 #include "proto/policy/eligibility.h"
 #include "tests/unit/unit.h"
 
-static bool takes(const char *members, const char *member)
+static bool is_covered(const char *members, const char *member)
 {
     struct eligibility eligibility = {.member = slice_str(member), .resources = {slice_str("db/*")}, .n_resources = 1};
     struct campaign campaign = {.members = {slice_str(members)}, .n_members = 1};
@@ -32,6 +32,6 @@ Test(store_campaigns, a_prefix_is_in_scope_only_if_all_its_matches_are)
         {"user:dev*", "user:dev1", true},
     };
     for (size_t i = 0; i < ARRAY_LEN(cases); i++)
-        expect_eq(takes(cases[i].members, cases[i].member), cases[i].taken, "%s, %s", cases[i].members,
+        expect_eq(is_covered(cases[i].members, cases[i].member), cases[i].taken, "%s, %s", cases[i].members,
                   cases[i].member);
 }

@@ -14,7 +14,7 @@
 #include "tests/unit/unit.h"
 
 /* Returns a login command for the user with the ID `id` at the issuer, whose current name is `name`. */
-static struct command called(enum command_type type, const char *id, const char *name, uint8_t number)
+static struct command login_command(enum command_type type, const char *id, const char *name, uint8_t number)
 {
     struct login login = login_of(name, number, NULL);
     login.issuer_subject = slice_str(id);
@@ -23,7 +23,7 @@ static struct command called(enum command_type type, const char *id, const char 
 
 static struct command log_in_as(const char *id, const char *name, uint8_t number)
 {
-    return called(COMMAND_LOG_IN, id, name, number);
+    return login_command(COMMAND_LOG_IN, id, name, number);
 }
 
 static struct command add_account(const char *by, const char *person, const char *id)
@@ -54,7 +54,7 @@ Test(accounts, a_user_renamed_at_the_provider_keeps_the_same_identity)
     struct store *store = store_with_issuer();
     fixture_must(store, log_in_as("00u1", "user:dev1", 1), T0);
     fixture_must(store, give_roles("user:dev1", ROLE_APPROVER), T0);
-    fixture_must(store, called(COMMAND_RENEW_LOGIN, "00u1", "user:chief", 1), T0);
+    fixture_must(store, login_command(COMMAND_RENEW_LOGIN, "00u1", "user:chief", 1), T0);
     expect_lives(store, "user:dev1", 1);
     fixture_must(store, log_in_as("00u1", "user:chief", 2), T0);
     expect_lives(store, "user:dev1", 2);
@@ -355,7 +355,7 @@ Test(accounts, a_lock_on_a_person_holds_for_the_certificate_of_another_name)
 
 /* ---- several names of one person */
 
-static struct command offboard(const char *by, const char *whom)
+static struct command offboard_command(const char *by, const char *whom)
 {
     return (struct command){.type = COMMAND_OFFBOARD,
                             .principal = slice_str(by),
@@ -368,13 +368,13 @@ static struct command free_name(const char *by, const char *name)
         .type = COMMAND_RELEASE_NAME, .principal = slice_str(by), .release_name.name = slice_str(name)};
 }
 
-static struct command by(const char *principal, struct command command)
+static struct command with_principal(const char *principal, struct command command)
 {
     command.principal = slice_str(principal);
     return command;
 }
 
-static struct command unlock(const char *name)
+static struct command unlock_command(const char *name)
 {
     return (struct command){.type = COMMAND_UNLOCK, .principal = slice_str("user:ops"), .unlock.name = slice_str(name)};
 }
@@ -385,8 +385,8 @@ Test(accounts, offboarding_permanently_covers_all_names_of_a_user)
     fixture_must(store, give_roles("user:spare", ROLE_OPERATOR), T0);
     fixture_must(store, log_in_as("00u1", "user:dev1", 1), T0);
     fixture_must(store, add_certificate("user:dev1", "user:spare"), T0);
-    fixture_must(store, offboard("user:ops", "user:dev1"), T0);
-    fixture_must(store, unlock("subject:user:dev1"), T0);
+    fixture_must(store, offboard_command("user:ops", "user:dev1"), T0);
+    fixture_must(store, unlock_command("subject:user:dev1"), T0);
     fixture_must(store, free_name("user:ops", "user:dev1"), T0);
     expect_eq(store_roles_of(store, slice_str("user:spare")), 0, "the name dev1 now belongs to another user");
     points_finish(store);
@@ -397,11 +397,11 @@ Test(accounts, a_user_cannot_lock_themselves_out_under_another_name)
     struct store *store = store_with_issuer();
     const struct account ops = {
         .issuer = slice_str(CERTIFICATE_ISSUER), .id = slice_str("user:ops"), .person = slice_str("user:dev1")};
-    fixture_must(store, offboard("user:ops", "user:dev1"), T0);
+    fixture_must(store, offboard_command("user:ops", "user:dev1"), T0);
     expect_refused(store, put_account("user:ops", &ops), LAPSE_FAILED_PRECONDITION, "offboarded");
-    fixture_must(store, unlock("subject:user:dev1"), T0);
+    fixture_must(store, unlock_command("subject:user:dev1"), T0);
     fixture_must(store, put_account("user:ops", &ops), T0);
-    expect_refused(store, offboard("user:ops", "user:dev1"), LAPSE_FAILED_PRECONDITION, "cannot lock yourself");
+    expect_refused(store, offboard_command("user:ops", "user:dev1"), LAPSE_FAILED_PRECONDITION, "cannot lock yourself");
     points_finish(store);
 }
 
@@ -412,7 +412,7 @@ Test(accounts, a_user_cannot_unlink_their_own_names)
     fixture_must(store, log_in_as("00u1", "user:dev1", 1), T0);
     fixture_must(store, log_out("user:ops", "user:dev1"), T0);
     fixture_must(store, add_certificate("user:dev1", "user:spare"), T0);
-    expect_refused(store, by("user:spare", remove_account("certificate: user:spare")), LAPSE_PERMISSION_DENIED,
+    expect_refused(store, with_principal("user:spare", remove_account("certificate: user:spare")), LAPSE_PERMISSION_DENIED,
                    "another operator");
     expect_refused(store, free_name("user:spare", "user:dev1"), LAPSE_PERMISSION_DENIED, "another operator");
     points_finish(store);
@@ -427,10 +427,10 @@ Test(accounts, a_user_cannot_give_themselves_eligibility_under_another_name)
     fixture_must(store, give_roles("user:spare", ROLE_OPERATOR), T0);
     fixture_must(store, add_certificate("user:req1", "user:spare"), T0);
     fixture_must(store, policy_of("*", true), T0);
-    fixture_must(store, by("user:spare", put_eligibility("user:re*")), T0);
+    fixture_must(store, with_principal("user:spare", put_eligibility("user:re*")), T0);
     expect_refused(store, fixture_request(1), LAPSE_FAILED_PRECONDITION, "eligib");
     expect_refused(store, certify, LAPSE_PERMISSION_DENIED, "own eligibility");
-    fixture_must(store, by("user:ops", certify), T0);
+    fixture_must(store, with_principal("user:ops", certify), T0);
     fixture_must(store, fixture_request(1), T0);
     points_finish(store);
 }
@@ -442,7 +442,7 @@ Test(accounts, a_user_cannot_remove_the_account_of_their_current_login)
     fixture_must(store, add_account("user:ops", "user:dev1", "00u2"), T0);
     fixture_must(store, log_in_as("00u2", "user:dev1", 2), T0);
     fixture_must(store, give_roles("user:dev1", ROLE_OPERATOR), T0);
-    struct command remove = by("user:dev1", remove_account("corp 00u1"));
+    struct command remove = with_principal("user:dev1", remove_account("corp 00u1"));
     remove.login = key(1);
     expect_refused(store, remove, LAPSE_FAILED_PRECONDITION, "logged in with this account");
     remove.login = key(2);

@@ -12,25 +12,25 @@
 
 #define ORDERS "db/prod/orders"
 
-static struct store_outcome approve(struct store *store, uint64_t number, const char *who)
+static struct store_outcome approve_grant(struct store *store, uint64_t number, const char *who)
 {
     struct command command = fixture_about(COMMAND_APPROVE, number, who);
     command.approve.comment = slice_str("looks right");
     return fixture_apply(store, command, store_time_ms(store) + 1);
 }
 
-static void refused(struct store_outcome outcome, enum lapse_code code, const char *says)
+static void expect_refusal(struct store_outcome outcome, enum lapse_code code, const char *says)
 {
     expect_eq(outcome.error.code, code, "%s: %s", lapse_code_name(outcome.error.code), outcome.error.message);
     expect_not_null(strstr(outcome.error.message, says), "\"%s\" lacks \"%s\"", outcome.error.message, says);
 }
 
-static void taken(struct store_outcome outcome)
+static void expect_accepted(struct store_outcome outcome)
 {
     expect_eq(outcome.error.code, LAPSE_OK, "%s", outcome.error.message);
 }
 
-static struct grant get(const struct store *store, uint64_t number)
+static struct grant get_grant(const struct store *store, uint64_t number)
 {
     struct grant grant;
     expect(store_get(store, fixture_id(number), &grant));
@@ -59,9 +59,9 @@ Test(store_approvals, a_grant_is_active_once_every_step_has_its_approvers)
     static const char *const whom[] = {"user:a2", "user:a1", "user:b1"};
     for (int i = 0; i < 3; i++) {
         expect_eq(fixture_state(store, 1), GRANT_PENDING);
-        taken(approve(store, 1, whom[i]));
+        expect_accepted(approve_grant(store, 1, whom[i]));
     }
-    struct grant grant = get(store, 1);
+    struct grant grant = get_grant(store, 1);
     expect_eq(grant.state, GRANT_ACTIVE);
     expect_eq(grant.n_approvals, 3);
     for (uint32_t i = 0; i < 3; i++) {
@@ -80,14 +80,14 @@ Test(store_approvals, a_grant_is_active_once_every_step_has_its_approvers)
 Test(store_approvals, a_later_step_waits_for_its_turn)
 {
     struct store *store = store_of(two_steps());
-    refused(approve(store, 1, "user:b1"), LAPSE_FAILED_PRECONDITION,
+    expect_refusal(approve_grant(store, 1, "user:b1"), LAPSE_FAILED_PRECONDITION,
             "needs 2 more approvals from user:a1 user:a2 user:a3");
-    taken(approve(store, 1, "user:a1"));
-    refused(approve(store, 1, "user:b1"), LAPSE_FAILED_PRECONDITION,
+    expect_accepted(approve_grant(store, 1, "user:a1"));
+    expect_refusal(approve_grant(store, 1, "user:b1"), LAPSE_FAILED_PRECONDITION,
             "needs 1 more approval from user:a1 user:a2 user:a3");
-    taken(approve(store, 1, "user:a3"));
-    refused(approve(store, 1, "user:a2"), LAPSE_PERMISSION_DENIED, "needs 1 more approval from user:b*");
-    taken(approve(store, 1, "user:b1"));
+    expect_accepted(approve_grant(store, 1, "user:a3"));
+    expect_refusal(approve_grant(store, 1, "user:a2"), LAPSE_PERMISSION_DENIED, "needs 1 more approval from user:b*");
+    expect_accepted(approve_grant(store, 1, "user:b1"));
     expect_eq(fixture_state(store, 1), GRANT_ACTIVE);
     store_free(store);
 }
@@ -97,11 +97,11 @@ Test(store_approvals, an_approver_counts_once_under_all_names)
     struct policy_rule rule = governed_rule("quorum", "db/*");
     governed_step(&rule, 2, "");
     struct store *store = store_of(rule);
-    taken(approve(store, 1, "user:a1"));
-    refused(approve(store, 1, "user:a1"), LAPSE_PERMISSION_DENIED, "has approved it already");
-    refused(approve(store, 1, "user:a1"), LAPSE_PERMISSION_DENIED, "has approved it already");
-    expect_eq(get(store, 1).n_approvals, 1);
-    taken(approve(store, 1, "user:a2"));
+    expect_accepted(approve_grant(store, 1, "user:a1"));
+    expect_refusal(approve_grant(store, 1, "user:a1"), LAPSE_PERMISSION_DENIED, "has approved it already");
+    expect_refusal(approve_grant(store, 1, "user:a1"), LAPSE_PERMISSION_DENIED, "has approved it already");
+    expect_eq(get_grant(store, 1).n_approvals, 1);
+    expect_accepted(approve_grant(store, 1, "user:a2"));
     expect_eq(fixture_state(store, 1), GRANT_ACTIVE);
     store_free(store);
 }
@@ -109,8 +109,8 @@ Test(store_approvals, an_approver_counts_once_under_all_names)
 Test(store_approvals, a_refusal_names_the_eligible_approvers)
 {
     struct store *store = store_of(two_steps());
-    refused(approve(store, 1, "user:app1"), LAPSE_PERMISSION_DENIED, "user:a1 user:a2 user:a3");
-    refused(approve(store, 1, "host:nobody"), LAPSE_PERMISSION_DENIED, "approver role");
+    expect_refusal(approve_grant(store, 1, "user:app1"), LAPSE_PERMISSION_DENIED, "user:a1 user:a2 user:a3");
+    expect_refusal(approve_grant(store, 1, "host:nobody"), LAPSE_PERMISSION_DENIED, "approver role");
     store_free(store);
 }
 
@@ -119,8 +119,8 @@ Test(store_approvals, neither_requester_nor_subject_approves)
     struct store *store = store_of(governed_rule("any", "db/*"));
     static const char *const own[] = {"user:req1", "user:dev1"};
     for (size_t i = 0; i < ARRAY_LEN(own); i++)
-        refused(approve(store, 1, own[i]), LAPSE_PERMISSION_DENIED, "approvers cannot decide requests for themselves");
-    taken(approve(store, 1, "user:a1"));
+        expect_refusal(approve_grant(store, 1, own[i]), LAPSE_PERMISSION_DENIED, "approvers cannot decide requests for themselves");
+    expect_accepted(approve_grant(store, 1, "user:a1"));
     store_free(store);
 }
 
@@ -130,16 +130,16 @@ Test(store_approvals, self_approval_lets_the_requester_but_not_another_subject)
     governed_step(&rule, 2, "");
     rule.self_approval = true;
     struct store *store = store_of(rule);
-    refused(approve(store, 1, "user:dev1"), LAPSE_PERMISSION_DENIED, "approvers cannot decide requests for themselves");
-    taken(approve(store, 1, "user:req1"));
-    refused(approve(store, 1, "user:req1"), LAPSE_PERMISSION_DENIED, "has approved it already");
-    taken(approve(store, 1, "user:a1"));
+    expect_refusal(approve_grant(store, 1, "user:dev1"), LAPSE_PERMISSION_DENIED, "approvers cannot decide requests for themselves");
+    expect_accepted(approve_grant(store, 1, "user:req1"));
+    expect_refusal(approve_grant(store, 1, "user:req1"), LAPSE_PERMISSION_DENIED, "has approved it already");
+    expect_accepted(approve_grant(store, 1, "user:a1"));
     /* A requester who is also the subject may approve too. */
     struct command request = fixture_request(2);
     request.request.terms.subject = slice_str("user:req1");
     fixture_must(store, request, store_time_ms(store));
-    taken(approve(store, 2, "user:req1"));
-    taken(approve(store, 2, "user:a1"));
+    expect_accepted(approve_grant(store, 2, "user:req1"));
+    expect_accepted(approve_grant(store, 2, "user:a1"));
     expect_eq(fixture_state(store, 2), GRANT_ACTIVE);
     store_free(store);
 }
@@ -147,18 +147,18 @@ Test(store_approvals, self_approval_lets_the_requester_but_not_another_subject)
 Test(store_approvals, an_approver_may_still_deny_a_pending_request)
 {
     struct store *store = store_of(two_steps());
-    taken(approve(store, 1, "user:a1"));
+    expect_accepted(approve_grant(store, 1, "user:a1"));
     fixture_must(store, fixture_about(COMMAND_DENY, 1, "user:a1"), store_time_ms(store));
-    struct grant grant = get(store, 1);
+    struct grant grant = get_grant(store, 1);
     expect_eq(grant.state, GRANT_DENIED);
     expect_eq(grant.n_approvals, 1);
     expect_eq(grant.approved_revision, 0);
     expect_eq(grant.approvals[0].revision, grant.requested_revision + 1);
-    refused(approve(store, 1, "user:a2"), LAPSE_FAILED_PRECONDITION, "DENIED");
+    expect_refusal(approve_grant(store, 1, "user:a2"), LAPSE_FAILED_PRECONDITION, "DENIED");
     store_free(store);
 }
 
-static void lock(struct store *store, const char *who, bool on)
+static void set_lock(struct store *store, const char *who, bool on)
 {
     struct buf value;
     char name[LOCK_NAME_SIZE];
@@ -177,12 +177,12 @@ static void lock(struct store *store, const char *who, bool on)
 Test(store_approvals, an_approval_does_not_count_while_its_approver_is_locked)
 {
     struct store *store = store_of(two_steps());
-    taken(approve(store, 1, "user:a1"));
-    taken(approve(store, 1, "user:a2"));
-    lock(store, "user:a1", true);
-    refused(approve(store, 1, "user:b1"), LAPSE_FAILED_PRECONDITION, "the earlier approver user:a1 is locked");
-    lock(store, "user:a1", false);
-    taken(approve(store, 1, "user:b1"));
+    expect_accepted(approve_grant(store, 1, "user:a1"));
+    expect_accepted(approve_grant(store, 1, "user:a2"));
+    set_lock(store, "user:a1", true);
+    expect_refusal(approve_grant(store, 1, "user:b1"), LAPSE_FAILED_PRECONDITION, "the earlier approver user:a1 is locked");
+    set_lock(store, "user:a1", false);
+    expect_accepted(approve_grant(store, 1, "user:b1"));
     expect_eq(fixture_state(store, 1), GRANT_ACTIVE);
     store_free(store);
 }
@@ -191,10 +191,10 @@ Test(store_approvals, a_request_of_a_locked_requester_cannot_be_approved)
 {
     struct store *store = fixture_store(NULL);
     fixture_must(store, fixture_request(1), T0);
-    lock(store, "user:req1", true);
-    refused(approve(store, 1, "user:app1"), LAPSE_FAILED_PRECONDITION, "user:req1 is locked (stolen laptop)");
-    lock(store, "user:req1", false);
-    taken(approve(store, 1, "user:app1"));
+    set_lock(store, "user:req1", true);
+    expect_refusal(approve_grant(store, 1, "user:app1"), LAPSE_FAILED_PRECONDITION, "user:req1 is locked (stolen laptop)");
+    set_lock(store, "user:req1", false);
+    expect_accepted(approve_grant(store, 1, "user:app1"));
     store_free(store);
 }
 
@@ -203,13 +203,13 @@ Test(store_approvals, an_undecided_request_times_out_with_its_approvals)
     struct policy_rule rule = two_steps();
     rule.decide_within_ms = 5000;
     struct store *store = store_of(rule);
-    taken(approve(store, 1, "user:a1"));
+    expect_accepted(approve_grant(store, 1, "user:a1"));
     fixture_must(store, fixture_advance(10), T0 + 4999);
     expect_eq(fixture_state(store, 1), GRANT_PENDING);
     fixture_must(store, fixture_advance(10), T0 + 5000);
     expect_eq(fixture_state(store, 1), GRANT_TIMED_OUT);
-    expect_eq(get(store, 1).n_approvals, 1);
-    refused(approve(store, 1, "user:a2"), LAPSE_FAILED_PRECONDITION, "TIMED_OUT");
+    expect_eq(get_grant(store, 1).n_approvals, 1);
+    expect_refusal(approve_grant(store, 1, "user:a2"), LAPSE_FAILED_PRECONDITION, "TIMED_OUT");
     store_free(store);
 }
 
@@ -248,7 +248,7 @@ Test(store_approvals, an_automatic_rule_grants_in_one_command_without_an_approve
     expect_eq(told.types[2], STORE_EVENT_ACTIVATED);
     for (int i = 0; i < 3; i++)
         expect(slice_equal(told.actors[i], slice_str("user:req1")));
-    struct grant grant = get(store, 1);
+    struct grant grant = get_grant(store, 1);
     expect_eq(grant.state, GRANT_ACTIVE);
     expect(grant.automatic);
     expect_eq(grant.n_approvals, 0);
@@ -272,7 +272,7 @@ Test(store_approvals, an_automatic_grant_waits_for_its_not_before)
     request.request.terms.not_before_ms = T0 + 1000;
     fixture_must(store, request, T0);
     expect_eq(fixture_state(store, 1), GRANT_APPROVED);
-    expect_eq(get(store, 1).deadline_ms, T0 + 61000);
+    expect_eq(get_grant(store, 1).deadline_ms, T0 + 61000);
     expect_eq(store_next_due_ms(store), T0 + 1000);
     fixture_must(store, fixture_advance(10), T0 + 1000);
     expect_eq(fixture_state(store, 1), GRANT_ACTIVE);
@@ -289,8 +289,8 @@ Test(store_approvals, a_request_sent_to_manual_approval_waits_for_an_approver)
         fixture_must(store, fixture_request(i), T0);
     expect_eq(fixture_state(store, 2), GRANT_ACTIVE);
     expect_eq(fixture_state(store, 3), GRANT_PENDING);
-    expect(get(store, 3).needs_manual_approval);
-    taken(approve(store, 3, "user:a1"));
+    expect(get_grant(store, 3).needs_manual_approval);
+    expect_accepted(approve_grant(store, 3, "user:a1"));
     expect_eq(fixture_state(store, 3), GRANT_ACTIVE);
     store_free(store);
 }
@@ -314,21 +314,21 @@ Test(store_approvals, depth_is_limited_by_every_ancestor_rule)
     struct command root = fixture_request(1);
     root.request.terms.resource = slice_str("db/prod/*");
     fixture_must(store, root, T0);
-    expect_eq(get(store, 1).delegation_depth, 2);
+    expect_eq(get_grant(store, 1).delegation_depth, 2);
     struct command child = child_of(2, 1);
     child.request.terms.resource = slice_str("db/prod/*");
     fixture_must(store, child, T0);
-    expect_eq(get(store, 2).delegation_depth, 1);
+    expect_eq(get_grant(store, 2).delegation_depth, 1);
     child.request.grant = fixture_id(3);
     child.request.terms.parent = fixture_id(2);
     fixture_must(store, child, T0);
-    expect_eq(get(store, 3).delegation_depth, 0, "limited to the depth that its ancestors allow");
+    expect_eq(get_grant(store, 3).delegation_depth, 0, "limited to the depth that its ancestors allow");
     child.request.grant = fixture_id(4);
     child.request.terms.parent = fixture_id(3);
-    refused(fixture_apply(store, child, T0), LAPSE_PERMISSION_DENIED, "allows no further delegation");
+    expect_refusal(fixture_apply(store, child, T0), LAPSE_PERMISSION_DENIED, "allows no further delegation");
     /* This rule allows no delegation. */
     fixture_must(store, fixture_request(5), T0);
-    refused(fixture_apply(store, child_of(6, 5), T0), LAPSE_PERMISSION_DENIED, "allows no further delegation");
+    expect_refusal(fixture_apply(store, child_of(6, 5), T0), LAPSE_PERMISSION_DENIED, "allows no further delegation");
     store_free(store);
 }
 
@@ -342,8 +342,8 @@ Test(store_approvals, the_built_in_rule_does_not_widen_what_a_rule_above_allows)
         .type = COMMAND_REMOVE_POLICY, .principal = slice_str("user:ops"), .remove_policy.name = slice_str("test")};
     fixture_must(store, remove, T0);
     fixture_must(store, child_of(2, 1), T0);
-    taken(approve(store, 2, "user:a1"));
-    refused(fixture_apply(store, child_of(3, 2), T0), LAPSE_PERMISSION_DENIED, "allows no further delegation");
+    expect_accepted(approve_grant(store, 2, "user:a1"));
+    expect_refusal(fixture_apply(store, child_of(3, 2), T0), LAPSE_PERMISSION_DENIED, "allows no further delegation");
     store_free(store);
 }
 
@@ -356,10 +356,10 @@ Test(store_approvals, an_automatic_child_ends_with_its_parent_and_not_after_it)
     struct command child = child_of(2, 1);
     child.request.terms.duration_ms = 3600000;
     fixture_must(store, child, T0);
-    expect_eq(get(store, 2).deadline_ms, T0 + 60000);
+    expect_eq(get_grant(store, 2).deadline_ms, T0 + 60000);
     child = child_of(3, 1);
     child.request.terms.not_before_ms = T0 + 60000;
-    refused(fixture_apply(store, child, T0), LAPSE_FAILED_PRECONDITION, "parent grant expires before");
+    expect_refusal(fixture_apply(store, child, T0), LAPSE_FAILED_PRECONDITION, "parent grant expires before");
     fixture_must(store, fixture_about(COMMAND_REVOKE, 1, "user:ops"), T0);
     expect_eq(fixture_state(store, 2), GRANT_REVOKED);
     store_free(store);
@@ -391,11 +391,11 @@ static struct store *store_with_many(uint64_t n)
     for (uint64_t i = 2; i <= n; i++)
         fixture_must(store, fixture_request(i), T0);
     for (uint64_t i = 1; i <= n; i++)
-        taken(approve(store, i, "user:a1"));
+        expect_accepted(approve_grant(store, i, "user:a1"));
     for (uint64_t i = 2; i <= n; i += 2)
-        taken(approve(store, i, "user:a2"));
+        expect_accepted(approve_grant(store, i, "user:a2"));
     for (uint64_t i = 4; i <= n; i += 4)
-        taken(approve(store, i, "user:b1"));
+        expect_accepted(approve_grant(store, i, "user:b1"));
     return store;
 }
 
@@ -427,16 +427,16 @@ Test(store_approvals, a_bulk_revocation_filters_by_the_time_of_the_matching_appr
     for (uint64_t i = 2; i <= many + 1; i++)
         fixture_must(store, fixture_request(i), T0);
     for (uint64_t i = 1; i <= many; i++)
-        taken(approve(store, i, "user:a1"));
-    taken(approve(store, many + 1, "user:a2"));
+        expect_accepted(approve_grant(store, i, "user:a1"));
+    expect_accepted(approve_grant(store, many + 1, "user:a2"));
     struct command bulk_revocation = {
         .type = COMMAND_REVOKE_MATCHING,
         .principal = slice_str("user:ops"),
         .revoke_matching = {.reason = slice_str("a1 has left"), .filter = {.approver = slice_str("user:a1")}}};
     fixture_must(store, bulk_revocation, store_time_ms(store));
     /* a2 approved before the bulk revocation began, a1 afterwards. */
-    taken(approve(store, many + 1, "user:a1"));
-    refused(approve(store, many, "user:a2"), LAPSE_FAILED_PRECONDITION, "revoked by a bulk revocation");
+    expect_accepted(approve_grant(store, many + 1, "user:a1"));
+    expect_refusal(approve_grant(store, many, "user:a2"), LAPSE_FAILED_PRECONDITION, "revoked by a bulk revocation");
     while (store_next_due_ms(store) <= store_time_ms(store))
         fixture_must(store, fixture_advance(LIMIT_ADVANCE_BATCH), store_time_ms(store));
     expect_eq(fixture_state(store, many), GRANT_CANCELLED);
@@ -463,9 +463,9 @@ Test(store_approvals, a_restored_store_has_all_approvals_and_continues)
     expect_eq(listed_for(restored, "user:a2"), 20);
     struct store *both[] = {store, restored};
     for (int i = 0; i < 2; i++) {
-        refused(approve(both[i], 2, "user:a2"), LAPSE_PERMISSION_DENIED, "already");
-        taken(approve(both[i], 2, "user:b2"));
-        taken(approve(both[i], 1, "user:a3"));
+        expect_refusal(approve_grant(both[i], 2, "user:a2"), LAPSE_PERMISSION_DENIED, "already");
+        expect_accepted(approve_grant(both[i], 2, "user:b2"));
+        expect_accepted(approve_grant(both[i], 1, "user:a3"));
         fixture_must(both[i], fixture_advance(1000), T0 + LIMIT_PENDING_MS_DEFAULT);
         fixture_must(both[i], fixture_advance(1000), T0 + 2 * LIMIT_PENDING_MS_DEFAULT);
     }
@@ -508,11 +508,11 @@ Test(store_approvals, a_restored_store_lists_approvals_in_the_order_in_which_the
     for (uint64_t i = 2; i <= 20; i++)
         fixture_must(store, fixture_request(i), T0);
     for (uint64_t i = 20; i >= 11; i--)
-        taken(approve(store, i, "user:a2"));
+        expect_accepted(approve_grant(store, i, "user:a2"));
     for (uint64_t i = 1; i <= 20; i++)
-        taken(approve(store, i * 7 % 20 + 1, "user:a1"));
+        expect_accepted(approve_grant(store, i * 7 % 20 + 1, "user:a1"));
     for (uint64_t i = 1; i <= 10; i++)
-        taken(approve(store, i, "user:a2"));
+        expect_accepted(approve_grant(store, i, "user:a2"));
     struct buf bytes = fixture_snapshot(store, 333);
     struct store *restored = restored_from(buf_slice(&bytes));
     static const char *const both[] = {"user:a1", "user:a2"};
@@ -537,8 +537,8 @@ Test(store_approvals, a_view_keeps_the_approvals_of_its_freeze)
     bool done = false;
     buf_init(&bytes, 1u << 26);
     for (uint64_t i = 2; i <= 40; i += 4)
-        taken(approve(store, i, "user:b1"));
-    taken(approve(store, 1, "user:a2"));
+        expect_accepted(approve_grant(store, i, "user:b1"));
+    expect_accepted(approve_grant(store, 1, "user:a2"));
     extra_approvals_set_token(store, slot_find(store, fixture_id(4)), slice_of(hash, sizeof hash));
     fixture_must(store, fixture_advance(1000), T0 + LIMIT_PENDING_MS_DEFAULT);
     fixture_must(store, fixture_advance(1000), T0 + 2 * LIMIT_PENDING_MS_DEFAULT);
@@ -548,8 +548,8 @@ Test(store_approvals, a_view_keeps_the_approvals_of_its_freeze)
     struct store *restored = restored_from(buf_slice(&bytes));
     struct store_digest seen = store_digest(restored);
     expect_eq(memcmp(&seen, &then, sizeof then), 0);
-    expect_eq(get(restored, 2).n_approvals, 2);
-    expect_eq(get(restored, 4).token_sha256.len, 0);
+    expect_eq(get_grant(restored, 2).n_approvals, 2);
+    expect_eq(get_grant(restored, 4).token_sha256.len, 0);
     buf_free(&bytes);
     store_free(store);
     store_free(restored);
@@ -580,9 +580,9 @@ Test(store_approvals, a_grant_with_one_approval_costs_nothing_more)
 {
     struct store *store = fixture_store(NULL);
     fixture_must(store, fixture_request(1), T0);
-    taken(approve(store, 1, "user:app1"));
+    expect_accepted(approve_grant(store, 1, "user:app1"));
     expect_eq(store->extra_approvals.table.n_items, 0);
-    expect_eq(get(store, 1).approvals[0].revision, get(store, 1).approved_revision);
+    expect_eq(get_grant(store, 1).approvals[0].revision, get_grant(store, 1).approved_revision);
     store_free(store);
     store = store_with_many(40);
     expect_eq(store->extra_approvals.table.n_items, 40);

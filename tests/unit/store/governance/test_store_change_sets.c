@@ -15,7 +15,7 @@ struct told {
     struct change_set set;
 };
 
-static void note(void *arg, const struct store_event *event)
+static void record_event(void *arg, const struct store_event *event)
 {
     struct told *told = arg;
     if (told->n < ARRAY_LEN(told->types))
@@ -44,12 +44,12 @@ static void expect_nothing(struct store *store, struct command command, enum lap
     expect_eq(memcmp(&before, &after, sizeof before), 0);
 }
 
-static struct command eligible(const char *name, const char *member)
+static struct command eligibility_command(const char *name, const char *member)
 {
     return company_eligibility(name, member, "web/*", T0 + DAY_MS);
 }
 
-static struct command domain(const char *name, bool own)
+static struct command domain_command(const char *name, bool own)
 {
     struct command command = {.type = COMMAND_SET_LOCAL_DOMAIN,
                               .principal = slice_str("user:ops"),
@@ -82,8 +82,8 @@ Test(store_change_sets, all_items_take_effect_and_one_event_records_the_actor_an
     struct told told;
     const uint64_t before = store_revision(store);
     struct command command =
-        CHANGES(store, domain("new.example", true), put_issuer("other"), ending_policy("p", "db/*"),
-                eligible("e", "user:dev1"), give_term("user:aud", ROLE_AUDITOR, T0 + DAY_MS));
+        CHANGES(store, domain_command("new.example", true), put_issuer("other"), ending_policy("p", "db/*"),
+                eligibility_command("e", "user:dev1"), give_term("user:aud", ROLE_AUDITOR, T0 + DAY_MS));
     command.key = fixture_key(1);
     const struct store_outcome outcome = apply_told(store, command, &told);
     expect(told.n == ARRAY_LEN(types) && memcmp(told.types, types, sizeof types) == 0);
@@ -101,11 +101,11 @@ Test(store_change_sets, all_items_take_effect_and_one_event_records_the_actor_an
 Test(store_change_sets, a_rejected_item_rolls_back_the_earlier_ones)
 {
     struct store *store = power_store();
-    fixture_must(store, eligible("old", "user:dev2"), T0);
+    fixture_must(store, eligibility_command("old", "user:dev2"), T0);
     expect_nothing(store,
-                   CHANGES(store, domain("new.example", true), ending_policy("test", "db/*"),
+                   CHANGES(store, domain_command("new.example", true), ending_policy("test", "db/*"),
                            give_roles("user:app1", 0), company_named(COMMAND_REMOVE_ELIGIBILITY, "old"),
-                           eligible("mine", "user:ops")),
+                           eligibility_command("mine", "user:ops")),
                    LAPSE_PERMISSION_DENIED, "eligibility mine: you cannot make yourself eligible");
     expect_eq(store_local_domains(store)->len, 0);
     struct command request = fixture_request(1);
@@ -121,7 +121,7 @@ Test(store_change_sets, the_expiry_of_the_first_operator_is_set_as_with_a_single
     struct store *store = store_new(NULL);
     init.init.first_operator = slice_str("user:ops");
     fixture_must(store, init, T0);
-    expect_nothing(store, CHANGES(store, give_roles("user:a", ROLE_AUDITOR), eligible("mine", "user:ops")),
+    expect_nothing(store, CHANGES(store, give_roles("user:a", ROLE_AUDITOR), eligibility_command("mine", "user:ops")),
                    LAPSE_PERMISSION_DENIED, "you cannot make yourself eligible");
     fixture_must(store, CHANGES(store, give_roles("user:a", ROLE_AUDITOR), give_roles("user:b", ROLE_AUDITOR)), T0);
     expect_eq(term_for(store, "user:ops").expires_ms, T0 + LIMIT_ROLE_EXPIRY_MS_DEFAULT);
@@ -132,11 +132,11 @@ Test(store_change_sets, a_dry_run_reports_the_refusal_and_changes_nothing)
 {
     struct store *store = power_store();
     struct store_outcome outcome;
-    struct command command = CHANGES(store, eligible("e", "user:dev1"));
+    struct command command = CHANGES(store, eligibility_command("e", "user:dev1"));
     command.apply_changes.dry_run = 1;
     expect(!store_would_change(store, &command, T0, &outcome) && outcome.error.code == LAPSE_OK);
     expect_eq(fixture_must(store, command, T0).n_events, 0);
-    command = CHANGES(store, eligible("e", "user:ops"));
+    command = CHANGES(store, eligibility_command("e", "user:ops"));
     command.apply_changes.dry_run = 1;
     expect_nothing(store, command, LAPSE_PERMISSION_DENIED, "you cannot make yourself eligible");
     store_free(store);
@@ -148,13 +148,13 @@ Test(store_change_sets, is_rejected_only_on_a_conflicting_change)
         struct store *store = power_store();
         fixture_must(store, give_term("user:aud", ROLE_AUDITOR, T0 + DAY_MS), T0);
         struct command command =
-            CHANGES(store, domain("new.example", true), put_issuer("corp"), ending_policy("test", "db/*"),
-                    eligible("e", "user:dev1"), give_roles("user:app1", 0), give_roles("user:aud", ROLE_APPROVER));
+            CHANGES(store, domain_command("new.example", true), put_issuer("corp"), ending_policy("test", "db/*"),
+                    eligibility_command("e", "user:dev1"), give_roles("user:app1", 0), give_roles("user:aud", ROLE_APPROVER));
         const struct command meanwhile[] = {
-            domain("new.example", true),           put_issuer("corp"),
-            ending_policy("test", "web/*"),        eligible("e", "user:dev2"),
+            domain_command("new.example", true),           put_issuer("corp"),
+            ending_policy("test", "web/*"),        eligibility_command("e", "user:dev2"),
             give_roles("user:app1", ROLE_AUDITOR), give_term("user:aud", 0, T0 + 2 * DAY_MS),
-            eligible("other", "user:dev2"),        give_roles("user:app2", ROLE_AUDITOR)};
+            eligibility_command("other", "user:dev2"),        give_roles("user:app2", ROLE_AUDITOR)};
         fixture_must(store, meanwhile[same], T0);
         command.domains_revision = store_local_domains(store)->revision;
         if (same < 6)
@@ -180,23 +180,23 @@ Test(store_change_sets, cannot_lock_out_its_author_or_remove_the_last_policy)
 Test(store_change_sets, an_item_needs_the_same_permission_as_the_single_command)
 {
     struct store *store = power_store();
-    expect_nothing(store, sent_by("user:app1", CHANGES(store, eligible("e", "user:dev1"))), LAPSE_PERMISSION_DENIED,
+    expect_nothing(store, sent_by("user:app1", CHANGES(store, eligibility_command("e", "user:dev1"))), LAPSE_PERMISSION_DENIED,
                    "only an operator");
     expect_nothing(store, CHANGES(store, give_term("user:ops", ROLE_OPERATOR, T0 + 366 * DAY_MS)),
                    LAPSE_PERMISSION_DENIED, "you cannot extend");
     fixture_must(store, ask_for_role(1, "user:req1", ROLE_OPERATOR), T0);
     fixture_must(store, fixture_about(COMMAND_APPROVE, 1, "user:app1"), T0);
-    fixture_must(store, sent_by("user:req1", CHANGES(store, eligible("e", "user:dev1"))), T0);
+    fixture_must(store, sent_by("user:req1", CHANGES(store, eligibility_command("e", "user:dev1"))), T0);
     expect_nothing(
-        store, sent_by("user:req1", CHANGES(store, eligible("f", "user:dev1"), give_roles("user:req1", ROLE_OPERATOR))),
+        store, sent_by("user:req1", CHANGES(store, eligibility_command("f", "user:dev1"), give_roles("user:req1", ROLE_OPERATOR))),
         LAPSE_PERMISSION_DENIED, "temporary operator");
     fixture_must(store, give_roles("user:op2", ROLE_OPERATOR), T0);
     fixture_must(store, lock_on(LOCK_SUBJECT, "user:op2", 0), T0);
-    expect_nothing(store, sent_by("user:op2", CHANGES(store, eligible("g", "user:dev1"))), LAPSE_PERMISSION_DENIED,
+    expect_nothing(store, sent_by("user:op2", CHANGES(store, eligibility_command("g", "user:dev1"))), LAPSE_PERMISSION_DENIED,
                    "locked");
     fixture_must(store, give_roles("user:*", ROLE_OPERATOR), T0);
     expect_nothing(store,
-                   sent_by("user:x@new.example", CHANGES(store, domain("new.example", true), eligible("h", "user:x"))),
+                   sent_by("user:x@new.example", CHANGES(store, domain_command("new.example", true), eligibility_command("h", "user:x"))),
                    LAPSE_FAILED_PRECONDITION, "your own name");
     store_free(store);
 }
@@ -239,9 +239,9 @@ Test(store_change_sets, a_malformed_set_is_rejected)
     static struct command many[LIMIT_CHANGE_ITEMS + 1];
     static char names[ARRAY_LEN(many)][16];
     struct store *store = power_store();
-    expect_nothing(store, CHANGES(store, eligible("e", "user:dev1"), eligible("e", "user:dev2")),
+    expect_nothing(store, CHANGES(store, eligibility_command("e", "user:dev1"), eligibility_command("e", "user:dev2")),
                    LAPSE_INVALID_ARGUMENT, "item 2: an earlier item changes the same object");
-    expect_nothing(store, CHANGES(store, eligible("e", "user:dev1"), domain("new.example", true)),
+    expect_nothing(store, CHANGES(store, eligibility_command("e", "user:dev1"), domain_command("new.example", true)),
                    LAPSE_INVALID_ARGUMENT, "new domains must come first");
     expect_nothing(store, CHANGES(store, give_roles("a*b", ROLE_REQUESTER)), LAPSE_INVALID_ARGUMENT, "roles of a*b: ");
     for (size_t i = 0; i < ARRAY_LEN(many); i++) {

@@ -7,12 +7,12 @@
 #include "tests/unit/store/store_fixture.h"
 #include "tests/unit/unit.h"
 
-static struct command saying(int64_t time_ms, const char *who)
+static struct command set_time_command(int64_t time_ms, const char *who)
 {
     return (struct command){.type = COMMAND_SET_TIME, .principal = slice_str(who), .set_time.time_ms = time_ms};
 }
 
-static void refused(struct store *store, struct command command, const char *says)
+static void expect_refusal(struct store *store, struct command command, const char *says)
 {
     struct store_outcome outcome = fixture_apply(store, command, T0);
     expect_eq(outcome.error.code, LAPSE_FAILED_PRECONDITION);
@@ -29,9 +29,9 @@ static struct store *in_doubt(void)
 Test(store_cluster_time, no_access_is_granted_while_time_is_unverified)
 {
     struct store *store = in_doubt();
-    refused(store, fixture_request(1), "cluster time is unverified");
-    refused(store, (struct command){.type = COMMAND_MARK_TIME_UNVERIFIED}, "already");
-    fixture_must(store, saying(T0 + 3600000, ""), T0);
+    expect_refusal(store, fixture_request(1), "cluster time is unverified");
+    expect_refusal(store, (struct command){.type = COMMAND_MARK_TIME_UNVERIFIED}, "already");
+    fixture_must(store, set_time_command(T0 + 3600000, ""), T0);
     expect_eq(store_time_ms(store), T0 + 3600000, "it was set forward");
     expect(!store_cluster_time(store)->unverified);
     fixture_must(store, fixture_request(1), T0);
@@ -41,7 +41,7 @@ Test(store_cluster_time, no_access_is_granted_while_time_is_unverified)
 Test(store_cluster_time, a_clock_that_is_ahead_runs_slower_and_durations_stay_correct)
 {
     struct store *store = fixture_store(NULL);
-    fixture_must(store, saying(T0 - 3600000, "user:ops"), T0);
+    fixture_must(store, set_time_command(T0 - 3600000, "user:ops"), T0);
     expect_eq(store_cluster_time(store)->slow_until_ms, T0 + 3600000);
     expect_eq(store_time_ms(store), T0, "it never goes back");
     /* Cluster time runs at half speed until it is correct, and at full speed afterwards. */
@@ -54,14 +54,14 @@ Test(store_cluster_time, a_clock_that_is_ahead_runs_slower_and_durations_stay_co
 Test(store_cluster_time, a_clock_slowed_by_mistake_returns_to_normal_speed)
 {
     struct store *store = fixture_store(NULL);
-    fixture_must(store, saying(T0 - 3600000, "user:ops"), T0);
-    refused(store, saying(T0 - 3600000, "user:ops"), "already running slower");
-    fixture_must(store, saying(T0 - 7200000, "user:ops"), T0);
+    fixture_must(store, set_time_command(T0 - 3600000, "user:ops"), T0);
+    expect_refusal(store, set_time_command(T0 - 3600000, "user:ops"), "already running slower");
+    fixture_must(store, set_time_command(T0 - 7200000, "user:ops"), T0);
     expect_eq(store_cluster_time(store)->slow_until_ms, T0 + 7200000, "another difference counts");
-    fixture_must(store, saying(T0, "user:ops"), T0);
+    fixture_must(store, set_time_command(T0, "user:ops"), T0);
     expect_eq(store_cluster_time(store)->slow_until_ms, 0);
     expect_eq(cluster_time_after(store, T0, 1800000), T0 + 1800000);
-    refused(store, saying(T0, "user:ops"), "already correct");
+    expect_refusal(store, set_time_command(T0, "user:ops"), "already correct");
     store_free(store);
 }
 
@@ -69,12 +69,12 @@ Test(store_cluster_time, a_clock_slowed_by_mistake_returns_to_normal_speed)
 Test(store_cluster_time, is_never_set_so_late_that_deadlines_overflow)
 {
     struct store *store = in_doubt();
-    expect_eq(fixture_apply(store, saying(CLUSTER_TIME_MS_MAX + 1, "user:ops"), T0).error.code, LAPSE_OUT_OF_RANGE);
+    expect_eq(fixture_apply(store, set_time_command(CLUSTER_TIME_MS_MAX + 1, "user:ops"), T0).error.code, LAPSE_OUT_OF_RANGE);
     expect(store_cluster_time(store)->unverified);
     expect_eq(store_time_ms(store), T0);
-    fixture_must(store, saying(CLUSTER_TIME_MS_MAX, "user:ops"), T0);
+    fixture_must(store, set_time_command(CLUSTER_TIME_MS_MAX, "user:ops"), T0);
     expect_eq(store_time_ms(store), CLUSTER_TIME_MS_MAX);
-    fixture_must(store, saying(1, "user:ops"), T0);
+    fixture_must(store, set_time_command(1, "user:ops"), T0);
     expect_eq(store_cluster_time(store)->slow_until_ms, CLUSTER_TIME_MS_MAX, "it can be read back");
     store_free(store);
 }
@@ -82,10 +82,10 @@ Test(store_cluster_time, is_never_set_so_late_that_deadlines_overflow)
 Test(store_cluster_time, a_verified_time_is_never_set_forward)
 {
     struct store *store = fixture_store(NULL);
-    refused(store, saying(T0 + 3600000, "user:ops"), "3600 s behind");
-    refused(store, saying(T0 + 1000, "user:ops"), "already correct");
-    refused(store, saying(T0 - 3600000, ""), "already verified");
-    expect_eq(fixture_apply(store, saying(T0 - 3600000, "user:req"), T0).error.code, LAPSE_PERMISSION_DENIED);
+    expect_refusal(store, set_time_command(T0 + 3600000, "user:ops"), "3600 s behind");
+    expect_refusal(store, set_time_command(T0 + 1000, "user:ops"), "already correct");
+    expect_refusal(store, set_time_command(T0 - 3600000, ""), "already verified");
+    expect_eq(fixture_apply(store, set_time_command(T0 - 3600000, "user:req"), T0).error.code, LAPSE_PERMISSION_DENIED);
     expect_eq(store_time_ms(store), T0);
     store_free(store);
 }

@@ -7,7 +7,7 @@
 #include "tests/unit/store/store_fixture.h"
 #include "tests/unit/unit.h"
 
-static struct command setting(const struct store *store, const char *domain, bool own)
+static struct command domain_command(const struct store *store, const char *domain, bool own)
 {
     return (struct command){.type = COMMAND_SET_LOCAL_DOMAIN,
                             .principal = slice_str("user:ops"),
@@ -15,19 +15,19 @@ static struct command setting(const struct store *store, const char *domain, boo
                             .set_local_domain = {.domain = slice_str(domain), .add = own}};
 }
 
-static void set(struct store *store, const char *domain, bool own)
+static void set_domain(struct store *store, const char *domain, bool own)
 {
-    fixture_must(store, setting(store, domain, own), T0);
+    fixture_must(store, domain_command(store, domain, own), T0);
 }
 
-static void refused(struct store *store, const char *domain, bool own, enum lapse_code code, const char *says)
+static void expect_refusal(struct store *store, const char *domain, bool own, enum lapse_code code, const char *says)
 {
-    struct store_outcome outcome = fixture_apply(store, setting(store, domain, own), T0);
+    struct store_outcome outcome = fixture_apply(store, domain_command(store, domain, own), T0);
     expect_eq(outcome.error.code, code, "%s: %s", domain, outcome.error.message);
     expect_not_null(strstr(outcome.error.message, says), "\"%s\" lacks \"%s\"", outcome.error.message, says);
 }
 
-static void lists(const struct store *store, const char *domains)
+static void expect_domains(const struct store *store, const char *domains)
 {
     expect(slice_equal(local_domains_list(store_local_domains(store)), slice_str(domains)), "%s instead of %s",
            store_local_domains(store)->text, domains);
@@ -38,17 +38,17 @@ Test(store_domains, domains_are_sorted_and_unique)
     struct store *store = fixture_store(NULL);
     static const char *const added[] = {"m.example", "a.example", "z.example", "c.example"};
     for (size_t i = 0; i < ARRAY_LEN(added); i++)
-        set(store, added[i], true);
-    lists(store, "a.example c.example m.example z.example");
-    refused(store, "m.example", true, LAPSE_ALREADY_EXISTS, "already");
-    set(store, "a.example", false);
-    lists(store, "c.example m.example z.example");
-    set(store, "z.example", false);
-    lists(store, "c.example m.example");
-    refused(store, "z.example", false, LAPSE_NOT_FOUND, "not a local domain");
-    set(store, "c.example", false);
-    set(store, "m.example", false);
-    lists(store, "");
+        set_domain(store, added[i], true);
+    expect_domains(store, "a.example c.example m.example z.example");
+    expect_refusal(store, "m.example", true, LAPSE_ALREADY_EXISTS, "already");
+    set_domain(store, "a.example", false);
+    expect_domains(store, "c.example m.example z.example");
+    set_domain(store, "z.example", false);
+    expect_domains(store, "c.example m.example");
+    expect_refusal(store, "z.example", false, LAPSE_NOT_FOUND, "not a local domain");
+    set_domain(store, "c.example", false);
+    set_domain(store, "m.example", false);
+    expect_domains(store, "");
     store_free(store);
 }
 
@@ -58,9 +58,9 @@ Test(store_domains, the_number_of_domains_is_limited)
     char name[32];
     for (int i = 0; i < LIMIT_LOCAL_DOMAINS; i++) {
         (void)snprintf(name, sizeof name, "d%d.example", i);
-        set(store, name, true);
+        set_domain(store, name, true);
     }
-    refused(store, "more.example", true, LAPSE_RESOURCE_EXHAUSTED, "remove one");
+    expect_refusal(store, "more.example", true, LAPSE_RESOURCE_EXHAUSTED, "remove one");
     store_free(store);
 }
 
@@ -68,7 +68,7 @@ Test(store_domains, a_command_built_with_another_domain_list_is_rejected_and_can
 {
     struct store *store = fixture_store(NULL);
     struct command old = fixture_request(1);
-    set(store, "corp.example", true);
+    set_domain(store, "corp.example", true);
     struct store_outcome outcome = fixture_apply(store, old, T0);
     expect_eq(outcome.error.code, LAPSE_UNAVAILABLE);
     expect_not_null(strstr(outcome.error.message, "retry the request"));
@@ -78,7 +78,7 @@ Test(store_domains, a_command_built_with_another_domain_list_is_rejected_and_can
     store_free(store);
 }
 
-static void bind(struct store *store, const char *member, uint32_t roles)
+static void bind_roles(struct store *store, const char *member, uint32_t roles)
 {
     fixture_must(store,
                  (struct command){.type = COMMAND_SET_ROLES,
@@ -91,10 +91,10 @@ static void bind(struct store *store, const char *member, uint32_t roles)
 Test(store_domains, a_domain_that_existing_names_use_is_rejected)
 {
     struct store *store = fixture_store(NULL);
-    bind(store, "user:x@roles.example", ROLE_REQUESTER);
-    refused(store, "roles.example", true, LAPSE_FAILED_PRECONDITION, "user:x@roles.example");
-    bind(store, "user:x@roles.example", 0);
-    set(store, "roles.example", true);
+    bind_roles(store, "user:x@roles.example", ROLE_REQUESTER);
+    expect_refusal(store, "roles.example", true, LAPSE_FAILED_PRECONDITION, "user:x@roles.example");
+    bind_roles(store, "user:x@roles.example", 0);
+    set_domain(store, "roles.example", true);
 
     struct buf bytes;
     const struct lock lock = {
@@ -106,16 +106,16 @@ Test(store_domains, a_domain_that_existing_names_use_is_rejected)
                               .domains_revision = store_local_domains(store)->revision,
                               .lock.lock = buf_slice(&bytes)};
     fixture_must(store, locking, T0);
-    refused(store, "locks.example", true, LAPSE_FAILED_PRECONDITION, "spiffe://locks.example/user/x");
+    expect_refusal(store, "locks.example", true, LAPSE_FAILED_PRECONDITION, "spiffe://locks.example/user/x");
     buf_free(&bytes);
 
     struct command request = fixture_request(1);
     request.domains_revision = store_local_domains(store)->revision;
     request.request.terms.subject = slice_str("user:dev1@grants.example");
     fixture_must(store, request, T0);
-    refused(store, "grants.example", true, LAPSE_FAILED_PRECONDITION, "user:dev1@grants.example");
-    refused(store, "ants.example", false, LAPSE_NOT_FOUND, "");
-    set(store, "ants.example", true);
+    expect_refusal(store, "grants.example", true, LAPSE_FAILED_PRECONDITION, "user:dev1@grants.example");
+    expect_refusal(store, "ants.example", false, LAPSE_NOT_FOUND, "");
+    set_domain(store, "ants.example", true);
     store_free(store);
 }
 
@@ -123,12 +123,12 @@ Test(store_domains, domains_survive_a_snapshot)
 {
     struct store *store = fixture_store(NULL);
     struct lapse_error error = {0};
-    set(store, "corp.example", true);
-    set(store, "dev.lapse", true);
+    set_domain(store, "corp.example", true);
+    set_domain(store, "dev.lapse", true);
     struct buf bytes = fixture_snapshot(store, 100);
     struct store *restored = fixture_restore(buf_slice(&bytes), 100, NULL, &error);
     expect_not_null(restored, "%s", error.message);
-    lists(restored, "corp.example dev.lapse");
+    expect_domains(restored, "corp.example dev.lapse");
     expect_eq(store_local_domains(restored)->revision, store_local_domains(store)->revision);
     expect(fixture_same_digest(store, restored));
     buf_free(&bytes);

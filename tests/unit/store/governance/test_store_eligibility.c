@@ -21,13 +21,13 @@ static struct slice text(const char *text)
     return slice_str(text);
 }
 
-static struct command about(enum command_type type, const char *name)
+static struct command named_command(enum command_type type, const char *name)
 {
     return fixture_named(type, "user:ops", name);
 }
 
 /* Encodes the eligibility. The bytes are valid until the next call. */
-static struct slice encoded(const struct eligibility *eligibility)
+static struct slice encode_eligibility(const struct eligibility *eligibility)
 {
     static struct buf bytes;
     buf_free(&bytes);
@@ -59,18 +59,18 @@ static struct eligibility eligibility_of(const char *name, const char *member, c
 static struct command put_of(const struct eligibility *e)
 {
     return (struct command){
-        .type = COMMAND_PUT_ELIGIBILITY, .principal = text("user:ops"), .put_eligibility.eligibility = encoded(e)};
+        .type = COMMAND_PUT_ELIGIBILITY, .principal = text("user:ops"), .put_eligibility.eligibility = encode_eligibility(e)};
 }
 
-static struct command put(const char *name, const char *member, const char *resource)
+static struct command put_command(const char *name, const char *member, const char *resource)
 {
     struct eligibility e = eligibility_of(name, member, resource);
     return put_of(&e);
 }
 
-static struct command certify(const char *name, int64_t until_ms)
+static struct command certify_command(const char *name, int64_t until_ms)
 {
-    struct command command = about(COMMAND_CERTIFY_ELIGIBILITY, name);
+    struct command command = named_command(COMMAND_CERTIFY_ELIGIBILITY, name);
     command.certify_eligibility.expires_ms = until_ms;
     return command;
 }
@@ -82,14 +82,14 @@ static struct command start_of(const struct campaign *campaign)
                             .start_campaign.campaign = encoded_campaign(campaign)};
 }
 
-static struct command start(const char *name, int64_t due_ms)
+static struct command campaign_command(const char *name, int64_t due_ms)
 {
     struct campaign campaign = {.name = text(name), .due_ms = due_ms, .reason = text("every quarter")};
     return start_of(&campaign);
 }
 
 /* Returns the stored eligibility, or NULL. It is valid until the next command is applied. */
-static const struct eligibility *kept(const struct store *store, const char *name)
+static const struct eligibility *find_stored(const struct store *store, const char *name)
 {
     static struct eligibility e;
     const struct object *object = store_object(store, OBJECT_ELIGIBILITY, text(name));
@@ -130,7 +130,7 @@ static void on_event(void *arg, const struct store_event *event)
     }
 }
 
-static struct store_outcome tell(struct store *store, struct command command, int64_t time_ms, struct told *told)
+static struct store_outcome apply_and_record(struct store *store, struct command command, int64_t time_ms, struct told *told)
 {
     struct store_outcome outcome;
     store_apply(store, &command, time_ms, on_event, told, &outcome);
@@ -142,7 +142,7 @@ static bool told_text(const struct told *told, const char *text)
     return memmem(told->bytes, told->len, text, strlen(text)) != NULL;
 }
 
-static enum lapse_code code(struct store *store, struct command command, int64_t time_ms)
+static enum lapse_code apply_for_code(struct store *store, struct command command, int64_t time_ms)
 {
     uint64_t before = store_revision(store);
     struct store_outcome outcome = fixture_apply(store, command, time_ms);
@@ -163,7 +163,7 @@ static struct slice find_of(const struct store *store, const char *name, const s
     return eligibility_find(store, &(struct principal){.name = text(name)}, terms, now_ms, NULL);
 }
 
-static bool finds(const struct store *store, const char *principal, const char *resource, const char *name)
+static bool finds_eligibility(const struct store *store, const char *principal, const char *resource, const char *name)
 {
     struct grant terms = terms_of(resource, "read");
     return slice_equal(find_of(store, principal, &terms, store_time_ms(store)), text(name));
@@ -184,7 +184,7 @@ Test(store_eligibility, an_operator_creates_an_eligibility_and_its_event_shows_i
 {
     struct store *store = fixture_store(NULL);
     struct told told = {0};
-    struct store_outcome outcome = tell(store, put("orders", "user:dev1", "db/prod/*"), T0, &told);
+    struct store_outcome outcome = apply_and_record(store, put_command("orders", "user:dev1", "db/prod/*"), T0, &told);
     expect_eq(outcome.error.code, LAPSE_OK, "%s", outcome.error.message);
     expect_eq(told.n[STORE_EVENT_ELIGIBILITY_PUT], 1);
     struct eligibility shown;
@@ -194,7 +194,7 @@ Test(store_eligibility, an_operator_creates_an_eligibility_and_its_event_shows_i
     expect_eq(shown.put_ms, T0);
     expect_eq(shown.revision, outcome.revision);
     expect_eq(shown.expires_ms, END);
-    expect(slice_equal(kept(store, "orders")->member, text("user:dev1")));
+    expect(slice_equal(find_stored(store, "orders")->member, text("user:dev1")));
     expect_eq(store_next_due_ms(store), END);
     store_free(store);
 }
@@ -202,13 +202,13 @@ Test(store_eligibility, an_operator_creates_an_eligibility_and_its_event_shows_i
 Test(store_eligibility, only_operators_change_eligibilities)
 {
     struct store *store = fixture_store(NULL);
-    fixture_must(store, put("orders", "user:dev1", "db/*"), T0);
-    fixture_must(store, start("q1", T0 + DAY_MS), T0);
-    struct command commands[] = {put("other", "user:dev2", "db/*"), about(COMMAND_REMOVE_ELIGIBILITY, "orders"),
-                                 certify("orders", END), start("q2", T0 + DAY_MS), about(COMMAND_CLOSE_CAMPAIGN, "q1")};
+    fixture_must(store, put_command("orders", "user:dev1", "db/*"), T0);
+    fixture_must(store, campaign_command("q1", T0 + DAY_MS), T0);
+    struct command commands[] = {put_command("other", "user:dev2", "db/*"), named_command(COMMAND_REMOVE_ELIGIBILITY, "orders"),
+                                 certify_command("orders", END), campaign_command("q2", T0 + DAY_MS), named_command(COMMAND_CLOSE_CAMPAIGN, "q1")};
     for (size_t i = 0; i < ARRAY_LEN(commands); i++) {
         commands[i].principal = text("user:app1");
-        expect_eq(code(store, commands[i], T0), LAPSE_PERMISSION_DENIED, "command %zu", i);
+        expect_eq(apply_for_code(store, commands[i], T0), LAPSE_PERMISSION_DENIED, "command %zu", i);
     }
     store_free(store);
 }
@@ -218,22 +218,22 @@ Test(store_eligibility, an_expiry_is_required_and_is_at_most_a_year_away)
     struct store *store = fixture_store(NULL);
     struct eligibility e = eligibility_of("orders", "user:dev1", "db/*");
     e.expires_ms = 0;
-    expect_eq(code(store, put_of(&e), T0), LAPSE_INVALID_ARGUMENT);
+    expect_eq(apply_for_code(store, put_of(&e), T0), LAPSE_INVALID_ARGUMENT);
     e.expires_ms = T0;
-    expect_eq(code(store, put_of(&e), T0), LAPSE_OUT_OF_RANGE);
+    expect_eq(apply_for_code(store, put_of(&e), T0), LAPSE_OUT_OF_RANGE);
     e.expires_ms = T0 + LIMIT_ELIGIBILITY_MS_MAX + 1;
-    expect_eq(code(store, put_of(&e), T0), LAPSE_OUT_OF_RANGE);
+    expect_eq(apply_for_code(store, put_of(&e), T0), LAPSE_OUT_OF_RANGE);
     e.expires_ms--;
-    expect_eq(code(store, put_of(&e), T0), LAPSE_OK);
-    expect_eq(code(store, certify("orders", 0), T0), LAPSE_INVALID_ARGUMENT);
-    expect_eq(code(store, certify("orders", T0), T0), LAPSE_OUT_OF_RANGE);
-    expect_eq(code(store, certify("orders", T0 + LIMIT_ELIGIBILITY_MS_MAX + 1), T0), LAPSE_OUT_OF_RANGE);
+    expect_eq(apply_for_code(store, put_of(&e), T0), LAPSE_OK);
+    expect_eq(apply_for_code(store, certify_command("orders", 0), T0), LAPSE_INVALID_ARGUMENT);
+    expect_eq(apply_for_code(store, certify_command("orders", T0), T0), LAPSE_OUT_OF_RANGE);
+    expect_eq(apply_for_code(store, certify_command("orders", T0 + LIMIT_ELIGIBILITY_MS_MAX + 1), T0), LAPSE_OUT_OF_RANGE);
     store_free(store);
 }
 
 static enum lapse_code code_of(struct store *store, struct eligibility e)
 {
-    return code(store, put_of(&e), T0);
+    return apply_for_code(store, put_of(&e), T0);
 }
 
 Test(store_eligibility, a_relative_expiry_uses_cluster_time)
@@ -242,10 +242,10 @@ Test(store_eligibility, a_relative_expiry_uses_cluster_time)
     struct eligibility e = eligibility_of("orders", "user:dev1", "db/prod/orders");
     e.expires_ms = -DAY_MS;
     fixture_must(store, put_of(&e), T0 + 5);
-    expect_eq(kept(store, "orders")->expires_ms, T0 + 5 + DAY_MS);
-    fixture_must(store, certify("orders", -2 * DAY_MS), T0 + 6);
-    expect_eq(kept(store, "orders")->expires_ms, T0 + 6 + 2 * DAY_MS);
-    fixture_must(store, start("quarter", -DAY_MS), T0 + 7);
+    expect_eq(find_stored(store, "orders")->expires_ms, T0 + 5 + DAY_MS);
+    fixture_must(store, certify_command("orders", -2 * DAY_MS), T0 + 6);
+    expect_eq(find_stored(store, "orders")->expires_ms, T0 + 6 + 2 * DAY_MS);
+    fixture_must(store, campaign_command("quarter", -DAY_MS), T0 + 7);
     expect_eq(kept_campaign(store, "quarter")->due_ms, T0 + 7 + DAY_MS);
     store_free(store);
 }
@@ -286,36 +286,36 @@ Test(store_eligibility, malformed_bytes_are_rejected)
     size_t len = command.put_eligibility.eligibility.len;
     memcpy(bytes, command.put_eligibility.eligibility.data, len);
     command.put_eligibility.eligibility = slice_of(bytes, len - 1);
-    expect_eq(code(store, command, T0), LAPSE_INVALID_ARGUMENT, "cut off");
+    expect_eq(apply_for_code(store, command, T0), LAPSE_INVALID_ARGUMENT, "cut off");
     memcpy(bytes + len, "\x7a\x01x", 3); /* field 15 */
     command.put_eligibility.eligibility = slice_of(bytes, len + 3);
-    expect_eq(code(store, command, T0), LAPSE_INVALID_ARGUMENT, "unknown");
+    expect_eq(apply_for_code(store, command, T0), LAPSE_INVALID_ARGUMENT, "unknown");
     memcpy(bytes + len, "\x0a\x01x", 3); /* a second name */
-    expect_eq(code(store, command, T0), LAPSE_INVALID_ARGUMENT, "out of order");
+    expect_eq(apply_for_code(store, command, T0), LAPSE_INVALID_ARGUMENT, "out of order");
     command.put_eligibility.eligibility = (struct slice){0};
-    expect_eq(code(store, command, T0), LAPSE_INVALID_ARGUMENT, "nothing");
+    expect_eq(apply_for_code(store, command, T0), LAPSE_INVALID_ARGUMENT, "nothing");
     store_free(store);
 }
 
 Test(store_eligibility, a_request_finds_it_by_the_member_and_by_prefixes)
 {
     struct store *store = fixture_store(NULL);
-    fixture_must(store, put("exact", "user:dev1", "db/prod/*"), T0);
-    fixture_must(store, put("domain", "user:dev2", "db/prod/*"), T0);
-    fixture_must(store, put("people", "user:o*", "db/prod/*"), T0);
-    fixture_must(store, put("short", "user:aud*", "db/prod/*"), T0);
-    fixture_must(store, put("hosts", "spiffe://example.org/workload/*", "db/prod/*"), T0);
-    fixture_must(store, put("any", "s*", "any/*"), T0);
-    expect(finds(store, "user:dev1", "db/prod/orders", "exact"));
-    expect(finds(store, "user:dev1", "db/prod/orders", "exact"));
-    expect(finds(store, "user:dev2", "db/prod/orders", "domain"));
-    expect(finds(store, "user:dev2", "db/prod/orders", "domain"));
-    expect(finds(store, "user:oncall", "db/prod/orders", "people"));
-    expect(finds(store, "user:auditor", "db/prod/orders", "short"));
-    expect(finds(store, "spiffe://example.org/workload/proxy1", "db/prod/orders", "hosts"));
-    expect(finds(store, "spiffe://example.org/workload/proxy1", "any/x", "any"));
-    expect(finds(store, "user:stranger", "db/prod/orders", ""));
-    expect(finds(store, "user:dev10", "db/prod/orders", ""));
+    fixture_must(store, put_command("exact", "user:dev1", "db/prod/*"), T0);
+    fixture_must(store, put_command("domain", "user:dev2", "db/prod/*"), T0);
+    fixture_must(store, put_command("people", "user:o*", "db/prod/*"), T0);
+    fixture_must(store, put_command("short", "user:aud*", "db/prod/*"), T0);
+    fixture_must(store, put_command("hosts", "spiffe://example.org/workload/*", "db/prod/*"), T0);
+    fixture_must(store, put_command("any", "s*", "any/*"), T0);
+    expect(finds_eligibility(store, "user:dev1", "db/prod/orders", "exact"));
+    expect(finds_eligibility(store, "user:dev1", "db/prod/orders", "exact"));
+    expect(finds_eligibility(store, "user:dev2", "db/prod/orders", "domain"));
+    expect(finds_eligibility(store, "user:dev2", "db/prod/orders", "domain"));
+    expect(finds_eligibility(store, "user:oncall", "db/prod/orders", "people"));
+    expect(finds_eligibility(store, "user:auditor", "db/prod/orders", "short"));
+    expect(finds_eligibility(store, "spiffe://example.org/workload/proxy1", "db/prod/orders", "hosts"));
+    expect(finds_eligibility(store, "spiffe://example.org/workload/proxy1", "any/x", "any"));
+    expect(finds_eligibility(store, "user:outsider", "db/prod/orders", ""));
+    expect(finds_eligibility(store, "user:dev10", "db/prod/orders", ""));
     store_free(store);
 }
 
@@ -331,22 +331,22 @@ Test(store_eligibility, it_must_cover_the_whole_resource_and_all_actions)
     expect(slice_equal(find_of(store, "user:dev1", &terms, T0), text("orders")));
     terms.actions[terms.n_actions++] = text("write");
     expect_eq(find_of(store, "user:dev1", &terms, T0).len, 0, "not all of its actions");
-    expect(finds(store, "user:dev1", "db/prod/orders", "orders"));
-    expect(finds(store, "user:dev1", "db/prod/*", ""), "the resource is wider than the eligibility");
+    expect(finds_eligibility(store, "user:dev1", "db/prod/orders", "orders"));
+    expect(finds_eligibility(store, "user:dev1", "db/prod/*", ""), "the resource is wider than the eligibility");
     store_free(store);
 }
 
 Test(store_eligibility, the_first_match_by_name_is_used_regardless_of_creation_order)
 {
     struct store *store = fixture_store(NULL);
-    fixture_must(store, put("c", "user:dev1", "db/*"), T0);
-    fixture_must(store, put("a", "user:d*", "db/*"), T0);
-    fixture_must(store, put("b", "user:dev1", "db/*"), T0);
-    expect(finds(store, "user:dev1", "db/x", "a"));
-    fixture_must(store, about(COMMAND_REMOVE_ELIGIBILITY, "a"), T0);
-    expect(finds(store, "user:dev1", "db/x", "b"));
+    fixture_must(store, put_command("c", "user:dev1", "db/*"), T0);
+    fixture_must(store, put_command("a", "user:d*", "db/*"), T0);
+    fixture_must(store, put_command("b", "user:dev1", "db/*"), T0);
+    expect(finds_eligibility(store, "user:dev1", "db/x", "a"));
+    fixture_must(store, named_command(COMMAND_REMOVE_ELIGIBILITY, "a"), T0);
+    expect(finds_eligibility(store, "user:dev1", "db/x", "b"));
     struct store *copy = copy_of(store);
-    expect(finds(copy, "user:dev1", "db/x", "b"));
+    expect(finds_eligibility(copy, "user:dev1", "db/x", "b"));
     store_free(copy);
     store_free(store);
 }
@@ -357,16 +357,16 @@ Test(store_eligibility, a_use_is_counted_without_an_event)
     struct store_outcome outcome = {0};
     struct command command = fixture_request(1);
     struct apply apply = {store, &command, T0 + 5, NULL, NULL, &outcome};
-    fixture_must(store, put("orders", "user:dev1", "db/*"), T0);
+    fixture_must(store, put_command("orders", "user:dev1", "db/*"), T0);
     uint64_t before = store_revision(store);
     struct store *other = copy_of(store);
     eligibility_used(&apply, text("orders"));
     eligibility_used(&apply, text("orders"));
-    expect_eq(kept(store, "orders")->uses, 2);
-    expect_eq(kept(store, "orders")->used_ms, T0 + 5);
+    expect_eq(find_stored(store, "orders")->uses, 2);
+    expect_eq(find_stored(store, "orders")->used_ms, T0 + 5);
     expect_eq(store_revision(store), before);
     expect_not(fixture_same_digest(store, other), "it is state");
-    expect(finds(store, "user:dev1", "db/x", "orders"));
+    expect(finds_eligibility(store, "user:dev1", "db/x", "orders"));
     store_free(copy_of(store));
     store_free(other);
     store_free(store);
@@ -376,16 +376,16 @@ Test(store_eligibility, it_expires_by_the_clock_even_before_its_event)
 {
     struct store *store = fixture_store(NULL);
     struct told told = {0};
-    fixture_must(store, put("orders", "user:dev1", "db/*"), T0);
+    fixture_must(store, put_command("orders", "user:dev1", "db/*"), T0);
     struct grant terms = terms_of("db/x", "read");
     expect_gt(find_of(store, "user:dev1", &terms, END - 1).len, 0);
     expect_eq(find_of(store, "user:dev1", &terms, END).len, 0);
-    expect_eq(code(store, certify("orders", END + DAY_MS), END), LAPSE_FAILED_PRECONDITION, "too late");
-    expect_eq(code(store, about(COMMAND_REMOVE_ELIGIBILITY, "orders"), END), LAPSE_FAILED_PRECONDITION);
-    (void)tell(store, fixture_advance(10), END, &told);
+    expect_eq(apply_for_code(store, certify_command("orders", END + DAY_MS), END), LAPSE_FAILED_PRECONDITION, "too late");
+    expect_eq(apply_for_code(store, named_command(COMMAND_REMOVE_ELIGIBILITY, "orders"), END), LAPSE_FAILED_PRECONDITION);
+    (void)apply_and_record(store, fixture_advance(10), END, &told);
     expect_eq(told.n[STORE_EVENT_ELIGIBILITY_ENDED], 1);
     expect(told_text(&told, "EXPIRED"));
-    expect_null(kept(store, "orders"));
+    expect_null(find_stored(store, "orders"));
     expect_eq(store_next_due_ms(store), T0 + LIMIT_ROLE_EXPIRY_MS_DEFAULT, "only the role bindings expire");
     store_free(store);
 }
@@ -394,14 +394,14 @@ Test(store_eligibility, removal_records_the_reason)
 {
     struct store *store = fixture_store(NULL);
     struct told told = {0};
-    struct command command = about(COMMAND_REMOVE_ELIGIBILITY, "orders");
+    struct command command = named_command(COMMAND_REMOVE_ELIGIBILITY, "orders");
     command.remove_eligibility.reason = text("moved to another team");
-    expect_eq(code(store, command, T0), LAPSE_NOT_FOUND);
-    fixture_must(store, put("orders", "user:dev1", "db/*"), T0);
-    expect_eq(tell(store, command, T0, &told).error.code, LAPSE_OK);
+    expect_eq(apply_for_code(store, command, T0), LAPSE_NOT_FOUND);
+    fixture_must(store, put_command("orders", "user:dev1", "db/*"), T0);
+    expect_eq(apply_and_record(store, command, T0, &told).error.code, LAPSE_OK);
     expect(told_text(&told, "REMOVED"));
     expect(told_text(&told, "moved to another team"));
-    expect(finds(store, "user:dev1", "db/x", ""));
+    expect(finds_eligibility(store, "user:dev1", "db/x", ""));
     store_free(store);
 }
 
@@ -417,20 +417,20 @@ Test(store_eligibility, certifying_extends_the_expiry_and_records_the_certifier)
 {
     struct store *store = fixture_store(NULL);
     struct told told = {0};
-    fixture_must(store, put("orders", "user:dev1", "db/*"), T0);
-    struct command command = certify("orders", END + DAY_MS);
+    fixture_must(store, put_command("orders", "user:dev1", "db/*"), T0);
+    struct command command = certify_command("orders", END + DAY_MS);
     command.certify_eligibility.reason = text("still on call");
-    expect_eq(tell(store, command, T0 + DAY_MS, &told).error.code, LAPSE_OK);
+    expect_eq(apply_and_record(store, command, T0 + DAY_MS, &told).error.code, LAPSE_OK);
     expect_eq(told.n[STORE_EVENT_ELIGIBILITY_CERTIFIED], 1);
-    const struct eligibility *e = kept(store, "orders");
+    const struct eligibility *e = find_stored(store, "orders");
     expect_eq(e->expires_ms, END + DAY_MS);
     expect_eq(e->certified_ms, T0 + DAY_MS);
     expect(slice_equal(e->certified_by, text("user:ops")));
     expect(slice_equal(e->reason, text("still on call")));
     expect_eq(store_next_due_ms(store), END + DAY_MS);
-    fixture_must(store, certify("orders", T0 + 2 * DAY_MS), T0 + DAY_MS);
-    expect_eq(kept(store, "orders")->expires_ms, T0 + 2 * DAY_MS, "an earlier end is one, too");
-    expect_eq(code(store, certify("other", END), T0 + DAY_MS), LAPSE_NOT_FOUND);
+    fixture_must(store, certify_command("orders", T0 + 2 * DAY_MS), T0 + DAY_MS);
+    expect_eq(find_stored(store, "orders")->expires_ms, T0 + 2 * DAY_MS, "an earlier end is one, too");
+    expect_eq(apply_for_code(store, certify_command("other", END), T0 + DAY_MS), LAPSE_NOT_FOUND);
     store_free(store);
 }
 
@@ -438,25 +438,25 @@ Test(store_eligibility, a_user_cannot_certify_or_extend_their_own_under_any_name
 {
     struct store *store = fixture_store(NULL);
     second_operator(store, "user:ops2");
-    struct command own = put("own", "user:ops", "db/*");
-    expect_eq(code(store, own, T0), LAPSE_PERMISSION_DENIED, "put for oneself under another name");
-    own = put("own", "user:ops", "db/*");
+    struct command own = put_command("own", "user:ops", "db/*");
+    expect_eq(apply_for_code(store, own, T0), LAPSE_PERMISSION_DENIED, "put for oneself under another name");
+    own = put_command("own", "user:ops", "db/*");
     own.principal = text("user:ops2");
     fixture_must(store, own, T0);
-    fixture_must(store, put("all", "user:*", "db/*"), T0);
-    expect_eq(code(store, certify("own", END + 1), T0), LAPSE_PERMISSION_DENIED);
-    expect_eq(code(store, certify("all", END + 1), T0), LAPSE_PERMISSION_DENIED, "a prefix takes them in");
+    fixture_must(store, put_command("all", "user:*", "db/*"), T0);
+    expect_eq(apply_for_code(store, certify_command("own", END + 1), T0), LAPSE_PERMISSION_DENIED);
+    expect_eq(apply_for_code(store, certify_command("all", END + 1), T0), LAPSE_PERMISSION_DENIED, "a prefix takes them in");
     struct eligibility e = eligibility_of("all", "user:*", "db/*");
     e.expires_ms = END + 1;
-    expect_eq(code(store, put_of(&e), T0), LAPSE_PERMISSION_DENIED, "a replacement is rejected too");
+    expect_eq(apply_for_code(store, put_of(&e), T0), LAPSE_PERMISSION_DENIED, "a replacement is rejected too");
     e = eligibility_of("own", "user:o*", "db/*");
     e.expires_ms = END + 1;
-    expect_eq(code(store, put_of(&e), T0), LAPSE_PERMISSION_DENIED);
+    expect_eq(apply_for_code(store, put_of(&e), T0), LAPSE_PERMISSION_DENIED);
     e.expires_ms = END - 1;
-    expect_eq(code(store, put_of(&e), T0), LAPSE_OK, "an earlier end is no gain");
-    struct command other = certify("own", END + 1);
+    expect_eq(apply_for_code(store, put_of(&e), T0), LAPSE_OK, "an earlier end is no gain");
+    struct command other = certify_command("own", END + 1);
     other.principal = text("user:ops2");
-    expect_eq(code(store, other, T0), LAPSE_PERMISSION_DENIED, "user:o* takes in ops2 as well");
+    expect_eq(apply_for_code(store, other, T0), LAPSE_PERMISSION_DENIED, "user:o* takes in ops2 as well");
     store_free(store);
 }
 
@@ -464,27 +464,27 @@ Test(store_eligibility, a_user_cannot_make_themselves_eligible)
 {
     struct store *store = fixture_store(NULL);
     second_operator(store, "user:boss");
-    fixture_must(store, put("all", "user:op*", "db/*"), T0);
-    expect(finds(store, "user:ops", "db/x", ""), "a prefix that takes in oneself is no way around");
-    expect(finds(store, "user:ops", "db/x", ""));
-    expect(finds(store, "user:op2", "db/x", "all"), "others have it");
-    struct command other = certify("all", END);
+    fixture_must(store, put_command("all", "user:op*", "db/*"), T0);
+    expect(finds_eligibility(store, "user:ops", "db/x", ""), "a prefix that takes in oneself is no way around");
+    expect(finds_eligibility(store, "user:ops", "db/x", ""));
+    expect(finds_eligibility(store, "user:op2", "db/x", "all"), "others have it");
+    struct command other = certify_command("all", END);
     other.principal = text("user:boss");
     fixture_must(store, other, T0);
-    expect(finds(store, "user:ops", "db/x", "all"), "another user has certified it");
-    fixture_must(store, start("q1", T0 + DAY_MS), T0);
-    fixture_must(store, put("all", "user:op*", "db/*"), T0 + 1);
-    expect(finds(store, "user:ops", "db/x", ""), "putting it again does not exempt it from a campaign");
+    expect(finds_eligibility(store, "user:ops", "db/x", "all"), "another user has certified it");
+    fixture_must(store, campaign_command("q1", T0 + DAY_MS), T0);
+    fixture_must(store, put_command("all", "user:op*", "db/*"), T0 + 1);
+    expect(finds_eligibility(store, "user:ops", "db/x", ""), "putting it again does not exempt it from a campaign");
     store_free(store);
 }
 
 Test(store_eligibility, putting_again_replaces_it_and_clears_its_owner)
 {
     struct store *store = fixture_store(NULL);
-    fixture_must(store, put("orders", "user:dev1", "db/*"), T0);
-    fixture_must(store, put("orders", "user:dev2", "db/*"), T0);
-    expect(finds(store, "user:dev1", "db/x", ""));
-    expect(finds(store, "user:dev2", "db/x", "orders"));
+    fixture_must(store, put_command("orders", "user:dev1", "db/*"), T0);
+    fixture_must(store, put_command("orders", "user:dev2", "db/*"), T0);
+    expect(finds_eligibility(store, "user:dev1", "db/x", ""));
+    expect(finds_eligibility(store, "user:dev2", "db/x", "orders"));
     struct store_counts counts;
     store_counts(store, &counts);
     expect_eq(counts.objects[OBJECT_ELIGIBILITY], 1);
@@ -497,11 +497,11 @@ Test(store_eligibility, one_member_has_a_limited_number_under_all_names)
     char name[32];
     for (uint32_t i = 0; i < LIMIT_ELIGIBILITIES_PER_MEMBER; i++) {
         snprintf(name, sizeof name, "e%u", i);
-        fixture_must(store, put(name, i % 2 ? "user:dev1" : "user:dev1", "db/*"), T0);
+        fixture_must(store, put_command(name, i % 2 ? "user:dev1" : "user:dev1", "db/*"), T0);
     }
-    expect_eq(code(store, put("more", "user:dev1", "db/*"), T0), LAPSE_RESOURCE_EXHAUSTED);
-    expect_eq(code(store, put("e7", "user:dev1", "web/*"), T0), LAPSE_OK, "one of them replaced");
-    expect_eq(code(store, put("more", "user:dev2", "db/*"), T0), LAPSE_OK);
+    expect_eq(apply_for_code(store, put_command("more", "user:dev1", "db/*"), T0), LAPSE_RESOURCE_EXHAUSTED);
+    expect_eq(apply_for_code(store, put_command("e7", "user:dev1", "web/*"), T0), LAPSE_OK, "one of them replaced");
+    expect_eq(apply_for_code(store, put_command("more", "user:dev2", "db/*"), T0), LAPSE_OK);
     store_free(store);
 }
 
@@ -513,17 +513,17 @@ Test(store_eligibility, an_offboarding_removes_all_eligibilities_of_only_that_me
     struct command command = {
         .type = COMMAND_OFFBOARD, .principal = text("user:ops"), .offboard.reason = text("has left")};
     struct apply apply = {store, &command, T0, on_event, &told, &outcome};
-    fixture_must(store, put("a", "user:dev1", "web/*"), T0);
-    fixture_must(store, put("z", "user:dev1", "db/*"), T0);
-    fixture_must(store, put("m", "user:dev1", "host/*"), T0);
-    fixture_must(store, put("team", "user:dev*", "db/*"), T0);
+    fixture_must(store, put_command("a", "user:dev1", "web/*"), T0);
+    fixture_must(store, put_command("z", "user:dev1", "db/*"), T0);
+    fixture_must(store, put_command("m", "user:dev1", "host/*"), T0);
+    fixture_must(store, put_command("team", "user:dev*", "db/*"), T0);
     expect_eq(eligibility_remove_all(&apply, text("user:dev1")), 3);
     expect_eq(told.n[STORE_EVENT_ELIGIBILITY_ENDED], 3);
     expect(told_text(&told, "OFFBOARDED"));
     expect(told_text(&told, "db/*"), "in the order of names: the last one is z");
-    expect_null(kept(store, "z"));
-    expect_null(kept(store, "a"));
-    expect_not_null(kept(store, "team"));
+    expect_null(find_stored(store, "z"));
+    expect_null(find_stored(store, "a"));
+    expect_not_null(find_stored(store, "team"));
     expect_eq(eligibility_remove_all(&apply, text("user:dev1")), 0);
     store_free(store);
 }
@@ -533,9 +533,9 @@ Test(store_eligibility, an_offboarding_removes_all_eligibilities_of_only_that_me
 static struct store *store_with_campaign(void)
 {
     struct store *store = fixture_store(NULL);
-    fixture_must(store, put("a", "user:dev1", "db/prod/orders"), T0);
-    fixture_must(store, put("b", "user:dev2", "db/*"), T0);
-    fixture_must(store, put("c", "user:dev3", "web/*"), T0);
+    fixture_must(store, put_command("a", "user:dev1", "db/prod/orders"), T0);
+    fixture_must(store, put_command("b", "user:dev2", "db/*"), T0);
+    fixture_must(store, put_command("c", "user:dev3", "web/*"), T0);
     struct campaign campaign = {
         .name = text("q1"), .n_resources = 1, .due_ms = T0 + 10 * DAY_MS, .reason = text("every quarter")};
     campaign.resources[0] = text("db/prod/*");
@@ -549,11 +549,11 @@ Test(store_campaigns, uncertified_items_in_scope_expire)
     struct told told = {0};
     int64_t due = T0 + 10 * DAY_MS;
     expect_eq(kept_campaign(store, "q1")->items, 2);
-    fixture_must(store, certify("a", END), T0 + 2 * DAY_MS);
-    fixture_must(store, put("late", "user:dev4", "db/*"), T0 + 2 * DAY_MS);
+    fixture_must(store, certify_command("a", END), T0 + 2 * DAY_MS);
+    fixture_must(store, put_command("late", "user:dev4", "db/*"), T0 + 2 * DAY_MS);
     expect_eq(store_next_due_ms(store), due);
-    expect(finds(store, "user:dev2", "db/x", "b"));
-    (void)tell(store, fixture_advance(100), due, &told);
+    expect(finds_eligibility(store, "user:dev2", "db/x", "b"));
+    (void)apply_and_record(store, fixture_advance(100), due, &told);
     expect_eq(told.n[STORE_EVENT_ELIGIBILITY_ENDED], 1);
     expect_eq(told.n[STORE_EVENT_CAMPAIGN_ENDED], 1);
     expect_eq(told.last, STORE_EVENT_CAMPAIGN_ENDED);
@@ -562,10 +562,10 @@ Test(store_campaigns, uncertified_items_in_scope_expire)
     expect(lapse_is_ok(result));
     expect_eq(last.items, 2);
     expect_eq(last.uncertified, 1);
-    expect_not_null(kept(store, "a"), "certified");
-    expect_null(kept(store, "b"));
-    expect_not_null(kept(store, "c"), "out of scope");
-    expect_not_null(kept(store, "late"), "put after it began");
+    expect_not_null(find_stored(store, "a"), "certified");
+    expect_null(find_stored(store, "b"));
+    expect_not_null(find_stored(store, "c"), "out of scope");
+    expect_not_null(find_stored(store, "late"), "put after it began");
     expect_null(kept_campaign(store, "q1"));
     store_free(store);
 }
@@ -577,8 +577,8 @@ Test(store_campaigns, its_deadline_applies_by_the_clock_even_before_its_events)
     int64_t due = T0 + 10 * DAY_MS;
     expect_gt(find_of(store, "user:dev2", &terms, due - 1).len, 0);
     expect_eq(find_of(store, "user:dev2", &terms, due).len, 0);
-    expect_eq(code(store, certify("b", END), due), LAPSE_FAILED_PRECONDITION);
-    expect_eq(code(store, certify("c", END), due), LAPSE_OK, "not in its scope");
+    expect_eq(apply_for_code(store, certify_command("b", END), due), LAPSE_FAILED_PRECONDITION);
+    expect_eq(apply_for_code(store, certify_command("c", END), due), LAPSE_OK, "not in its scope");
     store_free(store);
 }
 
@@ -586,24 +586,24 @@ Test(store_campaigns, closing_it_early_keeps_the_remaining_items)
 {
     struct store *store = store_with_campaign();
     struct told told = {0};
-    struct command command = about(COMMAND_CLOSE_CAMPAIGN, "q1");
+    struct command command = named_command(COMMAND_CLOSE_CAMPAIGN, "q1");
     command.close_campaign.reason = text("begun by mistake");
-    expect_eq(tell(store, command, T0 + 2 * DAY_MS, &told).error.code, LAPSE_OK);
+    expect_eq(apply_and_record(store, command, T0 + 2 * DAY_MS, &told).error.code, LAPSE_OK);
     expect_eq(told.n[STORE_EVENT_CAMPAIGN_ENDED], 1);
     expect(told_text(&told, "begun by mistake"));
-    expect_eq(code(store, command, T0 + 2 * DAY_MS), LAPSE_NOT_FOUND);
-    (void)tell(store, fixture_advance(100), T0 + 10 * DAY_MS, &told);
+    expect_eq(apply_for_code(store, command, T0 + 2 * DAY_MS), LAPSE_NOT_FOUND);
+    (void)apply_and_record(store, fixture_advance(100), T0 + 10 * DAY_MS, &told);
     expect_eq(told.n[STORE_EVENT_ELIGIBILITY_ENDED], 0);
-    expect_not_null(kept(store, "b"));
+    expect_not_null(find_stored(store, "b"));
     store_free(store);
 }
 
 Test(store_campaigns, members_restrict_it_and_a_prefix_must_be_fully_covered)
 {
     struct store *store = fixture_store(NULL);
-    fixture_must(store, put("dev1", "user:dev1", "db/*"), T0);
-    fixture_must(store, put("team", "user:dev*", "db/*"), T0);
-    fixture_must(store, put("everybody", "user:*", "db/*"), T0);
+    fixture_must(store, put_command("dev1", "user:dev1", "db/*"), T0);
+    fixture_must(store, put_command("team", "user:dev*", "db/*"), T0);
+    fixture_must(store, put_command("everybody", "user:*", "db/*"), T0);
     struct campaign campaign = {.name = text("one"), .n_members = 1, .due_ms = T0 + DAY_MS};
     campaign.members[0] = text("user:dev1");
     fixture_must(store, start_of(&campaign), T0);
@@ -619,14 +619,14 @@ Test(store_campaigns, invalid_campaigns_are_rejected)
 {
     struct store *store = store_with_campaign();
     struct campaign c = {.name = text("q2"), .due_ms = T0 + 20 * DAY_MS};
-    expect_eq(code(store, start("q1", T0 + 20 * DAY_MS), T0 + DAY_MS), LAPSE_ALREADY_EXISTS);
-    expect_eq(code(store, start("q2", T0 + DAY_MS), T0 + DAY_MS), LAPSE_OUT_OF_RANGE);
-    expect_eq(code(store, start("q2", T0 + 2 * LIMIT_ELIGIBILITY_MS_MAX), T0 + DAY_MS), LAPSE_OUT_OF_RANGE);
-    expect_eq(code(store, start("q2", 0), T0 + DAY_MS), LAPSE_INVALID_ARGUMENT);
-    expect_eq(code(store, start("q/2", T0 + 20 * DAY_MS), T0 + DAY_MS), LAPSE_INVALID_ARGUMENT);
+    expect_eq(apply_for_code(store, campaign_command("q1", T0 + 20 * DAY_MS), T0 + DAY_MS), LAPSE_ALREADY_EXISTS);
+    expect_eq(apply_for_code(store, campaign_command("q2", T0 + DAY_MS), T0 + DAY_MS), LAPSE_OUT_OF_RANGE);
+    expect_eq(apply_for_code(store, campaign_command("q2", T0 + 2 * LIMIT_ELIGIBILITY_MS_MAX), T0 + DAY_MS), LAPSE_OUT_OF_RANGE);
+    expect_eq(apply_for_code(store, campaign_command("q2", 0), T0 + DAY_MS), LAPSE_INVALID_ARGUMENT);
+    expect_eq(apply_for_code(store, campaign_command("q/2", T0 + 20 * DAY_MS), T0 + DAY_MS), LAPSE_INVALID_ARGUMENT);
     c.items = 3;
-    expect_eq(code(store, start_of(&c), T0 + DAY_MS), LAPSE_INVALID_ARGUMENT, "that is the store's");
-    expect_eq(code(store, start("q2", T0 + 20 * DAY_MS), T0 + DAY_MS), LAPSE_OK);
+    expect_eq(apply_for_code(store, start_of(&c), T0 + DAY_MS), LAPSE_INVALID_ARGUMENT, "that is the store's");
+    expect_eq(apply_for_code(store, campaign_command("q2", T0 + 20 * DAY_MS), T0 + DAY_MS), LAPSE_OK);
     store_free(store);
 }
 
@@ -640,7 +640,7 @@ static void put_many(struct store *store, uint32_t n)
     for (uint32_t i = 0; i < n; i++) {
         snprintf(name, sizeof name, "e%05u", i);
         snprintf(member, sizeof member, "user:dev%u", i);
-        fixture_must(store, put(name, member, "db/*"), T0);
+        fixture_must(store, put_command(name, member, "db/*"), T0);
     }
 }
 
@@ -649,11 +649,11 @@ Test(store_campaigns, many_items_expire_in_slices_and_a_restored_store_continues
     struct store *store = fixture_store(NULL);
     int64_t due = T0 + DAY_MS;
     put_many(store, MANY);
-    fixture_must(store, start("all", due), T0);
-    fixture_must(store, certify("e00001", END), T0);
-    fixture_must(store, certify("e04999", END), T0);
+    fixture_must(store, campaign_command("all", due), T0);
+    fixture_must(store, certify_command("e00001", END), T0);
+    fixture_must(store, certify_command("e04999", END), T0);
     struct told told = {0};
-    (void)tell(store, fixture_advance(UINT32_MAX), due, &told);
+    (void)apply_and_record(store, fixture_advance(UINT32_MAX), due, &told);
     expect_eq(told.n[STORE_EVENT_ELIGIBILITY_ENDED], LIMIT_ADVANCE_BATCH);
     expect_eq(store_next_due_ms(store), due, "more is due at once");
     expect_eq(kept_campaign(store, "all")->uncertified, LIMIT_ADVANCE_BATCH);
@@ -661,13 +661,13 @@ Test(store_campaigns, many_items_expire_in_slices_and_a_restored_store_continues
     for (struct store *one = store; one != NULL; one = one == store ? copy : NULL) {
         memset(&told, 0, sizeof told);
         while (store_next_due_ms(one) <= due)
-            (void)tell(one, fixture_advance(UINT32_MAX), due, &told);
+            (void)apply_and_record(one, fixture_advance(UINT32_MAX), due, &told);
         expect_eq(told.n[STORE_EVENT_ELIGIBILITY_ENDED], MANY - LIMIT_ADVANCE_BATCH - 2);
         expect_eq(told.n[STORE_EVENT_CAMPAIGN_ENDED], 1);
     }
     expect(fixture_same_digest(store, copy));
-    expect_not_null(kept(store, "e00001"));
-    expect_not_null(kept(store, "e04999"));
+    expect_not_null(find_stored(store, "e00001"));
+    expect_not_null(find_stored(store, "e04999"));
     store_free(copy);
     store_free(store);
 }
@@ -679,13 +679,13 @@ Test(store_campaigns, changes_between_its_slices_skip_nothing)
     struct store *store = fixture_store(NULL);
     int64_t due = T0 + DAY_MS;
     put_many(store, 40);
-    fixture_must(store, certify("e00000", END), T0);
-    fixture_must(store, start("all", due), T0);
-    fixture_must(store, certify("e00005", END), T0 + 1);
+    fixture_must(store, certify_command("e00000", END), T0);
+    fixture_must(store, campaign_command("all", due), T0);
+    fixture_must(store, certify_command("e00005", END), T0 + 1);
     (void)fixture_apply(store, fixture_advance(10), due);
-    fixture_must(store, put("a-new", "user:new1", "db/*"), due);
-    fixture_must(store, about(COMMAND_REMOVE_ELIGIBILITY, "e00005"), due);
-    fixture_must(store, put("e00003", "user:new2", "db/*"), due);
+    fixture_must(store, put_command("a-new", "user:new1", "db/*"), due);
+    fixture_must(store, named_command(COMMAND_REMOVE_ELIGIBILITY, "e00005"), due);
+    fixture_must(store, put_command("e00003", "user:new2", "db/*"), due);
     struct store *copy = copy_of(store);
     for (struct store *one = store; one != NULL; one = one == store ? copy : NULL)
         while (store_next_due_ms(one) <= due)
@@ -693,8 +693,8 @@ Test(store_campaigns, changes_between_its_slices_skip_nothing)
     struct store_counts counts;
     store_counts(store, &counts);
     expect_eq(counts.objects[OBJECT_ELIGIBILITY], 2);
-    expect_not_null(kept(store, "a-new"));
-    expect_not_null(kept(store, "e00003"));
+    expect_not_null(find_stored(store, "a-new"));
+    expect_not_null(find_stored(store, "e00003"));
     expect(fixture_same_digest(store, copy));
     store_free(copy);
     store_free(store);
@@ -730,9 +730,9 @@ Test(store_eligibility, the_index_agrees_with_a_full_scan)
         char name[8];
         snprintf(name, sizeof name, "n%u", fixture_pick(&random, 12));
         if (fixture_pick(&random, 3) == 0)
-            (void)fixture_apply(store, about(COMMAND_REMOVE_ELIGIBILITY, name), T0);
+            (void)fixture_apply(store, named_command(COMMAND_REMOVE_ELIGIBILITY, name), T0);
         else
-            fixture_must(store, put(name, members[fixture_pick(&random, ARRAY_LEN(members))], "db/*"), T0);
+            fixture_must(store, put_command(name, members[fixture_pick(&random, ARRAY_LEN(members))], "db/*"), T0);
         for (size_t p = 0; p < ARRAY_LEN(principals); p++) {
             struct slice best = {0};
             const struct object *object;
@@ -757,7 +757,7 @@ Test(store_eligibility, the_index_agrees_with_a_full_scan)
     store_free(store);
 }
 
-static int64_t microseconds(void)
+static int64_t now_microseconds(void)
 {
     struct timespec now;
     clock_gettime(CLOCK_MONOTONIC, &now);
@@ -769,9 +769,9 @@ static int64_t advance_all(struct store *store, int64_t time_ms)
 {
     int64_t worst = 0;
     while (store_next_due_ms(store) <= time_ms) {
-        int64_t from = microseconds();
+        int64_t from = now_microseconds();
         (void)fixture_apply(store, fixture_advance(UINT32_MAX), time_ms);
-        int64_t took = microseconds() - from;
+        int64_t took = now_microseconds() - from;
         worst = took > worst ? took : worst;
     }
     return worst;
@@ -784,13 +784,13 @@ Test(store_eligibility, all_eligibilities_may_expire_at_once, .timeout = 600)
     struct store *store = fixture_store(NULL);
     struct grant terms = terms_of("db/x", "read");
     put_many(store, n);
-    int64_t begin = microseconds();
-    fixture_must(store, start("all", T0 + DAY_MS), T0);
-    int64_t start_us = microseconds() - begin;
-    begin = microseconds();
+    int64_t begin = now_microseconds();
+    fixture_must(store, campaign_command("all", T0 + DAY_MS), T0);
+    int64_t start_us = now_microseconds() - begin;
+    begin = now_microseconds();
     for (int i = 0; i < 1000; i++)
         expect_gt(find_of(store, "user:dev17", &terms, T0).len, 0);
-    int64_t find_ns = microseconds() - begin;
+    int64_t find_ns = now_microseconds() - begin;
     int64_t lapse_us = advance_all(store, T0 + DAY_MS);
     put_many(store, n);
     int64_t expire_us = advance_all(store, END);

@@ -8,7 +8,7 @@
 #define SECONDS(n) (T0 + (n)*1000)
 
 /* Returns an extension request by the grant's requester, for the grant's original duration. */
-static struct command extending(uint64_t old, uint64_t number)
+static struct command extension_request(uint64_t old, uint64_t number)
 {
     struct command command = {
         .type = COMMAND_REQUEST, .principal = S("user:req1"), .request.grant = fixture_id(number)};
@@ -17,7 +17,7 @@ static struct command extending(uint64_t old, uint64_t number)
     return command;
 }
 
-static void approve(struct store *store, uint64_t number, int64_t time_ms)
+static void approve_grant(struct store *store, uint64_t number, int64_t time_ms)
 {
     fixture_must(store, fixture_about(COMMAND_APPROVE, number, "user:app1"), time_ms);
 }
@@ -34,16 +34,16 @@ static void expect_refused(struct store *store, struct command command, int64_t 
 static void give_first(struct store *store)
 {
     fixture_must(store, fixture_request(1), T0);
-    approve(store, 1, T0);
+    approve_grant(store, 1, T0);
 }
 
 /* Activates grants 1 to `last` at T0. Each extends the previous one. */
-static void give(struct store *store, uint64_t last)
+static void activate_chain(struct store *store, uint64_t last)
 {
     give_first(store);
     for (uint64_t i = 2; i <= last; i++) {
-        fixture_must(store, extending(i - 1, i), T0);
-        approve(store, i, T0);
+        fixture_must(store, extension_request(i - 1, i), T0);
+        approve_grant(store, i, T0);
     }
 }
 
@@ -70,9 +70,9 @@ Test(store_extensions, an_extension_has_the_same_access_and_a_later_deadline)
     first.request.terms.labels[0] = (struct grant_label){S("team"), S("data")};
     first.request.terms.n_labels = 1;
     fixture_must(store, first, T0);
-    approve(store, 1, SECONDS(10));
-    fixture_must(store, extending(1, 2), SECONDS(30));
-    approve(store, 2, SECONDS(40));
+    approve_grant(store, 1, SECONDS(10));
+    fixture_must(store, extension_request(1, 2), SECONDS(30));
+    approve_grant(store, 2, SECONDS(40));
     struct grant grant = fixture_get(store, 2), old = fixture_get(store, 1);
     expect_eq(grant.state, GRANT_ACTIVE);
     expect_eq(old.state, GRANT_ACTIVE, "both grants are active until the first deadline");
@@ -93,13 +93,13 @@ Test(store_extensions, an_extension_has_the_same_access_and_a_later_deadline)
 Test(store_extensions, each_string_is_inherited_unless_overridden)
 {
     struct store *store = fixture_store(NULL);
-    struct command first = fixture_request(1), same = extending(1, 2), other = extending(2, 3);
+    struct command first = fixture_request(1), same = extension_request(1, 2), other = extension_request(2, 3);
 #define GIVE(name, ...) first.request.terms.name = S("a " #name), other.request.terms.name = S("another " #name);
     GRANT_STRINGS(GIVE)
     fixture_must(store, first, T0);
-    approve(store, 1, T0);
+    approve_grant(store, 1, T0);
     fixture_must(store, same, T0);
-    approve(store, 2, T0);
+    approve_grant(store, 2, T0);
     fixture_must(store, other, T0);
     struct grant second = fixture_get(store, 2), third = fixture_get(store, 3);
 #define EXPECT(name, ...)                                                                                              \
@@ -112,12 +112,12 @@ Test(store_extensions, a_late_approval_moves_no_deadline)
 {
     struct store *store = fixture_store(NULL);
     give_first(store);
-    fixture_must(store, extending(1, 2), SECONDS(59));
+    fixture_must(store, extension_request(1, 2), SECONDS(59));
     fixture_must(store, fixture_advance(9), SECONDS(60));
     expect_eq(fixture_state(store, 1), GRANT_EXPIRED);
-    approve(store, 2, SECONDS(90));
+    approve_grant(store, 2, SECONDS(90));
     expect_eq(fixture_get(store, 2).deadline_ms, SECONDS(120));
-    fixture_must(store, extending(2, 3), SECONDS(90));
+    fixture_must(store, extension_request(2, 3), SECONDS(90));
     expect_refused(store, fixture_about(COMMAND_APPROVE, 3, "user:app1"), SECONDS(180), LAPSE_FAILED_PRECONDITION,
                    "was not decided in time");
     store_free(store);
@@ -126,13 +126,13 @@ Test(store_extensions, a_late_approval_moves_no_deadline)
 Test(store_extensions, a_later_deadline_may_be_specified)
 {
     struct store *store = fixture_store(NULL);
-    struct command more = extending(1, 2);
+    struct command more = extension_request(1, 2);
     give_first(store);
     more.request.terms.deadline_ms = SECONDS(60);
     expect_refused(store, more, SECONDS(1), LAPSE_OUT_OF_RANGE, "already valid until that time");
     more.request.terms.deadline_ms = SECONDS(61);
     fixture_must(store, more, SECONDS(1));
-    approve(store, 2, SECONDS(1));
+    approve_grant(store, 2, SECONDS(1));
     expect_eq(fixture_get(store, 2).deadline_ms, SECONDS(61));
     store_free(store);
 }
@@ -142,22 +142,22 @@ Test(store_extensions, a_later_deadline_may_be_specified)
 Test(store_extensions, only_an_active_grant_can_be_extended)
 {
     struct store *store = fixture_store(NULL);
-    expect_refused(store, extending(1, 2), T0, LAPSE_NOT_FOUND, "cannot extend grant");
+    expect_refused(store, extension_request(1, 2), T0, LAPSE_NOT_FOUND, "cannot extend grant");
     fixture_must(store, fixture_request(1), T0);
-    expect_refused(store, extending(1, 2), T0, LAPSE_FAILED_PRECONDITION, "is PENDING");
-    approve(store, 1, T0);
-    expect_refused(store, extending(1, 2), SECONDS(60), LAPSE_FAILED_PRECONDITION, "is EXPIRED");
+    expect_refused(store, extension_request(1, 2), T0, LAPSE_FAILED_PRECONDITION, "is PENDING");
+    approve_grant(store, 1, T0);
+    expect_refused(store, extension_request(1, 2), SECONDS(60), LAPSE_FAILED_PRECONDITION, "is EXPIRED");
     fixture_must(store, fixture_request(3), SECONDS(60));
-    approve(store, 3, SECONDS(60));
+    approve_grant(store, 3, SECONDS(60));
     fixture_must(store, fixture_about(COMMAND_REVOKE, 3, "user:ops"), SECONDS(60));
-    expect_refused(store, extending(3, 4), SECONDS(60), LAPSE_FAILED_PRECONDITION, "is REVOKED");
+    expect_refused(store, extension_request(3, 4), SECONDS(60), LAPSE_FAILED_PRECONDITION, "is REVOKED");
     store_free(store);
 }
 
 Test(store_extensions, a_user_cannot_extend_the_grant_of_another)
 {
     struct store *store = fixture_store(NULL);
-    struct command more = extending(1, 2);
+    struct command more = extension_request(1, 2);
     give_first(store);
     more.principal = S("user:req2");
     expect_refused(store, more, T0, LAPSE_PERMISSION_DENIED, "only the requester or the subject");
@@ -180,10 +180,10 @@ Test(store_extensions, derived_counted_and_break_glass_grants_cannot_be_extended
     counted.request.terms.max_uses = 3;
     fixture_must(store, part, T0);
     fixture_must(store, counted, T0);
-    approve(store, 2, T0);
-    approve(store, 3, T0);
-    expect_refused(store, extending(2, 9), T0, LAPSE_FAILED_PRECONDITION, "was derived from another grant");
-    expect_refused(store, extending(3, 9), T0, LAPSE_FAILED_PRECONDITION, "has a use limit");
+    approve_grant(store, 2, T0);
+    approve_grant(store, 3, T0);
+    expect_refused(store, extension_request(2, 9), T0, LAPSE_FAILED_PRECONDITION, "was derived from another grant");
+    expect_refused(store, extension_request(3, 9), T0, LAPSE_FAILED_PRECONDITION, "has a use limit");
     struct policy_rule rule;
     struct policy policy = fixture_open_policy(&rule);
     rule.break_glass = rule.automatic = true;
@@ -191,7 +191,7 @@ Test(store_extensions, derived_counted_and_break_glass_grants_cannot_be_extended
     struct command emergency = fixture_request(4);
     emergency.request.terms.break_glass = true;
     fixture_must(store, emergency, T0);
-    expect_refused(store, extending(4, 9), T0, LAPSE_FAILED_PRECONDITION, "is a break-glass grant");
+    expect_refused(store, extension_request(4, 9), T0, LAPSE_FAILED_PRECONDITION, "is a break-glass grant");
     store_free(store);
 }
 
@@ -199,7 +199,7 @@ Test(store_extensions, an_extension_cannot_change_the_parameters)
 {
     struct store *store = fixture_store(NULL);
     give_first(store);
-    struct command wider = extending(1, 2), later = extending(1, 2), forged = extending(1, 2);
+    struct command wider = extension_request(1, 2), later = extension_request(1, 2), forged = extension_request(1, 2);
     wider.request.terms.resource = S("*");
     later.request.terms.not_before_ms = SECONDS(3000);
     forged.request.terms.access_started_ms = SECONDS(50);
@@ -213,14 +213,14 @@ Test(store_extensions, a_grant_has_one_extension_at_a_time)
 {
     struct store *store = fixture_store(NULL);
     give_first(store);
-    fixture_must(store, extending(1, 2), T0);
-    expect_refused(store, extending(1, 3), T0, LAPSE_FAILED_PRECONDITION, "has an extension");
+    fixture_must(store, extension_request(1, 2), T0);
+    expect_refused(store, extension_request(1, 3), T0, LAPSE_FAILED_PRECONDITION, "has an extension");
     fixture_must(store, fixture_about(COMMAND_DENY, 2, "user:app1"), T0);
     expect(grant_id_is_zero(store_extension(store, fixture_id(1))));
-    fixture_must(store, extending(1, 3), T0);
-    approve(store, 3, T0);
-    expect_refused(store, extending(1, 4), T0, LAPSE_FAILED_PRECONDITION, "extend that one");
-    fixture_must(store, extending(3, 4), T0);
+    fixture_must(store, extension_request(1, 3), T0);
+    approve_grant(store, 3, T0);
+    expect_refused(store, extension_request(1, 4), T0, LAPSE_FAILED_PRECONDITION, "extend that one");
+    fixture_must(store, extension_request(3, 4), T0);
     store_free(store);
 }
 
@@ -228,9 +228,9 @@ Test(store_extensions, the_number_of_active_extensions_is_limited_and_they_end_t
 {
     struct store *store = fixture_store(NULL);
     uint64_t last = LIMIT_EXTENSIONS + 1;
-    give(store, last);
-    expect_refused(store, extending(last, last + 1), T0, LAPSE_FAILED_PRECONDITION, "are all active");
-    fixture_must(store, extending(last, last + 1), SECONDS(60)); /* the first has ended */
+    activate_chain(store, last);
+    expect_refused(store, extension_request(last, last + 1), T0, LAPSE_FAILED_PRECONDITION, "are all active");
+    fixture_must(store, extension_request(last, last + 1), SECONDS(60)); /* the first has ended */
     fixture_must(store, fixture_about(COMMAND_REVOKE, 4, "user:ops"), SECONDS(60));
     for (uint64_t i = 2; i <= last; i++)
         expect_eq(fixture_state(store, i), GRANT_REVOKED, "%llu", (unsigned long long)i);
@@ -244,8 +244,8 @@ Test(store_extensions, revoking_one_grant_of_a_chain_revokes_all)
 {
     for (uint64_t named = 1; named <= 3; named++) {
         struct store *store = fixture_store(NULL);
-        give(store, 3);
-        fixture_must(store, extending(3, 4), T0);
+        activate_chain(store, 3);
+        fixture_must(store, extension_request(3, 4), T0);
         struct store_outcome outcome = fixture_must(store, fixture_about(COMMAND_REVOKE, named, "user:ops"), T0);
         for (uint64_t i = 1; i <= 3; i++)
             expect_eq(fixture_state(store, i), GRANT_REVOKED, "%llu", (unsigned long long)i);
@@ -259,7 +259,7 @@ Test(store_extensions, revoking_one_grant_of_a_chain_revokes_all)
 Test(store_extensions, completing_one_grant_of_a_chain_completes_all)
 {
     struct store *store = fixture_store(NULL);
-    give(store, 2);
+    activate_chain(store, 2);
     fixture_must(store, fixture_about(COMMAND_COMPLETE, 2, "user:dev1"), T0);
     expect_eq(fixture_state(store, 1), GRANT_COMPLETED);
     expect_eq(fixture_state(store, 2), GRANT_COMPLETED);
@@ -270,7 +270,7 @@ Test(store_extensions, without_its_extension_a_grant_lasts_until_its_deadline)
 {
     struct store *store = fixture_store(NULL);
     give_first(store);
-    fixture_must(store, extending(1, 2), T0);
+    fixture_must(store, extension_request(1, 2), T0);
     fixture_must(store, fixture_about(COMMAND_CANCEL, 2, "user:req1"), T0);
     expect_eq(fixture_state(store, 1), GRANT_ACTIVE);
     fixture_must(store, fixture_advance(9), SECONDS(60));
@@ -284,7 +284,7 @@ Test(store_extensions, a_bulk_revoked_grant_cannot_be_extended)
     struct command many = {.type = COMMAND_REVOKE_MATCHING, .principal = S("user:ops")};
     many.revoke_matching.filter.approver = S("user:app1");
     give_first(store);
-    fixture_must(store, extending(1, 2), T0);
+    fixture_must(store, extension_request(1, 2), T0);
     fixture_must(store, many, T0);
     expect_eq(fixture_state(store, 1), GRANT_REVOKED);
     expect_eq(fixture_state(store, 2), GRANT_PENDING);
@@ -301,10 +301,10 @@ Test(store_extensions, grant_limits_and_cool_downs_ignore_the_extended_grant)
         limited_store((struct policy_limits){.concurrent = 1, .cool_down_ms = MINUTES(10)}, MINUTES(60));
     fixture_must(store, fixture_request(1), T0);
     expect_refused(store, fixture_request(9), T0, LAPSE_RESOURCE_EXHAUSTED, "at most 1 grant or open request");
-    fixture_must(store, extending(1, 2), SECONDS(50));
-    fixture_must(store, extending(2, 3), SECONDS(55)); /* both of them are active */
+    fixture_must(store, extension_request(1, 2), SECONDS(50));
+    fixture_must(store, extension_request(2, 3), SECONDS(55)); /* both of them are active */
     fixture_must(store, fixture_advance(9), SECONDS(130));
-    fixture_must(store, extending(3, 4), SECONDS(130)); /* both of them have ended */
+    fixture_must(store, extension_request(3, 4), SECONDS(130)); /* both of them have ended */
     expect_refused(store, fixture_request(9), SECONDS(130), LAPSE_RESOURCE_EXHAUSTED,
                    "at most 1 grant or open request");
     expect_refused(store, fixture_request(9), SECONDS(240), LAPSE_RESOURCE_EXHAUSTED, "has just ended");
@@ -315,8 +315,8 @@ Test(store_extensions, an_extended_grant_counts_once_for_others)
 {
     struct store *store = limited_store((struct policy_limits){.concurrent = 2}, MINUTES(60));
     fixture_must(store, fixture_request(1), T0);
-    fixture_must(store, extending(1, 2), T0);
-    fixture_must(store, extending(2, 3), T0);
+    fixture_must(store, extension_request(1, 2), T0);
+    fixture_must(store, extension_request(2, 3), T0);
     fixture_must(store, fixture_request(4), T0);
     expect_refused(store, fixture_request(9), T0, LAPSE_RESOURCE_EXHAUSTED, "at most 2 grants");
     store_free(store);
@@ -330,22 +330,22 @@ Test(store_extensions, a_denied_extension_cools_down_like_any_request)
     rule.limits.cool_down_ms = MINUTES(10);
     fixture_must(store, fixture_applying(&policy), T0);
     give_first(store);
-    fixture_must(store, extending(1, 2), T0);
+    fixture_must(store, extension_request(1, 2), T0);
     fixture_must(store, fixture_about(COMMAND_DENY, 2, "user:app1"), T0);
-    expect_refused(store, extending(1, 3), SECONDS(1), LAPSE_RESOURCE_EXHAUSTED, "has just ended");
+    expect_refused(store, extension_request(1, 3), SECONDS(1), LAPSE_RESOURCE_EXHAUSTED, "has just ended");
     store_free(store);
 }
 
 Test(store_extensions, the_maximum_duration_applies_to_the_whole_chain)
 {
     struct store *store = limited_store((struct policy_limits){0}, 150000);
-    struct command less = extending(2, 3);
+    struct command less = extension_request(2, 3);
     fixture_must(store, fixture_request(1), T0);
-    fixture_must(store, extending(1, 2), SECONDS(59));
-    expect_refused(store, extending(2, 3), SECONDS(119), LAPSE_FAILED_PRECONDITION, "limit is 150s from the start");
+    fixture_must(store, extension_request(1, 2), SECONDS(59));
+    expect_refused(store, extension_request(2, 3), SECONDS(119), LAPSE_FAILED_PRECONDITION, "limit is 150s from the start");
     less.request.terms.duration_ms = 30000;
     fixture_must(store, less, SECONDS(119));
-    less = extending(3, 4);
+    less = extension_request(3, 4);
     less.request.terms.duration_ms = 1;
     expect_refused(store, less, SECONDS(149), LAPSE_FAILED_PRECONDITION, "limit is 150s");
     store_free(store);
@@ -354,10 +354,10 @@ Test(store_extensions, the_maximum_duration_applies_to_the_whole_chain)
 Test(store_extensions, without_a_policy_the_maximum_duration_of_the_cluster_applies)
 {
     struct store *store = fixture_store(NULL);
-    struct command first = fixture_request(1), more = extending(1, 2);
+    struct command first = fixture_request(1), more = extension_request(1, 2);
     first.request.terms.duration_ms = LIMIT_DURATION_MS_MAX - 10;
     fixture_must(store, first, T0);
-    approve(store, 1, T0);
+    approve_grant(store, 1, T0);
     more.request.terms.duration_ms = 11;
     expect_refused(store, more, T0 + LIMIT_DURATION_MS_MAX - 11, LAPSE_OUT_OF_RANGE, "more than 30 days after");
     more.request.terms.duration_ms = 10;

@@ -62,7 +62,7 @@ static struct slice name_of(const char *type, unsigned number)
     return slice_str(name);
 }
 
-static struct command put(const struct store *store, struct scim_resource resource)
+static struct command put_command(const struct store *store, struct scim_resource resource)
 {
     struct scim_resource was = {0};
     const struct object *object = store_object(store, OBJECT_SCIM_RESOURCE, resource.name);
@@ -73,10 +73,10 @@ static struct command put(const struct store *store, struct scim_resource resour
 }
 
 /* Creates or replaces the SCIM user `number`. At the issuer, a person's ID is their name. */
-static void say(struct store *store, unsigned number, const char *external_id, bool active)
+static void put_scim_user(struct store *store, unsigned number, const char *external_id, bool active)
 {
     const struct slice name = name_of("Users", number);
-    fixture_must(store, put(store, (struct scim_resource){name, scim_id_of(name), slice_str(external_id), !active}),
+    fixture_must(store, put_command(store, (struct scim_resource){name, scim_id_of(name), slice_str(external_id), !active}),
                  T0);
 }
 
@@ -118,7 +118,7 @@ static void register_proxy(struct store *store)
 }
 
 /* Advances time by `ms` and runs all timers that become due. */
-static void pass(struct store *store, int64_t ms)
+static void advance_time(struct store *store, int64_t ms)
 {
     int64_t until_ms = store_time_ms(store) + ms;
     while (store_next_due_ms(store) <= until_ms)
@@ -148,11 +148,11 @@ static void disable_many(struct store *store, unsigned first, unsigned last)
         char name[32];
         (void)snprintf(name, sizeof name, "user:p%u", i);
         fixture_must(store, log_in(name, (uint8_t)i, NULL), T0);
-        say(store, i, name, false);
+        put_scim_user(store, i, name, false);
     }
 }
 
-static void activate(struct store *store, uint64_t number, const char *requester, const char *subject)
+static void activate_grant(struct store *store, uint64_t number, const char *requester, const char *subject)
 {
     struct command request = fixture_request(number);
     request.principal = slice_str(requester);
@@ -172,7 +172,7 @@ static struct store *store_with_dev1(void)
     add_account(store, DEV1, CERTIFICATE_ISSUER, "user:spare");
     fixture_must(store, give_roles(DEV1, ROLE_REQUESTER | ROLE_APPROVER), T0);
     fixture_must(store, give_roles("user:spare", ROLE_OPERATOR), T0);
-    say(store, 1, DEV1, true);
+    put_scim_user(store, 1, DEV1, true);
     return store;
 }
 
@@ -183,7 +183,7 @@ Test(store_leavers, a_disabled_user_is_denied_under_every_name)
     for_dev2.request.terms.subject = by_dev1.request.terms.subject = slice_str("user:dev2");
     by_dev1.principal = slice_str(DEV1);
     fixture_must(store, for_dev2, T0);
-    say(store, 1, DEV1, false);
+    put_scim_user(store, 1, DEV1, false);
     expect(!store_login_is_live(store, slice_str(DEV1), key(1)));
     expect_eq(store_roles_of(store, slice_str(DEV1)) | store_roles_of(store, slice_str("user:spare")), 0);
     expect_refused(store, log_in(DEV1, 3, NULL), LAPSE_PERMISSION_DENIED, "is disabled");
@@ -201,15 +201,15 @@ Test(store_leavers, grants_are_revoked_permanently_under_a_barrier)
 {
     struct store *store = store_with_dev1();
     register_proxy(store);
-    activate(store, 1, "user:req1", DEV1);
-    activate(store, 2, "user:req1", "user:spare");
-    activate(store, 3, DEV1, "user:dev2");
-    activate(store, 4, "user:req1", "user:dev2");
-    say(store, 1, DEV1, false);
-    say(store, 1, DEV1, true);
+    activate_grant(store, 1, "user:req1", DEV1);
+    activate_grant(store, 2, "user:req1", "user:spare");
+    activate_grant(store, 3, DEV1, "user:dev2");
+    activate_grant(store, 4, "user:req1", "user:dev2");
+    put_scim_user(store, 1, DEV1, false);
+    put_scim_user(store, 1, DEV1, true);
     fixture_must(store, by_operator(COMMAND_ENABLE_ACCOUNT, "corp " DEV1), T0);
-    say(store, 1, DEV1, false);
-    pass(store, 1);
+    put_scim_user(store, 1, DEV1, false);
+    advance_time(store, 1);
     for (uint64_t i = 1; i <= 4; i++)
         expect_eq(fixture_state(store, i), i < 4 ? GRANT_REVOKED : GRANT_ACTIVE, "grant %d", (int)i);
     uint64_t barrier = leaver_of(store, DEV1).barrier;
@@ -225,13 +225,13 @@ Test(store_leavers, a_deactivation_covers_a_dead_point_that_may_have_a_session_u
     struct command proxy = fixture_register("proxy", 7, SCOPE);
     proxy.register_point.ends = TERMINATION_WHILE_RUNNING;
     fixture_must(store, proxy, T0);
-    activate(store, 1, "user:req1", "user:spare");
+    activate_grant(store, 1, "user:req1", "user:spare");
     fixture_must(store, points_end(7, POINT_END_LEASE_EXPIRED), T0 + 5);
     for (int again = 0; again < 2; again++) { /* The second time, no grant is left. */
-        say(store, 1, DEV1, false);
-        pass(store, 1);
+        put_scim_user(store, 1, DEV1, false);
+        advance_time(store, 1);
         expect_eq(points_barrier(store, leaver_of(store, DEV1).barrier).outcome, OUTCOME_NOT_ENDED);
-        say(store, 1, DEV1, true);
+        put_scim_user(store, 1, DEV1, true);
     }
     points_finish(store);
 }
@@ -239,10 +239,10 @@ Test(store_leavers, a_deactivation_covers_a_dead_point_that_may_have_a_session_u
 Test(store_leavers, a_user_enabled_in_time_keeps_their_roles_if_the_issuer_agrees)
 {
     struct store *store = store_with_dev1();
-    say(store, 1, DEV1, false);
-    pass(store, 29 * DAY_MS);
-    say(store, 1, DEV1, true);
-    pass(store, 2 * DAY_MS);
+    put_scim_user(store, 1, DEV1, false);
+    advance_time(store, 29 * DAY_MS);
+    put_scim_user(store, 1, DEV1, true);
+    advance_time(store, 2 * DAY_MS);
     expect_eq(store_roles_of(store, slice_str("user:spare")), 0, "a stolen token would bring a certificate back");
     fixture_must(store, log_in(DEV1, 3, NULL), T0);
     expect_eq(store_roles_of(store, slice_str(DEV1)), ROLE_REQUESTER | ROLE_APPROVER);
@@ -264,16 +264,16 @@ Test(store_leavers, roles_and_eligibility_are_removed_after_the_configured_delay
     eligible.put_eligibility.eligibility = VALUE(eligibility_write, &eligibility);
     fixture_must(store, eligible, T0);
     set_lifecycle(store, (struct lifecycle_settings){.leavers_kept_ms = 2 * DAY_MS});
-    say(store, 1, DEV1, false);
-    pass(store, 2 * DAY_MS - 1);
+    put_scim_user(store, 1, DEV1, false);
+    advance_time(store, 2 * DAY_MS - 1);
     expect(store_roles_bound(store, slice_str(DEV1)) != 0 && store_object_at(store, OBJECT_ELIGIBILITY, 0) != NULL);
-    pass(store, 1);
+    advance_time(store, 1);
     expect_eq(store_roles_bound(store, slice_str(DEV1)) | store_roles_bound(store, slice_str("user:spare")), 0);
     expect(store_object_at(store, OBJECT_ELIGIBILITY, 0) == NULL && is_disabled(store, DEV1));
     /* The name can be given to another person, who is not affected by the old account. */
     fixture_must(store, by_operator(COMMAND_RELEASE_NAME, DEV1), T0);
     expect_refused(store, log_in(DEV1, 3, NULL), LAPSE_PERMISSION_DENIED, "is disabled");
-    say(store, 1, DEV1, true);
+    put_scim_user(store, 1, DEV1, true);
     expect(!is_disabled(store, DEV1));
     points_finish(store);
 }
@@ -282,11 +282,11 @@ Test(store_leavers, removing_an_account_of_a_retired_user_enables_none_of_their_
 {
     struct store *store = store_with_dev1();
     fixture_must(store, give_roles("user:*", ROLE_REQUESTER), T0);
-    say(store, 1, DEV1, false);
-    pass(store, 31 * DAY_MS);
+    put_scim_user(store, 1, DEV1, false);
+    advance_time(store, 31 * DAY_MS);
     fixture_must(store, by_operator(COMMAND_REMOVE_ACCOUNT, "corp " DEV1), T0);
     expect_eq(store_roles_of(store, slice_str("user:spare")), 0);
-    say(store, 1, DEV1, true);
+    put_scim_user(store, 1, DEV1, true);
     expect_eq(store_roles_of(store, slice_str("user:spare")), 0, "a stolen token would bring a certificate back");
     points_finish(store);
 }
@@ -295,7 +295,7 @@ Test(store_leavers, a_certificate_name_with_roles_cannot_be_unlinked_from_a_disa
 {
     struct store *store = store_with_dev1();
     const struct command remove = by_operator(COMMAND_REMOVE_ACCOUNT, CERTIFICATE_ISSUER " user:spare");
-    say(store, 1, DEV1, false);
+    put_scim_user(store, 1, DEV1, false);
     expect_refused(store, remove, LAPSE_FAILED_PRECONDITION, "would restore access");
     expect_refused(store, by_operator(COMMAND_RELEASE_NAME, DEV1), LAPSE_FAILED_PRECONDITION, "would restore access");
     fixture_must(store, by_operator(COMMAND_REMOVE_ACCOUNT, "corp " DEV1), T0);
@@ -311,15 +311,15 @@ Test(store_leavers, accounts_match_by_external_id_and_never_by_name)
 {
     struct store *store = store_with_dev1();
     const struct scim_resource namesake = {name_of("Users", 2), slice_str(DEV1), slice_str("dev1"), true};
-    fixture_must(store, put(store, namesake), T0);
+    fixture_must(store, put_command(store, namesake), T0);
     expect(!is_disabled(store, DEV1));
     fixture_must(store, put_issuer("partner"), T0);
     fixture_must(store, put_sender("other", "partner", 2), T0);
     const struct scim_resource foreign = {slice_str("other Users 00000000000000000000000000000001"), slice_str("x"),
                                           slice_str(DEV1), true};
-    fixture_must(store, put(store, foreign), T0);
+    fixture_must(store, put_command(store, foreign), T0);
     expect(!is_disabled(store, DEV1), "a sender speaks for its own issuer only");
-    say(store, 2, DEV1, false); /* The mapping is now correct. */
+    put_scim_user(store, 2, DEV1, false); /* The mapping is now correct. */
     expect(is_disabled(store, DEV1));
     points_finish(store);
 }
@@ -329,14 +329,14 @@ Test(store_leavers, a_user_disabled_before_their_first_login_cannot_log_in)
     struct store *store = store_with_sender();
     const struct account account = {
         .person = slice_str("user:ops"), .issuer = slice_str("corp"), .id = slice_str(DEV1)};
-    say(store, 1, DEV1, false);
+    put_scim_user(store, 1, DEV1, false);
     expect_refused(store, log_in(DEV1, 1, NULL), LAPSE_PERMISSION_DENIED, "is disabled");
     expect_refused(store, put_account("user:ops", &account), LAPSE_PERMISSION_DENIED, "is disabled");
     struct login by_another_claim = login_of(DEV1, 1, NULL);
     by_another_claim.sub = by_another_claim.issuer_subject;
     by_another_claim.issuer_subject = slice_str("an oid");
     expect_refused(store, word_of_issuer(COMMAND_LOG_IN, by_another_claim), LAPSE_PERMISSION_DENIED, "is disabled");
-    say(store, 1, DEV1, true);
+    put_scim_user(store, 1, DEV1, true);
     fixture_must(store, log_in(DEV1, 1, NULL), T0);
     points_finish(store);
 }
@@ -344,21 +344,21 @@ Test(store_leavers, a_user_disabled_before_their_first_login_cannot_log_in)
 Test(store_leavers, a_leaver_is_not_enabled_by_accident)
 {
     struct store *store = store_with_dev1();
-    say(store, 1, "another id", false);
+    put_scim_user(store, 1, "another id", false);
     expect_eq(leaver_of(store, DEV1).state, LEAVER_DISABLED, "the id changed in the message that disabled them");
-    say(store, 1, DEV1, true);
+    put_scim_user(store, 1, DEV1, true);
     expect_eq(leaver_of(store, DEV1).state, LEAVER_DISABLED, "the state changed in the command that enabled a user");
     delete_user(store, 1);
-    say(store, 2, DEV1, true);
-    say(store, 2, DEV1, true);
+    put_scim_user(store, 2, DEV1, true);
+    put_scim_user(store, 2, DEV1, true);
     expect_eq(leaver_of(store, DEV1).state, LEAVER_DISABLED, "created again");
-    say(store, 2, DEV1, false);
-    say(store, 3, DEV1, false);
-    say(store, 3, DEV1, true);
+    put_scim_user(store, 2, DEV1, false);
+    put_scim_user(store, 3, DEV1, false);
+    put_scim_user(store, 3, DEV1, true);
     expect_eq(leaver_of(store, DEV1).state, LEAVER_DISABLED, "another user with this id is inactive");
     fixture_must(store, by_operator(COMMAND_REMOVE_SCIM_CLIENT, "hr"), T0);
     fixture_must(store, by_operator(COMMAND_REMOVE_ACCOUNT, "corp " DEV1), T0);
-    pass(store, 10);
+    advance_time(store, 10);
     expect(is_disabled(store, DEV1) && is_disabled(store, "user:spare"));
     expect(store_object_at(store, OBJECT_SCIM_RESOURCE, 0) == NULL && !scim_clients_of(store, slice_str("corp")));
     struct command by_approver = by_operator(COMMAND_ENABLE_ACCOUNT, "corp " DEV1);
@@ -377,7 +377,7 @@ Test(store_leavers, more_are_disabled_than_there_can_be_locks)
         char name[32];
         (void)snprintf(name, sizeof name, "user:p%u", i);
         add_account(store, name, "corp", name);
-        say(store, i, name, false);
+        put_scim_user(store, i, name, false);
         expect(is_disabled(store, name));
     }
     struct command lock = by_operator(COMMAND_LOCK, NULL);
@@ -395,12 +395,12 @@ Test(store_leavers, a_confirmed_hold_covers_only_the_people_whom_it_disables)
         set_lifecycle(store, (struct lifecycle_settings){.leavers_max = 2});
         register_proxy(store);
         disable_many(store, 1, 3);
-        activate(store, 1, "user:req1", "user:req1");
+        activate_grant(store, 1, "user:req1", "user:req1");
         struct unverified_session session = fixture_unverified(1, 1);
         session.presenter = slice_str(subjects[i]);
         fixture_must(store, fixture_report(7, (struct exposure_report){.version = 2}, &session, 1), T0);
         const uint64_t id = fixture_must(store, by_operator(COMMAND_CONFIRM_HOLD, "leavers:hr"), T0).revision;
-        pass(store, 1);
+        advance_time(store, 1);
         fixture_must(store, fixture_receipt(id, 7, RECEIPT_ENFORCED, T0), T0);
         expect_eq(points_barrier(store, id).outcome, i == 0 ? OUTCOME_ENFORCED : OUTCOME_FAILED, "%s", subjects[i]);
         points_finish(store);
@@ -415,19 +415,19 @@ Test(store_leavers, G5_a_confirmed_hold_still_covers_a_leaver_who_is_enabled_aga
     register_proxy(store);
     disable_many(store, 1, 3);
     add_account(store, "user:p3", CERTIFICATE_ISSUER, "user:spare");
-    activate(store, 1, "user:req1", "user:req1");
+    activate_grant(store, 1, "user:req1", "user:req1");
     struct unverified_session session = fixture_unverified(1, 1);
     session.presenter = slice_str("user:spare");
     fixture_must(store, fixture_report(7, (struct exposure_report){.version = 2}, &session, 1), T0);
     const uint64_t id = fixture_must(store, by_operator(COMMAND_CONFIRM_HOLD, "leavers:hr"), T0).revision;
-    pass(store, 1);
+    advance_time(store, 1);
     fixture_must(store, fixture_receipt(id, 7, RECEIPT_ENFORCED, T0), T0);
     fixture_must(store, by_operator(COMMAND_ENABLE_ACCOUNT, "corp user:p3"), T0);
     do {
         expect_eq(points_barrier(store, id).outcome, OUTCOME_FAILED);
-        pass(store, HOUR_MS / 2);
+        advance_time(store, HOUR_MS / 2);
     } while (store_barrier_get(store, id, &barrier));
-    pass(store, HOUR_MS);
+    advance_time(store, HOUR_MS);
     expect_eq(store_objects_count(store, OBJECT_SCIM_KEY, slice_str("@ ")), 0, "the names go with the barrier");
     points_finish(store);
 }
@@ -439,11 +439,11 @@ Test(store_leavers, leavers_past_the_configured_limit_wait_for_confirmation)
     struct hold hold;
     set_lifecycle(store, (struct lifecycle_settings){.leavers_max = 2});
     register_proxy(store);
-    say(store, 99, "never logged in", false);
+    put_scim_user(store, 99, "never logged in", false);
     disable_many(store, 1, 30);
     expect(is_disabled(store, "user:p2") && !is_disabled(store, "user:p3"));
-    activate(store, 1, "user:req1", "user:p29");
-    say(store, 30, "user:p30", true);
+    activate_grant(store, 1, "user:req1", "user:p29");
+    put_scim_user(store, 30, "user:p30", true);
     expect(holds_find(store, slice_str("leavers:hr"), &hold) && hold.people == 27, "%u", hold.people);
     expect_refused(store, by_operator(COMMAND_REMOVE_SCIM_CLIENT, "hr"), LAPSE_FAILED_PRECONDITION, "held");
 
@@ -455,7 +455,7 @@ Test(store_leavers, leavers_past_the_configured_limit_wait_for_confirmation)
     store = fixture_restore(buf_slice(&halfway), 1000, NULL, &error);
     expect_not_null(store, "%s", error.message);
     expect(!is_disabled(store, "user:p29") && points_barrier(store, barrier).revision == 0);
-    pass(store, 100);
+    advance_time(store, 100);
     expect(is_disabled(store, "user:p29") && !is_disabled(store, "user:p30") && !is_disabled(store, "user:p31"));
     expect_eq(fixture_state(store, 1), GRANT_REVOKED);
     expect(points_barrier(store, barrier).revision > leaver_of(store, "user:p29").barrier);
@@ -470,11 +470,11 @@ Test(store_leavers, a_dismissed_hold_stays_dismissed_and_the_limit_uses_a_slidin
     struct store *store = store_with_sender();
     set_lifecycle(store, (struct lifecycle_settings){.leavers_max = 2});
     disable_many(store, 1, 1);
-    pass(store, HOUR_MS - 1000);
+    advance_time(store, HOUR_MS - 1000);
     disable_many(store, 2, 3);
     fixture_must(store, by_operator(COMMAND_DISMISS_HOLD, "leavers:hr"), T0);
-    pass(store, 1000);
-    say(store, 3, "user:p3", false); /* authentik resends all users every hour. */
+    advance_time(store, 1000);
+    put_scim_user(store, 3, "user:p3", false); /* authentik resends all users every hour. */
     expect_eq(leaver_of(store, "user:p3").state, 0);
     disable_many(store, 4, 5);
     expect_eq(leaver_of(store, "user:p4").state, LEAVER_DISABLED);
@@ -487,15 +487,15 @@ Test(store_leavers, the_last_operator_is_disabled_only_when_there_is_another_one
     struct store *store = store_with_dev1();
     fixture_must(store, give_roles(DEV1, ROLE_OPERATOR), T0);
     fixture_must(store, give_roles("user:ops", 0), T0);
-    say(store, 1, DEV1, false); /* Both operator names belong to this person. */
-    pass(store, 60000);
+    put_scim_user(store, 1, DEV1, false); /* Both operator names belong to this person. */
+    advance_time(store, 60000);
     expect(leaver_of(store, DEV1).state == LEAVER_LAST_OPERATOR && store_operators_spared(store) == 1);
     struct command another = give_roles("user:dev2", ROLE_OPERATOR);
     another.principal = slice_str(DEV1);
     fixture_must(store, another, T0);
-    pass(store, 10000);
+    advance_time(store, 10000);
     expect(is_disabled(store, DEV1) && store_operators_spared(store) == 0);
-    say(store, 2, "user:dev2", false);
+    put_scim_user(store, 2, "user:dev2", false);
     expect_eq(leaver_of(store, "user:dev2").state, LEAVER_LAST_OPERATOR, "a disabled operator does not count");
     points_finish(store);
 }
@@ -505,13 +505,13 @@ Test(store_leavers, an_operator_outlasts_their_expiry_when_the_other_one_is_disa
     for (unsigned held = 0; held <= 1; held++) {
         struct store *store = store_with_sender();
         fixture_must(store, log_in(DEV1, 9, NULL), T0);
-        pass(store, DAY_MS);
+        advance_time(store, DAY_MS);
         fixture_must(store, give_roles(DEV1, ROLE_OPERATOR), store_time_ms(store));
         set_lifecycle(store, (struct lifecycle_settings){.leavers_max = 1});
         disable_many(store, 1, held);
-        say(store, 9, DEV1, false);
+        put_scim_user(store, 9, DEV1, false);
         expect_eq(leaver_of(store, DEV1).state, held ? LEAVER_HELD : LEAVER_DISABLED);
-        pass(store, LIMIT_ROLE_EXPIRY_MS_DEFAULT);
+        advance_time(store, LIMIT_ROLE_EXPIRY_MS_DEFAULT);
         expect_eq(store_roles_of(store, slice_str("user:ops")) & ROLE_OPERATOR, ROLE_OPERATOR, "held: %u", held);
         store_free(store);
     }
@@ -520,21 +520,21 @@ Test(store_leavers, an_operator_outlasts_their_expiry_when_the_other_one_is_disa
 Test(store_leavers, a_revocation_waits_for_capacity)
 {
     struct store *store = store_with_dev1();
-    activate(store, 1, DEV1, "user:dev2");
+    activate_grant(store, 1, DEV1, "user:dev2");
     for (uint64_t i = 0; i < LIMIT_BULK_REVOCATION_AT_ONCE + 2; i++)
-        activate(store, 10 + i, "user:req1", "user:dev2");
-    struct command sweep = by_operator(COMMAND_REVOKE_MATCHING, NULL);
-    sweep.revoke_matching.filter.requester = slice_str("user:req1");
-    sweep.revoke_matching.reason = slice_str("many");
-    while (fixture_apply(store, sweep, T0).error.code == LAPSE_OK)
+        activate_grant(store, 10 + i, "user:req1", "user:dev2");
+    struct command bulk = by_operator(COMMAND_REVOKE_MATCHING, NULL);
+    bulk.revoke_matching.filter.requester = slice_str("user:req1");
+    bulk.revoke_matching.reason = slice_str("many");
+    while (fixture_apply(store, bulk, T0).error.code == LAPSE_OK)
         ;
-    say(store, 1, DEV1, false);
+    put_scim_user(store, 1, DEV1, false);
     expect(is_disabled(store, DEV1) && leaver_of(store, DEV1).ending);
-    say(store, 1, DEV1, true);
+    put_scim_user(store, 1, DEV1, true);
     expect_refused(store, log_in(DEV1, 3, NULL), LAPSE_FAILED_PRECONDITION, "disabled");
     expect_refused(store, by_operator(COMMAND_ENABLE_ACCOUNT, "corp " DEV1), LAPSE_FAILED_PRECONDITION,
                    "being revoked");
-    pass(store, 100);
+    advance_time(store, 100);
     expect_eq(fixture_state(store, 1), GRANT_REVOKED);
     fixture_must(store, log_in(DEV1, 3, NULL), T0);
     points_finish(store);
@@ -545,10 +545,10 @@ Test(store_leavers, leaving_a_group_applies_immediately_and_joining_grants_nothi
     struct store *store = store_with_dev1();
     struct login room;
     fixture_must(store, give_roles("group:dba", ROLE_AUDITOR), T0);
-    fixture_must(store, put(store, (struct scim_resource){name_of("Groups", 1), slice_str("admins"), slice_str("dba")}),
+    fixture_must(store, put_command(store, (struct scim_resource){name_of("Groups", 1), slice_str("admins"), slice_str("dba")}),
                  T0);
-    fixture_must(store, put(store, (struct scim_resource){name_of("Groups", 2), slice_str("dba"), slice_str("x")}), T0);
-    say(store, 2, "user:dev2", true);
+    fixture_must(store, put_command(store, (struct scim_resource){name_of("Groups", 2), slice_str("dba"), slice_str("x")}), T0);
+    put_scim_user(store, 2, "user:dev2", true);
     set_member(store, 1, 2, true);
     expect_eq(store_roles_of_login(store, slice_str("user:dev2"), key(2)), 0);
     set_member(store, 2, 1, false);
@@ -579,17 +579,17 @@ Test(store_leavers, group_based_access_ends_when_the_scim_client_reports_the_rem
     request.login = key(1);
     fixture_must(store, request, T0);
     fixture_must(store, fixture_about(COMMAND_APPROVE, 1, "user:app1"), T0);
-    say(store, 1, DEV1, true);
-    fixture_must(store, put(store, (struct scim_resource){name_of("Groups", 1), slice_str("dba")}), T0);
+    put_scim_user(store, 1, DEV1, true);
+    fixture_must(store, put_command(store, (struct scim_resource){name_of("Groups", 1), slice_str("dba")}), T0);
     set_member(store, 1, 1, false);
-    pass(store, 1);
+    advance_time(store, 1);
     expect_eq(fixture_state(store, 1), GRANT_REVOKED);
     points_finish(store);
 }
 
 static void call_group(struct store *store, unsigned number, const char *name)
 {
-    fixture_must(store, put(store, (struct scim_resource){name_of("Groups", number), slice_str(name)}), T0);
+    fixture_must(store, put_command(store, (struct scim_resource){name_of("Groups", number), slice_str(name)}), T0);
 }
 
 Test(store_leavers, leaving_a_renamed_group_removes_it_under_the_name_in_the_login)
@@ -597,7 +597,7 @@ Test(store_leavers, leaving_a_renamed_group_removes_it_under_the_name_in_the_log
     struct store *store = store_with_dev1();
     fixture_must(store, give_roles("group:dba", ROLE_AUDITOR), T0);
     fixture_must(store, log_in("user:dev3", 3, "group:dba"), T0);
-    say(store, 3, "user:dev3", true);
+    put_scim_user(store, 3, "user:dev3", true);
     call_group(store, 1, "dba");
     for (unsigned i = 0; i < 40; i++)
         call_group(store, 1, i % 2 == 0 ? "databases" : "data");
@@ -624,7 +624,7 @@ Test(store_leavers, leaving_a_renamed_group_removes_it_under_the_name_in_the_log
 }
 
 /* Fills the table directly with another SCIM client's objects, because commands would take minutes. */
-static void fill(struct store *store, enum object_kind kind, uint32_t n)
+static void fill_table(struct store *store, enum object_kind kind, uint32_t n)
 {
     char name[SCIM_NAME_SIZE];
     for (uint32_t i = store->objects.kinds[kind].n; i < n; i++) {
@@ -641,20 +641,20 @@ Test(store_leavers, a_scim_client_at_its_quota_can_still_remove_access)
         (void)snprintf(name, sizeof name, "g%u", i);
         call_group(store, i, name);
     }
-    expect_refused(store, put(store, (struct scim_resource){name_of("Groups", 0), slice_str("dba")}),
+    expect_refused(store, put_command(store, (struct scim_resource){name_of("Groups", 0), slice_str("dba")}),
                    LAPSE_RESOURCE_EXHAUSTED, "groups, which is the limit");
-    fill(store, OBJECT_SCIM_RESOURCE, LIMIT_SCIM_RESOURCES - (LIMIT_SCIM_GROUPS + 1) - 2);
-    say(store, 2, "user:dev2", true);
-    expect_refused(store, put(store, (struct scim_resource){name_of("Users", 3), slice_str("dev3")}),
+    fill_table(store, OBJECT_SCIM_RESOURCE, LIMIT_SCIM_RESOURCES - (LIMIT_SCIM_GROUPS + 1) - 2);
+    put_scim_user(store, 2, "user:dev2", true);
+    expect_refused(store, put_command(store, (struct scim_resource){name_of("Users", 3), slice_str("dev3")}),
                    LAPSE_RESOURCE_EXHAUSTED, "users and groups");
-    fill(store, OBJECT_SCIM_MEMBER, LIMIT_SCIM_MEMBERS - 2);
+    fill_table(store, OBJECT_SCIM_MEMBER, LIMIT_SCIM_MEMBERS - 2);
     set_member(store, 1, 1, true);
     const struct command join = {
         .type = COMMAND_UPDATE_SCIM_MEMBERS,
         .update_scim_members = {.name = name_of("Groups", 1), .user_ids = scim_id_of(name_of("Users", 2)), .add = 1}};
     expect_refused(store, join, LAPSE_RESOURCE_EXHAUSTED, "memberships");
     set_member(store, 1, 1, false);
-    say(store, 1, DEV1, false);
+    put_scim_user(store, 1, DEV1, false);
     delete_user(store, 2);
     expect(is_disabled(store, DEV1) && is_disabled(store, "user:dev2"));
     store_free(store);
@@ -673,13 +673,13 @@ Test(store_leavers, operators_manage_scim_clients_and_only_the_cluster_submits_t
     expect_refused(store, put_sender("other", "corp", 1), LAPSE_ALREADY_EXISTS, "token");
     expect_refused(store, put_sender("other", "nobody", 3), LAPSE_NOT_FOUND, "issuer");
     expect_refused(store, by_operator(COMMAND_REMOVE_ISSUER, "corp"), LAPSE_FAILED_PRECONDITION, "lapse scim remove");
-    struct command word = put(store, (struct scim_resource){name_of("Users", 1), slice_str("Dev1")});
+    struct command word = put_command(store, (struct scim_resource){name_of("Users", 1), slice_str("Dev1")});
     word.principal = slice_str("user:ops");
     expect_refused(store, word, LAPSE_PERMISSION_DENIED, "only the cluster");
     word.principal = (struct slice){0};
     fixture_must(store, word, T0);
     expect_refused(store, word, LAPSE_ABORTED, "modified concurrently");
-    expect_refused(store, put(store, (struct scim_resource){name_of("Users", 2), slice_str("dEV1")}),
+    expect_refused(store, put_command(store, (struct scim_resource){name_of("Users", 2), slice_str("dEV1")}),
                    LAPSE_ALREADY_EXISTS, "userName");
     points_finish(store);
 }

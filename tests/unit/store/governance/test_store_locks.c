@@ -9,7 +9,7 @@
 #include "tests/unit/unit.h"
 
 /* Returns a copy of the data that is valid for the next few commands. */
-static struct slice keep(const void *data, size_t len)
+static struct slice keep_copy(const void *data, size_t len)
 {
     static uint8_t bytes[16][2048];
     static unsigned next;
@@ -24,7 +24,7 @@ static struct command lock_with(struct lock lock)
     buf_init(&value, 2048);
     CHECK(lapse_is_ok(lock_encode(&lock, &value)));
     struct command command = {.type = COMMAND_LOCK, .principal = slice_str("user:ops")};
-    command.lock.lock = keep(value.data, value.len);
+    command.lock.lock = keep_copy(value.data, value.len);
     buf_free(&value);
     return command;
 }
@@ -49,7 +49,7 @@ static struct command offboard_of(const char *subject)
                             .offboard = {.subject = slice_str(subject), .reason = slice_str("left the company")}};
 }
 
-static enum grant_verdict check(const struct store *store, const char *subject, const char *resource, int64_t now_ms)
+static enum grant_verdict check_access(const struct store *store, const char *subject, const char *resource, int64_t now_ms)
 {
     struct grant grant;
     bool found;
@@ -60,7 +60,7 @@ static enum grant_verdict check(const struct store *store, const char *subject, 
 
 static enum grant_verdict check_dev1(const struct store *store)
 {
-    return check(store, "user:dev1", "db/prod/orders", store_time_ms(store));
+    return check_access(store, "user:dev1", "db/prod/orders", store_time_ms(store));
 }
 
 static void expect_refused(struct store *store, struct command command, enum lapse_code code, const char *word)
@@ -79,8 +79,8 @@ Test(locks, a_locked_subject_is_denied_at_once_under_all_its_names_and_allowed_a
     expect_eq(check_dev1(store), GRANT_ALLOWS);
     fixture_must(store, lock_of(LOCK_SUBJECT, "user:dev1", 0), T0);
     expect_eq(check_dev1(store), GRANT_LOCKED);
-    expect_eq(check(store, "user:dev1", "db/prod/orders", T0), GRANT_LOCKED);
-    expect_eq(check(store, "user:dev2", "db/prod/orders", T0), GRANT_NOT_ACTIVE);
+    expect_eq(check_access(store, "user:dev1", "db/prod/orders", T0), GRANT_LOCKED);
+    expect_eq(check_access(store, "user:dev2", "db/prod/orders", T0), GRANT_NOT_ACTIVE);
     expect_eq(fixture_state(store, 1), GRANT_ACTIVE, "the grant stays as it is");
     fixture_must(store, unlock_of("subject:user:dev1"), T0);
     expect_eq(check_dev1(store), GRANT_ALLOWS);
@@ -111,12 +111,12 @@ Test(locks, a_resource_lock_denies_only_overlapping_resources)
     points_activate_on(store, 1, "db/*");
     fixture_must(store, lock_of(LOCK_RESOURCE, "db/prod/*", 0), T0);
     expect_eq(check_dev1(store), GRANT_LOCKED);
-    expect_eq(check(store, "user:dev1", "db/prod/a/b/c", T0), GRANT_LOCKED);
-    expect_eq(check(store, "user:dev1", "db/prod", T0), GRANT_ALLOWS);
-    expect_eq(check(store, "user:dev1", "db/product", T0), GRANT_ALLOWS);
-    expect_eq(check(store, "user:dev1", "db/test/orders", T0), GRANT_ALLOWS);
+    expect_eq(check_access(store, "user:dev1", "db/prod/a/b/c", T0), GRANT_LOCKED);
+    expect_eq(check_access(store, "user:dev1", "db/prod", T0), GRANT_ALLOWS);
+    expect_eq(check_access(store, "user:dev1", "db/product", T0), GRANT_ALLOWS);
+    expect_eq(check_access(store, "user:dev1", "db/test/orders", T0), GRANT_ALLOWS);
     fixture_must(store, lock_of(LOCK_RESOURCE, "*", 0), T0);
-    expect_eq(check(store, "user:dev1", "db/test/orders", T0), GRANT_LOCKED);
+    expect_eq(check_access(store, "user:dev1", "db/test/orders", T0), GRANT_LOCKED);
     points_finish(store);
 }
 
@@ -128,9 +128,9 @@ Test(locks, a_path_that_no_grant_could_name_is_denied_and_allowed_as_others)
     memset(path, 'x', sizeof path - 1);
     memcpy(path, "db/prod/", strlen("db/prod/"));
     path[sizeof path - 1] = '\0';
-    expect_eq(check(store, "user:dev1", path, T0), GRANT_ALLOWS);
+    expect_eq(check_access(store, "user:dev1", path, T0), GRANT_ALLOWS);
     fixture_must(store, lock_of(LOCK_RESOURCE, "db/prod/*", 0), T0);
-    expect_eq(check(store, "user:dev1", path, T0), GRANT_LOCKED);
+    expect_eq(check_access(store, "user:dev1", path, T0), GRANT_LOCKED);
     points_finish(store);
 }
 
@@ -211,8 +211,8 @@ Test(locks, a_temporary_lock_expires_with_an_event)
     points_activate(store, 1);
     fixture_must(store, lock_of(LOCK_SUBJECT, "user:dev1", T0 + 1000), T0);
     expect_eq(store_next_due_ms(store), T0 + 1000);
-    expect_eq(check(store, "user:dev1", "db/prod/orders", T0 + 999), GRANT_LOCKED);
-    expect_eq(check(store, "user:dev1", "db/prod/orders", T0 + 1000), GRANT_ALLOWS, "the clock alone ends it");
+    expect_eq(check_access(store, "user:dev1", "db/prod/orders", T0 + 999), GRANT_LOCKED);
+    expect_eq(check_access(store, "user:dev1", "db/prod/orders", T0 + 1000), GRANT_ALLOWS, "the clock alone ends it");
     fixture_must(store, fixture_advance(10), T0 + 999);
     expect_not_null(store_object(store, OBJECT_LOCK, slice_str("subject:user:dev1")));
     points_told(store, fixture_advance(10), T0 + 1000, &log);
@@ -227,7 +227,7 @@ struct shown {
     char lifted[64], by[64], actor[64];
 };
 
-static void show(void *arg, const struct store_event *event)
+static void record_event(void *arg, const struct store_event *event)
 {
     struct shown *shown = arg;
     if (event->object == NULL)

@@ -50,9 +50,9 @@ Test(logins, leaving_a_group_takes_effect_at_the_next_renewal)
     fixture_must(store, log_in("user:dev7", 1, "group:dba"), T0);
     fixture_must(store, word_of_issuer(COMMAND_RENEW_LOGIN, login_of("user:dev7", 1, NULL)), T0 + HOUR_MS);
     expect_eq(roles_with(store, "user:dev7", 1), 0);
-    struct login stranger = login_of("user:dev7", 1, "group:dba");
-    stranger.issuer_subject = slice_str("somebody else");
-    expect_refused(store, word_of_issuer(COMMAND_RENEW_LOGIN, stranger), LAPSE_UNAUTHENTICATED, "log in again");
+    struct login outsider = login_of("user:dev7", 1, "group:dba");
+    outsider.issuer_subject = slice_str("somebody else");
+    expect_refused(store, word_of_issuer(COMMAND_RENEW_LOGIN, outsider), LAPSE_UNAUTHENTICATED, "log in again");
     points_finish(store);
 }
 
@@ -181,7 +181,7 @@ static struct command show_token(uint8_t number, bool new_key)
     return word_of_issuer(COMMAND_LOG_IN, login);
 }
 
-static bool lives(const struct store *store, uint8_t number)
+static bool is_login_live(const struct store *store, uint8_t number)
 {
     return store_login_is_live(store, slice_str("spiffe://example.org/ci/build"), key(number));
 }
@@ -192,10 +192,10 @@ Test(logins, a_token_belongs_to_its_key_for_as_long_as_it_is_valid)
     fixture_must(store, show_token(1, false), T0);
     struct store_outcome out = fixture_apply(store, fixture_advance(100), T0 + HOUR_MS);
     expect_eq(out.n_events, 1, "the end of the login emits its event when it occurs");
-    expect_not(lives(store, 1));
+    expect_not(is_login_live(store, 1));
     expect_eq(fixture_apply(store, show_token(2, false), T0 + HOUR_MS).error.code, LAPSE_PERMISSION_DENIED);
     fixture_must(store, show_token(1, false), T0 + HOUR_MS);
-    expect(lives(store, 1), "it may come back with the same key");
+    expect(is_login_live(store, 1), "it may come back with the same key");
     fixture_apply(store, fixture_advance(100), T0 + 2 * HOUR_MS);
     out = fixture_apply(store, fixture_advance(100), T0 + 11 * HOUR_MS);
     expect_eq(out.n_events, 0);
@@ -220,8 +220,8 @@ Test(logins, if_a_rule_allows_a_new_key_for_a_token_the_previous_login_ends)
     fixture_must(store, show_token(1, true), T0);
     struct store_outcome out = fixture_must(store, show_token(2, true), T0);
     expect_geq(out.n_events, 2, "a lock on the first key, and a login");
-    expect_not(lives(store, 1));
-    expect(lives(store, 2));
+    expect_not(is_login_live(store, 1));
+    expect(is_login_live(store, 2));
     expect_refused(store, show_token(1, true), LAPSE_ALREADY_EXISTS, "new key");
     expect_refused(store, show_token(3, false), LAPSE_PERMISSION_DENIED, "another key");
     points_finish(store);
@@ -296,7 +296,7 @@ Test(logins, commands_that_require_a_user_reject_a_group)
 }
 
 /* Returns a list with the single pattern `text`, which is stored in `name`. */
-static struct policy_patterns only(struct slice *name, const char *text)
+static struct policy_patterns single_pattern(struct slice *name, const char *text)
 {
     *name = slice_str(text);
     return (struct policy_patterns){name, 1};
@@ -309,10 +309,10 @@ static struct command put_policy_of_groups(void)
     struct buf value;
     struct policy_rule rule = {.name = slice_str("r"),
                                .eligibility = true,
-                               .requesters = only(&names[0], "group:dba"),
-                               .subjects = only(&names[1], "group:web"),
-                               .resources = only(&names[2], "*"),
-                               .steps = {{.count = 1, .approvers = only(&names[3], "group:oncall")}},
+                               .requesters = single_pattern(&names[0], "group:dba"),
+                               .subjects = single_pattern(&names[1], "group:web"),
+                               .resources = single_pattern(&names[2], "*"),
+                               .steps = {{.count = 1, .approvers = single_pattern(&names[3], "group:oncall")}},
                                .n_steps = 1};
     const struct policy policy = {.name = slice_str("p"), .rules = &rule, .n_rules = 1};
     buf_init(&value, LIMIT_OBJECT_BYTES);
@@ -444,15 +444,15 @@ static struct command put_rules(struct policy_rule *rules, uint32_t n)
 static struct command put_policy_with_exceptions(void)
 {
     struct slice names[3];
-    const struct policy_patterns all = only(&names[0], "*");
+    const struct policy_patterns all = single_pattern(&names[0], "*");
     struct policy_rule rules[] = {{.name = slice_str("no"),
                                    .deny = true,
                                    .requesters = all,
-                                   .subjects = only(&names[1], "group:contractors"),
+                                   .subjects = single_pattern(&names[1], "group:contractors"),
                                    .resources = all},
                                   {.name = slice_str("careful"),
                                    .requesters = all,
-                                   .subjects = only(&names[2], "group:vip"),
+                                   .subjects = single_pattern(&names[2], "group:vip"),
                                    .resources = all,
                                    .steps = {{.count = 2, .approvers = all}},
                                    .n_steps = 1},
@@ -527,17 +527,17 @@ Test(unknown_groups, a_rule_that_came_later_denies_it_too)
 {
     struct store *store = store_with_issuer();
     struct slice names[3];
-    const struct policy_patterns all = only(&names[0], "*");
+    const struct policy_patterns all = single_pattern(&names[0], "*");
     struct policy_rule rules[] = {{.name = slice_str("no"),
                                    .deny = true,
                                    .requesters = all,
-                                   .subjects = only(&names[1], "group:contractors"),
+                                   .subjects = single_pattern(&names[1], "group:contractors"),
                                    .resources = all},
                                   {.name = slice_str("yes"), .requesters = all, .subjects = all, .resources = all},
                                   {.name = slice_str("no-newcomers"),
                                    .deny = true,
                                    .requesters = all,
-                                   .subjects = only(&names[2], "user:new*"),
+                                   .subjects = single_pattern(&names[2], "user:new*"),
                                    .resources = all}};
     ask_and_approve(store, 1, "user:new1");
     ask_and_approve(store, 2, "user:new2");
@@ -620,7 +620,7 @@ Test(unknown_groups, past_groups_give_no_eligibility_to_a_certificate_caller)
 {
     struct store *store = store_with_issuer();
     struct slice name;
-    const struct policy_patterns all = only(&name, "*");
+    const struct policy_patterns all = single_pattern(&name, "*");
     struct policy_rule rule = {
         .name = slice_str("r"), .eligibility = true, .requesters = all, .subjects = all, .resources = all};
     fixture_must(store, give_roles("user:*", ROLE_REQUESTER), T0);
@@ -660,7 +660,7 @@ Test(unknown_groups, a_certificate_has_nothing_of_its_owners_login)
 {
     struct store *store = store_with_issuer();
     struct slice name, none = {0};
-    const struct policy_patterns all = only(&name, "*");
+    const struct policy_patterns all = single_pattern(&name, "*");
     struct policy_rule rule = {.name = slice_str("r"),
                                .requesters = all,
                                .subjects = all,

@@ -27,7 +27,7 @@ static void teardown(void)
 TestSuite(movers, .fini = teardown);
 
 /* Applies the command, then runs all timers that are due. */
-static struct store_outcome does(struct command command)
+static struct store_outcome apply_and_settle(struct command command)
 {
     struct store_outcome outcome = fixture_must(store, command, now_ms);
     while (store_next_due_ms(store) <= now_ms)
@@ -35,27 +35,27 @@ static struct store_outcome does(struct command command)
     return outcome;
 }
 
-static void moves(uint32_t person, uint32_t groups)
+static void change_groups(uint32_t person, uint32_t groups)
 {
-    does(company_groups(COMMAND_RENEW_LOGIN, person, groups));
+    apply_and_settle(company_groups(COMMAND_RENEW_LOGIN, person, groups));
 }
 
 /* Creates the company. Unless `resource` is NULL, user i gets grant i + 1 on it. */
-static void begin(uint32_t people, uint32_t groups, const char *resource)
+static void setup(uint32_t people, uint32_t groups, const char *resource)
 {
     store = company(MOST, people, groups);
     for (uint32_t person = 0; resource != NULL && person < people; person++)
-        does(company_request(person + 1, person, resource));
+        apply_and_settle(company_request(person + 1, person, resource));
 }
 
-static uint64_t active(void)
+static uint64_t count_active(void)
 {
     struct store_counts counts;
     store_counts(store, &counts);
     return counts.active;
 }
 
-static uint32_t held(const char *name)
+static uint32_t count_held(const char *name)
 {
     struct hold hold;
     return holds_find(store, S(name), &hold) ? hold.people : 0;
@@ -74,11 +74,11 @@ static void expect_revoked(uint64_t number, const char *reason)
 
 Test(movers, a_grant_remembers_its_group_eligibility_and_role)
 {
-    begin(1, DBA | ENG, "db/x");
-    does(give_roles("group:eng", ROLE_REQUESTER));
-    does(give_roles("user:p*", 0));
-    does(company_eligibility("shop", "user:p0", "web/*", DAY_END));
-    does(company_request(2, 0, "web/shop"));
+    setup(1, DBA | ENG, "db/x");
+    apply_and_settle(give_roles("group:eng", ROLE_REQUESTER));
+    apply_and_settle(give_roles("user:p*", 0));
+    apply_and_settle(company_eligibility("shop", "user:p0", "web/*", DAY_END));
+    apply_and_settle(company_request(2, 0, "web/shop"));
     const struct grant_basis first = fixture_get(store, 1).basis, second = fixture_get(store, 2).basis;
     expect_text(first.role, "requester");
     expect_text(first.role_group, "");
@@ -94,11 +94,11 @@ Test(movers, a_grant_remembers_its_group_eligibility_and_role)
 Test(movers, leaving_a_group_revokes_its_grants_under_a_barrier)
 {
     struct barrier barrier;
-    begin(2, DBA | ENG, "db/x");
+    setup(2, DBA | ENG, "db/x");
     struct command point = fixture_register("edge", 1, "db/*");
     point.register_point.feature_level = level_newest();
-    does(point);
-    moves(0, ENG);
+    apply_and_settle(point);
+    change_groups(0, ENG);
     expect_revoked(1, "user:p0 is no longer in group:dba");
     expect_eq(fixture_state(store, 2), GRANT_ACTIVE);
     expect(store_barrier_get(store, fixture_get(store, 1).ended_revision, &barrier));
@@ -107,76 +107,76 @@ Test(movers, leaving_a_group_revokes_its_grants_under_a_barrier)
 
 Test(movers, another_group_eligibility_or_role_keeps_a_grant)
 {
-    begin(1, DBA, "db/x");
-    does(company_eligibility("a", "user:p0", "web/*", DAY_END));
-    does(company_eligibility("b", "group:ops", "web/*", DAY_END));
-    does(company_request(2, 0, "web/shop"));
-    does(give_roles("group:ops", ROLE_REQUESTER));
-    moves(0, OPS);
-    does(company_named(COMMAND_REMOVE_ELIGIBILITY, "a"));
-    does(give_roles("user:p*", 0));
-    expect_eq(active(), 2);
-    moves(0, ENG);
-    expect_eq(active(), 0);
+    setup(1, DBA, "db/x");
+    apply_and_settle(company_eligibility("a", "user:p0", "web/*", DAY_END));
+    apply_and_settle(company_eligibility("b", "group:ops", "web/*", DAY_END));
+    apply_and_settle(company_request(2, 0, "web/shop"));
+    apply_and_settle(give_roles("group:ops", ROLE_REQUESTER));
+    change_groups(0, OPS);
+    apply_and_settle(company_named(COMMAND_REMOVE_ELIGIBILITY, "a"));
+    apply_and_settle(give_roles("user:p*", 0));
+    expect_eq(count_active(), 2);
+    change_groups(0, ENG);
+    expect_eq(count_active(), 0);
 }
 
 Test(movers, a_rule_that_needs_an_approver_keeps_only_what_was_approved)
 {
-    begin(1, DBA, "db/x");
-    does(company_policy("db/*", "group:dba", true));
-    does(company_request(2, 0, "hr/x"));
-    does(fixture_about(COMMAND_APPROVE, 2, "user:app1"));
-    moves(0, ENG);
+    setup(1, DBA, "db/x");
+    apply_and_settle(company_policy("db/*", "group:dba", true));
+    apply_and_settle(company_request(2, 0, "hr/x"));
+    apply_and_settle(fixture_about(COMMAND_APPROVE, 2, "user:app1"));
+    change_groups(0, ENG);
     expect_eq(fixture_state(store, 1), GRANT_REVOKED);
     expect_eq(fixture_state(store, 2), GRANT_ACTIVE);
 }
 
 Test(movers, a_rule_may_exempt_its_grants)
 {
-    begin(1, OPS, "log/x");
-    moves(0, 0);
-    does(give_roles("user:p*", 0));
-    expect_eq(active(), 1);
+    setup(1, OPS, "log/x");
+    change_groups(0, 0);
+    apply_and_settle(give_roles("user:p*", 0));
+    expect_eq(count_active(), 1);
 }
 
 Test(movers, a_role_that_is_narrowed_or_lost_with_a_group_ends_grants)
 {
-    begin(2, DBA | ENG, "db/x");
-    does(give_roles("user:p1", ROLE_REQUESTER));
-    does(give_roles("user:p*", ROLE_APPROVER));
+    setup(2, DBA | ENG, "db/x");
+    apply_and_settle(give_roles("user:p1", ROLE_REQUESTER));
+    apply_and_settle(give_roles("user:p*", ROLE_APPROVER));
     expect_revoked(1, "user:p0 no longer has the requester role");
-    does(give_roles("group:eng", ROLE_REQUESTER));
-    does(company_request(3, 0, "db/x"));
-    moves(0, DBA);
+    apply_and_settle(give_roles("group:eng", ROLE_REQUESTER));
+    apply_and_settle(company_request(3, 0, "db/x"));
+    change_groups(0, DBA);
     expect_revoked(3, "user:p0 is no longer in group:eng");
-    expect_eq(active(), 1);
+    expect_eq(count_active(), 1);
 }
 
 Test(movers, an_eligibility_that_is_removed_narrowed_expired_or_not_certified_ends_grants)
 {
     static const char *const names[] = {"removed", "narrowed", "expired", "uncertified"};
     struct buf value;
-    begin(4, ENG, NULL);
-    does(company_limit(4));
+    setup(4, ENG, NULL);
+    apply_and_settle(company_limit(4));
     for (uint32_t person = 0; person < 4; person++) {
-        does(company_eligibility(names[person], company_person(person), "web/*", person == 2 ? T0 + 1000 : DAY_END));
-        does(company_request(person + 1, person, "web/shop"));
+        apply_and_settle(company_eligibility(names[person], company_person(person), "web/*", person == 2 ? T0 + 1000 : DAY_END));
+        apply_and_settle(company_request(person + 1, person, "web/shop"));
     }
-    does(company_named(COMMAND_REMOVE_ELIGIBILITY, "removed"));
+    apply_and_settle(company_named(COMMAND_REMOVE_ELIGIBILITY, "removed"));
     expect_revoked(1, "eligibility removed of user:p0 has ended");
-    does(company_eligibility("narrowed", "user:p1", "web/blog", DAY_END));
+    apply_and_settle(company_eligibility("narrowed", "user:p1", "web/blog", DAY_END));
     expect_revoked(2, "eligibility narrowed of user:p1 no longer covers this grant");
     const struct campaign campaign = {
         .name = S("q1"), .members = {S("user:p3")}, .n_members = 1, .due_ms = T0 + 2000, .reason = S("quarter")};
     buf_init(&value, LIMIT_OBJECT_BYTES);
     expect(lapse_is_ok(campaign_encode(&campaign, &value)));
-    does((struct command){
+    apply_and_settle((struct command){
         .type = COMMAND_START_CAMPAIGN, .principal = S("user:ops"), .start_campaign.campaign = keep(&value)});
     buf_free(&value);
     for (uint64_t left = 2; left > 0; left--) {
-        expect_eq(active(), left);
+        expect_eq(count_active(), left);
         now_ms += 1000;
-        does(fixture_advance(1));
+        apply_and_settle(fixture_advance(1));
     }
     expect_revoked(3, "eligibility expired of user:p2 has ended");
     expect_revoked(4, "eligibility uncertified of user:p3 has ended");
@@ -184,81 +184,81 @@ Test(movers, an_eligibility_that_is_removed_narrowed_expired_or_not_certified_en
 
 Test(movers, groups_are_removed_with_their_account_but_unknown_groups_do_not_count_as_left)
 {
-    begin(2, DBA, "db/x");
-    does(company_named(COMMAND_REMOVE_ACCOUNT, "corp user:p0"));
+    setup(2, DBA, "db/x");
+    apply_and_settle(company_named(COMMAND_REMOVE_ACCOUNT, "corp user:p0"));
     expect_revoked(1, "user:p0 is no longer in group:dba");
     /* The same steps as `lapse account move`. */
-    does(put_account("user:ops", &(struct account){.issuer = S("corp"), .id = S("new"), .person = S("user:p1")}));
-    does(company_named(COMMAND_REMOVE_ACCOUNT, "corp user:p1"));
+    apply_and_settle(put_account("user:ops", &(struct account){.issuer = S("corp"), .id = S("new"), .person = S("user:p1")}));
+    apply_and_settle(company_named(COMMAND_REMOVE_ACCOUNT, "corp user:p1"));
     expect_eq(fixture_state(store, 2), GRANT_ACTIVE);
     struct login login = login_of("user:p1", 200, "group:eng");
     login.issuer_subject = S("new");
-    does(word_of_issuer(COMMAND_LOG_IN, login));
+    apply_and_settle(word_of_issuer(COMMAND_LOG_IN, login));
     expect_revoked(2, "user:p1 is no longer in group:dba");
 }
 
 /* The same steps as `lapse issuer remove --accounts`. */
 Test(movers, a_removed_issuer_takes_its_groups_along_and_is_held_like_a_mistyped_claim)
 {
-    begin(4, DBA, "db/x");
+    setup(4, DBA, "db/x");
     for (uint32_t person = 0; person < 4; person++) {
         char account[32];
         (void)snprintf(account, sizeof account, "corp %s", company_person(person));
-        does(company_named(COMMAND_REMOVE_ACCOUNT, account));
+        apply_and_settle(company_named(COMMAND_REMOVE_ACCOUNT, account));
     }
-    does(company_named(COMMAND_REMOVE_ISSUER, "corp"));
-    does(give_roles("user:x*", ROLE_REQUESTER)); /* Triggers a check of all grants. */
-    expect(active() == 4 - MOST && held("no-groups") == 4 - MOST);
-    does(company_named(COMMAND_CONFIRM_HOLD, "no-groups"));
-    expect_eq(active(), 0);
+    apply_and_settle(company_named(COMMAND_REMOVE_ISSUER, "corp"));
+    apply_and_settle(give_roles("user:x*", ROLE_REQUESTER)); /* Triggers a check of all grants. */
+    expect(count_active() == 4 - MOST && count_held("no-groups") == 4 - MOST);
+    apply_and_settle(company_named(COMMAND_CONFIRM_HOLD, "no-groups"));
+    expect_eq(count_active(), 0);
 }
 
 Test(movers, a_logout_removes_no_basis)
 {
-    begin(1, DBA, "db/x");
-    does(log_out("user:ops", "user:p0"));
-    does(give_roles("user:x*", ROLE_REQUESTER)); /* Triggers a check of all grants. */
-    expect_eq(active(), 1);
+    setup(1, DBA, "db/x");
+    apply_and_settle(log_out("user:ops", "user:p0"));
+    apply_and_settle(give_roles("user:x*", ROLE_REQUESTER)); /* Triggers a check of all grants. */
+    expect_eq(count_active(), 1);
 }
 
 Test(movers, an_older_login_cannot_restore_groups_that_a_newer_one_removed)
 {
-    begin(1, DBA, "db/x");
-    does(log_in("user:p0", 200, "group:eng"));
-    expect_eq(active(), 0);
+    setup(1, DBA, "db/x");
+    apply_and_settle(log_in("user:p0", 200, "group:eng"));
+    expect_eq(count_active(), 0);
     expect_refused(store, company_request(2, 0, "db/x"), LAPSE_PERMISSION_DENIED, "no longer in group:dba");
 }
 
 Test(movers, requests_extensions_and_derived_grants_end_too)
 {
-    begin(2, DBA, "db/x");
-    does(company_request(3, 0, "hr/x"));
+    setup(2, DBA, "db/x");
+    apply_and_settle(company_request(3, 0, "hr/x"));
     struct command more = company_request(4, 0, "db/x"), child = company_request(5, 1, "db/x");
     more.request.terms = (struct grant){.extends = fixture_id(1), .justification = S("not done"), .duration_ms = 1000};
-    does(more);
+    apply_and_settle(more);
     child.request.terms.subject = S("user:p0");
     child.request.terms.parent = fixture_id(1);
-    does(child);
-    moves(0, ENG);
+    apply_and_settle(child);
+    change_groups(0, ENG);
     expect_eq(fixture_state(store, 3), GRANT_CANCELLED);
     expect_revoked(4, "user:p0 is no longer in group:dba");
     expect_revoked(5, "parent ended");
-    expect_eq(active(), 1);
+    expect_eq(count_active(), 1);
 }
 
 Test(movers, a_grant_for_somebody_else_needs_the_basis_of_both)
 {
-    begin(4, DBA, NULL);
+    setup(4, DBA, NULL);
     struct command by_dba = company_request(1, 0, "db/x"), for_dba = company_request(2, 2, "team/x");
     by_dba.request.terms.subject = S("user:p1");
     for_dba.request.terms.subject = S("user:p3");
-    does(by_dba);
-    does(for_dba);
-    moves(1, ENG);
-    moves(2, ENG);
-    expect_eq(active(), 2);
-    moves(0, ENG);
-    moves(3, ENG);
+    apply_and_settle(by_dba);
+    apply_and_settle(for_dba);
+    change_groups(1, ENG);
+    change_groups(2, ENG);
+    expect_eq(count_active(), 2);
+    change_groups(0, ENG);
+    change_groups(3, ENG);
     expect_revoked(1, "user:p0 is no longer in group:dba");
     expect_revoked(2, "user:p3 is no longer in group:dba");
 }
@@ -267,53 +267,53 @@ Test(movers, a_grant_for_somebody_else_needs_the_basis_of_both)
 
 Test(movers, a_mistyped_claim_revokes_only_the_first_few_and_a_correction_keeps_the_rest)
 {
-    begin(6, DBA, "db/x");
-    does(company_request(7, 5, "hr/x"));
+    setup(6, DBA, "db/x");
+    apply_and_settle(company_request(7, 5, "hr/x"));
     for (uint32_t person = 0; person < 6; person++, now_ms += 60000)
-        moves(person, 0);
-    expect_eq(active(), 6 - MOST);
-    expect_eq(held("no-groups"), 6 - MOST);
+        change_groups(person, 0);
+    expect_eq(count_active(), 6 - MOST);
+    expect_eq(count_held("no-groups"), 6 - MOST);
     expect_eq(holds_read_person(holds_find_person(store, S("no-groups"), S("user:p5"))).grants, 2);
     expect_refused(store, fixture_about(COMMAND_APPROVE, 7, "user:app1"), LAPSE_FAILED_PRECONDITION, "group:dba");
     for (uint32_t person = 0; person < 6; person++)
-        moves(person, DBA);
+        change_groups(person, DBA);
     expect_refused(store, company_named(COMMAND_CONFIRM_HOLD, "no-groups"), LAPSE_NOT_FOUND, "resolved");
-    expect_eq(active(), 6 - MOST);
-    does(fixture_about(COMMAND_APPROVE, 7, "user:app1"));
+    expect_eq(count_active(), 6 - MOST);
+    apply_and_settle(fixture_about(COMMAND_APPROVE, 7, "user:app1"));
 }
 
 Test(movers, the_count_covers_one_hour)
 {
-    begin(4, DBA, "db/x");
-    moves(0, ENG);
-    moves(1, ENG);
+    setup(4, DBA, "db/x");
+    change_groups(0, ENG);
+    change_groups(1, ENG);
     now_ms += LIMIT_MOVERS_WINDOW_MS;
-    moves(2, ENG);
-    moves(3, ENG);
-    expect_eq(active(), 0);
+    change_groups(2, ENG);
+    change_groups(3, ENG);
+    expect_eq(count_active(), 0);
 }
 
 Test(movers, a_mistyped_policy_ends_nothing_and_a_change_for_few_ends_immediately)
 {
-    begin(4, DBA, "db/x");
-    does(company_policy("dv/*", "group:dba", false));
-    expect(active() == 4 && held("policy:p") == 4);
-    does(company_policy("db/*", "group:dba", false));
-    expect(active() == 4 && held("policy:p") == 0);
-    does(company_policy("db/*", "group:dbs", false));
-    expect(active() == 4 && held("policy:p") == 4);
-    does(company_policy("db/*", "group:dba", false));
-    does(company_request(5, 0, "db/y"));
+    setup(4, DBA, "db/x");
+    apply_and_settle(company_policy("dv/*", "group:dba", false));
+    expect(count_active() == 4 && count_held("policy:p") == 4);
+    apply_and_settle(company_policy("db/*", "group:dba", false));
+    expect(count_active() == 4 && count_held("policy:p") == 0);
+    apply_and_settle(company_policy("db/*", "group:dbs", false));
+    expect(count_active() == 4 && count_held("policy:p") == 4);
+    apply_and_settle(company_policy("db/*", "group:dba", false));
+    apply_and_settle(company_request(5, 0, "db/y"));
     fixture_must(store, company_policy("db/x", "group:dba", false), now_ms);
-    expect(active() == 4 && fixture_state(store, 5) == GRANT_REVOKED);
+    expect(count_active() == 4 && fixture_state(store, 5) == GRANT_REVOKED);
 }
 
 Test(movers, a_confirmation_revokes_the_still_ineligible_grants_under_one_barrier)
 {
     struct barrier barrier;
-    begin(4, DBA, "db/x");
-    does(give_roles("user:p*", 0));
-    expect(active() == 4 && held("roles") == 4);
+    setup(4, DBA, "db/x");
+    apply_and_settle(give_roles("user:p*", 0));
+    expect(count_active() == 4 && count_held("roles") == 4);
     struct command confirm = company_named(COMMAND_CONFIRM_HOLD, "roles");
     confirm.confirm_hold.max_people = 3;
     expect_refused(store, confirm, LAPSE_FAILED_PRECONDITION, "4 users");
@@ -322,8 +322,8 @@ Test(movers, a_confirmation_revokes_the_still_ineligible_grants_under_one_barrie
     expect_refused(store, confirm, LAPSE_PERMISSION_DENIED, "operator");
     confirm.principal = S("user:ops");
     fixture_must(store, give_roles("user:p3", ROLE_REQUESTER), now_ms); /* No check has run since this change. */
-    expect(store_barrier_get(store, does(confirm).revision, &barrier));
-    expect(barrier.done && barrier.grants == 3 && held("roles") == 0);
+    expect(store_barrier_get(store, apply_and_settle(confirm).revision, &barrier));
+    expect(barrier.done && barrier.grants == 3 && count_held("roles") == 0);
     expect_revoked(1, "user:p0 no longer has the requester role");
     expect_text(fixture_get(store, 1).ended_by, "user:ops");
     expect_eq(fixture_state(store, 4), GRANT_ACTIVE);
@@ -332,14 +332,14 @@ Test(movers, a_confirmation_revokes_the_still_ineligible_grants_under_one_barrie
 static void confirm_with_unverified_session(uint64_t grant, enum outcome expected)
 {
     struct barrier barrier;
-    begin(4, DBA, "db/x");
-    does(fixture_register("edge-1", 1, "db/*"));
-    does(give_roles("user:p*", 0));
-    does(give_roles("user:p3", ROLE_REQUESTER));
+    setup(4, DBA, "db/x");
+    apply_and_settle(fixture_register("edge-1", 1, "db/*"));
+    apply_and_settle(give_roles("user:p*", 0));
+    apply_and_settle(give_roles("user:p3", ROLE_REQUESTER));
     const struct unverified_session session = fixture_unverified(1, grant);
-    does(fixture_report(1, (struct exposure_report){.version = 2}, &session, 1));
-    const uint64_t id = does(company_named(COMMAND_CONFIRM_HOLD, "roles")).revision;
-    does(fixture_receipt(id, 1, RECEIPT_ENFORCED, now_ms));
+    apply_and_settle(fixture_report(1, (struct exposure_report){.version = 2}, &session, 1));
+    const uint64_t id = apply_and_settle(company_named(COMMAND_CONFIRM_HOLD, "roles")).revision;
+    apply_and_settle(fixture_receipt(id, 1, RECEIPT_ENFORCED, now_ms));
     expect(store_barrier_get(store, id, &barrier) && barrier.outcome == expected);
 }
 
@@ -355,69 +355,69 @@ Test(movers, a_confirmation_ignores_an_unverified_session_of_another_grant)
 
 Test(movers, a_dismissal_spares_this_loss_and_not_the_next)
 {
-    begin(4, DBA, "db/x");
-    does(give_roles("user:p*", 0));
-    does(company_named(COMMAND_DISMISS_HOLD, "roles"));
-    does(give_roles("user:x*", ROLE_REQUESTER)); /* Triggers a check of all grants. */
-    expect(active() == 4 && held("roles") == 0);
-    does(give_roles("user:p0", ROLE_REQUESTER));
-    does(give_roles("user:p0", 0));
-    expect_eq(active(), 3);
+    setup(4, DBA, "db/x");
+    apply_and_settle(give_roles("user:p*", 0));
+    apply_and_settle(company_named(COMMAND_DISMISS_HOLD, "roles"));
+    apply_and_settle(give_roles("user:x*", ROLE_REQUESTER)); /* Triggers a check of all grants. */
+    expect(count_active() == 4 && count_held("roles") == 0);
+    apply_and_settle(give_roles("user:p0", ROLE_REQUESTER));
+    apply_and_settle(give_roles("user:p0", 0));
+    expect_eq(count_active(), 3);
 }
 
 Test(movers, a_loss_that_is_held_or_dismissed_hides_no_other)
 {
-    begin(4, DBA, "db/x");
-    does(give_roles("user:p*", 0));
-    moves(0, ENG);
+    setup(4, DBA, "db/x");
+    apply_and_settle(give_roles("user:p*", 0));
+    change_groups(0, ENG);
     expect_revoked(1, "user:p0 is no longer in group:dba");
-    expect_eq(held("roles"), 3);
-    does(company_named(COMMAND_DISMISS_HOLD, "roles"));
-    moves(1, ENG);
-    expect_eq(active(), 2);
+    expect_eq(count_held("roles"), 3);
+    apply_and_settle(company_named(COMMAND_DISMISS_HOLD, "roles"));
+    change_groups(1, ENG);
+    expect_eq(count_active(), 2);
 }
 
 Test(movers, a_hold_ends_with_the_last_of_its_grants)
 {
-    begin(4, DBA, "db/x");
-    does(give_roles("user:p*", 0));
+    setup(4, DBA, "db/x");
+    apply_and_settle(give_roles("user:p*", 0));
     now_ms += 2 * HOUR_MS;
-    does(fixture_advance(1));
-    expect_eq(held("roles"), 0);
+    apply_and_settle(fixture_advance(1));
+    expect_eq(count_held("roles"), 0);
 }
 
 Test(movers, neither_fake_accounts_nor_an_unrelated_hold_preserve_access)
 {
-    begin(6, DBA | ENG, NULL);
-    does(company_eligibility("eng", "group:eng", "web/*", DAY_END));
+    setup(6, DBA | ENG, NULL);
+    apply_and_settle(company_eligibility("eng", "group:eng", "web/*", DAY_END));
     for (uint32_t person = 1; person < 6; person++) {
         struct command for_puppet = company_request(10 + person, 0, "db/x");
         for_puppet.request.terms.subject = S(company_person(person));
-        does(for_puppet);
-        does(company_request(person, person, "web/shop"));
-        moves(person, DBA);
+        apply_and_settle(for_puppet);
+        apply_and_settle(company_request(person, person, "web/shop"));
+        change_groups(person, DBA);
     }
-    does(company_request(20, 0, "db/x"));
-    expect_eq(held("group:eng"), 5 - MOST);
-    moves(0, ENG);
+    apply_and_settle(company_request(20, 0, "db/x"));
+    expect_eq(count_held("group:eng"), 5 - MOST);
+    change_groups(0, ENG);
     expect_revoked(20, "user:p0 is no longer in group:dba");
-    expect(held("group:dba") == 0 && held("by:user:p0") == 5);
+    expect(count_held("group:dba") == 0 && count_held("by:user:p0") == 5);
 }
 
 /* user:p0 has a grant of its own, number 1, and has requested one for each of four others. */
 static void begin_with_broker(void)
 {
-    begin(5, DBA, NULL);
+    setup(5, DBA, NULL);
     for (uint32_t person = 0; person < 5; person++) {
         struct command command = company_request(person + 1, 0, "db/x");
         command.request.terms.subject = S(company_person(person));
-        does(command);
+        apply_and_settle(command);
     }
-    does(give_roles("user:p0", ROLE_REQUESTER));
-    does(give_roles("user:p*", 0));
-    does(give_roles("user:p0", 0));
+    apply_and_settle(give_roles("user:p0", ROLE_REQUESTER));
+    apply_and_settle(give_roles("user:p*", 0));
+    apply_and_settle(give_roles("user:p0", 0));
     expect_revoked(1, "user:p0 no longer has the requester role");
-    expect(active() == 4 && held("by:user:p0") == 4);
+    expect(count_active() == 4 && count_held("by:user:p0") == 4);
 }
 
 Test(movers, grants_that_a_broker_requested_for_many_users_are_held)
@@ -426,91 +426,91 @@ Test(movers, grants_that_a_broker_requested_for_many_users_are_held)
     begin_with_broker();
     expect(holds_find(store, S("by:user:p0"), &before));
     now_ms += LIMIT_MOVERS_WINDOW_MS;
-    moves(1, ENG);
-    does(give_roles("user:x*", ROLE_REQUESTER)); /* Triggers a check of all grants. */
+    change_groups(1, ENG);
+    apply_and_settle(give_roles("user:x*", ROLE_REQUESTER)); /* Triggers a check of all grants. */
     expect(holds_find(store, S("by:user:p0"), &after) && after.revision == before.revision && after.people == 4);
     now_ms += 1;
-    does(company_named(COMMAND_CONFIRM_HOLD, "by:user:p0"));
+    apply_and_settle(company_named(COMMAND_CONFIRM_HOLD, "by:user:p0"));
     expect_revoked(5, "user:p0 no longer has the requester role");
-    expect(active() == 0 && store_object_at(store, OBJECT_HOLD, 0) == NULL);
+    expect(count_active() == 0 && store_object_at(store, OBJECT_HOLD, 0) == NULL);
 }
 
 Test(movers, a_brokers_hold_is_resolved_or_dismissed_like_any_other)
 {
     begin_with_broker();
-    does(give_roles("user:p0", ROLE_REQUESTER));
-    expect_eq(held("by:user:p0"), 0);
-    does(give_roles("user:p0", 0));
-    does(company_named(COMMAND_DISMISS_HOLD, "by:user:p0"));
+    apply_and_settle(give_roles("user:p0", ROLE_REQUESTER));
+    expect_eq(count_held("by:user:p0"), 0);
+    apply_and_settle(give_roles("user:p0", 0));
+    apply_and_settle(company_named(COMMAND_DISMISS_HOLD, "by:user:p0"));
     now_ms += LIMIT_MOVERS_WINDOW_MS;
-    does(give_roles("user:x*", ROLE_REQUESTER));
-    expect(active() == 4 && store_object_at(store, OBJECT_HOLD, 0) == NULL);
+    apply_and_settle(give_roles("user:x*", ROLE_REQUESTER));
+    expect(count_active() == 4 && store_object_at(store, OBJECT_HOLD, 0) == NULL);
 }
 
 Test(movers, one_user_who_leaves_many_groups_causes_no_hold)
 {
-    begin(2, DBA | ENG, "db/x");
+    setup(2, DBA | ENG, "db/x");
     for (uint32_t i = 0; i < MOST * LIMIT_MOVERS_CAUSES; i++) {
         char group[24];
         (void)snprintf(group, sizeof group, "group:own%u", i);
-        does(company_eligibility(group + strlen("group:"), group, "web/*", DAY_END));
+        apply_and_settle(company_eligibility(group + strlen("group:"), group, "web/*", DAY_END));
         struct login login = login_of("user:p0", 1, "group:dba");
         login.groups[login.n_groups++] = S(group);
-        does(word_of_issuer(COMMAND_RENEW_LOGIN, login));
-        does(company_request(10 + i, 0, "web/shop"));
-        moves(0, DBA);
+        apply_and_settle(word_of_issuer(COMMAND_RENEW_LOGIN, login));
+        apply_and_settle(company_request(10 + i, 0, "web/shop"));
+        change_groups(0, DBA);
     }
-    moves(0, ENG);
-    moves(1, ENG);
-    expect_eq(active(), 0);
+    change_groups(0, ENG);
+    change_groups(1, ENG);
+    expect_eq(count_active(), 0);
 }
 
 Test(movers, all_causes_together_have_a_limit)
 {
-    begin(LIMIT_MOVERS_CAUSES * MOST + 1, ENG, NULL);
+    setup(LIMIT_MOVERS_CAUSES * MOST + 1, ENG, NULL);
     for (uint32_t person = 0; person <= LIMIT_MOVERS_CAUSES * MOST; person++) {
         char group[24];
         (void)snprintf(group, sizeof group, "group:own%u", person);
-        does(company_eligibility(group + strlen("group:"), group, "web/*", DAY_END));
-        does(word_of_issuer(COMMAND_RENEW_LOGIN, login_of(company_person(person), (uint8_t)(person + 1), group)));
-        does(company_request(person + 1, person, "web/shop"));
-        moves(person, ENG);
+        apply_and_settle(company_eligibility(group + strlen("group:"), group, "web/*", DAY_END));
+        apply_and_settle(word_of_issuer(COMMAND_RENEW_LOGIN, login_of(company_person(person), (uint8_t)(person + 1), group)));
+        apply_and_settle(company_request(person + 1, person, "web/shop"));
+        change_groups(person, ENG);
     }
-    expect(active() == 1 && held("group:own20") == 1);
+    expect(count_active() == 1 && count_held("group:own20") == 1);
 }
 
 Test(movers, groups_beyond_the_login_limit_keep_no_grant)
 {
     char names[LIMIT_LOGIN_GROUPS][16];
-    begin(1, DBA, NULL);
-    does(put_account("user:ops", &(struct account){.issuer = S("corp"), .id = S("second"), .person = S("user:p0")}));
+    setup(1, DBA, NULL);
+    apply_and_settle(put_account("user:ops", &(struct account){.issuer = S("corp"), .id = S("second"), .person = S("user:p0")}));
     struct login login = login_of("user:p0", 200, NULL);
     login.issuer_subject = S("second");
     for (uint32_t i = 0; i < LIMIT_LOGIN_GROUPS; i++) {
         (void)snprintf(names[i], sizeof names[i], "group:own%02u", i);
         login.groups[login.n_groups++] = S(names[i]);
     }
-    does(word_of_issuer(COMMAND_LOG_IN, login));
+    apply_and_settle(word_of_issuer(COMMAND_LOG_IN, login));
     now_ms++;
-    moves(0, DBA);
-    does(company_request(1, 0, "db/x"));
-    moves(0, DBA | ENG);
-    expect_eq(active(), 1);
-    moves(0, ENG);
+    change_groups(0, DBA);
+    apply_and_settle(company_request(1, 0, "db/x"));
+    change_groups(0, DBA | ENG);
+    expect_eq(count_active(), 1);
+    change_groups(0, ENG);
     expect_revoked(1, "user:p0 is no longer in group:dba");
 }
 
 /* Otherwise its alert would keep firing, and it would also hold the next mover with the same cause. */
 Test(movers, a_hold_ends_when_its_grants_are_ended_in_another_way)
 {
-    begin(4, DBA, "db/x");
-    does(give_roles("user:p*", 0));
-    does(fixture_about(COMMAND_COMPLETE, 1, "user:p0"));
-    expect_eq(held("roles"), 3);
-    does((struct command){.type = COMMAND_REVOKE_MATCHING,
+    setup(4, DBA, "db/x");
+    apply_and_settle(give_roles("user:p*", 0));
+    apply_and_settle(fixture_about(COMMAND_COMPLETE, 1, "user:p0"));
+    expect_eq(count_held("roles"), 3);
+    apply_and_settle((struct command){.type = COMMAND_REVOKE_MATCHING,
                           .principal = S("user:ops"),
                           .revoke_matching = {.reason = S("by hand"), .filter = {.resource = S("db/*")}}});
-    expect(active() == 0 && held("roles") == 0);
+    expect(count_active() == 0 && count_held("roles") == 0);
 }
 
 static uint32_t slices_of_a_round(uint32_t count)
@@ -528,9 +528,9 @@ Test(movers, a_slice_is_as_small_as_the_leader_wants_and_many_rules_make_it_smal
     struct slice resources[RULES], all = S("*");
     struct policy_rule rules[RULES];
     char names[RULES][8];
-    begin(1, DBA, NULL);
+    setup(1, DBA, NULL);
     for (uint64_t number = 1; number <= GRANTS; number++)
-        does(company_request(number, 0, "db/x"));
+        apply_and_settle(company_request(number, 0, "db/x"));
     fixture_must(store, give_roles("user:x*", ROLE_REQUESTER), now_ms);
     expect(slices_of_a_round(100) >= 5);
 
@@ -540,27 +540,27 @@ Test(movers, a_slice_is_as_small_as_the_leader_wants_and_many_rules_make_it_smal
         rules[i] = (struct policy_rule){.name = resources[i], .requesters = {&all, 1}, .resources = {resources + i, 1}};
     }
     for (uint32_t i = 0; i < 8; i++)
-        does(fixture_applying(&(struct policy){.name = S(names[i]), .rules = rules, .n_rules = RULES}));
+        apply_and_settle(fixture_applying(&(struct policy){.name = S(names[i]), .rules = rules, .n_rules = RULES}));
     /* Another group keeps the grants allowed, so all rules are evaluated for each grant. */
     fixture_must(store, company_groups(COMMAND_RENEW_LOGIN, 0, OPS), now_ms);
     expect(slices_of_a_round(LIMIT_ADVANCE_BATCH) >= 4);
-    expect_eq(active(), GRANTS);
+    expect_eq(count_active(), GRANTS);
 }
 
 Test(movers, many_eligibilities_make_a_slice_smaller)
 {
-    begin(1, DBA | ENG, NULL);
+    setup(1, DBA | ENG, NULL);
     for (uint32_t i = 0; i < 100; i++) {
         char name[8];
         (void)snprintf(name, sizeof name, "e%u", i);
-        does(company_eligibility(name, "group:eng", "web/*", DAY_END));
+        apply_and_settle(company_eligibility(name, "group:eng", "web/*", DAY_END));
     }
     for (uint64_t number = 1; number <= 200; number++)
-        does(company_request(number, 0, "web/shop"));
+        apply_and_settle(company_request(number, 0, "web/shop"));
     fixture_must(store, company_groups(COMMAND_RENEW_LOGIN, 0, ENG), now_ms);
     expect(slices_of_a_round(LIMIT_ADVANCE_BATCH) >= 5);
-    moves(0, DBA);
-    expect_eq(active(), 0);
+    change_groups(0, DBA);
+    expect_eq(count_active(), 0);
 }
 
 /* A slice checks LIMIT_BULK_REVOCATION_JUDGED grants, and a restored store resumes midway. */
@@ -568,10 +568,10 @@ Test(movers, one_mover_with_many_grants_is_not_held_and_they_end_in_slices)
 {
     enum { GRANTS = 2500 };
     struct lapse_error error;
-    begin(2, DBA, NULL);
+    setup(2, DBA, NULL);
     for (uint64_t number = 1; number <= GRANTS; number++)
         fixture_must(store, company_request(number, number % 5 == 0, "db/x"), now_ms);
-    does(fixture_advance(1));
+    apply_and_settle(fixture_advance(1));
     fixture_must(store, company_groups(COMMAND_RENEW_LOGIN, 0, ENG), now_ms);
     struct store *twin = NULL;
     for (uint32_t slices = 0; store_next_due_ms(store) <= now_ms; slices++) {
@@ -589,7 +589,7 @@ Test(movers, one_mover_with_many_grants_is_not_held_and_they_end_in_slices)
             expect(fixture_same_digest(store, twin));
         }
     }
-    expect(active() == GRANTS / 5 && store_object_at(store, OBJECT_HOLD, 0) == NULL);
+    expect(count_active() == GRANTS / 5 && store_object_at(store, OBJECT_HOLD, 0) == NULL);
     store_free(twin);
 }
 
@@ -597,7 +597,7 @@ Test(movers, settings_have_defaults_and_bounds)
 {
     store = store_with_issuer();
     expect_eq(store_lifecycle(store).movers_max, LIMIT_MOVERS_DEFAULT);
-    does(company_limit(7));
+    apply_and_settle(company_limit(7));
     expect(store_lifecycle(store).movers_max == 7 && store_lifecycle(store).leavers_max == LIMIT_LEAVERS_DEFAULT);
     expect_refused(store, company_limit(LIMIT_MOVERS_MAX + 1), LAPSE_OUT_OF_RANGE, "the limits are");
     expect_refused(store, company_limit(0), LAPSE_INVALID_ARGUMENT, "at least one");

@@ -57,7 +57,7 @@ static bool is_listed(const struct world *world, struct slice hold, const struct
            holds_find_person(world->store, hold, slice_str(company_person(grant->subject))) != NULL;
 }
 
-static void hear(void *arg, const struct store_event *event)
+static void check_event(void *arg, const struct store_event *event)
 {
     struct world *world = arg;
     world->holds += event->type == STORE_EVENT_HOLD_OPENED;
@@ -71,7 +71,7 @@ static void hear(void *arg, const struct store_event *event)
     }
 }
 
-static bool apply(struct world *world, struct command command)
+static bool apply_to_both(struct world *world, struct command command)
 {
     struct store_outcome outcome;
     store_apply(world->store, &command, T0, hear, world, &outcome);
@@ -80,7 +80,7 @@ static bool apply(struct world *world, struct command command)
     return outcome.error.code == LAPSE_OK;
 }
 
-static void judge(struct world *world)
+static void check_invariants(struct world *world)
 {
     const struct object *hold;
     for (uint32_t i = 1; i <= world->n_grants; i++) {
@@ -108,10 +108,10 @@ static void decide_hold(struct world *world)
     (void)snprintf(name, sizeof name, "%.*s", (int)hold->name.len, hold->name.data);
     for (uint32_t i = 1; dismisses && i <= world->n_grants; i++)
         world->grants[i].dismissed |= is_listed(world, hold->name, &world->grants[i]);
-    expect(apply(world, company_named(dismisses ? COMMAND_DISMISS_HOLD : COMMAND_CONFIRM_HOLD, name)));
+    expect(apply_to_both(world, company_named(dismisses ? COMMAND_DISMISS_HOLD : COMMAND_CONFIRM_HOLD, name)));
 }
 
-static void request(struct world *world, uint32_t person)
+static void random_request(struct world *world, uint32_t person)
 {
     struct modelled *grant = &world->grants[++world->n_grants];
     *grant = (struct modelled){person, person, (enum rule)fixture_pick(&world->random, RULES)};
@@ -119,46 +119,46 @@ static void request(struct world *world, uint32_t person)
         grant->subject = fixture_pick(&world->random, PEOPLE);
     struct command command = company_request(world->n_grants, person, resources[grant->rule]);
     command.request.terms.subject = slice_str(company_person(grant->subject));
-    grant->live = apply(world, command);
+    grant->live = apply_to_both(world, command);
     expect(grant->rule == LOG || grant->live == is_allowed(world, grant), "the model is wrong about a request");
 }
 
 /* Adds or removes an eligibility. Its name is the member's name without the kind prefix. */
-static void toggle(struct world *world, bool *is_there, const char *member)
+static void toggle_eligibility(struct world *world, bool *is_there, const char *member)
 {
     const char *name = strchr(member, ':') + 1;
     *is_there = !*is_there;
-    expect(apply(world, *is_there ? company_eligibility(name, member, "web/*", LATER)
+    expect(apply_to_both(world, *is_there ? company_eligibility(name, member, "web/*", LATER)
                                   : company_named(COMMAND_REMOVE_ELIGIBILITY, name)));
 }
 
-static void change(struct world *world)
+static void random_change(struct world *world)
 {
     uint32_t person = fixture_pick(&world->random, PEOPLE), dice = fixture_pick(&world->random, 100);
     if (dice < 55) {
-        request(world, person);
+        random_request(world, person);
     } else if (dice < 75) {
         world->groups[person] = fixture_pick(&world->random, 8);
-        expect(apply(world, company_groups(COMMAND_RENEW_LOGIN, person, world->groups[person])));
+        expect(apply_to_both(world, company_groups(COMMAND_RENEW_LOGIN, person, world->groups[person])));
     } else if (dice < 83) {
-        toggle(world, &world->eligible[person], company_person(person));
+        toggle_eligibility(world, &world->eligible[person], company_person(person));
     } else if (dice < 85) {
-        toggle(world, &world->eng_is_eligible, "group:eng");
+        toggle_eligibility(world, &world->eng_is_eligible, "group:eng");
     } else if (dice < 88) {
         world->all_request = dice > 85;
-        (void)apply(world, give_roles("user:p*", world->all_request ? ROLE_REQUESTER : 0));
+        (void)apply_to_both(world, give_roles("user:p*", world->all_request ? ROLE_REQUESTER : 0));
     } else if (dice < 90) {
         world->eng_requests = !world->eng_requests;
-        expect(apply(world, give_roles("group:eng", world->eng_requests ? ROLE_REQUESTER : 0)));
+        expect(apply_to_both(world, give_roles("group:eng", world->eng_requests ? ROLE_REQUESTER : 0)));
     } else if (dice < 93) {
         world->mistyped = dice == 90;
-        expect(apply(world, company_policy(world->mistyped ? "dv/*" : "db/*", "group:dba", false)));
+        expect(apply_to_both(world, company_policy(world->mistyped ? "dv/*" : "db/*", "group:dba", false)));
     } else {
         decide_hold(world);
     }
 }
 
-static void restart(struct world *world)
+static void restore_twin(struct world *world)
 {
     struct lapse_error error;
     struct buf bytes = fixture_snapshot(world->store, 1 << 20);
@@ -168,7 +168,7 @@ static void restart(struct world *world)
     buf_free(&bytes);
 }
 
-static struct world run(uint64_t seed, bool forgets)
+static struct world run_seed(uint64_t seed, bool forgets)
 {
     uint32_t most = 1 + (uint32_t)seed % 4;
     struct world world = {.store = company(most, PEOPLE, DBA),
@@ -179,16 +179,16 @@ static struct world run(uint64_t seed, bool forgets)
     for (uint32_t person = 0; person < PEOPLE; person++)
         world.groups[person] = DBA;
     for (uint32_t step = 0; step < STEPS && world.fault == NULL; step++) {
-        change(&world);
+        random_change(&world);
         world.store->movers.has_work &= !forgets;
         /* Small slices, with other changes between them. */
         while (store_next_due_ms(world.store) <= T0 && fixture_pick(&world.random, 5) > 0) {
             if (fixture_pick(&world.random, 16) == 0)
-                restart(&world);
-            (void)apply(&world, fixture_advance(1 + fixture_pick(&world.random, 4)));
+                restore_twin(&world);
+            (void)apply_to_both(&world, fixture_advance(1 + fixture_pick(&world.random, 4)));
         }
         if (store_next_due_ms(world.store) > T0)
-            judge(&world);
+            check_invariants(&world);
     }
     store_free(world.store);
     store_free(world.twin);
@@ -199,7 +199,7 @@ Test(movers_random, every_live_grant_has_a_basis_unless_it_is_held_or_exempt)
 {
     uint32_t revoked = 0, holds = 0, seeds = getenv("LAPSE_LONG") != NULL ? 400 : 16;
     for (uint32_t seed = 1; seed <= seeds; seed++) {
-        const struct world world = run(seed, false);
+        const struct world world = run_seed(seed, false);
         expect(world.fault == NULL, "seed %u: %s", seed, world.fault);
         revoked += world.revoked;
         holds += world.holds;
@@ -209,6 +209,6 @@ Test(movers_random, every_live_grant_has_a_basis_unless_it_is_held_or_exempt)
 
 Test(movers_random, the_oracle_notices_a_store_that_forgets_its_work)
 {
-    const struct world world = run(1, true);
+    const struct world world = run_seed(1, true);
     expect(world.fault != NULL && strstr(world.fault, "no basis") != NULL);
 }

@@ -34,7 +34,7 @@ static struct command lock_subject(const char *name)
     return command;
 }
 
-static struct command offboard(const char *name)
+static struct command offboard_command(const char *name)
 {
     return (struct command){
         .type = COMMAND_OFFBOARD, .principal = S("user:ops"), .offboard = {.subject = S(name), .reason = S("left")}};
@@ -135,7 +135,7 @@ Test(store_person, an_operator_cannot_lock_their_own_other_name)
 Test(store_person, lifting_an_offboarding_unlocks_all_names)
 {
     struct store *store = store_with_person();
-    fixture_must(store, offboard(FIRST), T0);
+    fixture_must(store, offboard_command(FIRST), T0);
     fixture_must(store, by_operator(COMMAND_UNLOCK, "subject:" SECOND), T0);
     expect_locked(store, FIRST, false);
     expect_locked(store, SECOND, false);
@@ -180,7 +180,7 @@ Test(store_person, G5_a_barrier_covers_a_name_that_is_removed_after_its_command)
         fixture_must(store, fixture_register("gateway", 7, "db/*"), T0);
         fixture_must(store, task_ask(1, SECOND, way < 3 ? SECOND : HELPER, "db/x"), T0);
         const struct command commands[] = {
-            offboard(FIRST), lock_subject(FIRST), bulk_revoke((struct store_filter){.person = S(FIRST)}),
+            offboard_command(FIRST), lock_subject(FIRST), bulk_revoke((struct store_filter){.person = S(FIRST)}),
             bulk_revoke((struct store_filter){.responsible = S(SECOND)}),
             bulk_revoke((struct store_filter){.person = S(HELPER), .responsible = S(SECOND)})};
         struct unverified_session session = fixture_unverified(1, 1);
@@ -206,7 +206,7 @@ Test(store_person, G5_the_grants_of_all_names_are_revoked_under_one_barrier)
         fixture_must(store, task_ask(1, FIRST, NULL, "db/x"), T0);
         fixture_must(store, task_ask(2, SECOND, NULL, "db/x"), T0);
         fixture_must(store, task_ask(3, needs_scan ? SECOND : AGENT, HELPER, "db/x"), T0);
-        (void)points_told(store, way % 3 == 2 ? scim_disable(store, FIRST) : offboard(way % 3 == 0 ? FIRST : SECOND),
+        (void)points_told(store, way % 3 == 2 ? scim_disable(store, FIRST) : offboard_command(way % 3 == 0 ? FIRST : SECOND),
                           T0, &log);
         expect_eq(fixture_state(store, 1), GRANT_REVOKED, "way %d", way);
         expect_eq(fixture_state(store, 2), GRANT_REVOKED, "way %d", way);
@@ -256,9 +256,9 @@ Test(store_person, G5_offboarding_ends_a_task_whose_first_grant_has_expired)
         start_task(store, cases[i].requester, cases[i].agent);
         tasks_advance(store, T0 + 2 * MINUTE_MS);
         expect_eq(fixture_state(store, 1), GRANT_EXPIRED);
-        fixture_must(store, offboard("user:dev2"), T0 + 2 * MINUTE_MS);
+        fixture_must(store, offboard_command("user:dev2"), T0 + 2 * MINUTE_MS);
         expect_eq(task_numbered(store, 1).state, TASK_ACTIVE);
-        const uint64_t id = fixture_must(store, offboard(cases[i].offboarded), T0 + 2 * MINUTE_MS).revision;
+        const uint64_t id = fixture_must(store, offboard_command(cases[i].offboarded), T0 + 2 * MINUTE_MS).revision;
         const struct barrier barrier = points_barrier(store, id);
         expect_revoked_before(store, 2, &barrier);
         expect(task_numbered(store, 1).state == TASK_REVOKED && task_numbered(store, 1).ended_ms > 0, "case %zu", i);

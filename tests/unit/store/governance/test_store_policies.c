@@ -151,7 +151,7 @@ Test(store_policies, a_policy_cannot_set_fields_that_the_store_owns)
 }
 
 /* Returns policy `i` of 256, with `n_rules` rules for distinct resources. */
-static struct policy numbered(uint32_t i, uint32_t n_rules)
+static struct policy numbered_policy(uint32_t i, uint32_t n_rules)
 {
     static char name[16], names[32][16], resources[32][32];
     static struct slice patterns[32];
@@ -176,21 +176,21 @@ Test(store_policies, the_number_of_policies_and_rules_is_limited)
     struct store *store = fixture_store(NULL);
     struct policy policy;
     for (uint32_t i = 0; i < LIMIT_POLICIES; i++) {
-        policy = numbered(i, LIMIT_POLICY_RULES / LIMIT_POLICIES);
+        policy = numbered_policy(i, LIMIT_POLICY_RULES / LIMIT_POLICIES);
         fixture_must(store, fixture_applying(&policy), T0);
     }
-    policy = numbered(LIMIT_POLICIES, 1);
+    policy = numbered_policy(LIMIT_POLICIES, 1);
     struct store_outcome outcome = fixture_apply(store, fixture_applying(&policy), T0);
     expect_eq(outcome.error.code, LAPSE_RESOURCE_EXHAUSTED);
     expect_not_null(strstr(outcome.error.message, "256 policies"), "%s", outcome.error.message);
-    policy = numbered(9, LIMIT_POLICY_RULES / LIMIT_POLICIES + 1);
+    policy = numbered_policy(9, LIMIT_POLICY_RULES / LIMIT_POLICIES + 1);
     outcome = fixture_apply(store, fixture_applying(&policy), T0);
     expect_eq(outcome.error.code, LAPSE_RESOURCE_EXHAUSTED);
     expect_not_null(strstr(outcome.error.message, "4097 rules"), "%s", outcome.error.message);
     /* A newer version's rules replace the old ones. */
-    policy = numbered(9, 1);
+    policy = numbered_policy(9, 1);
     fixture_must(store, fixture_applying(&policy), T0);
-    policy = numbered(10, LIMIT_POLICY_RULES / LIMIT_POLICIES + 15);
+    policy = numbered_policy(10, LIMIT_POLICY_RULES / LIMIT_POLICIES + 15);
     fixture_must(store, fixture_applying(&policy), T0);
     store_free(store);
 }

@@ -107,7 +107,7 @@ static bool survives_years_of_nothing(const struct world *world)
     return survives;
 }
 
-static void step(struct world *world, unsigned long long seed, uint32_t number)
+static void run_step(struct world *world, unsigned long long seed, uint32_t number)
 {
     if (fixture_pick(&world->random, 12) == 0)
         world->now_ms += ONE_OF(world, spans_ms);
@@ -136,7 +136,7 @@ static void step(struct world *world, unsigned long long seed, uint32_t number)
     world->last_refused += strstr(outcome.error.message, "last operator") != NULL;
 }
 
-Test(power_model, the_last_operator_is_never_lost_and_no_admin_role_outlives_its_expiry)
+Test(admin_roles_model, the_last_operator_is_never_lost_and_no_admin_role_outlives_its_expiry)
 {
     const char *from = getenv("STORE_MODEL_SEED");
     const uint64_t first = from == NULL ? 1 : strtoull(from, NULL, 10);
@@ -147,7 +147,7 @@ Test(power_model, the_last_operator_is_never_lost_and_no_admin_role_outlives_its
         world.now_ms = T0;
         world.n_grants = 0;
         for (uint32_t i = 0; i < 600; i++)
-            step(&world, seed, i);
+            run_step(&world, seed, i);
         store_free(world.store);
     }
     expect(world.by_temporary > 10 && world.last_refused > 10 && world.kept > 10, "the runs are worth something");

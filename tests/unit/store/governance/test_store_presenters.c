@@ -5,11 +5,11 @@
 #include "tests/unit/store/governance/tasks_fixture.h"
 #include "tests/unit/unit.h"
 
-#define DOOR "user:door"
+#define GATEWAY "user:gw01"
 
 /* Returns a store with a point that guards mcp/files and db. "read" and everything below "query/orders" are approved
  * automatically. "drop" needs one of two approvers. "deploy" is only for the group ci, which is denied "read". */
-static struct store *store_with_door(void)
+static struct store *store_with_gateway(void)
 {
     struct slice ci = slice_str("group:ci");
     struct policy_rule rules[] = {governed_rule("not-ci", "mcp/files/read"),
@@ -24,18 +24,18 @@ static struct store *store_with_door(void)
     governed_step(&rules[2], 1, "user:app1 user:app2");
     rules[4].actions = (struct policy_patterns){(struct slice[]){slice_str("connect")}, 1};
     struct store *store = power_store();
-    struct command door = give_roles(DOOR, ROLE_ENFORCER);
-    door.set_roles.scope = slice_str("db/* mcp/files/*");
-    fixture_must(store, door, T0);
+    struct command gateway = give_roles(GATEWAY, ROLE_ENFORCER);
+    gateway.set_roles.scope = slice_str("db/* mcp/files/*");
+    fixture_must(store, gateway, T0);
     fixture_must(store, give_roles("spiffe://a/agent*", ROLE_REQUESTER), T0);
     fixture_must(store, give_roles("user:dev*", ROLE_REQUESTER), T0);
     fixture_must(store, governed_policy(rules, ARRAY_LEN(rules)), T0);
     return store;
 }
 
-static struct command through(const char *door, uint64_t number, const char *subject, const char *resource)
+static struct command request_through(const char *gateway, uint64_t number, const char *subject, const char *resource)
 {
-    struct command command = sent_by(door, fixture_request(number));
+    struct command command = sent_by(gateway, fixture_request(number));
     command.request.terms.requested_via = command.principal;
     command.request.terms.subject = slice_str(subject);
     command.request.terms.resource = slice_str(resource);
@@ -43,9 +43,9 @@ static struct command through(const char *door, uint64_t number, const char *sub
     return command;
 }
 
-static struct command drop(uint64_t number)
+static struct command drop_request(uint64_t number)
 {
-    struct command command = through(DOOR, number, AGENT, "mcp/files/drop");
+    struct command command = request_through(GATEWAY, number, AGENT, "mcp/files/drop");
     command.request.terms.max_uses = 2;
     command.request.terms.ticket = slice_str("T-1");
     command.request.terms.binding = (struct grant_binding){.networks = {slice_str("10.0.0.1/32")}, .n_networks = 1};
@@ -55,7 +55,7 @@ static struct command drop(uint64_t number)
 /* Creates grant `number` with the token key(number). */
 static void give_token(struct store *store, uint8_t number, const char *requester, const char *subject)
 {
-    struct command command = through(requester, number, subject, "mcp/files/*");
+    struct command command = request_through(requester, number, subject, "mcp/files/*");
     command.request.terms.requested_via = (struct slice){0};
     command.request.terms.actions[0] = slice_str("connect");
     fixture_must(store, command, T0);
@@ -71,7 +71,7 @@ static struct grant grant_of(const struct store *store, uint64_t number)
     return grant;
 }
 
-static bool is(struct grant_id id, uint64_t number)
+static bool is_grant(struct grant_id id, uint64_t number)
 {
     return grant_id_compare(id, fixture_id(number)) == 0;
 }
@@ -91,61 +91,61 @@ static struct access_preview preview_by(const struct store *store, struct store_
     return access_preview;
 }
 
-static struct store_previewer door_sees(const char *subject)
+static struct store_previewer gateway_previewer(const char *subject)
 {
-    return (struct store_previewer){.caller = slice_str(DOOR),
+    return (struct store_previewer){.caller = slice_str(GATEWAY),
                                     .presenter = {.subject = slice_str(subject), .address = slice_str("10.0.0.1")}};
 }
 
-static struct access_preview preview(const struct store *store, const char *resource)
+static struct access_preview preview_access(const struct store *store, const char *resource)
 {
-    return preview_by(store, door_sees(AGENT), resource);
+    return preview_by(store, gateway_previewer(AGENT), resource);
 }
 
 Test(presenters, the_ai_agent_is_the_requester_and_the_record_names_the_gateway)
 {
-    struct store *store = store_with_door();
-    fixture_must(store, through(DOOR, 1, AGENT, "mcp/files/read"), T0);
+    struct store *store = store_with_gateway();
+    fixture_must(store, request_through(GATEWAY, 1, AGENT, "mcp/files/read"), T0);
     struct store *copy = restored_from(store);
     const struct grant grant = grant_of(copy, 1);
     expect_eq(grant.state, GRANT_ACTIVE);
-    expect(slice_equal(grant.requester, slice_str(AGENT)) && slice_equal(grant.requested_via, slice_str(DOOR)));
-    expect_refused(store, fixture_about(COMMAND_REVOKE, 1, DOOR), LAPSE_PERMISSION_DENIED, "REVOKE");
+    expect(slice_equal(grant.requester, slice_str(AGENT)) && slice_equal(grant.requested_via, slice_str(GATEWAY)));
+    expect_refused(store, fixture_about(COMMAND_REVOKE, 1, GATEWAY), LAPSE_PERMISSION_DENIED, "REVOKE");
     store_free(copy);
     store_free(store);
 }
 
 Test(presenters, only_a_gateway_requests_and_only_for_tools_that_it_guards)
 {
-    struct store *store = store_with_door();
-    expect_refused(store, through(DOOR, 1, AGENT, "mcp/other/read"), LAPSE_PERMISSION_DENIED, "only an enforcer");
-    expect_refused(store, through(DOOR, 1, AGENT, "mcp/*"), LAPSE_PERMISSION_DENIED, "only an enforcer");
-    expect_refused(store, through(DOOR, 1, AGENT, "db/orders"), LAPSE_PERMISSION_DENIED, "only an enforcer");
-    expect_refused(store, through("user:req1", 1, AGENT, "mcp/files/read"), LAPSE_PERMISSION_DENIED,
+    struct store *store = store_with_gateway();
+    expect_refused(store, request_through(GATEWAY, 1, AGENT, "mcp/other/read"), LAPSE_PERMISSION_DENIED, "only an enforcer");
+    expect_refused(store, request_through(GATEWAY, 1, AGENT, "mcp/*"), LAPSE_PERMISSION_DENIED, "only an enforcer");
+    expect_refused(store, request_through(GATEWAY, 1, AGENT, "db/orders"), LAPSE_PERMISSION_DENIED, "only an enforcer");
+    expect_refused(store, request_through("user:req1", 1, AGENT, "mcp/files/read"), LAPSE_PERMISSION_DENIED,
                    "only an enforcer");
-    expect_refused(store, through("user:ops", 1, AGENT, "mcp/files/read"), LAPSE_PERMISSION_DENIED, "only an enforcer");
-    expect_refused(store, through(DOOR, 1, "spiffe://a/other", "mcp/files/read"), LAPSE_PERMISSION_DENIED, "requester");
-    expect_refused(store, sent_by("user:ep", through(DOOR, 1, AGENT, "mcp/files/read")), LAPSE_INVALID_ARGUMENT,
+    expect_refused(store, request_through("user:ops", 1, AGENT, "mcp/files/read"), LAPSE_PERMISSION_DENIED, "only an enforcer");
+    expect_refused(store, request_through(GATEWAY, 1, "spiffe://a/other", "mcp/files/read"), LAPSE_PERMISSION_DENIED, "requester");
+    expect_refused(store, sent_by("user:ep", request_through(GATEWAY, 1, AGENT, "mcp/files/read")), LAPSE_INVALID_ARGUMENT,
                    "presenter");
-    struct command command = through(DOOR, 1, AGENT, "mcp/files/read");
+    struct command command = request_through(GATEWAY, 1, AGENT, "mcp/files/read");
     command.request.terms.break_glass = true;
     expect_refused(store, command, LAPSE_INVALID_ARGUMENT, "plain grant");
-    expect_eq(preview(store, "mcp/other/read").availability, 0);
-    expect_eq(preview(store, "db/orders").availability, 0);
-    struct store_previewer nosy = door_sees(AGENT);
+    expect_eq(preview_access(store, "mcp/other/read").availability, 0);
+    expect_eq(preview_access(store, "db/orders").availability, 0);
+    struct store_previewer nosy = gateway_previewer(AGENT);
     nosy.caller = slice_str("user:req1");
     expect_eq(preview_by(store, nosy, "mcp/files/read").availability, 0);
-    fixture_must(store, lock_on(LOCK_SUBJECT, DOOR, 0), T0);
-    expect_refused(store, through(DOOR, 1, AGENT, "mcp/files/read"), LAPSE_PERMISSION_DENIED, "only an enforcer");
+    fixture_must(store, lock_on(LOCK_SUBJECT, GATEWAY, 0), T0);
+    expect_refused(store, request_through(GATEWAY, 1, AGENT, "mcp/files/read"), LAPSE_PERMISSION_DENIED, "only an enforcer");
     store_free(store);
 }
 
 Test(presenters, the_groups_of_the_presented_login_count_while_it_is_active)
 {
-    struct store *store = store_with_door();
+    struct store *store = store_with_gateway();
     fixture_must(store, log_in("user:dev1", 1, "group:ci"), T0);
     fixture_must(store, log_in("user:dev2", 2, NULL), T0);
-    struct command command = through(DOOR, 1, "user:dev1", "mcp/files/deploy");
+    struct command command = request_through(GATEWAY, 1, "user:dev1", "mcp/files/deploy");
     expect_refused(store, command, LAPSE_PERMISSION_DENIED, "no rule");
     command.request.presented_login = key(2);
     expect_refused(store, command, LAPSE_PERMISSION_DENIED, "login has ended");
@@ -160,10 +160,10 @@ Test(presenters, the_groups_of_the_presented_login_count_while_it_is_active)
 
 Test(presenters, a_token_does_not_bypass_a_deny_rule_for_a_group)
 {
-    struct store *store = store_with_door();
+    struct store *store = store_with_gateway();
     give_token(store, 9, AGENT, AGENT);
     fixture_must(store, log_in(AGENT, 1, "group:ci"), T0);
-    struct command command = through(DOOR, 1, AGENT, "mcp/files/read");
+    struct command command = request_through(GATEWAY, 1, AGENT, "mcp/files/read");
     command.request.presented_token = key(9);
     expect_refused(store, command, LAPSE_PERMISSION_DENIED, "denies");
     command.request.terms.resource = slice_str("mcp/files/deploy");
@@ -173,17 +173,17 @@ Test(presenters, a_token_does_not_bypass_a_deny_rule_for_a_group)
 
 Test(presenters, an_active_token_represents_the_user_who_requested_it_for_themselves)
 {
-    struct store *store = store_with_door();
+    struct store *store = store_with_gateway();
     give_token(store, 8, "user:req1", AGENT);
     give_token(store, 9, AGENT, AGENT);
-    struct command command = through(DOOR, 1, "spiffe://a/agent/2", "mcp/files/read");
+    struct command command = request_through(GATEWAY, 1, "spiffe://a/agent/2", "mcp/files/read");
     command.request.presented_token = key(9);
     expect_refused(store, command, LAPSE_PERMISSION_DENIED, "does not belong to an active grant");
     command.request.terms.subject = slice_str(AGENT);
     fixture_must(store, command, T0);
 
     /* req1 holds the other token, and must not be able to act as the agent with it. */
-    struct store_previewer who = door_sees(AGENT);
+    struct store_previewer who = gateway_previewer(AGENT);
     who.presenter.token_sha256 = command.request.presented_token = key(8);
     expect_eq(preview_by(store, who, "mcp/files/read").availability, AVAILABILITY_REFUSED);
     expect_refused(store, command, LAPSE_PERMISSION_DENIED, "another principal requested");
@@ -198,70 +198,70 @@ Test(presenters, an_active_token_represents_the_user_who_requested_it_for_themse
 
 Test(presenters, repeated_gateway_requests_create_one_request)
 {
-    struct store *store = store_with_door();
-    fixture_must(store, drop(1), T0);
+    struct store *store = store_with_gateway();
+    fixture_must(store, drop_request(1), T0);
     for (int approved = 0; approved < 2; approved++) {
-        struct command again = drop(2);
+        struct command again = drop_request(2);
         again.principal = again.request.terms.requested_via = slice_str("user:ep");
         again.request.terms.justification = slice_str("in other words");
         const struct store_outcome outcome = fixture_apply(store, again, T0);
-        expect(outcome.repeated && outcome.n_events == 0 && is(outcome.grant, 1));
+        expect(outcome.repeated && outcome.n_events == 0 && is_grant(outcome.grant, 1));
         if (!approved)
             fixture_must(store, fixture_about(COMMAND_APPROVE, 1, "user:app1"), T0);
     }
-    struct command elsewhere = drop(3);
+    struct command elsewhere = drop_request(3);
     elsewhere.request.terms.binding.networks[0] = slice_str("10.0.0.2/32");
-    expect(is(fixture_must(store, elsewhere, T0).grant, 3), "the first one is of no use at another address");
+    expect(is_grant(fixture_must(store, elsewhere, T0).grant, 3), "the first one is of no use at another address");
     store_free(store);
 }
 
 Test(presenters, revoked_access_needs_an_approver_to_be_granted_again)
 {
-    struct store *store = store_with_door();
-    fixture_must(store, through(DOOR, 1, AGENT, "mcp/files/read"), T0);
+    struct store *store = store_with_gateway();
+    fixture_must(store, request_through(GATEWAY, 1, AGENT, "mcp/files/read"), T0);
     fixture_must(store, fixture_about(COMMAND_REVOKE, 1, AGENT), T0);
-    fixture_must(store, through(DOOR, 2, AGENT, "mcp/files/read"), T0);
+    fixture_must(store, request_through(GATEWAY, 2, AGENT, "mcp/files/read"), T0);
     expect_eq(fixture_state(store, 2), GRANT_ACTIVE, "the agent has given it back itself");
     fixture_must(store, fixture_about(COMMAND_REVOKE, 2, "user:ops"), T0);
-    const struct access_preview access_preview = preview(store, "mcp/files/read");
+    const struct access_preview access_preview = preview_access(store, "mcp/files/read");
     expect(access_preview.availability == AVAILABILITY_NEEDS_APPROVAL && access_preview.needs_manual_approval &&
-           is(access_preview.grant_id, 2));
+           is_grant(access_preview.grant_id, 2));
     for (uint64_t n = 3; n < 5; n++) {
-        fixture_must(store, through(DOOR, n, AGENT, "mcp/files/read"), T0);
+        fixture_must(store, request_through(GATEWAY, n, AGENT, "mcp/files/read"), T0);
         expect(fixture_state(store, n) == GRANT_PENDING && grant_of(store, n).needs_manual_approval);
         fixture_must(store, fixture_about(n == 3 ? COMMAND_CANCEL : COMMAND_APPROVE, n, n == 3 ? AGENT : "user:app1"),
                      T0);
     }
     store_free(restored_from(store));
     fixture_must(store, fixture_about(COMMAND_COMPLETE, 4, AGENT), T0);
-    fixture_must(store, through(DOOR, 5, AGENT, "mcp/files/read"), T0);
+    fixture_must(store, request_through(GATEWAY, 5, AGENT, "mcp/files/read"), T0);
     expect_eq(fixture_state(store, 5), GRANT_ACTIVE);
     store_free(store);
 }
 
 Test(presenters, a_preview_returns_the_outcome_of_a_request)
 {
-    struct store *store = store_with_door();
-    struct access_preview access_preview = preview(store, "mcp/files/read");
+    struct store *store = store_with_gateway();
+    struct access_preview access_preview = preview_access(store, "mcp/files/read");
     expect(access_preview.availability == AVAILABILITY_AUTOMATIC && access_preview.max_duration_ms == 60000 &&
            !access_preview.needs_ticket);
-    access_preview = preview(store, "mcp/files/deploy");
+    access_preview = preview_access(store, "mcp/files/deploy");
     expect(access_preview.availability == AVAILABILITY_REFUSED &&
            slice_starts_with(access_preview.refusal, slice_str("no rule")));
-    expect_eq(preview(store, "mcp/files/query/*").availability, AVAILABILITY_PARTIAL);
-    expect_eq(preview(store, "mcp/files/deploy/*").availability, AVAILABILITY_REFUSED);
-    access_preview = preview(store, "mcp/files/drop");
+    expect_eq(preview_access(store, "mcp/files/query/*").availability, AVAILABILITY_PARTIAL);
+    expect_eq(preview_access(store, "mcp/files/deploy/*").availability, AVAILABILITY_REFUSED);
+    access_preview = preview_access(store, "mcp/files/drop");
     expect(access_preview.availability == AVAILABILITY_NEEDS_APPROVAL && access_preview.max_uses == 2 &&
            access_preview.needs_ticket);
     expect(access_preview.binds_network &&
            slice_equal(access_preview.steps[0].approvers, slice_str("user:app1 user:app2")));
 
-    fixture_must(store, drop(1), T0);
-    expect_eq(preview(store, "mcp/files/drop").availability, AVAILABILITY_PENDING);
+    fixture_must(store, drop_request(1), T0);
+    expect_eq(preview_access(store, "mcp/files/drop").availability, AVAILABILITY_PENDING);
     fixture_must(store, fixture_about(COMMAND_APPROVE, 1, "user:app1"), T0);
-    access_preview = preview(store, "mcp/files/drop");
-    expect(access_preview.availability == AVAILABILITY_GRANTED && is(access_preview.grant_id, 1));
-    struct store_previewer who = door_sees(AGENT);
+    access_preview = preview_access(store, "mcp/files/drop");
+    expect(access_preview.availability == AVAILABILITY_GRANTED && is_grant(access_preview.grant_id, 1));
+    struct store_previewer who = gateway_previewer(AGENT);
     who.presenter.address = slice_str("10.0.0.2");
     expect_eq(preview_by(store, who, "mcp/files/drop").availability, AVAILABILITY_NEEDS_APPROVAL);
 
@@ -269,29 +269,29 @@ Test(presenters, a_preview_returns_the_outcome_of_a_request)
     expect_eq(preview_by(store, itself, "mcp/files/drop").availability, AVAILABILITY_GRANTED);
     expect_eq(preview_by(store, itself, "db/orders").availability, AVAILABILITY_AUTOMATIC);
     fixture_must(store, lock_on(LOCK_RESOURCE, "mcp/files/drop", 0), T0);
-    expect_eq(preview(store, "mcp/files/drop").availability, AVAILABILITY_REFUSED);
+    expect_eq(preview_access(store, "mcp/files/drop").availability, AVAILABILITY_REFUSED);
     fixture_must(store, lock_on(LOCK_RESOURCE, "mcp/files/query/secrets", 0), T0);
-    expect_eq(preview(store, "mcp/files/query/*").availability, AVAILABILITY_PARTIAL);
+    expect_eq(preview_access(store, "mcp/files/query/*").availability, AVAILABILITY_PARTIAL);
     fixture_must(store, lock_on(LOCK_RESOURCE, "mcp/files/query/*", 0), T0);
-    expect_eq(preview(store, "mcp/files/query/*").availability, AVAILABILITY_REFUSED);
+    expect_eq(preview_access(store, "mcp/files/query/*").availability, AVAILABILITY_REFUSED);
     store_free(store);
 }
 
 Test(presenters, a_grant_stays_revocable_while_its_last_use_runs)
 {
     for (int revoked = 0; revoked < 2; revoked++) {
-        struct store *store = store_with_door();
-        struct command use = fixture_about(COMMAND_USE, 1, DOOR);
+        struct store *store = store_with_gateway();
+        struct command use = fixture_about(COMMAND_USE, 1, GATEWAY);
         use.use.in_progress = true;
         struct command over = use;
         over.use.count = 0;
-        fixture_must(store, drop(1), T0);
+        fixture_must(store, drop_request(1), T0);
         fixture_must(store, fixture_about(COMMAND_APPROVE, 1, "user:app1"), T0);
         fixture_must(store, use, T0);
         expect_refused(store, over, LAPSE_FAILED_PRECONDITION, "not used up");
         fixture_must(store, use, T0);
         expect_refused(store, use, LAPSE_RESOURCE_EXHAUSTED, "0 of 2 left");
-        expect_eq(preview(store, "mcp/files/drop").availability, AVAILABILITY_NEEDS_APPROVAL);
+        expect_eq(preview_access(store, "mcp/files/drop").availability, AVAILABILITY_NEEDS_APPROVAL);
         struct store *copy = restored_from(store);
         expect_eq(fixture_state(copy, 1), GRANT_ACTIVE);
         fixture_must(copy, revoked ? fixture_about(COMMAND_REVOKE, 1, "user:ops") : over, T0);
@@ -329,7 +329,7 @@ Test(presenters, the_token_of_a_helper_requests_only_within_its_task)
     pass_on_with_token(store, 3, 1, AGENT, HELPER);
     pass_on_with_token(store, 4, 2, AGENT "2", HELPER);
     pass_on_with_token(store, 5, 1, AGENT, "user:dev1");
-    struct command command = through("user:ep", 6, HELPER, "mcp/db/read");
+    struct command command = request_through("user:ep", 6, HELPER, "mcp/db/read");
     command.request.presented_token = key(4);
     const struct grant grant = task_got(store, command, T0);
     expect(task_has(&grant, 2));
@@ -337,7 +337,7 @@ Test(presenters, the_token_of_a_helper_requests_only_within_its_task)
     expect_eq(availability_in_task(store, HELPER, 3, "mcp/db/read"), AVAILABILITY_AUTOMATIC);
     expect_eq(availability_in_task(store, "user:dev1", 5, "mcp/db/read"), AVAILABILITY_REFUSED,
               "no agent becomes a person");
-    command = through("user:ep", 7, HELPER, "mcp/db/read");
+    command = request_through("user:ep", 7, HELPER, "mcp/db/read");
     command.request.presented_token = key(3);
     fixture_must(store, command, T0);
     fixture_must(store, task_ask(8, AGENT, NULL, "mcp/work/b"), T0);
@@ -371,7 +371,7 @@ Test(presenters, a_preview_is_no_refusal_in_a_task_and_a_request_is)
     fixture_must(store, task_ask(1, AGENT, NULL, "mcp/work/*"), T0);
     expect_eq(availability_in_task(store, AGENT, 0, "mcp/db/drop"), AVAILABILITY_REFUSED);
     expect_eq(availability_in_task(store, AGENT, 0, "mcp/db/wipe"), AVAILABILITY_AUTOMATIC);
-    task_refuses(store, through("user:ep", 2, AGENT, "mcp/db/drop"), T0, LAPSE_PERMISSION_DENIED, "denies");
+    task_refuses(store, request_through("user:ep", 2, AGENT, "mcp/db/drop"), T0, LAPSE_PERMISSION_DENIED, "denies");
     expect_eq(availability_in_task(store, AGENT, 0, "mcp/db/wipe"), AVAILABILITY_NEEDS_APPROVAL);
     store_free(store);
 }

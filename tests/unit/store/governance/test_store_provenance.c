@@ -189,7 +189,7 @@ static struct command stricter_policy(void)
         .type = COMMAND_APPLY_POLICY, .principal = slice_str("user:ops"), .apply_policy.policy = buf_slice(&bytes)};
 }
 
-static uint32_t states(const struct store *store, enum grant_state state)
+static uint32_t grant_states(const struct store *store, enum grant_state state)
 {
     uint32_t n = 0;
     for (uint32_t i = 1; i <= MANY; i++)
@@ -213,8 +213,8 @@ static uint32_t finish_the_change(struct store *store, uint32_t n)
         store_free(twin);
         buf_free(&bytes);
     }
-    expect_eq(states(store, GRANT_ACTIVE), n / 3);
-    expect_eq(states(store, GRANT_REVOKED), n - n / 3);
+    expect_eq(grant_states(store, GRANT_ACTIVE), n / 3);
+    expect_eq(grant_states(store, GRANT_REVOKED), n - n / 3);
     return slices;
 }
 
@@ -222,7 +222,7 @@ Test(provenance, a_policy_that_revokes_very_many_grants_does_so_in_slices)
 {
     struct store *store = before_the_change(MANY);
     fixture_must(store, stricter_policy(), T0);
-    expect_gt(states(store, GRANT_ACTIVE), MANY / 3, "not in one command");
+    expect_gt(grant_states(store, GRANT_ACTIVE), MANY / 3, "not in one command");
     expect_geq(finish_the_change(store, MANY), 3);
     store_free(store);
 }
@@ -232,7 +232,7 @@ Test(provenance, a_policy_that_revokes_few_grants_does_so_in_its_own_command)
     struct store *store = before_the_change(FEW);
     struct policy_rule rule = governed_rule("all", "db/*");
     fixture_must(store, stricter_policy(), T0);
-    expect_eq(states(store, GRANT_ACTIVE), FEW / 3);
+    expect_eq(grant_states(store, GRANT_ACTIVE), FEW / 3);
     struct store_outcome outcome = fixture_apply(store, fixture_about(COMMAND_USE, FEW - 1, "user:ep"), T0);
     expect_eq(outcome.error.code, LAPSE_FAILED_PRECONDITION);
     (void)finish_the_change(store, FEW);

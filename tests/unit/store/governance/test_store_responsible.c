@@ -69,7 +69,7 @@ static void agent_logs_in(struct store *store, uint8_t number, const char *respo
 }
 
 /* Returns a request for the agent. `login` is the number of the requester's key, or 0 for a certificate. */
-static struct command ask(uint64_t number, const char *requester, uint8_t login, const char *resource,
+static struct command agent_request(uint64_t number, const char *requester, uint8_t login, const char *resource,
                           const char *named)
 {
     struct command command = fixture_request(number);
@@ -101,7 +101,7 @@ static struct command lock_of(const char *person)
     return command;
 }
 
-static struct command offboarding(const char *person)
+static struct command offboard_command(const char *person)
 {
     return (struct command){
         .type = COMMAND_OFFBOARD, .principal = S("user:ops"), .offboard = {.subject = S(person), .reason = S("left")}};
@@ -111,13 +111,13 @@ Test(store_responsible, the_login_the_request_the_requester_or_the_rule_names_th
 {
     struct store *store = store_with_agents();
     agent_logs_in(store, 50, P0, "");
-    expect_responsible(store, ask(1, AGENT, 50, "db/x", ""), P0, RESPONSIBLE_BY_LOGIN);
-    expect_responsible(store, ask(2, AGENT, 0, "dba/x", P1), P1, RESPONSIBLE_BY_REQUEST);
-    expect_responsible(store, ask(3, P3, 0, "db/x", ""), P3, RESPONSIBLE_BY_REQUESTER);
-    expect_responsible(store, ask(4, AGENT, 0, "own/x", ""), P2, RESPONSIBLE_BY_POLICY);
-    expect_responsible(store, ask(5, P3, 0, "own/x", ""), P2, RESPONSIBLE_BY_POLICY);
-    expect_responsible(store, ask(6, P0, 0, "own/x", ""), P0, RESPONSIBLE_BY_REQUESTER);
-    expect_responsible(store, ask(7, AGENT, 0, "db/x", ""), "", RESPONSIBLE_BY_NONE);   /* as before an upgrade */
+    expect_responsible(store, agent_request(1, AGENT, 50, "db/x", ""), P0, RESPONSIBLE_BY_LOGIN);
+    expect_responsible(store, agent_request(2, AGENT, 0, "dba/x", P1), P1, RESPONSIBLE_BY_REQUEST);
+    expect_responsible(store, agent_request(3, P3, 0, "db/x", ""), P3, RESPONSIBLE_BY_REQUESTER);
+    expect_responsible(store, agent_request(4, AGENT, 0, "own/x", ""), P2, RESPONSIBLE_BY_POLICY);
+    expect_responsible(store, agent_request(5, P3, 0, "own/x", ""), P2, RESPONSIBLE_BY_POLICY);
+    expect_responsible(store, agent_request(6, P0, 0, "own/x", ""), P0, RESPONSIBLE_BY_REQUESTER);
+    expect_responsible(store, agent_request(7, AGENT, 0, "db/x", ""), "", RESPONSIBLE_BY_NONE);   /* as before an upgrade */
     expect_responsible(store, company_request(8, 3, "dba/x"), "", RESPONSIBLE_BY_NONE); /* a person's own grant */
     points_finish(store);
 }
@@ -129,23 +129,23 @@ Test(store_responsible, a_workload_cannot_name_an_arbitrary_user)
     agent_logs_in(store, 51, P3, "");
     agent_logs_in(store, 52, "user:p77", "");
     fixture_must(store, log_in("user:guest", 53, NULL), T0);
-    expect_refused(store, ask(1, AGENT, 0, "db/x", P0), LAPSE_FAILED_PRECONDITION,
+    expect_refused(store, agent_request(1, AGENT, 0, "db/x", P0), LAPSE_FAILED_PRECONDITION,
                    "must not name a responsible person");
-    expect_refused(store, ask(1, AGENT, 0, "dba/x", ""), LAPSE_FAILED_PRECONDITION, "needs a responsible person");
-    expect_refused(store, ask(1, AGENT, 0, "dba/x", P3), LAPSE_FAILED_PRECONDITION,
+    expect_refused(store, agent_request(1, AGENT, 0, "dba/x", ""), LAPSE_FAILED_PRECONDITION, "needs a responsible person");
+    expect_refused(store, agent_request(1, AGENT, 0, "dba/x", P3), LAPSE_FAILED_PRECONDITION,
                    "is not allowed as the responsible person");
-    expect_refused(store, ask(1, AGENT, 51, "own/x", ""), LAPSE_FAILED_PRECONDITION,
+    expect_refused(store, agent_request(1, AGENT, 51, "own/x", ""), LAPSE_FAILED_PRECONDITION,
                    "is not allowed as the responsible person");
-    expect_refused(store, ask(1, AGENT, 50, "dba/x", P1), LAPSE_PERMISSION_DENIED, "cannot name another user");
-    expect_refused(store, ask(1, AGENT, 0, "any/x", "user:p77"), LAPSE_FAILED_PRECONDITION, "is unknown");
-    expect_refused(store, ask(1, AGENT, 52, "db/x", ""), LAPSE_FAILED_PRECONDITION, "is unknown");
-    expect_refused(store, ask(1, AGENT, 0, "any/x", "user:guest"), LAPSE_FAILED_PRECONDITION, "has no role");
-    expect_refused(store, ask(1, AGENT, 0, "any/x", HELPER), LAPSE_INVALID_ARGUMENT, "must be a user");
-    struct command forged = ask(1, AGENT, 0, "main/x", "");
+    expect_refused(store, agent_request(1, AGENT, 50, "dba/x", P1), LAPSE_PERMISSION_DENIED, "cannot name another user");
+    expect_refused(store, agent_request(1, AGENT, 0, "any/x", "user:p77"), LAPSE_FAILED_PRECONDITION, "is unknown");
+    expect_refused(store, agent_request(1, AGENT, 52, "db/x", ""), LAPSE_FAILED_PRECONDITION, "is unknown");
+    expect_refused(store, agent_request(1, AGENT, 0, "any/x", "user:guest"), LAPSE_FAILED_PRECONDITION, "has no role");
+    expect_refused(store, agent_request(1, AGENT, 0, "any/x", HELPER), LAPSE_INVALID_ARGUMENT, "must be a user");
+    struct command forged = agent_request(1, AGENT, 0, "main/x", "");
     forged.request.terms.claims[forged.request.terms.n_claims++] = S("ref=main");
     expect_refused(store, forged, LAPSE_INVALID_ARGUMENT, "omit them");
     fixture_must(store, fixture_removing("p"), T0);
-    expect_refused(store, ask(1, AGENT, 0, "db/x", P0), LAPSE_FAILED_PRECONDITION, "only if a policy rule");
+    expect_refused(store, agent_request(1, AGENT, 0, "db/x", P0), LAPSE_FAILED_PRECONDITION, "only if a policy rule");
     points_finish(store);
 }
 
@@ -153,12 +153,12 @@ Test(store_responsible, a_leaver_cannot_be_the_responsible_person)
 {
     struct store *store = store_with_agents();
     agent_logs_in(store, 50, P2, "");
-    fixture_must(store, ask(1, P0, 0, "db/*", ""), T0);
-    fixture_must(store, offboarding(P2), T0);
-    struct command derived = ask(2, AGENT, 50, "db/x", "");
+    fixture_must(store, agent_request(1, P0, 0, "db/*", ""), T0);
+    fixture_must(store, offboard_command(P2), T0);
+    struct command derived = agent_request(2, AGENT, 50, "db/x", "");
     derived.request.terms.parent = fixture_id(1);
-    const struct command all[] = {ask(2, AGENT, 50, "db/x", ""), ask(2, AGENT, 0, "any/x", P2),
-                                  ask(2, AGENT, 0, "own/x", ""), derived};
+    const struct command all[] = {agent_request(2, AGENT, 50, "db/x", ""), agent_request(2, AGENT, 0, "any/x", P2),
+                                  agent_request(2, AGENT, 0, "own/x", ""), derived};
     for (size_t i = 0; i < ARRAY_LEN(all); i++)
         expect_refused(store, all[i], LAPSE_FAILED_PRECONDITION, "is locked or disabled");
     points_finish(store);
@@ -167,8 +167,8 @@ Test(store_responsible, a_leaver_cannot_be_the_responsible_person)
 Test(store_responsible, the_person_is_inherited_from_parent_extended_grant_and_task)
 {
     struct store *store = store_with_agents();
-    struct command child = ask(2, AGENT, 0, "db/x", ""), more = fixture_request(3);
-    fixture_must(store, ask(1, P0, 0, "db/*", ""), T0);
+    struct command child = agent_request(2, AGENT, 0, "db/x", ""), more = fixture_request(3);
+    fixture_must(store, agent_request(1, P0, 0, "db/*", ""), T0);
     child.request.terms.parent = fixture_id(1);
     child.request.terms.subject = S(HELPER);
     expect_responsible(store, child, P0, RESPONSIBLE_BY_INHERITANCE);
@@ -176,12 +176,12 @@ Test(store_responsible, the_person_is_inherited_from_parent_extended_grant_and_t
     more.request.terms = (struct grant){.extends = fixture_id(1), .justification = S("more")};
     expect_responsible(store, more, P0, RESPONSIBLE_BY_INHERITANCE);
 
-    struct command for_helper = ask(5, AGENT, 0, "any/x", ""), by_helper = ask(6, HELPER, 0, "dba/x", "");
+    struct command for_helper = agent_request(5, AGENT, 0, "any/x", ""), by_helper = agent_request(6, HELPER, 0, "dba/x", "");
     for_helper.request.terms.subject = by_helper.request.terms.subject = S(HELPER);
-    fixture_must(store, ask(4, P1, 0, "task/x", ""), T0);
+    fixture_must(store, agent_request(4, P1, 0, "task/x", ""), T0);
     expect_responsible(store, for_helper, P1, RESPONSIBLE_BY_INHERITANCE);
     expect_responsible(store, by_helper, P1, RESPONSIBLE_BY_INHERITANCE);
-    expect_refused(store, ask(7, AGENT, 0, "any/x", P3), LAPSE_PERMISSION_DENIED, "cannot name another user");
+    expect_refused(store, agent_request(7, AGENT, 0, "any/x", P3), LAPSE_PERMISSION_DENIED, "cannot name another user");
     points_finish(store);
 }
 
@@ -190,9 +190,9 @@ Test(store_responsible, the_person_may_end_the_grant_and_counts_as_its_requester
     struct store *store = store_with_agents();
     agent_logs_in(store, 50, P0, "");
     fixture_must(store, give_roles(P0, ROLE_APPROVER), T0);
-    fixture_must(store, ask(1, AGENT, 50, "db/x", ""), T0);
-    fixture_must(store, ask(2, AGENT, 50, "ask/x", ""), T0);
-    fixture_must(store, ask(3, AGENT, 50, "self/x", ""), T0);
+    fixture_must(store, agent_request(1, AGENT, 50, "db/x", ""), T0);
+    fixture_must(store, agent_request(2, AGENT, 50, "ask/x", ""), T0);
+    fixture_must(store, agent_request(3, AGENT, 50, "self/x", ""), T0);
     expect_refused(store, fixture_about(COMMAND_REVOKE, 1, P1), LAPSE_PERMISSION_DENIED, "may not REVOKE");
     expect_refused(store, fixture_about(COMMAND_CANCEL, 2, P1), LAPSE_PERMISSION_DENIED, "may not CANCEL");
     expect_refused(store, fixture_about(COMMAND_APPROVE, 2, P0), LAPSE_PERMISSION_DENIED, "or their AI agents");
@@ -205,7 +205,7 @@ Test(store_responsible, the_person_may_end_the_grant_and_counts_as_its_requester
 Test(store_responsible, the_person_cannot_review_the_break_glass_grant_of_their_ai_agent)
 {
     struct store *store = store_with_agents();
-    struct command request = ask(1, AGENT, 50, "now/x", ""), close = fixture_about(COMMAND_CLOSE_REVIEW, 1, P0);
+    struct command request = agent_request(1, AGENT, 50, "now/x", ""), close = fixture_about(COMMAND_CLOSE_REVIEW, 1, P0);
     agent_logs_in(store, 50, P0, "");
     fixture_must(store, give_roles(P0, ROLE_APPROVER), T0);
     request.request.terms.break_glass = true;
@@ -223,7 +223,7 @@ Test(store_responsible, the_domain_of_the_person_cannot_become_a_local_domain)
 {
     struct store *store = store_with_agents();
     fixture_must(store, give_roles("user:x@corp.example", ROLE_REQUESTER), T0);
-    fixture_must(store, ask(1, AGENT, 0, "any/x", "user:x@corp.example"), T0);
+    fixture_must(store, agent_request(1, AGENT, 0, "any/x", "user:x@corp.example"), T0);
     fixture_must(store, give_roles("user:x@corp.example", 0), T0);
     struct command own = {.type = COMMAND_SET_LOCAL_DOMAIN,
                           .principal = slice_str("user:ops"),
@@ -244,16 +244,16 @@ Test(store_responsible, G5_offboarding_disabling_and_a_lock_end_their_agents_acc
         fixture_must(before, point, T0);
         agent_logs_in(before, 50, P0, "");
         agent_logs_in(before, 51, P1, "");
-        fixture_must(before, ask(1, AGENT, 50, "db/x", ""), T0);
-        fixture_must(before, ask(2, AGENT, 50, "ask/x", ""), T0);
-        fixture_must(before, ask(3, AGENT, 51, "db/y", ""), T0);
+        fixture_must(before, agent_request(1, AGENT, 50, "db/x", ""), T0);
+        fixture_must(before, agent_request(2, AGENT, 50, "ask/x", ""), T0);
+        fixture_must(before, agent_request(3, AGENT, 51, "db/y", ""), T0);
         struct buf snapshot = fixture_snapshot(before, 4096);
         struct store *store = fixture_restore(buf_slice(&snapshot), 4096, NULL, NULL);
         buf_free(&snapshot);
         store_free(before);
 
         (void)points_told(store,
-                          way == 0   ? offboarding(P0)
+                          way == 0   ? offboard_command(P0)
                           : way == 1 ? lock_of(P0)
                                      : scim_disable(store, P0),
                           T0, &log);
@@ -279,12 +279,12 @@ Test(store_responsible, a_rule_requires_login_claims_and_the_grant_keeps_them)
     agent_logs_in(store, 51, "", "ref=release/2 image=agent@sha256:1");
     agent_logs_in(store, 52, "", "ref=main2 image=agent@sha256:1");
     agent_logs_in(store, 53, "", "ref=main pod=image=agent@sha256:1");
-    expect_refused(store, ask(1, AGENT, 0, "main/x", ""), LAPSE_FAILED_PRECONDITION,
+    expect_refused(store, agent_request(1, AGENT, 0, "main/x", ""), LAPSE_FAILED_PRECONDITION,
                    "the login must have the claim ref=main");
-    expect_refused(store, ask(1, AGENT, 52, "main/x", ""), LAPSE_FAILED_PRECONDITION, "must have the claim ref=main");
-    expect_refused(store, ask(1, AGENT, 53, "main/x", ""), LAPSE_FAILED_PRECONDITION, "must have the claim image=");
-    fixture_must(store, ask(1, AGENT, 50, "main/x", ""), T0);
-    fixture_must(store, ask(2, AGENT, 51, "main/x", ""), T0);
+    expect_refused(store, agent_request(1, AGENT, 52, "main/x", ""), LAPSE_FAILED_PRECONDITION, "must have the claim ref=main");
+    expect_refused(store, agent_request(1, AGENT, 53, "main/x", ""), LAPSE_FAILED_PRECONDITION, "must have the claim image=");
+    fixture_must(store, agent_request(1, AGENT, 50, "main/x", ""), T0);
+    fixture_must(store, agent_request(2, AGENT, 51, "main/x", ""), T0);
 
     /* After the logout, a new version of the policy evaluates the grants by their stored claims. */
     fixture_must(store, log_out("user:ops", AGENT), T0);
@@ -300,13 +300,13 @@ Test(store_responsible, a_rule_requires_login_claims_and_the_grant_keeps_them)
 Test(store_responsible, a_token_at_a_gateway_carries_the_person_and_the_claims_of_its_grant)
 {
     struct store *store = store_with_agents();
-    struct command token = fixture_about(COMMAND_SET_TOKEN, 1, AGENT), by_door = ask(2, "user:ep", 0, "mcp/x", "");
+    struct command token = fixture_about(COMMAND_SET_TOKEN, 1, AGENT), by_gateway = agent_request(2, "user:ep", 0, "mcp/x", "");
     agent_logs_in(store, 50, P0, "ref=main");
-    fixture_must(store, ask(1, AGENT, 50, "mcp/y", ""), T0);
-    token.set_token.token_sha256 = by_door.request.presented_token = key(99);
-    by_door.request.terms.requested_via = S("user:ep");
+    fixture_must(store, agent_request(1, AGENT, 50, "mcp/y", ""), T0);
+    token.set_token.token_sha256 = by_gateway.request.presented_token = key(99);
+    by_gateway.request.terms.requested_via = S("user:ep");
     fixture_must(store, token, T0);
-    expect_responsible(store, by_door, P0, RESPONSIBLE_BY_INHERITANCE);
+    expect_responsible(store, by_gateway, P0, RESPONSIBLE_BY_INHERITANCE);
     expect_eq(fixture_get(store, 2).n_claims, 1);
     points_finish(store);
 }

@@ -11,35 +11,35 @@
 
 static struct store *store;
 
-static void begin(void)
+static void setup(void)
 {
     store = power_store();
 }
 
-static void end(void)
+static void teardown(void)
 {
     store_free(store);
 }
 
-TestSuite(role_grants, .init = begin, .fini = end);
+TestSuite(role_grants, .init = setup, .fini = teardown);
 
-static void must(struct command command)
+static void must_apply(struct command command)
 {
     struct store_outcome outcome = fixture_apply(store, command, T0);
     expect_eq(outcome.error.code, LAPSE_OK, "command %d: %s", command.type, outcome.error.message);
 }
 
-static void denied(struct command command, const char *word)
+static void expect_denied(struct command command, const char *word)
 {
     expect_refused(store, command, LAPSE_PERMISSION_DENIED, word);
 }
 
-static void get(struct command request)
+static void obtain_role(struct command request)
 {
     struct command approve = fixture_about(COMMAND_APPROVE, 0, "user:app1");
     approve.approve.grant = request.request.grant;
-    must(request);
-    must(approve);
+    must_apply(request);
+    must_apply(approve);
 }
 
 static struct command policy_named(const char *name, struct policy_rule rule)
@@ -76,9 +76,9 @@ static struct command about_name(enum command_type type, const char *name)
 Test(role_grants, G3_each_role_holds_from_its_approval_to_its_deadline_also_after_a_restore)
 {
     for (uint32_t role = ROLE_APPROVER; role <= ROLE_AUDITOR; role <<= 1) {
-        must(ask_for_role(role, TEMP, role));
+        must_apply(ask_for_role(role, TEMP, role));
         expect_eq(power_at(store, TEMP, T0) & role, 0);
-        must(fixture_about(COMMAND_APPROVE, role, "user:app1"));
+        must_apply(fixture_about(COMMAND_APPROVE, role, "user:app1"));
         expect_eq(power_at(store, TEMP, T0) & role, role);
     }
     struct store *was = store;
@@ -95,25 +95,25 @@ Test(role_grants, G3_each_role_holds_from_its_approval_to_its_deadline_also_afte
 
 Test(role_grants, a_revocation_a_lock_and_a_bulk_revocation_end_it_immediately)
 {
-    get(ask_for_role(1, TEMP, ROLE_OPERATOR));
-    must(lock_on(LOCK_RESOURCE, "lapse/*", 0));
+    obtain_role(ask_for_role(1, TEMP, ROLE_OPERATOR));
+    must_apply(lock_on(LOCK_RESOURCE, "lapse/*", 0));
     expect_eq(power_at(store, TEMP, T0), 0);
-    must(lift_lock("resource:lapse/*"));
-    must(lock_on(LOCK_SUBJECT, TEMP, 0));
+    must_apply(lift_lock("resource:lapse/*"));
+    must_apply(lock_on(LOCK_SUBJECT, TEMP, 0));
     expect_eq(power_at(store, TEMP, T0), 0);
-    must(lift_lock("subject:" TEMP));
+    must_apply(lift_lock("subject:" TEMP));
     expect_eq(power_at(store, TEMP, T0), ROLE_OPERATOR);
-    must(fixture_about(COMMAND_REVOKE, 1, "user:app1"));
+    must_apply(fixture_about(COMMAND_REVOKE, 1, "user:app1"));
     expect_eq(power_at(store, TEMP, T0), 0);
 
     struct policy_rule rule = governed_rule("many", "db/*");
     rule.automatic = true;
-    must(policy_named("many", rule));
-    must(give_roles("user:dev1", ROLE_REQUESTER));
+    must_apply(policy_named("many", rule));
+    must_apply(give_roles("user:dev1", ROLE_REQUESTER));
     for (uint64_t i = 0; i < 3 * LIMIT_ADVANCE_BATCH; i++)
-        must(sent_by("user:dev1", fixture_request(100 + i)));
-    get(ask_for_role(2, TEMP, ROLE_OPERATOR));
-    must(sent_by("user:ops", (struct command){.type = COMMAND_REVOKE_MATCHING,
+        must_apply(sent_by("user:dev1", fixture_request(100 + i)));
+    obtain_role(ask_for_role(2, TEMP, ROLE_OPERATOR));
+    must_apply(sent_by("user:ops", (struct command){.type = COMMAND_REVOKE_MATCHING,
                                               .revoke_matching = {.filter.resource = slice_str("*"),
                                                                   .reason = slice_str("incident")}}));
     expect_eq(fixture_state(store, 2), GRANT_ACTIVE, "its own event is still to come");
@@ -125,46 +125,46 @@ Test(role_grants, neither_the_built_in_rule_nor_a_pattern_grants_a_role)
     struct command wide = ask_for_role(1, TEMP, ROLE_OPERATOR);
     static const char *const patterns[] = {"*", "lapse/*", "lapse/roles/*"};
     for (size_t i = 0; i < ARRAY_LEN(patterns); i++) {
-        must(policy_named("test", governed_rule("wide", patterns[i])));
-        denied(ask_for_role(9, TEMP, ROLE_OPERATOR), "a wildcard pattern never grants a role");
+        must_apply(policy_named("test", governed_rule("wide", patterns[i])));
+        expect_denied(ask_for_role(9, TEMP, ROLE_OPERATOR), "a wildcard pattern never grants a role");
         wide.request.grant = fixture_id(1 + i);
         wide.request.terms.resource = slice_str(patterns[i]);
-        get(wide);
+        obtain_role(wide);
         expect_eq(power_at(store, TEMP, T0), 0, "a grant for %s", patterns[i]);
     }
-    must(sent_by("user:ops", about_name(COMMAND_REMOVE_POLICY, "test")));
-    denied(ask_for_role(9, TEMP, ROLE_OPERATOR), "a role needs a policy");
+    must_apply(sent_by("user:ops", about_name(COMMAND_REMOVE_POLICY, "test")));
+    expect_denied(ask_for_role(9, TEMP, ROLE_OPERATOR), "a role needs a policy");
 }
 
 Test(role_grants, an_eligibility_must_name_the_role)
 {
     struct policy_rule rule = governed_rule("roles", ALL_ROLES);
     rule.eligibility = true;
-    must(policy_named("test", rule));
-    must(make_eligible("all", TEMP, "*"));
+    must_apply(policy_named("test", rule));
+    must_apply(make_eligible("all", TEMP, "*"));
     expect_refused(store, ask_for_role(1, TEMP, ROLE_OPERATOR), LAPSE_FAILED_PRECONDITION, "eligibility");
-    must(make_eligible("on-call", TEMP, "lapse/roles/operator"));
-    must(ask_for_role(1, TEMP, ROLE_OPERATOR));
+    must_apply(make_eligible("on-call", TEMP, "lapse/roles/operator"));
+    must_apply(ask_for_role(1, TEMP, ROLE_OPERATOR));
 }
 
 Test(role_grants, it_is_not_derived_passed_on_bound_counted_or_turned_into_a_token)
 {
     struct policy_rule rules[] = {governed_rule("roles", ALL_ROLES), governed_rule("all", "*")};
     rules[0].delegation_depth = rules[1].delegation_depth = 2;
-    must(governed_policy(rules, 2));
+    must_apply(governed_policy(rules, 2));
     struct command request = ask_for_role(1, TEMP, ROLE_OPERATOR);
     request.request.terms.resource = slice_str("*");
-    get(request);
+    obtain_role(request);
 #define WITH(change, word)                                                                                             \
     request = ask_for_role(2, TEMP, ROLE_OPERATOR);                                                                    \
     request.request.terms.change;                                                                                      \
-    denied(request, word)
+    expect_denied(request, word)
     WITH(parent = fixture_id(1), "cannot be derived");
     WITH(subject = slice_str("user:ops"), "for another subject");
     WITH(max_uses = 1, "use limit");
     WITH(binding.spiffe_id = slice_str("spiffe://x/a"), "bound only to its subject");
     WITH(actions[0] = slice_str("read"), "one action");
-    get(ask_for_role(2, TEMP, ROLE_OPERATOR));
+    obtain_role(ask_for_role(2, TEMP, ROLE_OPERATOR));
     struct command token = fixture_about(COMMAND_SET_TOKEN, 2, TEMP);
     token.set_token.token_sha256 = key(1);
     expect_not(fixture_apply(store, token, T0).error.code == LAPSE_OK);
@@ -174,17 +174,17 @@ Test(role_grants, it_lasts_two_hours_with_extensions_and_at_most_a_day_under_any
 {
     struct command more = {.type = COMMAND_REQUEST, .principal = slice_str(TEMP), .request.grant = fixture_id(2)};
     more.request.terms = (struct grant){.extends = fixture_id(1), .justification = slice_str("not done yet")};
-    get(ask_for_role(1, TEMP, ROLE_OPERATOR));
+    obtain_role(ask_for_role(1, TEMP, ROLE_OPERATOR));
     more.request.terms.duration_ms = HOUR_MS + 1;
     expect_refused(store, more, LAPSE_FAILED_PRECONDITION, "the limit is 2h");
     more.request.terms.duration_ms = HOUR_MS;
-    get(more);
+    obtain_role(more);
     expect_eq(power_at(store, TEMP, T0 + 2 * HOUR_MS - 1), ROLE_OPERATOR);
     expect_eq(power_at(store, TEMP, T0 + 2 * HOUR_MS), 0);
 
     struct policy_rule rule = governed_rule("roles", ALL_ROLES);
     rule.max_duration_ms = 30 * DAY_MS;
-    must(policy_named("test", rule));
+    must_apply(policy_named("test", rule));
     struct command request = ask_for_role(3, TEMP, ROLE_AUDITOR);
     request.request.terms.duration_ms = DAY_MS + 1;
     expect_refused(store, request, LAPSE_FAILED_PRECONDITION, "at most 1d");
@@ -195,8 +195,8 @@ Test(role_grants, break_glass_gives_it_at_once_with_a_review)
     struct policy_rule rule = governed_rule("emergency", "lapse/roles/operator");
     struct command request = ask_for_role(1, TEMP, ROLE_OPERATOR);
     rule.break_glass = rule.automatic = request.request.terms.break_glass = true;
-    must(policy_named("emergency", rule));
-    must(request);
+    must_apply(policy_named("emergency", rule));
+    must_apply(request);
     expect_eq(power_at(store, TEMP, T0), ROLE_OPERATOR);
     expect_not_null(store_object_at(store, OBJECT_REVIEW, 0));
 }
@@ -204,44 +204,44 @@ Test(role_grants, break_glass_gives_it_at_once_with_a_review)
 Test(role_grants, one_subject_cannot_use_the_whole_quota)
 {
     for (uint32_t i = 1; i <= LIMIT_ROLE_GRANTS_PER_SUBJECT; i++)
-        must(ask_for_role(i, TEMP, ROLE_OPERATOR));
+        must_apply(ask_for_role(i, TEMP, ROLE_OPERATOR));
     expect_refused(store, ask_for_role(100, TEMP, ROLE_AUDITOR), LAPSE_RESOURCE_EXHAUSTED, "for roles");
-    must(ask_for_role(101, "user:req2", ROLE_OPERATOR));
-    must(fixture_about(COMMAND_CANCEL, 3, TEMP));
-    must(ask_for_role(100, TEMP, ROLE_AUDITOR));
+    must_apply(ask_for_role(101, "user:req2", ROLE_OPERATOR));
+    must_apply(fixture_about(COMMAND_CANCEL, 3, TEMP));
+    must_apply(ask_for_role(100, TEMP, ROLE_AUDITOR));
 }
 
 Test(role_grants, a_temporary_approver_approves_access_but_no_role)
 {
     struct policy_rule rules[] = {governed_rule("roles", ALL_ROLES), governed_rule("all", "*")};
     rules[0].self_approval = true;
-    must(governed_policy(rules, 2));
-    get(ask_for_role(1, TEMP, ROLE_APPROVER));
-    must(ask_for_role(2, TEMP, ROLE_APPROVER));
-    must(ask_for_role(3, "user:req2", ROLE_APPROVER));
-    denied(fixture_about(COMMAND_APPROVE, 2, TEMP), "temporary approver");
-    denied(fixture_about(COMMAND_APPROVE, 3, TEMP), "temporary approver");
+    must_apply(governed_policy(rules, 2));
+    obtain_role(ask_for_role(1, TEMP, ROLE_APPROVER));
+    must_apply(ask_for_role(2, TEMP, ROLE_APPROVER));
+    must_apply(ask_for_role(3, "user:req2", ROLE_APPROVER));
+    expect_denied(fixture_about(COMMAND_APPROVE, 2, TEMP), "temporary approver");
+    expect_denied(fixture_about(COMMAND_APPROVE, 3, TEMP), "temporary approver");
 
-    must(give_roles("user:app1", 0));
-    must(give_roles("user:app2", 0));
+    must_apply(give_roles("user:app1", 0));
+    must_apply(give_roles("user:app2", 0));
     struct command request = sent_by("user:req2", fixture_request(4));
     request.request.terms.subject = request.principal;
-    must(request);
-    must(fixture_about(COMMAND_APPROVE, 4, TEMP));
+    must_apply(request);
+    must_apply(fixture_about(COMMAND_APPROVE, 4, TEMP));
     expect_eq(fixture_state(store, 4), GRANT_ACTIVE);
 }
 
 Test(role_grants, a_temporary_operator_can_do_routine_work)
 {
-    get(ask_for_role(1, TEMP, ROLE_OPERATOR));
-    must(sent_by(TEMP, give_roles("user:new", ROLE_REQUESTER)));
-    must(sent_by(TEMP, policy_named("orders", governed_rule("read", "db/*"))));
-    must(about_name(COMMAND_REMOVE_POLICY, "orders"));
-    must(sent_by(TEMP, make_eligible("orders", "user:new", "db/*")));
-    must(sent_by(TEMP, lock_on(LOCK_SUBJECT, "user:new", 0)));
-    must(sent_by(TEMP, lift_lock("subject:user:new")));
-    must(sent_by(TEMP, lock_on(LOCK_SUBJECT, "user:app2", 0)));
-    must(sent_by(TEMP, offboard_one("user:new")));
+    obtain_role(ask_for_role(1, TEMP, ROLE_OPERATOR));
+    must_apply(sent_by(TEMP, give_roles("user:new", ROLE_REQUESTER)));
+    must_apply(sent_by(TEMP, policy_named("orders", governed_rule("read", "db/*"))));
+    must_apply(about_name(COMMAND_REMOVE_POLICY, "orders"));
+    must_apply(sent_by(TEMP, make_eligible("orders", "user:new", "db/*")));
+    must_apply(sent_by(TEMP, lock_on(LOCK_SUBJECT, "user:new", 0)));
+    must_apply(sent_by(TEMP, lift_lock("subject:user:new")));
+    must_apply(sent_by(TEMP, lock_on(LOCK_SUBJECT, "user:app2", 0)));
+    must_apply(sent_by(TEMP, offboard_one("user:new")));
 }
 
 Test(role_grants, a_temporary_operator_binds_no_admin_role_by_name_prefix_group_or_account)
@@ -249,20 +249,20 @@ Test(role_grants, a_temporary_operator_binds_no_admin_role_by_name_prefix_group_
     static const char *const members[] = {TEMP, "user:req*", "group:theirs", "spiffe://x/theirs"};
     const struct account account = {
         .issuer = slice_str("corp"), .id = slice_str("theirs"), .person = slice_str("user:ops")};
-    get(ask_for_role(1, TEMP, ROLE_OPERATOR));
+    obtain_role(ask_for_role(1, TEMP, ROLE_OPERATOR));
     for (size_t i = 0; i < ARRAY_LEN(members); i++)
         for (uint32_t role = ROLE_APPROVER; role <= ROLE_PROBER; role <<= 1) {
-            denied(sent_by(TEMP, give_roles(members[i], ROLE_REQUESTER | role)), "temporary operator");
-            denied(sent_by(TEMP, give_term(members[i], role, -HOUR_MS)), "temporary operator");
+            expect_denied(sent_by(TEMP, give_roles(members[i], ROLE_REQUESTER | role)), "temporary operator");
+            expect_denied(sent_by(TEMP, give_term(members[i], role, -HOUR_MS)), "temporary operator");
         }
-    denied(put_account(TEMP, &account), "temporary operator");
-    denied(sent_by(TEMP, put_issuer("theirs")), "temporary operator");
-    denied(about_name(COMMAND_RELEASE_NAME, "user:ops"), "temporary operator");
-    denied((struct command){.type = COMMAND_SET_LOCAL_DOMAIN,
+    expect_denied(put_account(TEMP, &account), "temporary operator");
+    expect_denied(sent_by(TEMP, put_issuer("theirs")), "temporary operator");
+    expect_denied(about_name(COMMAND_RELEASE_NAME, "user:ops"), "temporary operator");
+    expect_denied((struct command){.type = COMMAND_SET_LOCAL_DOMAIN,
                             .principal = slice_str(TEMP),
                             .set_local_domain.domain = slice_str("theirs.example")},
            "temporary operator");
-    denied(sent_by(TEMP, (struct command){.type = COMMAND_SET_TIME, .set_time = {.time_ms = T0 - DAY_MS, .grants = 1}}),
+    expect_denied(sent_by(TEMP, (struct command){.type = COMMAND_SET_TIME, .set_time = {.time_ms = T0 - DAY_MS, .grants = 1}}),
            "temporary operator");
 }
 
@@ -270,78 +270,78 @@ Test(role_grants, a_temporary_operator_changes_nothing_that_decides_who_gets_a_r
 {
     struct policy_rule automatic = governed_rule("mine", "lapse/roles/operator"), deny = governed_rule("never", "*");
     automatic.automatic = deny.deny = true;
-    get(ask_for_role(1, TEMP, ROLE_OPERATOR));
-    must(policy_named("never", deny));
-    must(make_eligible("on-call", "user:req2", "lapse/roles/operator"));
-    must(lock_on(LOCK_RESOURCE, "lapse/roles/approver", 0));
-    must(lock_on(LOCK_SUBJECT, "user:app2", 0));
-    denied(sent_by(TEMP, policy_named("mine", automatic)), "allows or denies a role");
-    denied(sent_by(TEMP, policy_named("never", governed_rule("other", "db/*"))), "allows or denies a role");
-    denied(about_name(COMMAND_REMOVE_POLICY, "test"), "allows or denies a role");
-    denied(sent_by(TEMP, make_eligible("mine", "user:req*", "lapse/roles/operator")), "eligible for a role");
+    obtain_role(ask_for_role(1, TEMP, ROLE_OPERATOR));
+    must_apply(policy_named("never", deny));
+    must_apply(make_eligible("on-call", "user:req2", "lapse/roles/operator"));
+    must_apply(lock_on(LOCK_RESOURCE, "lapse/roles/approver", 0));
+    must_apply(lock_on(LOCK_SUBJECT, "user:app2", 0));
+    expect_denied(sent_by(TEMP, policy_named("mine", automatic)), "allows or denies a role");
+    expect_denied(sent_by(TEMP, policy_named("never", governed_rule("other", "db/*"))), "allows or denies a role");
+    expect_denied(about_name(COMMAND_REMOVE_POLICY, "test"), "allows or denies a role");
+    expect_denied(sent_by(TEMP, make_eligible("mine", "user:req*", "lapse/roles/operator")), "eligible for a role");
     struct command certify = about_name(COMMAND_CERTIFY_ELIGIBILITY, "on-call");
     certify.certify_eligibility.expires_ms = T0 + 100 * DAY_MS;
-    denied(certify, "eligible for a role");
-    denied(sent_by(TEMP, lift_lock("resource:lapse/roles/approver")), "blocks a user's role");
-    denied(sent_by(TEMP, lift_lock("subject:user:app2")), "blocks a user's role");
-    denied(sent_by(TEMP, lock_on(LOCK_SUBJECT, "user:app2", -1)), "blocks a user's role");
+    expect_denied(certify, "eligible for a role");
+    expect_denied(sent_by(TEMP, lift_lock("resource:lapse/roles/approver")), "blocks a user's role");
+    expect_denied(sent_by(TEMP, lift_lock("subject:user:app2")), "blocks a user's role");
+    expect_denied(sent_by(TEMP, lock_on(LOCK_SUBJECT, "user:app2", -1)), "blocks a user's role");
 }
 
 Test(role_grants, a_temporary_operator_cannot_remove_a_standing_operator)
 {
     const struct account other = {
         .issuer = slice_str(CERTIFICATE_ISSUER), .id = slice_str("user:ops-safe"), .person = slice_str("user:boss")};
-    must(give_roles("group:ops", ROLE_OPERATOR));
-    must(give_roles("user:ops-safe", ROLE_OPERATOR));
-    must(put_account("user:ops", &other));
-    must(log_in("user:by-group", 1, "group:ops"));
-    get(ask_for_role(1, TEMP, ROLE_OPERATOR));
+    must_apply(give_roles("group:ops", ROLE_OPERATOR));
+    must_apply(give_roles("user:ops-safe", ROLE_OPERATOR));
+    must_apply(put_account("user:ops", &other));
+    must_apply(log_in("user:by-group", 1, "group:ops"));
+    obtain_role(ask_for_role(1, TEMP, ROLE_OPERATOR));
     static const char *const operators[] = {"user:ops", "user:by-group", "user:boss"};
     for (size_t i = 0; i < ARRAY_LEN(operators); i++) {
-        denied(sent_by(TEMP, lock_on(LOCK_SUBJECT, operators[i], 0)), "log out a standing operator");
-        denied(sent_by(TEMP, offboard_one(operators[i])), "log out a standing operator");
-        denied(log_out(TEMP, operators[i]), "log out a standing operator");
+        expect_denied(sent_by(TEMP, lock_on(LOCK_SUBJECT, operators[i], 0)), "log out a standing operator");
+        expect_denied(sent_by(TEMP, offboard_one(operators[i])), "log out a standing operator");
+        expect_denied(log_out(TEMP, operators[i]), "log out a standing operator");
     }
-    denied(sent_by(TEMP, give_roles("user:ops", 0)), "temporary operator");
-    denied(sent_by(TEMP, give_roles("group:ops", ROLE_REQUESTER)), "temporary operator");
-    denied(sent_by(TEMP, start_campaign_on("all", NULL, -1)), "temporary operator");
+    expect_denied(sent_by(TEMP, give_roles("user:ops", 0)), "temporary operator");
+    expect_denied(sent_by(TEMP, give_roles("group:ops", ROLE_REQUESTER)), "temporary operator");
+    expect_denied(sent_by(TEMP, start_campaign_on("all", NULL, -1)), "temporary operator");
 }
 
 Test(role_grants, a_temporary_operator_removes_no_role_by_offboarding)
 {
     const struct account other = {
         .issuer = slice_str(CERTIFICATE_ISSUER), .id = slice_str("user:app2"), .person = slice_str("user:boss")};
-    must(put_account("user:ops", &other));
-    get(ask_for_role(1, TEMP, ROLE_OPERATOR));
-    denied(sent_by(TEMP, offboard_one("user:app1")), "lock them");
-    denied(sent_by(TEMP, offboard_one("user:boss")), "lock them");
-    denied(sent_by(TEMP, offboard_one("user:ep")), "lock them");
-    must(sent_by(TEMP, lock_on(LOCK_SUBJECT, "user:app1", 0)));
+    must_apply(put_account("user:ops", &other));
+    obtain_role(ask_for_role(1, TEMP, ROLE_OPERATOR));
+    expect_denied(sent_by(TEMP, offboard_one("user:app1")), "lock them");
+    expect_denied(sent_by(TEMP, offboard_one("user:boss")), "lock them");
+    expect_denied(sent_by(TEMP, offboard_one("user:ep")), "lock them");
+    must_apply(sent_by(TEMP, lock_on(LOCK_SUBJECT, "user:app1", 0)));
 }
 
 Test(role_grants, a_temporary_operator_cannot_restore_the_role_of_a_locked_principal)
 {
-    get(ask_for_role(1, TEMP, ROLE_OPERATOR));
-    get(ask_for_role(2, "user:req2", ROLE_OPERATOR));
-    must(lock_on(LOCK_SUBJECT, "user:req2", 0));
-    denied(sent_by(TEMP, lift_lock("subject:user:req2")), "blocks a user's role");
-    denied(sent_by(TEMP, lock_on(LOCK_SUBJECT, "user:req2", -1)), "blocks a user's role");
+    obtain_role(ask_for_role(1, TEMP, ROLE_OPERATOR));
+    obtain_role(ask_for_role(2, "user:req2", ROLE_OPERATOR));
+    must_apply(lock_on(LOCK_SUBJECT, "user:req2", 0));
+    expect_denied(sent_by(TEMP, lift_lock("subject:user:req2")), "blocks a user's role");
+    expect_denied(sent_by(TEMP, lock_on(LOCK_SUBJECT, "user:req2", -1)), "blocks a user's role");
 }
 
 Test(role_grants, a_temporary_operator_cannot_create_a_self_service_role_rule)
 {
     struct policy_rule automatic = governed_rule("mine", "db/*"), own = automatic;
     automatic.automatic = own.self_approval = true;
-    get(ask_for_role(1, TEMP, ROLE_OPERATOR));
-    denied(sent_by(TEMP, policy_named("orders", automatic)), "without another person");
-    denied(sent_by(TEMP, policy_named("orders", own)), "without another person");
+    obtain_role(ask_for_role(1, TEMP, ROLE_OPERATOR));
+    expect_denied(sent_by(TEMP, policy_named("orders", automatic)), "without another person");
+    expect_denied(sent_by(TEMP, policy_named("orders", own)), "without another person");
 
     struct policy_rule rules[] = {automatic, governed_rule("web", "web/*")};
-    must(policy_named("orders", governed_rule("roles", ALL_ROLES)));
-    must(governed_policy(rules, 1));
-    must(sent_by(TEMP, governed_policy(rules, 2))); /* a standing operator's rule may stay */
+    must_apply(policy_named("orders", governed_rule("roles", ALL_ROLES)));
+    must_apply(governed_policy(rules, 1));
+    must_apply(sent_by(TEMP, governed_policy(rules, 2))); /* a standing operator's rule may stay */
     rules[0].resources = governed_rule("mine", "hosts/*").resources;
-    denied(sent_by(TEMP, governed_policy(rules, 2)), "without another person");
+    expect_denied(sent_by(TEMP, governed_policy(rules, 2)), "without another person");
 }
 
 Test(role_grants, temporary_approvers_cannot_review_the_role_grants_of_each_other)
@@ -352,9 +352,9 @@ Test(role_grants, temporary_approvers_cannot_review_the_role_grants_of_each_othe
     close.close_review.verdict = REVIEW_JUSTIFIED;
     close.close_review.comment = slice_str("as agreed");
     rule.break_glass = rule.automatic = first.request.terms.break_glass = second.request.terms.break_glass = true;
-    must(policy_named("emergency", rule));
-    must(first);
-    must(second);
-    denied(close, "temporary approver");
-    must(sent_by("user:app1", close));
+    must_apply(policy_named("emergency", rule));
+    must_apply(first);
+    must_apply(second);
+    expect_denied(close, "temporary approver");
+    must_apply(sent_by("user:app1", close));
 }

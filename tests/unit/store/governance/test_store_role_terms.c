@@ -8,17 +8,17 @@
 
 static struct store *store;
 
-static void begin(void)
+static void setup(void)
 {
     store = power_store();
 }
 
-static void end(void)
+static void teardown(void)
 {
     store_free(store);
 }
 
-TestSuite(role_expiries, .init = begin, .fini = end);
+TestSuite(role_expiries, .init = setup, .fini = teardown);
 
 static void must_at(struct command command, int64_t now_ms)
 {
@@ -26,7 +26,7 @@ static void must_at(struct command command, int64_t now_ms)
     expect_eq(outcome.error.code, LAPSE_OK, "command %d: %s", command.type, outcome.error.message);
 }
 
-static void must(struct command command)
+static void must_apply(struct command command)
 {
     must_at(command, T0);
 }
@@ -55,7 +55,7 @@ static void on_event(void *arg, const struct store_event *event)
     seen->n++;
 }
 
-static struct seen advance(int64_t now_ms)
+static struct seen advance_time(int64_t now_ms)
 {
     const struct command command = fixture_advance(LIMIT_ADVANCE_BATCH);
     struct store_outcome outcome;
@@ -82,14 +82,14 @@ Test(role_expiries, the_expiry_of_the_first_operator_is_set_when_cluster_time_is
     store = store_new(NULL);
     must_at(init, 1);
     catch_up_to(store, T0);
-    must(give_roles("user:second", ROLE_OPERATOR));
+    must_apply(give_roles("user:second", ROLE_OPERATOR));
     const struct role_expiry term = term_for(store, "user:ops");
     expect(term.expires_ms == T0 + YEAR_MS && term.kept_until_ms == 0);
 }
 
 Test(role_expiries, setting_the_same_roles_again_prolongs_nothing)
 {
-    must(give_roles("user:aud", ROLE_AUDITOR));
+    must_apply(give_roles("user:aud", ROLE_AUDITOR));
     must_at(give_roles("user:aud", ROLE_AUDITOR | ROLE_APPROVER), T0 + 100 * DAY_MS);
     const struct role_expiry term = term_for(store, "user:aud");
     expect(term.expires_ms == T0 + YEAR_MS && term.n_roles == 2 && slice_equal(term.owner, slice_str("user:ops")));
@@ -99,8 +99,8 @@ Test(role_expiries, G3_an_expired_binding_loses_its_admin_roles_with_an_event_an
 {
     struct command command = give_term("group:leads", ROLE_APPROVER | ROLE_REQUESTER, -HOUR_MS);
     command.set_role_expiry.owner = slice_str("user:boss");
-    must(command);
-    must(log_in("user:lead", 1, "group:leads"));
+    must_apply(command);
+    must_apply(log_in("user:lead", 1, "group:leads"));
     struct store *was = store;
     store = restored_from(was);
     store_free(was);
@@ -109,8 +109,8 @@ Test(role_expiries, G3_an_expired_binding_loses_its_admin_roles_with_an_event_an
               ROLE_APPROVER | ROLE_REQUESTER);
     expect_eq(store_standing_roles(store, slice_str("user:lead"), key(1), T0 + HOUR_MS), ROLE_REQUESTER);
     expect_eq(power_at(store, "user:app1", T0 + HOUR_MS), ROLE_APPROVER, "the others keep theirs");
-    expect_eq(advance(T0 + HOUR_MS - 1).n, 0);
-    const struct seen seen = advance(T0 + HOUR_MS);
+    expect_eq(advance_time(T0 + HOUR_MS - 1).n, 0);
+    const struct seen seen = advance_time(T0 + HOUR_MS);
     expect(seen.n == 1 && seen.roles == ROLE_REQUESTER);
     expect_str_eq(seen.ended, "EXPIRED");
     expect_eq(term_for(store, "group:leads").member.len, 0);
@@ -128,40 +128,40 @@ Test(role_expiries, an_invalid_expiry_is_rejected_with_the_reason)
 
 Test(role_expiries, a_user_cannot_extend_their_own_binding_by_name_or_prefix)
 {
-    must(give_term("user:op*", ROLE_AUDITOR, -40 * DAY_MS));
-    must(give_roles("user:second", ROLE_OPERATOR));
+    must_apply(give_term("user:op*", ROLE_AUDITOR, -40 * DAY_MS));
+    must_apply(give_roles("user:second", ROLE_OPERATOR));
     expect_refused(store, give_term("user:ops", 0, -366 * DAY_MS), LAPSE_PERMISSION_DENIED, "your own roles");
     expect_refused(store, give_term("user:op*", 0, -41 * DAY_MS), LAPSE_PERMISSION_DENIED, "your own roles");
-    must(sent_by("user:second", give_term("user:ops", 0, -366 * DAY_MS)));
+    must_apply(sent_by("user:second", give_term("user:ops", 0, -366 * DAY_MS)));
     expect_eq(term_for(store, "user:ops").expires_ms, T0 + 366 * DAY_MS);
 }
 
 Test(role_expiries, the_expiry_is_announced_three_weeks_ahead)
 {
-    must(give_term("user:stand-in", ROLE_APPROVER, -DAY_MS));
-    must(give_term("user:aud", ROLE_AUDITOR, -40 * DAY_MS));
+    must_apply(give_term("user:stand-in", ROLE_APPROVER, -DAY_MS));
+    must_apply(give_term("user:aud", ROLE_AUDITOR, -40 * DAY_MS));
     expect_eq(counts_at(T0 + 19 * DAY_MS - 1).ending, 0, "a binding for one day needs no warning");
     expect_eq(counts_at(T0 + 19 * DAY_MS).ending, 1);
-    must(start_campaign_on("q1", "lapse/roles/approver", -14 * DAY_MS));
+    must_apply(start_campaign_on("q1", "lapse/roles/approver", -14 * DAY_MS));
     expect_eq(counts_at(T0).ending, 2);
 }
 
 Test(role_expiries, in_a_campaign_bindings_expire_unless_another_user_certifies_them)
 {
     struct campaign campaign;
-    must(give_roles("user:second", ROLE_OPERATOR));
-    must(start_campaign_on("databases", "db/*", -1));
-    must(start_campaign_on("q1", NULL, -DAY_MS));
+    must_apply(give_roles("user:second", ROLE_OPERATOR));
+    must_apply(start_campaign_on("databases", "db/*", -1));
+    must_apply(start_campaign_on("q1", NULL, -DAY_MS));
     expect(lapse_is_ok(
         campaign_decode(store_object(store, OBJECT_CAMPAIGN, slice_str("q1"))->value, true, &campaign, NULL)));
     expect_eq(campaign.items, 4);
-    must(give_term("user:app1", 0, -90 * DAY_MS));
-    must(give_term("user:second", 0, -90 * DAY_MS));
-    must(give_term("user:ops", 0, -90 * DAY_MS)); /* An earlier expiry is not a certification. */
-    must(give_roles("user:app2", ROLE_APPROVER)); /* Nor is this. */
-    expect_eq(advance(T0 + 1).n, 0, "a campaign on other resources leaves them alone");
+    must_apply(give_term("user:app1", 0, -90 * DAY_MS));
+    must_apply(give_term("user:second", 0, -90 * DAY_MS));
+    must_apply(give_term("user:ops", 0, -90 * DAY_MS)); /* An earlier expiry is not a certification. */
+    must_apply(give_roles("user:app2", ROLE_APPROVER)); /* Nor is this. */
+    expect_eq(advance_time(T0 + 1).n, 0, "a campaign on other resources leaves them alone");
     expect_eq(power_at(store, "user:app2", T0 + DAY_MS), 0, "without any ADVANCE");
-    const struct seen seen = advance(T0 + DAY_MS);
+    const struct seen seen = advance_time(T0 + DAY_MS);
     expect_eq(seen.n, 2);
     expect_str_eq(seen.ended, "NOT_CERTIFIED");
     expect_eq(power_at(store, "user:ops", T0 + DAY_MS) | power_at(store, "user:app2", T0 + DAY_MS), 0);
@@ -172,8 +172,8 @@ Test(role_expiries, in_a_campaign_bindings_expire_unless_another_user_certifies_
 Test(role_expiries, operators_who_expire_together_are_all_kept_until_one_is_certified)
 {
     int64_t now_ms = T0 + YEAR_MS;
-    must(give_roles("user:second", ROLE_OPERATOR));
-    must(give_roles("group:ops", ROLE_OPERATOR));
+    must_apply(give_roles("user:second", ROLE_OPERATOR));
+    must_apply(give_roles("group:ops", ROLE_OPERATOR));
     catch_up_to(store, now_ms);
     catch_up_to(store, now_ms += DAY_MS);
     expect_eq(counts_at(now_ms).kept, 2);
@@ -190,8 +190,8 @@ Test(role_expiries, the_last_operator_with_an_offline_certificate_is_kept_in_add
 {
     const struct command certificate = {.type = COMMAND_REGISTER_CERTIFICATE,
                                         .register_certificate.expires_ms = T0 + 50 * DAY_MS};
-    must(give_term("user:safe", ROLE_OPERATOR, -40 * DAY_MS));
-    must(sent_by("user:safe", certificate));
+    must_apply(give_term("user:safe", ROLE_OPERATOR, -40 * DAY_MS));
+    must_apply(sent_by("user:safe", certificate));
     catch_up_to(store, T0 + 40 * DAY_MS);
     expect_eq(power_at(store, "user:safe", T0 + 40 * DAY_MS), ROLE_OPERATOR);
     catch_up_to(store, T0 + 50 * DAY_MS);
@@ -200,7 +200,7 @@ Test(role_expiries, the_last_operator_with_an_offline_certificate_is_kept_in_add
 
 Test(role_expiries, an_unanswered_campaign_keeps_the_last_operator)
 {
-    must(start_campaign_on("q1", NULL, -DAY_MS));
+    must_apply(start_campaign_on("q1", NULL, -DAY_MS));
     catch_up_to(store, T0 + DAY_MS);
     expect_null(store_object_at(store, OBJECT_CAMPAIGN, 0));
     expect_eq(power_at(store, "user:ops", T0 + DAY_MS), ROLE_OPERATOR);
@@ -209,19 +209,19 @@ Test(role_expiries, an_unanswered_campaign_keeps_the_last_operator)
 
 Test(role_expiries, temporary_group_prefix_and_soon_expiring_operators_do_not_count_as_the_last_one)
 {
-    must(ask_for_role(1, "user:req1", ROLE_OPERATOR));
-    must(fixture_about(COMMAND_APPROVE, 1, "user:app1"));
-    must(give_roles("group:ops", ROLE_OPERATOR));
-    must(give_roles("user:admin-*", ROLE_OPERATOR));
-    must(give_term("user:stand-in", ROLE_OPERATOR, -DAY_MS));
+    must_apply(ask_for_role(1, "user:req1", ROLE_OPERATOR));
+    must_apply(fixture_about(COMMAND_APPROVE, 1, "user:app1"));
+    must_apply(give_roles("group:ops", ROLE_OPERATOR));
+    must_apply(give_roles("user:admin-*", ROLE_OPERATOR));
+    must_apply(give_term("user:stand-in", ROLE_OPERATOR, -DAY_MS));
     const struct command commands[] = {give_roles("user:ops", 0), give_term("user:ops", 0, -DAY_MS),
                                        lock_on(LOCK_SUBJECT, "user:ops", -HOUR_MS), offboard_one("user:ops")};
     for (size_t i = 0; i < ARRAY_LEN(commands); i++) {
         expect_refused(store, sent_by("user:admin-1", commands[i]), LAPSE_FAILED_PRECONDITION, "last operator");
         expect_refused(store, sent_by("user:stand-in", commands[i]), LAPSE_FAILED_PRECONDITION, "last operator");
     }
-    must(give_roles("user:second", ROLE_OPERATOR));
-    must(sent_by("user:admin-1", offboard_one("user:ops")));
+    must_apply(give_roles("user:second", ROLE_OPERATOR));
+    must_apply(sent_by("user:admin-1", offboard_one("user:ops")));
     expect_eq(term_for(store, "user:ops").member.len, 0);
 }
 
@@ -229,17 +229,17 @@ Test(role_expiries, a_cluster_that_has_only_a_prefix_of_operators_keeps_it)
 {
     store_free(store);
     store = store_new(NULL);
-    must((struct command){.type = COMMAND_INIT,
+    must_apply((struct command){.type = COMMAND_INIT,
                           .init = {.epoch = 1, .cluster = slice_str("new"), .first_operator = slice_str("user:op*")}});
-    must(give_roles("user:dev1", ROLE_REQUESTER));
+    must_apply(give_roles("user:dev1", ROLE_REQUESTER));
     catch_up_to(store, T0 + 2 * YEAR_MS);
     expect_eq(power_at(store, "user:ops", T0 + 2 * YEAR_MS), ROLE_OPERATOR);
 }
 
 Test(role_expiries, the_operator_named_by_a_restore_gets_a_new_expiry)
 {
-    must(give_term("user:safe", ROLE_AUDITOR, -1));
-    must((struct command){
+    must_apply(give_term("user:safe", ROLE_AUDITOR, -1));
+    must_apply((struct command){
         .type = COMMAND_BEGIN_EPOCH,
         .begin_epoch = {.epoch = epoch_after(1, 0, 1), .recovery_operator = slice_str("user:safe"), .keep_grants = 1}});
     catch_up_to(store, T0 + DAY_MS);
@@ -256,8 +256,8 @@ Test(role_expiries, the_last_user_is_kept_in_addition_to_the_backup_workload)
 
 Test(role_expiries, an_outage_past_their_expiry_keeps_all_named_operators)
 {
-    must(give_term("user:early", ROLE_OPERATOR, -40 * DAY_MS));
-    must(give_term("user:late", ROLE_OPERATOR, -90 * DAY_MS));
+    must_apply(give_term("user:early", ROLE_OPERATOR, -40 * DAY_MS));
+    must_apply(give_term("user:late", ROLE_OPERATOR, -90 * DAY_MS));
     expect_eq(power_at(store, "user:early", T0 + 2 * YEAR_MS), ROLE_OPERATOR, "before any ADVANCE");
     catch_up_to(store, T0 + 2 * YEAR_MS);
     expect_eq(counts_at(T0 + 2 * YEAR_MS).kept, 3);

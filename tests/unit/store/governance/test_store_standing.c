@@ -66,7 +66,7 @@ static struct store *store_with_points(void)
     return store;
 }
 
-static void refused(struct store *store, struct command command, int64_t time_ms, enum lapse_code code,
+static void expect_refusal(struct store *store, struct command command, int64_t time_ms, enum lapse_code code,
                     const char *says)
 {
     struct store_outcome outcome = fixture_apply(store, command, time_ms);
@@ -82,7 +82,7 @@ static int64_t first_seen_ms(const struct store *store)
     return finding.first_seen_ms;
 }
 
-static struct store *restored(struct store *store)
+static struct store *restore_copy(struct store *store)
 {
     struct lapse_error error;
     struct buf bytes = fixture_snapshot(store, 100);
@@ -97,11 +97,11 @@ static struct store *restored(struct store *store)
 Test(store_standing, only_a_point_reports_and_only_about_what_it_may_guard)
 {
     struct store *store = store_with_points();
-    refused(store, REPORT(.by = "user:ops"), T0, LAPSE_PERMISSION_DENIED, "only enforcement points");
-    refused(store, REPORT(.by = "user:web"), T0, LAPSE_PERMISSION_DENIED, "does not cover this resource");
-    refused(store, REPORT(.n = 1, .first_seen_ms = 1), T0, LAPSE_INVALID_ARGUMENT, "the cluster sets");
-    refused(store, REPORT(.n = 1, .account = "dev\x1b[2J"), T0, LAPSE_INVALID_ARGUMENT, "account");
-    refused(store, REPORT(.n = LIMIT_STANDING_BATCH + 1), T0, LAPSE_INVALID_ARGUMENT, "more than");
+    expect_refusal(store, REPORT(.by = "user:ops"), T0, LAPSE_PERMISSION_DENIED, "only enforcement points");
+    expect_refusal(store, REPORT(.by = "user:web"), T0, LAPSE_PERMISSION_DENIED, "does not cover this resource");
+    expect_refusal(store, REPORT(.n = 1, .first_seen_ms = 1), T0, LAPSE_INVALID_ARGUMENT, "the cluster sets");
+    expect_refusal(store, REPORT(.n = 1, .account = "dev\x1b[2J"), T0, LAPSE_INVALID_ARGUMENT, "account");
+    expect_refusal(store, REPORT(.n = LIMIT_STANDING_BATCH + 1), T0, LAPSE_INVALID_ARGUMENT, "more than");
     store_free(store);
 }
 
@@ -110,7 +110,7 @@ Test(store_standing, first_seen_is_kept_until_the_same_reporter_reports_the_remo
     struct store *store = store_with_points();
     struct standing_scan scan = {.findings = 0};
     fixture_must(store, REPORT(.n = 1), T0);
-    store = restored(store);
+    store = restore_copy(store);
     fixture_must(store, REPORT(.n = 1), T0 + 1);
     fixture_must(store, REPORT(.problem = "the server is down"), T0 + 2);
     expect(standing_scan_read(store_object_at(store, OBJECT_STANDING_SCAN, 0)->value, &scan));
@@ -130,7 +130,7 @@ Test(store_standing, a_reporter_over_its_limit_waits_can_report_why_and_blocks_n
     const int64_t cost_ms = LIMIT_STANDING_REPORT_COST_MS + LIMIT_STANDING_BATCH * LIMIT_STANDING_FINDING_COST_MS;
     for (int64_t debt_ms = cost_ms; debt_ms <= LIMIT_STANDING_DEBT_MS; debt_ms += cost_ms)
         fixture_must(store, REPORT(.n = LIMIT_STANDING_BATCH), T0);
-    refused(store, REPORT(.n = LIMIT_STANDING_BATCH), T0, LAPSE_RESOURCE_EXHAUSTED, "too many findings");
+    expect_refusal(store, REPORT(.n = LIMIT_STANDING_BATCH), T0, LAPSE_RESOURCE_EXHAUSTED, "too many findings");
     fixture_must(store, REPORT(.problem = "the list is out of date"), T0);
     fixture_must(store, REPORT(.by = "user:ep2", .n = LIMIT_STANDING_BATCH), T0);
     fixture_must(store, REPORT(.n = LIMIT_STANDING_BATCH), T0 + HOUR_MS);
@@ -140,7 +140,7 @@ Test(store_standing, a_reporter_over_its_limit_waits_can_report_why_and_blocks_n
         if (i < LIMIT_STANDING_SCANS_PER_PRINCIPAL)
             fixture_must(store, REPORT(.database = name), T0 + HOUR_MS);
     }
-    refused(store, REPORT(.database = name), T0 + HOUR_MS, LAPSE_RESOURCE_EXHAUSTED, "for one principal");
+    expect_refusal(store, REPORT(.database = name), T0 + HOUR_MS, LAPSE_RESOURCE_EXHAUSTED, "for one principal");
     fixture_must(store, REPORT(.by = "user:ep2", .database = name), T0 + HOUR_MS);
     store_free(store);
 }
@@ -152,12 +152,12 @@ Test(store_standing, a_full_list_accepts_no_more_and_is_pruned_in_steps)
     int64_t now_ms = T0 + LIMIT_STANDING_KEPT_MS;
     for (uint32_t i = 0; i < LIMIT_STANDING_FINDINGS_PER_SCAN; i += LIMIT_STANDING_BATCH)
         fixture_must(store, REPORT(.first = i, .n = LIMIT_STANDING_BATCH), T0);
-    refused(store, REPORT(.first = LIMIT_STANDING_FINDINGS_PER_SCAN, .n = 1), T0, LAPSE_RESOURCE_EXHAUSTED,
+    expect_refusal(store, REPORT(.first = LIMIT_STANDING_FINDINGS_PER_SCAN, .n = 1), T0, LAPSE_RESOURCE_EXHAUSTED,
             "for one database");
     fixture_must(store, advance, now_ms);
     expect_not_null(
         store_object_at(store, OBJECT_STANDING_FINDING, LIMIT_STANDING_FINDINGS_PER_SCAN - LIMIT_STANDING_BATCH - 1));
-    store = restored(store);
+    store = restore_copy(store);
     for (uint32_t i = 1; i < LIMIT_STANDING_FINDINGS_PER_SCAN / LIMIT_STANDING_BATCH; i++)
         fixture_must(store, advance, ++now_ms);
     expect(store_object_at(store, OBJECT_STANDING_SCAN, 0) == NULL &&

@@ -7,7 +7,7 @@
 #include "tests/unit/store/governance/tasks_fixture.h"
 #include "tests/unit/unit.h"
 
-static struct store *working(bool purposes)
+static struct store *store_with_task(bool purposes)
 {
     struct store *store = tasks_store((struct task_budget){.time_ms = HOUR_MS, .helpers = 2}, purposes);
     fixture_must(store, task_ask(1, AGENT, NULL, "mcp/work/*"), T0);
@@ -37,7 +37,7 @@ static uint32_t events_of_refused(struct store *store, struct command command)
 
 Test(store_task_refusals, a_refusal_enters_the_log_once_and_only_within_a_task)
 {
-    struct store *store = working(false);
+    struct store *store = store_with_task(false);
     expect_eq(events_of_refused(store, task_ask(3, "spiffe://a/other", NULL, "mcp/db/drop")), 0);
     expect_eq(events_of_refused(store, task_ask(3, AGENT, NULL, "mcp/db/drop")), 1);
     expect_eq(events_of_refused(store, task_ask(3, AGENT, NULL, "mcp/db/drop")), 0);
@@ -50,7 +50,7 @@ Test(store_task_refusals, a_refusal_enters_the_log_once_and_only_within_a_task)
 
 Test(store_task_refusals, without_purposes_every_later_request_needs_manual_approval)
 {
-    struct store *store = working(false);
+    struct store *store = store_with_task(false);
     expect_eq(task_got(store, task_ask(3, AGENT, NULL, "mcp/db/read"), T0).state, GRANT_ACTIVE);
     events_of_refused(store, task_ask(4, AGENT, NULL, "mcp/db/drop"));
     store = tasks_restored(store);
@@ -65,7 +65,7 @@ Test(store_task_refusals, without_purposes_every_later_request_needs_manual_appr
 
 Test(store_task_refusals, with_purposes_only_requests_for_another_purpose_pass)
 {
-    struct store *store = working(true);
+    struct store *store = store_with_task(true);
     events_of_refused(store, task_ask(3, AGENT, NULL, "mcp/db/drop"));
     expect_eq(task_got(store, task_ask(3, AGENT, NULL, "mcp/db/read"), T0).state, GRANT_ACTIVE);
     expect_held(store, task_ask(4, HELPER, NULL, "mcp/db/wipe"), "same purpose");
@@ -77,7 +77,7 @@ Test(store_task_refusals, with_purposes_only_requests_for_another_purpose_pass)
 
 Test(store_task_refusals, after_a_denial_another_reason_or_helper_needs_approval_and_names_the_denier)
 {
-    struct store *store = working(true);
+    struct store *store = store_with_task(true);
     struct command again = task_ask(4, AGENT, NULL, "mcp/db/ask");
     again.request.terms.justification = S("it is urgent");
     expect(!task_got(store, task_ask(3, AGENT, NULL, "mcp/db/ask"), T0).needs_manual_approval);
@@ -93,7 +93,7 @@ Test(store_task_refusals, after_a_denial_another_reason_or_helper_needs_approval
 
 Test(store_task_refusals, access_revoked_by_an_outsider_is_not_granted_again_automatically)
 {
-    struct store *store = working(true);
+    struct store *store = store_with_task(true);
     fixture_must(store, fixture_about(COMMAND_REVOKE, 2, AGENT), T0);
     expect_eq(task_got(store, task_ask(3, AGENT, NULL, "mcp/db/read"), T0).state, GRANT_ACTIVE);
     const uint64_t barrier = fixture_must(store, fixture_about(COMMAND_REVOKE, 3, "user:ops"), T0).revision;
@@ -104,7 +104,7 @@ Test(store_task_refusals, access_revoked_by_an_outsider_is_not_granted_again_aut
 
 Test(store_task_refusals, a_lock_on_the_resource_counts_and_a_wrong_time_does_not)
 {
-    struct store *store = working(false);
+    struct store *store = store_with_task(false);
     struct command late = task_ask(3, AGENT, NULL, "db/a");
     struct buf bytes;
     late.request.terms.pending_until_ms = T0 - 1;
@@ -122,7 +122,7 @@ Test(store_task_refusals, a_lock_on_the_resource_counts_and_a_wrong_time_does_no
 
 Test(store_task_refusals, G8_a_flood_of_refusals_is_limited_and_evicts_none)
 {
-    struct store *store = working(true);
+    struct store *store = store_with_task(true);
     char name[32];
     uint32_t events = events_of_refused(store, task_ask(3, AGENT, NULL, "mcp/db/drop"));
     for (uint32_t i = 0; i < 3 * LIMIT_TASK_REFUSALS_RECORDED; i++) {

@@ -11,7 +11,7 @@
 static const struct task_budget wide = {.time_ms = 10 * MINUTE_MS, .helpers = LIMIT_TASK_HELPERS};
 
 /* Returns a store in which AGENT has started task 1 with a grant on all of mcp/work. */
-static struct store *working(struct task_budget budget)
+static struct store *store_with_task(struct task_budget budget)
 {
     struct store *store = tasks_store(budget, false);
     fixture_must(store, task_ask(1, AGENT, NULL, "mcp/work/*"), T0);
@@ -53,7 +53,7 @@ Test(store_tasks, a_rule_with_a_budget_starts_a_task_and_the_task_string_has_no_
 
 Test(store_tasks, derived_grants_and_new_requests_of_agent_and_helpers_belong_to_it)
 {
-    struct store *store = working(wide);
+    struct store *store = store_with_task(wide);
     const struct command commands[] = {task_pass_on(2, 1, AGENT, HELPER), task_ask(3, AGENT, NULL, "db/a"),
                                        task_ask(4, HELPER, NULL, "mcp/work/b"), task_ask(5, HELPER, HELPER2, "db/b"),
                                        task_ask(6, HELPER2, NULL, "mcp/db/inner")};
@@ -92,12 +92,12 @@ Test(store_tasks, a_member_of_several_tasks_names_one_and_outsiders_cannot)
     fixture_must(store, task_ask(2, "user:req1", AGENT, "mcp/work/*"), T0);
     struct grant grant = task_got(store, task_ask(3, AGENT, NULL, "db/a"), T0);
     expect(task_has(&grant, 1), "the oldest task applies, so no caller can pull an AI agent out of its task");
-    struct command named = task_ask(4, AGENT, NULL, "db/a"), stranger = task_ask(5, HELPER, NULL, "db/a"),
+    struct command named = task_ask(4, AGENT, NULL, "db/a"), outsider = task_ask(5, HELPER, NULL, "db/a"),
                    across = task_pass_on(5, 1, AGENT, NULL);
-    named.request.terms.task_id = stranger.request.terms.task_id = across.request.terms.task_id = fixture_id(2);
+    named.request.terms.task_id = outsider.request.terms.task_id = across.request.terms.task_id = fixture_id(2);
     grant = task_got(store, named, T0);
     expect(task_has(&grant, 2));
-    task_refuses(store, stranger, T0, LAPSE_PERMISSION_DENIED, "has no task with that ID");
+    task_refuses(store, outsider, T0, LAPSE_PERMISSION_DENIED, "has no task with that ID");
     task_refuses(store, across, T0, LAPSE_PERMISSION_DENIED, "another task");
     points_finish(store);
 }
@@ -120,7 +120,7 @@ Test(store_tasks, a_person_carries_a_task_only_under_rules_for_tasks)
 
 Test(store_tasks, uses_count_over_all_grants_and_shares_count_when_they_are_taken)
 {
-    struct store *store = working((struct task_budget){.time_ms = MINUTE_MS, .uses = 10, .helpers = 2});
+    struct store *store = store_with_task((struct task_budget){.time_ms = MINUTE_MS, .uses = 10, .helpers = 2});
     expect_eq(task_got(store, task_pass_on(2, 1, AGENT, HELPER), T0).max_uses, 10);
     expect_eq(task_got(store, task_ask(3, HELPER, HELPER2, "db/a"), T0).max_uses, 10);
     fixture_must(store, task_use(1, 1), T0);
@@ -142,7 +142,7 @@ Test(store_tasks, uses_count_over_all_grants_and_shares_count_when_they_are_take
 
 Test(store_tasks, helpers_and_requests_count_over_all_generations)
 {
-    struct store *store = working((struct task_budget){.time_ms = MINUTE_MS, .helpers = 1, .requests = 3});
+    struct store *store = store_with_task((struct task_budget){.time_ms = MINUTE_MS, .helpers = 1, .requests = 3});
     fixture_must(store, task_pass_on(2, 1, AGENT, HELPER), T0);
     task_refuses(store, task_pass_on(3, 2, HELPER, HELPER2), T0, LAPSE_RESOURCE_EXHAUSTED, "budget of 1 helper,");
     fixture_must(store, task_pass_on(3, 1, AGENT, HELPER), T0);
@@ -151,7 +151,7 @@ Test(store_tasks, helpers_and_requests_count_over_all_generations)
     task_refuses(store, task_ask(5, AGENT, NULL, "mcp/work/b"), T0, LAPSE_RESOURCE_EXHAUSTED, "budget of 3 requests");
     points_finish(store);
 
-    store = working((struct task_budget){.time_ms = MINUTE_MS});
+    store = store_with_task((struct task_budget){.time_ms = MINUTE_MS});
     task_refuses(store, task_pass_on(2, 1, AGENT, HELPER), T0, LAPSE_RESOURCE_EXHAUSTED, "budget of 0 helpers");
     points_finish(store);
 }
@@ -159,7 +159,7 @@ Test(store_tasks, helpers_and_requests_count_over_all_generations)
 Test(store_tasks, G3_no_grant_and_no_extension_outlasts_the_time_of_its_task)
 {
     const int64_t end_ms = T0 + 90000;
-    struct store *store = working((struct task_budget){.time_ms = 90000});
+    struct store *store = store_with_task((struct task_budget){.time_ms = 90000});
     struct command extension = {.type = COMMAND_REQUEST, .principal = S(AGENT), .request.grant = fixture_id(2)};
     extension.request.terms = (struct grant){.extends = fixture_id(1), .justification = S("more")};
     const struct grant longer = task_got(store, extension, T0 + 1);
@@ -232,7 +232,7 @@ Test(store_tasks, after_completing_a_task_the_next_one_needs_an_approver)
 
 Test(store_tasks, after_the_pause_the_next_task_starts_automatically_and_state_is_pruned_later)
 {
-    struct store *store = working((struct task_budget){.time_ms = MINUTE_MS, .helpers = 1, .pause_ms = 5000});
+    struct store *store = store_with_task((struct task_budget){.time_ms = MINUTE_MS, .helpers = 1, .pause_ms = 5000});
     fixture_must(store, task_pass_on(2, 1, AGENT, HELPER), T0);
     tasks_advance(store, T0 + MINUTE_MS + 4999);
     task_refuses(store, task_ask(3, HELPER, NULL, "db/a"), T0 + MINUTE_MS + 4999, LAPSE_FAILED_PRECONDITION,
@@ -251,7 +251,7 @@ Test(store_tasks, after_the_pause_the_next_task_starts_automatically_and_state_i
 
 Test(store_tasks, G5_one_command_revokes_the_maximum_number_of_grants_under_one_barrier)
 {
-    struct store *store = working(wide);
+    struct store *store = store_with_task(wide);
     struct barrier barrier;
     char helper[32];
     struct command points[] = {fixture_register("gateway", 1, "mcp/work/*"), fixture_register("other", 2, "mcp/db/*"),
@@ -280,7 +280,7 @@ Test(store_tasks, G5_one_command_revokes_the_maximum_number_of_grants_under_one_
 
 Test(store_tasks, after_its_end_nothing_is_requested_in_it)
 {
-    struct store *store = working(wide);
+    struct store *store = store_with_task(wide);
     struct command named = task_ask(3, AGENT, NULL, "mcp/work/a");
     named.request.terms.task_id = fixture_id(1);
     fixture_must(store, task_pass_on(2, 1, AGENT, HELPER), T0);
@@ -311,7 +311,7 @@ Test(store_tasks, authorized_callers_can_end_it_by_id_after_its_first_grant_is_d
 
 Test(store_tasks, it_ends_when_something_else_revokes_its_root)
 {
-    struct store *store = working((struct task_budget){.time_ms = MINUTE_MS, .uses = 5, .helpers = 1});
+    struct store *store = store_with_task((struct task_budget){.time_ms = MINUTE_MS, .uses = 5, .helpers = 1});
     struct command matching = {
         .type = COMMAND_REVOKE_MATCHING, .principal = S("user:ops"), .revoke_matching.reason = S("incident")};
     matching.revoke_matching.filter.resource = S("mcp/work/*");
@@ -328,7 +328,7 @@ Test(store_tasks, it_ends_when_something_else_revokes_its_root)
 
 Test(store_tasks, G10_no_task_continues_after_a_restore)
 {
-    struct store *store = working(wide);
+    struct store *store = store_with_task(wide);
     tasks_advance(store, T0 + 2 * MINUTE_MS);
     const struct command epoch = {.type = COMMAND_BEGIN_EPOCH,
                                   .begin_epoch = {.epoch = 7ULL << 32, .reason = S("from a backup")}};

@@ -23,7 +23,7 @@ static struct hash hash_of(uint64_t number)
 }
 
 /* Returns the hash of token `number`. The bytes are valid for the next eight calls. */
-static struct slice token(uint64_t number)
+static struct slice token_hash(uint64_t number)
 {
     static struct hash hashes[8];
     static unsigned next;
@@ -35,11 +35,11 @@ static struct slice token(uint64_t number)
 static struct command set_token(uint64_t grant, uint64_t number)
 {
     struct command command = fixture_about(COMMAND_SET_TOKEN, grant, "user:req1");
-    command.set_token.token_sha256 = token(number);
+    command.set_token.token_sha256 = token_hash(number);
     return command;
 }
 
-static void activate(struct store *store, struct command request)
+static void activate_grant(struct store *store, struct command request)
 {
     fixture_must(store, request, T0);
     struct command approve = {
@@ -50,11 +50,11 @@ static void activate(struct store *store, struct command request)
 static struct store *store_with_grant(void)
 {
     struct store *store = fixture_store(NULL);
-    activate(store, fixture_request(1));
+    activate_grant(store, fixture_request(1));
     return store;
 }
 
-static enum lapse_code code(struct store *store, struct command command)
+static enum lapse_code apply_for_code(struct store *store, struct command command)
 {
     uint64_t before = store_revision(store);
     struct store_digest digest = store_digest(store);
@@ -67,13 +67,13 @@ static enum lapse_code code(struct store *store, struct command command)
     return outcome.error.code;
 }
 
-static struct grant_query shows(uint64_t number)
+static struct grant_query token_query(uint64_t number)
 {
     return (struct grant_query){
-        .resource = slice_str("db/prod/orders"), .action = slice_str("read"), .token_sha256 = token(number)};
+        .resource = slice_str("db/prod/orders"), .action = slice_str("read"), .token_sha256 = token_hash(number)};
 }
 
-static enum grant_verdict verdict(const struct store *store, struct grant_query query, int64_t now_ms)
+static enum grant_verdict check_verdict(const struct store *store, struct grant_query query, int64_t now_ms)
 {
     struct grant grant;
     bool found;
@@ -126,20 +126,20 @@ Test(store_tokens, the_presenter_acts_as_the_subject_within_the_limits_of_the_gr
 {
     struct store *store = store_with_grant();
     fixture_must(store, set_token(1, 7), T0);
-    struct grant_query query = shows(7);
-    expect_eq(verdict(store, query, T0), GRANT_ALLOWS);
+    struct grant_query query = token_query(7);
+    expect_eq(check_verdict(store, query, T0), GRANT_ALLOWS);
     query.subject = slice_str("user:dev1");
-    expect_eq(verdict(store, query, T0), GRANT_ALLOWS);
+    expect_eq(check_verdict(store, query, T0), GRANT_ALLOWS);
     query.subject = slice_str("user:dev2");
-    expect_eq(verdict(store, query, T0), GRANT_OTHER_SUBJECT);
-    query = shows(7);
+    expect_eq(check_verdict(store, query, T0), GRANT_OTHER_SUBJECT);
+    query = token_query(7);
     query.resource = slice_str("db/prod/users");
-    expect_eq(verdict(store, query, T0), GRANT_OTHER_RESOURCE);
-    query = shows(7);
+    expect_eq(check_verdict(store, query, T0), GRANT_OTHER_RESOURCE);
+    query = token_query(7);
     query.action = slice_str("write");
-    expect_eq(verdict(store, query, T0), GRANT_OTHER_ACTION);
-    expect_eq(verdict(store, shows(8), T0), GRANT_NOT_ACTIVE, "an unknown token");
-    expect_eq(verdict(store, shows(7), T0 + 60000), GRANT_PAST_DEADLINE);
+    expect_eq(check_verdict(store, query, T0), GRANT_OTHER_ACTION);
+    expect_eq(check_verdict(store, token_query(8), T0), GRANT_NOT_ACTIVE, "an unknown token");
+    expect_eq(check_verdict(store, token_query(7), T0 + 60000), GRANT_PAST_DEADLINE);
     store_free(store);
 }
 
@@ -155,11 +155,11 @@ Test(store_tokens, it_is_invalid_while_a_requester_who_may_hold_it_is_locked)
     fixture_must(
         store,
         (struct command){.type = COMMAND_LOCK, .principal = slice_str("user:ops"), .lock.lock = buf_slice(&value)}, T0);
-    expect_eq(verdict(store, shows(7), T0), GRANT_LOCKED);
-    struct grant_query query = shows(7);
+    expect_eq(check_verdict(store, token_query(7), T0), GRANT_LOCKED);
+    struct grant_query query = token_query(7);
     query.token_sha256 = (struct slice){0};
     query.subject = slice_str("user:dev1");
-    expect_eq(verdict(store, query, T0), GRANT_ALLOWS, "its subject, without the token");
+    expect_eq(check_verdict(store, query, T0), GRANT_ALLOWS, "its subject, without the token");
     buf_free(&value);
     store_free(store);
 }
@@ -169,16 +169,16 @@ Test(store_tokens, only_its_grant_counts_and_not_other_grants_of_the_subject)
     struct store *store = store_with_grant();
     struct command other = fixture_request(2);
     other.request.terms.resource = slice_str("db/prod/users");
-    activate(store, other);
+    activate_grant(store, other);
     fixture_must(store, set_token(1, 7), T0);
-    struct grant_query query = shows(7);
+    struct grant_query query = token_query(7);
     query.subject = slice_str("user:dev1");
     query.resource = slice_str("db/prod/users");
-    expect_eq(verdict(store, query, T0), GRANT_OTHER_RESOURCE);
+    expect_eq(check_verdict(store, query, T0), GRANT_OTHER_RESOURCE);
     query.token_sha256 = (struct slice){0};
-    expect_eq(verdict(store, query, T0), GRANT_ALLOWS, "without the token");
+    expect_eq(check_verdict(store, query, T0), GRANT_ALLOWS, "without the token");
     query.token_sha256 = slice_of("short", 5);
-    expect_eq(verdict(store, query, T0), GRANT_NOT_ACTIVE, "bytes that are not a hash match no grant");
+    expect_eq(check_verdict(store, query, T0), GRANT_NOT_ACTIVE, "bytes that are not a hash match no grant");
     store_free(store);
 }
 
@@ -187,26 +187,26 @@ Test(store_tokens, nobody_else_may_set_it_and_32_bytes_are_needed)
     struct store *store = store_with_grant();
     struct command command = set_token(1, 7);
     command.principal = slice_str("user:app1");
-    expect_eq(code(store, command), LAPSE_PERMISSION_DENIED);
+    expect_eq(apply_for_code(store, command), LAPSE_PERMISSION_DENIED);
     command.principal = slice_str("user:ops");
-    expect_eq(code(store, command), LAPSE_PERMISSION_DENIED);
+    expect_eq(apply_for_code(store, command), LAPSE_PERMISSION_DENIED);
     command = set_token(1, 7);
     command.set_token.token_sha256.len = 31;
-    expect_eq(code(store, command), LAPSE_INVALID_ARGUMENT);
+    expect_eq(apply_for_code(store, command), LAPSE_INVALID_ARGUMENT);
     command.set_token.token_sha256.len = 0;
-    expect_eq(code(store, command), LAPSE_INVALID_ARGUMENT);
-    expect_eq(code(store, set_token(9, 7)), LAPSE_NOT_FOUND);
+    expect_eq(apply_for_code(store, command), LAPSE_INVALID_ARGUMENT);
+    expect_eq(apply_for_code(store, set_token(9, 7)), LAPSE_NOT_FOUND);
     store_free(store);
 }
 
 Test(store_tokens, grants_and_tokens_map_one_to_one)
 {
     struct store *store = store_with_grant();
-    activate(store, fixture_request(2));
+    activate_grant(store, fixture_request(2));
     fixture_must(store, set_token(1, 7), T0);
-    expect_eq(code(store, set_token(1, 8)), LAPSE_FAILED_PRECONDITION, "can have only one");
-    expect_eq(code(store, set_token(1, 7)), LAPSE_FAILED_PRECONDITION);
-    expect_eq(code(store, set_token(2, 7)), LAPSE_ALREADY_EXISTS, "another grant's");
+    expect_eq(apply_for_code(store, set_token(1, 8)), LAPSE_FAILED_PRECONDITION, "can have only one");
+    expect_eq(apply_for_code(store, set_token(1, 7)), LAPSE_FAILED_PRECONDITION);
+    expect_eq(apply_for_code(store, set_token(2, 7)), LAPSE_ALREADY_EXISTS, "another grant's");
     fixture_must(store, set_token(2, 8), T0);
     store_free(store);
 }
@@ -219,8 +219,8 @@ Test(store_tokens, a_retried_call_returns_the_first_outcome)
     struct store_outcome first = fixture_must(store, command, T0), again = fixture_must(store, command, T0);
     expect(again.repeated);
     expect_eq(again.revision, first.revision);
-    command.set_token.token_sha256 = token(8);
-    expect_eq(code(store, command), LAPSE_ALREADY_EXISTS, "the same request_id with another token");
+    command.set_token.token_sha256 = token_hash(8);
+    expect_eq(apply_for_code(store, command), LAPSE_ALREADY_EXISTS, "the same request_id with another token");
     store_free(store);
 }
 
@@ -230,10 +230,10 @@ Test(store_tokens, only_an_active_grant_has_one)
     struct command later = fixture_request(2);
     later.request.terms.not_before_ms = T0 + 1000;
     fixture_must(store, fixture_request(1), T0);
-    activate(store, later);
-    expect_eq(code(store, set_token(1, 7)), LAPSE_FAILED_PRECONDITION, "PENDING");
-    expect_eq(code(store, set_token(2, 7)), LAPSE_FAILED_PRECONDITION, "APPROVED");
-    activate(store, fixture_request(3));
+    activate_grant(store, later);
+    expect_eq(apply_for_code(store, set_token(1, 7)), LAPSE_FAILED_PRECONDITION, "PENDING");
+    expect_eq(apply_for_code(store, set_token(2, 7)), LAPSE_FAILED_PRECONDITION, "APPROVED");
+    activate_grant(store, fixture_request(3));
     expect_eq(fixture_apply(store, set_token(3, 7), T0 + 60000).error.code, LAPSE_FAILED_PRECONDITION,
               "past its deadline, though EXPIRED is still to come");
     store_free(store);
@@ -246,16 +246,16 @@ Test(store_tokens, it_is_invalid_after_its_grant_ends_in_any_way)
         struct store *store = fixture_store(NULL);
         struct command request = fixture_request(1);
         request.request.terms.max_uses = 1;
-        activate(store, request);
+        activate_grant(store, request);
         fixture_must(store, set_token(1, 7), T0);
-        expect_eq(verdict(store, shows(7), T0), GRANT_ALLOWS);
+        expect_eq(check_verdict(store, token_query(7), T0), GRANT_ALLOWS);
         struct command end = ends[i] == COMMAND_ADVANCE
                                  ? fixture_advance(10)
                                  : fixture_about(ends[i], 1, ends[i] == COMMAND_USE ? "user:ep" : "user:req1");
         fixture_must(store, end, ends[i] == COMMAND_ADVANCE ? T0 + 60000 : T0);
         expect(grant_state_is_ended(fixture_state(store, 1)));
-        expect_eq(verdict(store, shows(7), T0), GRANT_NOT_ACTIVE);
-        expect_eq(tokens_find(store, token(7)), 0);
+        expect_eq(check_verdict(store, token_query(7), T0), GRANT_NOT_ACTIVE);
+        expect_eq(tokens_find(store, token_hash(7)), 0);
         store_free(copy_of(store));
         store_free(store);
     }
@@ -264,13 +264,13 @@ Test(store_tokens, it_is_invalid_after_its_grant_ends_in_any_way)
 Test(store_tokens, the_hash_of_an_invalid_token_may_be_reused)
 {
     struct store *store = store_with_grant();
-    activate(store, fixture_request(2));
+    activate_grant(store, fixture_request(2));
     fixture_must(store, set_token(1, 7), T0);
     fixture_must(store, fixture_about(COMMAND_COMPLETE, 1, "user:req1"), T0);
     fixture_must(store, set_token(2, 7), T0);
-    expect_eq(verdict(store, shows(7), T0), GRANT_ALLOWS);
+    expect_eq(check_verdict(store, token_query(7), T0), GRANT_ALLOWS);
     struct store *copy = copy_of(store);
-    expect_eq(verdict(copy, shows(7), T0), GRANT_ALLOWS);
+    expect_eq(check_verdict(copy, token_query(7), T0), GRANT_ALLOWS);
     store_free(copy);
     store_free(store);
 }
@@ -281,10 +281,10 @@ Test(store_tokens, the_end_of_a_parent_invalidates_the_token_of_its_child)
     struct command child = fixture_request(2);
     child.principal = slice_str("user:req1");
     child.request.terms.parent = fixture_id(1);
-    activate(store, child);
+    activate_grant(store, child);
     fixture_must(store, set_token(2, 7), T0);
     fixture_must(store, fixture_about(COMMAND_REVOKE, 1, "user:req1"), T0);
-    expect_eq(verdict(store, shows(7), T0), GRANT_NOT_ACTIVE);
+    expect_eq(check_verdict(store, token_query(7), T0), GRANT_NOT_ACTIVE);
     store_free(store);
 }
 
@@ -296,7 +296,7 @@ static struct store *store_with_rule(enum token_rule rule, bool bound)
     request.request.terms.token_rule = rule;
     if (bound)
         request.request.terms.binding = (struct grant_binding){.networks = {slice_str("10.0.0.0/8")}, .n_networks = 1};
-    activate(store, request);
+    activate_grant(store, request);
     return store;
 }
 
@@ -304,12 +304,12 @@ Test(store_tokens, a_binding_also_applies_to_the_presenter_of_the_token)
 {
     struct store *store = store_with_rule(TOKEN_RULE_ALLOWED, true);
     fixture_must(store, set_token(1, 7), T0);
-    struct grant_query query = shows(7);
-    expect_eq(verdict(store, query, T0), GRANT_BINDING_MISSING);
+    struct grant_query query = token_query(7);
+    expect_eq(check_verdict(store, query, T0), GRANT_BINDING_MISSING);
     query.address = slice_str("192.0.2.1");
-    expect_eq(verdict(store, query, T0), GRANT_BINDING_MISSING);
+    expect_eq(check_verdict(store, query, T0), GRANT_BINDING_MISSING);
     query.address = slice_str("10.1.2.3");
-    expect_eq(verdict(store, query, T0), GRANT_ALLOWS);
+    expect_eq(check_verdict(store, query, T0), GRANT_ALLOWS);
     store_free(store);
 }
 
@@ -317,7 +317,7 @@ Test(store_tokens, a_restored_store_finds_them)
 {
     struct store *store = fixture_store(NULL);
     for (uint64_t i = 1; i <= 100; i++) {
-        activate(store, fixture_request(i));
+        activate_grant(store, fixture_request(i));
         fixture_must(store, set_token(i, 1000 + i), T0);
     }
     for (uint64_t i = 1; i <= 100; i += 3)
@@ -327,13 +327,13 @@ Test(store_tokens, a_restored_store_finds_them)
         for (struct store *one = store; one != NULL; one = one == store ? copy : NULL) {
             struct grant grant = {0};
             bool found;
-            struct grant_query query = shows(1000 + i);
+            struct grant_query query = token_query(1000 + i);
             enum grant_verdict answer = store_check(one, &query, T0, &grant, &found);
             expect_eq(answer, i % 3 == 1 ? GRANT_NOT_ACTIVE : GRANT_ALLOWS, "grant %d", (int)i);
             expect(answer != GRANT_ALLOWS || grant_id_compare(grant.id, fixture_id(i)) == 0, "its own grant");
         }
     fixture_must(copy, fixture_about(COMMAND_COMPLETE, 2, "user:req1"), T0);
-    expect_eq(verdict(copy, shows(1002), T0), GRANT_NOT_ACTIVE);
+    expect_eq(check_verdict(copy, token_query(1002), T0), GRANT_NOT_ACTIVE);
     store_free(copy);
     store_free(store);
 }
@@ -380,7 +380,7 @@ Test(store_tokens, a_child_gets_the_stricter_token_setting_of_both_rules)
         struct grant child;
         expect(store_get(store, fixture_id(2), &child));
         expect_eq(child.token_rule, rules[i][2], "case %zu", i);
-        expect_eq(code(store, set_token(2, 7)),
+        expect_eq(apply_for_code(store, set_token(2, 7)),
                   rules[i][2] == TOKEN_RULE_ALLOWED ? LAPSE_OK : LAPSE_FAILED_PRECONDITION, "case %zu", i);
         store_free(store);
     }
@@ -392,17 +392,17 @@ Test(store_tokens, the_built_in_rule_gives_no_child_the_token_that_its_parents_r
     struct command remove = {
         .type = COMMAND_REMOVE_POLICY, .principal = slice_str("user:ops"), .remove_policy.name = slice_str("test")};
     fixture_must(store, remove, T0);
-    activate(store, child_request(3));
-    expect_eq(code(store, set_token(3, 7)), LAPSE_FAILED_PRECONDITION);
+    activate_grant(store, child_request(3));
+    expect_eq(apply_for_code(store, set_token(3, 7)), LAPSE_FAILED_PRECONDITION);
     struct store *copy = copy_of(store);
-    expect_eq(code(copy, set_token(3, 7)), LAPSE_FAILED_PRECONDITION);
+    expect_eq(apply_for_code(copy, set_token(3, 7)), LAPSE_FAILED_PRECONDITION);
     store_free(copy);
     store_free(store);
 }
 
 /* --- locks -------------------------------------------------------------------------------------------------------- */
 
-static void lock(struct store *store, const char *subject)
+static void lock_subject(struct store *store, const char *subject)
 {
     struct command command = {.type = COMMAND_LOCK, .principal = slice_str("user:ops")};
     const struct lock wanted = {
@@ -420,11 +420,11 @@ Test(store_tokens, a_locked_requester_or_subject_cannot_set_a_token)
     static const char *const locked[] = {"user:req1", "user:req1", "user:dev1"};
     for (size_t i = 0; i < ARRAY_LEN(locked); i++) {
         struct store *store = store_with_grant();
-        lock(store, locked[i]);
+        lock_subject(store, locked[i]);
         struct command command = set_token(1, 7);
         if (i == 1)
             command.principal = slice_str(locked[i]);
-        expect_eq(code(store, command), LAPSE_FAILED_PRECONDITION, "%s", locked[i]);
+        expect_eq(apply_for_code(store, command), LAPSE_FAILED_PRECONDITION, "%s", locked[i]);
         store_free(store);
     }
 }
@@ -440,8 +440,8 @@ static void expect_no_restore(enum grant_state state, uint64_t other, const char
     fixture_must(store, fixture_request(2), T0);
     if (state == GRANT_ACTIVE)
         fixture_must(store, fixture_about(COMMAND_APPROVE, 2, "user:app1"), T0);
-    extra_approvals_set_token(store, slot_find(store, fixture_id(1)), token(7));
-    extra_approvals_set_token(store, slot_find(store, fixture_id(2)), token(other));
+    extra_approvals_set_token(store, slot_find(store, fixture_id(1)), token_hash(7));
+    extra_approvals_set_token(store, slot_find(store, fixture_id(2)), token_hash(other));
     struct buf bytes = fixture_snapshot(store, 10000);
     struct store *copy = fixture_restore(buf_slice(&bytes), 10000, NULL, &error);
     expect_null(copy);

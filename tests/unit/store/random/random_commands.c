@@ -25,7 +25,7 @@ static const char *const points[] = {"pod-0", "pod-1"};
 static const char *const probers[] = {"spiffe://a/probe", "user:op2"};
 static const char *const scopes[] = {"db/*", "web/*", "*"};
 
-#define PICK(world, texts) slice_str((texts)[fixture_pick(&(world)->random, ARRAY_LEN(texts))])
+#define PICK(world, strings) slice_str((strings)[fixture_pick(&(world)->random, ARRAY_LEN(strings))])
 
 uint32_t random_pick(struct random_commands *world, uint32_t n)
 {
@@ -63,7 +63,7 @@ struct slice random_keep(struct random_commands *world, struct slice text)
     return slice_of(memcpy(room, text.data, text.len), text.len);
 }
 
-static struct slice caller(struct random_commands *world)
+static struct slice random_caller(struct random_commands *world)
 {
     return random_chance(world, 70) ? slice_str("user:ops") : random_person(world);
 }
@@ -80,7 +80,7 @@ static struct grant_id some_pending(struct random_commands *world)
     return some_grant(world);
 }
 
-static void decide(struct random_commands *world, struct command *command)
+static void generate_decision(struct random_commands *world, struct command *command)
 {
     static const char *const approvers[] = {"user:app0", "user:app1", "user:app2"};
     command_set_grant(command, random_chance(world, 70) ? some_pending(world) : some_grant(world));
@@ -89,7 +89,7 @@ static void decide(struct random_commands *world, struct command *command)
 }
 
 /* Generates an extension request, for an active grant if there is one. */
-static void extend(struct random_commands *world, struct command *command)
+static void generate_extension(struct random_commands *world, struct command *command)
 {
     struct grant old;
     uint32_t i = 0, from = random_pick(world, RANDOM_RECENT);
@@ -104,12 +104,12 @@ static void extend(struct random_commands *world, struct command *command)
     command->request.terms.duration_ms = random_pick(world, 100);
 }
 
-static void request(struct random_commands *world, struct command *command)
+static void generate_request(struct random_commands *world, struct command *command)
 {
     struct grant parent;
     *command = fixture_request(++world->n_grants);
     if (random_chance(world, 20)) {
-        extend(world, command);
+        generate_extension(world, command);
         return;
     }
     struct grant *terms = &command->request.terms;
@@ -150,7 +150,7 @@ static void about_grant(struct random_commands *world, struct command *command)
     struct grant grant;
     command_set_grant(command, some_grant(world));
     bool own = store_get(world->store, command_get_grant(command), &grant) && random_chance(world, 60);
-    command->principal = own ? grant.requester : caller(world);
+    command->principal = own ? grant.requester : random_caller(world);
     if (command->type == COMMAND_USE) {
         command->principal = slice_str("user:ep");
         command->use.count = 1;
@@ -165,7 +165,7 @@ static void set_roles(struct random_commands *world, struct command *command)
 {
     static const char *const usual[] = {"user:dev*", "user:app*", "spiffe://a/*"};
     static const uint32_t roles[] = {ROLE_REQUESTER, ROLE_REQUESTER | ROLE_APPROVER, ROLE_APPROVER, ROLE_OPERATOR, 0};
-    command->principal = caller(world);
+    command->principal = random_caller(world);
     command->set_roles.member = random_chance(world, 70) ? PICK(world, members) : random_person(world);
     command->set_roles.roles = roles[random_pick(world, ARRAY_LEN(roles))];
     if (random_chance(world, 50)) {
@@ -310,7 +310,7 @@ static void give_receipt(struct random_commands *world, struct command *command)
 
 static struct policy_patterns everybody, approvers, all, databases, owners; /* Each has one pattern. */
 
-static struct policy_patterns one(struct slice *item, const char *text)
+static struct policy_patterns single_pattern(struct slice *item, const char *text)
 {
     *item = slice_str(text);
     return (struct policy_patterns){item, 1};
@@ -319,11 +319,11 @@ static struct policy_patterns one(struct slice *item, const char *text)
 static void make_patterns(void)
 {
     static struct slice items[5];
-    everybody = one(&items[0], "*");
-    approvers = one(&items[1], "user:app*");
-    all = one(&items[2], "*");
-    databases = one(&items[3], "db/*");
-    owners = one(&items[4], "user:dev1");
+    everybody = single_pattern(&items[0], "*");
+    approvers = single_pattern(&items[1], "user:app*");
+    all = single_pattern(&items[2], "*");
+    databases = single_pattern(&items[3], "db/*");
+    owners = single_pattern(&items[4], "user:dev1");
 }
 
 static void make_rule(struct random_commands *world, struct policy_rule *rule)
@@ -384,7 +384,7 @@ int64_t random_time(struct random_commands *world)
     return (world->now_ms / 32 + 1 + random_pick(world, 4)) * 32;
 }
 
-static void lock(struct random_commands *world, struct command *command)
+static void generate_lock(struct random_commands *world, struct command *command)
 {
     struct lock lock = {.kind = (enum lock_kind)(1 + random_pick(world, 3)), .reason = slice_str("suspect")};
     lock.target = lock.kind == LOCK_SUBJECT    ? random_person(world)
@@ -394,12 +394,12 @@ static void lock(struct random_commands *world, struct command *command)
         lock.until_ms = random_time(world);
     lapse_result result = lock_encode(&lock, random_value(world));
     CHECK(lapse_is_ok(result));
-    command->principal = caller(world);
+    command->principal = random_caller(world);
     command->lock.lock = buf_slice(&world->value);
 }
 
 /* Generates UNLOCK. Most locks must be lifted soon, or they would block all other commands. */
-static void unlock(struct random_commands *world, struct command *command)
+static void generate_unlock(struct random_commands *world, struct command *command)
 {
     static char name[LOCK_NAME_SIZE];
     command->principal = slice_str("user:ops");
@@ -420,7 +420,7 @@ static void put_eligibility(struct random_commands *world, struct command *comma
     eligibility.expires_ms = random_time(world);
     lapse_result result = eligibility_encode(&eligibility, random_value(world));
     CHECK(lapse_is_ok(result));
-    command->principal = caller(world);
+    command->principal = random_caller(world);
     command->put_eligibility.eligibility = buf_slice(&world->value);
 }
 
@@ -434,7 +434,7 @@ static void start_campaign(struct random_commands *world, struct command *comman
         campaign.resources[campaign.n_resources++] = PICK(world, resources);
     lapse_result result = campaign_encode(&campaign, random_value(world));
     CHECK(lapse_is_ok(result));
-    command->principal = caller(world);
+    command->principal = random_caller(world);
     command->start_campaign.campaign = buf_slice(&world->value);
 }
 
@@ -448,26 +448,26 @@ static void set_token(struct random_commands *world, struct command *command)
     command->set_token.token_sha256 = buf_slice(hash);
 }
 
-static void named(struct random_commands *world, struct command *command)
+static void generate_named(struct random_commands *world, struct command *command)
 {
-    command->principal = caller(world);
+    command->principal = random_caller(world);
     command_set_name(command, command->type == COMMAND_REMOVE_POLICY ? PICK(world, names) : PICK(world, titles));
     command_set_reason(command, slice_str("why"));
     if (command->type == COMMAND_CERTIFY_ELIGIBILITY)
         command->certify_eligibility.expires_ms = random_time(world);
 }
 
-static void govern(struct random_commands *world, struct command *command)
+static void generate_governance(struct random_commands *world, struct command *command)
 {
     switch (command->type) {
     case COMMAND_APPLY_POLICY:
         apply_policy(world, command);
         break;
     case COMMAND_LOCK:
-        lock(world, command);
+        generate_lock(world, command);
         break;
     case COMMAND_UNLOCK:
-        unlock(world, command);
+        generate_unlock(world, command);
         break;
     case COMMAND_OFFBOARD:
         command->principal = slice_str("user:ops");
@@ -481,7 +481,7 @@ static void govern(struct random_commands *world, struct command *command)
         start_campaign(world, command);
         break;
     case COMMAND_CLOSE_REVIEW:
-        decide(world, command);
+        generate_decision(world, command);
         command->close_review.verdict = 1 + random_pick(world, 2);
         break;
     case COMMAND_SET_TOKEN:
@@ -518,12 +518,12 @@ static void govern(struct random_commands *world, struct command *command)
         command->set_time.grants = random_pick(world, 3);
         break;
     default:
-        named(world, command);
+        generate_named(world, command);
     }
 }
 
 /* Generates a probe result, usually from a principal with the required role (see set_roles). */
-static void report_door(struct random_commands *world, struct command *command)
+static void generate_probe_report(struct random_commands *world, struct command *command)
 {
     const struct probe_report report = {.target = PICK(world, names),
                                         .kind = slice_str("http"),
@@ -574,10 +574,10 @@ static void report_standing(struct random_commands *world, struct command *comma
 }
 
 /* Sets low limits, so that holds open despite the small number of users. */
-static void lifecycle(struct random_commands *world, struct command *command)
+static void generate_lifecycle(struct random_commands *world, struct command *command)
 {
     const struct object *hold = store_object_at(world->store, OBJECT_HOLD, 0);
-    command->principal = caller(world);
+    command->principal = random_caller(world);
     if (command->type != COMMAND_SET_LIFECYCLE) {
         command_set_name(command, hold == NULL ? slice_str("roles") : random_keep(world, hold->name));
         return;
@@ -591,7 +591,7 @@ static void lifecycle(struct random_commands *world, struct command *command)
 /* Most expiries are short, so that they are reached during the run. */
 static void set_role_expiry(struct random_commands *world, struct command *command)
 {
-    command->principal = caller(world);
+    command->principal = random_caller(world);
     command->set_role_expiry.member = PICK(world, members);
     command->set_role_expiry.roles = random_chance(world, 30) ? 0 : 1 + random_pick(world, ROLE_ENFORCER - 1);
     command->set_role_expiry.owner = random_chance(world, 50) ? random_person(world) : (struct slice){0};
@@ -599,7 +599,7 @@ static void set_role_expiry(struct random_commands *world, struct command *comma
         random_chance(world, 70) ? random_time(world) : -LIMIT_ROLE_EXPIRY_BRIEF_MS * random_pick(world, 2);
 }
 
-static void fill(struct random_commands *world, struct command *command);
+static void fill_command(struct random_commands *world, struct command *command);
 
 /* Generates a change set with at most one command of each of these types. */
 static void apply_changes(struct random_commands *world, struct command *command)
@@ -614,7 +614,7 @@ static void apply_changes(struct random_commands *world, struct command *command
         if (!random_chance(world, 25) && (n > 0 || i + 1 < ARRAY_LEN(types)))
             continue;
         singles[n] = (struct command){.type = types[i]};
-        fill(world, &singles[n]);
+        fill_command(world, &singles[n]);
         if (command_get_object(&singles[n]).len > 0)
             command_set_object(&singles[n], arena_copy(&values, command_get_object(&singles[n])));
         n++;
@@ -624,15 +624,15 @@ static void apply_changes(struct random_commands *world, struct command *command
     arena_free(&values);
 }
 
-static void fill(struct random_commands *world, struct command *command)
+static void fill_command(struct random_commands *world, struct command *command)
 {
     switch (command->type) {
     case COMMAND_REQUEST:
-        request(world, command);
+        generate_request(world, command);
         break;
     case COMMAND_APPROVE:
     case COMMAND_DENY:
-        decide(world, command);
+        generate_decision(world, command);
         break;
     case COMMAND_SET_ROLES:
         set_roles(world, command);
@@ -656,10 +656,10 @@ static void fill(struct random_commands *world, struct command *command)
     case COMMAND_SET_LIFECYCLE:
     case COMMAND_CONFIRM_HOLD:
     case COMMAND_DISMISS_HOLD:
-        lifecycle(world, command);
+        generate_lifecycle(world, command);
         break;
     case COMMAND_PREFER_LEADER:
-        command->principal = caller(world);
+        command->principal = random_caller(world);
         command->prefer_leader.preference =
             slice_of("\n\2\10\2\n\2\10\1", 4 * random_pick(world, 3)); /* No node, node 2, or nodes 2 and 1. */
         break;
@@ -687,13 +687,13 @@ static void fill(struct random_commands *world, struct command *command)
         apply_changes(world, command);
         break;
     case COMMAND_REPORT_PROBE_RESULT:
-        report_door(world, command);
+        generate_probe_report(world, command);
         break;
     default:
         if (command->type >= COMMAND_LOG_IN)
             random_login_fill(world, command);
         else if (command->type >= COMMAND_APPLY_POLICY)
-            govern(world, command);
+            generate_governance(world, command);
         else
             about_grant(world, command);
     }
@@ -805,7 +805,7 @@ struct command random_command(struct random_commands *world)
 {
     struct command command = {.type = some_type(world)};
     world->n_kept = 0;
-    fill(world, &command);
+    fill_command(world, &command);
     random_login_show(world, &command);
     if (takes_a_key(command.type) && random_chance(world, 20))
         command.key = fixture_key(random_pick(world, 500));
