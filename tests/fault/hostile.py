@@ -189,7 +189,7 @@ class NormalUser(threading.Thread):
     def assert_progress(self, n=20):
         """Waits for n more calls, which shows that the cluster keeps serving during the attack."""
         before = len(self.times)
-        eventually("normal work goes on", lambda: self.failure or len(self.times) >= before + n)
+        eventually("the normal user makes progress", lambda: self.failure or len(self.times) >= before + n)
 
     def p99_ms(self):
         return 1000 * statistics.quantiles(self.times, n=100)[98] if len(self.times) > 1 else 0

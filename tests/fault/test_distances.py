@@ -66,9 +66,9 @@ class Distances(WithProbes):
         near, points = self.cluster.nodes[2], []
         for i in range(3):
             points.append(self.probe(f"edge-{i}", nodes=self.seen_from(near), lease_ms=10000).wait_deciding())
-            eventually("it is at the near node", lambda: points[-1].status()["endpoint"] == near.endpoint)
+            eventually("the point is connected to the near node", lambda: points[-1].status()["endpoint"] == near.endpoint)
         self.assertIn(FAR, self.probe("one-too-many", nodes=self.seen_from(near)).wait_deciding().status()["endpoint"])
-        self.assertLessEqual(self.cluster.nodes[0].metric("lapse_connections_refused_total"), 1, "to be measured is no refusal")
+        self.assertLessEqual(self.cluster.nodes[0].metric("lapse_connections_refused_total"), 1, "a latency measurement must not count as a rejected connection")
 
     @long_run_only  # The enforcement point waits a long time before it checks again.
     def test_a_point_comes_back_without_a_denial(self):
@@ -77,9 +77,9 @@ class Distances(WithProbes):
         grant = self.grant([point])
         denials = point.slot(grant).denials
         near.kill()
-        eventually("it is at a far node", lambda: FAR in point.status()["endpoint"])
+        eventually("the point is connected to a distant node", lambda: FAR in point.status()["endpoint"])
         near.start()
-        eventually("it is back", lambda: point.status()["endpoint"] == near.endpoint, pause_s=0.5)
+        eventually("the point has returned to the near node", lambda: point.status()["endpoint"] == near.endpoint, pause_s=0.5)
         time.sleep(6)  # The last lease from the distant node expires.
         self.assertEqual((point.slot(grant).denials, point.status()["endpoint"]), (denials, near.endpoint))
 

@@ -119,10 +119,10 @@ class Floods(unittest.TestCase):
             half[-1].send(frame(h.HEADERS, h.END_HEADERS, 1, h.call_headers("Grants/Check")) +
                           frame(h.DATA, 0, 1, b"\0\0\0\0\x10ab"))
         with NormalUser(self.cluster, self.node) as normal:
-            eventually("all but those with a whole header are cut off", lambda: all(raw.is_closed() for raw in slow))
+            eventually("all clients without a complete header are disconnected", lambda: all(raw.is_closed() for raw in slow))
             for raw in half:  # These clients lose only their stream or their connection.
                 raw.close()
-            eventually("descriptors are given back", lambda: h.descriptors(self.node) <= before + 8)
+            eventually("the file descriptors are released", lambda: h.descriptors(self.node) <= before + 8)
         self.assertEqual(normal.terms, normal.terms_after)
         for peer in hello:
             peer.close()
@@ -186,7 +186,7 @@ class Floods(unittest.TestCase):
                     Raw(self.cluster, None, self.node).close()
                 except OSError:
                     pass  # without a certificate
-            eventually("all are gone", lambda: self.node.metric("lapse_watchers") <= watchers and h.descriptors(self.node) <= before + 8)
+            eventually("all connections are closed", lambda: self.node.metric("lapse_watchers") <= watchers and h.descriptors(self.node) <= before + 8)
         self.assertEqual(normal.terms, normal.terms_after)
 
     def test_the_largest_grants_are_replicated_listed_watched_and_survive_a_restart(self):

@@ -34,7 +34,7 @@ class HungDisk(unittest.TestCase):
             switch.touch()
             during = cluster.request_active(resource="db/prod/payments")
 
-            eventually("the node says that its disk hangs", lambda: "the disk is stalled" in hung.http("/readyz")[1])
+            eventually("the node reports that its disk hangs", lambda: "the disk is stalled" in hung.http("/readyz")[1])
             self.assertEqual(hung.http("/readyz")[0], 503)
             self.assertGreaterEqual(hung.metric("lapse_disk_stalled_seconds"), 5)
             other = next(node for node in cluster.nodes if node is not hung)
@@ -48,7 +48,7 @@ class HungDisk(unittest.TestCase):
 
             switch.unlink()
             hung.start()
-            eventually("it is back", hung.is_ready)
+            eventually("the point has returned to the near node", hung.is_ready)
             cluster.assert_one_history()
 
     def test_a_new_leader_that_waits_for_its_disk_still_has_cluster_time(self):
@@ -60,7 +60,7 @@ class HungDisk(unittest.TestCase):
             stubs = [cluster.stub("operator", "Grants", node) for node in others]
             earliest_ms = lambda: min(stub.List(message("Grants", "List")(), metadata=[("lapse-stale", "1")]).time_ms for stub in stubs)
             later_ms = written_ms + 1000
-            eventually("the last write is a while ago", lambda: earliest_ms() > later_ms + 500)
+            eventually("some time has passed since the last write", lambda: earliest_ms() > later_ms + 500)
 
             def another_has_committed():
                 self.assertGreater(earliest_ms(), later_ms)

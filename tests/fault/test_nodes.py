@@ -186,10 +186,10 @@ class Descriptors(unittest.TestCase):
                     pass  # The node rejected the connection, as expected.
             self.assertGreater(len(raws), 50)
             held = len(os.listdir(f"/proc/{victim.process.pid}/fd"))
-            self.assertLess(held, self.LIMIT, "newcomers have taken the places of others")
+            self.assertLess(held, self.LIMIT, "new connections have evicted existing ones")
             index = self.snapshot_index(victim)
             eventually("snapshots are taken", lambda: self.snapshot_index(victim) > index)
-            self.assertIsNone(victim.process.poll(), "the node goes on")
+            self.assertIsNone(victim.process.poll(), "the node must keep running")
             for raw in raws:
                 raw.close()
             eventually("others may call again", lambda: cluster.try_status(victim))
@@ -262,13 +262,13 @@ class DiskFull(unittest.TestCase):
             for node in cluster.nodes:
                 eventually("new grants are refused", lambda: self.refusal(node))
                 self.assertIn("node 1 is low on disk space, node 2 is low on disk space", self.refusal(node))
-                eventually("it says so", lambda: node.metric("lapse_disks_full") == 1)
+                eventually("the node reports the condition", lambda: node.metric("lapse_disks_full") == 1)
                 self.assertIn("new grants are refused until most nodes have free disk space", node.log())
             self.assertIn("WARNING: new grants are refused until most nodes have free disk space: node 1 is low",
                           cluster.lapse("operator", "cluster", "status").stderr)
             cluster.grants("operator", "Revoke", full[0], grant_id=keep.id, reason="still possible")
             (full[0].dir / "filler").unlink()
-            eventually("one of them has room again: new grants are accepted", lambda: self.refusal(full[1]) is None)
+            eventually("new grants are accepted after one disk has free space again", lambda: self.refusal(full[1]) is None)
             eventually("the disk warning has cleared", lambda: "disk" not in cluster.lapse("operator", "cluster", "status").stderr)
 
     def test_one_full_disk_denies_no_access_and_eventually_stops_its_node(self):
@@ -277,8 +277,8 @@ class DiskFull(unittest.TestCase):
             eventually("the victim leads", lambda: self.lead(victim))
             keep = cluster.request_active(resource="disk/keep")
             self.fill(leave=2 * MIB)
-            eventually("it says so", lambda: victim.metric("lapse_disk_low") == 1)
-            eventually("another one leads", lambda: self.refusal(victim) is None and cluster.leader() not in (None, victim))
+            eventually("the node reports the condition", lambda: victim.metric("lapse_disk_low") == 1)
+            eventually("another node leads", lambda: self.refusal(victim) is None and cluster.leader() not in (None, victim))
             for node in cluster.nodes:
                 self.assertIsNone(self.refusal(node))
             cluster.grants("operator", "Revoke", victim, grant_id=keep.id, reason="still possible")
@@ -296,7 +296,7 @@ class DiskFull(unittest.TestCase):
             victim.process = None
             self.assertIn("space", victim.log()[-2000:].lower())
             for node in others:
-                eventually(f"node {node.id} goes on", node.is_ready)
+                eventually(f"node {node.id} makes progress", node.is_ready)
             on_others = cluster.request_active(node=others[0], resource="disk/others")
             (victim.dir / "filler").unlink()
             victim.start()
@@ -383,14 +383,14 @@ class MemoryShort(unittest.TestCase):
             keep = cluster.request_active(resource="memory/keep")
             self.assertIn(f"node 3 is running low on memory (it may use {self.MIB} MiB)", self.fill(cluster))
             self.assertTrue(all(node.is_ready() for node in cluster.nodes))
-            eventually("others can ask: on a busy machine dev1's last calls took more than dev1's part, until the node has given it back",
+            eventually("other users can request access (on a busy machine, dev1 exceeds its share until the node frees the memory)",
                        lambda: self.is_accepted(cluster, "dev2"))
             cluster.grants("operator", "Revoke", grant_id=keep.id, reason="access always ends")
             small.kill()
             small.start()
-            eventually("it has room for a restart", small.is_ready)
+            eventually("the node has enough memory for a restart", small.is_ready)
             cluster.assert_one_history()
-            self.assertLess(self.peak_kib(small), self.MIB * 1024 * 7 // 8, "a start must not need what new access may not take")
+            self.assertLess(self.peak_kib(small), self.MIB * 1024 * 7 // 8, "a start must not need the memory that is withheld from new access")
 
 
 if __name__ == "__main__":

@@ -113,7 +113,7 @@ class Partition(WithProbes):
             answer, returned_ns = self.revoke_until_ok(grant, lambda: self.cluster.nodes[(i + 1) % 3])
             self.verdicts.revoked(grant, returned_ns, probes)
             for probe in probes:
-                eventually(f"{probe.name} has left it", lambda probe=probe: probe.status()["endpoint"] != node.endpoint and probe.status()["state"] == "DECIDING")
+                eventually(f"{probe.name} has left the node", lambda probe=probe: probe.status()["endpoint"] != node.endpoint and probe.status()["state"] == "DECIDING")
             self.assertLessEqual(returned_ns - cut_ns, 60 * SECOND)
             self.settle(probes, other)
 

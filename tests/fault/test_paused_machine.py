@@ -55,7 +55,7 @@ class PausedMachine(WithProbes):
         late = [probe.slot(grant).permits - permits for grant, permits in zip((revoked, other), before)]
         self.assertLessEqual(max(late), 1, "G5 broken: more permits than the one check in progress")
         self.network.heal()
-        eventually("it permits again what is granted", lambda: probe.check(other)["permit"])
+        eventually("the guard permits granted access again", lambda: probe.check(other)["permit"])
         self.assertFalse(probe.check(revoked)["permit"])
 
 

@@ -59,8 +59,8 @@ class ConnectionQuotas(unittest.TestCase):
         self.assertGreater(len(raws), PLACES)
         took = self.assert_others_can_connect(node, "after-guests")
         began = time.monotonic()
-        eventually("all are sent away", lambda: not any(is_open(raw) for raw in raws))
-        print(f"{len(raws)} idle connections without a role: others got in within {took:.2f} s, all were gone {time.monotonic() - began:.0f} s later")
+        eventually("all connections are closed", lambda: not any(is_open(raw) for raw in raws))
+        print(f"{len(raws)} idle connections without a role: other clients connected within {took:.2f} s, all were gone {time.monotonic() - began:.0f} s later")
         for raw in raws:
             raw.close()
 
@@ -83,7 +83,7 @@ class ConnectionQuotas(unittest.TestCase):
         time.sleep(12)
         self.assertTrue(is_open(raw), "an idle connection with a role stays")
         set_roles([])
-        eventually("it is closed", raw.is_closed)
+        eventually("the connection is closed", raw.is_closed)
         raw.close()
 
     def test_G8_silent_connections_keep_no_node_out(self):
@@ -114,7 +114,7 @@ class ConnectionQuotas(unittest.TestCase):
             node.kill(15)
             began = time.monotonic()
             node.start()
-            eventually("it is back", node.is_ready)
+            eventually("the point has returned to the near node", node.is_ready)
             took = time.monotonic() - began
         finally:
             stop.set()

@@ -141,7 +141,7 @@ class Points(unittest.TestCase):
             stream = torn.open(SUBSCRIBE, registration("torn"), end=False)
             torn.send(frame(h.DATA, 0, stream, b"\0\0\0\0\x40half of a ping"))
             began = time.monotonic()
-            eventually("all are cut off", lambda: all(raw.is_closed() for raw in raws + [torn]))
+            eventually("all streams are closed", lambda: all(raw.is_closed() for raw in raws + [torn]))
             took = time.monotonic() - began
             normal.assert_progress()
         self.assert_others_unaffected(normal, f"1,000 silent streams, cut off after {took:.1f} s")
@@ -186,7 +186,7 @@ class Points(unittest.TestCase):
                 odd.send(session_started=m.SessionStarted(session=id16, grant_id="not a grant"))
                 odd.send(session_ended=m.SessionEnded(session=id16))
                 odd.send(use=m.UseReport(request_id="u", grant_id="not a grant"))
-                eventually("it goes on", odd.promised)
+                eventually("the stream continues", odd.promised)
             normal.assert_progress()
             self.assertIsNone(honest.error)
         self.assert_others_unaffected(normal, "false words")
@@ -362,7 +362,7 @@ class Points(unittest.TestCase):
                     raw.open(SUBSCRIBE, registration("twins", scope=["other/*"]), end=False)
                     registrations += 1
                 answer, took = self.revoke(self.cluster.request_active(resource="normal/during"))
-                self.assertEqual((answer.barrier.points, answer.barrier.enforced), (1, 1), "it waits for the honest one alone")
+                self.assertEqual((answer.barrier.points, answer.barrier.enforced), (1, 1), "the revocation must wait only for the honest point")
                 slowest = max(slowest, took)
             listed = self.cluster.call("operator", "Enforcement", "ListPoints").points
             self.assertLessEqual(len([p for p in listed if p.id == "twins"]), 4)
@@ -373,7 +373,7 @@ class Points(unittest.TestCase):
             for raw in raws:
                 raw.close()
             honest.goodbye()
-            eventually("it has left", lambda: not [p for p in self.cluster.call("operator", "Enforcement", "ListPoints").points if p.id == "honest"])
+            eventually("the point has left", lambda: not [p for p in self.cluster.call("operator", "Enforcement", "ListPoints").points if p.id == "honest"])
         self.assert_others_unaffected(normal, f"{registrations} registrations under one id: revocations took {slowest:.2f} s at most, that of theirs {took:.2f} s")
 
     def test_a_point_that_never_confirms_delays_each_revocation_by_at_most_its_lease(self):
@@ -391,7 +391,7 @@ class Points(unittest.TestCase):
 
         thread = threading.Thread(target=reconnect_repeatedly)
         thread.start()
-        eventually("it is registered", lambda: self.node.metric("lapse_points") >= 1)
+        eventually("the point is registered", lambda: self.node.metric("lapse_points") >= 1)
         with NormalUser(self.cluster, self.node) as normal:
             stub, waiting = self.cluster.stub("operator", "Grants", self.node), []
             for grant in grants:
@@ -498,7 +498,7 @@ class Points(unittest.TestCase):
             with contextlib.suppress(grpc.RpcError):
                 self.cluster.call("operator", "Cluster", "TransferLeadership", leader)
             return False
-        eventually("another one leads", ask)
+        eventually("another node leads", ask)
 
     def test_sessions_and_uses_are_recorded_in_order_and_once_while_leaders_change(self):
         m, n = messages("enforcement"), 300

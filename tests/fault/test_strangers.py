@@ -93,7 +93,7 @@ def make_operator(name):
 class StolenCertificates(unittest.TestCase):
     def assert_cluster_unchanged(self, cluster, grant):
         for node in cluster.nodes:
-            self.assertIsNone(node.process.poll(), f"node {node.id} has ended")
+            self.assertIsNone(node.process.poll(), f"node {node.id} has exited")
         self.assertTrue(cluster.request_active().id)
         self.assertIn("ACTIVE", cluster.lapse("dev1", "get", grant).stdout, "its deadline is an hour away")
         self.assertNotEqual(cluster.lapse("dev1", "cluster", "roles", "set", "user:dev2", "operator", "--yes", code=None).returncode, 0)
@@ -136,7 +136,7 @@ class StolenCertificates(unittest.TestCase):
             spy.tls.close()
             stolen.kill()
             cluster.nodes.remove(stolen)
-            eventually("its link is down", lambda: [n for n in cluster.status(leader).nodes if n.id == stolen.id][0].link == "unreachable")
+            eventually("the link is closed", lambda: [n for n in cluster.status(leader).nodes if n.id == stolen.id][0].link == "unreachable")
             # Claim a later log position, or the node would detect a rollback.
             known.log_index, known.found_index, known.found_term = known.log_index + 1000, known.log_index + 1000, known.log_term
             known.MergeFrom(claims(*[(node.id, f"127.0.0.1:{node.id}") for node in cluster.nodes]))
