@@ -262,7 +262,7 @@ class DiskFull(unittest.TestCase):
             for node in cluster.nodes:
                 eventually("new grants are refused", lambda: self.refusal(node))
                 self.assertIn("node 1 is low on disk space, node 2 is low on disk space", self.refusal(node))
-                eventually("the node reports the condition", lambda: node.metric("lapse_disks_full") == 1)
+                eventually("the node reports one full disk", lambda: node.metric("lapse_disks_full") == 1)
                 self.assertIn("new grants are refused until most nodes have free disk space", node.log())
             self.assertIn("WARNING: new grants are refused until most nodes have free disk space: node 1 is low",
                           cluster.lapse("operator", "cluster", "status").stderr)
@@ -277,7 +277,7 @@ class DiskFull(unittest.TestCase):
             eventually("the victim leads", lambda: self.lead(victim))
             keep = cluster.request_active(resource="disk/keep")
             self.fill(leave=2 * MIB)
-            eventually("the node reports the condition", lambda: victim.metric("lapse_disk_low") == 1)
+            eventually("the node reports low disk space", lambda: victim.metric("lapse_disk_low") == 1)
             eventually("another node leads", lambda: self.refusal(victim) is None and cluster.leader() not in (None, victim))
             for node in cluster.nodes:
                 self.assertIsNone(self.refusal(node))
@@ -296,7 +296,7 @@ class DiskFull(unittest.TestCase):
             victim.process = None
             self.assertIn("space", victim.log()[-2000:].lower())
             for node in others:
-                eventually(f"node {node.id} makes progress", node.is_ready)
+                eventually(f"node {node.id} is ready", node.is_ready)
             on_others = cluster.request_active(node=others[0], resource="disk/others")
             (victim.dir / "filler").unlink()
             victim.start()

@@ -186,7 +186,7 @@ class Points(unittest.TestCase):
                 odd.send(session_started=m.SessionStarted(session=id16, grant_id="not a grant"))
                 odd.send(session_ended=m.SessionEnded(session=id16))
                 odd.send(use=m.UseReport(request_id="u", grant_id="not a grant"))
-                eventually("the stream continues", odd.promised)
+                eventually("the point still gets lease renewals", odd.promised)
             normal.assert_progress()
             self.assertIsNone(honest.error)
         self.assert_others_unaffected(normal, "false words")
@@ -266,7 +266,7 @@ class Points(unittest.TestCase):
                 batch = b"".join(grpc_message(make(i)) for i in range(200))
                 raws = [Raw(self.cluster, "proxy2", self.node) for _ in range(8)]
                 streams = [raw.open(SUBSCRIBE, registration(f"flood-{name}-{k}"), end=False) for k, raw in enumerate(raws)]
-                eventually("they are served", lambda: self.node.metric("lapse_point_streams") >= len(raws) + 1)
+                eventually("the streams are open", lambda: self.node.metric("lapse_point_streams") >= len(raws) + 1)
                 for _ in range(50):
                     for raw, stream in zip(raws, streams):
                         for at in range(0, len(batch), 16000):
@@ -289,7 +289,7 @@ class Points(unittest.TestCase):
         with NormalUser(self.cluster, self.node, pause_s=0.001) as normal:
             raws = [Raw(self.cluster, "proxy1", self.node, entries=[(h.INITIAL_WINDOW_SIZE, 0)], small_buffers=True) for _ in range(8)]
             opened = [(raw, raw.open(SUBSCRIBE, registration(f"deaf-{k}-{i}"), end=False)) for k, raw in enumerate(raws) for i in range(120)]
-            eventually("they are served", lambda: self.node.metric("lapse_point_streams") >= len(opened))
+            eventually("the streams are open", lambda: self.node.metric("lapse_point_streams") >= len(opened))
             for raw, stream in opened:
                 say(raw, stream, *[words(ping=m.Ping(sequence=i)) for i in range(10)],
                     *[words(use=m.UseReport(request_id=f"{stream} {i}", grant_id=grant.id)) for i in range(50)])
@@ -309,7 +309,7 @@ class Points(unittest.TestCase):
         self.assert_others_unaffected(normal, "no points that report")
         grant, revision = self.cluster.request_active(resource="normal/unread"), self.cluster.status(self.node).revision
         with reporters(self.cluster, self.node, grant, connections=8, points=125):
-            eventually("they are served", lambda: self.node.metric("lapse_point_streams") >= 1000)
+            eventually("the streams are open", lambda: self.node.metric("lapse_point_streams") >= 1000)
             eventually("and report", lambda: self.cluster.status(self.node).revision >= revision + 3000)
             with NormalUser(self.cluster, self.node, pause_s=0.001) as attacked:
                 attacked.assert_progress(300)
@@ -323,7 +323,7 @@ class Points(unittest.TestCase):
         with NormalUser(self.cluster, self.node) as normal:
             raws = [Raw(self.cluster, "proxy1", self.node) for _ in range(16)]
             opened = [(raw, raw.open(SUBSCRIBE, registration(f"p{k}-{i}"), end=False)) for k, raw in enumerate(raws) for i in range(125)]
-            eventually("they are served", lambda: self.node.metric("lapse_point_streams") >= len(opened))
+            eventually("the streams are open", lambda: self.node.metric("lapse_point_streams") >= len(opened))
             listed, token, pages = [], "", 0
             while pages == 0 or token:
                 page = stub.ListPoints(messages("enforcement").ListPointsRequest(page_size=300, page_token=token), timeout=60)
@@ -405,7 +405,7 @@ class Points(unittest.TestCase):
             normal.assert_progress()
         stopped.set()
         thread.join()
-        eventually("all are measured", lambda: len(times) == n)
+        eventually("all revocations are measured", lambda: len(times) == n)
         self.assert_others_unaffected(normal, f"{n} revocations beside a mute point with a lease of 1 s: {max(times):.2f} s at most, {sorted(times)[n // 2]:.2f} s in the middle")
         self.assertLess(max(times), 10 if not h.is_sanitized() else 30)
 
@@ -443,7 +443,7 @@ class Points(unittest.TestCase):
         next(watch)
         with Point(self.cluster, "web", scope=["web/*"], user="webproxy", node=self.node) as web, \
                 Point(self.cluster, "db", scope=["db/*"], node=self.node):
-            eventually("it has its own", lambda: mine.id in web.grants and wide.id in web.grants)
+            eventually("the point has the grants of its scope", lambda: mine.id in web.grants and wide.id in web.grants)
             self.assertNotIn(theirs.id, web.grants)
             self.assertEqual(call("Grants", "Get", grant_id=mine.id).grant.id, mine.id)
             listed = {g.resource for g in call("Grants", "List", page_size=1000).grants}

@@ -39,15 +39,15 @@ static const char usage[] =
     "usage: lapse-sim [options]\n"
     "Simulates the replicas, logs and stores of a cluster. For enforcement points, use lapse-system-sim.\n"
     "  --seeds N            run N seeds (default 100)\n"
-    "  --first N            from this seed on (default 1)\n"
+    "  --first N            the first seed (default 1)\n"
     "  --seed N             run this seed only\n"
     "  --profile NAME       calm, crashy, partitions, preferred, splits, elections, upgrades, disks, clocks,\n"
     "                       reboots, failover, snapshots, datagrams, members, outsider, stolen, usurper,\n"
     "                       everything, pauses, mixed, governance, logins, regions or tasks\n"
     "  --guarantee NAME     the profiles that serve G1, G2, G3, G4 or G9 first\n"
-    "  --virtual-seconds N  length of the eventful part (default: 5 to 15, by the seed)\n"
+    "  --virtual-seconds N  duration of the fault phase (default: 5 to 15, by the seed)\n"
     "  --jobs N             processes (default 1)\n"
-    "  --trace              print what happens\n"
+    "  --trace              print every event\n"
     "  --verbose            print a line for each seed\n"
     "  --twice              run each seed twice: both runs must be equal\n"
     "  --break NAME         plant a defect: durable, vote, order, expiry, read, read-vote, chain, refusal,\n"
@@ -353,11 +353,11 @@ static void print_totals(const struct totals *totals, double seconds)
     const struct governance_counts *counts = &totals->governance;
     printf("  governance: %" PRIu64 " requests, %" PRIu64 " approvals (%" PRIu64 " after others, %" PRIu64
            " automatic), %" PRIu64 " extensions, %" PRIu64 " break-glass, %" PRIu64 " reviews (%" PRIu64
-           " overdue), %" PRIu64 " policies, %" PRIu64 " locks, %" PRIu64 " looks at what is locked, %" PRIu64
+           " overdue), %" PRIu64 " policies, %" PRIu64 " locks, %" PRIu64 " checks of locked access, %" PRIu64
            " offboarded, %" PRIu64 " eligibilities, %" PRIu64 " campaigns, %" PRIu64 " tokens, %" PRIu64
            " allowed by token, %" PRIu64 " bulk revocations for policies\n"
-           "  logins: %" PRIu64 ", %" PRIu64 " ended, %" PRIu64 " commands by one, %" PRIu64
-           " decisions by a group, %" PRIu64 " grants that waited for a first one\n",
+           "  logins: %" PRIu64 ", %" PRIu64 " ended, %" PRIu64 " commands by a login, %" PRIu64
+           " decisions by a group, %" PRIu64 " grants that waited for a first login\n",
            counts->requests, counts->approvals, counts->several, counts->automatic, counts->extensions,
            counts->break_glass, counts->reviews, counts->overdue, counts->policies, counts->locks, counts->denied,
            counts->offboarded, counts->eligibilities, counts->campaigns, counts->tokens, counts->token_checks,

@@ -312,7 +312,7 @@ static void seed_server_talk(const char *name, struct grpc_method method, bool g
 {
     char path[64];
     struct talk talk = {.name = name, .goaway = goaway};
-    method.on_close = forget;
+    method.on_close = ignore_call;
     for (size_t i = 0; i < 3; i++)
         talk.calls[i] = (struct call){"/x", "x", i == 1, false};
     record_exchange(&talk, &method, 1);

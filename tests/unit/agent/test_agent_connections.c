@@ -196,7 +196,7 @@ Test(agent_connections, lists_open_connections)
     int listener = listen_on("::", &port);
     struct pair pair = connect_pair(listener, "::ffff:127.0.0.1", port), *wanted = &pair;
     struct agent_connection first = pair.connection;
-    expect_eq(sockets_each(&sockets, count, &wanted), 0);
+    expect_eq(sockets_each(&sockets, count_connection, &wanted), 0);
     expect_null(wanted);
     expect_eq(sockets_lookup(&sockets, &first, &pair.found), SOCKET_OPEN, "no answer is left over");
 }
@@ -359,7 +359,7 @@ Test(agent_connections, a_listing_that_the_kernel_aborts_is_an_error)
             int error;
         } response = {{.nlmsg_len = sizeof response, .nlmsg_type = types[i], .nlmsg_seq = 1}, -ENOMEM};
         CHECK(write(pair[1], &response, sizeof response) == sizeof response);
-        expect_eq(sockets_each(&listing, count, NULL), ENOMEM);
+        expect_eq(sockets_each(&listing, count_connection, NULL), ENOMEM);
         sockets_close(&listing);
         close(pair[1]);
     }

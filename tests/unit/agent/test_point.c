@@ -53,7 +53,7 @@ static struct lapse_error error;
 static lapse_result begin_point(struct fixture *f)
 {
     const struct point_options options = {
-        .config = &f->config, .callbacks = {.reload = reload, .stop = on_stop, .tick = on_tick, .tick_ms = 10}};
+        .config = &f->config, .callbacks = {.reload = reload_settings, .stop = on_stop, .tick = on_tick, .tick_ms = 10}};
     return point_begin(&f->point, &options, &error);
 }
 

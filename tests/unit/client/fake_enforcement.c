@@ -582,7 +582,7 @@ static void on_close(struct grpc_connection *grpc, const struct lapse_error *why
     free(connection);
 }
 
-static const struct grpc_server_handler server_handler = {on_open, admit, on_close};
+static const struct grpc_server_handler server_handler = {on_open, admit_call, on_close};
 
 static bool on_accept(void *arg, struct stream *stream, const char *address)
 {

@@ -1,5 +1,6 @@
 /* Helpers for the tests of evidence, reports and OCSF output. Each test file has its own store. */
-#pragma once
+#ifndef LAPSE_TESTS_UNIT_CLIENT_REPORT_FIXTURE_H
+#define LAPSE_TESTS_UNIT_CLIENT_REPORT_FIXTURE_H
 
 #include <stdlib.h>
 
@@ -100,3 +101,5 @@ static inline void must_be_harmless(const char *page)
     for (size_t i = 0; i < sizeof banned / sizeof banned[0]; i++)
         expect_null(strstr(page, banned[i]), "the page has %s", banned[i]);
 }
+
+#endif

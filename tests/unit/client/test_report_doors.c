@@ -164,7 +164,7 @@ Test(report_probes, counts_a_probes_grants_apart)
 }
 
 /* These grants must not count as probe traffic, even though a prober's certificate requested them. */
-Test(report_probes, hides_no_access_behind_a_probe)
+Test(report_probes, a_prober_hides_no_access)
 {
     add_round_grant(1, "user:probe", "db/prod/customers", MINUTE_MS);   /* The probe does not test this resource. */
     add_round_grant(2, "user:probe", "db/prod/orders", 20 * MINUTE_MS); /* The duration is too long. */
@@ -176,7 +176,7 @@ Test(report_probes, hides_no_access_behind_a_probe)
     json_decref(document);
 }
 
-Test(report_probes, hides_no_access_behind_a_probe_that_has_fallen_silent)
+Test(report_probes, a_silent_prober_hides_no_access)
 {
     submit_report("user:probe", clean_report("orders-db"));
     fixture.now_ms += REPORT_PROBE_STALE_MS + HOUR_MS;
@@ -190,7 +190,7 @@ Test(report_probes, hides_no_access_behind_a_probe_that_has_fallen_silent)
     json_decref(document);
 }
 
-Test(report_probes, hides_no_break_glass_behind_a_probe)
+Test(report_probes, a_prober_hides_no_break_glass_grant)
 {
     const char *const actions[] = {"read"};
     struct lapse_grant grant = {.id = "01JGF000000000000000000000",

@@ -67,7 +67,7 @@ static raft_time now_ms = 1000;
 static void watch_memory(void)
 {
     static struct raft_heap heap = {/* The core makes no aligned allocations. */
-                                    .malloc = take,
+                                    .malloc = allocate_block,
                                     .calloc = take_zeroed,
                                     .realloc = take_more,
                                     .free = give_back};

@@ -25,7 +25,7 @@ Test(peer_frame, frames_are_the_same_however_the_bytes_are_split)
         collected_count = 0;
         for (size_t at = 0; at < sizeof input; at += chunk) {
             size_t len = sizeof input - at < chunk ? sizeof input - at : chunk;
-            expect(lapse_is_ok(peer_frame_reader_feed(&reader, slice_of(input + at, len), collect, NULL, &error)));
+            expect(lapse_is_ok(peer_frame_reader_feed(&reader, slice_of(input + at, len), collect_frame, NULL, &error)));
         }
         expect_eq(collected_count, 3);
         expect(slice_equal(buf_slice(&collected), slice_str("abcdef")));
@@ -41,7 +41,7 @@ Test(peer_frame, a_claimed_length_allocates_nothing)
     struct lapse_error error;
     peer_frame_reader_init(&reader, LIMIT_PEER_FRAME);
     expect(lapse_is_ok(
-        peer_frame_reader_feed(&reader, slice_of((uint8_t[]){0, 0x80, 0, 0, 1}, 5), collect, NULL, &error)));
+        peer_frame_reader_feed(&reader, slice_of((uint8_t[]){0, 0x80, 0, 0, 1}, 5), collect_frame, NULL, &error)));
     expect_leq(reader.partial.capacity, 64);
     peer_frame_reader_free(&reader);
 }

@@ -641,13 +641,13 @@ Test(outbox, messages_after_a_barrier_wait_until_it_has_passed)
     push_frame(&outbox, 2);
     outbox_raise(&outbox);
     push_frame(&outbox, 3);
-    outbox_drain(&outbox, note, seen);
+    outbox_drain(&outbox, record_frame, seen);
     expect_str_eq(seen, "1");
     outbox_pass(&outbox);
-    outbox_drain(&outbox, note, seen);
+    outbox_drain(&outbox, record_frame, seen);
     expect_str_eq(seen, "12");
     outbox_pass(&outbox);
-    outbox_drain(&outbox, note, seen);
+    outbox_drain(&outbox, record_frame, seen);
     expect_str_eq(seen, "123");
     outbox_free(&outbox);
 }

@@ -510,7 +510,7 @@ static uint32_t list_all(struct store *store, const struct store_filter *filter,
 {
     uint64_t cursor = 0;
     uint32_t calls = 0;
-    while (store_list(store, filter, &cursor, scan_max, see, seen))
+    while (store_list(store, filter, &cursor, scan_max, count_visit, seen))
         expect_lt(++calls, 10000);
     return seen->n;
 }
@@ -557,7 +557,7 @@ Test(store, a_listing_continues_while_grants_are_added_and_removed)
         bool gone[400] = {false};
         struct fixture_random random = {f};
         int64_t now = T0;
-        while (store_list(store, &filters[f], &cursor, 1 + fixture_pick(&random, 8), see, &seen)) {
+        while (store_list(store, &filters[f], &cursor, 1 + fixture_pick(&random, 8), count_visit, &seen)) {
             /* Remove some, including the last one seen, and add one. */
             for (int k = 0; k < 3; k++) {
                 uint64_t victim = 1 + fixture_pick(&random, 300);
@@ -610,7 +610,7 @@ Test(store, a_made_up_cursor_does_no_harm)
     for (int i = 0; i < 20000; i++) {
         struct seen seen = {0};
         uint64_t cursor = fixture_random(&random);
-        (void)store_list(store, &filters[i % 3], &cursor, 10, see, &seen);
+        (void)store_list(store, &filters[i % 3], &cursor, 10, count_visit, &seen);
         expect_leq(seen.n, 10);
     }
     store_free(store);

@@ -131,9 +131,9 @@ static enum lapse_code apply_to_both(struct world *world, const struct command *
     uint64_t revision = store_revision(world->store);
     struct store_outcome foreseen;
     bool would = predict_outcome(world, command, &foreseen);
-    bool had_way_in = fixture_has_way_in(world->store);
+    bool had_operator = fixture_has_operator(world->store);
     store_apply(world->store, command, world->commands.now_ms, keep_head, &world->head, &outcome);
-    expect(!had_way_in || fixture_has_way_in(world->store), "seed %llu: command %d takes the last way in",
+    expect(!had_operator || fixture_has_operator(world->store), "seed %llu: command %d takes the last way in",
            (unsigned long long)world->seed, command->type);
     compare_foreseen(world, command, would, &foreseen, &outcome);
     store_apply(world->twin, command, world->commands.now_ms, keep_head, &world->twin_head, &twin);

@@ -8,7 +8,7 @@
 
 /* Returns true if some principal is an operator by its exact name, is not locked, and has a role that is not
  * short-lived. */
-static inline bool fixture_has_way_in(const struct store *store)
+static inline bool fixture_has_operator(const struct store *store)
 {
     struct role_binding binding;
     for (uint32_t i = 0; store_role_at(store, i, &binding); i++) {

@@ -18,7 +18,7 @@ struct store_outcome fixture_apply_heard(struct store *store, struct command com
                                          struct heard *heard)
 {
     struct store_outcome outcome;
-    store_apply(store, &command, time_ms, hear, heard, &outcome);
+    store_apply(store, &command, time_ms, record_event, heard, &outcome);
     return outcome;
 }
 

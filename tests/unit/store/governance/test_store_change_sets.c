@@ -31,7 +31,7 @@ static struct store_outcome apply_told(struct store *store, struct command comma
 {
     struct store_outcome outcome;
     *told = (struct told){0};
-    store_apply(store, &command, T0, note, told, &outcome);
+    store_apply(store, &command, T0, record_event, told, &outcome);
     expect_eq(outcome.error.code, LAPSE_OK, "%s", outcome.error.message);
     return outcome;
 }

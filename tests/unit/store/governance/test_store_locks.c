@@ -244,7 +244,7 @@ static struct shown shown_by(struct store *store, struct command command)
 {
     struct store_outcome outcome;
     struct shown shown = {0};
-    store_apply(store, &command, T0, show, &shown, &outcome);
+    store_apply(store, &command, T0, record_event, &shown, &outcome);
     expect_eq(outcome.error.code, LAPSE_OK, "%s", outcome.error.message);
     return shown;
 }

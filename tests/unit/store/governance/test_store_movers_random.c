@@ -74,7 +74,7 @@ static void check_event(void *arg, const struct store_event *event)
 static bool apply_to_both(struct world *world, struct command command)
 {
     struct store_outcome outcome;
-    store_apply(world->store, &command, T0, hear, world, &outcome);
+    store_apply(world->store, &command, T0, check_event, world, &outcome);
     (void)fixture_apply(world->twin, command, T0);
     expect(world->forgets || fixture_same_digest(world->store, world->twin));
     return outcome.error.code == LAPSE_OK;

@@ -102,7 +102,7 @@ static bool survives_years_of_nothing(const struct world *world)
     struct store *later = restored_from(world->store);
     for (int64_t days = 1; days < 1000; days *= 3)
         catch_up_to(later, world->now_ms + days * DAY_MS);
-    bool survives = fixture_has_way_in(later);
+    bool survives = fixture_has_operator(later);
     store_free(later);
     return survives;
 }
@@ -122,7 +122,7 @@ static void run_step(struct world *world, unsigned long long seed, uint32_t numb
         before[i] = standing_of(world, people[i]);
     const struct store_outcome outcome = fixture_apply(world->store, command, world->now_ms);
 
-    expect(fixture_has_way_in(world->store), "seed %llu step %u: command %d", seed, number, command.type);
+    expect(fixture_has_operator(world->store), "seed %llu step %u: command %d", seed, number, command.type);
     expect(number % 50 != 0 || survives_years_of_nothing(world), "seed %llu step %u", seed, number);
     for (size_t i = 0; i < ARRAY_LEN(people); i++) {
         const uint32_t now = standing_of(world, people[i]);
