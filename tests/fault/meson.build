@@ -3,14 +3,14 @@ fault_env = ['LAPSE_BUILD=' + meson.project_build_root()]
 
 # The parts of each file run in parallel; see load_tests in tests/e2e/harness.py. Tests in the suite "once" run without sanitizers, which need
 # minutes for a thousand points. partition_points needs network namespaces, and is skipped without root or unprivileged user namespaces.
-foreach name, how : {'floods': ['fault', 2], 'nodes': ['fault', 2], 'partition_points': [['fault', 'once'], 3], 'places': [['fault', 'once'], 2], 'points': [['fault', 'once'], 2]}
+foreach name, how : {'floods': ['fault', 2], 'nodes': ['fault', 2], 'partition_points': [['fault', 'once'], 3], 'connection_quotas': [['fault', 'once'], 2], 'points': [['fault', 'once'], 2]}
   foreach part : range(1, how[1] + 1)
     test('fault @0@ @1@'.format(name.replace('_', ' '), part), python, args: [files('test_@0@.py'.format(name))], suite: how[0], timeout: 1800, priority: 1,
       env: fault_env + ['LAPSE_PART=@0@/@1@'.format(part, how[1])], depends: [lapsed, lapse_exe, guard_probe])
   endforeach
 endforeach
 
-test('fault strangers', python, args: [files('test_strangers.py')], suite: 'fault', timeout: 600, env: fault_env, depends: [lapsed, lapse_exe])
+test('fault stolen certificates', python, args: [files('test_stolen_certificates.py')], suite: 'fault', timeout: 600, env: fault_env, depends: [lapsed, lapse_exe])
 test('fault distances', python, args: [files('test_distances.py')], suite: ['fault', 'once'], timeout: 600, env: fault_env, depends: [lapsed, lapse_exe, guard_probe])
 # This test needs mount and network namespaces, and is skipped without them.
 test('fault dns', python, args: [files('test_dns.py')], suite: ['fault', 'once'], timeout: 1800, env: fault_env, depends: [lapsed, lapse_exe])

@@ -7,5 +7,5 @@ unit_programs += {
   # The parts of the PAM module that can be tested without PAM.
   'pam': [files('test_pam.c') + pam_sources, [pam_deps, model_dep]],
   'provisioner': [files('test_provisioner_config.c'), provisioner_dep],
-  'prober': [files('test_probe_config.c', 'test_probe_door.c'), probe_dep],
+  'prober': [files('test_probe_config.c', 'test_probe_target.c'), probe_dep],
 }

@@ -13,7 +13,7 @@ unit_programs += {
   # Offline verification and reports of audit records. A real store produces the events, and the test signs single records in place of a node.
   'records': [files(
     'export_fixture.c', 'test_audit_archive.c', 'test_audit_verify.c', 'test_evidence.c', 'test_grant_evidence.c', 'test_html.c', 'test_ocsf.c', 'test_report.c',
-    'test_report_doors.c', 'test_signed_records.c', 'test_undo.c', 'test_use_gaps.c', 'test_who.c',
+    'test_report_probes.c', 'test_signed_records.c', 'test_undo.c', 'test_use_gaps.c', 'test_who.c',
     '../../../client/audit/records/signed_records.c') + store_fixture,
     [audit_dep, store_dep]],
 }

@@ -4,7 +4,7 @@
 #include "client/audit/auditor/audit_event.h"
 #include "client/audit/reports/audit_evidence.h"
 #include "client/lib/api.h"
-#include "tests/unit/client/told_grant.h"
+#include "tests/unit/client/grant_record.h"
 #include "tests/unit/unit.h"
 
 static const struct evidence_proof proof = {true, "verified", "test", 1, 9, 1, T0};

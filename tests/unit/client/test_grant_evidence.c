@@ -5,7 +5,7 @@
 #include "client/audit/reports/html_page.h"
 #include "proto/api/json.h"
 #include "tests/unit/client/report_fixture.h"
-#include "tests/unit/client/told_grant.h"
+#include "tests/unit/client/grant_record.h"
 
 TestSuite(evidence, .init = setup, .fini = teardown);
 

@@ -1,10 +1,10 @@
 unit_programs += {
   'store': [files(
     'governance/governed_fixture.c', 'governance/store_policy_fixture.c', 'governance/test_campaign_scope.c', 'governance/test_store_approvals.c',
-    'governance/test_store_cluster_time.c', 'governance/test_store_domains.c', 'governance/test_store_doors.c', 'governance/test_store_standing.c', 'governance/test_store_eligibility.c',
+    'governance/test_store_cluster_time.c', 'governance/test_store_domains.c', 'governance/test_store_probes.c', 'governance/test_store_standing.c', 'governance/test_store_eligibility.c',
     'governance/test_store_extensions.c', 'governance/test_store_locks.c', 'governance/logins_fixture.c', 'governance/test_store_accounts.c', 'governance/test_store_logins.c', 'governance/test_store_policies.c',
     'governance/test_store_policy_limits.c', 'governance/test_store_provenance.c', 'governance/test_store_reviews.c',
-    'governance/power_fixture.c', 'governance/test_store_power_model.c', 'governance/test_store_role_grants.c', 'governance/test_store_role_terms.c',
+    'governance/admin_roles_fixture.c', 'governance/test_store_admin_roles_model.c', 'governance/test_store_role_grants.c', 'governance/test_store_role_expiries.c',
     'governance/movers_fixture.c', 'governance/test_store_movers.c', 'governance/test_store_movers_random.c',
     'governance/test_store_tokens.c', 'points_fixture.c', 'test_store_use.c', 'store_fixture.c', 'store_model.c', 'test_command.c',
     'governance/test_store_leavers.c', 'governance/test_store_person.c', 'governance/test_store_responsible.c',

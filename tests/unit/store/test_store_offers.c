@@ -7,7 +7,7 @@
 #include "store/enforcement/limits.h"
 #include "store/state/apply.h"
 #include "store/state/internal.h"
-#include "tests/unit/store/governance/power_fixture.h"
+#include "tests/unit/store/governance/admin_roles_fixture.h"
 #include "tests/unit/store/points_fixture.h"
 #include "tests/unit/unit.h"
 

@@ -15,7 +15,7 @@
 #include "store/lookup/limits.h"
 #include "store/lookup/rules.h"
 #include "tests/unit/store/random/random_commands.h"
-#include "tests/unit/store/way_in.h"
+#include "tests/unit/store/last_operator.h"
 #include "tests/unit/unit.h"
 
 #define MISSED_MAX 400u

@@ -1,7 +1,7 @@
 #include "base/check.h"
 #include "proto/model.h"
 #include "tests/unit/store/governance/movers_fixture.h"
-#include "tests/unit/store/governance/power_fixture.h"
+#include "tests/unit/store/governance/admin_roles_fixture.h"
 #include "tests/unit/store/random/random_commands.h"
 #include "tests/unit/unit.h"
 

@@ -1,7 +1,7 @@
 /* Tests requests that an enforcement point makes for a subject that it has identified, access previews, and
  * long-running uses. */
 #include "base/check.h"
-#include "tests/unit/store/governance/power_fixture.h"
+#include "tests/unit/store/governance/admin_roles_fixture.h"
 #include "tests/unit/store/governance/tasks_fixture.h"
 #include "tests/unit/unit.h"
 

@@ -4,7 +4,7 @@
 #include "proto/policy/eligibility.h"
 #include "proto/policy/review.h"
 #include "store/lookup/limits.h"
-#include "tests/unit/store/governance/power_fixture.h"
+#include "tests/unit/store/governance/admin_roles_fixture.h"
 #include "tests/unit/unit.h"
 
 #define TEMP "user:req1"

@@ -1,7 +1,7 @@
 /* Tests standing admin roles: their owner, their expiry, campaigns, and protection of the last operator. */
 #include "base/check.h"
 #include "proto/model.h"
-#include "tests/unit/store/governance/power_fixture.h"
+#include "tests/unit/store/governance/admin_roles_fixture.h"
 #include "tests/unit/unit.h"
 
 #define YEAR_MS LIMIT_ROLE_EXPIRY_MS_DEFAULT

@@ -1,6 +1,6 @@
 /* Builds a grant's audit record by hand, for contents that a real store would never write. */
-#ifndef LAPSE_TESTS_UNIT_CLIENT_TOLD_GRANT_H
-#define LAPSE_TESTS_UNIT_CLIENT_TOLD_GRANT_H
+#ifndef LAPSE_TESTS_UNIT_CLIENT_GRANT_RECORD_H
+#define LAPSE_TESTS_UNIT_CLIENT_GRANT_RECORD_H
 
 #include <jansson.h>
 

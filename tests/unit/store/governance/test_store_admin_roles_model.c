@@ -7,8 +7,8 @@
 #include <stdlib.h>
 
 #include "proto/policy/policy.h"
-#include "tests/unit/store/governance/power_fixture.h"
-#include "tests/unit/store/way_in.h"
+#include "tests/unit/store/governance/admin_roles_fixture.h"
+#include "tests/unit/store/last_operator.h"
 #include "tests/unit/unit.h"
 
 static const char *const people[] = {"user:ops", "user:op2", "user:op3", "user:req1", "user:req2"};

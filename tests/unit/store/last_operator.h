@@ -1,6 +1,6 @@
 /* An invariant that random runs check: the store never loses its last usable operator. */
-#ifndef LAPSE_TESTS_UNIT_STORE_WAY_IN_H
-#define LAPSE_TESTS_UNIT_STORE_WAY_IN_H
+#ifndef LAPSE_TESTS_UNIT_STORE_LAST_OPERATOR_H
+#define LAPSE_TESTS_UNIT_STORE_LAST_OPERATOR_H
 
 #include "base/check.h"
 #include "proto/model.h"

@@ -1,6 +1,6 @@
 /* Commands about admin roles for store tests. A command's value stays valid for the next few commands. */
-#ifndef LAPSE_TESTS_UNIT_STORE_GOVERNANCE_POWER_FIXTURE_H
-#define LAPSE_TESTS_UNIT_STORE_GOVERNANCE_POWER_FIXTURE_H
+#ifndef LAPSE_TESTS_UNIT_STORE_GOVERNANCE_ADMIN_ROLES_FIXTURE_H
+#define LAPSE_TESTS_UNIT_STORE_GOVERNANCE_ADMIN_ROLES_FIXTURE_H
 
 #include "proto/grant/lock.h"
 #include "proto/policy/admin_roles.h"

@@ -1,4 +1,4 @@
-#include "tests/unit/store/governance/power_fixture.h"
+#include "tests/unit/store/governance/admin_roles_fixture.h"
 
 #include "base/check.h"
 #include "proto/model.h"
