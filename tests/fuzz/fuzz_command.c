@@ -56,9 +56,9 @@ static void add_point(struct store *store)
     join.register_point.locations = slice_str("db/* db-1\ndb/* db-2\nweb web-1");
     apply_command(store, &join, 1000);
     apply_command(store,
-          &(struct command){.type = COMMAND_DEREGISTER_POINT,
-                            .deregister_point = {.instance = {{9}}, .cause = POINT_END_LEASE_EXPIRED}},
-          1000);
+                  &(struct command){.type = COMMAND_DEREGISTER_POINT,
+                                    .deregister_point = {.instance = {{9}}, .cause = POINT_END_LEASE_EXPIRED}},
+                  1000);
     CHECK(store_revision(store) == FUZZ_EXPOSURE && store_exposures_open(store) == 1);
 }
 
@@ -78,9 +78,10 @@ static void add_login(struct store *store)
     buf_init(&value, LIMIT_OBJECT_BYTES);
     CHECK(lapse_is_ok(issuer_encode(&issuer, &value)));
     apply_command(store,
-          &(struct command){
-              .type = COMMAND_PUT_ISSUER, .principal = slice_str("user:a"), .put_issuer.issuer = buf_slice(&value)},
-          1000);
+                  &(struct command){.type = COMMAND_PUT_ISSUER,
+                                    .principal = slice_str("user:a"),
+                                    .put_issuer.issuer = buf_slice(&value)},
+                  1000);
     buf_clear(&value);
     CHECK(lapse_is_ok(login_encode(&login, &value)));
     apply_command(store, &(struct command){.type = COMMAND_LOG_IN, .log_in.login = buf_slice(&value)}, 1000);
@@ -138,9 +139,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     apply_command(store, &command, 2000);
     if (command.type == COMMAND_REPORT_EXPOSURES) /* Complete the barrier with the reported exposures. */
         apply_command(store,
-              &(struct command){.type = COMMAND_DEREGISTER_POINT,
-                                .deregister_point = {.instance = {{1}}, .cause = POINT_END_LEASE_EXPIRED}},
-              2000);
+                      &(struct command){.type = COMMAND_DEREGISTER_POINT,
+                                        .deregister_point = {.instance = {{1}}, .cause = POINT_END_LEASE_EXPIRED}},
+                      2000);
     apply_command(store, &command, 1LL << 40);
     apply_command(store, &(struct command){.type = COMMAND_ADVANCE, .advance.max_timers = 100}, INT64_MAX);
     store_free(store);

@@ -279,7 +279,8 @@ static void check_expelled(struct attacker *attacker, const struct sim_node *nod
     uint64_t id = attacker->stolen->id;
     if (node->up && is_outsider(attacker, node, id) &&
         (replica_is_welcome(node->replica, id) || replica_is_welcome(node->replica, ACCOMPLICE))) {
-        sim_fail(attacker->sim, "G2", "node %llu still accepts frames from a removed member, or from a node that this member named",
+        sim_fail(attacker->sim, "G2",
+                 "node %llu still accepts frames from a removed member, or from a node that this member named",
                  (unsigned long long)node->id);
     }
 }

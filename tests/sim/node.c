@@ -171,8 +171,8 @@ static void process_input(struct sim_node *node, struct input *input)
         }
         attacker_overhears(node->sim->attacker, node, spec->from, blob_slice(spec->frame));
         if (node_hear(node, spec->from, blob_slice(spec->frame), &error).code == LAPSE_INVALID_ARGUMENT) {
-            sim_fail(node->sim, "liveness", "node %llu rejects a frame from node %llu: %s", (unsigned long long)node->id,
-                     (unsigned long long)spec->from, error.message);
+            sim_fail(node->sim, "liveness", "node %llu rejects a frame from node %llu: %s",
+                     (unsigned long long)node->id, (unsigned long long)spec->from, error.message);
         }
     } else if (spec->job != NULL) {
         sim_trace(node->sim, node->id, "stored", spec->job->type, spec->job->index, spec->job->result.code);
@@ -250,7 +250,8 @@ static void run_loop(void *arg, uint64_t tag)
         save_clock(node);
     }
     if (node->queues[STORAGE_QUEUE_LOG].failed && !node->fatal) {
-        sim_fail(node->sim, "G1", "node %llu keeps running after its log reported an error", (unsigned long long)node->id);
+        sim_fail(node->sim, "G1", "node %llu keeps running after its log reported an error",
+                 (unsigned long long)node->id);
     }
     if (node->fatal) {
         stop_failed(node);

@@ -172,7 +172,8 @@ static void check_has_leader(struct regions *regions)
         allowed_us += 4 * election_timeout_us(sim);
     }
     if (regions->healthy != 0 && sim->now_us - since_us > allowed_us) {
-        sim_fail(sim, "liveness", "a majority is connected, but has had no leader for %" PRId64 " ms (%" PRId64 " one-way delays)",
+        sim_fail(sim, "liveness",
+                 "a majority is connected, but has had no leader for %" PRId64 " ms (%" PRId64 " one-way delays)",
                  (sim->now_us - since_us) / 1000, (sim->now_us - since_us) / sim->distance_us);
     }
 }

@@ -231,7 +231,8 @@ static void check_preferred(struct sim *sim)
            (!timekeeper_prefers(sim->timekeeper, wanted->id, since_ms) || nodes_leader(sim) != wanted)) {
         run_until(sim, sim->now_us + 10 * SIM_MILLISECOND);
         if (sim->now_us > until_us) {
-            sim_fail(sim, "liveness", "6 s after node %" PRIu64 " became the preferred leader, it is not the leader", wanted->id);
+            sim_fail(sim, "liveness", "6 s after node %" PRIu64 " became the preferred leader, it is not the leader",
+                     wanted->id);
         }
     }
     for (until_us = sim->now_us + 4 * SIM_SECOND; !sim->failed && sim->now_us < until_us;) {

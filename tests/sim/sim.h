@@ -44,7 +44,7 @@ enum sim_break {
     BREAK_GROUPS,      /* A renewal does not update the groups. */
     BREAK_EPOCH,       /* A restored cluster keeps its logins. */
     BREAK_ACCOUNT,     /* A login gets whichever identity the provider claims. */
-    BREAK_NON_MEMBERS,   /* Nodes accept frames from any holder of a certificate. */
+    BREAK_NON_MEMBERS, /* Nodes accept frames from any holder of a certificate. */
     BREAK_CLAIMS,      /* Nodes accept any claim of leadership. */
     BREAK_UNREAD,      /* A leader's entries are written before they are parsed. */
     BREAK_BUDGET,      /* Uses are counted per grant instead of per task. */

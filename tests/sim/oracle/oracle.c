@@ -256,8 +256,9 @@ void oracle_event(struct oracle *oracle, uint32_t place, uint64_t epoch, const s
     if (event->revision <= oracle->n_events) {
         if (oracle->event_hashes[event->revision - 1] != hash) {
             sim_fail(oracle->sim, "G2",
-                     "node %u emits an event (%s) of revision %" PRIu64 " that differs from that of the first node to apply it", place + 1,
-                     store_event_name(event->type), event->revision);
+                     "node %u emits an event (%s) of revision %" PRIu64
+                     " that differs from that of the first node to apply it",
+                     place + 1, store_event_name(event->type), event->revision);
         }
         return;
     }
@@ -449,8 +450,8 @@ void oracle_leadership(struct oracle *oracle, uint32_t place, enum replica_state
         return;
     }
     if (term > oracle->highest_term + TERM_JUMP_MAX) {
-        sim_fail(oracle->sim, "elections", "node %u has reached term %" PRIu64 ", which no sequence of elections explains", place + 1,
-                 term);
+        sim_fail(oracle->sim, "elections",
+                 "node %u has reached term %" PRIu64 ", which no sequence of elections explains", place + 1, term);
         return;
     }
     if (term > oracle->highest_term) {
@@ -581,7 +582,8 @@ void oracle_allowed(struct oracle *oracle, const struct oracle_read *read, const
         sim_fail(sim, "G3", "a check allows a grant %" PRId64 " ms after its deadline by the true time",
                  clock_model_due_ms(&oracle->clock, read->begun_us) - grant->deadline_ms);
     } else if (grants_model_ended(oracle->grants, grant->id, &ended) && ended <= read->revision) {
-        sim_fail(sim, "G4", "a check allows a grant although its end at revision %" PRIu64 " was already observed", ended);
+        sim_fail(sim, "G4", "a check allows a grant although its end at revision %" PRIu64 " was already observed",
+                 ended);
     }
 }
 
@@ -629,7 +631,8 @@ void oracle_check_converged(struct oracle *oracle)
     /* There has been a leader for some time, so no grant may be overdue by more than a second. */
     int64_t low_ms = clock_model_low_ms(&oracle->clock, sim->now_us);
     if (low_ms != INT64_MIN && grants_model_next_deadline(oracle->grants) < low_ms - 1000) {
-        sim_fail(sim, "G3", "a grant is still active %" PRId64 " ms after its deadline although the cluster has a leader",
+        sim_fail(sim, "G3",
+                 "a grant is still active %" PRId64 " ms after its deadline although the cluster has a leader",
                  low_ms - grants_model_next_deadline(oracle->grants));
     }
 }

@@ -166,7 +166,8 @@ static const char *check_extension(const struct governance_model *model, const s
     }
     return grant->access_started_ms == first->activated_ms && grant->deadline_ms > old->deadline_ms
                ? NULL
-               : "the extension's start differs from the first grant's, or its deadline is not later than the previous one";
+               : "the extension's start differs from the first grant's, or its deadline is not later than the previous "
+                 "one";
 }
 
 void access_given_up(struct governance_model *model, struct grant_id id, const struct store *store)

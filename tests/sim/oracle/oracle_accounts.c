@@ -55,8 +55,9 @@ static void check_new_account(struct governance_model *model, const struct login
 {
     for (uint32_t i = 0; i < model->n_accounts; i++) {
         if (belongs_to(&model->accounts[i], login->subject) && !is_expected(model, login->key)) {
-            sim_fail(model->sim, G, "at revision %" PRIu64 " the account of %s gets the name %s, which belongs to another user", revision,
-                     model->accounts[i].id, model->accounts[i].person);
+            sim_fail(model->sim, G,
+                     "at revision %" PRIu64 " the account of %s gets the name %s, which belongs to another user",
+                     revision, model->accounts[i].id, model->accounts[i].person);
             return;
         }
     }
@@ -69,8 +70,8 @@ void account_login(struct governance_model *model, const struct login *login, ui
         check_new_account(model, login, revision);
         add_account(model, login->issuer_subject, login->subject);
     } else if (!belongs_to(seen, login->subject)) {
-        sim_fail(model->sim, G, "at revision %" PRIu64 " an account logs in as %.*s, but belongs to another user", revision,
-                 (int)login->subject.len, (const char *)login->subject.data);
+        sim_fail(model->sim, G, "at revision %" PRIu64 " an account logs in as %.*s, but belongs to another user",
+                 revision, (int)login->subject.len, (const char *)login->subject.data);
     }
 }
 

@@ -60,8 +60,9 @@ static void check_named(struct enforcement_model *model, struct known_barrier *b
         sim_fail(model->sim, "G9", "an event names barrier %" PRIu64 "%s, and its own is %" PRIu64, named->id,
                  named->is_counted ? "" : " without its points", barrier->id);
     } else if (named->points != barrier->n_expected) {
-        sim_fail(model->sim, "G9", "an event reports that %u points must confirm barrier %" PRIu64 ", but %u are in scope",
-                 named->points, barrier->id, barrier->n_expected);
+        sim_fail(model->sim, "G9",
+                 "an event reports that %u points must confirm barrier %" PRIu64 ", but %u are in scope", named->points,
+                 barrier->id, barrier->n_expected);
     }
     barrier->named = named->points;
 }
@@ -189,7 +190,8 @@ void model_bulk_revocation_ends(struct enforcement_model *model, const struct bu
     struct known_barrier *barrier = find_barrier(model, bulk_revocation->id);
     for (uint32_t i = 0; i < barrier->n_grants; i++) {
         if (!has_ended_by(model, model_find_grant(model, barrier->grants[i]), event->time_ms)) {
-            sim_fail(model->sim, "G5", "a bulk revocation that started at revision %" PRIu64 " has completed and missed a grant",
+            sim_fail(model->sim, "G5",
+                     "a bulk revocation that started at revision %" PRIu64 " has completed and missed a grant",
                      bulk_revocation->id);
         }
     }

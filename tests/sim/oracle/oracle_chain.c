@@ -51,7 +51,9 @@ void chain_model_event(struct chain_model *model, uint32_t place, uint64_t epoch
         append_head(model, &head);
     }
     if (!chain_head_equal(&model->heads[event->revision], &head)) {
-        sim_fail(model->sim, "G9", "node %u emits bytes for revision %" PRIu64 " (%s) that differ from those of the first node to emit it",
+        sim_fail(model->sim, "G9",
+                 "node %u emits bytes for revision %" PRIu64
+                 " (%s) that differ from those of the first node to emit it",
                  place + 1, event->revision, store_event_name(event->type));
     } else if (!chain_head_equal(event->head, &head)) {
         sim_fail(model->sim, "G9",

@@ -302,7 +302,8 @@ static void check_reviewer(struct governance_model *model, const struct store_ev
         own = own || governed_same(event->actor, approver);
     }
     if (own) {
-        sim_fail(model->sim, G, "a review is closed at revision %" PRIu64 " by a principal that is involved in the grant",
+        sim_fail(model->sim, G,
+                 "a review is closed at revision %" PRIu64 " by a principal that is involved in the grant",
                  event->revision);
     }
 }
@@ -313,7 +314,8 @@ static void review_event(struct governance_model *model, const struct store_even
     CHECK(review_decode(event->object->value, &review) == NULL);
     struct open_review *open = find_review(model, event->object->name);
     if ((event->type == STORE_EVENT_REVIEW_OPENED) != (open == NULL)) {
-        sim_fail(model->sim, G, "a review is opened twice, or a review that does not exist changes state, at revision %" PRIu64,
+        sim_fail(model->sim, G,
+                 "a review is opened twice, or a review that does not exist changes state, at revision %" PRIu64,
                  event->revision);
     } else if (event->type == STORE_EVENT_REVIEW_OPENED) {
         open_review(model, &review);
@@ -442,8 +444,8 @@ static void check_denied(struct governance_model *model, uint32_t place, const s
         }
         model->counts.denied++;
         if (store_check(store, &query, time_ms, &grant, &found) == GRANT_ALLOWS) {
-            sim_fail(model->sim, G, "node %u allows %s at revision %" PRIu64 " although a lock denies the access", place + 1,
-                     seen->subject, store_revision(store));
+            sim_fail(model->sim, G, "node %u allows %s at revision %" PRIu64 " although a lock denies the access",
+                     place + 1, seen->subject, store_revision(store));
         }
     }
 }

@@ -238,7 +238,8 @@ static const char *check_end(const struct model_grant *known, const struct store
 {
     const struct grant *grant = event->grant;
     if (!grant_state_is_ended(grant->state)) {
-        return grant->ended_ms != 0 || grant->end_recorded_ms != 0 ? "has an end time although the grant has not ended" : NULL;
+        return grant->ended_ms != 0 || grant->end_recorded_ms != 0 ? "has an end time although the grant has not ended"
+                                                                   : NULL;
     }
     int64_t latest_ms = known->fixed ? known->deadline_ms : known->pending_until_ms;
     if (grant->end_recorded_ms != event->time_ms ||

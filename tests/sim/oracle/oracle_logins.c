@@ -50,7 +50,8 @@ static void record_login(struct governance_model *model, const struct store_even
         model->counts.logins++;
     } else if (seen == NULL || !is_login_valid(seen, event->revision, event->time_ms) ||
                login.until_ms != seen->until_ms) {
-        sim_fail(model->sim, G, "revision %" PRIu64 " renews a login that has ended, or changes its expiry", event->revision);
+        sim_fail(model->sim, G, "revision %" PRIu64 " renews a login that has ended, or changes its expiry",
+                 event->revision);
     }
 }
 

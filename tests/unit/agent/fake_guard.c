@@ -84,7 +84,7 @@ static const char *verdict_of(const struct lapse_guard *guard, const struct fake
 }
 
 static bool decide_query(struct lapse_guard *guard, const struct lapse_guard_query *query, bool use,
-                   struct lapse_guard_decision *decision)
+                         struct lapse_guard_decision *decision)
 {
     struct fake_grant *grant = find_grant(guard, query);
     const char *verdict = verdict_of(guard, grant, query);

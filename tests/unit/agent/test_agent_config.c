@@ -70,10 +70,11 @@ Test(agent_config, hosts_that_share_a_file_get_distinct_ids)
     char host[256] = "", expected[512];
     expect_eq(gethostname(host, sizeof host - 1), 0);
     (void)snprintf(expected, sizeof expected, "a-%s.b", host);
-    expect(lapse_is_ok(load_config("[cluster]\nendpoints = 127.0.0.1:7400\ncertificate = a.pem\nkey = a.key\nca-file = "
-                            "ca.pem\n[point]\nid = a-${hostname}.b\nscope = web/*\n[http]\nlisten = 127.0.0.1:0\n",
-                            &error)),
-           "%s", error.message);
+    expect(
+        lapse_is_ok(load_config("[cluster]\nendpoints = 127.0.0.1:7400\ncertificate = a.pem\nkey = a.key\nca-file = "
+                                "ca.pem\n[point]\nid = a-${hostname}.b\nscope = web/*\n[http]\nlisten = 127.0.0.1:0\n",
+                                &error)),
+        "%s", error.message);
     expect_str_eq(config.point.id, expected);
     assert_refused("[point]\nid = ${host}\n", "point ID may contain only A-Z");
 }
@@ -121,9 +122,9 @@ Test(agent_config, metrics_are_served_to_localhost_and_to_listed_clients)
     assert_refused(HEAD "[metrics]\nlisten = web1:7483\n", "ADDRESS:PORT");
     assert_refused(HEAD "[metrics]\nallow = 10.0.0.1/8\n",
                    "\"10.0.0.1/8\" is not a network: the host bits after the prefix");
-    expect(
-        lapse_is_ok(load_config(HEAD "[metrics]\nlisten = [::]:7483\nallow = 192.0.2.10, 10.0.0.0/8,2001:db8::/32\n", &error)),
-        "%s", error.message);
+    expect(lapse_is_ok(load_config(HEAD "[metrics]\nlisten = [::]:7483\nallow = 192.0.2.10, 10.0.0.0/8,2001:db8::/32\n",
+                                   &error)),
+           "%s", error.message);
     for (size_t i = 0; i < ARRAY_LEN(who); i++) {
         expect_eq(inet_pton(AF_INET6, who[i].address, &from.sin6_addr), 1);
         expect_eq(agent_readers_allow(&config.point.readers, (struct sockaddr *)&from, sizeof from), who[i].may, "%s",
@@ -185,7 +186,8 @@ Test(agent_config, only_an_agent_for_programs_terminates_sessions_without_a_leas
     struct lapse_error error;
     expect(lapse_is_ok(load_config(HEAD, &error)) && config.point.end_when_stale == END_WHEN_STALE_NO);
     expect(lapse_is_ok(load_config(PROGRAMS, &error)) && config.point.end_when_stale == END_WHEN_STALE_YES);
-    expect(lapse_is_ok(load_config(PROGRAMS "terminate-when-stale = no\nmax-stale-ms = 9000\n", &error)), "%s", error.message);
+    expect(lapse_is_ok(load_config(PROGRAMS "terminate-when-stale = no\nmax-stale-ms = 9000\n", &error)), "%s",
+           error.message);
     expect(config.point.end_when_stale == END_WHEN_STALE_NO && config.point.max_stale_ms == 9000);
     expect_not(lapse_is_ok(load_config(PROGRAMS "max-stale-ms = 9000\n", &error)));
     expect_not_null(strstr(error.message, "point.max-stale-ms has no effect"));
@@ -203,8 +205,8 @@ Test(agent_config, maps_are_kept_in_their_order_and_checked)
 {
     struct lapse_error error;
     expect(lapse_is_ok(load_config(HEAD "[map b]\nsubject = a\nresource = b\naction = c\n"
-                                 "[map a]\nsubject = a\nresource = b\naction.GET = c\n",
-                            &error)),
+                                        "[map a]\nsubject = a\nresource = b\naction.GET = c\n",
+                                   &error)),
            "%s", error.message);
     expect_eq(config.maps.n, 2);
     expect_str_eq(config.maps.maps[0]->name, "b");

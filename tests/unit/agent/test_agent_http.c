@@ -183,7 +183,8 @@ Test(agent_http, duplicate_proxy_headers_are_rejected)
     fake_guard_grant(&guard, "user:dev1", "web/reports/q3", "get");
     assert_says(request_auth(ASKED "x-original-uri: /reports/q4\r\n"), "X-Lapse-Reason: BAD_REQUEST\r\n");
     assert_says(request_auth(ASKED "X-Forwarded-User: oncall\r\n"), "X-Lapse-Reason: AMBIGUOUS_VALUE\r\n");
-    assert_says(request_auth("X-Original-Method: GET\r\nX-Forwarded-User: dev1\r\n"), "X-Lapse-Reason: BAD_REQUEST\r\n");
+    assert_says(request_auth("X-Original-Method: GET\r\nX-Forwarded-User: dev1\r\n"),
+                "X-Lapse-Reason: BAD_REQUEST\r\n");
 }
 
 Test(agent_http, too_many_headers_are_refused)
@@ -283,19 +284,22 @@ Test(agent_http, json_credentials_reach_the_guard)
     grant->certificate_sha256 = hash;
     grant->address = "192.0.2.7";
     grant->spiffe_id = "spiffe://example.org/x";
-    assert_says(request_check("{\"subject\":\"user:dev1\",\"resource\":\"db/orders\",\"action\":\"read\"}"), "BINDING_MISSING");
+    assert_says(request_check("{\"subject\":\"user:dev1\",\"resource\":\"db/orders\",\"action\":\"read\"}"),
+                "BINDING_MISSING");
     assert_says(
-        request_check("{\"subject\":\"user:dev1\",\"resource\":\"db/orders\",\"action\":\"read\",\"address\":\"192.0.2.7\","
-              "\"spiffe_id\":\"spiffe://example.org/x\",\"certificate_sha256\":"
-              "\"ABABABABABABABABABABABABABABABABABABABABABABABABABABABABABABABAB\"}"),
+        request_check(
+            "{\"subject\":\"user:dev1\",\"resource\":\"db/orders\",\"action\":\"read\",\"address\":\"192.0.2.7\","
+            "\"spiffe_id\":\"spiffe://example.org/x\",\"certificate_sha256\":"
+            "\"ABABABABABABABABABABABABABABABABABABABABABABABABABABABABABABABAB\"}"),
         "\"permit\":true");
 }
 
 Test(agent_http, a_check_can_require_a_minimum_revision)
 {
     fake_guard_grant(&guard, "user:dev1", "db/orders", "read");
-    assert_says(request_check("{\"subject\":\"user:dev1\",\"resource\":\"db/orders\",\"action\":\"read\",\"revision\":12}"),
-                "\"revision\":12");
+    assert_says(
+        request_check("{\"subject\":\"user:dev1\",\"resource\":\"db/orders\",\"action\":\"read\",\"revision\":12}"),
+        "\"revision\":12");
     const char *answer =
         request_check("{\"subject\":\"user:dev1\",\"resource\":\"db/orders\",\"action\":\"read\",\"revision\":5000}");
     assert_says(answer, "\"permit\":false,\"reason\":\"BEHIND\"");
@@ -411,7 +415,8 @@ Test(agent_http, local_users_may_send_checks_only_when_listed)
 Test(agent_http, a_proxy_may_forward_the_client_origin_but_not_its_host)
 {
     fake_guard_grant(&guard, "user:dev1", "web/reports/q3", "get");
-    assert_says(request_auth(ASKED "Origin: https://app.example.org\r\nSec-Fetch-Site: cross-site\r\n"), "HTTP/1.1 200 ");
+    assert_says(request_auth(ASKED "Origin: https://app.example.org\r\nSec-Fetch-Site: cross-site\r\n"),
+                "HTTP/1.1 200 ");
     assert_says(ask_at(agent_http_port(http),
                        "GET /auth HTTP/1.1\r\n" ASKED "Host: web.example.org\r\nConnection: close\r\n\r\n"),
                 "X-Lapse-Reason: FOREIGN_CALLER\r\n");

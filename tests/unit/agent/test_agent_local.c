@@ -21,8 +21,8 @@ Test(agent_local, a_session_starts_with_all_fields_of_the_request)
     struct local_request request;
     struct lapse_error error;
     expect(parse_request("{\"op\":\"session_begin\",\"subject\":\"user:a\",\"resource\":\"host/b\",\"action\":\"sudo\","
-                 "\"grant\":\"g\",\"description\":\"d\",\"end_processes\":true,\"address\":\"192.0.2.1\"}",
-                 &request, &error),
+                         "\"grant\":\"g\",\"description\":\"d\",\"end_processes\":true,\"address\":\"192.0.2.1\"}",
+                         &request, &error),
            "%s", error.message);
     expect_eq(request.op, LOCAL_SESSION_BEGIN);
     expect_str_eq(request.question.subject, "user:a");

@@ -124,7 +124,8 @@ static void break_stream(struct reader *reader)
     } while (status.connected > 0);
 }
 
-static void send_post(const char *path, const char *expected, const char *format, const char *id, const char *connection)
+static void send_post(const char *path, const char *expected, const char *format, const char *id,
+                      const char *connection)
 {
     char body[512], request[1024];
     (void)snprintf(body, sizeof body, format, id, connection);
@@ -266,6 +267,7 @@ Test(agent_programs, a_wrong_name_and_a_web_page_are_refused)
     read_until(&reader, "HTTP/1.1 400 ");
     reader = send_request("GET /v1/connections?program=.x HTTP/1.1\r\nHost: localhost\r\n\r\n");
     read_until(&reader, "HTTP/1.1 400 ");
-    reader = send_request("GET /v1/connections?program=x HTTP/1.1\r\nHost: localhost\r\nOrigin: https://example.org\r\n\r\n");
+    reader = send_request(
+        "GET /v1/connections?program=x HTTP/1.1\r\nHost: localhost\r\nOrigin: https://example.org\r\n\r\n");
     read_until(&reader, "FOREIGN_CALLER");
 }

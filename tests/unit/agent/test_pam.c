@@ -47,7 +47,8 @@ Test(pam, invalid_arguments_are_rejected)
         "terminate_session=no", "terminate_sessions=maybe", "timeout_ms=", "timeout_ms=-1",
         "timeout_ms=99",        "timeout_ms=60001",         "socket=x",    "debug=1"};
     struct lapse_error error;
-    expect(parse_arguments(NULL, &error) && parse_arguments("terminate_sessions=no", &error) && parse_arguments("timeout_ms=100", &error));
+    expect(parse_arguments(NULL, &error) && parse_arguments("terminate_sessions=no", &error) &&
+           parse_arguments("timeout_ms=100", &error));
     for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++)
         expect_not(parse_arguments(wrong[i], &error), "%s was taken", wrong[i]);
 }
@@ -91,8 +92,8 @@ Test(pam, an_unusable_name_is_rejected_with_the_next_step)
 {
     expect_null(subject_of("CORP\\dev7"));
     expect(strstr(refusal.message, "NAME@DOMAIN") != NULL && strstr(refusal.message, "winbind") != NULL);
-    expect_null(
-        expand_template(PAM_TEXT_SUBJECT, "user:%u@corp.example", &(struct pam_attributes){.user = "dev7@corp.example"}));
+    expect_null(expand_template(PAM_TEXT_SUBJECT, "user:%u@corp.example",
+                                &(struct pam_attributes){.user = "dev7@corp.example"}));
     expect(strstr(refusal.message, "subject=user:%u") != NULL, "%s", refusal.message);
 }
 

@@ -20,7 +20,8 @@ struct fixture {
     uint32_t reloads, stops;
 };
 
-static lapse_result reload_settings(struct point *point, struct buf *changed, struct buf *held, struct lapse_error *error)
+static lapse_result reload_settings(struct point *point, struct buf *changed, struct buf *held,
+                                    struct lapse_error *error)
 {
     (void)changed, (void)held, (void)error;
     CONTAINER_OF(point, struct fixture, point)->reloads++;
@@ -53,7 +54,8 @@ static struct lapse_error error;
 static lapse_result begin_point(struct fixture *f)
 {
     const struct point_options options = {
-        .config = &f->config, .callbacks = {.reload = reload_settings, .stop = on_stop, .tick = on_tick, .tick_ms = 10}};
+        .config = &f->config,
+        .callbacks = {.reload = reload_settings, .stop = on_stop, .tick = on_tick, .tick_ms = 10}};
     return point_begin(&f->point, &options, &error);
 }
 

@@ -65,7 +65,8 @@ Test(provisioner_config, an_account_leads_back_to_its_principal)
 {
     struct lapse_error error;
     char subject[LIMIT_SUBJECT + 1] = "";
-    expect(lapse_is_ok(load_config(HEAD ORDERS "user = jit_${name}_ro\naccount.migrate = spiffe://example.org/ci\n", &error)),
+    expect(lapse_is_ok(
+               load_config(HEAD ORDERS "user = jit_${name}_ro\naccount.migrate = spiffe://example.org/ci\n", &error)),
            "%s", error.message);
     const struct provisioner_database *database = &config.databases[0];
     expect(provisioner_subject_of(database, "jit_dev1_ro", subject));
@@ -135,10 +136,11 @@ Test(provisioner_config, a_location_names_the_server_and_the_role_but_no_passwor
 {
     struct server_locations locations = {0};
     struct lapse_error error;
-    expect(lapse_is_ok(load_config(HEAD ORDERS "server = host=db1 user=lapse password=secret dbname=orders\n"
-                                        "server.copy = host=127.0.0.1 user=lapse password=secret dbname=orders\n",
-                            &error)),
-           "%s", error.message);
+    expect(
+        lapse_is_ok(load_config(HEAD ORDERS "server = host=db1 user=lapse password=secret dbname=orders\n"
+                                            "server.copy = host=127.0.0.1 user=lapse password=secret dbname=orders\n",
+                                &error)),
+        "%s", error.message);
     servers_add_locations(&config.databases[0], &locations);
     expect_eq(locations.n, 2);
     expect_str_eq(locations.items[0].name,

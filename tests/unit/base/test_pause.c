@@ -82,7 +82,7 @@ Test(pause, a_machine_that_runs_has_missed_nothing)
     struct machine machine = machine_started();
     for (int i = 0; i < 2000; i++) {
         run_busy(&machine, 0.05 * SECOND, i % 2 == 0 ? 1.0005 : 0.9995); /* NTP's maximum slew. */
-        advance_machine(&machine, i % 50 == 0 ? 20 * SECOND : 0, 1);             /* The clock is not read for a while. */
+        advance_machine(&machine, i % 50 == 0 ? 20 * SECOND : 0, 1);     /* The clock is not read for a while. */
     }
     expect_eq(machine.mark.missed_us, 0);
 }

@@ -140,7 +140,8 @@ Test(bench, a_part_that_nodes_counted_in_buckets_has_estimates_between_their_bou
                    none[REPORT_BUCKETS] = {0};
     report_part(report, "disk", "a sync", buckets);
     report_part(report, "network", "a round trip", none);
-    json_t *json = write_report(report), *parts = json_object_get(json, "parts"), *disk = json_object_get(parts, "disk");
+    json_t *json = write_report(report), *parts = json_object_get(json, "parts"),
+           *disk = json_object_get(parts, "disk");
     expect_eq(json_object_size(parts), 1, "nothing was counted of the network");
     expect_eq(json_integer_value(json_object_get(disk, "n")), 100);
     expect_eq(json_real_value(json_object_get(disk, "p50")), 0.1625);

@@ -247,14 +247,14 @@ Test(redis_push, waits_for_an_incomplete_push)
 Test(redis_push, anything_else_is_malformed)
 {
     static const char *const strings[] = {"-ERR no\r\n",
-                                        "+OK\r\n",
-                                        "*2\r\n$7\r\nmessage\r\n$3\r\ndel\r\n",
-                                        "*3\r\n$4\r\npong\r\n$0\r\n\r\n$0\r\n\r\n",
-                                        "*3\r\n$99999999\r\n",
-                                        "*3\r\n$65537\r\n",
-                                        "*3\r\n$7\r\nmessageX\n$3\r\n",
-                                        "*x\r\n",
-                                        "*3\r\n$-1\r\n"};
+                                          "+OK\r\n",
+                                          "*2\r\n$7\r\nmessage\r\n$3\r\ndel\r\n",
+                                          "*3\r\n$4\r\npong\r\n$0\r\n\r\n$0\r\n\r\n",
+                                          "*3\r\n$99999999\r\n",
+                                          "*3\r\n$65537\r\n",
+                                          "*3\r\n$7\r\nmessageX\n$3\r\n",
+                                          "*x\r\n",
+                                          "*3\r\n$-1\r\n"};
     struct redis_push push;
     for (size_t i = 0; i < sizeof strings / sizeof strings[0]; i++)
         expect_eq(redis_push_take(slice_str(strings[i]), &push), REDIS_PUSH_MALFORMED, "%s", strings[i]);

@@ -414,7 +414,7 @@ static bool on_open(struct grpc_connection *connection, const struct stream_peer
 }
 
 static lapse_result admit_call(struct grpc_connection *connection, const struct grpc_method *method,
-                          struct lapse_error *error)
+                               struct lapse_error *error)
 {
     (void)connection, (void)method, (void)error;
     return lapse_ok();

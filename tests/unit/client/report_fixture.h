@@ -57,7 +57,8 @@ static inline struct command session(enum command_type type, uint64_t number, ui
     return fixture_session(type, 100 + number, instance, starts ? number : 0, starts ? "psql from 10.2.0.9" : "");
 }
 
-static inline char *render(void (*print)(FILE *out, const struct layout *layout), layout_builder build, const json_t *document)
+static inline char *render(void (*print)(FILE *out, const struct layout *layout), layout_builder build,
+                           const json_t *document)
 {
     struct layout layout = {0};
     char *text = NULL;

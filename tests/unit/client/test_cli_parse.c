@@ -205,8 +205,8 @@ Test(cli, lists_are_split_at_commas_and_may_be_repeated)
     struct cli_filter filter;
     char **values;
     clear_environment();
-    expect(lapse_is_ok(parse_line(&cli, "lapse list --state ACTIVE,PENDING --state TIMED_OUT,ACTIVE" REMOTE, &error)), "%s",
-           error.message);
+    expect(lapse_is_ok(parse_line(&cli, "lapse list --state ACTIVE,PENDING --state TIMED_OUT,ACTIVE" REMOTE, &error)),
+           "%s", error.message);
     size_t n = cli_list(&cli, "state", &values);
     expect_eq(n, 4);
     expect_str_eq(values[2], "TIMED_OUT");
@@ -397,9 +397,11 @@ Test(cli, each_grant_string_is_accepted_by_request_and_extend_and_is_shown)
     clear_environment();
     expect(lapse_is_ok(codec_decode(&schema_grant, slice_of(NULL, 0), &grant, NULL)));
 #define GIVE(name, max, number, flag, ...)                                                                             \
-    expect(lapse_is_ok(parse_line(&cli, "lapse extend G --reason j --" flag " t" REMOTE, &error)), "%s", error.message);    \
+    expect(lapse_is_ok(parse_line(&cli, "lapse extend G --reason j --" flag " t" REMOTE, &error)), "%s",               \
+           error.message);                                                                                             \
     expect_str_eq(cli_text(&cli, flag), "t");                                                                          \
-    expect(lapse_is_ok(parse_line(&cli, "lapse request --resource r --action a --reason j --" flag " t" REMOTE, &error)));  \
+    expect(lapse_is_ok(                                                                                                \
+        parse_line(&cli, "lapse request --resource r --action a --reason j --" flag " t" REMOTE, &error)));            \
     expect_str_eq(cli_text(&cli, flag), "t");                                                                          \
     grant.name = "the " #name;
     GRANT_STRINGS(GIVE)

@@ -186,7 +186,8 @@ Test(client, each_call_reports_its_completion_once_with_its_id)
     expect_eq(revoke_now(client, LONG_MS, &error), LAPSE_OK);
     expect_eq(ended.last.code, LAPSE_OK);
     expect_str_eq(ended.method, "/lapse.v1.Grants/Revoke");
-    expect_eq(strlen(ended.request_id), 32, "expected the ID from the node's response, not the UUID that was sent: %s", ended.request_id);
+    expect_eq(strlen(ended.request_id), 32, "expected the ID from the node's response, not the UUID that was sent: %s",
+              ended.request_id);
     fake_node_set_mode(node, FAKE_REFUSES);
     expect_eq(revoke_now(client, LONG_MS, &error), LAPSE_PERMISSION_DENIED);
     expect_eq(ended.last.code, LAPSE_PERMISSION_DENIED);

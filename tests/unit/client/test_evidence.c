@@ -151,9 +151,9 @@ static struct evidence *exposed_evidence(int n)
     struct evidence *evidence = evidence_new("g1", false);
     add_record(evidence, 14, named_end("left", 14, 0));
     add_record(evidence, 15,
-         json_pack("{s:s, s:{s:i, s:b, s:s, s:i}, s:[{s:i, s:s}]}", "type", "EVENT_BARRIER_COMPLETED", "barrier", "id",
-                   14, "done", 1, "outcome", "OUTCOME_NOT_ENDED", "exposures", n, "exposures", "id", 12, "kind",
-                   "EXPOSURE_ABSENT"));
+               json_pack("{s:s, s:{s:i, s:b, s:s, s:i}, s:[{s:i, s:s}]}", "type", "EVENT_BARRIER_COMPLETED", "barrier",
+                         "id", 14, "done", 1, "outcome", "OUTCOME_NOT_ENDED", "exposures", n, "exposures", "id", 12,
+                         "kind", "EXPOSURE_ABSENT"));
     must_be_enforced(evidence, "NOT_ENDED");
     return evidence;
 }
@@ -192,8 +192,8 @@ Test(evidence, a_repeated_start_does_not_reopen_a_session)
     add_record(evidence, 10, grant_event("EVENT_REQUESTED", ""));
     for (uint64_t i = 0; i < 3; i++)
         add_record(evidence, 11 + i,
-             json_pack(form, "type", types[i], "session", "id", "77", "point", "a", "grant_id", "g1", "started_ms", T0,
-                       "ended_ms", i == 1 ? T0 + 1 : 0));
+                   json_pack(form, "type", types[i], "session", "id", "77", "point", "a", "grant_id", "g1",
+                             "started_ms", T0, "ended_ms", i == 1 ? T0 + 1 : 0));
     json_t *document = evidence_document(evidence, &proof, T0);
     expect_check_status(document, "Sessions", "PRESENT");
     json_decref(document);
@@ -210,8 +210,8 @@ Test(evidence, incompletely_logged_statements_are_reported_as_missing)
         struct evidence *evidence = evidence_new("g1", true);
         add_record(evidence, 10, grant_event("EVENT_REQUESTED", ""));
         add_record(evidence, 11,
-             json_pack(form, "type", "EVENT_SESSION_ENDED", "session", "id", "77", "point", "a", "grant_id", "g1",
-                       "record", records[i], "started_ms", T0, "ended_ms", T0 + 1));
+                   json_pack(form, "type", "EVENT_SESSION_ENDED", "session", "id", "77", "point", "a", "grant_id", "g1",
+                             "record", records[i], "started_ms", T0, "ended_ms", T0 + 1));
         json_t *document = evidence_document(evidence, &proof, T0);
         expect_check_status(document, "Statements", standings[i]);
         json_decref(document);
@@ -226,14 +226,14 @@ Test(evidence, a_point_cannot_end_the_session_of_another)
     add_record(evidence, 10, grant_event("EVENT_REQUESTED", ""));
     static const char form[] = "{s:s, s:{s:s, s:s, s:s, s:I, s:I}}";
     add_record(evidence, 11,
-         json_pack(form, "type", "EVENT_SESSION_STARTED", "session", "id", "77", "point", "a", "grant_id", "g1",
-                   "started_ms", T0, "ended_ms", (json_int_t)0));
+               json_pack(form, "type", "EVENT_SESSION_STARTED", "session", "id", "77", "point", "a", "grant_id", "g1",
+                         "started_ms", T0, "ended_ms", (json_int_t)0));
     add_record(evidence, 12,
-         json_pack(form, "type", "EVENT_SESSION_STARTED", "session", "id", "77", "point", "b", "grant_id", "g1",
-                   "started_ms", T0, "ended_ms", (json_int_t)0));
+               json_pack(form, "type", "EVENT_SESSION_STARTED", "session", "id", "77", "point", "b", "grant_id", "g1",
+                         "started_ms", T0, "ended_ms", (json_int_t)0));
     add_record(evidence, 13,
-         json_pack(form, "type", "EVENT_SESSION_ENDED", "session", "id", "77", "point", "b", "grant_id", "g1",
-                   "started_ms", T0, "ended_ms", T0 + 1));
+               json_pack(form, "type", "EVENT_SESSION_ENDED", "session", "id", "77", "point", "b", "grant_id", "g1",
+                         "started_ms", T0, "ended_ms", T0 + 1));
     add_record(evidence, 14, grant_event("EVENT_REVOKED", "left"));
     json_t *document = evidence_document(evidence, &proof, T0);
     expect_check_status(document, "Sessions", "MISSING");

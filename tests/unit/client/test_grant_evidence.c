@@ -161,8 +161,8 @@ Test(evidence, does_not_accept_a_node_assertion_instead_of_receipts)
 Test(evidence, finds_the_bulk_revocation_that_ended_the_grant)
 {
     struct command bulk = {.type = COMMAND_REVOKE_MATCHING,
-                            .principal = slice_str("user:ops"),
-                            .revoke_matching.reason = slice_str("left")};
+                           .principal = slice_str("user:ops"),
+                           .revoke_matching.reason = slice_str("left")};
     bulk.revoke_matching.filter.subject = slice_str("user:dev1");
     export_fixture_grant(&fixture, 1);
     export_fixture_grant(&fixture, 2);

@@ -100,7 +100,8 @@ static void random_grant(uint64_t *random, uint32_t number, struct lapse_grant *
     }
 }
 
-static enum grant_verdict expected_verdict(const struct lapse_grant *from, const struct grant_query *query, int64_t now_ms)
+static enum grant_verdict expected_verdict(const struct lapse_grant *from, const struct grant_query *query,
+                                           int64_t now_ms)
 {
     struct grant grant = {
         .state = GRANT_ACTIVE,
@@ -137,8 +138,9 @@ static int best_rank(const struct model *model, const struct grant_query *query,
 
 static void compare_verdicts(const struct guard_cache *cache, const struct model *model, uint64_t *random)
 {
-    struct grant_query query = build_query(subjects[next_random(random) % ARRAY_LEN(subjects)],
-                                   paths[next_random(random) % ARRAY_LEN(paths)], words[next_random(random) % 3]);
+    struct grant_query query =
+        build_query(subjects[next_random(random) % ARRAY_LEN(subjects)], paths[next_random(random) % ARRAY_LEN(paths)],
+                    words[next_random(random) % 3]);
     int64_t now_ms = next_random(random) % 8 * 100;
     if (next_random(random) % 2 == 0)
         query.spiffe_id = slice_str(subjects[2]);
@@ -236,8 +238,8 @@ Test(guard_cache, descendants_are_visible_only_while_their_root_is)
     struct guard_cache *cache = guard_cache_new(NULL, 10);
     char parents[3][GRANT_ID_TEXT_SIZE];
     struct gone gone = {0};
-    struct lapse_grant grants[] = {build_child(4, 3, parents[2]), build_child(3, 2, parents[1]), build_child(2, 1, parents[0]),
-                                   build_grant(1, LAPSE_STATE_ACTIVE)};
+    struct lapse_grant grants[] = {build_child(4, 3, parents[2]), build_child(3, 2, parents[1]),
+                                   build_child(2, 1, parents[0]), build_grant(1, LAPSE_STATE_ACTIVE)};
     for (size_t i = 0; i < 3; i++)
         put_grant(cache, &grants[i]);
     expect_eq(guard_cache_grants(cache), 0);
@@ -256,7 +258,8 @@ Test(guard_cache, a_cycle_of_parents_is_never_visible)
 {
     struct guard_cache *cache = guard_cache_new(NULL, 10);
     char parents[3][GRANT_ID_TEXT_SIZE];
-    struct lapse_grant a = build_child(1, 2, parents[0]), b = build_child(2, 1, parents[1]), own = build_child(3, 3, parents[2]);
+    struct lapse_grant a = build_child(1, 2, parents[0]), b = build_child(2, 1, parents[1]),
+                       own = build_child(3, 3, parents[2]);
     struct gone gone = {0};
     put_grant(cache, &a);
     put_grant(cache, &b);

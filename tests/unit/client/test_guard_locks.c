@@ -62,8 +62,9 @@ Test(guard_locks, agree_with_lock_denies_for_every_lock)
         size_t n = next_random(&random) % ARRAY_LEN(made);
         for (size_t i = 0; i < n; i++) {
             bool subject = next_random(&random) % 2 == 0;
-            made[i] = subject ? build_lock(LAPSE_LOCK_SUBJECT, principals[next_random(&random) % 8], 1)
-                              : build_lock(LAPSE_LOCK_RESOURCE, resources[next_random(&random) % ARRAY_LEN(resources)], 1);
+            made[i] = subject
+                          ? build_lock(LAPSE_LOCK_SUBJECT, principals[next_random(&random) % 8], 1)
+                          : build_lock(LAPSE_LOCK_RESOURCE, resources[next_random(&random) % ARRAY_LEN(resources)], 1);
             made[i].name = names[i];
             made[i].other_names = &principals[next_random(&random) % 6];
             made[i].n_other_names = subject ? next_random(&random) % 3 : 0;

@@ -208,9 +208,9 @@ Test(guard_moves, no_warning_is_sent_if_another_grant_continues_the_session)
     struct lapse_guard_session *session = begin_with_minutes_left(&f, 60000 + SOON_MS), *warned;
     put_grant(&f, write_grant_spec(3, fake_edge_time_ms(f.edge) + 60 * 60000));
     put_grant(&f, (struct fake_grant){.number = 4,
-                                .state = GRANT_ACTIVE,
-                                .resource = "db/prod/customers",
-                                .deadline_ms = fake_edge_time_ms(f.edge) + 60000 + SOON_MS});
+                                      .state = GRANT_ACTIVE,
+                                      .resource = "db/prod/customers",
+                                      .deadline_ms = fake_edge_time_ms(f.edge) + 60000 + SOON_MS});
     struct lapse_guard_decision decision;
     warned = begin_session(&f, "db/prod/customers", "read", &decision);
     WAIT_FOR(&f.seen, f.seen.n_warnings == 1);

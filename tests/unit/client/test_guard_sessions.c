@@ -162,7 +162,8 @@ Test(guard_sessions, the_end_reason_of_the_application_is_recorded)
     struct fixture f;
     char longer[600];
     begin(&f);
-    lapse_guard_session_close(start_session(&f), &(struct lapse_guard_session_result){.record = "3 statements\nsha256:4711"});
+    lapse_guard_session_close(start_session(&f),
+                              &(struct lapse_guard_session_result){.record = "3 statements\nsha256:4711"});
     WAIT_FOR(f.edge, f.edge->messages.n_ended == 1);
     expect_str_eq(f.edge->messages.record, "3 statements\nsha256:4711");
     memset(longer, 'x', sizeof longer);

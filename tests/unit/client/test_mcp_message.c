@@ -88,13 +88,13 @@ Test(mcp_message, a_server_may_send_unpaired_surrogates_and_numbers_beyond_64_bi
 Test(mcp_message, a_number_keeps_its_digits)
 {
     static const char *const strings[] = {"{\"a\":[19.99,{\"b\":0.1}],\"c\":7}",
-                                        "{\"a\":[0.5,{\"b\":0.30000000000000004}]}"};
+                                          "{\"a\":[0.5,{\"b\":0.30000000000000004}]}"};
     for (size_t i = 0; i < ARRAY_LEN(strings); i++) {
         struct buf out;
         json_t *message = mcp_message_read(slice_str(strings[i]));
         buf_init(&out, 100);
-        expect(lapse_is_ok(mcp_message_write(message, &out)) && slice_equal(buf_slice(&out), slice_str(strings[i])), "%s",
-               strings[i]);
+        expect(lapse_is_ok(mcp_message_write(message, &out)) && slice_equal(buf_slice(&out), slice_str(strings[i])),
+               "%s", strings[i]);
         buf_free(&out);
         json_decref(message);
     }

@@ -19,7 +19,8 @@ static struct membership build_configuration(const char *cluster, uint64_t epoch
     return membership;
 }
 
-static bool update_membership(struct membership *known, const char *cluster, uint64_t epoch, uint64_t index, const char *ids)
+static bool update_membership(struct membership *known, const char *cluster, uint64_t epoch, uint64_t index,
+                              const char *ids)
 {
     const struct membership received = build_configuration(cluster, epoch, index, ids);
     return membership_update(known, &received);

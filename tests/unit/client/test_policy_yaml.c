@@ -236,7 +236,7 @@ Test(policy_yaml, oversized_input_is_rejected)
     assert_refused(text, "p.yaml:65:1: ", "more than 64 keys");
     free(text);
     text = repeat_string("policy: p\nrules:\n", LIMIT_RULES_PER_POLICY + 1,
-                    "  - {name: r%zu, requesters: [user:a], resources: [b]}\n", "");
+                         "  - {name: r%zu, requesters: [user:a], resources: [b]}\n", "");
     assert_refused(text, "p.yaml:3:3: ", "more than 128 rules");
     free(text);
 }
@@ -335,7 +335,8 @@ Test(policy_yaml, any_string_survives_a_round_trip)
 
 Test(policy_yaml, long_lists_and_durations_survive_a_round_trip)
 {
-    char *text = repeat_string(RULE "    actions: [", 12, "some-long-action-%zu, ", "]\n    max_duration: 1d1h1m1s1ms\n");
+    char *text =
+        repeat_string(RULE "    actions: [", 12, "some-long-action-%zu, ", "]\n    max_duration: 1d1h1m1s1ms\n");
     struct policy_file file = parse_policy(text);
     char *shown = assert_round_trip(&file.policy);
     expect_not_null(strstr(shown, "      - some-long-action-11\n"), "%s", shown);
@@ -607,7 +608,8 @@ static struct lapse_grant grant_like(enum lapse_grant_state state)
 Test(policy_diff, predicts_the_effect_on_a_live_grant)
 {
     struct policy_file same = parse_policy(P R("a", "")), other = parse_policy(P R("b", "")),
-                       end = parse_policy("on_change: end\n" P R("b", "")), shorter = parse_policy(P R("a", ", max_duration: 30m"));
+                       end = parse_policy("on_change: end\n" P R("b", "")),
+                       shorter = parse_policy(P R("a", ", max_duration: 30m"));
     struct lapse_grant active = grant_like(LAPSE_STATE_ACTIVE), pending = grant_like(LAPSE_STATE_PENDING);
     expect_eq(policy_effect_of(&same.policy, &active), POLICY_STAYS);
     expect_eq(policy_effect_of(&other.policy, &active), POLICY_OUTLIVES);

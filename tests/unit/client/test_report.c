@@ -39,7 +39,8 @@ Test(report, counts_the_events_of_the_period)
     document = report_of(middle, INT64_MAX, 1);
     must_count(document, "requested", 2);
     must_count(document, "role_changes", 0);
-    expect_eq(json_array_size(audit_member(document, "standing.roles")), 5u, "standing roles are known from before the period");
+    expect_eq(json_array_size(audit_member(document, "standing.roles")), 5u,
+              "standing roles are known from before the period");
     json_decref(document);
     document = report_of(0, middle, 1);
     must_count(document, "requested", 1);
@@ -67,7 +68,8 @@ Test(report, finds_grants_that_span_the_whole_period)
     free(text);
     json_decref(document);
     document = report_of(fixture.now_ms + 3600000, fixture.now_ms + 7200000, 1);
-    expect_eq(audit_number(document, "active.count"), 0, "the grant is past its deadline, although no record shows its expiry");
+    expect_eq(audit_number(document, "active.count"), 0,
+              "the grant is past its deadline, although no record shows its expiry");
     json_decref(document);
 }
 

@@ -95,7 +95,8 @@ static void expect_finding(const json_t *document, const char *list, size_t i, c
 
 Test(report_probes, lists_failures_first)
 {
-    struct probe_report open = clean_report("b-open"), broken = clean_report("c-broken"), unknown = clean_report("d-unknown");
+    struct probe_report open = clean_report("b-open"), broken = clean_report("c-broken"),
+                        unknown = clean_report("d-unknown");
     open.bypasses = 1;
     broken.violations = 2;
     broken.finding = slice_str("a session went on");
@@ -106,9 +107,9 @@ Test(report_probes, lists_failures_first)
     submit_report("user:probe", broken);
     json_t *document = document_until(INT64_MAX);
     expect_finding(document, "probe_targets", 0,
-         "ACCESS AFTER REVOCATION OR EXPIRY (2); tested 60 times, otherwise access ended within 9 ms");
+                   "ACCESS AFTER REVOCATION OR EXPIRY (2); tested 60 times, otherwise access ended within 9 ms");
     expect_finding(document, "probe_targets", 1,
-         "ACCESS WITHOUT A GRANT (1); tested 60 times, otherwise access ended within 9 ms");
+                   "ACCESS WITHOUT A GRANT (1); tested 60 times, otherwise access ended within 9 ms");
     expect_finding(document, "probe_targets", 2, "tested 60 times, access ended within 9 ms, 3 inconclusive");
     expect_finding(document, "probe_targets", 3, "tested 60 times, access ended within 9 ms");
     expect_str_eq(audit_text(json_array_get(audit_member(document, "probe_targets"), 0), "finding"),
@@ -128,7 +129,7 @@ Test(report_probes, a_prober_cannot_report_for_another_prober)
     }
     json_t *document = document_until(INT64_MAX);
     expect_finding(document, "probe_targets", 0,
-         "ACCESS AFTER REVOCATION OR EXPIRY (1); tested 60 times, otherwise access ended within 9 ms");
+                   "ACCESS AFTER REVOCATION OR EXPIRY (1); tested 60 times, otherwise access ended within 9 ms");
     expect_finding(document, "probe_targets", 1, "tested 180 times, access ended within 9 ms");
     json_decref(document);
 }
@@ -141,7 +142,7 @@ Test(report_probes, reports_a_target_that_is_no_longer_probed)
     json_decref(document);
     document = document_until(fixture.now_ms + REPORT_PROBE_STALE_MS + 1);
     expect_finding(document, "probe_targets", 0,
-         "NOT TESTED since 2026-01-01T00:00:00.000Z; tested 60 times, access ended within 9 ms");
+                   "NOT TESTED since 2026-01-01T00:00:00.000Z; tested 60 times, access ended within 9 ms");
     json_decref(document);
 }
 
@@ -231,8 +232,9 @@ Test(report_probes, reports_a_probe_with_more_grants_than_rounds)
     fixture.now_ms += HOUR_MS;
     submit_report("user:probe", two);
     json_t *document = document_until(INT64_MAX);
-    expect_finding(document, "probes", 0,
-         "user:probe had 5 short grants, 0 ms in total, to test db/prod/orders: read; 3 MORE than it has reported: "
-         "check whether its certificate is compromised");
+    expect_finding(
+        document, "probes", 0,
+        "user:probe had 5 short grants, 0 ms in total, to test db/prod/orders: read; 3 MORE than it has reported: "
+        "check whether its certificate is compromised");
     json_decref(document);
 }

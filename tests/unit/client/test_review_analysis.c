@@ -158,10 +158,11 @@ Test(review_analysis, top_level_patterns_are_broad_or_wide)
 Test(review_analysis, broad_long_and_ticketless_grants_are_counted_by_subject_and_resource)
 {
     const struct review_finding *found;
-    struct review_span spans[] = {
-        build_span("user:dev1", "db/*", NOW - 4 * DAY, HOUR), build_span("user:dev1", "db/prod/orders", NOW - 3 * DAY, 13 * HOUR),
-        build_span("user:dev1", "db/*", NOW - 2 * DAY, HOUR), build_span("user:dev2", "db/prod/orders", NOW - 3 * DAY, 12 * HOUR),
-        build_span("user:dev1", "db/prod/orders", NOW - DAY, 12 * HOUR + MINUTE)};
+    struct review_span spans[] = {build_span("user:dev1", "db/*", NOW - 4 * DAY, HOUR),
+                                  build_span("user:dev1", "db/prod/orders", NOW - 3 * DAY, 13 * HOUR),
+                                  build_span("user:dev1", "db/*", NOW - 2 * DAY, HOUR),
+                                  build_span("user:dev2", "db/prod/orders", NOW - 3 * DAY, 12 * HOUR),
+                                  build_span("user:dev1", "db/prod/orders", NOW - DAY, 12 * HOUR + MINUTE)};
     spans[3].ticket = "";
     struct review review = of_spans(spans, 5);
     expect_eq(count_findings(&review, REVIEW_BROAD, &found), 1);
@@ -178,7 +179,8 @@ Test(review_analysis, consecutive_grants_form_a_run_in_any_order)
 {
     const struct review_finding *found;
     struct review_span spans[] = {
-        build_span("user:dev1", "db/prod/orders", NOW - 5 * HOUR + 15 * MINUTE, HOUR), /* 10 minutes after the second. */
+        build_span("user:dev1", "db/prod/orders", NOW - 5 * HOUR + 15 * MINUTE,
+                   HOUR), /* 10 minutes after the second. */
         build_span("user:dev1", "db/prod/orders", NOW - 7 * HOUR, HOUR),
         build_span("user:dev1", "db/prod/orders", NOW - 6 * HOUR + 5 * MINUTE, HOUR),
         build_span("user:dev1", "db/prod/users", NOW - 4 * HOUR, HOUR),  /* Another resource. */

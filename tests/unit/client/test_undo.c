@@ -34,7 +34,8 @@ static void add_event(const char *actor, int64_t time_ms, const char *type, cons
 static void sets_role(const char *actor, int64_t time_ms, const char *member, const char *role)
 {
     json_t *roles = *role == '\0' ? json_array() : json_pack("[s]", role);
-    add_event(actor, time_ms, "EVENT_ROLES_CHANGED", "roles", json_pack("{s:s, s:o}", "member", member, "roles", roles));
+    add_event(actor, time_ms, "EVENT_ROLES_CHANGED", "roles",
+              json_pack("{s:s, s:o}", "member", member, "roles", roles));
 }
 
 /* Expects these undo commands, newest change first. The list ends with NULL. */
@@ -119,9 +120,9 @@ Test(undo, no_record_string_reaches_the_shell_unquoted)
 Test(undo, a_policy_comes_back_as_it_was)
 {
     add_event("user:ops", 900, "EVENT_POLICY_APPLIED", "policy",
-            json_pack("{s:s, s:i, s:[s]}", "name", "production", "version", 7, "rules", "strict"));
+              json_pack("{s:s, s:i, s:[s]}", "name", "production", "version", 7, "rules", "strict"));
     add_event("user:thief", 1000, "EVENT_POLICY_APPLIED", "policy",
-            json_pack("{s:s, s:i, s:[s]}", "name", "production", "version", 9, "rules", "lax"));
+              json_pack("{s:s, s:i, s:[s]}", "name", "production", "version", 9, "rules", "lax"));
     EXPECT("lapse policy show production --version 7 >production-7.yaml && lapse policy apply production-7.yaml");
 }
 
@@ -161,19 +162,20 @@ static json_t *account_json(const char *id, const char *person, const char *orig
 /* This includes an account that was bound by a login with the stolen certificate. */
 Test(undo, account_owners_are_restored)
 {
-    add_event("", 900, "EVENT_ACCOUNT_BOUND", "account", account_json("1", "user:boss", "ACCOUNT_FIRST_LOGIN", "user:boss"));
+    add_event("", 900, "EVENT_ACCOUNT_BOUND", "account",
+              account_json("1", "user:boss", "ACCOUNT_FIRST_LOGIN", "user:boss"));
     add_event("user:thief", 1000, "EVENT_ACCOUNT_REMOVED", "account",
-            account_json("1", "user:boss", "ACCOUNT_FIRST_LOGIN", "user:boss"));
+              account_json("1", "user:boss", "ACCOUNT_FIRST_LOGIN", "user:boss"));
     add_event("user:thief", 1001, "EVENT_ACCOUNT_BOUND", "account",
-            account_json("2", "user:boss", "ACCOUNT_ADDED", "user:thief"));
+              account_json("2", "user:boss", "ACCOUNT_ADDED", "user:thief"));
     add_event("", 1002, "EVENT_ACCOUNT_BOUND", "account",
-            account_json("3", "user:thief", "ACCOUNT_BY_CERTIFICATE", "user:thief"));
+              account_json("3", "user:thief", "ACCOUNT_BY_CERTIFICATE", "user:thief"));
     EXPECT("lapse account remove corp 3", "lapse account remove corp 2", "lapse account add user:boss corp 1");
 }
 
 Test(undo, a_logout_needs_nothing_but_another_login)
 {
     add_event("user:thief", 1000, "EVENT_LOCKED", "lock",
-            json_pack("{s:s, s:s}", "name", "login:0101", "kind", "LOCK_LOGIN"));
+              json_pack("{s:s, s:s}", "name", "login:0101", "kind", "LOCK_LOGIN"));
     EXPECT_NOTHING();
 }

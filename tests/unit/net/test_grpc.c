@@ -34,7 +34,8 @@ static bool on_server_open(struct grpc_connection *opened, const struct stream_p
     return true;
 }
 
-static lapse_result admit_call(struct grpc_connection *from, const struct grpc_method *method, struct lapse_error *error)
+static lapse_result admit_call(struct grpc_connection *from, const struct grpc_method *method,
+                               struct lapse_error *error)
 {
     (void)from, (void)method;
     return lapse_is_ok(admission) ? admission : lapse_fail(error, admission.code, "not you");

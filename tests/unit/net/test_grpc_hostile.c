@@ -109,7 +109,8 @@ Test(grpc_hostile, a_plain_request_by_hand_works)
     begin_server(NULL);
     send_preface();
     expect_alive(1);
-    expect(has_response_header(":status: 200\n") && has_response_header("content-type: application/grpc\n") && has_response_header("grpc-status: 0\n"),
+    expect(has_response_header(":status: 200\n") && has_response_header("content-type: application/grpc\n") &&
+               has_response_header("grpc-status: 0\n"),
            "%s", raw.headers);
     end_server();
 }
@@ -681,8 +682,9 @@ static void send_response(const char *const *headers, const char *message, const
 Test(grpc_answers, a_plain_handwritten_response_works)
 {
     begin_client();
-    expect(has_response_header(":method: POST\n") && has_response_header("te: trailers\n") && has_response_header(":path: " ECHO_UNARY "\n"), "%s",
-           raw.headers);
+    expect(has_response_header(":method: POST\n") && has_response_header("te: trailers\n") &&
+               has_response_header(":path: " ECHO_UNARY "\n"),
+           "%s", raw.headers);
     send_response(answer_fields, "x", ok_fields);
     expect_end(LAPSE_OK);
     expect_eq(messages, 1);

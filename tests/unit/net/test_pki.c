@@ -19,7 +19,7 @@ static void tear_down(void)
 TestSuite(pki, .init = set_up, .fini = tear_down);
 
 static lapse_result issue_leaf(const char *principal, const char *name, const char *const *hosts, uint32_t days,
-                          struct lapse_error *error)
+                               struct lapse_error *error)
 {
     struct pki_request request = {principal, name, hosts, days};
     return pki_issue(dir, &request, error);
@@ -181,7 +181,8 @@ Test(pki, revocation_is_permanent_and_limited_to_leaves_of_the_ca)
     expect_eq(pki_revoke(dir, fixture_path(dir, "none.pem"), NULL, &error).code, LAPSE_NOT_FOUND);
     expect_eq(pki_revoke(dir, fixture_path(dir, "ca.pem"), NULL, &error).code, LAPSE_FAILED_PRECONDITION);
     expect_eq(pki_revoke(dir, fixture_path(other, "foreign.pem"), NULL, &error).code, LAPSE_FAILED_PRECONDITION);
-    expect(lapse_is_ok(issue_leaf("user/dev1", "third", NULL, 1, &error)), "the CA keeps issuing certificates: %s", error.message);
+    expect(lapse_is_ok(issue_leaf("user/dev1", "third", NULL, 1, &error)), "the CA keeps issuing certificates: %s",
+           error.message);
     fixture_remove(other);
 }
 

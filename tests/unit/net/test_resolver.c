@@ -126,7 +126,8 @@ Test(resolver, the_last_addresses_are_used_until_a_lookup_succeeds)
 
 Test(resolver, a_failed_lookup_is_reported_with_its_cause)
 {
-    expect_str_eq(resolve_name(RESOLVER_CLUSTER, LONG_MS), "cannot resolve " NAME ": Temporary failure in name resolution");
+    expect_str_eq(resolve_name(RESOLVER_CLUSTER, LONG_MS),
+                  "cannot resolve " NAME ": Temporary failure in name resolution");
 }
 
 Test(resolver, saved_addresses_are_used_only_for_servers_that_tls_authenticates)

@@ -456,7 +456,8 @@ Test(tls, files_are_parsed_again_only_when_they_have_changed)
     tls_identity_unref(other);
     other = NULL;
     expect_eq(chmod(files.key, 0644), 0);
-    expect_not(lapse_is_ok(tls_identity_renew(&files, &other, NULL)), "files that another identity has parsed are still checked");
+    expect_not(lapse_is_ok(tls_identity_renew(&files, &other, NULL)),
+               "files that another identity has parsed are still checked");
     tls_identity_unref(mine);
 }
 

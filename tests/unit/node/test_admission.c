@@ -38,7 +38,8 @@ Test(admission, G8_bounded_connections_per_principal)
     expect(lapse_is_ok(admission_take_slot(admission, entry, &place, SLOT_NONE, &error)));
     expect(lapse_is_ok(admission_take_slot(admission, entry, &place, SLOT_OTHER, &error)),
            "a released slot can be taken again");
-    expect_eq(fill_slots(admission, "b", SLOT_ENFORCER, 1000), 244, "the second principal's share comes from the remaining slots");
+    expect_eq(fill_slots(admission, "b", SLOT_ENFORCER, 1000), 244,
+              "the second principal's share comes from the remaining slots");
     admission_free(admission);
 
     admission = admission_new(&(struct admission_limits){.connections_max = 100000, .connections_per_principal = 5});

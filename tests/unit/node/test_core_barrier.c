@@ -205,8 +205,8 @@ static void fail_session(uint64_t barrier, struct random_id instance, const char
     buf_init(&report, LIMIT_EXPOSURE_REPORT_BYTES);
     encode_exposure_report(&report, 2, fixture_id(next_grant), reason);
     (void)apply_command(&(struct command){.type = COMMAND_REPORT_EXPOSURES,
-                                  .principal = slice_str("user:ep"),
-                                  .report_exposures = {.instance = instance, .report = buf_slice(&report)}});
+                                          .principal = slice_str("user:ep"),
+                                          .report_exposures = {.instance = instance, .report = buf_slice(&report)}});
     buf_free(&report);
     record_receipt(barrier, instance, RECEIPT_ENFORCED);
 }
@@ -295,7 +295,7 @@ Test(core_barrier, a_wait_ends_with_the_last_receipt_and_returns_the_barrier)
     flush_barriers();
     expect_not(answered);
     (void)apply_command(&(struct command){.type = COMMAND_DEREGISTER_POINT,
-                                  .deregister_point = {.instance = two, .cause = POINT_END_LEASE_EXPIRED}});
+                                          .deregister_point = {.instance = two, .cause = POINT_END_LEASE_EXPIRED}});
     flush_barriers();
     expect(answered);
     expect_error(call, LAPSE_OK, "");
@@ -357,7 +357,7 @@ Test(core_barrier, points_that_cannot_terminate_sessions_are_listed_and_the_wait
     flush_barriers();
     expect(answered && received);
     expect_error(call, LAPSE_ABORTED,
-         "NOT ENDED: edge-1: the point only checks access and cannot terminate sessions. New access");
+                 "NOT ENDED: edge-1: the point only checks access and cannot terminate sessions. New access");
     expect_error(modest, LAPSE_OK, "");
     core_call_free(call);
     core_call_free(modest);
@@ -370,7 +370,8 @@ Test(core_barrier, a_wait_that_times_out_lists_the_pending_points)
     struct store_outcome outcome = revoke_grant(active_grant());
     bool answered;
     struct core_call *call = submit_revoke(outcome, ENFORCED, &answered);
-    struct lease_progress_point points[] = {progress_point("edge-1", WAITING, 3000), progress_point("edge-2", HAS_RECEIVED, 0)};
+    struct lease_progress_point points[] = {progress_point("edge-1", WAITING, 3000),
+                                            progress_point("edge-2", HAS_RECEIVED, 0)};
     report_progress(outcome.revision, points, 2, 0);
     expect_leq(core_barriers_next_due_us(&core), call->wait_until_us);
     advance_time(999);
@@ -379,7 +380,7 @@ Test(core_barrier, a_wait_that_times_out_lists_the_pending_points)
     expect(answered);
     expect_error(call, LAPSE_DEADLINE_EXCEEDED, "PENDING: revoked at revision ");
     expect_error(call, LAPSE_DEADLINE_EXCEEDED,
-         "not confirmed by edge-1 (until 2.0 s from now at the latest), edge-2 (denies new access;");
+                 "not confirmed by edge-1 (until 2.0 s from now at the latest), edge-2 (denies new access;");
     expect_error(call, LAPSE_DEADLINE_EXCEEDED, ": see `lapse barrier 0");
     core_call_free(call);
 }
@@ -437,7 +438,8 @@ Test(core_barrier, received_is_reached_when_no_point_is_pending)
     bool answered, strict_answered;
     struct core_call *call = submit_revoke(outcome, RECEIVED, &answered);
     struct core_call *strict = submit_revoke(outcome, ENFORCED, &strict_answered);
-    struct lease_progress_point points[] = {progress_point("edge-1", WAITING, 3000), progress_point("edge-2", HAS_RECEIVED, 0)};
+    struct lease_progress_point points[] = {progress_point("edge-1", WAITING, 3000),
+                                            progress_point("edge-2", HAS_RECEIVED, 0)};
     report_progress(outcome.revision, points, 2, 0);
     expect_not(answered);
     points[0].level = HAS_RECEIVED;
@@ -569,7 +571,8 @@ Test(core_barrier, a_follower_receives_the_commit_then_changes_then_the_final_st
 
     ask_on(call, &answered);
     expect_not(answered);
-    struct lease_progress_point points[] = {progress_point("edge-1", WAITING, 3000), progress_point("edge-2", WAITING, 3000)};
+    struct lease_progress_point points[] = {progress_point("edge-1", WAITING, 3000),
+                                            progress_point("edge-2", WAITING, 3000)};
     report_progress(outcome.revision, points, 2, 0);
     expect(answered);
     message = progress_of(call, &counted);

@@ -75,7 +75,7 @@ static const char *of_grant(const char *type, const char *actor, const char *mor
 Test(hook_chat, a_request_message_has_the_subject_resource_duration_reason_approvers_and_link)
 {
     add_event(&slack, of_grant("REQUESTED", "user:dev1",
-                         PENDING ",\"justification\":\"the nightly export failed\",\"ticket\":\"OPS-12\""));
+                               PENDING ",\"justification\":\"the nightly export failed\",\"ticket\":\"OPS-12\""));
     expect_text(&slack, "`user:dev1` requested access: `insert`, `select` on `db/prod/orders` for 1h\n"
                         "Why: `the nightly export failed`\n"
                         "Ticket: `OPS-12`\n"
@@ -94,9 +94,9 @@ Test(hook_chat, without_a_console_a_request_message_shows_the_command)
 Test(hook_chat, the_listed_approvers_are_those_of_the_current_step)
 {
     add_event(&slack,
-        of_grant("APPROVED", "user:lead",
-                 PENDING ",\"approvals\":[{\"approver\":\"user:lead\",\"comment\":\"go\"}],\"steps\":[{\"count\":"
-                         "1,\"approvers\":\"group:lead\"},{\"count\":2,\"approvers\":\"group:dba user:cto\"}]"));
+              of_grant("APPROVED", "user:lead",
+                       PENDING ",\"approvals\":[{\"approver\":\"user:lead\",\"comment\":\"go\"}],\"steps\":[{\"count\":"
+                               "1,\"approvers\":\"group:lead\"},{\"count\":2,\"approvers\":\"group:dba user:cto\"}]"));
     expect_text(
         &slack,
         "`user:lead` gave one of several required approvals for the request of `user:dev1`: `insert`, `select` on "
@@ -216,11 +216,13 @@ Test(hook_chat, each_event_has_its_sentence)
 Test(hook_chat, irrelevant_events_are_not_posted)
 {
     add_event(&slack, of_grant("REQUESTED", "user:dev1", ",\"automatic\":true")); /* APPROVED follows */
-    add_event(&slack,
+    add_event(
+        &slack,
         "{\"revision\":9,\"barrier_id\":5,\"type\":\"EVENT_REVOKED\",\"grant\":{}}"); /* BULK_REVOCATION_COMPLETED follows */
     add_event(&slack, "{\"revision\":9,\"type\":\"EVENT_LOCKED\",\"lock\":{\"kind\":\"LOCK_LOGIN\"}}");
-    add_event(&slack, "{\"revision\":9,\"type\":\"EVENT_BULK_REVOCATION_COMPLETED\",\"bulk_revocation\":{\"by\":\"user:hr\"}"
-                "}"); /* It revoked no grant. */
+    add_event(&slack,
+              "{\"revision\":9,\"type\":\"EVENT_BULK_REVOCATION_COMPLETED\",\"bulk_revocation\":{\"by\":\"user:hr\"}"
+              "}"); /* It revoked no grant. */
     add_event(&slack, "{\"revision\":9,\"type\":\"EVENT_LEVEL_RAISED\"}");
     expect_eq(digest.n, 0);
     expect_not(hook_digest_add(&digest, &slack, slice_str("\x0A")), "no event");
@@ -237,7 +239,8 @@ static int count_of(const char *text, const char *words)
 Test(hook_chat, a_thousand_events_are_one_message_with_notes_only_for_actions)
 {
     for (int i = 0; i < 1000; i++)
-        add_event(&slack, i == 500 ? of_grant("REQUESTED", "user:dev2", PENDING) : of_grant("REVOKED", "user:oncall", ""));
+        add_event(&slack,
+                  i == 500 ? of_grant("REQUESTED", "user:dev2", PENDING) : of_grant("REVOKED", "user:oncall", ""));
     expect_eq(digest.n, 1000);
     json_t *value = render_message(&slack);
     const char *text = hook_text(value, "text");

@@ -163,7 +163,8 @@ Test(http, a_connection_serves_request_after_request)
 Test(http, a_body_is_not_read_and_its_connection_is_closed)
 {
     assert_status(send_raw("POST /metrics HTTP/1.1\r\nHost: x\r\nContent-Length: 1000000\r\n\r\nabc"), "405");
-    assert_status(send_raw("GET /metrics HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nhello\r\n"), "200");
+    assert_status(send_raw("GET /metrics HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nhello\r\n"),
+                  "200");
     assert_status(send_request("GET", "/healthz"), "200");
 }
 
@@ -189,8 +190,9 @@ Test(http, G8_silent_connections_block_no_client)
         silent[i] = connect_to_server();
         if (i % 16 != 0)
             continue;
-        assert_status(send_request("GET", "/healthz"), "200"); /* Ensures that all earlier connections have been accepted. */
-        ask_again(scraper);                               /* An active connection is not evicted. */
+        assert_status(send_request("GET", "/healthz"),
+                      "200"); /* Ensures that all earlier connections have been accepted. */
+        ask_again(scraper);   /* An active connection is not evicted. */
     }
     assert_status(send_request("GET", "/healthz"), "200");
     ask_again(scraper);

@@ -71,7 +71,8 @@ Test(memory, a_setting_bounds_the_process_own_pages)
 
 Test(memory, the_tightest_of_all_cgroups_above_counts_without_the_file_cache)
 {
-    write_file("proc/self/mountinfo", "30 23 0:26 / /sys/fs/cgroup rw,nosuid shared:4 - cgroup2 cgroup2 rw,nsdelegate\n");
+    write_file("proc/self/mountinfo",
+               "30 23 0:26 / /sys/fs/cgroup rw,nosuid shared:4 - cgroup2 cgroup2 rw,nsdelegate\n");
     write_file("proc/self/cgroup", "0::/pod/node\n");
     write_file("sys/fs/cgroup/pod/node/memory.max", "max\n");
     write_file("sys/fs/cgroup/pod/node/memory.high", "max\n");
@@ -89,8 +90,9 @@ Test(memory, the_tightest_of_all_cgroups_above_counts_without_the_file_cache)
 
 Test(memory, version_1_and_a_container_that_sees_only_its_own_part)
 {
-    write_file("proc/self/mountinfo", "35 31 0:32 /docker/c1 /sys/fs/cgroup/memory ro,nosuid - cgroup cgroup rw,memory\n"
-                               "36 31 0:33 /docker/c1 /sys/fs/cgroup/cpu ro,nosuid - cgroup cgroup rw,cpu\n");
+    write_file("proc/self/mountinfo",
+               "35 31 0:32 /docker/c1 /sys/fs/cgroup/memory ro,nosuid - cgroup cgroup rw,memory\n"
+               "36 31 0:33 /docker/c1 /sys/fs/cgroup/cpu ro,nosuid - cgroup cgroup rw,cpu\n");
     write_file("proc/self/cgroup", "5:cpu:/docker/c1\n4:memory:/docker/c1\n0::/\n");
     write_file("sys/fs/cgroup/memory/memory.limit_in_bytes", "268435456\n");
     write_file("sys/fs/cgroup/memory/memory.usage_in_bytes", "209715200\n");

@@ -47,7 +47,8 @@ Test(oidc_line, one_network_takes_turns_with_the_others_and_renewals_go_first, .
 {
     static struct oidc_request greedy[LIMIT_OIDC_QUEUE];
     uint32_t n = 0;
-    for (greedy[0] = build_request(OIDC_CODE, 1); oidc_line_put(&line, &greedy[n]); greedy[n] = build_request(OIDC_CODE, 1))
+    for (greedy[0] = build_request(OIDC_CODE, 1); oidc_line_put(&line, &greedy[n]);
+         greedy[n] = build_request(OIDC_CODE, 1))
         n++;
     expect_eq(n, LIMIT_OIDC_QUEUE / 2);
     struct oidc_request other = build_request(OIDC_CODE, 2), renews = build_renewal(3, "a");

@@ -36,7 +36,7 @@ static void add_refusals(struct refusals *refusals, const char *caller, uint32_t
 }
 
 static uint32_t find_refusals(const struct refusals *refusals, const char *subject, const char *resource, int64_t at_ms,
-                     struct refusal found[LIMIT_REFUSALS_FOUND])
+                              struct refusal found[LIMIT_REFUSALS_FOUND])
 {
     const struct refusals_query question = {slice_str(subject), slice_str(resource),
                                             slice_str(*resource == '\0' ? "" : "read"), at_ms};

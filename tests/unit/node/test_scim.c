@@ -147,7 +147,7 @@ Test(scim, filters_match_as_the_rfc_says)
         {"userName pr)", -1},
     };
     json_t *user = parse_json("{'userName':'Dev1','externalId':'x1','active':false,"
-                         "'emails':[{'type':'work','value':'a@b'},{'type':'home','value':'c@d'}]}");
+                              "'emails':[{'type':'work','value':'a@b'},{'type':'home','value':'c@d'}]}");
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
         struct scim_error error;
         struct scim_filter *filter = scim_filter_parse(SCIM_USERS, cases[i].text, &error);

@@ -107,7 +107,8 @@ static void append_event(size_t bytes)
     uint8_t *text = mem_calloc(1, bytes + 1);
     memset(text, 'x', bytes);
     const struct grant grant = {.state = GRANT_ACTIVE, .justification = slice_of(text, bytes)};
-    const struct store_event event = {.type = STORE_EVENT_ACTIVATED, .revision = newest_revision() + 1, .grant = &grant};
+    const struct store_event event = {
+        .type = STORE_EVENT_ACTIVATED, .revision = newest_revision() + 1, .grant = &grant};
     const struct event_message words = {.revision = event.revision, .type = (uint32_t)event.type, .grant = &grant};
     struct buf encoded;
     buf_init(&encoded, LIMIT_MESSAGE_OUT);
@@ -163,8 +164,8 @@ static void on_message(struct grpc_request *request, struct slice message)
         return;
     }
     (void)field_of(event, lapse_v1_Event_revision_tag, &revision);
-    expect_eq(revision, watcher->newest + 1, "expected once and in order, but %llu follows %llu", (unsigned long long)revision,
-              (unsigned long long)watcher->newest);
+    expect_eq(revision, watcher->newest + 1, "expected once and in order, but %llu follows %llu",
+              (unsigned long long)revision, (unsigned long long)watcher->newest);
     watcher->newest = revision;
     watcher->told_at = f.turn;
 }

@@ -104,6 +104,6 @@ Test(visibility, it_agrees_with_the_store_on_what_an_enforcer_guards)
     set_roles("user:edge", ROLE_ENFORCER, "a/b b/c/*");
     set_roles("user:*", ROLE_ENFORCER, "c");
     for (size_t i = 0; i < sizeof resources / sizeof resources[0]; i++)
-        expect_eq(may_see("user:edge", resources[i]), store_guards(store, slice_str("user:edge"), slice_str(resources[i])),
-                  "%s", resources[i]);
+        expect_eq(may_see("user:edge", resources[i]),
+                  store_guards(store, slice_str("user:edge"), slice_str(resources[i])), "%s", resources[i]);
 }

@@ -95,12 +95,14 @@ Test(authzen, missing_or_mistyped_fields_are_reported)
     expect_rejected("{" SUBJECT("user", "dev1") ",\"resource\":{\"type\":\"t\",\"id\":[]}}", "resource.id");
     expect_rejected("{" SUBJECT("user", "dev1") ",\"resource\":{\"type\":\"t\",\"id\":\"db\"}}", "action is missing");
     expect_rejected("{" SUBJECT("user", "dev1") ",\"resource\":{\"type\":\"t\",\"id\":\"db\"},\"action\":{}}",
-           "action.name is missing");
+                    "action.name is missing");
     expect_rejected("{" SUBJECT("user", "dev1") "," REST ",\"context\":[]}", "context must be an object");
     expect_rejected("{" SUBJECT("user", "dev1") "," REST ",\"context\":{\"address\":\"home\"}}", "IP address");
     expect_rejected("{" SUBJECT("user", "dev1") "," REST ",\"context\":{\"spiffe_id\":7}}", "context.spiffe_id");
-    expect_rejected("{" SUBJECT("user", "dev1") "," REST ",\"context\":{\"certificate_sha256\":\"0x\"}}", "hexadecimal");
-    expect_rejected("{" SUBJECT("user", "dev1") "," REST ",\"context\":{\"token\":7}}", "context.token is not a bearer token");
+    expect_rejected("{" SUBJECT("user", "dev1") "," REST ",\"context\":{\"certificate_sha256\":\"0x\"}}",
+                    "hexadecimal");
+    expect_rejected("{" SUBJECT("user", "dev1") "," REST ",\"context\":{\"token\":7}}",
+                    "context.token is not a bearer token");
     expect_rejected("{" SUBJECT("user", "dev1") "," SUBJECT("user", "dev2") "," REST "}", "not a JSON object");
     snprintf(longer, sizeof longer, "{\"subject\":{\"type\":\"user\",\"id\":\"%0256d\"}," REST "}", 1);
     expect_rejected(longer, "longer than");

@@ -52,7 +52,7 @@ static struct issuer *issuer_of(const char *members)
 }
 
 static lapse_result identify_token(const char *members, const char *json, struct issuer_identity *identity,
-                             struct lapse_error *error)
+                                   struct lapse_error *error)
 {
     struct issuer *issuer = issuer_of(members);
     json_t *object = json_loads(json, 0, NULL);
@@ -167,11 +167,12 @@ Test(issuer, a_user_has_a_name_groups_and_an_authentication_method)
 {
     static struct issuer_identity identity;
     struct lapse_error error = {.message = ""};
-    expect(lapse_is_ok(identify_token(BY_EMAIL,
-                                "{\"sub\": \"7\", \"email\": \"dev1@corp.example\", \"groups\": [\"ops\", \"dba\", "
-                                "\"ops\"], \"auth_time\": 1700000000, \"acr\": \"mfa\"}",
-                                &identity, &error)),
-           "%s", error.message);
+    expect(
+        lapse_is_ok(identify_token(BY_EMAIL,
+                                   "{\"sub\": \"7\", \"email\": \"dev1@corp.example\", \"groups\": [\"ops\", \"dba\", "
+                                   "\"ops\"], \"auth_time\": 1700000000, \"acr\": \"mfa\"}",
+                                   &identity, &error)),
+        "%s", error.message);
     expect_str_eq(identity.subject, "user:dev1@corp.example");
     expect_str_eq(identity.sub, "7");
     expect_str_eq(identity.acr, "mfa");
@@ -243,9 +244,9 @@ Test(issuer, groups_have_the_names_that_directories_give_them)
     static struct issuer_identity identity;
     struct lapse_error error = {.message = ""};
     expect(lapse_is_ok(identify_token(BY_EMAIL,
-                                "{\"sub\": \"7\", \"email\": \"a@b\", \"groups\": [\"Database Admins\", "
-                                "\"/platform/oncall\", \"CORP\\\\dba\", \"50%ab\"]}",
-                                &identity, &error)),
+                                      "{\"sub\": \"7\", \"email\": \"a@b\", \"groups\": [\"Database Admins\", "
+                                      "\"/platform/oncall\", \"CORP\\\\dba\", \"50%ab\"]}",
+                                      &identity, &error)),
            "%s", error.message);
     expect_eq(identity.n_groups, ARRAY_LEN(names));
     expect_eq(identity.groups_omitted, 0);
@@ -284,9 +285,9 @@ Test(issuer, groups_and_users_can_be_filtered)
     const char *members = PEOPLE ", \"person\": {\"name\": \"email\", \"groups\": \"realm.roles\", \"only_groups\": "
                                  "[\"db-.*\"], \"when\": [{\"claim\": \"hd\", \"pattern\": \"corp\\\\.example\"}]}";
     expect(lapse_is_ok(identify_token(members,
-                                "{\"sub\": \"7\", \"email\": \"a@b\", \"hd\": \"corp.example\", \"realm\": "
-                                "{\"roles\": [\"db-1\", \"web\", 8]}}",
-                                &identity, &error)),
+                                      "{\"sub\": \"7\", \"email\": \"a@b\", \"hd\": \"corp.example\", \"realm\": "
+                                      "{\"roles\": [\"db-1\", \"web\", 8]}}",
+                                      &identity, &error)),
            "%s", error.message);
     expect_eq(identity.n_groups, 1);
     expect_eq(identity.groups_omitted, 0);

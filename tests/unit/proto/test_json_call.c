@@ -49,7 +49,8 @@ static void expect_message(const char *name, const char *wanted)
 
 Test(json_call, a_method_is_found_by_its_path)
 {
-    const struct schema_method *get = find_method("/lapse.v1.Grants/Get"), *watch = find_method("/lapse.v1.Grants/Watch");
+    const struct schema_method *get = find_method("/lapse.v1.Grants/Get"),
+                               *watch = find_method("/lapse.v1.Grants/Watch");
     expect_str_eq(get->request, "lapse.v1.GetRequest");
     expect_str_eq(get->answer, "lapse.v1.GetResponse");
     expect(!get->client_streams && !get->server_streams);

@@ -185,7 +185,8 @@ Test(policy, random_patterns_agree_with_a_brute_force_matcher)
         draw_items(&state, items, pattern);
         if (!lapse_is_ok(text_pattern_validate(S(pattern), NULL)))
             continue; /* too many states */
-        uint32_t len = draw_random(&state, 2) * draw_random(&state, 150) + draw_random(&state, 40), mostly = draw_random(&state, 3);
+        uint32_t len = draw_random(&state, 2) * draw_random(&state, 150) + draw_random(&state, 40),
+                 mostly = draw_random(&state, 3);
         for (uint32_t c = 0; c < len; c++)
             text[c] = (char)('a' + (draw_random(&state, 20) == 0 ? draw_random(&state, 3) : mostly));
         text[len] = '\0';

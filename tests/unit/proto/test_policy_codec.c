@@ -241,7 +241,7 @@ static void expect_refused(const struct policy *policy, int rule, const char *me
 
 #define EXPECT_RULE(change, member, item, says)                                                                        \
     do {                                                                                                               \
-        struct policy policy = simple_policy();                                                                               \
+        struct policy policy = simple_policy();                                                                        \
         struct policy_rule *rule = &policy.rules[0];                                                                   \
         change;                                                                                                        \
         expect_refused(&policy, 0, member, item, says);                                                                \

@@ -535,7 +535,7 @@ Test(policy_decide, the_starter_policy_grants_one_resource_for_an_hour_and_expla
     expect_rule(decide_one(&policy_starter, &grant), "one-resource-for-an-hour");
 #define EXPECT_REFUSED(change, code, says)                                                                             \
     do {                                                                                                               \
-        grant = default_request();                                                                                               \
+        grant = default_request();                                                                                     \
         change;                                                                                                        \
         expect_refusal(decide_one(&policy_starter, &grant), code, says);                                               \
         expect_refusal(decide_one(&policy_starter, &grant), code, "lapse policy show starter");                        \

@@ -12,7 +12,8 @@ static struct slice text(const char *of)
     return slice_str(of);
 }
 
-static lapse_result canonicalize_name(const char *name, const char *own, char made[LIMIT_PRINCIPAL + 1], struct lapse_error *error)
+static lapse_result canonicalize_name(const char *name, const char *own, char made[LIMIT_PRINCIPAL + 1],
+                                      struct lapse_error *error)
 {
     char room[LIMIT_PRINCIPAL];
     struct slice canonical;
@@ -55,9 +56,9 @@ Test(principal, composed_and_decomposed_letters_are_one_name)
     expect_canonical("user:JU\xCC\x88RGEN@corp.example", "user:j\xC3\xBCrgen");
     expect_canonical("user:\xCE\x91\xCE\xA9", "user:\xCE\xB1\xCF\x89");
     expect_canonical("user:stra\xC3\x9F"
-            "e",
-            "user:stra\xC3\x9F"
-            "e"); /* A different user than "strasse". */
+                     "e",
+                     "user:stra\xC3\x9F"
+                     "e"); /* A different user than "strasse". */
 }
 
 Test(principal, a_group_has_one_name_however_it_is_typed)
@@ -133,7 +134,7 @@ Test(principal, a_logins_certificate_names_the_same_person)
     expect_canonical("lapse:user:..", "user:..");
     expect_rejected("lapse:user:", "has an empty user name");
     expect_rejected("lapse:user:%40corp.example",
-            "has an empty user name"); /* Whether or not corp.example is a local domain. */
+                    "has an empty user name"); /* Whether or not corp.example is a local domain. */
     expect_rejected("lapse:user:%40partner.example", "has an empty user name");
     expect_rejected("lapse:user:a%40b%40c", "two domains");
     expect_rejected("lapse:user:%FF", "unprintable");

@@ -55,9 +55,9 @@ Test(proxy_config, a_running_proxy_reloads_roles_and_settings_but_not_the_server
     expect(lapse_is_ok(load_config(HEAD ORDERS, &error)), "%s", error.message);
     *running = config;
     expect(lapse_is_ok(load_config(HEAD "connections-max = 7\n" ORDERS "role.write = orders_write\nset.work_mem = 1MB\n"
-                                 "server = unix:/run/.s.PGSQL.5433\n[database bills]\nresource = db/prod/bills\n"
-                                 "server = unix:/run/.s.PGSQL.5432\nrole.read = bills_read\n",
-                            &error)),
+                                        "server = unix:/run/.s.PGSQL.5433\n[database bills]\nresource = db/prod/bills\n"
+                                        "server = unix:/run/.s.PGSQL.5432\nrole.read = bills_read\n",
+                                   &error)),
            "%s", error.message);
     buf_init(&changed, 4096);
     buf_init(&held, 4096);

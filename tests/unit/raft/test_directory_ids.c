@@ -30,7 +30,8 @@ static struct directory_claim build_claim(uint64_t id, uint64_t instance, uint64
     return (struct directory_claim){id, instance, {term, index}, {term, index}};
 }
 
-static enum lapse_code check_claim(struct directory_ids *ids, uint64_t node, struct directory_claim claim, int64_t now_ms)
+static enum lapse_code check_claim(struct directory_ids *ids, uint64_t node, struct directory_claim claim,
+                                   int64_t now_ms)
 {
     return directory_ids_check(ids, node, &claim, now_ms, &error).code;
 }
@@ -74,7 +75,8 @@ Test(directory_ids, a_member_that_returns_with_a_shorter_log_was_rolled_back)
     expect_eq(check_claim(&ids, 2, build_claim(22, 2, 5, 99), 2), LAPSE_DATA_LOSS);
     expect_eq(check_claim(&ids, 2, build_claim(22, 2, 4, 500), 2), LAPSE_DATA_LOSS);
     expect_eq(check_claim(&ids, 2, build_claim(22, 2, 5, 100), 2), LAPSE_OK);
-    expect_eq(check_claim(&ids, 2, build_claim(22, 3, 6, 0), 2), LAPSE_OK, "the leader of a new term may replace log entries");
+    expect_eq(check_claim(&ids, 2, build_claim(22, 3, 6, 0), 2), LAPSE_OK,
+              "the leader of a new term may replace log entries");
     expect(lapse_is_ok(directory_ids_save(&ids, &error)));
     struct directory_ids again = open_ids(disk);
     expect_eq(check_claim(&again, 2, build_claim(22, 4, 5, 100), 0), LAPSE_DATA_LOSS, "remembered over a restart");
@@ -94,7 +96,8 @@ Test(directory_ids, a_rollback_is_detected_even_after_the_member_has_advanced)
     expect_eq(check_claim(&ids, 2, further, 0), LAPSE_OK);
     expect(lapse_is_ok(directory_ids_save(&ids, &error)));
     struct directory_ids again = open_ids(disk);
-    expect_eq(check_claim(&again, 2, further, 0), LAPSE_OK, "the same process recovered less than it has reported since");
+    expect_eq(check_claim(&again, 2, further, 0), LAPSE_OK,
+              "the same process recovered less than it has reported since");
     virtual_disk_free(disk);
 }
 
@@ -132,8 +135,8 @@ Test(directory_ids, two_links_of_one_process_may_report_in_any_order_within_a_ti
 Test(directory_ids, a_malformed_file_is_data_loss)
 {
     static const char *const strings[] = {"", "lapse-homes 2\n", "lapse-homes 2\nown 0000000000000000\n",
-                                        "lapse-homes 2\nown 0000000000000001\n2 \n",
-                                        "lapse-homes 2\nown 0000000000000001\nx"};
+                                          "lapse-homes 2\nown 0000000000000001\n2 \n",
+                                          "lapse-homes 2\nown 0000000000000001\nx"};
     for (size_t i = 0; i < ARRAY_LEN(strings); i++) {
         struct disk *disk = virtual_disk_new();
         struct directory_ids ids;
@@ -199,7 +202,8 @@ Test(directory_ids, a_copied_directory_is_detected_until_it_is_adopted)
 
 static uint64_t births;
 
-static lapse_result report_new_birth_time(struct disk *disk, struct disk_file *file, uint64_t *born, struct lapse_error *why)
+static lapse_result report_new_birth_time(struct disk *disk, struct disk_file *file, uint64_t *born,
+                                          struct lapse_error *why)
 {
     (void)disk, (void)file, (void)why;
     *born = ++births;

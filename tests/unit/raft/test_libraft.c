@@ -506,7 +506,8 @@ Test(libraft, fault_entries_that_are_being_written_keep_a_node_out_of_elections)
 Test(libraft, fault_rolling_back_a_second_configuration_also_drops_the_first)
 {
     start_core(3, 1);
-    struct raft_entry second = configuration_entry(2, 1), third = configuration_entry(1, 1), other = {.term = 2, .type = RAFT_COMMAND};
+    struct raft_entry second = configuration_entry(2, 1), third = configuration_entry(1, 1),
+                      other = {.term = 2, .type = RAFT_COMMAND};
     expect_eq(deliver_entries(1, 1, &second, 1, 0), 0);
     expect_eq(deliver_entries(1, 2, &third, 1, 0), 0);
     expect(raft.configuration.n == 2 && raft.configuration_committed_index == 1);

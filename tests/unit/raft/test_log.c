@@ -166,7 +166,8 @@ Test(log, an_append_replaces_conflicting_entries)
     expect(lapse_is_ok(node_append(&node, 7, 3, &nonces[50], 2)));
     reopen_node(&node);
     expect_eq(node.state.n_entries, 8);
-    expect(has_entries(&node, 6, 1, nonces[6]) && has_entries(&node, 7, 3, nonces[50]) && has_entries(&node, 8, 3, nonces[51]));
+    expect(has_entries(&node, 6, 1, nonces[6]) && has_entries(&node, 7, 3, nonces[50]) &&
+           has_entries(&node, 8, 3, nonces[51]));
     node_free(&node);
 }
 

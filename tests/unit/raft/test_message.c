@@ -257,7 +257,8 @@ Test(message, damaged_frames_are_refused_or_read_and_never_more)
     for (uint32_t round = 0; round < 200000; round++) {
         struct buf list;
         buf_init(&list, 1 << 20);
-        struct message message = full_message((enum message_type)(1 + prng_below(&prng, MESSAGE_TYPES - 1)), &list), read;
+        struct message message = full_message((enum message_type)(1 + prng_below(&prng, MESSAGE_TYPES - 1)), &list),
+                       read;
         struct buf frame = encode_message(&message);
         for (uint64_t n = 1 + prng_below(&prng, 3); n > 0; n--)
             frame.data[prng_below(&prng, frame.len)] ^= (uint8_t)(1u << prng_below(&prng, 8));

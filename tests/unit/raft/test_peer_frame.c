@@ -25,7 +25,8 @@ Test(peer_frame, frames_are_the_same_however_the_bytes_are_split)
         collected_count = 0;
         for (size_t at = 0; at < sizeof input; at += chunk) {
             size_t len = sizeof input - at < chunk ? sizeof input - at : chunk;
-            expect(lapse_is_ok(peer_frame_reader_feed(&reader, slice_of(input + at, len), collect_frame, NULL, &error)));
+            expect(
+                lapse_is_ok(peer_frame_reader_feed(&reader, slice_of(input + at, len), collect_frame, NULL, &error)));
         }
         expect_eq(collected_count, 3);
         expect(slice_equal(buf_slice(&collected), slice_str("abcdef")));

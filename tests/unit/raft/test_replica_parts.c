@@ -16,14 +16,15 @@ static const uint64_t trio[] = {1, 2, 3}, alone = 3;
 /* --- Cluster time --- */
 
 /* Establishes cluster time as node 3, whose wall clock reads `wall_us`. The other voters have one second to respond. */
-static bool establish_time(struct cluster_clock *clock, const uint64_t *voters, uint32_t n, int64_t now_us, int64_t wall_us)
+static bool establish_time(struct cluster_clock *clock, const uint64_t *voters, uint32_t n, int64_t now_us,
+                           int64_t wall_us)
 {
     return cluster_clock_establish(clock, &(struct clock_voters){3, voters, n, wall_us}, now_us, SECOND);
 }
 
 /* Delivers a clock sample from a sender whose own bounds are exact. */
 static void deliver_sample(struct cluster_clock *clock, uint64_t from, bool leader, uint64_t era, int64_t time_us,
-                 int64_t wall_us, int64_t echo_us, int64_t now_us)
+                           int64_t wall_us, int64_t echo_us, int64_t now_us)
 {
     struct clock_sample sample = {from, leader, era, time_us, wall_us, echo_us, time_us};
     (void)cluster_clock_observe(clock, &sample, now_us, WALL + now_us);

@@ -327,7 +327,7 @@ static enum lapse_code validate_command(const struct command *command)
         struct grant *terms = &command.request.terms;                                                                  \
         terms->policy_version = 0;                                                                                     \
         change;                                                                                                        \
-        validate_command(&command);                                                                                            \
+        validate_command(&command);                                                                                    \
     })
 
 Test(command, a_request_cannot_set_fields_that_the_policy_decides)
@@ -387,7 +387,7 @@ Test(command, every_limit_of_a_request_is_checked)
     ({                                                                                                                 \
         struct command command = fixture_about(kind, 3, "user:app1");                                                  \
         change;                                                                                                        \
-        validate_command(&command);                                                                                            \
+        validate_command(&command);                                                                                    \
     })
 
 Test(command, every_limit_of_the_others_is_checked)
@@ -420,7 +420,7 @@ Test(command, every_limit_of_the_others_is_checked)
     ({                                                                                                                 \
         struct command command = made;                                                                                 \
         change;                                                                                                        \
-        validate_command(&command);                                                                                            \
+        validate_command(&command);                                                                                    \
     })
 
 Test(command, every_limit_of_a_registration_is_checked)

@@ -280,7 +280,8 @@ Test(store, a_child_has_no_more_than_its_parent)
     expect_eq(fixture_apply(store, request, T0).error.code, LAPSE_PERMISSION_DENIED);
     request = child_of(1, 2);
     request.request.terms.subject = slice_str("user:dev2");
-    expect_eq(fixture_apply(store, request, T0).error.code, LAPSE_PERMISSION_DENIED, "the parent belongs to another user");
+    expect_eq(fixture_apply(store, request, T0).error.code, LAPSE_PERMISSION_DENIED,
+              "the parent belongs to another user");
     expect_eq(fixture_apply(store, child_of(7, 2), T0).error.code, LAPSE_NOT_FOUND);
     fixture_must(store, child_of(1, 2), T0);
     approve_grant(store, 2, T0 + 30000);
@@ -618,8 +619,8 @@ Test(store, a_made_up_cursor_does_no_harm)
 
 /* Checking */
 
-static enum grant_verdict check_access(struct store *store, const char *subject, const char *resource, const char *action,
-                                int64_t now_ms, uint64_t *number)
+static enum grant_verdict check_access(struct store *store, const char *subject, const char *resource,
+                                       const char *action, int64_t now_ms, uint64_t *number)
 {
     struct grant_query query = {.subject = slice_str(subject)};
     struct grant grant;

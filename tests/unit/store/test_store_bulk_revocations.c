@@ -39,7 +39,8 @@ static void on_event(void *arg, const struct store_event *event)
     }
 }
 
-static struct store_outcome apply_and_record(struct store *store, struct command command, int64_t time_ms, struct telling *telling)
+static struct store_outcome apply_and_record(struct store *store, struct command command, int64_t time_ms,
+                                             struct telling *telling)
 {
     struct store_outcome outcome;
     store_apply(store, &command, time_ms, on_event, telling, &outcome);
@@ -169,7 +170,8 @@ Test(store_bulk_revocations, an_empty_bulk_revocation_starts_and_completes)
     struct telling telling = {0};
     expect_eq(apply_and_record(store, by_subject("user:nobody"), T0, &telling).n_events, 2);
     expect_eq(apply_and_record(store, by_resource("nothing/*"), T0, &telling).n_events, 2);
-    expect_eq(apply_and_record(store, bulk_revocation_of((struct store_filter){.parent = fixture_id(9)}), T0, &telling).n_events,
+    expect_eq(apply_and_record(store, bulk_revocation_of((struct store_filter){.parent = fixture_id(9)}), T0, &telling)
+                  .n_events,
               2);
     expect_eq(telling.grants, 0);
     expect(store_next_due_ms(store) > T0);
@@ -333,7 +335,8 @@ Test(store_bulk_revocations, a_short_bulk_revocation_does_not_wait_for_a_long_on
     struct command bulk_revocation = bulk_revocation_of((struct store_filter){.ticket = slice_str("T-1")});
     bulk_revocation.revoke_matching.reason = slice_str("ticket closed");
     struct store_outcome outcome = apply_and_record(store, bulk_revocation, T0, &telling);
-    expect_eq(telling.ended, outcome.revision + 2, "it also revokes the grants that the long one selects, because its barrier must not wait");
+    expect_eq(telling.ended, outcome.revision + 2,
+              "it also revokes the grants that the long one selects, because its barrier must not wait");
     expect(store_get(store, fixture_id(MANY + 1), &grant));
     expect(slice_equal(grant.reason, slice_str("ticket closed")));
     advance_to_end(store, &telling);

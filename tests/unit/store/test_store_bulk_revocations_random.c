@@ -102,7 +102,8 @@ static void end_bulk_revocation(struct world *world, uint64_t id)
         for (uint32_t k = 1; k <= world->n; k++)
             expect(!bulk_revocation->takes[k] || !store_get(world->store, fixture_id(k), &grant) ||
                        !is_live(world, &grant),
-                   "seed %llu: %u is live although its bulk revocation has completed", (unsigned long long)world->seed, k);
+                   "seed %llu: %u is live although its bulk revocation has completed", (unsigned long long)world->seed,
+                   k);
         bulk_revocation->id = 0;
     }
 }
@@ -114,8 +115,9 @@ static void on_event(void *arg, const struct store_event *event)
     if (event->type == STORE_EVENT_BULK_REVOCATION_COMPLETED)
         end_bulk_revocation(world, event->bulk_revocation->id);
     if (event->grant != NULL && slice_equal(event->grant->reason, slice_str("sweep")))
-        expect(is_taken(world, number_of(event->grant->id)), "seed %llu: %u is revoked by a bulk revocation that does not match it",
-               (unsigned long long)world->seed, number_of(event->grant->id));
+        expect(is_taken(world, number_of(event->grant->id)),
+               "seed %llu: %u is revoked by a bulk revocation that does not match it", (unsigned long long)world->seed,
+               number_of(event->grant->id));
     if (event->type == STORE_EVENT_ACTIVATED && event->grant->approved_revision + 1 != event->revision)
         expect(counts_as_live(world, number_of(event->grant->id)) || event->grant->deadline_ms <= world->now_ms);
 }

@@ -79,7 +79,8 @@ static struct store *store_with_logins(void)
     return populate_store(store, TERMINATION_WHILE_RUNNING);
 }
 
-static void submit_report(struct store *store, uint64_t instance, uint64_t version, const struct unverified_session *session)
+static void submit_report(struct store *store, uint64_t instance, uint64_t version,
+                          const struct unverified_session *session)
 {
     const struct exposure_report set = {.version = version, .revision = store_revision(store)};
     must_apply(store, fixture_report(instance, set, session, session != NULL));
@@ -184,12 +185,12 @@ static struct exposure only_exposure(const struct store *store)
 static void extend_grant(struct store *store, uint64_t number, uint64_t old, const char *requester, const char *ticket)
 {
     must_apply(store, (struct command){.type = COMMAND_REQUEST,
-                                .principal = S(requester),
-                                .request = {.grant = fixture_id(number),
-                                            .terms = {.extends = fixture_id(old),
-                                                      .justification = S("not done yet"),
-                                                      .ticket = S(ticket),
-                                                      .duration_ms = 10 * MINUTE_MS}}});
+                                       .principal = S(requester),
+                                       .request = {.grant = fixture_id(number),
+                                                   .terms = {.extends = fixture_id(old),
+                                                             .justification = S("not done yet"),
+                                                             .ticket = S(ticket),
+                                                             .duration_ms = 10 * MINUTE_MS}}});
     expect_eq(fixture_state(store, number), GRANT_ACTIVE);
 }
 
@@ -320,7 +321,8 @@ Test(store_exposures, an_invalid_report_is_rejected_and_a_point_cannot_obstruct_
     expect_eq(apply_for_code(store, scan_command(9, 1)), LAPSE_ABORTED);
     expect_eq(apply_for_code(store, fixture_report(1, (struct exposure_report){0}, NULL, 0)), LAPSE_INVALID_ARGUMENT);
     const struct unverified_session unnamed = fixture_unverified(0, 1);
-    expect_eq(apply_for_code(store, fixture_report(1, (struct exposure_report){2}, &unnamed, 1)), LAPSE_INVALID_ARGUMENT);
+    expect_eq(apply_for_code(store, fixture_report(1, (struct exposure_report){2}, &unnamed, 1)),
+              LAPSE_INVALID_ARGUMENT);
 
     points_activate_on(store, 3, "web/shop");
     report_grant(store, 1, 2, 3);
@@ -377,7 +379,8 @@ Test(store_exposures, E3_absence_lists_only_the_grants_that_the_instance_may_hav
     points_activate(store, 6);
     expect(!only_exposure(store).widened && only_exposure(store).n_grants == 2);
     for (uint64_t grant = 1; grant <= 6; grant++)
-        expect_eq(list_exposures(store, (struct exposure_selector){.grant = fixture_id(grant)}).n, grant == 2 || grant == 3);
+        expect_eq(list_exposures(store, (struct exposure_selector){.grant = fixture_id(grant)}).n,
+                  grant == 2 || grant == 3);
     expect_eq(apply_and_confirm(store, revoke_command(6)), OUTCOME_ENFORCED);
 
     add_point(store, "idle", 2, "mail/*");
@@ -607,7 +610,8 @@ Test(store_exposures, only_an_attestation_of_everything_resolves_a_restore)
     struct command open = {.type = COMMAND_OPEN_CLUSTER, .principal = S("user:ops")};
     for (int i = 0; i < 2; i++) {
         open.open_cluster.epoch = epoch_after(store_epoch(store), 0, 1);
-        must_apply(store,
+        must_apply(
+            store,
             (struct command){.type = COMMAND_BEGIN_EPOCH,
                              .begin_epoch = {.epoch = open.open_cluster.epoch, .keep_grants = 1, .reason = S("lost")}});
         must_apply(store, open);
@@ -967,8 +971,8 @@ Test(store_exposures, E7_a_task_s_end_covers_its_helpers_also_after_its_root_has
         struct store *store = store_with_task(false);
         advance_to(store, T0 + MINUTE_MS);
         report_grant(store, 2, 2, i & 1 ? 3 : 4);
-        expect_eq(apply_and_confirm(store, i & 2 ? offboard_command(AGENT) : revoke_command(2)), i & 1 ? OUTCOME_FAILED : OUTCOME_ENFORCED,
-                  "case %d", i);
+        expect_eq(apply_and_confirm(store, i & 2 ? offboard_command(AGENT) : revoke_command(2)),
+                  i & 1 ? OUTCOME_FAILED : OUTCOME_ENFORCED, "case %d", i);
         expect_eq(fixture_state(store, 3), GRANT_REVOKED);
         points_finish(store);
     }
@@ -1166,7 +1170,8 @@ Test(store_exposures, a_full_store_keeps_named_grants_and_widens_for_dropped_one
     must_apply(store, fixture_about(COMMAND_COMPLETE, 7, "user:req1"));
     expect(fixture_state(store, 1) == GRANT_COMPLETED && fixture_state(store, 6) == 0);
     must_apply(store, points_end(1, POINT_END_LEASE_EXPIRED));
-    expect(list_exposures(store, EVERYTHING).last.kind == EXPOSURE_ABSENT && list_exposures(store, EVERYTHING).last.widened);
+    expect(list_exposures(store, EVERYTHING).last.kind == EXPOSURE_ABSENT &&
+           list_exposures(store, EVERYTHING).last.widened);
     store_free(store);
 }
 

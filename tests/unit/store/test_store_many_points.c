@@ -151,7 +151,8 @@ static void count_receipts(void *arg, const struct store_event *event)
 }
 
 /* Records one receipt for `n` points, in shuffled order. */
-static void confirm_barrier(struct store *store, uint64_t barrier, uint32_t first, uint32_t n, struct evidence *evidence)
+static void confirm_barrier(struct store *store, uint64_t barrier, uint32_t first, uint32_t n,
+                            struct evidence *evidence)
 {
     struct random_id instances[POINTS];
     struct store_outcome outcome;

@@ -156,7 +156,8 @@ static struct command random_roles(struct world *world)
 {
     struct command command = {.type = COMMAND_SET_ROLES, .principal = pick_text(world, people, 6)};
     command.set_roles.member = pick_text(world, members, 7);
-    command.set_roles.roles = draw_chance(world, 60) ? ROLE_ALL & ~ROLE_PROBER : fixture_pick(&world->random, ROLE_PROBER);
+    command.set_roles.roles =
+        draw_chance(world, 60) ? ROLE_ALL & ~ROLE_PROBER : fixture_pick(&world->random, ROLE_PROBER);
     return command;
 }
 

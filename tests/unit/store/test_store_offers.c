@@ -16,7 +16,8 @@
 #define OTHER "spiffe://a/other"
 
 /* Returns a SET_CATALOG command. `actions` is a space-separated list. */
-static struct command catalog_command(const char *principal, const char *point, const char *resource, const char *actions)
+static struct command catalog_command(const char *principal, const char *point, const char *resource,
+                                      const char *actions)
 {
     struct catalog catalog = {slice_str(point), {{slice_str(resource)}}, 1, true};
     struct catalog_entry *entry = catalog.entries;
@@ -25,7 +26,8 @@ static struct command catalog_command(const char *principal, const char *point, 
     return fixture_set_catalog(principal, &catalog);
 }
 
-static void start_point(struct store *store, const char *principal, const char *point, uint64_t instance, const char *scope)
+static void start_point(struct store *store, const char *principal, const char *point, uint64_t instance,
+                        const char *scope)
 {
     struct command command = sent_by(principal, fixture_register(point, instance, scope));
     command.register_point.address = slice_str(strcmp(point, "agent") == 0 ? "" : "postgresql://db1:6432");
@@ -102,10 +104,12 @@ Test(store_offers, a_point_reports_only_for_its_own_id_and_scope)
         expect_eq(fixture_apply(store, catalog_command(wrong[i][0], wrong[i][1], wrong[i][2], "x"), T0).error.code,
                   LAPSE_PERMISSION_DENIED, "case %zu", i);
     expect_eq(fixture_apply(store, catalog_command(OTHER, "web", "web/*", "x"), T0).error.code, LAPSE_INVALID_ARGUMENT);
-    expect_eq(fixture_apply(store, catalog_command(OTHER, "web", "web/shop", ""), T0).error.code, LAPSE_INVALID_ARGUMENT);
+    expect_eq(fixture_apply(store, catalog_command(OTHER, "web", "web/shop", ""), T0).error.code,
+              LAPSE_INVALID_ARGUMENT);
     char too_long[LIMIT_RESOURCE + 2];
     snprintf(too_long, sizeof too_long, "web/%0*d", LIMIT_RESOURCE - 3, 0);
-    expect_eq(fixture_apply(store, catalog_command(OTHER, "web", too_long, "x"), T0).error.code, LAPSE_INVALID_ARGUMENT);
+    expect_eq(fixture_apply(store, catalog_command(OTHER, "web", too_long, "x"), T0).error.code,
+              LAPSE_INVALID_ARGUMENT);
     expect_str_eq(list_offers(store, "user:req1"), BOTH);
     struct store_outcome outcome;
     const struct command again = catalog_command(PROXY, "orders", ORDERS, "write read");
@@ -296,7 +300,8 @@ Test(store_offers, pages_have_each_offer_once_and_a_principal_evicts_only_its_ow
         snprintf(resource, sizeof resource, "db/x%03u", i);
         start_point(store, PROXY, id, 1 + i, resource);
         if (i == LIMIT_CATALOGS_PER_PRINCIPAL) {
-            expect_eq(fixture_apply(store, catalog_command(PROXY, id, resource, "a"), T0).error.code, LAPSE_RESOURCE_EXHAUSTED);
+            expect_eq(fixture_apply(store, catalog_command(PROXY, id, resource, "a"), T0).error.code,
+                      LAPSE_RESOURCE_EXHAUSTED);
             must_apply(store, points_end(1, POINT_END_LEFT));
         }
         must_apply(store, catalog_command(PROXY, id, resource, "c a b"));

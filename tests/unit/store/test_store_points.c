@@ -316,7 +316,8 @@ Test(store_points, terminating_a_session_notifies_its_point_and_keeps_the_grant)
     for (size_t i = 0; i < ARRAY_LEN(may); i++) {
         points_told(store, end_one(may[i], 5), T0 + 3, &log);
         expect(log.n == 1 && log.types[0] == STORE_EVENT_SESSION_ENDING);
-        expect(store_session_get(store, fixture_random_id(5), &seen), "the session is open until its point reports its end");
+        expect(store_session_get(store, fixture_random_id(5), &seen),
+               "the session is open until its point reports its end");
     }
     expect(store_get(store, fixture_id(1), &grant) && grant.state == GRANT_ACTIVE);
     points_finish(store);
@@ -337,7 +338,8 @@ Test(store_points, a_moved_session_is_recorded_under_both_grants)
     expect_eq(log.n, 2);
     expect_eq(log.types[0], STORE_EVENT_SESSION_ENDED);
     expect_eq(log.types[1], STORE_EVENT_SESSION_STARTED);
-    expect_eq(grant_id_compare(log.other_grants[0], fixture_id(2)), 0, "the event names the grant to which the session moved");
+    expect_eq(grant_id_compare(log.other_grants[0], fixture_id(2)), 0,
+              "the event names the grant to which the session moved");
     expect_eq(grant_id_compare(log.other_grants[1], fixture_id(1)), 0, "where it came from");
     expect(store_session_get(store, fixture_random_id(5), &seen));
     expect_eq(grant_id_compare(seen.grant, fixture_id(2)), 0);

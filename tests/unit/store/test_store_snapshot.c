@@ -160,7 +160,8 @@ Test(store_snapshot, a_read_that_does_not_fit_can_be_done_again)
 
 /* Applies `n` random changes, which request, approve, end and evict grants. Strings are added and freed, and slots are
  * reused. */
-static void apply_random_changes(struct store *store, struct fixture_random *random, uint64_t *next, int64_t *now_ms, uint32_t n)
+static void apply_random_changes(struct store *store, struct fixture_random *random, uint64_t *next, int64_t *now_ms,
+                                 uint32_t n)
 {
     char text[40];
     for (uint32_t i = 0; i < n; i++) {

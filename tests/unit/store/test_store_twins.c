@@ -66,7 +66,7 @@ static void remember_command(struct world *world, const struct command *command)
 }
 
 static void compare_stores(const struct world *world, const struct command *command, const struct store_outcome *a,
-                    const struct store_outcome *b)
+                           const struct store_outcome *b)
 {
     unsigned long long seed = world->seed;
     int type = command->type;
@@ -141,7 +141,8 @@ static enum lapse_code apply_to_both(struct world *world, const struct command *
     bool may_record = command->type == COMMAND_REQUEST && store_object_at(world->store, OBJECT_TASK, 0) != NULL;
     if (outcome.error.code != LAPSE_OK)
         expect_eq(store_revision(world->store), revision + (may_record && outcome.n_events == 1),
-                  "seed %llu: command %d was rejected, but emitted an event", (unsigned long long)world->seed, command->type);
+                  "seed %llu: command %d was rejected, but emitted an event", (unsigned long long)world->seed,
+                  command->type);
     if (outcome.error.code == LAPSE_OK && !outcome.repeated) {
         world->done[command->type]++;
         random_command_done(&world->commands, command);
@@ -195,8 +196,8 @@ static void restore_twin(struct world *world)
     buf_free(&bytes);
     buf_free(&again);
     catch_up(world, restored);
-    expect(fixture_same_digest(world->store, restored), "seed %llu: replaying the missed commands gives a different state",
-           (unsigned long long)world->seed);
+    expect(fixture_same_digest(world->store, restored),
+           "seed %llu: replaying the missed commands gives a different state", (unsigned long long)world->seed);
     store_free(world->twin);
     world->twin = restored;
     world->n_restored++;

@@ -19,7 +19,8 @@ static struct store *store_with_points(void)
     return store;
 }
 
-static struct command use_command(uint64_t instance, uint64_t sequence, uint64_t count, int64_t first_ms, int64_t last_ms)
+static struct command use_command(uint64_t instance, uint64_t sequence, uint64_t count, int64_t first_ms,
+                                  int64_t last_ms)
 {
     return fixture_record_use(instance, (struct use_batch){.sequence = sequence, .through_ms = last_ms}, 1,
                               (struct grant_use){.count = count, .first_ms = first_ms, .last_ms = last_ms});

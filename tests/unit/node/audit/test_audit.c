@@ -324,7 +324,7 @@ static void expect_repaired(uint64_t revision, const char *damage)
 Test(audit, a_changed_event_is_found_at_start_and_repaired_from_a_peer)
 {
     expect_repaired(1234,
-                  "UPDATE records SET event = replace(CAST(event AS TEXT), '4711', '4712') WHERE revision = 1234");
+                    "UPDATE records SET event = replace(CAST(event AS TEXT), '4711', '4712') WHERE revision = 1234");
 }
 
 Test(audit, a_changed_hash_is_found_at_start_and_repaired_from_a_peer)

@@ -249,10 +249,10 @@ Test(audit_frame, a_bulk_revocation_that_names_another_principal_is_hidden)
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
         struct buf bytes;
         const struct bulk_revocation bulk = {.id = 9,
-                                              .by = slice_str("user:ops"),
-                                              .filter = {.subject = slice_str(cases[i].subject),
-                                                         .person = slice_str(cases[i].person),
-                                                         .resource = slice_str(cases[i].resource)}};
+                                             .by = slice_str("user:ops"),
+                                             .filter = {.subject = slice_str(cases[i].subject),
+                                                        .person = slice_str(cases[i].person),
+                                                        .resource = slice_str(cases[i].resource)}};
         struct event_message words = {.type = 21, .bulk_revocation = &bulk, .actor = slice_str("user:ops")};
         (void)fields_of(&words, &bytes);
         expect_eq(audit_owner_of(buf_slice(&bytes), slice_str("user:dev1")), cases[i].owner, "case %zu", i);

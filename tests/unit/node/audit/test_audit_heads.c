@@ -46,7 +46,8 @@ Test(audit, a_returned_head_is_compared_with_the_local_records)
     AUDIT_EVENTUALLY(has_all(node, 500));
     expect_eq(check_head(node, &claim, 400), AUDIT_AGREES);
     expect_eq(check_head(node, &claim, claim.revision), AUDIT_AGREES);
-    expect_eq(check_head(node, &claim, claim.revision - 1), AUDIT_ROLLBACK, "the record was signed, but is now missing");
+    expect_eq(check_head(node, &claim, claim.revision - 1), AUDIT_ROLLBACK,
+              "the record was signed, but is now missing");
     other = claim;
     other.hash[5] ^= 1;
     expect_eq(check_head(node, &other, 400), AUDIT_FORGED);

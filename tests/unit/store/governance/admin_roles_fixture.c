@@ -3,7 +3,7 @@
 #include "base/check.h"
 #include "proto/model.h"
 
-struct store *power_store(void)
+struct store *admin_roles_store(void)
 {
     struct policy_rule rules[] = {governed_rule("roles", ALL_ROLES), governed_rule("all", "*")};
     struct store *store = store_with_issuer();
@@ -83,7 +83,7 @@ void catch_up_to(struct store *store, int64_t now_ms)
     while (store_next_due_ms(store) <= now_ms);
 }
 
-uint32_t power_at(const struct store *store, const char *principal, int64_t now_ms)
+uint32_t admin_roles_at(const struct store *store, const char *principal, int64_t now_ms)
 {
     int64_t until_ms;
     return store_roles_at(store, slice_str(principal), (struct slice){0}, now_ms, &until_ms) & ADMIN_ROLE_MASK;

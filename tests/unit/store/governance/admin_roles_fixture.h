@@ -12,7 +12,7 @@
 
 /* Returns fixture_store() with the issuer "corp". Any user may request the three roles, or any other resource, with one
  * approver. */
-struct store *power_store(void);
+struct store *admin_roles_store(void);
 /* Returns the command with `principal` as its caller. */
 struct command sent_by(const char *principal, struct command command);
 /* Returns the principal's request to hold the role for an hour. */
@@ -27,7 +27,7 @@ struct command start_campaign_on(const char *name, const char *resource, int64_t
 /* Runs all timers that are due at `now_ms`. */
 void catch_up_to(struct store *store, int64_t now_ms);
 /* Returns the principal's admin roles (ADMIN_ROLE_MASK) when it uses a certificate that is not from a login. */
-uint32_t power_at(const struct store *store, const char *principal, int64_t now_ms);
+uint32_t admin_roles_at(const struct store *store, const char *principal, int64_t now_ms);
 /* Returns the member's role expiry. Its `member` field is empty if there is none. */
 struct role_expiry term_for(const struct store *store, const char *member);
 /* Returns a store restored from a snapshot of `store`. */

@@ -412,8 +412,8 @@ Test(accounts, a_user_cannot_unlink_their_own_names)
     fixture_must(store, log_in_as("00u1", "user:dev1", 1), T0);
     fixture_must(store, log_out("user:ops", "user:dev1"), T0);
     fixture_must(store, add_certificate("user:dev1", "user:spare"), T0);
-    expect_refused(store, with_principal("user:spare", remove_account("certificate: user:spare")), LAPSE_PERMISSION_DENIED,
-                   "another operator");
+    expect_refused(store, with_principal("user:spare", remove_account("certificate: user:spare")),
+                   LAPSE_PERMISSION_DENIED, "another operator");
     expect_refused(store, free_name("user:spare", "user:dev1"), LAPSE_PERMISSION_DENIED, "another operator");
     points_finish(store);
 }

@@ -71,12 +71,12 @@ static struct command some_command(struct world *world)
 static const char *some_caller(struct world *world)
 {
     const char *caller = ONE_OF(world, people);
-    for (int i = 0; i < 6 && (power_at(world->store, caller, world->now_ms) & ROLE_OPERATOR) == 0; i++)
+    for (int i = 0; i < 6 && (admin_roles_at(world->store, caller, world->now_ms) & ROLE_OPERATOR) == 0; i++)
         caller = ONE_OF(world, people);
     return caller;
 }
 
-static uint32_t power_allowed(const struct world *world, const char *person)
+static uint32_t admin_roles_allowed(const struct world *world, const char *person)
 {
     struct role_binding binding;
     struct grant grant;
@@ -126,7 +126,7 @@ static void run_step(struct world *world, unsigned long long seed, uint32_t numb
     expect(number % 50 != 0 || survives_years_of_nothing(world), "seed %llu step %u", seed, number);
     for (size_t i = 0; i < ARRAY_LEN(people); i++) {
         const uint32_t now = standing_of(world, people[i]);
-        expect_eq(power_at(world->store, people[i], world->now_ms) & ~power_allowed(world, people[i]), 0,
+        expect_eq(admin_roles_at(world->store, people[i], world->now_ms) & ~admin_roles_allowed(world, people[i]), 0,
                   "seed %llu step %u: %s", seed, number, people[i]);
         expect(!is_temporary || ((now & ~before[i]) == 0 && (before[i] & ~now & ROLE_OPERATOR) == 0),
                "seed %llu step %u: command %d of %s changes %s", seed, number, command.type, caller, people[i]);
@@ -143,7 +143,7 @@ Test(admin_roles_model, the_last_operator_is_never_lost_and_no_admin_role_outliv
     struct world world = {0};
     for (uint64_t seed = first; seed < first + 12; seed++) {
         world.random.state = seed;
-        world.store = power_store();
+        world.store = admin_roles_store();
         world.now_ms = T0;
         world.n_grants = 0;
         for (uint32_t i = 0; i < 600; i++)

@@ -81,10 +81,10 @@ Test(store_approvals, a_later_step_waits_for_its_turn)
 {
     struct store *store = store_of(two_steps());
     expect_refusal(approve_grant(store, 1, "user:b1"), LAPSE_FAILED_PRECONDITION,
-            "needs 2 more approvals from user:a1 user:a2 user:a3");
+                   "needs 2 more approvals from user:a1 user:a2 user:a3");
     expect_accepted(approve_grant(store, 1, "user:a1"));
     expect_refusal(approve_grant(store, 1, "user:b1"), LAPSE_FAILED_PRECONDITION,
-            "needs 1 more approval from user:a1 user:a2 user:a3");
+                   "needs 1 more approval from user:a1 user:a2 user:a3");
     expect_accepted(approve_grant(store, 1, "user:a3"));
     expect_refusal(approve_grant(store, 1, "user:a2"), LAPSE_PERMISSION_DENIED, "needs 1 more approval from user:b*");
     expect_accepted(approve_grant(store, 1, "user:b1"));
@@ -119,7 +119,8 @@ Test(store_approvals, neither_requester_nor_subject_approves)
     struct store *store = store_of(governed_rule("any", "db/*"));
     static const char *const own[] = {"user:req1", "user:dev1"};
     for (size_t i = 0; i < ARRAY_LEN(own); i++)
-        expect_refusal(approve_grant(store, 1, own[i]), LAPSE_PERMISSION_DENIED, "approvers cannot decide requests for themselves");
+        expect_refusal(approve_grant(store, 1, own[i]), LAPSE_PERMISSION_DENIED,
+                       "approvers cannot decide requests for themselves");
     expect_accepted(approve_grant(store, 1, "user:a1"));
     store_free(store);
 }
@@ -130,7 +131,8 @@ Test(store_approvals, self_approval_lets_the_requester_but_not_another_subject)
     governed_step(&rule, 2, "");
     rule.self_approval = true;
     struct store *store = store_of(rule);
-    expect_refusal(approve_grant(store, 1, "user:dev1"), LAPSE_PERMISSION_DENIED, "approvers cannot decide requests for themselves");
+    expect_refusal(approve_grant(store, 1, "user:dev1"), LAPSE_PERMISSION_DENIED,
+                   "approvers cannot decide requests for themselves");
     expect_accepted(approve_grant(store, 1, "user:req1"));
     expect_refusal(approve_grant(store, 1, "user:req1"), LAPSE_PERMISSION_DENIED, "has approved it already");
     expect_accepted(approve_grant(store, 1, "user:a1"));
@@ -180,7 +182,8 @@ Test(store_approvals, an_approval_does_not_count_while_its_approver_is_locked)
     expect_accepted(approve_grant(store, 1, "user:a1"));
     expect_accepted(approve_grant(store, 1, "user:a2"));
     set_lock(store, "user:a1", true);
-    expect_refusal(approve_grant(store, 1, "user:b1"), LAPSE_FAILED_PRECONDITION, "the earlier approver user:a1 is locked");
+    expect_refusal(approve_grant(store, 1, "user:b1"), LAPSE_FAILED_PRECONDITION,
+                   "the earlier approver user:a1 is locked");
     set_lock(store, "user:a1", false);
     expect_accepted(approve_grant(store, 1, "user:b1"));
     expect_eq(fixture_state(store, 1), GRANT_ACTIVE);
@@ -192,7 +195,8 @@ Test(store_approvals, a_request_of_a_locked_requester_cannot_be_approved)
     struct store *store = fixture_store(NULL);
     fixture_must(store, fixture_request(1), T0);
     set_lock(store, "user:req1", true);
-    expect_refusal(approve_grant(store, 1, "user:app1"), LAPSE_FAILED_PRECONDITION, "user:req1 is locked (stolen laptop)");
+    expect_refusal(approve_grant(store, 1, "user:app1"), LAPSE_FAILED_PRECONDITION,
+                   "user:req1 is locked (stolen laptop)");
     set_lock(store, "user:req1", false);
     expect_accepted(approve_grant(store, 1, "user:app1"));
     store_free(store);

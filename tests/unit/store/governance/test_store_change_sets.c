@@ -78,7 +78,7 @@ Test(store_change_sets, all_items_take_effect_and_one_event_records_the_actor_an
     static const enum store_event_type types[] = {STORE_EVENT_DOMAINS_CHANGED, STORE_EVENT_ISSUER_PUT,
                                                   STORE_EVENT_POLICY_APPLIED,  STORE_EVENT_ELIGIBILITY_PUT,
                                                   STORE_EVENT_ROLES_CHANGED,   STORE_EVENT_CHANGES_APPLIED};
-    struct store *store = power_store();
+    struct store *store = admin_roles_store();
     struct told told;
     const uint64_t before = store_revision(store);
     struct command command =
@@ -100,7 +100,7 @@ Test(store_change_sets, all_items_take_effect_and_one_event_records_the_actor_an
 
 Test(store_change_sets, a_rejected_item_rolls_back_the_earlier_ones)
 {
-    struct store *store = power_store();
+    struct store *store = admin_roles_store();
     fixture_must(store, eligibility_command("old", "user:dev2"), T0);
     expect_nothing(store,
                    CHANGES(store, domain_command("new.example", true), ending_policy("test", "db/*"),
@@ -130,7 +130,7 @@ Test(store_change_sets, the_expiry_of_the_first_operator_is_set_as_with_a_single
 
 Test(store_change_sets, a_dry_run_reports_the_refusal_and_changes_nothing)
 {
-    struct store *store = power_store();
+    struct store *store = admin_roles_store();
     struct store_outcome outcome;
     struct command command = CHANGES(store, eligibility_command("e", "user:dev1"));
     command.apply_changes.dry_run = 1;
@@ -145,16 +145,19 @@ Test(store_change_sets, a_dry_run_reports_the_refusal_and_changes_nothing)
 Test(store_change_sets, is_rejected_only_on_a_conflicting_change)
 {
     for (int same = 0; same < 8; same++) {
-        struct store *store = power_store();
+        struct store *store = admin_roles_store();
         fixture_must(store, give_term("user:aud", ROLE_AUDITOR, T0 + DAY_MS), T0);
-        struct command command =
-            CHANGES(store, domain_command("new.example", true), put_issuer("corp"), ending_policy("test", "db/*"),
-                    eligibility_command("e", "user:dev1"), give_roles("user:app1", 0), give_roles("user:aud", ROLE_APPROVER));
-        const struct command meanwhile[] = {
-            domain_command("new.example", true),           put_issuer("corp"),
-            ending_policy("test", "web/*"),        eligibility_command("e", "user:dev2"),
-            give_roles("user:app1", ROLE_AUDITOR), give_term("user:aud", 0, T0 + 2 * DAY_MS),
-            eligibility_command("other", "user:dev2"),        give_roles("user:app2", ROLE_AUDITOR)};
+        struct command command = CHANGES(store, domain_command("new.example", true), put_issuer("corp"),
+                                         ending_policy("test", "db/*"), eligibility_command("e", "user:dev1"),
+                                         give_roles("user:app1", 0), give_roles("user:aud", ROLE_APPROVER));
+        const struct command meanwhile[] = {domain_command("new.example", true),
+                                            put_issuer("corp"),
+                                            ending_policy("test", "web/*"),
+                                            eligibility_command("e", "user:dev2"),
+                                            give_roles("user:app1", ROLE_AUDITOR),
+                                            give_term("user:aud", 0, T0 + 2 * DAY_MS),
+                                            eligibility_command("other", "user:dev2"),
+                                            give_roles("user:app2", ROLE_AUDITOR)};
         fixture_must(store, meanwhile[same], T0);
         command.domains_revision = store_local_domains(store)->revision;
         if (same < 6)
@@ -167,7 +170,7 @@ Test(store_change_sets, is_rejected_only_on_a_conflicting_change)
 
 Test(store_change_sets, cannot_lock_out_its_author_or_remove_the_last_policy)
 {
-    struct store *store = power_store();
+    struct store *store = admin_roles_store();
     expect_nothing(store, CHANGES(store, give_roles("user:ops", 0)), LAPSE_FAILED_PRECONDITION, "the last operator");
     expect_nothing(store, CHANGES(store, give_roles("user:op2", ROLE_OPERATOR), give_roles("user:ops", 0)),
                    LAPSE_FAILED_PRECONDITION, "you would no longer be an operator");
@@ -179,24 +182,26 @@ Test(store_change_sets, cannot_lock_out_its_author_or_remove_the_last_policy)
 
 Test(store_change_sets, an_item_needs_the_same_permission_as_the_single_command)
 {
-    struct store *store = power_store();
-    expect_nothing(store, sent_by("user:app1", CHANGES(store, eligibility_command("e", "user:dev1"))), LAPSE_PERMISSION_DENIED,
-                   "only an operator");
+    struct store *store = admin_roles_store();
+    expect_nothing(store, sent_by("user:app1", CHANGES(store, eligibility_command("e", "user:dev1"))),
+                   LAPSE_PERMISSION_DENIED, "only an operator");
     expect_nothing(store, CHANGES(store, give_term("user:ops", ROLE_OPERATOR, T0 + 366 * DAY_MS)),
                    LAPSE_PERMISSION_DENIED, "you cannot extend");
     fixture_must(store, ask_for_role(1, "user:req1", ROLE_OPERATOR), T0);
     fixture_must(store, fixture_about(COMMAND_APPROVE, 1, "user:app1"), T0);
     fixture_must(store, sent_by("user:req1", CHANGES(store, eligibility_command("e", "user:dev1"))), T0);
-    expect_nothing(
-        store, sent_by("user:req1", CHANGES(store, eligibility_command("f", "user:dev1"), give_roles("user:req1", ROLE_OPERATOR))),
-        LAPSE_PERMISSION_DENIED, "temporary operator");
+    expect_nothing(store,
+                   sent_by("user:req1", CHANGES(store, eligibility_command("f", "user:dev1"),
+                                                give_roles("user:req1", ROLE_OPERATOR))),
+                   LAPSE_PERMISSION_DENIED, "temporary operator");
     fixture_must(store, give_roles("user:op2", ROLE_OPERATOR), T0);
     fixture_must(store, lock_on(LOCK_SUBJECT, "user:op2", 0), T0);
-    expect_nothing(store, sent_by("user:op2", CHANGES(store, eligibility_command("g", "user:dev1"))), LAPSE_PERMISSION_DENIED,
-                   "locked");
+    expect_nothing(store, sent_by("user:op2", CHANGES(store, eligibility_command("g", "user:dev1"))),
+                   LAPSE_PERMISSION_DENIED, "locked");
     fixture_must(store, give_roles("user:*", ROLE_OPERATOR), T0);
     expect_nothing(store,
-                   sent_by("user:x@new.example", CHANGES(store, domain_command("new.example", true), eligibility_command("h", "user:x"))),
+                   sent_by("user:x@new.example",
+                           CHANGES(store, domain_command("new.example", true), eligibility_command("h", "user:x"))),
                    LAPSE_FAILED_PRECONDITION, "your own name");
     store_free(store);
 }
@@ -238,7 +243,7 @@ Test(store_change_sets, a_malformed_set_is_rejected)
 {
     static struct command many[LIMIT_CHANGE_ITEMS + 1];
     static char names[ARRAY_LEN(many)][16];
-    struct store *store = power_store();
+    struct store *store = admin_roles_store();
     expect_nothing(store, CHANGES(store, eligibility_command("e", "user:dev1"), eligibility_command("e", "user:dev2")),
                    LAPSE_INVALID_ARGUMENT, "item 2: an earlier item changes the same object");
     expect_nothing(store, CHANGES(store, eligibility_command("e", "user:dev1"), domain_command("new.example", true)),

@@ -69,7 +69,8 @@ Test(store_cluster_time, a_clock_slowed_by_mistake_returns_to_normal_speed)
 Test(store_cluster_time, is_never_set_so_late_that_deadlines_overflow)
 {
     struct store *store = in_doubt();
-    expect_eq(fixture_apply(store, set_time_command(CLUSTER_TIME_MS_MAX + 1, "user:ops"), T0).error.code, LAPSE_OUT_OF_RANGE);
+    expect_eq(fixture_apply(store, set_time_command(CLUSTER_TIME_MS_MAX + 1, "user:ops"), T0).error.code,
+              LAPSE_OUT_OF_RANGE);
     expect(store_cluster_time(store)->unverified);
     expect_eq(store_time_ms(store), T0);
     fixture_must(store, set_time_command(CLUSTER_TIME_MS_MAX, "user:ops"), T0);

@@ -58,8 +58,9 @@ static struct eligibility eligibility_of(const char *name, const char *member, c
 
 static struct command put_of(const struct eligibility *e)
 {
-    return (struct command){
-        .type = COMMAND_PUT_ELIGIBILITY, .principal = text("user:ops"), .put_eligibility.eligibility = encode_eligibility(e)};
+    return (struct command){.type = COMMAND_PUT_ELIGIBILITY,
+                            .principal = text("user:ops"),
+                            .put_eligibility.eligibility = encode_eligibility(e)};
 }
 
 static struct command put_command(const char *name, const char *member, const char *resource)
@@ -130,7 +131,8 @@ static void on_event(void *arg, const struct store_event *event)
     }
 }
 
-static struct store_outcome apply_and_record(struct store *store, struct command command, int64_t time_ms, struct told *told)
+static struct store_outcome apply_and_record(struct store *store, struct command command, int64_t time_ms,
+                                             struct told *told)
 {
     struct store_outcome outcome;
     store_apply(store, &command, time_ms, on_event, told, &outcome);
@@ -204,8 +206,9 @@ Test(store_eligibility, only_operators_change_eligibilities)
     struct store *store = fixture_store(NULL);
     fixture_must(store, put_command("orders", "user:dev1", "db/*"), T0);
     fixture_must(store, campaign_command("q1", T0 + DAY_MS), T0);
-    struct command commands[] = {put_command("other", "user:dev2", "db/*"), named_command(COMMAND_REMOVE_ELIGIBILITY, "orders"),
-                                 certify_command("orders", END), campaign_command("q2", T0 + DAY_MS), named_command(COMMAND_CLOSE_CAMPAIGN, "q1")};
+    struct command commands[] = {put_command("other", "user:dev2", "db/*"),
+                                 named_command(COMMAND_REMOVE_ELIGIBILITY, "orders"), certify_command("orders", END),
+                                 campaign_command("q2", T0 + DAY_MS), named_command(COMMAND_CLOSE_CAMPAIGN, "q1")};
     for (size_t i = 0; i < ARRAY_LEN(commands); i++) {
         commands[i].principal = text("user:app1");
         expect_eq(apply_for_code(store, commands[i], T0), LAPSE_PERMISSION_DENIED, "command %zu", i);
@@ -227,7 +230,8 @@ Test(store_eligibility, an_expiry_is_required_and_is_at_most_a_year_away)
     expect_eq(apply_for_code(store, put_of(&e), T0), LAPSE_OK);
     expect_eq(apply_for_code(store, certify_command("orders", 0), T0), LAPSE_INVALID_ARGUMENT);
     expect_eq(apply_for_code(store, certify_command("orders", T0), T0), LAPSE_OUT_OF_RANGE);
-    expect_eq(apply_for_code(store, certify_command("orders", T0 + LIMIT_ELIGIBILITY_MS_MAX + 1), T0), LAPSE_OUT_OF_RANGE);
+    expect_eq(apply_for_code(store, certify_command("orders", T0 + LIMIT_ELIGIBILITY_MS_MAX + 1), T0),
+              LAPSE_OUT_OF_RANGE);
     store_free(store);
 }
 
@@ -380,8 +384,10 @@ Test(store_eligibility, it_expires_by_the_clock_even_before_its_event)
     struct grant terms = terms_of("db/x", "read");
     expect_gt(find_of(store, "user:dev1", &terms, END - 1).len, 0);
     expect_eq(find_of(store, "user:dev1", &terms, END).len, 0);
-    expect_eq(apply_for_code(store, certify_command("orders", END + DAY_MS), END), LAPSE_FAILED_PRECONDITION, "too late");
-    expect_eq(apply_for_code(store, named_command(COMMAND_REMOVE_ELIGIBILITY, "orders"), END), LAPSE_FAILED_PRECONDITION);
+    expect_eq(apply_for_code(store, certify_command("orders", END + DAY_MS), END), LAPSE_FAILED_PRECONDITION,
+              "too late");
+    expect_eq(apply_for_code(store, named_command(COMMAND_REMOVE_ELIGIBILITY, "orders"), END),
+              LAPSE_FAILED_PRECONDITION);
     (void)apply_and_record(store, fixture_advance(10), END, &told);
     expect_eq(told.n[STORE_EVENT_ELIGIBILITY_ENDED], 1);
     expect(told_text(&told, "EXPIRED"));
@@ -445,7 +451,8 @@ Test(store_eligibility, a_user_cannot_certify_or_extend_their_own_under_any_name
     fixture_must(store, own, T0);
     fixture_must(store, put_command("all", "user:*", "db/*"), T0);
     expect_eq(apply_for_code(store, certify_command("own", END + 1), T0), LAPSE_PERMISSION_DENIED);
-    expect_eq(apply_for_code(store, certify_command("all", END + 1), T0), LAPSE_PERMISSION_DENIED, "a prefix takes them in");
+    expect_eq(apply_for_code(store, certify_command("all", END + 1), T0), LAPSE_PERMISSION_DENIED,
+              "a prefix takes them in");
     struct eligibility e = eligibility_of("all", "user:*", "db/*");
     e.expires_ms = END + 1;
     expect_eq(apply_for_code(store, put_of(&e), T0), LAPSE_PERMISSION_DENIED, "a replacement is rejected too");
@@ -621,7 +628,8 @@ Test(store_campaigns, invalid_campaigns_are_rejected)
     struct campaign c = {.name = text("q2"), .due_ms = T0 + 20 * DAY_MS};
     expect_eq(apply_for_code(store, campaign_command("q1", T0 + 20 * DAY_MS), T0 + DAY_MS), LAPSE_ALREADY_EXISTS);
     expect_eq(apply_for_code(store, campaign_command("q2", T0 + DAY_MS), T0 + DAY_MS), LAPSE_OUT_OF_RANGE);
-    expect_eq(apply_for_code(store, campaign_command("q2", T0 + 2 * LIMIT_ELIGIBILITY_MS_MAX), T0 + DAY_MS), LAPSE_OUT_OF_RANGE);
+    expect_eq(apply_for_code(store, campaign_command("q2", T0 + 2 * LIMIT_ELIGIBILITY_MS_MAX), T0 + DAY_MS),
+              LAPSE_OUT_OF_RANGE);
     expect_eq(apply_for_code(store, campaign_command("q2", 0), T0 + DAY_MS), LAPSE_INVALID_ARGUMENT);
     expect_eq(apply_for_code(store, campaign_command("q/2", T0 + 20 * DAY_MS), T0 + DAY_MS), LAPSE_INVALID_ARGUMENT);
     c.items = 3;

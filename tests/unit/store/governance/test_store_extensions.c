@@ -342,7 +342,8 @@ Test(store_extensions, the_maximum_duration_applies_to_the_whole_chain)
     struct command less = extension_request(2, 3);
     fixture_must(store, fixture_request(1), T0);
     fixture_must(store, extension_request(1, 2), SECONDS(59));
-    expect_refused(store, extension_request(2, 3), SECONDS(119), LAPSE_FAILED_PRECONDITION, "limit is 150s from the start");
+    expect_refused(store, extension_request(2, 3), SECONDS(119), LAPSE_FAILED_PRECONDITION,
+                   "limit is 150s from the start");
     less.request.terms.duration_ms = 30000;
     fixture_must(store, less, SECONDS(119));
     less = extension_request(3, 4);

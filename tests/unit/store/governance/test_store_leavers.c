@@ -76,8 +76,8 @@ static struct command put_command(const struct store *store, struct scim_resourc
 static void put_scim_user(struct store *store, unsigned number, const char *external_id, bool active)
 {
     const struct slice name = name_of("Users", number);
-    fixture_must(store, put_command(store, (struct scim_resource){name, scim_id_of(name), slice_str(external_id), !active}),
-                 T0);
+    fixture_must(
+        store, put_command(store, (struct scim_resource){name, scim_id_of(name), slice_str(external_id), !active}), T0);
 }
 
 static void delete_user(struct store *store, unsigned number)
@@ -545,9 +545,11 @@ Test(store_leavers, leaving_a_group_applies_immediately_and_joining_grants_nothi
     struct store *store = store_with_dev1();
     struct login room;
     fixture_must(store, give_roles("group:dba", ROLE_AUDITOR), T0);
-    fixture_must(store, put_command(store, (struct scim_resource){name_of("Groups", 1), slice_str("admins"), slice_str("dba")}),
-                 T0);
-    fixture_must(store, put_command(store, (struct scim_resource){name_of("Groups", 2), slice_str("dba"), slice_str("x")}), T0);
+    fixture_must(
+        store, put_command(store, (struct scim_resource){name_of("Groups", 1), slice_str("admins"), slice_str("dba")}),
+        T0);
+    fixture_must(
+        store, put_command(store, (struct scim_resource){name_of("Groups", 2), slice_str("dba"), slice_str("x")}), T0);
     put_scim_user(store, 2, "user:dev2", true);
     set_member(store, 1, 2, true);
     expect_eq(store_roles_of_login(store, slice_str("user:dev2"), key(2)), 0);

@@ -49,7 +49,8 @@ static struct command offboard_of(const char *subject)
                             .offboard = {.subject = slice_str(subject), .reason = slice_str("left the company")}};
 }
 
-static enum grant_verdict check_access(const struct store *store, const char *subject, const char *resource, int64_t now_ms)
+static enum grant_verdict check_access(const struct store *store, const char *subject, const char *resource,
+                                       int64_t now_ms)
 {
     struct grant grant;
     bool found;
@@ -459,7 +460,8 @@ Test(offboarding, atomically_locks_revokes_grants_cancels_requests_and_removes_r
     expect_eq(store_roles_bound(store, slice_str("user:req1")), ROLE_REQUESTER, "a prefix is others', too");
     expect_eq(store_roles_of(store, slice_str("user:req1")), 0, "but it is locked");
     expect_eq(store_roles_of(store, slice_str("user:req11")), ROLE_REQUESTER);
-    expect_eq(points_barrier(store, outcome.revision).id, outcome.revision, "the outcome names the bulk revocation's barrier");
+    expect_eq(points_barrier(store, outcome.revision).id, outcome.revision,
+              "the outcome names the bulk revocation's barrier");
     points_finish(store);
 }
 

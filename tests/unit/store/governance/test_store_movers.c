@@ -159,7 +159,8 @@ Test(movers, an_eligibility_that_is_removed_narrowed_expired_or_not_certified_en
     setup(4, ENG, NULL);
     apply_and_settle(company_limit(4));
     for (uint32_t person = 0; person < 4; person++) {
-        apply_and_settle(company_eligibility(names[person], company_person(person), "web/*", person == 2 ? T0 + 1000 : DAY_END));
+        apply_and_settle(
+            company_eligibility(names[person], company_person(person), "web/*", person == 2 ? T0 + 1000 : DAY_END));
         apply_and_settle(company_request(person + 1, person, "web/shop"));
     }
     apply_and_settle(company_named(COMMAND_REMOVE_ELIGIBILITY, "removed"));
@@ -188,7 +189,8 @@ Test(movers, groups_are_removed_with_their_account_but_unknown_groups_do_not_cou
     apply_and_settle(company_named(COMMAND_REMOVE_ACCOUNT, "corp user:p0"));
     expect_revoked(1, "user:p0 is no longer in group:dba");
     /* The same steps as `lapse account move`. */
-    apply_and_settle(put_account("user:ops", &(struct account){.issuer = S("corp"), .id = S("new"), .person = S("user:p1")}));
+    apply_and_settle(
+        put_account("user:ops", &(struct account){.issuer = S("corp"), .id = S("new"), .person = S("user:p1")}));
     apply_and_settle(company_named(COMMAND_REMOVE_ACCOUNT, "corp user:p1"));
     expect_eq(fixture_state(store, 2), GRANT_ACTIVE);
     struct login login = login_of("user:p1", 200, "group:eng");
@@ -472,7 +474,8 @@ Test(movers, all_causes_together_have_a_limit)
         char group[24];
         (void)snprintf(group, sizeof group, "group:own%u", person);
         apply_and_settle(company_eligibility(group + strlen("group:"), group, "web/*", DAY_END));
-        apply_and_settle(word_of_issuer(COMMAND_RENEW_LOGIN, login_of(company_person(person), (uint8_t)(person + 1), group)));
+        apply_and_settle(
+            word_of_issuer(COMMAND_RENEW_LOGIN, login_of(company_person(person), (uint8_t)(person + 1), group)));
         apply_and_settle(company_request(person + 1, person, "web/shop"));
         change_groups(person, ENG);
     }
@@ -483,7 +486,8 @@ Test(movers, groups_beyond_the_login_limit_keep_no_grant)
 {
     char names[LIMIT_LOGIN_GROUPS][16];
     setup(1, DBA, NULL);
-    apply_and_settle(put_account("user:ops", &(struct account){.issuer = S("corp"), .id = S("second"), .person = S("user:p0")}));
+    apply_and_settle(
+        put_account("user:ops", &(struct account){.issuer = S("corp"), .id = S("second"), .person = S("user:p0")}));
     struct login login = login_of("user:p0", 200, NULL);
     login.issuer_subject = S("second");
     for (uint32_t i = 0; i < LIMIT_LOGIN_GROUPS; i++) {
@@ -508,8 +512,8 @@ Test(movers, a_hold_ends_when_its_grants_are_ended_in_another_way)
     apply_and_settle(fixture_about(COMMAND_COMPLETE, 1, "user:p0"));
     expect_eq(count_held("roles"), 3);
     apply_and_settle((struct command){.type = COMMAND_REVOKE_MATCHING,
-                          .principal = S("user:ops"),
-                          .revoke_matching = {.reason = S("by hand"), .filter = {.resource = S("db/*")}}});
+                                      .principal = S("user:ops"),
+                                      .revoke_matching = {.reason = S("by hand"), .filter = {.resource = S("db/*")}}});
     expect(count_active() == 0 && count_held("roles") == 0);
 }
 

@@ -129,7 +129,7 @@ static void toggle_eligibility(struct world *world, bool *is_there, const char *
     const char *name = strchr(member, ':') + 1;
     *is_there = !*is_there;
     expect(apply_to_both(world, *is_there ? company_eligibility(name, member, "web/*", LATER)
-                                  : company_named(COMMAND_REMOVE_ELIGIBILITY, name)));
+                                          : company_named(COMMAND_REMOVE_ELIGIBILITY, name)));
 }
 
 static void random_change(struct world *world)

@@ -206,7 +206,8 @@ Test(store_person, G5_the_grants_of_all_names_are_revoked_under_one_barrier)
         fixture_must(store, task_ask(1, FIRST, NULL, "db/x"), T0);
         fixture_must(store, task_ask(2, SECOND, NULL, "db/x"), T0);
         fixture_must(store, task_ask(3, needs_scan ? SECOND : AGENT, HELPER, "db/x"), T0);
-        (void)points_told(store, way % 3 == 2 ? scim_disable(store, FIRST) : offboard_command(way % 3 == 0 ? FIRST : SECOND),
+        (void)points_told(store,
+                          way % 3 == 2 ? scim_disable(store, FIRST) : offboard_command(way % 3 == 0 ? FIRST : SECOND),
                           T0, &log);
         expect_eq(fixture_state(store, 1), GRANT_REVOKED, "way %d", way);
         expect_eq(fixture_state(store, 2), GRANT_REVOKED, "way %d", way);

@@ -23,7 +23,7 @@ static struct store *store_with_gateway(void)
     rules[2].ticket.required = rules[2].bind_network = true;
     governed_step(&rules[2], 1, "user:app1 user:app2");
     rules[4].actions = (struct policy_patterns){(struct slice[]){slice_str("connect")}, 1};
-    struct store *store = power_store();
+    struct store *store = admin_roles_store();
     struct command gateway = give_roles(GATEWAY, ROLE_ENFORCER);
     gateway.set_roles.scope = slice_str("db/* mcp/files/*");
     fixture_must(store, gateway, T0);
@@ -118,15 +118,18 @@ Test(presenters, the_ai_agent_is_the_requester_and_the_record_names_the_gateway)
 Test(presenters, only_a_gateway_requests_and_only_for_tools_that_it_guards)
 {
     struct store *store = store_with_gateway();
-    expect_refused(store, request_through(GATEWAY, 1, AGENT, "mcp/other/read"), LAPSE_PERMISSION_DENIED, "only an enforcer");
+    expect_refused(store, request_through(GATEWAY, 1, AGENT, "mcp/other/read"), LAPSE_PERMISSION_DENIED,
+                   "only an enforcer");
     expect_refused(store, request_through(GATEWAY, 1, AGENT, "mcp/*"), LAPSE_PERMISSION_DENIED, "only an enforcer");
     expect_refused(store, request_through(GATEWAY, 1, AGENT, "db/orders"), LAPSE_PERMISSION_DENIED, "only an enforcer");
     expect_refused(store, request_through("user:req1", 1, AGENT, "mcp/files/read"), LAPSE_PERMISSION_DENIED,
                    "only an enforcer");
-    expect_refused(store, request_through("user:ops", 1, AGENT, "mcp/files/read"), LAPSE_PERMISSION_DENIED, "only an enforcer");
-    expect_refused(store, request_through(GATEWAY, 1, "spiffe://a/other", "mcp/files/read"), LAPSE_PERMISSION_DENIED, "requester");
-    expect_refused(store, sent_by("user:ep", request_through(GATEWAY, 1, AGENT, "mcp/files/read")), LAPSE_INVALID_ARGUMENT,
-                   "presenter");
+    expect_refused(store, request_through("user:ops", 1, AGENT, "mcp/files/read"), LAPSE_PERMISSION_DENIED,
+                   "only an enforcer");
+    expect_refused(store, request_through(GATEWAY, 1, "spiffe://a/other", "mcp/files/read"), LAPSE_PERMISSION_DENIED,
+                   "requester");
+    expect_refused(store, sent_by("user:ep", request_through(GATEWAY, 1, AGENT, "mcp/files/read")),
+                   LAPSE_INVALID_ARGUMENT, "presenter");
     struct command command = request_through(GATEWAY, 1, AGENT, "mcp/files/read");
     command.request.terms.break_glass = true;
     expect_refused(store, command, LAPSE_INVALID_ARGUMENT, "plain grant");
@@ -136,7 +139,8 @@ Test(presenters, only_a_gateway_requests_and_only_for_tools_that_it_guards)
     nosy.caller = slice_str("user:req1");
     expect_eq(preview_by(store, nosy, "mcp/files/read").availability, 0);
     fixture_must(store, lock_on(LOCK_SUBJECT, GATEWAY, 0), T0);
-    expect_refused(store, request_through(GATEWAY, 1, AGENT, "mcp/files/read"), LAPSE_PERMISSION_DENIED, "only an enforcer");
+    expect_refused(store, request_through(GATEWAY, 1, AGENT, "mcp/files/read"), LAPSE_PERMISSION_DENIED,
+                   "only an enforcer");
     store_free(store);
 }
 

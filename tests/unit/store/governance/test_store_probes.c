@@ -41,7 +41,7 @@ static struct store *store_with_probers(void)
 }
 
 static void expect_refusal(struct store *store, struct command command, int64_t time_ms, enum lapse_code code,
-                    const char *says)
+                           const char *says)
 {
     struct store_outcome outcome = fixture_apply(store, command, time_ms);
     expect_eq(outcome.error.code, code, "%s", outcome.error.message);
@@ -101,7 +101,7 @@ Test(store_probes, a_prober_must_be_bound_by_its_full_name)
     struct store *store = store_with_probers();
     expect_refusal(store, roles_command("user:probe*", ROLE_PROBER), T0, LAPSE_INVALID_ARGUMENT, "each probe by name");
     expect_refusal(store, roles_command("group:probes", ROLE_PROBER | ROLE_REQUESTER), T0, LAPSE_INVALID_ARGUMENT,
-            "each probe by name");
+                   "each probe by name");
     store_free(store);
 }
 
@@ -109,8 +109,8 @@ Test(store_probes, each_prober_reports_a_target_at_most_once_in_ten_seconds)
 {
     struct store *store = store_with_probers();
     fixture_must(store, report_command("user:probe1", "orders-db"), T0);
-    expect_refusal(store, report_command("user:probe1", "orders-db"), T0 + LIMIT_PROBE_REPORT_MS - 1, LAPSE_RESOURCE_EXHAUSTED,
-            "just reported");
+    expect_refusal(store, report_command("user:probe1", "orders-db"), T0 + LIMIT_PROBE_REPORT_MS - 1,
+                   LAPSE_RESOURCE_EXHAUSTED, "just reported");
     fixture_must(store, report_command("user:probe2", "orders-db"), T0 + LIMIT_PROBE_REPORT_MS - 1);
     fixture_must(store, report_command("user:probe1", "orders-db"), T0 + LIMIT_PROBE_REPORT_MS);
     store_free(store);
@@ -159,7 +159,8 @@ Test(store_probes, reports_survive_a_snapshot)
     struct store *restored = fixture_restore(buf_slice(&bytes), 100, NULL, &error);
     expect_not_null(restored, "%s", error.message);
     expect(fixture_same_digest(store, restored));
-    expect_refusal(restored, report_command("user:probe1", "orders-db"), T0 + 1, LAPSE_RESOURCE_EXHAUSTED, "just reported");
+    expect_refusal(restored, report_command("user:probe1", "orders-db"), T0 + 1, LAPSE_RESOURCE_EXHAUSTED,
+                   "just reported");
     store_free(restored);
     buf_free(&bytes);
     store_free(store);

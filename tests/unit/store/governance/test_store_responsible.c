@@ -70,7 +70,7 @@ static void agent_logs_in(struct store *store, uint8_t number, const char *respo
 
 /* Returns a request for the agent. `login` is the number of the requester's key, or 0 for a certificate. */
 static struct command agent_request(uint64_t number, const char *requester, uint8_t login, const char *resource,
-                          const char *named)
+                                    const char *named)
 {
     struct command command = fixture_request(number);
     command.principal = S(requester);
@@ -117,7 +117,8 @@ Test(store_responsible, the_login_the_request_the_requester_or_the_rule_names_th
     expect_responsible(store, agent_request(4, AGENT, 0, "own/x", ""), P2, RESPONSIBLE_BY_POLICY);
     expect_responsible(store, agent_request(5, P3, 0, "own/x", ""), P2, RESPONSIBLE_BY_POLICY);
     expect_responsible(store, agent_request(6, P0, 0, "own/x", ""), P0, RESPONSIBLE_BY_REQUESTER);
-    expect_responsible(store, agent_request(7, AGENT, 0, "db/x", ""), "", RESPONSIBLE_BY_NONE);   /* as before an upgrade */
+    expect_responsible(store, agent_request(7, AGENT, 0, "db/x", ""), "",
+                       RESPONSIBLE_BY_NONE);                                            /* as before an upgrade */
     expect_responsible(store, company_request(8, 3, "dba/x"), "", RESPONSIBLE_BY_NONE); /* a person's own grant */
     points_finish(store);
 }
@@ -131,12 +132,14 @@ Test(store_responsible, a_workload_cannot_name_an_arbitrary_user)
     fixture_must(store, log_in("user:guest", 53, NULL), T0);
     expect_refused(store, agent_request(1, AGENT, 0, "db/x", P0), LAPSE_FAILED_PRECONDITION,
                    "must not name a responsible person");
-    expect_refused(store, agent_request(1, AGENT, 0, "dba/x", ""), LAPSE_FAILED_PRECONDITION, "needs a responsible person");
+    expect_refused(store, agent_request(1, AGENT, 0, "dba/x", ""), LAPSE_FAILED_PRECONDITION,
+                   "needs a responsible person");
     expect_refused(store, agent_request(1, AGENT, 0, "dba/x", P3), LAPSE_FAILED_PRECONDITION,
                    "is not allowed as the responsible person");
     expect_refused(store, agent_request(1, AGENT, 51, "own/x", ""), LAPSE_FAILED_PRECONDITION,
                    "is not allowed as the responsible person");
-    expect_refused(store, agent_request(1, AGENT, 50, "dba/x", P1), LAPSE_PERMISSION_DENIED, "cannot name another user");
+    expect_refused(store, agent_request(1, AGENT, 50, "dba/x", P1), LAPSE_PERMISSION_DENIED,
+                   "cannot name another user");
     expect_refused(store, agent_request(1, AGENT, 0, "any/x", "user:p77"), LAPSE_FAILED_PRECONDITION, "is unknown");
     expect_refused(store, agent_request(1, AGENT, 52, "db/x", ""), LAPSE_FAILED_PRECONDITION, "is unknown");
     expect_refused(store, agent_request(1, AGENT, 0, "any/x", "user:guest"), LAPSE_FAILED_PRECONDITION, "has no role");
@@ -176,7 +179,8 @@ Test(store_responsible, the_person_is_inherited_from_parent_extended_grant_and_t
     more.request.terms = (struct grant){.extends = fixture_id(1), .justification = S("more")};
     expect_responsible(store, more, P0, RESPONSIBLE_BY_INHERITANCE);
 
-    struct command for_helper = agent_request(5, AGENT, 0, "any/x", ""), by_helper = agent_request(6, HELPER, 0, "dba/x", "");
+    struct command for_helper = agent_request(5, AGENT, 0, "any/x", ""),
+                   by_helper = agent_request(6, HELPER, 0, "dba/x", "");
     for_helper.request.terms.subject = by_helper.request.terms.subject = S(HELPER);
     fixture_must(store, agent_request(4, P1, 0, "task/x", ""), T0);
     expect_responsible(store, for_helper, P1, RESPONSIBLE_BY_INHERITANCE);
@@ -205,7 +209,8 @@ Test(store_responsible, the_person_may_end_the_grant_and_counts_as_its_requester
 Test(store_responsible, the_person_cannot_review_the_break_glass_grant_of_their_ai_agent)
 {
     struct store *store = store_with_agents();
-    struct command request = agent_request(1, AGENT, 50, "now/x", ""), close = fixture_about(COMMAND_CLOSE_REVIEW, 1, P0);
+    struct command request = agent_request(1, AGENT, 50, "now/x", ""),
+                   close = fixture_about(COMMAND_CLOSE_REVIEW, 1, P0);
     agent_logs_in(store, 50, P0, "");
     fixture_must(store, give_roles(P0, ROLE_APPROVER), T0);
     request.request.terms.break_glass = true;
@@ -281,8 +286,10 @@ Test(store_responsible, a_rule_requires_login_claims_and_the_grant_keeps_them)
     agent_logs_in(store, 53, "", "ref=main pod=image=agent@sha256:1");
     expect_refused(store, agent_request(1, AGENT, 0, "main/x", ""), LAPSE_FAILED_PRECONDITION,
                    "the login must have the claim ref=main");
-    expect_refused(store, agent_request(1, AGENT, 52, "main/x", ""), LAPSE_FAILED_PRECONDITION, "must have the claim ref=main");
-    expect_refused(store, agent_request(1, AGENT, 53, "main/x", ""), LAPSE_FAILED_PRECONDITION, "must have the claim image=");
+    expect_refused(store, agent_request(1, AGENT, 52, "main/x", ""), LAPSE_FAILED_PRECONDITION,
+                   "must have the claim ref=main");
+    expect_refused(store, agent_request(1, AGENT, 53, "main/x", ""), LAPSE_FAILED_PRECONDITION,
+                   "must have the claim image=");
     fixture_must(store, agent_request(1, AGENT, 50, "main/x", ""), T0);
     fixture_must(store, agent_request(2, AGENT, 51, "main/x", ""), T0);
 
@@ -300,7 +307,8 @@ Test(store_responsible, a_rule_requires_login_claims_and_the_grant_keeps_them)
 Test(store_responsible, a_token_at_a_gateway_carries_the_person_and_the_claims_of_its_grant)
 {
     struct store *store = store_with_agents();
-    struct command token = fixture_about(COMMAND_SET_TOKEN, 1, AGENT), by_gateway = agent_request(2, "user:ep", 0, "mcp/x", "");
+    struct command token = fixture_about(COMMAND_SET_TOKEN, 1, AGENT),
+                   by_gateway = agent_request(2, "user:ep", 0, "mcp/x", "");
     agent_logs_in(store, 50, P0, "ref=main");
     fixture_must(store, agent_request(1, AGENT, 50, "mcp/y", ""), T0);
     token.set_token.token_sha256 = by_gateway.request.presented_token = key(99);

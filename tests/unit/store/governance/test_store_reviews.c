@@ -175,7 +175,8 @@ Test(store_reviews, a_closed_review_is_gone_and_its_event_has_the_verdict)
     expect(slice_equal(told.last.comment, command.close_review.comment));
     expect_eq(told.last.closed_ms, T0 + 7);
     expect_eq(n_reviews(store), 0);
-    expect_refusal(fixture_apply(store, close_review_command(1, "user:b1"), T0 + 8), LAPSE_NOT_FOUND, "no review of grant");
+    expect_refusal(fixture_apply(store, close_review_command(1, "user:b1"), T0 + 8), LAPSE_NOT_FOUND,
+                   "no review of grant");
     fixture_must(store, fixture_advance(10), T0 + WITHIN);
     fixture_must(store, break_glass_request(2), T0 + WITHIN);
     store_free(store);
@@ -195,9 +196,12 @@ Test(store_reviews, only_an_uninvolved_reviewer_closes_a_review)
     fixture_must(store, fixture_about(COMMAND_APPROVE, 1, "user:b1"), T0);
     static const char *const own[] = {"user:b3", "user:b4", "user:b1"};
     for (size_t i = 0; i < ARRAY_LEN(own); i++)
-        expect_refusal(fixture_apply(store, close_review_command(1, own[i]), T0), LAPSE_PERMISSION_DENIED, "cannot review it");
-    expect_refusal(fixture_apply(store, close_review_command(1, "user:a1"), T0), LAPSE_PERMISSION_DENIED, "may close the review: user:b*");
-    expect_refusal(fixture_apply(store, close_review_command(1, "host:b1"), T0), LAPSE_PERMISSION_DENIED, "only an approver");
+        expect_refusal(fixture_apply(store, close_review_command(1, own[i]), T0), LAPSE_PERMISSION_DENIED,
+                       "cannot review it");
+    expect_refusal(fixture_apply(store, close_review_command(1, "user:a1"), T0), LAPSE_PERMISSION_DENIED,
+                   "may close the review: user:b*");
+    expect_refusal(fixture_apply(store, close_review_command(1, "host:b1"), T0), LAPSE_PERMISSION_DENIED,
+                   "only an approver");
     fixture_must(store, close_review_command(1, "user:b2"), T0);
     store_free(store);
 }
@@ -211,7 +215,8 @@ Test(store_reviews, an_approver_of_the_grant_is_refused_after_the_grant_has_left
     fixture_must(store, fixture_advance(10), T0 + 60000 + LIMIT_ENDED_RETENTION_MS);
     expect_eq(fixture_state(store, 1), 0);
     int64_t now = store_time_ms(store);
-    expect_refusal(fixture_apply(store, close_review_command(1, "user:b1"), now), LAPSE_PERMISSION_DENIED, "cannot review it");
+    expect_refusal(fixture_apply(store, close_review_command(1, "user:b1"), now), LAPSE_PERMISSION_DENIED,
+                   "cannot review it");
     /* The id can't be used by another grant either. */
     struct command again = break_glass_request(1);
     again.principal = slice_str("user:req2");
@@ -240,7 +245,8 @@ Test(store_reviews, an_overdue_review_bars_requester_and_subject_until_it_is_clo
     requests[3].principal = slice_str("user:req2");
     requests[3].request.terms.subject = slice_str("user:dev1");
     for (size_t i = 0; i < ARRAY_LEN(requests); i++)
-        expect_refusal(fixture_apply(store, requests[i], now), LAPSE_FAILED_PRECONDITION, "is blocked, because the review of");
+        expect_refusal(fixture_apply(store, requests[i], now), LAPSE_FAILED_PRECONDITION,
+                       "is blocked, because the review of");
     struct command other = fixture_request(7);
     other.principal = slice_str("user:req2");
     other.request.terms.subject = slice_str("user:dev2");
@@ -281,7 +287,8 @@ Test(store_reviews, a_restored_store_keeps_bars_and_due_reviews)
     expect_not_null(restored, "%s", error.message);
     struct store *both[] = {store, restored};
     for (int i = 0; i < 2; i++) {
-        expect_refusal(fixture_apply(both[i], break_glass_request(3), T0 + WITHIN), LAPSE_FAILED_PRECONDITION, "is blocked");
+        expect_refusal(fixture_apply(both[i], break_glass_request(3), T0 + WITHIN), LAPSE_FAILED_PRECONDITION,
+                       "is blocked");
         expect_eq(store_next_due_ms(both[i]), T0 + 2 * WITHIN);
         fixture_must(both[i], fixture_advance(10), T0 + 2 * WITHIN);
         expect(review_of(both[i], 2).overdue);
@@ -304,8 +311,8 @@ Test(store_reviews, one_requester_cannot_exhaust_break_glass_for_others)
     same.principal = slice_str("user:req1");
     for (uint64_t i = 1; i <= LIMIT_REVIEWS_PER_REQUESTER; i++)
         fixture_must(store, break_glass_request(i), T0);
-    expect_refusal(fixture_apply(store, break_glass_request(LIMIT_REVIEWS_PER_REQUESTER + 1), T0), LAPSE_RESOURCE_EXHAUSTED,
-            "reviews of user:req1 are open");
+    expect_refusal(fixture_apply(store, break_glass_request(LIMIT_REVIEWS_PER_REQUESTER + 1), T0),
+                   LAPSE_RESOURCE_EXHAUSTED, "reviews of user:req1 are open");
     struct command role = {
         .type = COMMAND_SET_ROLES, .principal = slice_str("user:ops"), .set_roles.roles = ROLE_REQUESTER};
     role.set_roles.member = same.principal;
@@ -336,7 +343,7 @@ Test(store_reviews, without_capacity_for_the_review_a_request_and_an_approval_ar
     one_more.request.terms.resource = slice_str("db/test/orders");
     expect_refusal(fixture_apply(store, one_more, T0), LAPSE_RESOURCE_EXHAUSTED, "reviews are open");
     expect_refusal(fixture_apply(store, fixture_about(COMMAND_APPROVE, 1, "user:a1"), T0), LAPSE_RESOURCE_EXHAUSTED,
-            "reviews are open");
+                   "reviews are open");
     fixture_must(store, fixture_request(LIMIT_REVIEWS + 3), T0);
     fixture_must(store, close_review_command(3, "user:b1"), T0);
     fixture_must(store, one_more, T0);

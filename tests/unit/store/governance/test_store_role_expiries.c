@@ -10,7 +10,7 @@ static struct store *store;
 
 static void setup(void)
 {
-    store = power_store();
+    store = admin_roles_store();
 }
 
 static void teardown(void)
@@ -108,7 +108,7 @@ Test(role_expiries, G3_an_expired_binding_loses_its_admin_roles_with_an_event_an
     expect_eq(store_standing_roles(store, slice_str("user:lead"), key(1), T0 + HOUR_MS - 1),
               ROLE_APPROVER | ROLE_REQUESTER);
     expect_eq(store_standing_roles(store, slice_str("user:lead"), key(1), T0 + HOUR_MS), ROLE_REQUESTER);
-    expect_eq(power_at(store, "user:app1", T0 + HOUR_MS), ROLE_APPROVER, "the others keep theirs");
+    expect_eq(admin_roles_at(store, "user:app1", T0 + HOUR_MS), ROLE_APPROVER, "the others keep theirs");
     expect_eq(advance_time(T0 + HOUR_MS - 1).n, 0);
     const struct seen seen = advance_time(T0 + HOUR_MS);
     expect(seen.n == 1 && seen.roles == ROLE_REQUESTER);
@@ -160,12 +160,12 @@ Test(role_expiries, in_a_campaign_bindings_expire_unless_another_user_certifies_
     must_apply(give_term("user:ops", 0, -90 * DAY_MS)); /* An earlier expiry is not a certification. */
     must_apply(give_roles("user:app2", ROLE_APPROVER)); /* Nor is this. */
     expect_eq(advance_time(T0 + 1).n, 0, "a campaign on other resources leaves them alone");
-    expect_eq(power_at(store, "user:app2", T0 + DAY_MS), 0, "without any ADVANCE");
+    expect_eq(admin_roles_at(store, "user:app2", T0 + DAY_MS), 0, "without any ADVANCE");
     const struct seen seen = advance_time(T0 + DAY_MS);
     expect_eq(seen.n, 2);
     expect_str_eq(seen.ended, "NOT_CERTIFIED");
-    expect_eq(power_at(store, "user:ops", T0 + DAY_MS) | power_at(store, "user:app2", T0 + DAY_MS), 0);
-    expect_eq(power_at(store, "user:app1", T0 + DAY_MS) | power_at(store, "user:second", T0 + DAY_MS),
+    expect_eq(admin_roles_at(store, "user:ops", T0 + DAY_MS) | admin_roles_at(store, "user:app2", T0 + DAY_MS), 0);
+    expect_eq(admin_roles_at(store, "user:app1", T0 + DAY_MS) | admin_roles_at(store, "user:second", T0 + DAY_MS),
               ROLE_APPROVER | ROLE_OPERATOR);
 }
 
@@ -178,11 +178,11 @@ Test(role_expiries, operators_who_expire_together_are_all_kept_until_one_is_cert
     catch_up_to(store, now_ms += DAY_MS);
     expect_eq(counts_at(now_ms).kept, 2);
     expect_eq(term_for(store, "group:ops").member.len, 0);
-    expect_eq(power_at(store, "user:ops", now_ms) & power_at(store, "user:second", now_ms), ROLE_OPERATOR);
+    expect_eq(admin_roles_at(store, "user:ops", now_ms) & admin_roles_at(store, "user:second", now_ms), ROLE_OPERATOR);
     must_at(give_term("user:second", 0, -90 * DAY_MS), now_ms);
-    expect_eq(power_at(store, "user:ops", now_ms + DAY_MS - 1), ROLE_OPERATOR, "time to be certified in turn");
+    expect_eq(admin_roles_at(store, "user:ops", now_ms + DAY_MS - 1), ROLE_OPERATOR, "time to be certified in turn");
     catch_up_to(store, now_ms += DAY_MS);
-    expect_eq(power_at(store, "user:ops", now_ms), 0);
+    expect_eq(admin_roles_at(store, "user:ops", now_ms), 0);
     expect_eq(counts_at(now_ms).kept, 0);
 }
 
@@ -193,9 +193,9 @@ Test(role_expiries, the_last_operator_with_an_offline_certificate_is_kept_in_add
     must_apply(give_term("user:safe", ROLE_OPERATOR, -40 * DAY_MS));
     must_apply(sent_by("user:safe", certificate));
     catch_up_to(store, T0 + 40 * DAY_MS);
-    expect_eq(power_at(store, "user:safe", T0 + 40 * DAY_MS), ROLE_OPERATOR);
+    expect_eq(admin_roles_at(store, "user:safe", T0 + 40 * DAY_MS), ROLE_OPERATOR);
     catch_up_to(store, T0 + 50 * DAY_MS);
-    expect_eq(power_at(store, "user:safe", T0 + 50 * DAY_MS), 0, "its certificate has ended");
+    expect_eq(admin_roles_at(store, "user:safe", T0 + 50 * DAY_MS), 0, "its certificate has ended");
 }
 
 Test(role_expiries, an_unanswered_campaign_keeps_the_last_operator)
@@ -203,7 +203,7 @@ Test(role_expiries, an_unanswered_campaign_keeps_the_last_operator)
     must_apply(start_campaign_on("q1", NULL, -DAY_MS));
     catch_up_to(store, T0 + DAY_MS);
     expect_null(store_object_at(store, OBJECT_CAMPAIGN, 0));
-    expect_eq(power_at(store, "user:ops", T0 + DAY_MS), ROLE_OPERATOR);
+    expect_eq(admin_roles_at(store, "user:ops", T0 + DAY_MS), ROLE_OPERATOR);
     expect_eq(counts_at(T0 + DAY_MS).kept, 1);
 }
 
@@ -229,11 +229,12 @@ Test(role_expiries, a_cluster_that_has_only_a_prefix_of_operators_keeps_it)
 {
     store_free(store);
     store = store_new(NULL);
-    must_apply((struct command){.type = COMMAND_INIT,
-                          .init = {.epoch = 1, .cluster = slice_str("new"), .first_operator = slice_str("user:op*")}});
+    must_apply(
+        (struct command){.type = COMMAND_INIT,
+                         .init = {.epoch = 1, .cluster = slice_str("new"), .first_operator = slice_str("user:op*")}});
     must_apply(give_roles("user:dev1", ROLE_REQUESTER));
     catch_up_to(store, T0 + 2 * YEAR_MS);
-    expect_eq(power_at(store, "user:ops", T0 + 2 * YEAR_MS), ROLE_OPERATOR);
+    expect_eq(admin_roles_at(store, "user:ops", T0 + 2 * YEAR_MS), ROLE_OPERATOR);
 }
 
 Test(role_expiries, the_operator_named_by_a_restore_gets_a_new_expiry)
@@ -243,7 +244,7 @@ Test(role_expiries, the_operator_named_by_a_restore_gets_a_new_expiry)
         .type = COMMAND_BEGIN_EPOCH,
         .begin_epoch = {.epoch = epoch_after(1, 0, 1), .recovery_operator = slice_str("user:safe"), .keep_grants = 1}});
     catch_up_to(store, T0 + DAY_MS);
-    expect_eq(power_at(store, "user:safe", T0 + DAY_MS), ROLE_OPERATOR | ROLE_AUDITOR);
+    expect_eq(admin_roles_at(store, "user:safe", T0 + DAY_MS), ROLE_OPERATOR | ROLE_AUDITOR);
 }
 
 Test(role_expiries, the_last_user_is_kept_in_addition_to_the_backup_workload)
@@ -251,14 +252,14 @@ Test(role_expiries, the_last_user_is_kept_in_addition_to_the_backup_workload)
     must_at(give_roles("spiffe://x/workload/backup", ROLE_OPERATOR), T0 + DAY_MS);
     for (int64_t days = 0; days < 3; days++)
         catch_up_to(store, T0 + YEAR_MS + days * DAY_MS);
-    expect_eq(power_at(store, "user:ops", T0 + YEAR_MS + 2 * DAY_MS), ROLE_OPERATOR);
+    expect_eq(admin_roles_at(store, "user:ops", T0 + YEAR_MS + 2 * DAY_MS), ROLE_OPERATOR);
 }
 
 Test(role_expiries, an_outage_past_their_expiry_keeps_all_named_operators)
 {
     must_apply(give_term("user:early", ROLE_OPERATOR, -40 * DAY_MS));
     must_apply(give_term("user:late", ROLE_OPERATOR, -90 * DAY_MS));
-    expect_eq(power_at(store, "user:early", T0 + 2 * YEAR_MS), ROLE_OPERATOR, "before any ADVANCE");
+    expect_eq(admin_roles_at(store, "user:early", T0 + 2 * YEAR_MS), ROLE_OPERATOR, "before any ADVANCE");
     catch_up_to(store, T0 + 2 * YEAR_MS);
     expect_eq(counts_at(T0 + 2 * YEAR_MS).kept, 3);
 }
@@ -271,5 +272,5 @@ Test(role_expiries, a_campaign_counts_a_binding_that_enters_its_scope_later)
     fixture_must(store, give_roles("user:late", ROLE_AUDITOR), T0);
     fixture_must(store, give_roles("user:later", ROLE_AUDITOR), T0);
     catch_up_to(store, T0 + 1000);
-    expect_eq(power_at(store, "user:late", T0 + 1000) | power_at(store, "user:later", T0 + 1000), 0);
+    expect_eq(admin_roles_at(store, "user:late", T0 + 1000) | admin_roles_at(store, "user:later", T0 + 1000), 0);
 }

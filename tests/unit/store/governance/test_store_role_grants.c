@@ -13,7 +13,7 @@ static struct store *store;
 
 static void setup(void)
 {
-    store = power_store();
+    store = admin_roles_store();
 }
 
 static void teardown(void)
@@ -77,16 +77,16 @@ Test(role_grants, G3_each_role_holds_from_its_approval_to_its_deadline_also_afte
 {
     for (uint32_t role = ROLE_APPROVER; role <= ROLE_AUDITOR; role <<= 1) {
         must_apply(ask_for_role(role, TEMP, role));
-        expect_eq(power_at(store, TEMP, T0) & role, 0);
+        expect_eq(admin_roles_at(store, TEMP, T0) & role, 0);
         must_apply(fixture_about(COMMAND_APPROVE, role, "user:app1"));
-        expect_eq(power_at(store, TEMP, T0) & role, role);
+        expect_eq(admin_roles_at(store, TEMP, T0) & role, role);
     }
     struct store *was = store;
     store = restored_from(was);
     store_free(was);
-    expect_eq(power_at(store, TEMP, T0 + HOUR_MS - 1), ADMIN_ROLE_MASK);
-    expect_eq(power_at(store, TEMP, T0 + HOUR_MS), 0);
-    expect_eq(power_at(store, "user:req2", T0), 0);
+    expect_eq(admin_roles_at(store, TEMP, T0 + HOUR_MS - 1), ADMIN_ROLE_MASK);
+    expect_eq(admin_roles_at(store, TEMP, T0 + HOUR_MS), 0);
+    expect_eq(admin_roles_at(store, "user:req2", T0), 0);
     const struct command lock = sent_by(TEMP, lock_on(LOCK_SUBJECT, "user:dev1", 0));
     expect_eq(fixture_apply(store, lock, T0 + HOUR_MS - 1).error.code, LAPSE_OK);
     expect_eq(fixture_apply(store, lock, T0 + HOUR_MS).error.code, LAPSE_PERMISSION_DENIED, "without any ADVANCE");
@@ -97,14 +97,14 @@ Test(role_grants, a_revocation_a_lock_and_a_bulk_revocation_end_it_immediately)
 {
     obtain_role(ask_for_role(1, TEMP, ROLE_OPERATOR));
     must_apply(lock_on(LOCK_RESOURCE, "lapse/*", 0));
-    expect_eq(power_at(store, TEMP, T0), 0);
+    expect_eq(admin_roles_at(store, TEMP, T0), 0);
     must_apply(lift_lock("resource:lapse/*"));
     must_apply(lock_on(LOCK_SUBJECT, TEMP, 0));
-    expect_eq(power_at(store, TEMP, T0), 0);
+    expect_eq(admin_roles_at(store, TEMP, T0), 0);
     must_apply(lift_lock("subject:" TEMP));
-    expect_eq(power_at(store, TEMP, T0), ROLE_OPERATOR);
+    expect_eq(admin_roles_at(store, TEMP, T0), ROLE_OPERATOR);
     must_apply(fixture_about(COMMAND_REVOKE, 1, "user:app1"));
-    expect_eq(power_at(store, TEMP, T0), 0);
+    expect_eq(admin_roles_at(store, TEMP, T0), 0);
 
     struct policy_rule rule = governed_rule("many", "db/*");
     rule.automatic = true;
@@ -114,10 +114,10 @@ Test(role_grants, a_revocation_a_lock_and_a_bulk_revocation_end_it_immediately)
         must_apply(sent_by("user:dev1", fixture_request(100 + i)));
     obtain_role(ask_for_role(2, TEMP, ROLE_OPERATOR));
     must_apply(sent_by("user:ops", (struct command){.type = COMMAND_REVOKE_MATCHING,
-                                              .revoke_matching = {.filter.resource = slice_str("*"),
-                                                                  .reason = slice_str("incident")}}));
+                                                    .revoke_matching = {.filter.resource = slice_str("*"),
+                                                                        .reason = slice_str("incident")}}));
     expect_eq(fixture_state(store, 2), GRANT_ACTIVE, "its own event is still to come");
-    expect_eq(power_at(store, TEMP, T0), 0);
+    expect_eq(admin_roles_at(store, TEMP, T0), 0);
 }
 
 Test(role_grants, neither_the_built_in_rule_nor_a_pattern_grants_a_role)
@@ -130,7 +130,7 @@ Test(role_grants, neither_the_built_in_rule_nor_a_pattern_grants_a_role)
         wide.request.grant = fixture_id(1 + i);
         wide.request.terms.resource = slice_str(patterns[i]);
         obtain_role(wide);
-        expect_eq(power_at(store, TEMP, T0), 0, "a grant for %s", patterns[i]);
+        expect_eq(admin_roles_at(store, TEMP, T0), 0, "a grant for %s", patterns[i]);
     }
     must_apply(sent_by("user:ops", about_name(COMMAND_REMOVE_POLICY, "test")));
     expect_denied(ask_for_role(9, TEMP, ROLE_OPERATOR), "a role needs a policy");
@@ -179,8 +179,8 @@ Test(role_grants, it_lasts_two_hours_with_extensions_and_at_most_a_day_under_any
     expect_refused(store, more, LAPSE_FAILED_PRECONDITION, "the limit is 2h");
     more.request.terms.duration_ms = HOUR_MS;
     obtain_role(more);
-    expect_eq(power_at(store, TEMP, T0 + 2 * HOUR_MS - 1), ROLE_OPERATOR);
-    expect_eq(power_at(store, TEMP, T0 + 2 * HOUR_MS), 0);
+    expect_eq(admin_roles_at(store, TEMP, T0 + 2 * HOUR_MS - 1), ROLE_OPERATOR);
+    expect_eq(admin_roles_at(store, TEMP, T0 + 2 * HOUR_MS), 0);
 
     struct policy_rule rule = governed_rule("roles", ALL_ROLES);
     rule.max_duration_ms = 30 * DAY_MS;
@@ -197,7 +197,7 @@ Test(role_grants, break_glass_gives_it_at_once_with_a_review)
     rule.break_glass = rule.automatic = request.request.terms.break_glass = true;
     must_apply(policy_named("emergency", rule));
     must_apply(request);
-    expect_eq(power_at(store, TEMP, T0), ROLE_OPERATOR);
+    expect_eq(admin_roles_at(store, TEMP, T0), ROLE_OPERATOR);
     expect_not_null(store_object_at(store, OBJECT_REVIEW, 0));
 }
 
@@ -259,11 +259,12 @@ Test(role_grants, a_temporary_operator_binds_no_admin_role_by_name_prefix_group_
     expect_denied(sent_by(TEMP, put_issuer("theirs")), "temporary operator");
     expect_denied(about_name(COMMAND_RELEASE_NAME, "user:ops"), "temporary operator");
     expect_denied((struct command){.type = COMMAND_SET_LOCAL_DOMAIN,
-                            .principal = slice_str(TEMP),
-                            .set_local_domain.domain = slice_str("theirs.example")},
-           "temporary operator");
-    expect_denied(sent_by(TEMP, (struct command){.type = COMMAND_SET_TIME, .set_time = {.time_ms = T0 - DAY_MS, .grants = 1}}),
-           "temporary operator");
+                                   .principal = slice_str(TEMP),
+                                   .set_local_domain.domain = slice_str("theirs.example")},
+                  "temporary operator");
+    expect_denied(
+        sent_by(TEMP, (struct command){.type = COMMAND_SET_TIME, .set_time = {.time_ms = T0 - DAY_MS, .grants = 1}}),
+        "temporary operator");
 }
 
 Test(role_grants, a_temporary_operator_changes_nothing_that_decides_who_gets_a_role)

@@ -67,7 +67,7 @@ static struct store *store_with_points(void)
 }
 
 static void expect_refusal(struct store *store, struct command command, int64_t time_ms, enum lapse_code code,
-                    const char *says)
+                           const char *says)
 {
     struct store_outcome outcome = fixture_apply(store, command, time_ms);
     expect_eq(outcome.error.code, code, "%s", outcome.error.message);
@@ -153,7 +153,7 @@ Test(store_standing, a_full_list_accepts_no_more_and_is_pruned_in_steps)
     for (uint32_t i = 0; i < LIMIT_STANDING_FINDINGS_PER_SCAN; i += LIMIT_STANDING_BATCH)
         fixture_must(store, REPORT(.first = i, .n = LIMIT_STANDING_BATCH), T0);
     expect_refusal(store, REPORT(.first = LIMIT_STANDING_FINDINGS_PER_SCAN, .n = 1), T0, LAPSE_RESOURCE_EXHAUSTED,
-            "for one database");
+                   "for one database");
     fixture_must(store, advance, now_ms);
     expect_not_null(
         store_object_at(store, OBJECT_STANDING_FINDING, LIMIT_STANDING_FINDINGS_PER_SCAN - LIMIT_STANDING_BATCH - 1));
