@@ -363,7 +363,7 @@ Test(core_barrier, points_that_cannot_terminate_sessions_are_listed_and_the_wait
     core_call_free(modest);
 }
 
-Test(core_barrier, a_wait_that_times_out_lists_the_pending_points)
+Test(core_barrier, a_timeout_lists_the_pending_points)
 {
     point("edge-1");
     point("edge-2");

@@ -16,7 +16,7 @@ from grpc_tools import protoc
 ROOT, PROBE = pathlib.Path(sys.argv[1]), sys.argv[2]
 FILES = ["objects", "grant", "grants", "cluster", "audit", "enforcement", "governance", "export"]
 ROUNDS = 20
-TEXTS = ["", "user:dev1", 'a "quoted" \\ text\n', "é € 😀", "\x01\x7f\x85", "</script>"]
+STRINGS = ["", "user:dev1", 'a "quoted" \\ text\n', "é € 😀", "\x01\x7f\x85", "</script>"]
 NUMBERS = {
     "int64": [0, 1, -1, 2**53 + 1, 2**63 - 1, -(2**63)],
     "uint64": [0, 1, 2**53 + 1, 2**64 - 1],
@@ -72,7 +72,7 @@ def value_of(field, chance, depth):
     if field.type == field.TYPE_BOOL:
         return chance.random() < 0.5
     if field.type == field.TYPE_STRING:
-        return chance.choice(TEXTS)
+        return chance.choice(STRINGS)
     if field.type == field.TYPE_BYTES:
         return chance.randbytes(chance.choice([0, 1, 2, 3, 32]))
     return chance.choice(NUMBERS[{field.TYPE_INT64: "int64", field.TYPE_UINT64: "uint64", field.TYPE_UINT32: "uint32"}[field.type]])

@@ -133,7 +133,7 @@ static enum lapse_code apply_to_both(struct world *world, const struct command *
     bool would = predict_outcome(world, command, &foreseen);
     bool had_operator = fixture_has_operator(world->store);
     store_apply(world->store, command, world->commands.now_ms, keep_head, &world->head, &outcome);
-    expect(!had_operator || fixture_has_operator(world->store), "seed %llu: command %d takes the last way in",
+    expect(!had_operator || fixture_has_operator(world->store), "seed %llu: command %d removes the last operator",
            (unsigned long long)world->seed, command->type);
     compare_foreseen(world, command, would, &foreseen, &outcome);
     store_apply(world->twin, command, world->commands.now_ms, keep_head, &world->twin_head, &twin);
