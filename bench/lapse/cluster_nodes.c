@@ -278,8 +278,5 @@ lapse_result cluster_target(struct cluster *cluster, uint32_t node, enum cluster
     bool bare = strchr(cluster->host[node - 1], ':') != NULL; /* An IPv6 address. */
     format_checked(text, sizeof text, "%s%s%s:%u", bare ? "[" : "", cluster->host[node - 1], bare ? "]" : "",
                    cluster->client_port[node - 1]);
-    struct ssl_ctx_st *tls = cluster->tls[role];
-    if (cluster->is_ours && tls == cluster->writers[0])
-        tls = cluster->writers[(node - 1) % CLUSTER_WRITERS];
-    return socket_target_parse(text, tls, target, error);
+    return socket_target_parse(text, cluster->tls[role], target, error);
 }

@@ -3,7 +3,8 @@
  *
  *   item_make:  Request --> (own cluster: done)  Approve --> done        item_end:  Revoke --> done
  *
- * Retries are idempotent, because the request_id is derived from the item's number. */
+ * Retries are idempotent, because both the request_id and the principal, to which a request_id is scoped, are derived
+ * from the item's number. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -19,6 +20,9 @@
 /* lapse.v1.MutationResponse.grant, lapse.v1.Grant.id */
 enum { MUTATION_GRANT = 4, GRANT_ID = 1 };
 
+/* Number of consecutive items that one writer identity requests. */
+#define ITEMS_PER_REQUESTER 65536u
+
 struct write {
     struct write *next; /* Next entry in the spare list. */
     struct system_writer *writer;
@@ -31,6 +35,9 @@ struct system_writer {
     struct cluster *cluster;
     struct bench_loop *loop;
     struct grpc_link *links[CLUSTER_ROLES]; /* Roles that share an identity have the same link. */
+    /* One link for each of the cluster's writer identities. The first is also in `links`. */
+    struct grpc_link *requesters[CLUSTER_WRITERS];
+    uint32_t n_requesters;
     /* Further connections of the operator. A node limits the concurrent calls of each one. */
     struct grpc_link **revokers;
     uint32_t n_revokers;
@@ -163,7 +170,7 @@ void cluster_item_make(struct system_writer *writer, uint32_t item, int64_t ttl_
         args.duration_ms = ttl_ms < cluster->item_ms ? ttl_ms : cluster->item_ms;
         args.pending_until_ms = -(int64_t)cluster->item_ms;
     }
-    grpc_link_call(writer->links[CLUSTER_REQUESTER], "/lapse.v1.Grants/Request",
+    grpc_link_call(writer->requesters[item / ITEMS_PER_REQUESTER % writer->n_requesters], "/lapse.v1.Grants/Request",
                    encode_request(writer, &schema_request_args, &args), CLUSTER_CALL_MS, on_requested,
                    write_new(writer, item, done, arg));
 }
@@ -247,6 +254,22 @@ static lapse_result link_open(const struct cluster *cluster, struct bench_loop *
     return lapse_ok();
 }
 
+static lapse_result requesters_open(struct system_writer *writer, uint32_t node, struct lapse_error *error)
+{
+    struct cluster *cluster = writer->cluster;
+    struct socket_target target;
+    lapse_result result = cluster_target(cluster, node, CLUSTER_REQUESTER, &target, error);
+    writer->requesters[writer->n_requesters++] = writer->links[CLUSTER_REQUESTER];
+    while (cluster->is_ours && writer->n_requesters < CLUSTER_WRITERS && lapse_is_ok(result)) {
+        struct grpc_link **link = &writer->requesters[writer->n_requesters];
+        target.tls = cluster->writers[writer->n_requesters++];
+        result = link_open(cluster, writer->loop, &target, link, error);
+        if (lapse_is_ok(result))
+            grpc_link_count_waits(*link, &cluster->system.limited);
+    }
+    return result;
+}
+
 static lapse_result revokers_open(struct system_writer *writer, uint32_t node, struct lapse_error *error)
 {
     struct socket_target target;
@@ -282,6 +305,8 @@ lapse_result cluster_writer_open(struct system *system, struct bench_loop *loop,
             grpc_link_count_waits(writer->links[i], &system->limited);
     }
     if (lapse_is_ok(result))
+        result = requesters_open(writer, node, error);
+    if (lapse_is_ok(result))
         result = revokers_open(writer, node, error);
     if (lapse_is_ok(result))
         *out = writer;
@@ -300,6 +325,8 @@ void cluster_writer_close(struct system_writer *writer)
         if (!again)
             grpc_link_close(writer->loop, writer->links[i]);
     }
+    for (uint32_t i = 1; i < writer->n_requesters; i++)
+        grpc_link_close(writer->loop, writer->requesters[i]);
     for (uint32_t i = 0; i < writer->n_revokers; i++)
         grpc_link_close(writer->loop, writer->revokers[i]);
     free(writer->revokers);
