@@ -52,7 +52,7 @@ USERS = {
     "oncall": "user/oncall",
     "proxy1": "workload/proxy1",
     "auditor": "user/auditor",
-    "stranger": "user/stranger",
+    "outsider": "user/outsider",
 }
 ROLES = {"dev1": ["requester"], "dev2": ["requester"], "oncall": ["approver"], "proxy1": ["enforcer"], "auditor": ["auditor"]}
 

@@ -262,7 +262,7 @@ action.* = write
 
     def test_another_programs_trace_id_becomes_the_request_id_and_denials_are_logged_at_a_limited_rate(self):
         cluster = self.enterContext(Cluster(nodes=1))  # Denials in other tests would consume part of the per-minute log limit.
-        stub = cluster.stub("stranger", "Cluster")
+        stub = cluster.stub("outsider", "Cluster")
         traces = [f"{i:032x}" for i in range(1, 201)]
         for trace in traces:
             with self.assertRaises(grpc.RpcError) as refusal:

@@ -60,7 +60,7 @@ class BadCalls(unittest.TestCase):
         pending = self.ask().grant.id
         active = self.cluster.request_active().id
         for user, method, fields in [
-            ("stranger", "Request", dict(subject="user:x", resource="a/b", actions=["read"], justification="j", duration_ms=1000)),
+            ("outsider", "Request", dict(subject="user:x", resource="a/b", actions=["read"], justification="j", duration_ms=1000)),
             ("oncall", "Request", dict(subject="user:x", resource="a/b", actions=["read"], justification="j", duration_ms=1000)),
             ("dev2", "Approve", dict(grant_id=pending)), ("dev1", "Approve", dict(grant_id=pending)),
             ("dev2", "Revoke", dict(grant_id=active, reason="r")), ("dev2", "Complete", dict(grant_id=active)),

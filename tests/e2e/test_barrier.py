@@ -372,14 +372,14 @@ class Barrier(unittest.TestCase):
     def test_a_role_of_an_enforcer_has_a_scope(self):
         cluster = self.cluster
         cluster.call("operator", "Cluster", "SetRoles",
-                     binding={"member": principal("stranger"), "roles": ["enforcer"], "scope": ["web/*", "db/prod/*", "web/*"]})
+                     binding={"member": principal("outsider"), "roles": ["enforcer"], "scope": ["web/*", "db/prod/*", "web/*"]})
         bindings = {b.member: b for b in cluster.call("operator", "Cluster", "ListRoles").bindings}
-        self.assertEqual(list(bindings[principal("stranger")].scope), ["db/prod/*", "web/*"])
+        self.assertEqual(list(bindings[principal("outsider")].scope), ["db/prod/*", "web/*"])
         self.assertEqual(list(bindings[principal("proxy1")].scope), [])
         with refused(self, grpc.StatusCode.INVALID_ARGUMENT, "resource"):
             cluster.call("operator", "Cluster", "SetRoles",
-                         binding={"member": principal("stranger"), "roles": ["enforcer"], "scope": ["a b"]})
-        cluster.call("operator", "Cluster", "SetRoles", binding={"member": principal("stranger")})
+                         binding={"member": principal("outsider"), "roles": ["enforcer"], "scope": ["a b"]})
+        cluster.call("operator", "Cluster", "SetRoles", binding={"member": principal("outsider")})
 
 
 class SingleNode(unittest.TestCase):

@@ -71,7 +71,7 @@ class Seeds(Case):
         fixed = self.agent(cluster, "fixed", [seed], settings="discover-endpoints = no")
         environment = cluster.environment("auditor") | {"LAPSE_ENDPOINTS": seed.endpoint}
         eventually("the seed knows all endpoints", lambda: all(
-            member.endpoint for member in cluster.call("stranger", "Cluster", "ListMembers", seed).members))
+            member.endpoint for member in cluster.call("outsider", "Cluster", "ListMembers", seed).members))
         run(LAPSE, "list", env=environment)
         for agent in learner, fixed:
             agent.wait_for("NO_GRANT")

@@ -250,12 +250,12 @@ class Enforcement(unittest.TestCase):
 
     def test_a_point_whose_principal_loses_its_role_is_disconnected(self):
         cluster = self.cluster
-        cluster.call("operator", "Cluster", "SetRoles", binding={"member": principal("stranger"), "roles": ["enforcer"], "scope": ["lost/*"]})
-        point = self.point(cluster.nodes[2], user="stranger", scope=["lost/a"])
+        cluster.call("operator", "Cluster", "SetRoles", binding={"member": principal("outsider"), "roles": ["enforcer"], "scope": ["lost/*"]})
+        point = self.point(cluster.nodes[2], user="outsider", scope=["lost/a"])
         point.wait_served()
-        cluster.call("operator", "Cluster", "SetRoles", binding={"member": principal("stranger"), "roles": ["enforcer"], "scope": ["other/*"]})
+        cluster.call("operator", "Cluster", "SetRoles", binding={"member": principal("outsider"), "roles": ["enforcer"], "scope": ["other/*"]})
         self.assert_ended(point, grpc.StatusCode.PERMISSION_DENIED)
-        cluster.call("operator", "Cluster", "SetRoles", binding={"member": principal("stranger"), "roles": []})
+        cluster.call("operator", "Cluster", "SetRoles", binding={"member": principal("outsider"), "roles": []})
 
     # --- Protocol violations
 
@@ -263,7 +263,7 @@ class Enforcement(unittest.TestCase):
         for scope in (["db/*"], ["db/prod/*", "db/test/a"], ["*"]):
             self.assert_ended(self.point(user="dev2", scope=scope), grpc.StatusCode.PERMISSION_DENIED)
         self.assert_ended(self.point(user="dev1"), grpc.StatusCode.PERMISSION_DENIED)
-        self.assert_ended(self.point(user="stranger"), grpc.StatusCode.PERMISSION_DENIED)
+        self.assert_ended(self.point(user="outsider"), grpc.StatusCode.PERMISSION_DENIED)
         self.point(user="dev2", scope=["db/prod/orders"]).wait_served()
 
     def test_another_principals_id_is_refused(self):

@@ -174,7 +174,7 @@ class GrantLifecycle(unittest.TestCase):
         with refused(self, OK.PERMISSION_DENIED):
             cluster.grants("dev2", "Check", subject=principal("dev1"), resource="own/thing", action="read")
         with refused(self, OK.PERMISSION_DENIED, "no role"):
-            cluster.grants("stranger", "Get", grant_id=grant.id)
+            cluster.grants("outsider", "Get", grant_id=grant.id)
 
     def test_health_and_readiness_are_served(self):
         health = self.cluster._cached("auditor", self.cluster.nodes[0])

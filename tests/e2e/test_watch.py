@@ -231,14 +231,14 @@ class Watch(unittest.TestCase):
         self.assertEqual(seen, [])
         stream.cancel()
         with refused(self, grpc.StatusCode.PERMISSION_DENIED, "no role"):
-            next(cluster.watch("stranger"))
+            next(cluster.watch("outsider"))
 
     def test_a_watch_ends_when_its_principal_loses_its_last_role(self):
         cluster = self.cluster
-        cluster.call("operator", "Cluster", "SetRoles", binding={"member": principal("stranger"), "roles": ["auditor"]})
-        stream = cluster.watch("stranger", cluster.nodes[1])
+        cluster.call("operator", "Cluster", "SetRoles", binding={"member": principal("outsider"), "roles": ["auditor"]})
+        stream = cluster.watch("outsider", cluster.nodes[1])
         next(stream)
-        cluster.call("operator", "Cluster", "SetRoles", binding={"member": principal("stranger"), "roles": []})
+        cluster.call("operator", "Cluster", "SetRoles", binding={"member": principal("outsider"), "roles": []})
         with refused(self, grpc.StatusCode.PERMISSION_DENIED, "no role"):
             for _ in stream:
                 pass

@@ -54,8 +54,8 @@ class Why(unittest.TestCase):
         self.assertRegex(output, "by node 1, call Tail\\n  why:  only operators and auditors may read")
 
     def test_user_without_a_role_is_shown_as_such(self):
-        self.request("stranger", "db/prod/orders", self.cluster.nodes[0], code=2)
-        output = self.why("operator", "user:stranger", "db/prod/orders", "read").stdout
+        self.request("outsider", "db/prod/orders", self.cluster.nodes[0], code=2)
+        output = self.why("operator", "user:outsider", "db/prod/orders", "read").stdout
         self.assertIn("by node 1, call Request", output)
         self.assertIn("has no role", output)
 

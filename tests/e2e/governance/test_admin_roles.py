@@ -101,13 +101,13 @@ class AdminRoles(unittest.TestCase):
 
     def test_standing_role_expires_with_an_audit_record(self):
         cluster = self.cluster
-        cluster.said("operator", "cluster", "roles", "set", principal("stranger"), "auditor", "requester", "--owner", "OnCall", "--duration", "1s")
-        eventually("the role expires", lambda: "user:stranger" not in self.terms())
+        cluster.said("operator", "cluster", "roles", "set", principal("outsider"), "auditor", "requester", "--owner", "OnCall", "--duration", "1s")
+        eventually("the role expires", lambda: "user:outsider" not in self.terms())
         with refused(self, DENIED, "only operators and auditors"):
-            cluster.call("stranger", "Cluster", "ListRoles")
+            cluster.call("outsider", "Cluster", "ListRoles")
 
         def lapsed():
-            records = cluster.said("auditor", "audit", "query", "--subject", "user:stranger", "--output", "json")
+            records = cluster.said("auditor", "audit", "query", "--subject", "user:outsider", "--output", "json")
             return "EXPIRED" in records and records
         self.assertIn('"owner":"user:oncall"', eventually("the expiry is recorded", lapsed).replace(" ", ""))
 

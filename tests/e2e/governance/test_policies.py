@@ -133,12 +133,12 @@ class Policies(unittest.TestCase):
 
     def test_only_operators_change_policies(self):
         file = self.write("p.yaml", DATABASES)
-        for user in ("dev1", "oncall", "auditor", "stranger"):
+        for user in ("dev1", "oncall", "auditor", "outsider"):
             self.assertIn("PERMISSION_DENIED", self.lapse("policy", "apply", file, user=user, code=2).stderr)
         self.apply(DATABASES)
         for user in ("dev1", "oncall", "auditor"):
             self.assertIn("PERMISSION_DENIED", self.lapse("policy", "remove", "databases", "--last", user=user, code=2).stderr)
-        self.assertIn("PERMISSION_DENIED", self.lapse("policy", "list", user="stranger", code=2).stderr)
+        self.assertIn("PERMISSION_DENIED", self.lapse("policy", "list", user="outsider", code=2).stderr)
         self.assertIn("there is no policy \"others\"", self.lapse("policy", "show", "others", code=3).stderr)
         self.lapse("policy", "remove", "others", code=3)
 

@@ -373,7 +373,7 @@ class Certificates(unittest.TestCase):
             gateway.grant(subject=principal("dev2"))
             agent = connect("dev2")
             self.assertEqual(text_of(agent.call("echo", tag="x")), "x")
-            self.assertTrue(connect("stranger").call("drop_db")["isError"])
+            self.assertTrue(connect("outsider").call("drop_db")["isError"])
             by_token = agents.connect("old", url=gateway.url, tls={"ca": cluster.pki.files("dev1")[2]}, token=gateway.token()[1])
             self.assertEqual(text_of(by_token.call("echo", tag="y")), "y")
 

@@ -212,7 +212,7 @@ class Audit(unittest.TestCase):
             self.pages(query, ended.revision)
             self.assertEqual(list(cluster.call("dev2", "Audit", "Query", cluster.nodes[0]).records), [], "the records of other users must be hidden")
             with refused(self, grpc.StatusCode.PERMISSION_DENIED, "no role"):
-                cluster.call("stranger", "Audit", "Query", cluster.nodes[0], timeout=10)
+                cluster.call("outsider", "Audit", "Query", cluster.nodes[0], timeout=10)
             with refused(self, grpc.StatusCode.INVALID_ARGUMENT, "types"):
                 query(filter={"types": [99]})
             with refused(self, grpc.StatusCode.INVALID_ARGUMENT, "to_ms"):
@@ -320,7 +320,7 @@ class FullDisk(unittest.TestCase):
             cluster.call("dev1", "Grants", "Request", timeout=10, subject=principal("dev1"), resource="db/prod/orders", actions=["read"],
                          justification="one more", duration_ms=60_000)
         with refused(self, grpc.StatusCode.RESOURCE_EXHAUSTED, "disk"):
-            cluster.call("operator", "Cluster", "SetRoles", timeout=10, binding={"member": principal("stranger"), "roles": ["requester"]})
+            cluster.call("operator", "Cluster", "SetRoles", timeout=10, binding={"member": principal("outsider"), "roles": ["requester"]})
         # Reducing access is always possible.
         cluster.call("operator", "Cluster", "SetRoles", binding={"member": principal("dev2"), "roles": []})
         revoked = cluster.grants("oncall", "Revoke", grant_id=grant.id, reason="the disk is full, access ends all the same")

@@ -252,7 +252,7 @@ class Verify(unittest.TestCase):
             self.lapse("audit", "export", *args, code=64)
         self.lapse("audit", "query", "--type", "NONSENSE", code=64)
         self.lapse("audit", "export", user="dev1", code=2)
-        self.lapse("audit", "query", user="stranger", code=2)
+        self.lapse("audit", "query", user="outsider", code=2)
         run(LAPSE, "audit", "verify", self.export, check=False)
         done = run(LAPSE, "audit", "verify", self.export, "--keys", "/nonexistent", check=False)
         self.assertEqual((done.returncode, "/nonexistent" in done.stderr), (3, True))

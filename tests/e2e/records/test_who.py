@@ -27,7 +27,7 @@ class Who(unittest.TestCase):
 
     def test_all_subjects_with_access_in_the_period_are_listed(self):
         with Cluster(nodes=1, settings=LONG_LEASES) as self.cluster:
-            earlier = self.cluster.request_active(subject=principal("stranger"))
+            earlier = self.cluster.request_active(subject=principal("outsider"))
             self.cluster.lapse("operator", "revoke", earlier.id, "--reason", "over")
             self.cluster.request_active(resource="db/prod/stock", subject=principal("dev2"))
             with Probe(self.cluster, "edge-1") as probe:
