@@ -83,7 +83,7 @@ bad() { # TEXT NAME MEMBERS OPERATOR NODE-ID
   expect 64 "$1" "$lapsed" init --cluster "$2" --members "$3" --operator "$4" --node-id "$5" --data-dir "$dir/never"
 }
 bad '--cluster: invalid name "Prod"' Prod "$members" "$operator" 1
-bad '--cluster: invalid name ""' '' "$members" "$operator" 1
+bad '--cluster: "" is not valid' '' "$members" "$operator" 1
 bad '--operator:' prod "$members" user:operator 1
 bad '--node-id: invalid node ID "0"' prod "$members" "$operator" 0
 bad '--node-id: invalid node ID "-1"' prod "$members" "$operator" -1

@@ -1016,7 +1016,7 @@ UseDNS no
         for response in responses:
             self.agent.send({"op": "session_end", "session": response.get("session", "")})
         self.assertTrue(responses[-1]["permit"], responses[-1])
-        self.assertIn("user:dev1 has 512 sessions", refused.get("detail", ""))
+        self.assertIn("user:dev1 has reached the limit of 512 sessions", refused.get("detail", ""))
 
     def test_clients_that_stay_idle_do_not_block_others_for_long(self):
         check = {"op": "check", "subject": "user:x", "resource": "host/web1", "action": "sudo"}

@@ -112,7 +112,7 @@ rules:
             self.assertRegex(said("operator", "get", grant), rf"PENDING\n(.*\n)*  waits for +user:{name} to log in for the first time")
             self.assertIn("starts at the subject's first login", said("operator", "list", "--subject", f"user:{name}"))
             why = self.cluster.lapse("operator", "why", f"user:{name}", "db/prod/orders", "read", code=None).stdout
-            self.assertIn(f"begins when user:{name} logs in for the first time", why)
+            self.assertIn(f"starts when user:{name} logs in for the first time", why)
             newcomer = self.person(name, groups)
             said("operator", "account", "add", f"user:{name}", "corp", f"sub-{name}", "--yes")
             newcomer.log_in("--issuer", "corp")
@@ -433,14 +433,14 @@ rules:
         def refuses(url, words):
             file.write_text(document.format(url))
             said = self.cluster.lapse(*apply, code=None).stderr
-            self.assertRegex(said, f"node 1: issuer wrong {words}")
+            self.assertRegex(said, f"node 1: {words}")
             self.assertIn("--yes", said)
             self.assertNotIn("wrong", self.cluster.said("operator", "issuer", "list"))
-        refuses("http://127.0.0.1:1", "cannot query issuer")
+        refuses("http://127.0.0.1:1", "cannot query issuer wrong")
         self.assertIn("logins through it would fail", self.cluster.said("operator", "apply", file, "--reason", "as a folder", code=5))
-        refuses(f"{issuer.url}/", "identifies itself as")
+        refuses(f"{issuer.url}/", "issuer wrong identifies itself as")
         issuer.refuses = "invalid_client"
-        refuses(issuer.url, "rejected this cluster")
+        refuses(issuer.url, "issuer wrong rejected this cluster")
         self.cluster.said(*apply, "--yes")
         # The provider accepts the cluster's credentials and rejects only the code.
         for issuer.refuses, issuer.refuses_with in (None, 400), ("invalid_code", 403), ("invalid_request", 400):
