@@ -1,6 +1,6 @@
 /* A note describes one event for people in a chat: one sentence, then the reason, the approvers and the next step.
  *
- *   user:dev1 asks for access: select on db/prod/orders for 1h
+ *   user:dev1 requested access: select on db/prod/orders for 1h
  *   Why: the nightly export failed
  *   Ticket: OPS-12
  *   Who can approve: group:dba
