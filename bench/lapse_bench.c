@@ -157,7 +157,7 @@ static struct bench_settings read_settings(const struct cli_flags *flags)
                                    .rate = (uint32_t)cli_flags_number(flags, "rate"),
                                    .background = (uint32_t)cli_flags_number(flags, "background"),
                                    .seconds = (uint32_t)(cli_flags_number(flags, "duration") / 1000),
-                                   .beside = (uint32_t)cli_flags_number(flags, "preload"),
+                                   .preload = (uint32_t)cli_flags_number(flags, "preload"),
                                    .has_warmup = cli_flags_given(flags, "warmup"),
                                    .wait = cli_flags_text(flags, "until"),
                                    .fault = cli_flags_text(flags, "fault"),
@@ -288,7 +288,7 @@ static int check_system(const struct command_line *line)
 /* Returns an upper bound of the run's duration, with ample time for a slow network. */
 static uint32_t items_last_ms(const struct bench_settings *settings)
 {
-    uint64_t n = (uint64_t)settings->warmup + settings->writes + settings->items + settings->beside +
+    uint64_t n = (uint64_t)settings->warmup + settings->writes + settings->items + settings->preload +
                  settings->subscribers + settings->points + (uint64_t)settings->rate * settings->seconds;
     uint64_t ms = ITEM_MS_MIN + 5 * n + 2000ull * settings->rounds + 1000ull * settings->seconds;
     if (settings->rate > 0)

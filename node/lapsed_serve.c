@@ -81,7 +81,7 @@ struct running {
     struct node *node;
 };
 
-static void reload(void *arg)
+static void reload_node(void *arg)
 {
     const struct running *running = arg;
     const struct lapsed_service *service = running->service;
@@ -137,7 +137,7 @@ int lapsed_serve(const struct lapsed_service *service)
     if (!lapse_is_ok(result))
         _exit(report_end(result, &error));
     struct running running = {service, node};
-    signals_attach(node, reload, &running);
+    signals_attach(node, reload_node, &running);
     result = serve_until_stopped(service, node, &error);
     signals_end();
     node_free(node);

@@ -464,7 +464,7 @@ static lapse_result seed_once(struct node *node, const struct role_binding *bind
     return result;
 }
 
-static lapse_result seed(struct node *node, const struct role_binding *binding, struct lapse_error *error)
+static lapse_result seed_role_binding(struct node *node, const struct role_binding *binding, struct lapse_error *error)
 {
     int64_t until_ms = clock_boot_ms() + SEED_TIMEOUT_MS;
     lapse_result result = seed_once(node, binding, error);
@@ -478,11 +478,11 @@ static lapse_result seed(struct node *node, const struct role_binding *binding, 
 lapse_result node_seed_roles(struct node *node, const char *member, uint32_t roles, struct lapse_error *error)
 {
     const struct role_binding binding = {.member = slice_str(member), .roles = roles};
-    return seed(node, &binding, error);
+    return seed_role_binding(node, &binding, error);
 }
 
 lapse_result node_seed_time(struct node *node, struct lapse_error *error)
 {
-    lapse_result result = seed(node, NULL, error);
+    lapse_result result = seed_role_binding(node, NULL, error);
     return result.code == LAPSE_FAILED_PRECONDITION ? lapse_ok() : result; /* The time is already correct. */
 }

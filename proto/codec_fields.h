@@ -121,11 +121,11 @@ static inline bool read_id_text(const struct wire_field *field, size_t max, stru
 /* Reads a number into a member of any integer type, and fails if it does not fit. */
 #define READ_NUMBER(field, wire, max, member)                                                                          \
     ({                                                                                                                 \
-        __typeof__(&(member)) place = &(member);                                                                       \
+        __typeof__(&(member)) destination = &(member);                                                                       \
         uint64_t number = (field)->value;                                                                              \
-        *place = (__typeof__(*place))number;                                                                           \
-        (field)->type == (wire) && number > 0 && number <= (uint64_t)(max) && (uint64_t)*place == number &&            \
-            (sizeof *place < 8 || (__typeof__(*place))-1 > 0 || number <= INT64_MAX);                                  \
+        *destination = (__typeof__(*destination))number;                                                                           \
+        (field)->type == (wire) && number > 0 && number <= (uint64_t)(max) && (uint64_t)*destination == number &&            \
+            (sizeof *destination < 8 || (__typeof__(*destination))-1 > 0 || number <= INT64_MAX);                                  \
     })
 
 static inline bool read_moment(const struct wire_field *field, int64_t *value)

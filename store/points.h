@@ -81,7 +81,7 @@ bool store_barrier_of(const struct store *store, struct grant_id grant, struct b
 bool store_barrier_waits_for(const struct store *store, uint64_t id, struct random_id instance);
 /* Finds the next instance that the barrier waits for, in order of registration, and advances `*place` past it. Start
  * with `*place` set to 0. Returns false if there is none. */
-bool store_barrier_next_waiting(const struct store *store, uint64_t id, uint32_t *place, struct random_id *instance);
+bool store_barrier_next_waiting(const struct store *store, uint64_t id, uint32_t *cursor, struct random_id *instance);
 /* Visits the receipts of a barrier. `point` is the enforcement point's ID. Returns false if the barrier does not
  * exist. */
 typedef void (*store_receipt_cb)(void *arg, const struct receipt *receipt, struct slice point);
@@ -95,10 +95,10 @@ struct session_cursor {
     struct random_id session;
 };
 
-/* Visits the open sessions after the cursor `place`, and advances it. A zeroed cursor starts at the first session.
+/* Visits the open sessions after the cursor `cursor`, and advances it. A zeroed cursor starts at the first session.
  * Stops after `scan_max` sessions, or when the visitor returns false. Returns true if there may be more. */
 typedef bool (*store_session_cb)(void *arg, const struct session *session);
-bool store_session_list(const struct store *store, struct session_cursor *place, uint32_t scan_max,
+bool store_session_list(const struct store *store, struct session_cursor *cursor, uint32_t scan_max,
                         store_session_cb visit, void *arg);
 
 #endif

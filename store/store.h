@@ -372,7 +372,7 @@ struct store_previewer {
  * refusal points into `error`. Returns PERMISSION_DENIED or FAILED_PRECONDITION if the caller may not receive
  * information about the presenter. */
 lapse_result store_preview(const struct store *store, const struct store_previewer *previewer, struct slice resource,
-                           struct slice action, int64_t now_ms, struct access_preview *access_preview, uint32_t *looked,
+                           struct slice action, int64_t now_ms, struct access_preview *access_preview, uint32_t *n_examined,
                            struct lapse_error *error) LAPSE_MUST_USE;
 
 /* Visits offers: the resources and actions that enforcement points serve and that the caller holds or may request

@@ -52,7 +52,7 @@ static void stop_cluster(struct system *system)
         end_all_items(cluster);
     lapse_client_free(cluster->admin);
     for (uint32_t i = 0; i < system->n_nodes; i++) {
-        lapse_client_free(cluster->places[i]);
+        lapse_client_free(cluster->endpoint_clients[i]);
         process_kill(&system->nodes[i]);
     }
     partition_free(cluster->partition);
@@ -157,7 +157,7 @@ static lapse_result start_cluster(const struct system_options *options, struct s
     if (lapse_is_ok(result))
         result = cluster_client(cluster, "operator", 0, &cluster->admin, error);
     for (uint32_t i = 0; i < cluster->system.n_nodes && lapse_is_ok(result); i++)
-        result = cluster_client(cluster, "operator", i + 1, &cluster->places[i], error);
+        result = cluster_client(cluster, "operator", i + 1, &cluster->endpoint_clients[i], error);
     if (lapse_is_ok(result))
         result = cluster_set_up(cluster, error);
     if (lapse_is_ok(result))
@@ -179,20 +179,20 @@ static lapse_result status_of(struct lapse_client *client, struct lapse_cluster_
 static uint32_t find_leader(struct cluster *cluster, uint32_t timeout_ms)
 {
     uint64_t term = 0;
-    uint32_t place = 0;
+    uint32_t endpoint_index = 0;
     for (uint32_t i = 0; i < cluster->system.n_nodes; i++) {
         const struct process *process = &cluster->system.nodes[i];
         struct lapse_cluster_status status = {0};
         if (cluster->is_ours && (process->pid == 0 || process->frozen))
             continue;
-        if (lapse_is_ok(lapse_cluster_status(cluster->places[i], NULL, timeout_ms, &status, NULL)) &&
+        if (lapse_is_ok(lapse_cluster_status(cluster->endpoint_clients[i], NULL, timeout_ms, &status, NULL)) &&
             status.leader_id == status.node_id && status.term > term) {
             term = status.term;
-            place = i + 1;
+            endpoint_index = i + 1;
         }
         lapse_cluster_status_free(&status);
     }
-    return place;
+    return endpoint_index;
 }
 
 static lapse_result wait_for_leader(struct system *system, uint32_t *node, struct lapse_error *error)

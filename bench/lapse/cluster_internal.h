@@ -30,7 +30,7 @@ struct cluster {
     uint16_t client_port[SYSTEM_NODES_MAX], peer_port[SYSTEM_NODES_MAX], http_port[SYSTEM_NODES_MAX];
     struct socket_target http[SYSTEM_NODES_MAX]; /* For a running cluster, set only with --metrics. */
     struct lapse_client *admin;
-    struct lapse_client *places[SYSTEM_NODES_MAX]; /* One operator client for each endpoint. */
+    struct lapse_client *endpoint_clients[SYSTEM_NODES_MAX]; /* One operator client for each endpoint. */
     struct ssl_ctx_st *tls[CLUSTER_ROLES];         /* Roles that share an identity have the same pointer. */
     /* The writer identities of a cluster that the benchmark started. They are used in turn, because the memory for one
      * requester's grants is limited. The first is also in `tls`. */

@@ -159,8 +159,8 @@ lapse_result cluster_node_start(struct cluster *cluster, uint32_t node, struct l
     for (char *const *flag = cluster->flags; flag != NULL && *flag != NULL && n < ARGS_MAX; flag++)
         args[n++] = *flag;
     args[n] = NULL;
-    void *place = cluster->partition == NULL ? NULL : partition_place(cluster->partition, node);
-    return process_start(&system->nodes[node - 1], args, place == NULL ? NULL : partition_prepare, place, error);
+    void *node_namespace = cluster->partition == NULL ? NULL : partition_namespace(cluster->partition, node);
+    return process_start(&system->nodes[node - 1], args, node_namespace == NULL ? NULL : partition_prepare, node_namespace, error);
 }
 
 static lapse_result nodes_start(struct cluster *cluster, struct lapse_error *error)

@@ -33,7 +33,7 @@ static void on_status(void *arg, const struct lapse_watch_status *status)
     atomic_store(&subscriber->node, status->connected ? cluster_node_at(subscriber->cluster, status->endpoint) : 0);
 }
 
-static void disconnect(struct system_subscriber *subscriber)
+static void disconnect_subscriber(struct system_subscriber *subscriber)
 {
     lapse_client_free(subscriber->client);
     lapse_watch_stop(subscriber->watch);
@@ -68,7 +68,7 @@ lapse_result cluster_subscriber_open(struct system *system, uint32_t node, syste
     subscriber->arg = arg;
     lapse_result result = connect_to_any_node(subscriber, error);
     while (lapse_is_ok(result) && atomic_load(&subscriber->node) != node && !placement.accepts_any_node) {
-        disconnect(subscriber);
+        disconnect_subscriber(subscriber);
         result = cluster_placement_retry(subscriber->cluster, &placement, "a subscriber", error);
         if (lapse_is_ok(result))
             result = connect_to_any_node(subscriber, error);
@@ -82,6 +82,6 @@ lapse_result cluster_subscriber_open(struct system *system, uint32_t node, syste
 
 void cluster_subscriber_close(struct system_subscriber *subscriber)
 {
-    disconnect(subscriber);
+    disconnect_subscriber(subscriber);
     free(subscriber);
 }

@@ -39,7 +39,7 @@ struct watcher {
     struct grpc_link *link;
     void *arg;
     uint32_t node; /* The node that it connects to. */
-    bool in_place;
+    bool n_ready;
     uint64_t epoch, revision; /* The position after which to resume; 0: the current position. */
 };
 
@@ -100,9 +100,9 @@ static void handle_progress(struct watcher *watcher, struct slice bytes)
 
 static void mark_established(struct watcher *watcher)
 {
-    if (watcher->in_place)
+    if (watcher->n_ready)
         return;
-    watcher->in_place = true;
+    watcher->n_ready = true;
     bench_gate_step(watcher->all->gate);
 }
 

@@ -18,14 +18,14 @@
 
 #define COMMAND_SIZE 1024
 
-struct place {
+struct node_namespace {
     int fd;     /* The node's network namespace. */
     int socket; /* A socket in that namespace, for ioctl(). */
 };
 
 struct partition {
     uint32_t n;
-    struct place places[SYSTEM_NODES_MAX];
+    struct node_namespace namespaces[SYSTEM_NODES_MAX];
     struct process shell;
 };
 
@@ -96,10 +96,10 @@ static int create_namespace(int *inner_socket)
 
 static lapse_result attach_node(struct partition *partition, uint32_t node, struct lapse_error *error)
 {
-    struct place *place = &partition->places[node - 1];
+    struct node_namespace *node_namespace = &partition->namespaces[node - 1];
     char command[COMMAND_SIZE], address[16];
-    place->fd = create_namespace(&place->socket);
-    if (place->fd < 0 || place->socket < 0)
+    node_namespace->fd = create_namespace(&node_namespace->socket);
+    if (node_namespace->fd < 0 || node_namespace->socket < 0)
         return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot create a network namespace for node %u: %s", node,
                           strerror(errno));
     partition_address(node, address, sizeof address);
@@ -109,7 +109,7 @@ static lapse_result attach_node(struct partition *partition, uint32_t node, stru
                      "ip link add port%u type veth peer name eth0 netns /proc/%d/fd/%d; "
                      "ip link set port%u master br0 up; nsenter --net=/proc/%d/fd/%d sh -ec '"
                      "ip link set lo up; ip address add %s/24 dev eth0; ip link set eth0 up'",
-                     node, node, (int)getpid(), place->fd, node, (int)getpid(), place->fd, address);
+                     node, node, (int)getpid(), node_namespace->fd, node, (int)getpid(), node_namespace->fd, address);
     CHECK(n > 0 && (size_t)n < sizeof command);
     return run_shell(&partition->shell, command, error);
 }
@@ -120,7 +120,7 @@ lapse_result partition_new(uint32_t n, const char *log, struct partition **out, 
     lapse_result result = lapse_ok();
     CHECK(isolated && n <= SYSTEM_NODES_MAX);
     for (uint32_t i = 0; i < SYSTEM_NODES_MAX; i++)
-        partition->places[i] = (struct place){-1, -1};
+        partition->namespaces[i] = (struct node_namespace){-1, -1};
     snprintf(partition->shell.name, sizeof partition->shell.name, "ip");
     snprintf(partition->shell.log, sizeof partition->shell.log, "%s", log);
     for (uint32_t node = 1; node <= n && lapse_is_ok(result); node++) {
@@ -139,25 +139,25 @@ void partition_free(struct partition *partition)
     if (partition == NULL)
         return;
     for (uint32_t i = 0; i < partition->n; i++) {
-        if (partition->places[i].fd >= 0)
-            close(partition->places[i].fd);
-        if (partition->places[i].socket >= 0)
-            close(partition->places[i].socket);
+        if (partition->namespaces[i].fd >= 0)
+            close(partition->namespaces[i].fd);
+        if (partition->namespaces[i].socket >= 0)
+            close(partition->namespaces[i].socket);
     }
     free(partition);
 }
 
 void partition_prepare(void *arg)
 {
-    struct place *place = arg;
-    if (setns(place->fd, CLONE_NEWNET) != 0)
+    struct node_namespace *node_namespace = arg;
+    if (setns(node_namespace->fd, CLONE_NEWNET) != 0)
         _exit(125);
 }
 
-void *partition_place(struct partition *partition, uint32_t node)
+void *partition_namespace(struct partition *partition, uint32_t node)
 {
     CHECK(node >= 1 && node <= partition->n);
-    return &partition->places[node - 1];
+    return &partition->namespaces[node - 1];
 }
 
 /* Drops or restores the packets from one node to another, through a neighbour entry with an unused hardware address. */
@@ -171,7 +171,7 @@ static lapse_result cut_direction(const struct partition *partition, uint32_t fr
     partition_address(to, address, sizeof address);
     CHECK(inet_pton(AF_INET, address, &target.sin_addr) == 1);
     memcpy(&entry.arp_pa, &target, sizeof target);
-    if (ioctl(partition->places[from - 1].socket, cut ? SIOCSARP : SIOCDARP, &entry) != 0)
+    if (ioctl(partition->namespaces[from - 1].socket, cut ? SIOCSARP : SIOCDARP, &entry) != 0)
         return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot change node %u's neighbour entry for node %u: %s", from, to,
                           strerror(errno));
     return lapse_ok();

@@ -31,9 +31,9 @@ void partition_free(struct partition *partition);
 /* Writes a node's address, such as "10.77.0.1". `size` must be at least 16. */
 void partition_address(uint32_t node, char *address, size_t size);
 /* A `prepare` callback for process_start that moves the child into a node's namespace. Its argument is the result of
- * partition_place. */
-void partition_prepare(void *place);
-void *partition_place(struct partition *partition, uint32_t node);
+ * partition_namespace. */
+void partition_prepare(void *node_namespace);
+void *partition_namespace(struct partition *partition, uint32_t node);
 
 /* Partitions the node from all other nodes in both directions, or reconnects it. */
 lapse_result partition_cut(struct partition *partition, uint32_t node, bool cut,

@@ -230,7 +230,7 @@ static int compare_samples(const void *a, const void *b)
 }
 
 /* Returns a percentile by the nearest-rank method. */
-static uint32_t percentile(const struct worker *worker, uint32_t per_mille)
+static uint32_t find_percentile(const struct worker *worker, uint32_t per_mille)
 {
     uint64_t rank = ((uint64_t)worker->n_samples * per_mille + 999) / 1000;
     return worker->n_samples == 0 ? 0 : worker->samples[rank > 0 ? rank - 1 : 0];
@@ -243,7 +243,7 @@ struct guard_latency guard_checks_latency(struct guard_checks *checks, uint32_t 
     checks->seconds = seconds;
     run_workers(checks, &worker, 1);
     qsort(worker.samples, worker.n_samples, sizeof *worker.samples, compare_samples);
-    struct guard_latency latency = {percentile(&worker, 500), percentile(&worker, 990), percentile(&worker, 999),
+    struct guard_latency latency = {find_percentile(&worker, 500), find_percentile(&worker, 990), find_percentile(&worker, 999),
                                     (double)worker.permits / (double)worker.checks};
     free(worker.samples);
     return latency;

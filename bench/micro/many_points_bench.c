@@ -127,7 +127,7 @@ static void commit_command(struct command command)
 }
 
 /* Commits a proposal of the leader, after verifying its claims about points. */
-static void propose(void *arg, const struct command *command)
+static void commit_proposal(void *arg, const struct command *command)
 {
     struct slice receipts =
         command->type == COMMAND_RECORD_RECEIPTS ? command->record_receipts.receipts : (struct slice){0};
@@ -281,7 +281,7 @@ static void start_cluster(void)
     static const struct lease_node_io node_io = {
         .send = send_bytes, .on_admitted = on_admitted, .on_ended = on_ended, .on_progress = on_progress};
     static const struct lease_leader_io leader_io = {
-        .send = send_bytes, .propose = propose, .evidence_us = evidence_us, .time_ms = time_ms};
+        .send = send_bytes, .propose = commit_proposal, .evidence_us = evidence_us, .time_ms = time_ms};
     static const uint64_t ids[NODES] = {1, 2, 3};
     static const struct {
         const char *member;

@@ -139,7 +139,7 @@ static bool find_leader(struct peer *nats, uint32_t *node)
     return false;
 }
 
-static lapse_result leader(struct system *system, uint32_t *node, struct lapse_error *error)
+static lapse_result report_leader(struct system *system, uint32_t *node, struct lapse_error *error)
 {
     struct peer *nats = peer_of(system);
     struct peer_wait wait = peer_wait_for("the bucket to have a leader");
@@ -182,7 +182,7 @@ static lapse_result start_nodes(struct peer *nats, struct lapse_error *error)
         result = wait_for_node(nats, i, error);
     while (lapse_is_ok(result) && !(server_name(nats, 1, name) && create_bucket(nats)))
         result = peer_wait_more(nats, &wait, error);
-    return lapse_is_ok(result) ? leader(&nats->system, &leader_node, error) : result;
+    return lapse_is_ok(result) ? report_leader(&nats->system, &leader_node, error) : result;
 }
 
 static lapse_result start_cluster(const struct system_options *options, struct system **system,
@@ -235,13 +235,13 @@ static void item_end(struct system_writer *writer, uint32_t item, system_done do
                 system_is_quiet(writer->system, item));
 }
 
-static void subscribe(struct peer_link *link)
+static void subscribe_link(struct peer_link *link)
 {
     nats_watch(link, 0);
 }
 
 /* An ordered consumer is replaced after two missed heartbeats. */
-static const struct peer_link_watchers_options watching = {&nats_protocol, 2 * NATS_HEARTBEAT_NS, subscribe};
+static const struct peer_link_watchers_options watching = {&nats_protocol, 2 * NATS_HEARTBEAT_NS, subscribe_link};
 
 static lapse_result watchers_open(struct system *system, struct bench_loop *loop, uint32_t n, uint32_t node,
                                   system_gone gone, void *args, size_t size, struct system_watcher **watchers,
@@ -260,7 +260,7 @@ const struct system_kind kind_nats = {
     .is_installed = is_installed,
     .start = start_cluster,
     .stop = peer_stop,
-    .leader = leader,
+    .leader = report_leader,
     .restart = restart_node,
     .writer_open = writer_open,
     .writer_close = writer_close,

@@ -125,7 +125,7 @@ static uint32_t split_words(struct slice line, struct slice words[WORDS_MAX])
     return n;
 }
 
-static bool contains(struct slice text, const char *what)
+static bool contains_string(struct slice text, const char *what)
 {
     return memmem(text.data, text.len, what, strlen(what)) != NULL;
 }
@@ -149,9 +149,9 @@ static void handle_response(struct peer_link *link, const struct message *messag
     uint32_t number;
     if (!last_number(message->subject, &number))
         return;
-    if (contains(message->header, "NATS/1.0 503"))
+    if (contains_string(message->header, "NATS/1.0 503"))
         (void)lapse_fail(&error, LAPSE_UNAVAILABLE, "%s: no responders for the bucket", link->address);
-    else if (contains(message->body, "\"error\""))
+    else if (contains_string(message->body, "\"error\""))
         (void)lapse_fail(&error, LAPSE_UNAVAILABLE, "%s: %.*s", link->address, (int)message->body.len,
                          (const char *)message->body.data);
     else {
@@ -180,9 +180,9 @@ static void on_change(struct peer_link *link, const struct message *message)
     uint32_t item;
     if (slice_starts_with(message->subject, slice_str(SUBJECT_PREFIX))) {
         store_position(link, message->reply);
-        if (contains(message->header, "KV-Operation: DEL") && last_number(message->subject, &item))
+        if (contains_string(message->header, "KV-Operation: DEL") && last_number(message->subject, &item))
             link->user->on_gone(link, item);
-    } else if (contains(message->header, "NATS/1.0 100") && message->reply.len > 0) {
+    } else if (contains_string(message->header, "NATS/1.0 100") && message->reply.len > 0) {
         /* The server requires a reply to a flow-control message. */
         write_text(link, "PUB %.*s 0\r\n\r\n", (int)message->reply.len, (const char *)message->reply.data);
     }

@@ -12,14 +12,14 @@ uint32_t peer_fleet_node(const struct peer_fleet *fleet, uint32_t i)
 
 static void open_more(struct peer_fleet *fleet)
 {
-    while (fleet->begun < fleet->n && fleet->begun - fleet->in_place < OPENING_MAX && fleet->error.code == LAPSE_OK)
+    while (fleet->begun < fleet->n && fleet->begun - fleet->n_ready < OPENING_MAX && fleet->error.code == LAPSE_OK)
         fleet->ops->dial(fleet, fleet->begun++);
 }
 
 void peer_fleet_mark_ready(struct peer_fleet *fleet)
 {
-    fleet->in_place++;
-    if (fleet->in_place < fleet->n)
+    fleet->n_ready++;
+    if (fleet->n_ready < fleet->n)
         open_more(fleet);
     else if (fleet->opening != NULL && fleet->error.code == LAPSE_OK)
         bench_gate_step(fleet->opening);
@@ -31,7 +31,7 @@ void peer_fleet_failed(struct peer_fleet *fleet, uint32_t i, const char *why)
         return;
     (void)lapse_fail(&fleet->error, LAPSE_UNAVAILABLE, "%s at %s: %s (watcher %u of %u)",
                      fleet->peer->system.kind->name, fleet->peer->address[peer_fleet_node(fleet, i) - 1], why,
-                     fleet->in_place + 1, fleet->n);
+                     fleet->n_ready + 1, fleet->n);
     bench_gate_step(fleet->opening);
 }
 
@@ -59,7 +59,7 @@ lapse_result peer_fleet_open(struct peer_fleet *fleet, struct lapse_error *error
     if (!opened)
         (void)lapse_fail(&fleet->error, bench_interrupted() ? LAPSE_CANCELLED : LAPSE_UNAVAILABLE,
                          "%s: only %u of %u watchers are ready after %d s", fleet->peer->system.kind->name,
-                         fleet->in_place, fleet->n, TIMEOUT_MS / 1000);
+                         fleet->n_ready, fleet->n, TIMEOUT_MS / 1000);
     return fleet->error.code == LAPSE_OK ? lapse_ok()
                                          : lapse_fail(error, fleet->error.code, "%s", fleet->error.message);
 }

@@ -26,7 +26,7 @@ struct peer_fleet {
     const struct peer *peer;
     struct bench_loop *loop;
     uint32_t n, node; /* If `node` is 0, the watchers are spread over all nodes. */
-    uint32_t begun, in_place;
+    uint32_t begun, n_ready;
     struct bench_gate *opening; /* Set while peer_fleet_open waits. */
     struct bench_gate *closing; /* Set while peer_fleet_close waits. */
     struct lapse_error error;   /* The first failure during opening. */

@@ -74,7 +74,7 @@ static lapse_result measure_paths(struct overhead_run *overhead_run, uint32_t ro
     return result;
 }
 
-static double median(struct samples *samples)
+static double compute_median(struct samples *samples)
 {
     return (double)samples_percentile(samples, 50) / FRACTION;
 }
@@ -87,15 +87,15 @@ static void report_way(struct overhead_run *overhead_run, size_t load, enum data
     uint32_t clients = loads[load].clients;
     snprintf(name, sizeof name, "%s_%u_%s_per_s", protocol, clients, way_names[way]);
     snprintf(what, sizeof what, "%s, %u client%s, %s", protocol, clients, clients == 1 ? "" : "s", way_labels[way]);
-    report_value(report, name, what, "1/s", median(&overhead_run->rates[load][way]));
+    report_value(report, name, what, "1/s", compute_median(&overhead_run->rates[load][way]));
     snprintf(name, sizeof name, "%s_%u_%s_ratio", protocol, clients, way_names[way]);
     if (way != DATABASE_PGBOUNCER)
         report_value(report, name, "  relative to PgBouncer in the same round", "of its rate",
-                     median(&overhead_run->ratios[load][way]));
+                     compute_median(&overhead_run->ratios[load][way]));
     snprintf(name, sizeof name, "%s_%u_%s_us", protocol, clients, way_names[way]);
     if (way != DATABASE_DIRECT)
         report_value(report, name, "  CPU time of the proxy per transaction", "us",
-                     median(&overhead_run->us[load][way]));
+                     compute_median(&overhead_run->us[load][way]));
 }
 
 static lapse_result measure_overhead(struct overhead_run *overhead_run, struct lapse_error *error)

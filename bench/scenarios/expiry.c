@@ -291,7 +291,7 @@ static lapse_result validate_settings(struct bench *bench, struct lapse_error *e
     settings->rate = settings->rate > 0 ? settings->rate : RATE;
     if (settings->rate > 10000)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--rate must be at most 10000 for expiry");
-    if ((uint64_t)settings->items + settings->beside > 10000000)
+    if ((uint64_t)settings->items + settings->preload > 10000000)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the sum of --items and --preload must be at most 10000000");
     return lapse_ok();
 }
@@ -302,17 +302,17 @@ static lapse_result prepare_expiry(struct expiry *x, struct lapse_error *error)
     const struct bench_settings *settings = &bench->settings;
     report_setting(bench->report, "rounds", settings->rounds);
     report_setting(bench->report, "items", settings->items);
-    report_setting(bench->report, "beside", settings->beside);
+    report_setting(bench->report, "beside", settings->preload);
     report_setting(bench->report, "rate", settings->rate);
     x->n = settings->items;
     x->n_writes = settings->items > 0 ? settings->rate * WRITES_S : 0;
-    uint32_t total = settings->beside + settings->rounds + PILOT_MAX + x->n + x->n_writes;
+    uint32_t total = settings->preload + settings->rounds + PILOT_MAX + x->n + x->n_writes;
     x->makes = mem_calloc(x->n + 1, sizeof *x->makes);
     x->writes = mem_calloc(x->n_writes + 1, sizeof *x->writes);
     lapse_result result = system_reserve(bench->system, total, error);
     if (lapse_is_ok(result))
-        result = system_make_items(bench->system, bench->writers, 0, settings->beside, FAR_MS, error);
-    x->next = settings->beside;
+        result = system_make_items(bench->system, bench->writers, 0, settings->preload, FAR_MS, error);
+    x->next = settings->preload;
     if (lapse_is_ok(result))
         result = watcher_times_open(bench->system, bench->watchers, 1, total, &x->times, error);
     if (lapse_is_ok(result))

@@ -13,7 +13,7 @@ struct bench_settings {
     uint32_t background; /* revocation, fanout: concurrent other writes per second. */
     uint32_t points;     /* Number of enforcement points. */
     uint32_t lease;      /* Lease of each enforcement point, in ms. */
-    uint32_t beside;     /* --preload: number of other items, with distant deadlines. */
+    uint32_t preload;     /* --preload: number of other items, with distant deadlines. */
     const char *wait;    /* revocation, failover (Lapse): committed, received, enforced */
     const char *fault;   /* failover: kill, freeze, partition; points: kill, freeze, stop */
     const char *victim;  /* failover, points: leader, follower */

@@ -164,10 +164,10 @@ static lapse_result run_throughput(struct bench *bench, struct lapse_error *erro
     report_setting(bench->report, "connections", CONNECTIONS);
     report_setting(bench->report, "seconds", settings->seconds);
     load.gate = bench_gate_new();
-    report_setting(bench->report, "beside", settings->beside);
-    lapse_result result = system_reserve(bench->system, ITEMS + settings->beside, error);
+    report_setting(bench->report, "beside", settings->preload);
+    lapse_result result = system_reserve(bench->system, ITEMS + settings->preload, error);
     if (lapse_is_ok(result))
-        result = system_make_items(bench->system, bench->writers, ITEMS, settings->beside, 0, error);
+        result = system_make_items(bench->system, bench->writers, ITEMS, settings->preload, 0, error);
     if (lapse_is_ok(result))
         result = open_writers(&load, error);
     if (lapse_is_ok(result))

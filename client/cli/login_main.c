@@ -72,12 +72,12 @@ static lapse_result read_token(const struct cli *cli, char **token, struct lapse
 static lapse_result store_profile(struct cli *cli, const char *name, const char *address, const char *directory,
                                   const struct login_done *done, struct lapse_error *error)
 {
-    char authorities[LOGIN_PATH_SIZE], certificate[LOGIN_PATH_SIZE], key[LOGIN_PATH_SIZE];
+    char ca_certificates[LOGIN_PATH_SIZE], certificate[LOGIN_PATH_SIZE], key[LOGIN_PATH_SIZE];
     struct profile *old;
     const struct profile profile = {
         .name = name,
         .values = {[PROFILE_ENDPOINTS] = cli_given(cli, "endpoints") ? cli_text(cli, "endpoints") : done->endpoints,
-                   [PROFILE_CA_FILE] = login_file(directory, "authorities.pem", authorities),
+                   [PROFILE_CA_FILE] = login_file(directory, "authorities.pem", ca_certificates),
                    [PROFILE_CERTIFICATE] = login_file(directory, "certificate.pem", certificate),
                    [PROFILE_KEY] = login_file(directory, "key.pem", key),
                    [PROFILE_LOGIN] = address}};
@@ -150,10 +150,10 @@ static lapse_result expect_account(struct lapse_client *client, const uint8_t *k
     return result;
 }
 
-static lapse_result expect_at(struct cli *cli, const struct login_announced *announced, const char *authorities,
+static lapse_result expect_at(struct cli *cli, const struct login_announced *announced, const char *ca_certificates,
                               struct lapse_error *error)
 {
-    struct lapse_client_options options = {.endpoints = announced->endpoints, .ca_file = authorities};
+    struct lapse_client_options options = {.endpoints = announced->endpoints, .ca_file = ca_certificates};
     struct lapse_client *client;
     lapse_result result = find_certificate(cli, &options, error);
     if (lapse_is_ok(result))
@@ -169,10 +169,10 @@ static lapse_result announce_login(void *arg, const struct login_announced *anno
 {
     char path[] = "/tmp/lapse-authorities-XXXXXX";
     int file = mkstemp(path);
-    size_t len = strlen(announced->authorities);
+    size_t len = strlen(announced->ca_certificates);
     if (file < 0)
         return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot create %s: %s", path, strerror(errno));
-    lapse_result result = write(file, announced->authorities, len) == (ssize_t)len
+    lapse_result result = write(file, announced->ca_certificates, len) == (ssize_t)len
                               ? expect_at(arg, announced, path, error)
                               : lapse_fail(error, LAPSE_UNAVAILABLE, "cannot write %s: %s", path, strerror(errno));
     (void)close(file);

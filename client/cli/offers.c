@@ -149,12 +149,12 @@ int offers_print(struct cli *cli)
 
 /* Looks up an offer, and returns an exit code. If the node rejects the lookup, `found` is empty, and the request itself
  * reports what is wrong with its caller or its parameters. */
-static int find_offer(struct cli *cli, const struct lapse_find_offer_args *asked, struct lapse_offer_found *found)
+static int find_offer(struct cli *cli, const struct lapse_find_offer_args *offer_query, struct lapse_offer_found *found)
 {
     struct lapse_error error;
     *found = (struct lapse_offer_found){0};
-    if (!lapse_is_ok(lapse_find_offer(cli->client, asked, cli->timeout_ms, found, &error)))
-        return cli_exit_code(error.code) == CLI_UNAVAILABLE || asked->n_actions == 0 ? cli_fail(&error) : CLI_OK;
+    if (!lapse_is_ok(lapse_find_offer(cli->client, offer_query, cli->timeout_ms, found, &error)))
+        return cli_exit_code(error.code) == CLI_UNAVAILABLE || offer_query->n_actions == 0 ? cli_fail(&error) : CLI_OK;
     if (found->message[0] != '\0') {
         fputs("lapse: ", stderr);
         output_text(stderr, found->message);
@@ -163,12 +163,12 @@ static int find_offer(struct cli *cli, const struct lapse_find_offer_args *asked
     return CLI_OK;
 }
 
-int offers_check(struct cli *cli, const struct lapse_find_offer_args *asked)
+int offers_check(struct cli *cli, const struct lapse_find_offer_args *offer_query)
 {
     struct lapse_offer_found found;
     if (cli_given(cli, "yes") || cli_given(cli, "break-glass"))
         return CLI_OK;
-    int code = find_offer(cli, asked, &found);
+    int code = find_offer(cli, offer_query, &found);
     if (found.missing) {
         fputs("Nothing was requested. `lapse connect` lists the databases that you may open. To send the request "
               "anyway, add --yes.\n",

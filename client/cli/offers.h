@@ -10,7 +10,7 @@ int offers_print(struct cli *cli);
 
 /* Checks a request before it is sent. Prints any error and returns an exit code, which is CLI_NOT_FOUND if no
  * enforcement point serves the requested access. The check is skipped with --yes or --break-glass. */
-int offers_check(struct cli *cli, const struct lapse_find_offer_args *asked);
+int offers_check(struct cli *cli, const struct lapse_find_offer_args *offer_query);
 
 /* Finds the action with which `lapse connect` opens the resource. Prints an error unless there is exactly one, and
  * returns an exit code. */

@@ -53,7 +53,7 @@ void methods_free(struct methods *methods)
 
 /* --- Arguments ---------------------------------------------------------------------------------------------------- */
 
-static json_t *member(const json_t *object, const struct schema_field *field)
+static json_t *get_member(const json_t *object, const struct schema_field *field)
 {
     json_t *value = json_object_getn(object, (const char *)field->name.data, field->name.len);
     return value != NULL ? value : json_object_getn(object, (const char *)field->json_name.data, field->json_name.len);
@@ -66,7 +66,7 @@ static json_t *find_id_holder(const struct schema_message *message, json_t *obje
     if (*field != NULL)
         return object;
     for (size_t i = 0; i < message->n_fields; i++) {
-        json_t *inner = message->fields[i].message == NULL ? NULL : member(object, &message->fields[i]);
+        json_t *inner = message->fields[i].message == NULL ? NULL : get_member(object, &message->fields[i]);
         *field = json_is_object(inner) ? request_id_of(message->fields[i].message) : NULL;
         if (*field != NULL)
             return inner;
@@ -79,7 +79,7 @@ static const char *ensure_request_id(const struct schema_message *message, json_
 {
     const struct schema_field *field;
     char generated[LAPSE_REQUEST_ID_SIZE];
-    json_t *holder = find_id_holder(message, object, &field), *given = holder == NULL ? NULL : member(holder, field);
+    json_t *holder = find_id_holder(message, object, &field), *given = holder == NULL ? NULL : get_member(holder, field);
     bool is_empty = json_is_string(given) && json_string_length(given) == 0;
     if (holder == NULL || (given != NULL && !json_is_null(given) && !is_empty))
         return json_string_value(given);

@@ -196,7 +196,7 @@ static void serve_route(struct exchange *exchange, const struct route *route, co
         route->serve(exchange);
 }
 
-static void route(struct exchange *exchange, const char *method)
+static void route_request(struct exchange *exchange, const char *method)
 {
     const struct page *page = find_page(exchange->path);
     const struct route *route = find_route(exchange->path);
@@ -219,6 +219,6 @@ void routes_serve(struct exchange *exchange, const char *method)
     if (console->closed)
         exchange_fail(exchange, LAPSE_UNAVAILABLE, "the console is shutting down");
     else
-        route(exchange, method);
+        route_request(exchange, method);
     CHECK(pthread_mutex_unlock(&console->gate) == 0);
 }

@@ -13,7 +13,7 @@
 
 static const char empty_string[] = "";
 
-static const void *member(const void *object, size_t offset)
+static const void *get_member(const void *object, size_t offset)
 {
     return (const char *)object + offset;
 }
@@ -42,17 +42,17 @@ static size_t element_size(const struct codec_field *field)
 
 static size_t count_of(const struct codec_field *field, const void *object)
 {
-    return *(const size_t *)member(object, field->count_offset);
+    return *(const size_t *)get_member(object, field->count_offset);
 }
 
 static const void *array_of(const struct codec_field *field, const void *object)
 {
-    return *(const void *const *)member(object, field->offset);
+    return *(const void *const *)get_member(object, field->offset);
 }
 
 static uint64_t scalar_of(const struct codec_field *field, const void *object)
 {
-    const void *value = member(object, field->offset);
+    const void *value = get_member(object, field->offset);
     switch (field->kind) {
     case CODEC_UINT64:
         return *(const uint64_t *)value;
@@ -70,7 +70,7 @@ static uint64_t scalar_of(const struct codec_field *field, const void *object)
 /* Returns whether an optional field is present. A present number is encoded even if it is 0. */
 static bool is_given(const struct codec_field *field, const void *object)
 {
-    return field->presence_offset != 0 && *(const bool *)member(object, field->presence_offset);
+    return field->presence_offset != 0 && *(const bool *)get_member(object, field->presence_offset);
 }
 
 static void scalar_set(const struct codec_field *field, void *object, uint64_t number)
@@ -140,7 +140,7 @@ static void put_repeated(struct wire_writer *writer, const struct codec_field *f
 
 static void put_field(struct wire_writer *writer, const struct codec_field *field, const void *object)
 {
-    const void *value = member(object, field->offset);
+    const void *value = get_member(object, field->offset);
     switch (field->kind) {
     case CODEC_STRING:
         wire_put_bytes(writer, field->number, slice_str(*(const char *const *)value));
@@ -186,7 +186,7 @@ lapse_result codec_encode(const struct codec_message *message, const void *objec
 
 static bool field_is_empty(const struct codec_field *field, const void *object)
 {
-    const void *value = member(object, field->offset);
+    const void *value = get_member(object, field->offset);
     switch (field->kind) {
     case CODEC_STRING: {
         const char *text = *(const char *const *)value;
@@ -446,7 +446,7 @@ static void copy_array(const struct codec_field *field, const void *object, void
 
 static void copy_field(const struct codec_field *field, const void *object, void *copy)
 {
-    const void *from = member(object, field->offset);
+    const void *from = get_member(object, field->offset);
     void *to = member_mutable(copy, field->offset);
     if (is_given(field, object))
         note_presence(field, copy);

@@ -111,7 +111,7 @@ static bool record_seed(struct link *link, const struct link_connection *connect
     return true;
 }
 
-static void adopt(struct link *link, const struct link_connection *source, const struct membership *received)
+static void adopt_membership(struct link *link, const struct link_connection *source, const struct membership *received)
 {
     const uint64_t seeds_hash = hash_seeds(link);
     bool has_changed = membership_update(&link->membership, received);
@@ -140,7 +140,7 @@ bool link_apply_membership(struct link_connection *connection, struct slice byte
     struct membership received;
     if (!membership_decode(bytes, &received))
         return false;
-    adopt(connection->link, connection, &received);
+    adopt_membership(connection->link, connection, &received);
     return !membership_is_removed(&connection->link->membership, connection->node);
 }
 
@@ -164,7 +164,7 @@ static void on_response(struct grpc_request *request, struct slice message)
         return;
     }
     if (!link->confirms_nodes)
-        adopt(link, connection, &received);
+        adopt_membership(link, connection, &received);
     if (membership_is_removed(&link->membership, connection->node))
         link_leave(connection);
     else if (!connection->is_verified)
@@ -244,7 +244,7 @@ static void on_poll_response(struct grpc_request *request, struct slice message)
     if (!is_trusted)
         return;
     poll->has_succeeded = true;
-    adopt(link, connection, &received);
+    adopt_membership(link, connection, &received);
     TAILQ_FOREACH (other, &link->connections, entry)
         if (other->is_poll)
             link_retire(other);

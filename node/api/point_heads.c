@@ -78,13 +78,13 @@ static bool is_contradicted(struct point_stream *stream)
 static void refuse_history(struct point_stream *stream, const char *what)
 {
     struct lapse_error error;
-    const struct core_call *asked = stream->subscription.asked;
+    const struct core_call *core_request = stream->subscription.core_request;
     (void)lapse_fail(&error, LAPSE_DATA_LOSS,
                      "the cluster was rolled back: this enforcement point has seen revision %" PRIu64
                      ", but %s (the cluster is at %" PRIu64
                      "). Revoked grants may be active again. Recover the newer data, or run `lapsed restore` and sign "
                      "the restore, or start the point with --accept-new-history",
-                     stream->known.revision, what, asked->revision);
+                     stream->known.revision, what, core_request->revision);
     metric_add(METRIC_POINT_INVALID_CURSORS, 1);
     point_log_warning(stream, "an enforcement point has seen history that this cluster does not have", error.message);
     subscription_end(&stream->subscription, error.code, error.message);
@@ -94,12 +94,12 @@ static void refuse_history(struct point_stream *stream, const char *what)
 bool point_verify_history(struct point_stream *stream)
 {
     const struct audit_position *known = &stream->known;
-    const struct core_call *asked = stream->subscription.asked;
-    if (known->epoch > asked->epoch)
+    const struct core_call *core_request = stream->subscription.core_request;
+    if (known->epoch > core_request->epoch)
         subscription_end(&stream->subscription, LAPSE_UNAVAILABLE,
                          "this node belongs to a cluster that was replaced by a restore, and this enforcement point "
                          "has seen a later epoch. Connect to the restored cluster, and stop this node");
-    else if (known->epoch == asked->epoch && known->revision > asked->revision)
+    else if (known->epoch == core_request->epoch && known->revision > core_request->revision)
         refuse_history(stream, "the cluster does not have it");
     else if (is_contradicted(stream))
         refuse_history(stream, "the cluster's record of it differs");
@@ -156,7 +156,7 @@ void point_check_head(struct point_stream *stream)
     uint64_t epoch = 0, oldest = 0, newest = 0;
     ring_bounds(core_ring(stream->subscription.edge->core), &epoch, &oldest, &newest);
     job->upto = newest;
-    job->epoch = stream->subscription.asked->epoch;
+    job->epoch = stream->subscription.core_request->epoch;
     job->deadline_us = clock_boot_us() + CHECK_TOTAL_MS * 1000LL;
     job->reply_to = &stream->subscription.edge->mailbox;
     job->mail.run = on_checked;

@@ -24,7 +24,7 @@ static struct request_key key_of(const struct point_stream *stream, const char *
     int len = snprintf(text, sizeof text, "\1%s ", what);
     CHECK(len > 0 && (size_t)len + 2 * sizeof id->bytes < sizeof text);
     slice_to_hex(slice_of(id->bytes, sizeof id->bytes), text + len);
-    return parse_request_key(stream->subscription.asked->principal, text);
+    return parse_request_key(stream->subscription.core_request->principal, text);
 }
 
 static lapse_result random_id_of(const char *field, const void *bytes, size_t size, struct random_id *id,
@@ -71,7 +71,7 @@ static lapse_result parse_registration(struct point_stream *stream, const lapse_
     lapse_result result =
         random_id_of("instance", registration->instance.bytes, registration->instance.size, &stream->instance, error);
     if (lapse_is_ok(result))
-        result = parse_scope(stream->subscription.asked, registration->scope, registration->scope_count, &scope, error);
+        result = parse_scope(stream->subscription.core_request, registration->scope, registration->scope_count, &scope, error);
     if (lapse_is_ok(result))
         result = choose_lease(stream, registration->lease_ms, registration->grace_ms, error);
     struct random_id process = {{0}};
@@ -86,12 +86,12 @@ static lapse_result parse_registration(struct point_stream *stream, const lapse_
         result = locations_validate(stream->locations, scope, error);
     if (lapse_is_ok(result))
         stream->locations =
-            core_call_keep(stream->subscription.asked, (const char *)stream->locations.data, stream->locations.len);
+            core_call_keep(stream->subscription.core_request, (const char *)stream->locations.data, stream->locations.len);
     const struct command command = {.type = COMMAND_REGISTER_POINT,
                                     .key = key_of(stream, "register", &stream->instance),
-                                    .principal = slice_str(stream->subscription.asked->principal),
-                                    .login = core_call_login(stream->subscription.asked),
-                                    .domains_revision = stream->subscription.asked->names,
+                                    .principal = slice_str(stream->subscription.core_request->principal),
+                                    .login = core_call_login(stream->subscription.core_request),
+                                    .domains_revision = stream->subscription.core_request->names,
                                     .register_point = {.point = slice_str(registration->id),
                                                        .scope = scope,
                                                        .instance = stream->instance,
@@ -113,14 +113,14 @@ static lapse_result parse_registration(struct point_stream *stream, const lapse_
         result = point_parse_known(stream, registration, error);
     if (lapse_is_ok(result)) {
         struct subscription *subscription = &stream->subscription;
-        subscription->asked->scan.scope = scope;
-        subscription->asked->scan.filter.states = 1u << GRANT_ACTIVE;
+        subscription->core_request->scan.scope = scope;
+        subscription->core_request->scan.filter.states = 1u << GRANT_ACTIVE;
         subscription->epoch = registration->epoch;
         subscription->revision = registration->revision;
         (void)snprintf(stream->id, sizeof stream->id, "%s", registration->id);
-        subscription->asked->scan.instance = stream->instance;
+        subscription->core_request->scan.instance = stream->instance;
         if (registration->revision > 0)
-            subscription->asked->scan.point = slice_str(stream->id);
+            subscription->core_request->scan.point = slice_str(stream->id);
     }
     return result;
 }
@@ -278,9 +278,9 @@ static lapse_result handle_session_started(struct point_stream *stream, const la
     (void)snprintf(what, sizeof what, "began %s %s", began->grant_id, instance);
     struct command command = {.type = COMMAND_REPORT_SESSION_START,
                               .key = key_of(stream, what, &session),
-                              .principal = slice_str(stream->subscription.asked->principal),
-                              .login = core_call_login(stream->subscription.asked),
-                              .domains_revision = stream->subscription.asked->names,
+                              .principal = slice_str(stream->subscription.core_request->principal),
+                              .login = core_call_login(stream->subscription.core_request),
+                              .domains_revision = stream->subscription.core_request->names,
                               .report_session_start = {.description = slice_str(began->description),
                                                        .instance = stream->instance,
                                                        .session = session,
@@ -301,9 +301,9 @@ static lapse_result handle_session_ended(struct point_stream *stream, const laps
     struct command command = {
         .type = COMMAND_REPORT_SESSION_END,
         .key = key_of(stream, "ended", &session),
-        .principal = slice_str(stream->subscription.asked->principal),
-        .login = core_call_login(stream->subscription.asked),
-        .domains_revision = stream->subscription.asked->names,
+        .principal = slice_str(stream->subscription.core_request->principal),
+        .login = core_call_login(stream->subscription.core_request),
+        .domains_revision = stream->subscription.core_request->names,
         .report_session_end = {.record = slice_str(ended->record),
                                .instance = stream->instance,
                                .session = session,
@@ -329,10 +329,10 @@ static lapse_result handle_use(struct point_stream *stream, const lapse_v1_Subsc
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "use: request_id is missing; it is required to match the response to the request");
     struct command command = {.type = COMMAND_USE,
-                              .key = parse_request_key(stream->subscription.asked->principal, use->request_id),
-                              .principal = slice_str(stream->subscription.asked->principal),
-                              .login = core_call_login(stream->subscription.asked),
-                              .domains_revision = stream->subscription.asked->names,
+                              .key = parse_request_key(stream->subscription.core_request->principal, use->request_id),
+                              .principal = slice_str(stream->subscription.core_request->principal),
+                              .login = core_call_login(stream->subscription.core_request),
+                              .domains_revision = stream->subscription.core_request->names,
                               .use.count = use->count == 0 ? 1 : use->count};
     struct point_write *write = point_write_new(stream, POINT_WRITE_USE);
     (void)snprintf(write->request_id, sizeof write->request_id, "%s", use->request_id);
@@ -347,9 +347,9 @@ static lapse_result handle_use_batch(struct point_stream *stream, struct slice b
     struct use_batch batch;
     char what[LIMIT_REQUEST_ID + 1];
     struct command command = {.type = COMMAND_RECORD_USE,
-                              .principal = slice_str(stream->subscription.asked->principal),
-                              .login = core_call_login(stream->subscription.asked),
-                              .domains_revision = stream->subscription.asked->names,
+                              .principal = slice_str(stream->subscription.core_request->principal),
+                              .login = core_call_login(stream->subscription.core_request),
+                              .domains_revision = stream->subscription.core_request->names,
                               .record_use.instance = stream->instance};
     lapse_result result =
         parse_nested(bytes, lapse_v1_SubscribeRequest_use_batch_tag, "use_batch", &command.record_use.batch, error);
@@ -375,9 +375,9 @@ static lapse_result handle_use_batch(struct point_stream *stream, struct slice b
 static lapse_result handle_exposures(struct point_stream *stream, struct slice bytes, struct lapse_error *error)
 {
     struct command command = {.type = COMMAND_REPORT_EXPOSURES,
-                              .principal = slice_str(stream->subscription.asked->principal),
-                              .login = core_call_login(stream->subscription.asked),
-                              .domains_revision = stream->subscription.asked->names,
+                              .principal = slice_str(stream->subscription.core_request->principal),
+                              .login = core_call_login(stream->subscription.core_request),
+                              .domains_revision = stream->subscription.core_request->names,
                               .report_exposures.instance = stream->instance};
     if (stream->has_report)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "exposures: wait for the result of the previous report");
@@ -405,7 +405,7 @@ static lapse_result handle_refusal(struct point_stream *stream, const lapse_v1_S
                                    struct lapse_error *error)
 {
     const lapse_v1_Refusal *told = &message->kind.refusal;
-    const struct refusal refusal = {.caller = slice_str(stream->subscription.asked->principal),
+    const struct refusal refusal = {.caller = slice_str(stream->subscription.core_request->principal),
                                     .subject = slice_str(told->subject),
                                     .resource = slice_str(told->resource),
                                     .action = slice_str(told->action),

@@ -79,7 +79,7 @@ struct point_stream {
 
     bool has_batch; /* A batch of uses awaits its result. */
     struct h2_budget pings, messages, refusals, urgent_reports;
-    struct point_write_list asked;   /* Writes at the core. Together with `results`, at most LIMIT_POINT_WRITES. */
+    struct point_write_list submitted;   /* Writes at the core. Together with `results`, at most LIMIT_POINT_WRITES. */
     struct point_write_list waiting; /* Writes that are not submitted yet. */
     struct point_write_list results; /* Results that wait for the stream to become writable. */
     struct fair_entry in_line; /* Entry in the edge's queue of streams whose next write waits for a slot at the core. */

@@ -128,7 +128,7 @@ static struct point_reports *reports_of(const struct point_stream *stream)
 
 static void enqueue_stream(struct point_stream *stream)
 {
-    uint32_t owner = fair_queue_owner(slice_str(stream->subscription.asked->principal));
+    uint32_t owner = fair_queue_owner(slice_str(stream->subscription.core_request->principal));
     fair_queue_put(&reports_of(stream)->line, owner, &stream->in_line);
 }
 
@@ -142,8 +142,8 @@ static void on_answer_mail(struct mail *mail)
     struct core_call *call = CONTAINER_OF(mail, struct core_call, mail);
     struct point_write *write = call->owner;
     struct point_stream *stream = write->stream;
-    remove_write(&stream->asked, write);
-    reports_of(stream)->asked -= !write->repeats;
+    remove_write(&stream->submitted, write);
+    reports_of(stream)->n_submitted -= !write->repeats;
     edge_log_call(call, &call->error);
     if (stream->subscription.stage != SUBSCRIPTION_ENDED)
         complete_write(stream, write, &call->error, call->revision);
@@ -163,23 +163,23 @@ static void on_answered(struct core_call *call)
 
 static void submit_write(struct point_stream *stream, struct point_write *write)
 {
-    const struct core_call *caller = stream->subscription.asked;
+    const struct core_call *caller = stream->subscription.core_request;
     struct core_call *call = core_call_new(CORE_WRITE, caller->principal, CALL_TIMEOUT_MS_DEFAULT);
     call->by_login = caller->by_login;
     memcpy(call->login, caller->login, sizeof call->login);
     buf_free(&call->command);
     call->command = write->command;
     buf_init(&write->command, LIMIT_COMMAND_BYTES);
-    call->method = stream->subscription.asked->method;
-    call->asked_us = clock_boot_us();
-    const char *id = write->request_id[0] != '\0' ? write->request_id : stream->subscription.asked->request_id;
+    call->method = stream->subscription.core_request->method;
+    call->requested_us = clock_boot_us();
+    const char *id = write->request_id[0] != '\0' ? write->request_id : stream->subscription.core_request->request_id;
     (void)snprintf(call->request_id, sizeof call->request_id, "%s", id);
     call->owner = write;
     call->reply_to = &stream->subscription.edge->mailbox;
     call->answered = on_answered;
     if (core_submit(stream->subscription.edge->core, call)) {
-        append_write(&stream->asked, write);
-        reports_of(stream)->asked += !write->repeats;
+        append_write(&stream->submitted, write);
+        reports_of(stream)->n_submitted += !write->repeats;
         subscription_hold(&stream->subscription);
         return;
     }
@@ -191,7 +191,7 @@ static void submit_write(struct point_stream *stream, struct point_write *write)
 
 static bool is_in_flight(const struct point_stream *stream, const struct random_id *session)
 {
-    for (const struct point_write *write = stream->asked.head; write != NULL; write = write->next)
+    for (const struct point_write *write = stream->submitted.head; write != NULL; write = write->next)
         if (write->kind == POINT_WRITE_SESSION && memcmp(&write->session, session, sizeof *session) == 0)
             return true;
     return false;
@@ -201,7 +201,7 @@ static bool is_in_flight(const struct point_stream *stream, const struct random_
 static bool is_ready(const struct point_stream *stream)
 {
     const struct point_write *write = stream->waiting.head;
-    return write != NULL && stream->asked.n + stream->results.n < LIMIT_POINT_WRITES &&
+    return write != NULL && stream->submitted.n + stream->results.n < LIMIT_POINT_WRITES &&
            !(write->kind == POINT_WRITE_SESSION && is_in_flight(stream, &write->session));
 }
 
@@ -219,7 +219,7 @@ static void start_next_write(struct point_stream *stream)
 
 static bool has_free_slot(const struct point_reports *reports)
 {
-    return reports->asked < LIMIT_EDGE_POINT_WRITES;
+    return reports->n_submitted < LIMIT_EDGE_POINT_WRITES;
 }
 
 /* Starts the stream's ready writes. A write that needs a slot never overtakes the queued streams. */

@@ -34,7 +34,7 @@
 struct audit_call {
     struct edge *edge;
     struct grpc_call *grpc;  /* NULL once the stream is closed. */
-    struct core_call *asked; /* Reused for every call to the core. */
+    struct core_call *core_request; /* Reused for every call to the core. */
     struct audit_job job;    /* Reused for every request to the audit. */
     bool at_core, at_audit;
     bool opened;    /* The job was submitted at least once. */
@@ -58,7 +58,7 @@ static void release_call(struct audit_call *call)
         return;
     if (call->held > 0)
         admission_unhold(call->edge->admission, call->entry, call->held);
-    core_call_free(call->asked);
+    core_call_free(call->core_request);
     audit_job_clear(&call->job);
     free(call);
 }
@@ -69,7 +69,7 @@ static void finish_call(struct audit_call *call, enum lapse_code code, const cha
         return;
     struct lapse_error error;
     (void)lapse_fail(&error, code, "%s", message);
-    edge_log_call(call->asked, &error);
+    edge_log_call(call->core_request, &error);
     call->ended = true;
     grpc_call_finish(call->grpc, code, message);
 }
@@ -78,10 +78,10 @@ static void finish_call(struct audit_call *call, enum lapse_code code, const cha
 
 static void submit_to_core(struct audit_call *call)
 {
-    struct core_call *asked = call->asked;
-    asked->op = CORE_AUDIT_OPEN;
-    asked->error.code = LAPSE_OK;
-    call->at_core = core_submit(call->edge->core, asked);
+    struct core_call *core_request = call->core_request;
+    core_request->op = CORE_AUDIT_OPEN;
+    core_request->error.code = LAPSE_OK;
+    call->at_core = core_submit(call->edge->core, core_request);
     if (!call->at_core)
         finish_call(call, LAPSE_RESOURCE_EXHAUSTED, "this node is overloaded: retry later, or use another node");
 }
@@ -108,21 +108,21 @@ static void request_next_piece(struct audit_call *call)
 
 static void reply_query(struct audit_call *call)
 {
-    const struct core_call *asked = call->asked;
+    const struct core_call *core_request = call->core_request;
     struct buf out;
     char token[17];
     struct wire_writer writer = wire_writer(&out);
     buf_init(&out, LIMIT_MESSAGE_OUT);
-    wire_put_uint(&writer, lapse_v1_QueryResponse_epoch_tag, asked->epoch);
-    wire_put_uint(&writer, lapse_v1_QueryResponse_revision_tag, asked->revision);
-    wire_put_uint(&writer, lapse_v1_QueryResponse_time_ms_tag, (uint64_t)asked->time_ms);
+    wire_put_uint(&writer, lapse_v1_QueryResponse_epoch_tag, core_request->epoch);
+    wire_put_uint(&writer, lapse_v1_QueryResponse_revision_tag, core_request->revision);
+    wire_put_uint(&writer, lapse_v1_QueryResponse_time_ms_tag, (uint64_t)core_request->time_ms);
     bool fits = lapse_is_ok(buf_append(&out, call->job.response.data, call->job.response.len));
     if (call->job.more) {
         (void)snprintf(token, sizeof token, "%016" PRIx64, call->job.cursor);
         wire_put_bytes(&writer, lapse_v1_QueryResponse_next_page_token_tag, slice_str(token));
     }
     if (fits && !writer.failed) {
-        edge_log_call(asked, &call->job.error);
+        edge_log_call(core_request, &call->job.error);
         grpc_call_reply(call->grpc, buf_slice(&out));
     } else {
         finish_call(call, LAPSE_RESOURCE_EXHAUSTED, "the response is too large: request a smaller page size");
@@ -168,7 +168,7 @@ static void on_job_mail(struct mail *mail)
     struct audit_call *call = CONTAINER_OF(CONTAINER_OF(mail, struct audit_job, mail), struct audit_call, job);
     call->at_audit = false;
     call->has_piece = true;
-    bool needs_recheck = call->asked->roles_until_us != 0 || clock_boot_us() - call->checked_us > RECHECK_US;
+    bool needs_recheck = call->core_request->roles_until_us != 0 || clock_boot_us() - call->checked_us > RECHECK_US;
     if (call->grpc != NULL && !call->ended && is_stream(call) && needs_recheck)
         submit_to_core(call);
     else
@@ -181,53 +181,53 @@ static void on_job_mail(struct mail *mail)
  * grants. A head reveals nothing about any principal. */
 static bool may_read(struct audit_call *call)
 {
-    const struct core_call *asked = call->asked;
+    const struct core_call *core_request = call->core_request;
     const struct audit_job *job = &call->job;
     const bool is_about_probes = job->op == AUDIT_QUERY && !job->in_force &&
                                  event_types_count(job->filter.types) == 1 &&
                                  event_types_have(job->filter.types, STORE_EVENT_PROBE_RESULT);
-    if ((asked->roles & (ROLE_OPERATOR | ROLE_AUDITOR)) != 0 ||
-        ((asked->roles & ROLE_APPROVER) != 0 && is_about_probes))
+    if ((core_request->roles & (ROLE_OPERATOR | ROLE_AUDITOR)) != 0 ||
+        ((core_request->roles & ROLE_APPROVER) != 0 && is_about_probes))
         return true;
     if (!call->opened)
-        call->job.viewer = slice_str(asked->principal);
+        call->job.viewer = slice_str(core_request->principal);
     return call->job.op != AUDIT_TAIL && call->job.viewer.len > 0;
 }
 
 /* A negative time is relative to now. */
-static int64_t resolve_relative_time(int64_t asked_ms, int64_t now_ms)
+static int64_t resolve_relative_time(int64_t requested_ms, int64_t now_ms)
 {
-    return asked_ms >= 0 ? asked_ms : asked_ms <= -now_ms ? 1 : now_ms + asked_ms;
+    return requested_ms >= 0 ? requested_ms : requested_ms <= -now_ms ? 1 : now_ms + requested_ms;
 }
 
 static void begin_job(struct audit_call *call)
 {
     struct audit_filter *filter = &call->job.filter;
-    filter->from_ms = resolve_relative_time(filter->from_ms, call->asked->time_ms);
-    filter->to_ms = resolve_relative_time(filter->to_ms, call->asked->time_ms);
+    filter->from_ms = resolve_relative_time(filter->from_ms, call->core_request->time_ms);
+    filter->to_ms = resolve_relative_time(filter->to_ms, call->core_request->time_ms);
     if (filter->to_ms != 0 && filter->to_ms <= filter->from_ms) {
         finish_call(call, LAPSE_INVALID_ARGUMENT, "filter: to_ms must be after from_ms");
         return;
     }
     call->opened = true;
-    call->job.upto = call->asked->revision;
+    call->job.upto = call->core_request->revision;
     if (call->from_now)
-        call->job.cursor = call->asked->revision + 1;
+        call->job.cursor = call->core_request->revision + 1;
     submit_to_audit(call);
 }
 
 static void on_core_mail(struct mail *mail)
 {
-    const struct core_call *asked = CONTAINER_OF(mail, struct core_call, mail);
-    struct audit_call *call = asked->owner;
+    const struct core_call *core_request = CONTAINER_OF(mail, struct core_call, mail);
+    struct audit_call *call = core_request->owner;
     call->at_core = false;
     call->checked_us = clock_boot_us();
-    if (asked->error.code != LAPSE_OK) {
-        finish_call(call, asked->error.code, asked->error.message);
+    if (core_request->error.code != LAPSE_OK) {
+        finish_call(call, core_request->error.code, core_request->error.message);
     } else if (!may_read(call)) {
         static const char message[] = "only operators and auditors may read all audit records. For your own grants, "
                                       "use `lapse evidence` or `lapse audit query`";
-        core_refusals_at_edge(call->asked, message);
+        core_refusals_at_edge(call->core_request, message);
         finish_call(call, LAPSE_PERMISSION_DENIED, message);
     } else if (call->grpc != NULL && !call->ended && !call->opened) {
         begin_job(call);
@@ -238,10 +238,10 @@ static void on_core_mail(struct mail *mail)
 }
 
 /* Runs on the core loop. */
-static void on_core_answered(struct core_call *asked)
+static void on_core_answered(struct core_call *core_request)
 {
-    asked->mail.run = on_core_mail;
-    mailbox_answer(asked->reply_to, &asked->mail);
+    core_request->mail.run = on_core_mail;
+    mailbox_answer(core_request->reply_to, &core_request->mail);
 }
 
 /* --- Request parsing ---------------------------------------------------------------------------------------------- */
@@ -270,9 +270,9 @@ static lapse_result parse_audit_filter(struct audit_call *call, const lapse_v1_A
             return result;
         memcpy(filter->grant, &grant, sizeof filter->grant);
     }
-    lapse_result result = principal_canonicalize(call->filter.subject, call->asked->own, "filter.subject", error);
+    lapse_result result = principal_canonicalize(call->filter.subject, call->core_request->own, "filter.subject", error);
     if (lapse_is_ok(result))
-        result = principal_canonicalize(call->filter.actor, call->asked->own, "filter.actor", error);
+        result = principal_canonicalize(call->filter.actor, call->core_request->own, "filter.actor", error);
     if (!lapse_is_ok(result))
         return result;
     filter->from_ms = message->from_ms;
@@ -356,11 +356,11 @@ static struct audit_call *new_call(struct grpc_call *grpc, enum audit_op op)
     audit_job_init(&call->job, op);
     call->job.reply_to = &call->edge->mailbox;
     call->job.mail.run = on_job_mail;
-    struct core_call *asked = edge_new_call(CORE_AUDIT_OPEN, call->grpc, edge_timeout_of(call->grpc));
-    asked->owner = call;
-    asked->reply_to = &call->edge->mailbox;
-    asked->answered = on_core_answered;
-    call->asked = asked;
+    struct core_call *core_request = edge_new_call(CORE_AUDIT_OPEN, call->grpc, edge_timeout_of(call->grpc));
+    core_request->owner = call;
+    core_request->reply_to = &call->edge->mailbox;
+    core_request->answered = on_core_answered;
+    call->core_request = core_request;
     grpc_call_set_data(grpc, call);
     return call;
 }

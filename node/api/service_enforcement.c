@@ -47,7 +47,7 @@ void point_log_warning(const struct point_stream *stream, const char *what, cons
     int64_t now_ms = clock_boot_ms(), due_ms = atomic_load(&next_ms);
     if (now_ms < due_ms || !atomic_compare_exchange_strong(&next_ms, &due_ms, now_ms + LOG_INTERVAL_MS))
         return;
-    log_warn(what, LOG_STR("point", stream->id), LOG_STR("principal", stream->subscription.asked->principal),
+    log_warn(what, LOG_STR("point", stream->id), LOG_STR("principal", stream->subscription.core_request->principal),
              LOG_STR("error", message));
 }
 
@@ -73,7 +73,7 @@ static bool is_about_use(const struct ring_event *event)
 /* Returns true if a report of this point may resolve the exposures of the instance that has ended. */
 static bool may_resolve(const struct point_stream *stream, const struct ring_event *ended)
 {
-    return slice_equal(ended->principal, slice_str(stream->subscription.asked->principal)) &&
+    return slice_equal(ended->principal, slice_str(stream->subscription.core_request->principal)) &&
            (slice_equal(ended->point, slice_str(stream->id)) || locations_overlap(ended->locations, stream->locations));
 }
 
@@ -84,7 +84,7 @@ static bool wants_event(struct subscription *subscription, const struct ring_eve
     bool concerns =
         event->locks || (event->type == STORE_EVENT_POINT_ENDED && !is_mine && may_resolve(stream, event)) ||
         ((event->type == STORE_EVENT_SESSION_ENDING || event->type == STORE_EVENT_EXPOSURE_OPENED) && is_mine) ||
-        (is_about_use(event) && scope_overlaps(subscription->asked->scan.scope, event->resource));
+        (is_about_use(event) && scope_overlaps(subscription->core_request->scan.scope, event->resource));
     bool wanted = !stream->left && concerns;
     if (event->type == STORE_EVENT_POINT_ENDED)
         stream->gone = stream->gone || is_mine;
@@ -94,7 +94,7 @@ static bool wants_event(struct subscription *subscription, const struct ring_eve
      * however, start after the first event. */
     if (event->barrier != 0 && event->barrier != stream->barrier) {
         stream->in_revocation =
-            stream->barrier == 0 || scope_overlaps(subscription->asked->scan.scope, event->resource);
+            stream->barrier == 0 || scope_overlaps(subscription->core_request->scan.scope, event->resource);
         stream->barrier = event->barrier;
     }
     stream->in_revocation = stream->in_revocation && event->state != 0 && grant_state_is_ended(event->state);
@@ -337,15 +337,15 @@ static void on_opened(struct subscription *subscription)
     struct point_stream *stream = stream_of(subscription);
     if (!point_verify_history(stream))
         return;
-    if (subscription->asked->superseded) {
+    if (subscription->core_request->superseded) {
         end_instance(stream, LEASE_END_FENCED);
         return;
     }
-    stream->history = subscription->asked->response;
-    buf_init(&subscription->asked->response, stream->history.max);
+    stream->history = subscription->core_request->response;
+    buf_init(&subscription->core_request->response, stream->history.max);
     struct point_write *registration = stream->registration;
     stream->registration = NULL;
-    registration->repeats = subscription->asked->registered;
+    registration->repeats = subscription->core_request->registered;
     point_write_begin(stream, registration);
 }
 
@@ -380,7 +380,7 @@ static void on_ended(struct subscription *subscription)
 static void free_stream(struct subscription *subscription)
 {
     struct point_stream *stream = stream_of(subscription);
-    CHECK(stream->asked.n == 0);
+    CHECK(stream->submitted.n == 0);
     point_write_free(stream->registration);
     buf_free(&stream->history);
     free(stream);
@@ -411,7 +411,7 @@ static void open_stream(struct grpc_call *grpc, struct slice message)
     h2_budget_init(&stream->urgent_reports, LIMIT_POINT_URGENT_REPORTS_PER_SECOND, LIMIT_POINT_URGENT_REPORTS, now_ms);
     h2_budget_init(&stream->messages, LIMIT_POINT_MESSAGES_PER_SECOND, LIMIT_POINT_MESSAGES_PER_SECOND, now_ms);
     stream->in_revocation = true; /* The stream may start in the middle of a revocation. */
-    stream->asked.tail = &stream->asked.head;
+    stream->submitted.tail = &stream->submitted.head;
     stream->waiting.tail = &stream->waiting.head;
     stream->results.tail = &stream->results.head;
     lapse_result result =

@@ -20,8 +20,8 @@
 struct follow {
     struct edge *edge;
     struct grpc_call *grpc;  /* NULL once the stream is closed. */
-    struct core_call *asked; /* Reused for every call to the core. */
-    bool waits;              /* `asked` is at the core. */
+    struct core_call *core_request; /* Reused for every call to the core. */
+    bool waits;              /* `core_request` is at the core. */
     bool writable;
     bool ended;
     struct admission_entry *entry;
@@ -40,13 +40,13 @@ static void release_follow(struct follow *follow)
 {
     if (follow->grpc != NULL || follow->waits)
         return;
-    core_call_free(follow->asked);
+    core_call_free(follow->core_request);
     free(follow);
 }
 
 static void submit_call(struct follow *follow, enum core_op op)
 {
-    struct core_call *call = follow->asked;
+    struct core_call *call = follow->core_request;
     CHECK(!follow->waits);
     call->op = op;
     call->error.code = LAPSE_OK;
@@ -65,14 +65,14 @@ static void request_next(struct follow *follow)
 
 static void on_answer(struct follow *follow)
 {
-    const struct core_call *call = follow->asked;
+    const struct core_call *call = follow->core_request;
     follow->waits = false;
     if (call->op == CORE_REVOKE_FOLLOW)
         edge_log_call(call, &call->error);
     if (follow->grpc == NULL || follow->ended)
         return;
     if (call->error.code == LAPSE_OK || call->last) {
-        struct blob *message = blob_new(buf_slice(&follow->asked->response));
+        struct blob *message = blob_new(buf_slice(&follow->core_request->response));
         follow->writable = grpc_call_send(follow->grpc, message);
         blob_unref(message);
     }
@@ -124,19 +124,19 @@ static void on_message(struct grpc_call *grpc, struct slice bytes)
     call->owner = follow;
     call->reply_to = &follow->edge->mailbox;
     call->answered = on_answered;
-    follow->asked = call;
+    follow->core_request = call;
     grpc_call_set_data(grpc, follow);
     lapse_result result = admission_begin(follow->edge->admission, connection->entry, &error);
     if (lapse_is_ok(result)) {
         follow->entry = connection->entry;
-        result = parse_follow_request(follow->asked, bytes, &error);
-        grpc_call_set_id(grpc, follow->asked->request_id);
+        result = parse_follow_request(follow->core_request, bytes, &error);
+        grpc_call_set_id(grpc, follow->core_request->request_id);
     }
     if (lapse_is_ok(result)) {
         submit_call(follow, CORE_REVOKE_FOLLOW);
         return;
     }
-    edge_log_call(follow->asked, &error);
+    edge_log_call(follow->core_request, &error);
     finish_follow(follow, error.code, error.message);
 }
 
@@ -153,7 +153,7 @@ static void on_close(struct grpc_call *grpc)
     if (follow->entry != NULL)
         admission_end(follow->edge->admission, follow->entry);
     if (follow->waits)
-        core_call_abandon(follow->asked);
+        core_call_abandon(follow->core_request);
     follow->grpc = NULL;
     release_follow(follow);
 }

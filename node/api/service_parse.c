@@ -141,11 +141,11 @@ lapse_result parse_page_token(const char *token, uint64_t *cursor, struct lapse_
     return lapse_fail(error, LAPSE_INVALID_ARGUMENT, PAGE_TOKEN_ADVICE);
 }
 
-lapse_result parse_page_size(uint32_t asked, uint32_t *page, struct lapse_error *error)
+lapse_result parse_page_size(uint32_t requested_size, uint32_t *page, struct lapse_error *error)
 {
-    if (asked > LIMIT_PAGE)
-        return lapse_fail(error, LAPSE_OUT_OF_RANGE, "page_size %u exceeds the limit of %u", asked, LIMIT_PAGE);
-    *page = asked == 0 ? 100 : asked;
+    if (requested_size > LIMIT_PAGE)
+        return lapse_fail(error, LAPSE_OUT_OF_RANGE, "page_size %u exceeds the limit of %u", requested_size, LIMIT_PAGE);
+    *page = requested_size == 0 ? 100 : requested_size;
     return lapse_ok();
 }
 
@@ -312,12 +312,12 @@ static int64_t less_margin(int64_t timeout_ms)
     return timeout_ms > margin ? timeout_ms - margin : 0;
 }
 
-int64_t revoke_wait_ms(int64_t timeout_ms, bool open_ended, uint32_t asked_ms)
+int64_t revoke_wait_ms(int64_t timeout_ms, bool open_ended, uint32_t requested_ms)
 {
     int64_t most = open_ended ? LIMIT_CALL_MS : less_margin(timeout_ms);
-    if (asked_ms == 0)
+    if (requested_ms == 0)
         return open_ended ? less_margin(timeout_ms) : most;
-    return asked_ms < most ? asked_ms : most;
+    return requested_ms < most ? requested_ms : most;
 }
 
 lapse_result parse_wait(struct core_call *call, uint32_t wait, uint32_t wait_ms, struct lapse_error *error)

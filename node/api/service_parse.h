@@ -34,7 +34,7 @@ lapse_result parse_scope(struct core_call *call, const char patterns[][LIMIT_RES
 #define PAGE_TOKEN_ADVICE "invalid page_token: pass the unmodified next_page_token of the previous page"
 lapse_result parse_page_token(const char *token, uint64_t *cursor, struct lapse_error *error) LAPSE_MUST_USE;
 /* Parses a page size, where 0 means 100. Returns OUT_OF_RANGE above LIMIT_PAGE. */
-lapse_result parse_page_size(uint32_t asked, uint32_t *page, struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result parse_page_size(uint32_t requested_size, uint32_t *page, struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result parse_filter(struct core_call *call, const lapse_v1_Filter *message,
                           struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result parse_query(struct core_call *call, lapse_v1_CheckRequest *message,
@@ -56,8 +56,8 @@ lapse_result parse_wait(struct core_call *call, uint32_t wait, uint32_t wait_ms,
                         struct lapse_error *error) LAPSE_MUST_USE;
 
 /* Returns how long a call waits for a barrier. `timeout_ms` is the call's total timeout, and `open_ended` means that
- * its caller set no deadline. `asked_ms` is the requested wait, or 0 for the maximum. The wait ends shortly before the
+ * its caller set no deadline. `requested_ms` is the requested wait, or 0 for the maximum. The wait ends shortly before the
  * call's deadline, so that the caller learns which points are still missing. */
-int64_t revoke_wait_ms(int64_t timeout_ms, bool open_ended, uint32_t asked_ms);
+int64_t revoke_wait_ms(int64_t timeout_ms, bool open_ended, uint32_t requested_ms);
 
 #endif

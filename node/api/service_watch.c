@@ -30,11 +30,11 @@ static struct watch *watch_of(struct subscription *subscription)
 
 static void on_reauthorized(struct subscription *subscription)
 {
-    const struct store_filter *filter = &subscription->asked->scan.filter;
-    watch_of(subscription)->wants_all = filter->subject.len == 0 && subscription->asked->scan.scope.len == 0 &&
+    const struct store_filter *filter = &subscription->core_request->scan.filter;
+    watch_of(subscription)->wants_all = filter->subject.len == 0 && subscription->core_request->scan.scope.len == 0 &&
                                         filter->requester.len == 0 && filter->person.len == 0 &&
                                         filter->responsible.len == 0 && filter->states == 0 &&
-                                        grant_id_is_zero(filter->parent) && core_call_sees_all(subscription->asked);
+                                        grant_id_is_zero(filter->parent) && core_call_sees_all(subscription->core_request);
 }
 
 /* Returns the state by which the filter judges an event. A watch of ACTIVE grants must also receive the events that end
@@ -50,15 +50,15 @@ static bool wants_event(struct subscription *subscription, const struct ring_eve
 {
     if ((event->type == STORE_EVENT_STANDING_SCANNED || event->type == STORE_EVENT_EXPOSURE_OPENED ||
          event->type == STORE_EVENT_EXPOSURE_RESOLVED) &&
-        (subscription->asked->roles & (ROLE_OPERATOR | ROLE_AUDITOR)) == 0)
+        (subscription->core_request->roles & (ROLE_OPERATOR | ROLE_AUDITOR)) == 0)
         return false; /* These events reveal ways to bypass Lapse. */
     if (watch_of(subscription)->wants_all)
         return true;
     if (event->locks)
-        return core_call_watches_lock(subscription->asked, event->locked_resource);
+        return core_call_watches_lock(subscription->core_request, event->locked_resource);
     if (event->state == 0)
         return false; /* The event is not about a grant. */
-    const struct core_scan *scan = &subscription->asked->scan;
+    const struct core_scan *scan = &subscription->core_request->scan;
     if (scan->scope.len > 0 && !scope_overlaps(scan->scope, event->resource))
         return false;
     /* Apply store_filter_matches, as snapshots do, to the members that a scope can select. */
@@ -69,7 +69,7 @@ static bool wants_event(struct subscription *subscription, const struct ring_eve
                                 .resource = event->resource,
                                 .requester = event->requester,
                                 .responsible = event->responsible};
-    return store_filter_matches(&scan->filter, &grant) && core_call_may_see(subscription->asked, &grant);
+    return store_filter_matches(&scan->filter, &grant) && core_call_may_see(subscription->core_request, &grant);
 }
 
 /* --- Opening ------------------------------------------------------------------------------------------------------ */
@@ -77,7 +77,7 @@ static bool wants_event(struct subscription *subscription, const struct ring_eve
 static void on_opened(struct subscription *subscription)
 {
     const struct watch *watch = watch_of(subscription);
-    uint64_t newest = subscription->asked->revision;
+    uint64_t newest = subscription->core_request->revision;
     bool resumes = subscription->epoch != 0 || subscription->revision != 0;
     const char *resync = subscription_resume(subscription);
     if (!resumes) {
@@ -136,12 +136,12 @@ static lapse_result parse_terms(struct watch *watch, const lapse_v1_WatchRequest
     if (progress < PROGRESS_MS_MIN || progress > PROGRESS_MS_MAX)
         return lapse_fail(error, LAPSE_OUT_OF_RANGE, "progress_ms %u is out of range: it must be between %d and %d",
                           progress, PROGRESS_MS_MIN, PROGRESS_MS_MAX);
-    watch->subscription.asked->is_watch = true;
+    watch->subscription.core_request->is_watch = true;
     watch->subscription.progress_ms = progress;
     watch->subscription.epoch = message->epoch;
     watch->subscription.revision = message->revision;
     watch->wants_snapshot = message->snapshot;
-    return message->has_scope ? parse_watch_scope(watch->subscription.asked, scope, error) : lapse_ok();
+    return message->has_scope ? parse_watch_scope(watch->subscription.core_request, scope, error) : lapse_ok();
 }
 
 static lapse_result parse_watch(struct watch *watch, struct slice bytes, struct lapse_error *error)

@@ -51,7 +51,7 @@ static void inbox_free(struct audit_inbox *inbox)
 /* --- Input from the core ------------------------------------------------------------------------------------------ */
 
 /* Queues an item. Takes over the caller's reference to `holder`. */
-static void queue_item(struct audit *audit, const struct audit_position *place, struct blob *holder, struct slice event)
+static void queue_item(struct audit *audit, const struct audit_position *log_position, struct blob *holder, struct slice event)
 {
     struct audit_item *item = STAILQ_FIRST(&audit->spare);
     if (item != NULL) {
@@ -60,7 +60,7 @@ static void queue_item(struct audit *audit, const struct audit_position *place, 
     } else {
         item = mem_alloc(sizeof *item);
     }
-    *item = (struct audit_item){.place = *place, .before = audit->last.head, .holder = holder, .event = event};
+    *item = (struct audit_item){.log_position = *log_position, .before = audit->last.head, .holder = holder, .event = event};
     STAILQ_INSERT_TAIL(&audit->outgoing, item, entry);
     atomic_fetch_add_explicit(&audit->queued_bytes, audit_item_bytes(item), memory_order_relaxed);
 }
@@ -76,20 +76,20 @@ static void report_dropped(struct audit *audit)
     queue_item(audit, &audit->last, NULL, slice_of(NULL, 0));
 }
 
-void audit_event(struct audit *audit, const struct audit_position *place, struct blob *holder, struct slice event)
+void audit_event(struct audit *audit, const struct audit_position *log_position, struct blob *holder, struct slice event)
 {
-    CHECK(event.len > 0 && place->revision == audit->last.revision + 1);
+    CHECK(event.len > 0 && log_position->revision == audit->last.revision + 1);
     report_dropped(audit);
     if (audit->dropped || atomic_load_explicit(&audit->queued_bytes, memory_order_relaxed) >= LIMIT_AUDIT_QUEUE_BYTES)
         audit->dropped = true;
     else
-        queue_item(audit, place, blob_ref(holder), event);
-    audit->last = *place;
+        queue_item(audit, log_position, blob_ref(holder), event);
+    audit->last = *log_position;
 }
 
-void audit_replaced(struct audit *audit, const struct audit_position *place)
+void audit_replaced(struct audit *audit, const struct audit_position *log_position)
 {
-    audit->last = *place;
+    audit->last = *log_position;
     audit->dropped = true;
 }
 
@@ -168,7 +168,7 @@ void audit_receive(struct audit *audit, uint64_t from, struct slice frame)
     bool is_request = decoded.kind == AUDIT_RANGE;
     CHECK(pthread_mutex_lock(&audit->lock) == 0);
     if (inbox_put(is_request ? &audit->for_reader : &audit->for_writer, from, frame))
-        CHECK(pthread_cond_broadcast(is_request ? &audit->asked : &audit->work) == 0);
+        CHECK(pthread_cond_broadcast(is_request ? &audit->reader_work : &audit->work) == 0);
     CHECK(pthread_mutex_unlock(&audit->lock) == 0);
 }
 
@@ -233,7 +233,7 @@ bool audit_submit(struct audit *audit, struct audit_job *job)
         *audit->jobs_last = job;
         audit->jobs_last = &job->next;
         audit->n_jobs++;
-        CHECK(pthread_cond_broadcast(&audit->asked) == 0);
+        CHECK(pthread_cond_broadcast(&audit->reader_work) == 0);
         if (audit->writer_sleeps == AUDIT_GATHERING)
             CHECK(pthread_cond_signal(&audit->work) == 0);
     }
@@ -245,7 +245,7 @@ void audit_abandon(struct audit *audit, struct audit_job *job)
 {
     CHECK(pthread_mutex_lock(&audit->lock) == 0);
     atomic_store(&job->abandoned, true);
-    CHECK(pthread_cond_broadcast(&audit->asked) == 0);
+    CHECK(pthread_cond_broadcast(&audit->reader_work) == 0);
     CHECK(pthread_mutex_unlock(&audit->lock) == 0);
 }
 
@@ -262,7 +262,7 @@ static void init_shared(struct audit *audit)
     CHECK(pthread_mutex_init(&audit->lock, NULL) == 0);
     CHECK(pthread_mutex_init(&audit->file, NULL) == 0);
     clock_condition_init(&audit->work);
-    clock_condition_init(&audit->asked);
+    clock_condition_init(&audit->reader_work);
     STAILQ_INIT(&audit->outgoing);
     STAILQ_INIT(&audit->spare);
     STAILQ_INIT(&audit->queue);
@@ -312,7 +312,7 @@ void audit_close(struct audit *audit)
     hand_over(audit);
     audit->closing = true;
     CHECK(pthread_cond_broadcast(&audit->work) == 0);
-    CHECK(pthread_cond_broadcast(&audit->asked) == 0);
+    CHECK(pthread_cond_broadcast(&audit->reader_work) == 0);
     CHECK(pthread_mutex_unlock(&audit->lock) == 0);
     CHECK(pthread_join(audit->write_thread, NULL) == 0);
     CHECK(pthread_join(audit->read_thread, NULL) == 0);
@@ -325,6 +325,6 @@ void audit_close(struct audit *audit)
     blob_unref(audit->head);
     audit_key_free(audit->key);
     CHECK(pthread_mutex_destroy(&audit->lock) == 0 && pthread_mutex_destroy(&audit->file) == 0);
-    CHECK(pthread_cond_destroy(&audit->work) == 0 && pthread_cond_destroy(&audit->asked) == 0);
+    CHECK(pthread_cond_destroy(&audit->work) == 0 && pthread_cond_destroy(&audit->reader_work) == 0);
     free(audit);
 }

@@ -67,13 +67,13 @@ void audit_set_keep(struct audit *audit, int64_t keep_ms, uint64_t keep_bytes);
 
 /* --- Functions for the core loop ---------------------------------------------------------------------------------- */
 
-/* Adds the event at `place`, which must directly follow the previous one. Its bytes are in `holder`, which is retained
+/* Adds the event at `log_position`, which must directly follow the previous one. Its bytes are in `holder`, which is retained
  * until they are written. audit_flush passes it to the writer. */
-void audit_event(struct audit *audit, const struct audit_position *place, struct blob *holder, struct slice event);
+void audit_event(struct audit *audit, const struct audit_position *log_position, struct blob *holder, struct slice event);
 /* Passes the added events to the writer. Never blocks. Returns false if it passed nothing, so call it again soon. */
 bool audit_flush(struct audit *audit);
 /* Reports that a snapshot has replaced the store. The skipped revisions become a gap. */
-void audit_replaced(struct audit *audit, const struct audit_position *place);
+void audit_replaced(struct audit *audit, const struct audit_position *log_position);
 /* Returns whether all records up to `revision`, except for gaps, are on disk, so that the log may be dropped up to
  * there. If not, requests a sync from the writer. */
 bool audit_is_durable(struct audit *audit, uint64_t revision);

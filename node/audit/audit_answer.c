@@ -40,22 +40,22 @@ static lapse_result find_hash(struct audit_db *db, const struct audit_gaps *trac
 }
 
 /* Reads the part of the range that is in the segment of its last record. Returns false if none of it is available. */
-static bool read_piece(struct audit_db *db, const struct audit_gaps *tracker, const struct audit_frame_range *asked,
+static bool read_piece(struct audit_db *db, const struct audit_gaps *tracker, const struct audit_frame_range *requested_range,
                        struct piece *piece)
 {
     struct lapse_error error;
     struct audit_record record;
     struct audit_segment *segment = NULL;
-    uint64_t expected = asked->last;
-    if (!lapse_is_ok(audit_db_segment(db, asked->last, &segment, &error)) || segment == NULL)
+    uint64_t expected = requested_range->last;
+    if (!lapse_is_ok(audit_db_segment(db, requested_range->last, &segment, &error)) || segment == NULL)
         return false;
     struct sqlite3_stmt *rows = sqlite_prepare(
         &segment->file, "SELECT " AUDIT_ROW " FROM records WHERE revision BETWEEN ? AND ? ORDER BY revision DESC",
         &error);
     if (rows == NULL)
         return false;
-    sqlite_bind_number(rows, 1, asked->first);
-    sqlite_bind_number(rows, 2, asked->last);
+    sqlite_bind_number(rows, 1, requested_range->first);
+    sqlite_bind_number(rows, 2, requested_range->last);
     while (sqlite_step(&segment->file, rows) && lapse_is_ok(audit_row_read(rows, 0, &record, &error)) &&
            record.revision == expected && piece->bytes + record.event.len + 32 + AUDIT_FRAME_REST <= AUDIT_FRAME_MAX) {
         ARRAY_GROW(piece->records, piece->n, piece->capacity);
@@ -70,15 +70,15 @@ static bool read_piece(struct audit_db *db, const struct audit_gaps *tracker, co
            lapse_is_ok(find_hash(db, tracker, piece->first - 1, &piece->head, &error));
 }
 
-static void encode_piece(const struct piece *piece, const struct audit_frame_range *asked, bool found, uint64_t oldest,
+static void encode_piece(const struct piece *piece, const struct audit_frame_range *requested_range, bool found, uint64_t oldest,
                          struct buf *out)
 {
     static const struct chain_head none;
     struct slice hash = slice_of(found ? piece->head.hash : none.hash, sizeof none.hash);
-    struct audit_frame answer = {.kind = AUDIT_RECORDS, .records = {.sequence = asked->sequence, .hash = hash}};
+    struct audit_frame answer = {.kind = AUDIT_RECORDS, .records = {.sequence = requested_range->sequence, .hash = hash}};
     if (found) {
         answer.records.first = piece->first;
-        answer.records.last = asked->last;
+        answer.records.last = requested_range->last;
     } else if (oldest > 1) {
         answer.records.oldest = oldest;
     }
@@ -88,13 +88,13 @@ static void encode_piece(const struct piece *piece, const struct audit_frame_ran
 }
 
 void audit_serve_range(struct audit *audit, struct audit_db *db, const struct audit_gaps *tracker, uint64_t from,
-                       const struct audit_frame_range *asked)
+                       const struct audit_frame_range *requested_range)
 {
     struct piece piece = {.n = 0};
     struct buf frame;
     buf_init(&frame, AUDIT_FRAME_MAX);
-    bool found = read_piece(db, tracker, asked, &piece);
-    encode_piece(&piece, asked, found, db->catalog.oldest, &frame);
+    bool found = read_piece(db, tracker, requested_range, &piece);
+    encode_piece(&piece, requested_range, found, db->catalog.oldest, &frame);
     audit->handler.send(audit->handler_arg, from, buf_slice(&frame));
     buf_free(&frame);
     for (uint32_t i = 0; i < piece.n; i++)

@@ -31,7 +31,7 @@ bool audit_frame_check(const struct audit_frame *frame)
 {
     if (frame->kind == AUDIT_RANGE)
         return frame->range.first > 0 && frame->range.first <= frame->range.last;
-    return frame->kind == AUDIT_HEAD_TOLD || records_are_sound(&frame->records);
+    return frame->kind == AUDIT_HEAD_ANNOUNCEMENT || records_are_sound(&frame->records);
 }
 
 lapse_result audit_frame_decode(struct slice bytes, struct audit_frame *frame, struct lapse_error *error)

@@ -19,7 +19,7 @@
 /* The size of a frame without its records. */
 #define AUDIT_FRAME_REST 256u
 
-enum audit_frame_kind { AUDIT_RANGE = 1, AUDIT_RECORDS = 2, AUDIT_HEAD_TOLD = 3 };
+enum audit_frame_kind { AUDIT_RANGE = 1, AUDIT_RECORDS = 2, AUDIT_HEAD_ANNOUNCEMENT = 3 };
 
 /* audit.proto explains the fields of each kind. */
 struct audit_frame {
@@ -27,7 +27,7 @@ struct audit_frame {
     union {
         struct audit_frame_range range;
         struct audit_frame_records records;
-        struct audit_frame_head_told head_told;
+        struct audit_frame_head_announcement head_announcement;
     };
 };
 

@@ -83,7 +83,7 @@ static lapse_result add_record(struct audit_db *db, const struct audit_item *ite
 {
     struct audit_fields fields;
     const struct audit_record record = {
-        .epoch = item->place.epoch, .revision = item->place.revision, .event = item->event, .head = item->place.head};
+        .epoch = item->log_position.epoch, .revision = item->log_position.revision, .event = item->event, .head = item->log_position.head};
     lapse_result result = audit_fields_read(record.event, &fields, error);
     CHECK(lapse_is_ok(result) && fields.revision == record.revision); /* This node's store produced the event. */
     return audit_db_add(db, &record, &fields, error);
@@ -146,12 +146,12 @@ static lapse_result split_gap(struct audit_gaps *tracker, struct audit_db *db, u
                               const struct audit_item *item, struct lapse_error *error)
 {
     const struct audit_gap gap = tracker->gaps[i];
-    uint64_t revision = item->place.revision;
+    uint64_t revision = item->log_position.revision;
     const struct audit_gap after = {.first = revision + 1, .last = gap.last, .head = gap.head};
     bool both = revision > gap.first && revision < gap.last;
     if (both && tracker->n_gaps == LIMIT_AUDIT_GAPS)
         return lapse_ok();
-    if (revision == gap.last && !chain_head_equal(&gap.head, &item->place.head))
+    if (revision == gap.last && !chain_head_equal(&gap.head, &item->log_position.head))
         return report_contradiction(db, revision, error);
     lapse_result result = add_record(db, item, error);
     if (!lapse_is_ok(result))
@@ -169,8 +169,8 @@ static lapse_result take_next(struct audit_gaps *tracker, struct audit_db *db, c
         return report_contradiction(db, tracker->newest, error);
     lapse_result result = add_record(db, item, error);
     if (lapse_is_ok(result)) {
-        tracker->newest = item->place.revision;
-        tracker->head = item->place.head;
+        tracker->newest = item->log_position.revision;
+        tracker->head = item->log_position.head;
     }
     return result;
 }
@@ -178,18 +178,18 @@ static lapse_result take_next(struct audit_gaps *tracker, struct audit_db *db, c
 lapse_result audit_gaps_take(struct audit_gaps *tracker, struct audit_db *db, const struct audit_item *item,
                              struct lapse_error *error)
 {
-    uint64_t revision = item->place.revision;
+    uint64_t revision = item->log_position.revision;
     bool is_event = item->event.len > 0;
     uint64_t before = is_event ? revision - 1 : revision;
     lapse_result result = lapse_ok();
     if (is_event && revision < tracker->oldest)
         return result; /* The revision is no longer retained. */
     if (before > tracker->newest)
-        result = open_gap(tracker, db, before, is_event ? &item->before : &item->place.head, error);
+        result = open_gap(tracker, db, before, is_event ? &item->before : &item->log_position.head, error);
     if (!lapse_is_ok(result))
         return result;
     if (!is_event)
-        return revision <= tracker->newest ? compare_hash(tracker, db, revision, &item->place.head, error) : lapse_ok();
+        return revision <= tracker->newest ? compare_hash(tracker, db, revision, &item->log_position.head, error) : lapse_ok();
     if (revision == tracker->newest + 1)
         return take_next(tracker, db, item, error);
     if (revision > tracker->newest)

@@ -20,7 +20,7 @@ static void publish_head(struct audit *audit, uint64_t revision, struct slice by
     CHECK(pthread_mutex_lock(&audit->lock) == 0);
     struct blob *old = audit->head;
     audit->head = head;
-    CHECK(pthread_cond_broadcast(&audit->asked) == 0);
+    CHECK(pthread_cond_broadcast(&audit->reader_work) == 0);
     CHECK(pthread_mutex_unlock(&audit->lock) == 0);
     blob_unref(old);
     atomic_store_explicit(&audit->head_revision, revision, memory_order_release);
@@ -62,7 +62,7 @@ static void send_newest(struct audit *audit)
 {
     struct blob *head = audit_head(audit);
     if (head != NULL) {
-        const struct audit_frame announcement = {.kind = AUDIT_HEAD_TOLD, .head_told.signed_head = blob_slice(head)};
+        const struct audit_frame announcement = {.kind = AUDIT_HEAD_ANNOUNCEMENT, .head_announcement.signed_head = blob_slice(head)};
         struct buf frame;
         buf_init(&frame, AUDIT_FRAME_MAX);
         CHECK(lapse_is_ok(audit_frame_encode(&announcement, &frame)));

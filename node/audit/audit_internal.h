@@ -26,7 +26,7 @@
 /* One item from the core: an event or, without bytes, the chain's current position. */
 struct audit_item {
     STAILQ_ENTRY(audit_item) entry;
-    struct audit_position place;
+    struct audit_position log_position;
     struct chain_head before; /* Hash of the previous event. */
     struct blob *holder;      /* The blob that contains `event`, or NULL without an event. */
     struct slice event;
@@ -166,7 +166,7 @@ struct audit {
 
     pthread_mutex_t lock; /* Protects the following members. */
     pthread_cond_t work;  /* Wakes the writer. */
-    pthread_cond_t asked; /* Wakes the reader. */
+    pthread_cond_t reader_work; /* Wakes the reader. */
     struct audit_items queue;
     struct audit_items written; /* Items returned to the core for reuse. */
     struct audit_inbox for_writer, for_reader;
@@ -245,7 +245,7 @@ void audit_heads_receive(struct audit *audit, uint64_t from, struct slice head);
 #define AUDIT_PIECE_BYTES (64u * 1024)
 /* The following functions run on the reader thread. `tracker` is the state that was published when the job started. */
 void audit_serve_range(struct audit *audit, struct audit_db *db, const struct audit_gaps *tracker, uint64_t from,
-                       const struct audit_frame_range *asked);
+                       const struct audit_frame_range *requested_range);
 lapse_result audit_query_run(struct audit_db *db, const struct audit_gaps *tracker,
                              struct audit_job *job) LAPSE_MUST_USE;
 /* Sets `*owns` to whether the grant in the job's filter belongs to the job's viewer. It is true if the job has no

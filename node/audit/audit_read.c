@@ -74,8 +74,8 @@ static bool wait_for_work(struct audit *audit, struct turn *turn)
         if (turn->frame != NULL || turn->job != NULL || audit->closing)
             break;
         struct timespec until = clock_moment_after(DEADLINE_CHECK_MS);
-        int status = audit->jobs == NULL ? pthread_cond_wait(&audit->asked, &audit->lock)
-                                         : pthread_cond_timedwait(&audit->asked, &audit->lock, &until);
+        int status = audit->jobs == NULL ? pthread_cond_wait(&audit->reader_work, &audit->lock)
+                                         : pthread_cond_timedwait(&audit->reader_work, &audit->lock, &until);
         CHECK(status == 0 || status == ETIMEDOUT);
     }
     turn->tracker = audit->published;

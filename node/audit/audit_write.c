@@ -123,7 +123,7 @@ void audit_publish(struct audit *audit)
     CHECK(pthread_mutex_lock(&audit->lock) == 0);
     audit->published = shown;
     if (audit->jobs != NULL)
-        CHECK(pthread_cond_broadcast(&audit->asked) == 0);
+        CHECK(pthread_cond_broadcast(&audit->reader_work) == 0);
     CHECK(pthread_mutex_unlock(&audit->lock) == 0);
     atomic_store(&audit->whole, audit_gaps_complete_revision(tracker));
     atomic_store(&audit->newest, tracker->newest);
@@ -198,7 +198,7 @@ void audit_requeue_position(struct audit *audit)
     struct audit_writer *writer = &audit->writer;
     struct audit_item *item = mem_calloc(1, sizeof *item);
     atomic_fetch_add_explicit(&audit->queued_bytes, sizeof *item, memory_order_relaxed);
-    item->place = writer->core_position;
+    item->log_position = writer->core_position;
     STAILQ_INSERT_HEAD(&writer->batch, item, entry);
 }
 
@@ -243,8 +243,8 @@ static void drop_items(struct audit *audit, const struct audit_item *end)
         STAILQ_REMOVE_HEAD(batch, entry);
         STAILQ_INSERT_TAIL(&written, item, entry);
         bytes += audit_item_bytes(item);
-        if (item->place.revision >= audit->writer.core_position.revision)
-            audit->writer.core_position = item->place;
+        if (item->log_position.revision >= audit->writer.core_position.revision)
+            audit->writer.core_position = item->log_position;
     }
     atomic_fetch_sub_explicit(&audit->queued_bytes, bytes, memory_order_relaxed);
     CHECK(pthread_mutex_lock(&audit->lock) == 0);
@@ -283,7 +283,7 @@ static lapse_result write_items(struct audit *audit, struct audit_gaps *tracker,
     lapse_result result = lapse_ok();
     for (uint32_t n = 0; n < LIMIT_AUDIT_BATCH && item != NULL && lapse_is_ok(result);
          n++, item = STAILQ_NEXT(item, entry)) {
-        if (item->event.len > 0 && !audit_db_takes(db, item->place.revision))
+        if (item->event.len > 0 && !audit_db_takes(db, item->log_position.revision))
             break;
         prefetch_after(item);
         result = audit_gaps_take(tracker, db, item, error);
@@ -326,7 +326,7 @@ static void handle_frame(struct audit *audit, struct audit_inbox_frame *inbox, i
         if (frame.kind == AUDIT_RECORDS)
             audit_fetch_answer(audit, inbox->from, &frame.records, now_us);
         else
-            audit_heads_receive(audit, inbox->from, frame.head_told.signed_head);
+            audit_heads_receive(audit, inbox->from, frame.head_announcement.signed_head);
     }
     free(inbox);
 }

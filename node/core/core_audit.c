@@ -104,15 +104,15 @@ struct audit *core_audit(struct core *core)
 
 void core_audit_event(struct core *core, const struct store_event *event, struct blob *watched)
 {
-    const struct audit_position place = {
+    const struct audit_position log_position = {
         .epoch = store_epoch(replica_store(core->replica)), .revision = event->revision, .head = *event->head};
-    audit_event(core->audit->audit, &place, watched, proto_event_in_watch(blob_slice(watched)));
+    audit_event(core->audit->audit, &log_position, watched, proto_event_in_watch(blob_slice(watched)));
 }
 
 void core_audit_replaced(struct core *core)
 {
-    const struct audit_position place = place_of(replica_store(core->replica));
-    audit_replaced(core->audit->audit, &place);
+    const struct audit_position log_position = place_of(replica_store(core->replica));
+    audit_replaced(core->audit->audit, &log_position);
 }
 
 void core_audit_members(struct core *core, const struct replica_member *members, uint32_t n)

@@ -38,7 +38,7 @@ struct core_backup {
     uint64_t size;
     uint32_t checksum;
     struct core_call *call; /* The call that waits for a chunk, or NULL. */
-    int64_t asked_us;
+    int64_t requested_us;
     int64_t begun_ms; /* In cluster time. */
     struct side_file file;
     int64_t kept_ms, saved_ms; /* Time of the newest confirmed backup, and the value in the file. */
@@ -64,7 +64,7 @@ static void answer_chunk(struct core_backup *backup, struct core_call *call, uin
     wire_put_uint(&writer, lapse_v1_BackupChunk_time_ms_tag, (uint64_t)backup->begun_ms);
     wire_put_uint(&writer, lapse_v1_BackupChunk_live_grants_tag, backup->replica.counts.live);
     wire_put_uint(&writer, lapse_v1_BackupChunk_backup_id_tag, backup->id);
-    backup->asked_us = clock_boot_us();
+    backup->requested_us = clock_boot_us();
     core_call_finish(call, writer.failed ? lapse_failed(LAPSE_RESOURCE_EXHAUSTED) : lapse_ok());
 }
 
@@ -135,7 +135,7 @@ static bool is_operator(struct core_call *call)
 
 static bool is_silent(const struct core_backup *backup, int64_t longer_than_us)
 {
-    return backup->id != 0 && backup->call == NULL && clock_boot_us() - backup->asked_us > longer_than_us;
+    return backup->id != 0 && backup->call == NULL && clock_boot_us() - backup->requested_us > longer_than_us;
 }
 
 void core_backup_begin(struct core_call *call)
@@ -171,7 +171,7 @@ void core_backup_read(struct core_call *call)
         core_call_refuse(take_call(backup), LAPSE_ABORTED,
                          "a newer request for the same backup has replaced this request");
     backup->call = call;
-    backup->asked_us = clock_boot_us();
+    backup->requested_us = clock_boot_us();
     serve_waiting_call(backup);
 }
 
@@ -212,7 +212,7 @@ void core_backup_housekeep(struct core *core)
     struct core_backup *backup = core->backup;
     if (is_silent(backup, backup->was_read ? SILENT_US : FORGOTTEN_US))
         end_backup(backup);
-    if (backup->call != NULL && !backup->saved && clock_boot_us() - backup->asked_us > WAIT_US)
+    if (backup->call != NULL && !backup->saved && clock_boot_us() - backup->requested_us > WAIT_US)
         answer_chunk(backup, take_call(backup), 0, slice_of(NULL, 0)); /* The client retries. */
     if (backup->kept_ms == backup->saved_ms || !side_file_is_free(&backup->file))
         return;

@@ -335,7 +335,7 @@ void core_barriers_progress(void *arg, const struct lease_progress *progress)
         return;
     uint32_t n_kept = progress->n > NAMED_MAX && !tracked->streamed ? NAMED_MAX : progress->n;
     tracked->version = ++core->barriers->versions;
-    tracked->told_us = clock_boot_us();
+    tracked->reported_us = clock_boot_us();
     tracked->all_received = all_received(progress);
     tracked->points = mem_realloc(tracked->points, (n_kept + 1) * sizeof tracked->points[0]);
     if (n_kept > 0)

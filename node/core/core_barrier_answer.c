@@ -27,7 +27,7 @@ static void begin_names(struct names *names, size_t rest_bytes)
     buf_init(&names->text, LAPSE_ERROR_MESSAGE_SIZE - 1 - rest_bytes);
 }
 
-static const char *separator(const struct names *names, const char *between)
+static const char *choose_separator(const struct names *names, const char *between)
 {
     return names->text.len == 0 ? "" : between;
 }
@@ -69,7 +69,7 @@ static void name_point(struct exposed_points *points, struct slice point, struct
     if (slice_equal(point, points->last))
         return;
     points->last = point;
-    const char *between = separator(names, "; ");
+    const char *between = choose_separator(names, "; ");
     const struct slice reasons[] = {reason, truncate_reason(reason)};
     for (size_t i = 0; i < ARRAY_LEN(reasons) && reason.len > 0; i++)
         if (lapse_is_ok(buf_printf(&names->text, "%s%.*s: %.*s", between, (int)point.len, point.data,
@@ -116,13 +116,13 @@ void answer_exposed(struct core_call *call, const struct barrier *barrier)
 /* Returns the remaining time that the leader reported, minus the time since the report. */
 static uint32_t left_ms(const struct tracked *tracked, const struct lease_progress_point *point, int64_t now_us)
 {
-    int64_t left = point->left_ms - (now_us - tracked->told_us) / 1000;
+    int64_t left = point->left_ms - (now_us - tracked->reported_us) / 1000;
     return left < 0 ? 0 : (uint32_t)left;
 }
 
 static bool name_pending_point(struct names *names, const struct lease_progress_point *point, uint32_t left)
 {
-    const char *between = separator(names, ", ");
+    const char *between = choose_separator(names, ", ");
     lapse_result named;
     if (point->level == lapse_v1_ReceiptLevel_RECEIPT_RECEIVED)
         named =

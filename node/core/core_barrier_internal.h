@@ -22,7 +22,7 @@ struct tracked {
 
     /* The leader's last report. */
     uint64_t version; /* 0 until the first report. */
-    int64_t told_us;
+    int64_t reported_us;
     bool all_received;
     uint32_t n_points; /* Number of points retained from the report. */
     struct lease_progress_point *points;

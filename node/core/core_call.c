@@ -200,7 +200,7 @@ static lapse_result write_history(struct core_call *call)
 static void run_watch_open(struct core_call *call)
 {
     /* After an outage, this read can complete before the next probe does. */
-    ring_confirm(call->core->ring, call->asked_us / 1000);
+    ring_confirm(call->core->ring, call->requested_us / 1000);
     core_call_answer(call);
 }
 
@@ -288,7 +288,7 @@ static void begin_seed(struct core_call *call)
 
 static void run_store_callback(struct core_call *call)
 {
-    call->look(call, core_call_store(call));
+    call->read_store(call, core_call_store(call));
     core_call_answer(call);
 }
 

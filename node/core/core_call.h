@@ -55,7 +55,7 @@ enum core_op {
     CORE_LOGIN,          /* `scan.prefix` -> the valid lapse.v1.Login of that name; unauthenticated */
     CORE_LOG_IN,         /* `command` with an issuer's assertion -> the new lapse.v1.Login; unauthenticated */
     CORE_TRY_ISSUER,     /* `issuer` -> TryIssuerResponse, after this node has contacted the provider */
-    CORE_READ_STORE,     /* Calls `look` with the store; linearizable. For the SCIM port, whose clients have no role. */
+    CORE_READ_STORE,     /* Calls `read_store` with the store; linearizable. For the SCIM port, whose clients have no role. */
     CORE_SYSTEM_WRITE,   /* `command`, run as the cluster itself -> `revision`; for the SCIM port */
     CORE_AUDIT_OPEN,     /* -> `revision`, `epoch`, `time_ms`, and `roles` to authorize reads; linearizable */
     CORE_BACKUP,         /* Starts a backup -> BackupChunk; linearizable */
@@ -84,7 +84,7 @@ struct core_scan {
     /* POINTS: resume after this id and the revision `cursor`. OBJECTS, SCAN_LOCKS: resume after this name. Empty starts
      * at the first item. */
     struct slice after;
-    uint8_t *place;        /* SCAN_LOCKS: the buffer that holds `after`. */
+    uint8_t *cursor_buffer;        /* SCAN_LOCKS: the buffer that holds `after`. */
     enum object_kind kind; /* OBJECTS */
     struct slice prefix;   /* OBJECTS: selects names with this prefix. */
     bool mine;             /* OBJECTS: selects objects that concern the caller. */
@@ -144,7 +144,7 @@ struct core_call {
     enum core_op op;
     const char *method;                    /* Static string with the gRPC method's path, or NULL. */
     char request_id[LIMIT_REQUEST_ID + 1]; /* Identifies the call to its caller and in the log. */
-    int64_t asked_us;                      /* Boot time at which the call was submitted. */
+    int64_t requested_us;                      /* Boot time at which the call was submitted. */
     char principal[LIMIT_PRINCIPAL + 1];   /* In canonical form (proto/grant/principal.h). */
     uint8_t login[LOGIN_KEY_BYTES];        /* The key of the caller's login, if `by_login` is set. */
     bool by_login;
@@ -171,8 +171,8 @@ struct core_call {
         int64_t kept_ms;                     /* BACKUP_KEPT: the cluster time of the backup. */
         struct core_login_facts login_facts; /* LOG_IN */
         struct slice issuer;                 /* TRY_ISSUER: the encoded issuer. */
-        /* LOOK: runs on the core loop, must take at most a millisecond, and may set `error`. */
-        void (*look)(struct core_call *call, const struct store *store);
+        /* Runs on the core loop, must take at most a millisecond, and may set `error`. */
+        void (*read_store)(struct core_call *call, const struct store *store);
     };
     struct slice groups; /* LOG_IN: the space-separated groups if they exceed the limit of a login, otherwise empty. */
     struct buf command;  /* The encoded command. Its request key is always set. */
@@ -182,7 +182,7 @@ struct core_call {
     uint32_t wait;         /* lapse.v1.WaitLevel; revocations only */
     int64_t wait_until_us; /* Deadline of the wait, in boot time. Also used by END_SESSION. */
     bool open_ended;       /* The caller has set no deadline. */
-    uint8_t *place;        /* SCAN_LOCKS: the buffer that holds `after`. */
+    uint8_t *cursor_buffer;        /* SCAN_LOCKS: the buffer that holds `after`. */
     struct core_string
         *strings; /* Strings owned by the call. The filter, the query and other members point into them. */
 

@@ -221,9 +221,9 @@ static void schedule_retry(struct hook *hook)
     wait_ms = wait_ms > BACKOFF_MS_MAX ? BACKOFF_MS_MAX : wait_ms;
     /* Add jitter, so that the webhooks of a recovered receiver do not all retry at once. */
     wait_ms -= (int64_t)(hook->current * 7919 % (uint64_t)(wait_ms / 4));
-    int64_t asked_ms = hook->delivery.retry_after_ms;
-    asked_ms = asked_ms > RETRY_AFTER_MS_MAX ? RETRY_AFTER_MS_MAX : asked_ms;
-    hook->not_before_ms = clock_boot_ms() + (asked_ms > wait_ms ? asked_ms : wait_ms);
+    int64_t requested_ms = hook->delivery.retry_after_ms;
+    requested_ms = requested_ms > RETRY_AFTER_MS_MAX ? RETRY_AFTER_MS_MAX : requested_ms;
+    hook->not_before_ms = clock_boot_ms() + (requested_ms > wait_ms ? requested_ms : wait_ms);
     hook->gather_until_revision = 0; /* Events that arrive meanwhile are added to the message. */
     metric_add(METRIC_WEBHOOK_FAILED, 1);
     if (hook->failures++ % LOG_EVERY == 0)

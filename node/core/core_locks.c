@@ -54,10 +54,10 @@ void core_locks_scan(struct core_call *call)
         if (is_in_snapshot(call, object))
             result = add_lock(call, object);
         /* Store the cursor in the call's own buffer, overwriting the previous one. */
-        uint8_t *at = call->scan.place != NULL ? call->scan.place : core_call_alloc(call, LIMIT_OBJECT_NAME);
+        uint8_t *at = call->scan.cursor_buffer != NULL ? call->scan.cursor_buffer : core_call_alloc(call, LIMIT_OBJECT_NAME);
         CHECK(object->name.len <= LIMIT_OBJECT_NAME);
         memcpy(at, object->name.data, object->name.len);
-        call->scan.place = at;
+        call->scan.cursor_buffer = at;
         call->scan.after = slice_of(at, object->name.len);
         i++;
     }

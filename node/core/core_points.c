@@ -236,8 +236,8 @@ static void add_waiting(struct receipts *receipts, const struct barrier *barrier
     const struct store *store = core_call_store(receipts->call);
     struct point point;
     struct random_id instance;
-    for (uint32_t place = 0;
-         receipts->n < LIMIT_PAGE && store_barrier_next_waiting(store, barrier->id, &place, &instance);) {
+    for (uint32_t cursor = 0;
+         receipts->n < LIMIT_PAGE && store_barrier_next_waiting(store, barrier->id, &cursor, &instance);) {
         CHECK(store_point_get(store, instance, &point));
         const struct receipt message = {.point = point.id,
                                         .instance = point.instance,

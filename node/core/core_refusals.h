@@ -21,9 +21,9 @@ void core_refusals_housekeep(struct core *core);
 void core_refusals_call(struct core_call *call);
 /* Counts a check that has denied access. `nearest` may be NULL. */
 void core_refusals_check(struct core_call *call, enum grant_verdict verdict, const struct grant *nearest);
-/* Counts a call that an edge refuses with PERMISSION_DENIED. `asked` is the call's first request to the core. Any
+/* Counts a call that an edge refuses with PERMISSION_DENIED. `rejected` is the call's first request to the core. Any
  * thread. */
-void core_refusals_at_edge(const struct core_call *asked, const char *message);
+void core_refusals_at_edge(const struct core_call *rejected, const char *message);
 /* Counts a refusal that an enforcement point reports. It is dropped if the core's mailbox is full. Any thread. */
 void core_refusals_report(struct core *core, const struct refusal *refusal);
 

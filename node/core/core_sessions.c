@@ -46,13 +46,13 @@ void core_sessions_list(struct core_call *call)
 {
     struct core_page page = {.call = call};
     struct position position = core_call_position(call);
-    struct session_cursor place = {call->scan.cursor, call->scan.instance};
+    struct session_cursor cursor = {call->scan.cursor, call->scan.instance};
     char token[PAGE_TOKEN_SIZE] = "";
     page.result = PROTO_ENCODE(&call->response, list_sessions_response, PROTO_POINT(position));
-    if (store_session_list(core_call_store(call), &place, SCAN_MAX, add_to_page, &page)) {
+    if (store_session_list(core_call_store(call), &cursor, SCAN_MAX, add_to_page, &page)) {
         struct grant_id id;
-        memcpy(id.bytes, place.session.bytes, sizeof id.bytes);
-        (void)snprintf(token, sizeof token, "%016" PRIx64, place.point);
+        memcpy(id.bytes, cursor.session.bytes, sizeof id.bytes);
+        (void)snprintf(token, sizeof token, "%016" PRIx64, cursor.point);
         grant_id_format(id, token + 16);
     }
     if (lapse_is_ok(page.result))

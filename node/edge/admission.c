@@ -19,12 +19,12 @@
  * A client that takes all free slots therefore leaves some for the others, so that revocations get through and
  * enforcement points can reconnect. One principal also cannot take all slots that remain for its kind: the fewer are
  * free, the fewer it may hold. A caller without a role gets no slot (net/tls/tls_pending.c). */
-struct places {
+struct slot_pool {
     uint32_t max;
     uint32_t taken[SLOT_KINDS];
 };
 
-enum place slot_of_roles(uint32_t roles)
+enum slot_kind slot_of_roles(uint32_t roles)
 {
     if (roles == 0)
         return SLOT_NONE;
@@ -32,14 +32,14 @@ enum place slot_of_roles(uint32_t roles)
 }
 
 /* Returns the number of slots that are still available to this kind. */
-static uint32_t count_free_slots(const struct places *places, enum place place)
+static uint32_t count_free_slots(const struct slot_pool *slot_pool, enum slot_kind slot_kind)
 {
     uint32_t used = 0; /* Includes the slots reserved for other kinds. */
-    for (enum place other = SLOT_OPERATOR; other < SLOT_KINDS; other++) {
-        uint32_t taken = places->taken[other], reserved = places->max / (other == SLOT_ENFORCER ? 4 : 8);
-        used += other == place || taken > reserved ? taken : reserved;
+    for (enum slot_kind other = SLOT_OPERATOR; other < SLOT_KINDS; other++) {
+        uint32_t taken = slot_pool->taken[other], reserved = slot_pool->max / (other == SLOT_ENFORCER ? 4 : 8);
+        used += other == slot_kind || taken > reserved ? taken : reserved;
     }
-    return used < places->max ? places->max - used : 0;
+    return used < slot_pool->max ? slot_pool->max - used : 0;
 }
 
 /* --- Principals --------------------------------------------------------------------------------------------------- */
@@ -54,7 +54,7 @@ struct bucket {
 struct admission_entry {
     char *principal; /* The key of the tree. */
     uint32_t connections;
-    uint32_t places; /* Number of these connections that hold a slot. */
+    uint32_t slot_pool; /* Number of these connections that hold a slot. */
     uint32_t calls;
     uint64_t held;
     struct bucket requests, writes;
@@ -64,7 +64,7 @@ struct admission {
     pthread_mutex_t lock; /* Protects all following members. */
     struct admission_limits limits;
     void *entries; /* A tsearch tree of struct admission_entry. */
-    struct places places;
+    struct slot_pool slot_pool;
     uint64_t held;
 };
 
@@ -90,7 +90,7 @@ struct admission *admission_new(const struct admission_limits *limits)
     struct admission *admission = mem_calloc(1, sizeof *admission);
     CHECK(pthread_mutex_init(&admission->lock, NULL) == 0);
     admission->limits = *limits;
-    admission->places.max = limits->connections_max;
+    admission->slot_pool.max = limits->connections_max;
     return admission;
 }
 
@@ -98,7 +98,7 @@ void admission_set_limits(struct admission *admission, const struct admission_li
 {
     lock_admission(admission);
     admission->limits = *limits;
-    admission->places.max = limits->connections_max;
+    admission->slot_pool.max = limits->connections_max;
     unlock_admission(admission);
 }
 
@@ -146,39 +146,39 @@ struct admission_entry *admission_enter(struct admission *admission, const char 
 }
 
 static lapse_result check_place(const struct admission *admission, const struct admission_entry *entry,
-                                enum place wanted, struct lapse_error *error)
+                                enum slot_kind wanted, struct lapse_error *error)
 {
     if (wanted == SLOT_NONE)
         return lapse_ok();
-    if (entry->places >= admission->limits.connections_per_principal)
+    if (entry->slot_pool >= admission->limits.connections_per_principal)
         return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
                           "%s has reached its connection limit of %u: reuse or close existing connections",
-                          entry->principal, entry->places);
-    if (entry->places >= 2 * count_free_slots(&admission->places, wanted))
+                          entry->principal, entry->slot_pool);
+    if (entry->slot_pool >= 2 * count_free_slots(&admission->slot_pool, wanted))
         return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
                           "%s has reached its share of connections (%u), and the remaining ones are reserved for other "
                           "principals: use another node",
-                          entry->principal, entry->places);
+                          entry->principal, entry->slot_pool);
     return lapse_ok();
 }
 
-static void count_slot(struct admission *admission, struct admission_entry *entry, enum place place, uint32_t more)
+static void count_slot(struct admission *admission, struct admission_entry *entry, enum slot_kind slot_kind, uint32_t more)
 {
-    if (place == SLOT_NONE)
+    if (slot_kind == SLOT_NONE)
         return;
-    admission->places.taken[place] += more;
-    entry->places += more;
+    admission->slot_pool.taken[slot_kind] += more;
+    entry->slot_pool += more;
 }
 
-lapse_result admission_take_slot(struct admission *admission, struct admission_entry *entry, enum place *place,
-                                 enum place wanted, struct lapse_error *error)
+lapse_result admission_take_slot(struct admission *admission, struct admission_entry *entry, enum slot_kind *slot_kind,
+                                 enum slot_kind wanted, struct lapse_error *error)
 {
     lock_admission(admission);
-    count_slot(admission, entry, *place, (uint32_t)-1);
+    count_slot(admission, entry, *slot_kind, (uint32_t)-1);
     lapse_result result = check_place(admission, entry, wanted, error);
     if (lapse_is_ok(result))
-        *place = wanted;
-    count_slot(admission, entry, *place, 1);
+        *slot_kind = wanted;
+    count_slot(admission, entry, *slot_kind, 1);
     unlock_admission(admission);
     return result;
 }
@@ -187,10 +187,10 @@ bool admission_has_spare_connections(struct admission *admission, const struct a
 {
     uint32_t taken = 0;
     lock_admission(admission);
-    for (enum place place = SLOT_OPERATOR; place < SLOT_KINDS; place++)
-        taken += admission->places.taken[place];
+    for (enum slot_kind slot_kind = SLOT_OPERATOR; slot_kind < SLOT_KINDS; slot_kind++)
+        taken += admission->slot_pool.taken[slot_kind];
     const bool has_spare =
-        taken <= admission->places.max / 2 && entry->connections <= admission->limits.connections_per_principal / 2;
+        taken <= admission->slot_pool.max / 2 && entry->connections <= admission->limits.connections_per_principal / 2;
     unlock_admission(admission);
     return has_spare;
 }
@@ -199,7 +199,7 @@ static void free_if_unused(struct admission *admission, struct admission_entry *
 {
     if (entry->connections > 0 || entry->held > 0)
         return;
-    CHECK(entry->calls == 0 && entry->places == 0);
+    CHECK(entry->calls == 0 && entry->slot_pool == 0);
     (void)tdelete(entry, &admission->entries, compare_principals);
     free_entry(entry);
 }

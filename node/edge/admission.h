@@ -9,9 +9,9 @@
 
 #include "base/result.h"
 
-/* A place is a slot for one client connection. Its kind follows from the principal's most important role. */
-enum place { SLOT_NONE, SLOT_OPERATOR, SLOT_ENFORCER, SLOT_OTHER, SLOT_KINDS };
-enum place slot_of_roles(uint32_t roles);
+/* Each client connection occupies one slot. The kind of slot follows from the principal's most important role. */
+enum slot_kind { SLOT_NONE, SLOT_OPERATOR, SLOT_ENFORCER, SLOT_OTHER, SLOT_KINDS };
+enum slot_kind slot_of_roles(uint32_t roles);
 
 struct admission;
 struct admission_entry;
@@ -34,11 +34,11 @@ void admission_set_limits(struct admission *admission, const struct admission_li
 /* Counts a connection after its handshake. Release it with admission_leave. */
 struct admission_entry *admission_enter(struct admission *admission, const char *principal);
 void admission_leave(struct admission *admission, struct admission_entry *entry);
-/* Changes a connection's slot `*place` to `wanted`. If no such slot is free, returns RESOURCE_EXHAUSTED with a message
+/* Changes a connection's slot `*slot_kind` to `wanted`. If no such slot is free, returns RESOURCE_EXHAUSTED with a message
  * that names the limit, and the connection keeps its slot. SLOT_NONE always succeeds, and must be set before a
  * connection leaves. */
-lapse_result admission_take_slot(struct admission *admission, struct admission_entry *entry, enum place *place,
-                                 enum place wanted, struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result admission_take_slot(struct admission *admission, struct admission_entry *entry, enum slot_kind *slot_kind,
+                                 enum slot_kind wanted, struct lapse_error *error) LAPSE_MUST_USE;
 
 /* Returns whether the node and this principal each use at most half of the connections that they may have. */
 bool admission_has_spare_connections(struct admission *admission, const struct admission_entry *entry);

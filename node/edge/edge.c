@@ -42,23 +42,23 @@ struct core_call *edge_new_connection_call(enum core_op op, struct edge_connecti
         connection->names = connection->edge->own.revision;
     }
     const struct stream_peer *peer = grpc_connection_peer(connection->grpc);
-    struct core_call *asked = core_call_new(op, connection->principal, timeout_ms);
-    asked->by_login = peer->login;
-    asked->certificate_expires_ms = peer->validity.until_s * 1000;
-    memcpy(asked->login, peer->key_sha256, sizeof asked->login);
-    asked->names = edge->own.revision;
-    asked->own = &edge->own;
-    return asked;
+    struct core_call *core_request = core_call_new(op, connection->principal, timeout_ms);
+    core_request->by_login = peer->login;
+    core_request->certificate_expires_ms = peer->validity.until_s * 1000;
+    memcpy(core_request->login, peer->key_sha256, sizeof core_request->login);
+    core_request->names = edge->own.revision;
+    core_request->own = &edge->own;
+    return core_request;
 }
 
 struct core_call *edge_new_call(enum core_op op, struct grpc_call *call, int64_t timeout_ms)
 {
-    struct core_call *asked = edge_new_connection_call(op, edge_connection_of(call), timeout_ms);
-    asked->method = grpc_call_method(call)->path;
-    asked->stale = grpc_call_is_flagged(call);
-    asked->asked_us = clock_boot_us();
-    (void)snprintf(asked->request_id, sizeof asked->request_id, "%s", grpc_call_id(call));
-    return asked;
+    struct core_call *core_request = edge_new_connection_call(op, edge_connection_of(call), timeout_ms);
+    core_request->method = grpc_call_method(call)->path;
+    core_request->stale = grpc_call_is_flagged(call);
+    core_request->requested_us = clock_boot_us();
+    (void)snprintf(core_request->request_id, sizeof core_request->request_id, "%s", grpc_call_id(call));
+    return core_request;
 }
 
 int64_t edge_timeout_of(const struct grpc_call *call)
@@ -476,7 +476,7 @@ static void write_line(enum log_level level, const struct core_call *call, const
     char grant[GRANT_ID_TEXT_SIZE];
     struct log_field fields[10] = {LOG_STR("request_id", call->request_id), LOG_STR("principal", call->principal),
                                    LOG_STR("method", method_of(call)), LOG_STR("code", lapse_code_name(error->code)),
-                                   LOG_I64("ms", (clock_boot_us() - call->asked_us) / 1000)};
+                                   LOG_I64("ms", (clock_boot_us() - call->requested_us) / 1000)};
     size_t n = 5;
     if (call->written != 0)
         fields[n++] = LOG_U64("revision", call->written);

@@ -17,7 +17,7 @@ struct point_stream;
 
 /* The pending reports of all point streams of an edge (node/api/point_writes.c). */
 struct point_reports {
-    uint32_t asked;         /* Number of reports at the core, at most LIMIT_EDGE_POINT_WRITES. */
+    uint32_t n_submitted;         /* Number of reports at the core, at most LIMIT_EDGE_POINT_WRITES. */
     struct fair_queue line; /* Streams that wait for a slot. A stream that gets one moves to the back. */
 };
 
@@ -37,9 +37,9 @@ struct edge_connection {
     uint32_t watches;              /* Open calls that count against LIMIT_WATCHES_PER_CONNECTION. */
     bool has_standby;              /* A Cluster.Standby call is open. */
     /* edge_slots.c */
-    enum place place;
-    struct core_call *asked; /* The pending lookup of the principal's roles, or NULL. */
-    int64_t asked_ms;
+    enum slot_kind slot_kind;
+    struct core_call *role_lookup; /* The pending lookup of the principal's roles, or NULL. */
+    int64_t requested_ms;
     TAILQ_ENTRY(edge_connection) placed; /* Linked while the connection holds a slot. */
     /* The principal, canonicalized with the local domains of revision `names`. Empty until it is computed. */
     char principal[LIMIT_PRINCIPAL + 1];

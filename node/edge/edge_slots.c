@@ -33,13 +33,13 @@ void edge_log_refused_connection(struct edge_connection *connection, const struc
 
 static void dequeue_connection(struct edge_connection *connection)
 {
-    if (connection->place != SLOT_NONE)
+    if (connection->slot_kind != SLOT_NONE)
         TAILQ_REMOVE(&connection->edge->placed, connection, placed);
 }
 
 static void enqueue_connection(struct edge_connection *connection)
 {
-    if (connection->place != SLOT_NONE)
+    if (connection->slot_kind != SLOT_NONE)
         TAILQ_INSERT_TAIL(&connection->edge->placed, connection, placed);
 }
 
@@ -51,18 +51,18 @@ static bool are_points_reconnecting(const struct edge *edge)
     return !edge->draining && absent_since_ms != 0 && clock_boot_ms() - absent_since_ms < edge->config->lease_ms_max;
 }
 
-static void assign_slot(struct edge_connection *connection, enum place wanted)
+static void assign_slot(struct edge_connection *connection, enum slot_kind wanted)
 {
     struct lapse_error error;
-    bool had = connection->place != SLOT_NONE;
+    bool had = connection->slot_kind != SLOT_NONE;
     dequeue_connection(connection);
     lapse_result result =
-        admission_take_slot(connection->edge->admission, connection->entry, &connection->place, wanted, &error);
+        admission_take_slot(connection->edge->admission, connection->entry, &connection->slot_kind, wanted, &error);
     enqueue_connection(connection);
-    if (connection->place != SLOT_NONE) {
+    if (connection->slot_kind != SLOT_NONE) {
         const struct stream_peer *peer = grpc_connection_peer(connection->grpc);
         tls_stream_welcome(grpc_connection_stream(connection->grpc));
-        if (!had && connection->place == SLOT_ENFORCER && are_points_reconnecting(connection->edge))
+        if (!had && connection->slot_kind == SLOT_ENFORCER && are_points_reconnecting(connection->edge))
             tls_listener_extend_burst(connection->edge->listener);
         if (!peer->login) /* Login certificates expire daily, and users log in again. */
             expiry_warn_if_near(EXPIRY_CLIENT, peer->principal, peer->validity);
@@ -83,7 +83,7 @@ static void on_roles(struct edge_connection *connection, const struct core_call 
         assign_slot(connection, slot_of_roles(call->roles));
     else if (call->error.code == LAPSE_PERMISSION_DENIED)
         assign_slot(connection, SLOT_NONE);
-    else if (connection->place == SLOT_NONE)
+    else if (connection->slot_kind == SLOT_NONE)
         assign_slot(connection, SLOT_OTHER);
 }
 
@@ -92,7 +92,7 @@ static void on_answer_mail(struct mail *mail)
     struct core_call *call = CONTAINER_OF(mail, struct core_call, mail);
     struct edge_connection *connection = call->owner;
     if (connection != NULL) {
-        connection->asked = NULL;
+        connection->role_lookup = NULL;
         on_roles(connection, call);
     }
     core_call_free(call);
@@ -110,11 +110,11 @@ static void look_up_roles(struct edge_connection *connection)
     call->owner = connection;
     call->reply_to = &connection->edge->mailbox;
     call->answered = on_answered;
-    connection->asked = call;
-    connection->asked_ms = clock_boot_ms();
+    connection->role_lookup = call;
+    connection->requested_ms = clock_boot_ms();
     if (core_submit(connection->edge->core, call))
         return;
-    connection->asked = NULL;
+    connection->role_lookup = NULL;
     (void)lapse_fail(&call->error, LAPSE_RESOURCE_EXHAUSTED, "this node is overloaded: the core queue is full");
     on_roles(connection, call);
     core_call_free(call);
@@ -128,11 +128,11 @@ void edge_slot_open(struct edge_connection *connection)
 void edge_slot_close(struct edge_connection *connection)
 {
     struct lapse_error error;
-    if (connection->asked != NULL)
-        connection->asked->owner = NULL; /* Safe, because the core never reads `owner`. */
+    if (connection->role_lookup != NULL)
+        connection->role_lookup->owner = NULL; /* Safe, because the core never reads `owner`. */
     dequeue_connection(connection);
     lapse_result left =
-        admission_take_slot(connection->edge->admission, connection->entry, &connection->place, SLOT_NONE, &error);
+        admission_take_slot(connection->edge->admission, connection->entry, &connection->slot_kind, SLOT_NONE, &error);
     CHECK(lapse_is_ok(left));
 }
 
@@ -141,11 +141,11 @@ void edge_slots_recheck(struct edge *edge)
     int64_t now_ms = clock_boot_ms();
     for (unsigned checks = 0; checks < CHECKS_PER_TICK && !edge->draining; checks++) {
         struct edge_connection *connection = TAILQ_FIRST(&edge->placed);
-        if (connection == NULL || now_ms - connection->asked_ms < RECHECK_INTERVAL_MS)
+        if (connection == NULL || now_ms - connection->requested_ms < RECHECK_INTERVAL_MS)
             return;
         dequeue_connection(connection);
         enqueue_connection(connection);
-        if (connection->asked == NULL)
+        if (connection->role_lookup == NULL)
             look_up_roles(connection);
     }
 }

@@ -144,7 +144,7 @@ void standby_wake(struct edge *edge)
  * checks it later. */
 static bool may_use_reserve(const struct edge_connection *connection)
 {
-    return connection->place == SLOT_NONE ? connection->asked != NULL : connection->place != SLOT_OTHER;
+    return connection->slot_kind == SLOT_NONE ? connection->role_lookup != NULL : connection->slot_kind != SLOT_OTHER;
 }
 
 /* A standby connection uses only spare capacity, so that it never keeps another client out. */

@@ -65,7 +65,7 @@ void subscription_end(struct subscription *subscription, enum lapse_code code, c
         return;
     (void)lapse_fail(&error, code, "%s", message);
     if (subscription->stage == SUBSCRIPTION_OPENING)
-        edge_log_call(subscription->asked, &error);
+        edge_log_call(subscription->core_request, &error);
     become_ended(subscription);
     grpc_call_finish(subscription->grpc, code, message);
 }
@@ -82,7 +82,7 @@ static void on_answered(struct core_call *call)
 
 static void submit_call(struct subscription *subscription, enum core_op op)
 {
-    struct core_call *call = subscription->asked;
+    struct core_call *call = subscription->core_request;
     CHECK(!subscription->waits);
     call->op = op;
     call->error.code = LAPSE_OK;
@@ -121,16 +121,16 @@ void subscription_snapshot(struct subscription *subscription, const char *reason
         subscription->sent_revision = 0; /* The history is a different one. */
     subscription->epoch = epoch;
     subscription->stage = SUBSCRIPTION_SNAPSHOT;
-    subscription->asked->scan.cursor = 0;
-    subscription->asked->scan.page = SNAPSHOT_PAGE;
-    subscription->asked->scan.after = slice_of(NULL, 0);
+    subscription->core_request->scan.cursor = 0;
+    subscription->core_request->scan.page = SNAPSHOT_PAGE;
+    subscription->core_request->scan.after = slice_of(NULL, 0);
     subscription->scans_locks = false;
     request_slice(subscription);
 }
 
 static void on_slice(struct subscription *subscription)
 {
-    struct wire_reader reader = wire_reader(buf_slice(&subscription->asked->response));
+    struct wire_reader reader = wire_reader(buf_slice(&subscription->core_request->response));
     struct wire_field field;
     while (wire_next(&reader, &field)) {
         struct blob *message = blob_new(field.bytes);
@@ -139,8 +139,8 @@ static void on_slice(struct subscription *subscription)
     }
     CHECK(!reader.failed);
     /* Most subscriptions never need this buffer again. */
-    buf_free(&subscription->asked->response);
-    if (subscription->asked->more)
+    buf_free(&subscription->core_request->response);
+    if (subscription->core_request->more)
         return; /* subscription_pump requests the next slice when the connection is writable. */
     if (subscription->handler->locks && !subscription->scans_locks) {
         subscription->scans_locks = true;
@@ -163,13 +163,13 @@ static bool changes_roles(const struct subscription *subscription, const struct 
 {
     const enum store_event_type type = event->type;
     if (event->gives_role)
-        return slice_equal(event->subject, slice_str(subscription->asked->principal));
+        return slice_equal(event->subject, slice_str(subscription->core_request->principal));
     if (type == STORE_EVENT_TIME_UNVERIFIED && !subscription->handler->is_point)
         return true; /* The recheck closes the watch of an enforcer. */
     if (type == STORE_EVENT_BULK_REVOCATION_STARTED || type == STORE_EVENT_TIME_UNVERIFIED)
-        return subscription->asked->roles_until_us != 0;
+        return subscription->core_request->roles_until_us != 0;
     if (type == STORE_EVENT_LOGIN_RENEWED || type == STORE_EVENT_LOGIN_ENDED)
-        return subscription->asked->by_login;
+        return subscription->core_request->by_login;
     return type == STORE_EVENT_ROLES_CHANGED || type == STORE_EVENT_DOMAINS_CHANGED || type == STORE_EVENT_LOCKED ||
            type == STORE_EVENT_UNLOCKED || type == STORE_EVENT_DISABLED;
 }
@@ -201,12 +201,12 @@ static void send_batch(struct subscription *subscription, struct ring_event **ev
         ring_event_unref(events[k]);
 }
 
-static void stream(struct subscription *subscription)
+static void stream_events(struct subscription *subscription)
 {
     struct ring *ring = core_ring(subscription->edge->core);
     struct ring_event *events[PUMP_BATCH];
     uint32_t n = PUMP_BATCH;
-    if (subscription->asked->roles_until_us != 0 && clock_boot_us() >= subscription->asked->roles_until_us)
+    if (subscription->core_request->roles_until_us != 0 && clock_boot_us() >= subscription->core_request->roles_until_us)
         subscription->recheck = true;
     if (subscription->handler->is_point && ring_skip_for_points(ring, subscription->epoch, &subscription->revision))
         n = 0;
@@ -233,7 +233,7 @@ void subscription_pump(struct subscription *subscription)
     else if (subscription->stage == SUBSCRIPTION_SNAPSHOT)
         request_slice(subscription);
     else if (subscription->stage == SUBSCRIPTION_STREAMING)
-        stream(subscription);
+        stream_events(subscription);
 }
 
 const char *subscription_resume(struct subscription *subscription)
@@ -245,7 +245,7 @@ const char *subscription_resume(struct subscription *subscription)
     if (!same_epoch)
         return "the cluster has a different epoch: it was restored or reinitialized";
     /* A cursor must not be ahead of the revision that a quorum has confirmed. */
-    return subscription->revision >= oldest && subscription->revision <= subscription->asked->revision ? NULL
+    return subscription->revision >= oldest && subscription->revision <= subscription->core_request->revision ? NULL
                                                                                                        : FELL_OFF;
 }
 
@@ -258,7 +258,7 @@ void subscription_stream(struct subscription *subscription)
 
 static void on_answer(struct subscription *subscription)
 {
-    const struct lapse_error *error = &subscription->asked->error;
+    const struct lapse_error *error = &subscription->core_request->error;
     if (subscription->stage == SUBSCRIPTION_ENDED)
         return;
     if (error->code == LAPSE_OK && subscription->handler->reauthorized != NULL)
@@ -270,9 +270,9 @@ static void on_answer(struct subscription *subscription)
     } else if (subscription->stage == SUBSCRIPTION_SNAPSHOT) {
         on_slice(subscription);
     } else {
-        /* `asked` now contains the new roles. */
+        /* `core_request` now contains the new roles. */
         subscription->recheck = false;
-        buf_free(&subscription->asked->response);
+        buf_free(&subscription->core_request->response);
     }
     subscription_pump(subscription);
 }
@@ -298,10 +298,10 @@ lapse_result subscription_init(struct subscription *subscription, struct grpc_ca
                                           .opening_op = opening_op,
                                           .writable = true,
                                           .holds = 1};
-    subscription->asked = edge_new_call(opening_op, grpc, CALL_TIMEOUT_MS_DEFAULT);
-    subscription->asked->owner = subscription;
-    subscription->asked->reply_to = &subscription->edge->mailbox;
-    subscription->asked->answered = on_answered;
+    subscription->core_request = edge_new_call(opening_op, grpc, CALL_TIMEOUT_MS_DEFAULT);
+    subscription->core_request->owner = subscription;
+    subscription->core_request->reply_to = &subscription->edge->mailbox;
+    subscription->core_request->answered = on_answered;
     subscription_scheduler_join(&subscription->edge->scheduler, subscription);
     lapse_result result = admission_begin(subscription->edge->admission, connection->entry, error);
     if (lapse_is_ok(result))
@@ -319,7 +319,7 @@ void subscription_release(struct subscription *subscription)
     CHECK(subscription->holds > 0);
     if (--subscription->holds > 0)
         return;
-    core_call_free(subscription->asked);
+    core_call_free(subscription->core_request);
     subscription->handler->free(subscription);
 }
 

@@ -32,10 +32,10 @@
 struct subscription;
 
 struct subscription_handler {
-    /* Called when the opening call (subscription->asked) has succeeded. Continue with subscription_stream or
+    /* Called when the opening call (subscription->core_request) has succeeded. Continue with subscription_stream or
      * subscription_snapshot, now or later. */
     void (*opened)(struct subscription *subscription);
-    /* Optional. Called when `asked` has been updated with the caller's roles and visibility. */
+    /* Optional. Called when `core_request` has been updated with the caller's roles and visibility. */
     void (*reauthorized)(struct subscription *subscription);
     /* Optional. Called while OPENING, when the ring has new events or the stream is writable. */
     void (*opening)(struct subscription *subscription);
@@ -61,9 +61,9 @@ struct subscription {
     const struct subscription_handler *handler;
     struct edge *edge;
     struct grpc_call *grpc;  /* NULL once the stream is closed. */
-    struct core_call *asked; /* Holds the filter and the caller. It is reused for every call to the core. */
+    struct core_call *core_request; /* Holds the filter and the caller. It is reused for every call to the core. */
     enum core_op opening_op; /* Submitted at the start, and again whenever roles have changed. */
-    bool waits;              /* `asked` is at the core. */
+    bool waits;              /* `core_request` is at the core. */
     struct admission_entry *entry;
     enum subscription_stage stage;
     bool writable;
@@ -77,7 +77,7 @@ struct subscription {
     int64_t sent_ms;      /* When the current interval began. */
     uint32_t holds;       /* Reference count: the stream, a call at the core, and the service's work in progress. */
     /* Owned by the edge's scheduler: */
-    uint64_t place;
+    uint64_t queue_order;
     TAILQ_ENTRY(subscription) in_line, in_slot;
     uint32_t slot;
     int64_t due_ms; /* When the subscription is served even without new events. */
@@ -87,7 +87,7 @@ struct subscription {
  * calls. Even then, the subscription exists and needs subscription_closed. */
 lapse_result subscription_init(struct subscription *subscription, struct grpc_call *grpc, enum core_op opening_op,
                                const struct subscription_handler *handler, struct lapse_error *error) LAPSE_MUST_USE;
-/* Submits the opening call. `asked` must be completely filled in. */
+/* Submits the opening call. `core_request` must be completely filled in. */
 void subscription_open(struct subscription *subscription);
 
 /* Checks whether the subscriber's cursor (epoch, revision) can be resumed. Returns NULL if so, and otherwise the

@@ -24,7 +24,7 @@ static struct subscription_line *line_of(struct subscription_scheduler *schedule
 
 static void move_to_back(struct subscription_scheduler *scheduler, struct subscription *subscription)
 {
-    subscription->place = ++scheduler->places;
+    subscription->queue_order = ++scheduler->last_queue_order;
     TAILQ_INSERT_TAIL(&line_of(scheduler, subscription)->subscriptions, subscription, in_line);
 }
 
@@ -69,13 +69,13 @@ void subscription_scheduler_spend(struct subscription_scheduler *scheduler, size
 static struct subscription *first_due_of(const struct subscription_line *line)
 {
     struct subscription *subscription = TAILQ_FIRST(&line->subscriptions);
-    return subscription != NULL && subscription->place <= line->goal ? subscription : NULL;
+    return subscription != NULL && subscription->queue_order <= line->goal ? subscription : NULL;
 }
 
 static struct subscription *first_due(const struct subscription_scheduler *scheduler)
 {
     struct subscription *watch = first_due_of(&scheduler->watches), *point = first_due_of(&scheduler->points);
-    return watch == NULL || (point != NULL && point->place < watch->place) ? point : watch;
+    return watch == NULL || (point != NULL && point->queue_order < watch->queue_order) ? point : watch;
 }
 
 static void serve_subscription(struct subscription_scheduler *scheduler, struct subscription *subscription,
@@ -158,9 +158,9 @@ void subscription_scheduler_ring_grew(struct edge *edge)
 {
     struct subscription_scheduler *scheduler = &edge->scheduler;
     uint64_t news_for_points = ring_news_for_points(core_ring(edge->core));
-    scheduler->watches.goal = scheduler->places;
+    scheduler->watches.goal = scheduler->last_queue_order;
     if (scheduler->news_for_points != news_for_points)
-        scheduler->points.goal = scheduler->places;
+        scheduler->points.goal = scheduler->last_queue_order;
     scheduler->news_for_points = news_for_points;
     run_if_due(scheduler);
 }
@@ -179,10 +179,10 @@ void subscription_scheduler_tick(struct subscription_scheduler *scheduler, int64
     while ((subscription = TAILQ_FIRST(slot)) != NULL) {
         TAILQ_REMOVE(slot, subscription, in_slot);
         schedule_recheck(scheduler, subscription, now_ms); /* Its coming turn sets the next due time. */
-        if (subscription->due_ms <= now_ms && subscription->place != 0) {
+        if (subscription->due_ms <= now_ms && subscription->queue_order != 0) {
             dequeue_subscription(scheduler, subscription);
             TAILQ_INSERT_HEAD(&line_of(scheduler, subscription)->subscriptions, subscription, in_line);
-            subscription->place = 0;
+            subscription->queue_order = 0;
         }
     }
     run_if_due(scheduler);

@@ -31,13 +31,13 @@ TAILQ_HEAD(subscription_queue, subscription);
 #define SUBSCRIPTION_SLOTS 32u
 
 struct subscription_line {
-    struct subscription_queue subscriptions; /* Sorted by `place`, which is 0 for those that are due by time. */
-    uint64_t goal;                           /* Subscriptions with a `place` up to this value are due. */
+    struct subscription_queue subscriptions; /* Sorted by `queue_order`, which is 0 for those that are due by time. */
+    uint64_t goal;                           /* Subscriptions with a `queue_order` up to this value are due. */
 };
 
 struct subscription_scheduler {
     struct subscription_line watches, points;
-    uint64_t places;          /* Last `place` assigned, across both queues. */
+    uint64_t last_queue_order;          /* Last `queue_order` assigned, across both queues. */
     uint64_t news_for_points; /* ring_news_for_points when the points were last made due. */
     /* A timer wheel with one slot per tick, for visiting each subscription independently of the ring. With thousands of
      * subscriptions, scanning a list or maintaining a heap of timers would cost more than sending their messages. */

@@ -154,7 +154,7 @@ static bool find_missing(struct lease_leader *leader, int64_t now_us)
     for (uint32_t i = count_old_barriers(leader, now_us); i-- > 0;) {
         struct lease_barrier *barrier = &leader->barriers[i];
         while (!barrier->scanned &&
-               store_barrier_next_waiting(leader->store, barrier->id, &barrier->place, &instance)) {
+               store_barrier_next_waiting(leader->store, barrier->id, &barrier->scan_position, &instance)) {
             struct lease_point *point = lease_table_find(leader, &instance, now_us);
             CHECK(point != NULL);
             if (barrier->revision > point->settled && barrier->revision > point->blocks) {

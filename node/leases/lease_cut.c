@@ -46,8 +46,8 @@ static void cut_entry(struct lease_node *node, struct lease_entry *entry, uint64
 static void cut_waiting_points(struct lease_node *node, const struct barrier *barrier, int64_t now_us)
 {
     struct random_id instance;
-    for (uint32_t place = 0;
-         node->n_streams > 0 && store_barrier_next_waiting(node->store, barrier->id, &place, &instance);) {
+    for (uint32_t scan_position = 0;
+         node->n_streams > 0 && store_barrier_next_waiting(node->store, barrier->id, &scan_position, &instance);) {
         struct lease_entry *entry = lease_index_find(&node->entries, &instance);
         if (entry != NULL && entry->stream != NULL && barrier->revision > entry->received)
             cut_entry(node, entry, barrier->id, barrier->revision, now_us);

@@ -59,7 +59,7 @@ void lease_leader_free(struct lease_leader *leader)
 
 /* --- Members, terms, stores --- */
 
-static bool contains(const uint64_t *ids, uint32_t n, uint64_t id)
+static bool contains_id(const uint64_t *ids, uint32_t n, uint64_t id)
 {
     for (uint32_t i = 0; i < n; i++) {
         if (ids[i] == id)
@@ -75,7 +75,7 @@ void lease_leader_set_members(struct lease_leader *leader, const uint64_t *ids, 
         leader->removed_us = now_us;
     leader->store_replaced = false;
     for (uint32_t i = 0; i < LIMIT_PEERS; i++) {
-        if (leader->slots[i].id != 0 && !contains(ids, n, leader->slots[i].id)) {
+        if (leader->slots[i].id != 0 && !contains_id(ids, n, leader->slots[i].id)) {
             leader->removed_us = now_us;
             if (leader->leading) {
                 /* Any registered point may hold a renewal from the removed node, so all of them must be in the
@@ -190,8 +190,8 @@ static void handle_item(struct lease_leader *leader, struct lease_slot *slot, co
         point->not_ended = item->not_ended;
         lease_watch(leader, point, now_us);
     }
-    if (item->request > 0 && !(point->asked & 1u << i)) {
-        point->asked |= (uint16_t)(1u << i);
+    if (item->request > 0 && !(point->admission_pending & 1u << i)) {
+        point->admission_pending |= (uint16_t)(1u << i);
         leader->requests =
             lease_grow(leader->requests, leader->n_requests, &leader->requests_capacity, sizeof *leader->requests);
         leader->requests[leader->n_requests++] = (struct admission_request){point->link.id, i};
@@ -292,7 +292,7 @@ static void answer_request(struct lease_leader *leader, const struct admission_r
     struct lease_slot *slot = &leader->slots[request->slot];
     struct lease_point *point = lease_index_find(&leader->points, &request->instance);
     if (point != NULL)
-        point->asked &= (uint16_t) ~(1u << request->slot);
+        point->admission_pending &= (uint16_t) ~(1u << request->slot);
     if (point == NULL || point->request[request->slot] == 0 || slot->id == 0)
         return;
     /* The point may have been fenced or deregistered since the request. */

@@ -60,8 +60,8 @@ struct lease_point {
      * - present: the point has a stream there.
      * - admitted: the point is admitted there, and not cut.
      * - unmentioned: the node's complete report is in progress and has not listed the point yet.
-     * - asked: the node's admission request is not answered yet. */
-    uint16_t present, admitted, unmentioned, asked;
+     * - admission_pending: the node's admission request is not answered yet. */
+    uint16_t present, admitted, unmentioned, admission_pending;
     uint64_t request[LIMIT_PEERS]; /* The pending admission request, or 0. */
     uint64_t granted[LIMIT_PEERS]; /* The request that was admitted last. */
     /* If the point is not admitted at that node: the latest expiry of its renewals, or NEVER if none is valid. */
@@ -124,7 +124,7 @@ struct lease_barrier {
     uint64_t revision;
     int64_t opened_us;
     uint32_t needed, ready; /* Receipts missing when the barrier was first seen, and receipts created since. */
-    uint32_t place;         /* Position up to which its points were scanned. */
+    uint32_t scan_position;         /* Position up to which its points were scanned. */
     bool scanned;           /* The scan is complete. */
 };
 

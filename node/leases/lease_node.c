@@ -440,7 +440,7 @@ static void retry_requests(struct lease_node *node, int64_t now_us)
         return;
     /* Retry with a new request number, so that an answer still in flight applies only to the old one. */
     TAILQ_FOREACH (entry, &node->in_state[LEASE_REQUESTED], in_state) {
-        if (!entry->dirty && now_us - entry->asked_us >= REQUEST_AGAIN_US)
+        if (!entry->dirty && now_us - entry->requested_us >= REQUEST_AGAIN_US)
             lease_entry_request(node, entry);
     }
 }
@@ -463,7 +463,7 @@ void lease_node_tick(struct lease_node *node, int64_t now_us)
         retry_requests(node, now_us);
     }
     if (now_us >= node->scan_due_us && !TAILQ_EMPTY(&node->follows)) {
-        node->scan_due_us = now_us + LOOK_US;
+        node->scan_due_us = now_us + CHECK_INTERVAL_US;
         while (report_one_completed(node))
             ;
     }

@@ -22,7 +22,7 @@
 /* A leader that has not answered for this long counts as unresponsive. */
 #define ANSWERED_US (2000 * 1000ll)
 /* Intervals for checking followed barriers, and entries that are not admitted. */
-#define LOOK_US (20 * 1000ll)
+#define CHECK_INTERVAL_US (20 * 1000ll)
 #define CHECK_US (100 * 1000ll)
 
 /* The handle that a stream's owner holds. After the node has closed the stream, it has no entry and waits for its
@@ -43,7 +43,7 @@ struct lease_entry {
     struct lease_stream *stream; /* NULL in state GONE. */
     enum lease_state state;
     uint64_t request;  /* REQUESTED: the request number, which the answer echoes. */
-    int64_t asked_us;  /* When the request was sent. */
+    int64_t requested_us;  /* When the request was sent. */
     uint64_t revision; /* ADMITTED: renewals require that the store has applied this revision. */
     /* When the last renewal has expired on any point's clock, or INT64_MIN if none was issued. */
     int64_t renewed_until_us;

@@ -99,9 +99,9 @@ static void list_missing(struct listing *listing)
     struct lease_leader *leader = listing->leader;
     const struct lease_point *received[LEASE_PROGRESS_MAX];
     struct random_id instance;
-    uint32_t place = 0, n_received = 0;
+    uint32_t scan_position = 0, n_received = 0;
     while (listing->n < LEASE_PROGRESS_MAX &&
-           store_barrier_next_waiting(leader->store, listing->barrier.id, &place, &instance)) {
+           store_barrier_next_waiting(leader->store, listing->barrier.id, &scan_position, &instance)) {
         const struct lease_point *point = lease_index_find(&leader->points, &instance);
         CHECK(point != NULL); /* The barrier's scan has added it. */
         listing->looked++;

@@ -64,7 +64,7 @@ static void put_entry(struct buf *out, struct lease_entry *entry, int64_t now_us
                               .not_ended = entry->not_ended};
     if (entry->state != LEASE_ADMITTED && entry->renewed_until_us > now_us)
         item.left_us = (uint64_t)(entry->renewed_until_us - now_us);
-    entry->asked_us = now_us;
+    entry->requested_us = now_us;
     lease_frame_put_item(out, &item);
 }
 

@@ -76,7 +76,7 @@ static void rotate_windows(int64_t now_ms)
     expiry.window_ms = now_ms;
 }
 
-static int64_t sooner(int64_t a, int64_t b)
+static int64_t pick_earlier(int64_t a, int64_t b)
 {
     return a == 0 || (b != 0 && b < a) ? b : a;
 }
@@ -87,7 +87,7 @@ void expiry_warn_if_near(enum expiry kind, const char *whose, struct validity ce
     if (kind == EXPIRY_CLIENT) {
         CHECK(pthread_mutex_lock(&expiry.lock) == 0);
         rotate_windows(clock_boot_ms());
-        expiry.soonest_s[0] = sooner(expiry.soonest_s[0], certificate.until_s);
+        expiry.soonest_s[0] = pick_earlier(expiry.soonest_s[0], certificate.until_s);
         CHECK(pthread_mutex_unlock(&expiry.lock) == 0);
     }
     if (kind == EXPIRY_CLIENT && certificate.until_s - certificate.from_s < CLIENT_LIFE_S)
@@ -104,7 +104,7 @@ int64_t expiry_clients_left_s(void)
 {
     CHECK(pthread_mutex_lock(&expiry.lock) == 0);
     rotate_windows(clock_boot_ms());
-    int64_t soonest_s = sooner(expiry.soonest_s[0], expiry.soonest_s[1]);
+    int64_t soonest_s = pick_earlier(expiry.soonest_s[0], expiry.soonest_s[1]);
     CHECK(pthread_mutex_unlock(&expiry.lock) == 0);
     return soonest_s == 0 ? 0 : soonest_s - tls_time_ms() / 1000;
 }

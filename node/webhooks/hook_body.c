@@ -88,7 +88,7 @@ static const char *find_subject(const struct hook_event *event, const char **rea
     return hook_text(grant, "subject");
 }
 
-static const char *initiator(const struct hook_event *event, const char *subject)
+static const char *find_initiator(const struct hook_event *event, const char *subject)
 {
     const char *actor = hook_text(event->value, "actor");
     if (*actor == '\0' || event->type == STORE_EVENT_EXPIRED || event->type == STORE_EVENT_EXHAUSTED)
@@ -113,7 +113,7 @@ static json_t *claims_of(const struct hook_options *hook, const struct hook_reco
                      "iat", (json_int_t)wall_s, "jti", id, "sub_id",
                      subject_id(subject, hook_text(json_object_get(event->value, "grant"), "id")), "events",
                      "https://schemas.openid.net/secevent/caep/event-type/session-revoked", "event_timestamp",
-                     (json_int_t)(event->time_ms / 1000), "initiating_entity", initiator(event, subject),
+                     (json_int_t)(event->time_ms / 1000), "initiating_entity", find_initiator(event, subject),
                      "reason_admin", "en", *reason != '\0' ? reason : store_event_name(event->type));
 }
 

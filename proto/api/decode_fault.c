@@ -39,16 +39,16 @@ static lapse_result check_bytes(const char *field, struct slice value, size_t ma
 static lapse_result check_field(const pb_field_iter_t *limits, const struct schema_field *field, struct slice value,
                                 const struct path *path, struct lapse_error *error)
 {
-    struct path place = extend_path(path, field->name);
+    struct path field_path = extend_path(path, field->name);
     if (PB_LTYPE_IS_SUBMSG(limits->type))
-        return find_invalid_field(limits->submsg_desc, field->message, value, &place, error);
-    place.text[place.len - 1] = '\0';
+        return find_invalid_field(limits->submsg_desc, field->message, value, &field_path, error);
+    field_path.text[field_path.len - 1] = '\0';
     switch (PB_LTYPE(limits->type)) {
     case PB_LTYPE_STRING:
         /* One byte is reserved for the NUL. */
-        return check_bytes(place.text, value, limits->data_size - 1u, true, error);
+        return check_bytes(field_path.text, value, limits->data_size - 1u, true, error);
     case PB_LTYPE_BYTES:
-        return check_bytes(place.text, value, limits->data_size - offsetof(pb_bytes_array_t, bytes), false, error);
+        return check_bytes(field_path.text, value, limits->data_size - offsetof(pb_bytes_array_t, bytes), false, error);
     default:
         return lapse_ok();
     }
@@ -70,9 +70,9 @@ static lapse_result check_members(const pb_field_iter_t *limits, const struct sc
     uint32_t n = PB_HTYPE(limits->type) == PB_HTYPE_REPEATED ? count_elements(bytes, field->number) : 0;
     if (n <= limits->array_size)
         return lapse_ok();
-    const struct path place = extend_path(path, field->name);
-    return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%.*s has %u elements; the limit is %u", (int)place.len - 1,
-                      place.text, n, (unsigned)limits->array_size);
+    const struct path field_path = extend_path(path, field->name);
+    return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%.*s has %u elements; the limit is %u", (int)field_path.len - 1,
+                      field_path.text, n, (unsigned)limits->array_size);
 }
 
 static lapse_result find_invalid_field(const pb_msgdesc_t *type, const struct schema_message *message,

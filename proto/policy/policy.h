@@ -87,8 +87,8 @@ struct policy_position {
 
 /* Checks a policy's format, limits and consistency. For example, it rejects a deny rule with approvals, an automatic
  * rule with steps, a step that cannot be completed, an invalid pattern, and a rule that an earlier one always shadows.
- * On failure, returns INVALID_ARGUMENT and stores the location in `place`, which may be NULL. */
-lapse_result policy_validate(const struct policy *policy, struct policy_position *place,
+ * On failure, returns INVALID_ARGUMENT and stores the location in `position`, which may be NULL. */
+lapse_result policy_validate(const struct policy *policy, struct policy_position *position,
                              struct lapse_error *error) LAPSE_MUST_USE;
 
 /* Decodes and validates a lapse.v1.Policy. All fields must be known, non-empty and in ascending order, so that a policy

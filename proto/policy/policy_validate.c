@@ -13,15 +13,15 @@
 
 /* The location that is being checked. */
 struct site {
-    struct policy_position place;
+    struct policy_position position;
     const struct policy_rule *rule;
     struct lapse_error *error;
 };
 
 static struct lapse_error *error_at(struct site *site, const char *member, int item)
 {
-    site->place.member = member;
-    site->place.item = item;
+    site->position.member = member;
+    site->position.item = item;
     return site->error;
 }
 
@@ -33,9 +33,9 @@ static lapse_result prefix_error(struct site *site, lapse_result result)
         return result;
     inner = *site->error;
     if (site->rule == NULL)
-        return lapse_fail(site->error, inner.code, "policy: %s: %s", site->place.member, inner.message);
+        return lapse_fail(site->error, inner.code, "policy: %s: %s", site->position.member, inner.message);
     return lapse_fail(site->error, inner.code, "rule %.*s: %s: %s", (int)site->rule->name.len,
-                      (const char *)site->rule->name.data, site->place.member, inner.message);
+                      (const char *)site->rule->name.data, site->position.member, inner.message);
 }
 
 #define REFUSE(site, member, item, ...)                                                                                \
@@ -239,7 +239,7 @@ static lapse_result check_steps(struct site *site, const struct policy_rule *rul
         const struct policy_step *step = &rule->steps[s];
         lapse_result result = check_joined(site, "steps", &step->approvers);
         if (!lapse_is_ok(result)) {
-            site->place.item = (int)s;
+            site->position.item = (int)s;
             return result;
         }
         total += step->count > LIMIT_APPROVALS ? LIMIT_APPROVALS + 1 : step->count == 0 ? 1 : step->count;
@@ -467,14 +467,14 @@ static lapse_result check_rules(struct site *site, const struct policy *policy)
 {
     lapse_result result = lapse_ok();
     for (uint32_t i = 0; lapse_is_ok(result) && i < policy->n_rules; i++) {
-        site->place.rule = (int)i;
+        site->position.rule = (int)i;
         site->rule = &policy->rules[i];
         result = check_rule(site, site->rule);
     }
     /* Compare the rules with each other only after all have been validated, because only valid rules can shadow one
      * another. */
     for (uint32_t i = 0; lapse_is_ok(result) && i < policy->n_rules; i++) {
-        site->place.rule = (int)i;
+        site->position.rule = (int)i;
         site->rule = &policy->rules[i];
         result = check_reachable(site, policy, i);
     }
@@ -505,13 +505,13 @@ static lapse_result check_head(struct site *site, const struct policy *policy)
     return result;
 }
 
-lapse_result policy_validate(const struct policy *policy, struct policy_position *place, struct lapse_error *error)
+lapse_result policy_validate(const struct policy *policy, struct policy_position *position, struct lapse_error *error)
 {
-    struct site site = {.place = {.rule = -1, .item = -1}, .error = error};
+    struct site site = {.position = {.rule = -1, .item = -1}, .error = error};
     lapse_result result = check_head(&site, policy);
     if (lapse_is_ok(result))
         result = check_rules(&site, policy);
-    if (!lapse_is_ok(result) && place != NULL)
-        *place = site.place;
+    if (!lapse_is_ok(result) && position != NULL)
+        *position = site.position;
     return result;
 }

@@ -77,9 +77,9 @@ lapse_result consensus_reconsider_pre_vote(struct consensus *core, int64_t now_m
 /* Records that a frame has arrived from node `from`. */
 void consensus_heard(struct consensus *core, int64_t now_ms, uint64_t from);
 /* Returns the leader's ID if it has been silent for too long, in which case the caller calls consensus_leader_gone.
- * Otherwise it returns 0. `asked` means that another node has requested a vote and thus also suspects the leader, which
+ * Otherwise it returns 0. `vote_requested` means that another node has requested a vote and thus also suspects the leader, which
  * halves the timeout. */
-uint64_t consensus_silent_leader(struct consensus *core, int64_t now_ms, bool asked);
+uint64_t consensus_silent_leader(struct consensus *core, int64_t now_ms, bool vote_requested);
 struct consensus_hints {
     uint64_t taken;
     uint64_t begun; /* Accepted hints that made this node a candidate. */

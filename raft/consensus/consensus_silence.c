@@ -67,7 +67,7 @@ void consensus_heard(struct consensus *core, int64_t now_ms, uint64_t from)
         core->silence.leader = 0;
 }
 
-uint64_t consensus_silent_leader(struct consensus *core, int64_t now_ms, bool asked)
+uint64_t consensus_silent_leader(struct consensus *core, int64_t now_ms, bool vote_requested)
 {
     struct silence *silence = &core->silence;
     update_silence(core, now_ms);
@@ -77,7 +77,7 @@ uint64_t consensus_silent_leader(struct consensus *core, int64_t now_ms, bool as
         silence->leader = consensus_leader(core);
         silence->ms = 0;
     }
-    return silence->ms >= silence_timeout_ms(core) / (asked ? 2 : 1) ? silence->leader : 0;
+    return silence->ms >= silence_timeout_ms(core) / (vote_requested ? 2 : 1) ? silence->leader : 0;
 }
 
 int64_t consensus_silence_due_ms(const struct consensus *core)

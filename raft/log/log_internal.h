@@ -108,9 +108,9 @@ void log_reserve_refill(struct log *log);
 bool log_reserve_release(struct log *log, uint64_t bytes);
 
 /* log_append.c */
-/* Creates a durable, empty segment that follows `after` and has space for at least `room` bytes of records. It becomes
+/* Creates a durable, empty segment that follows `after` and has space for at least `capacity` bytes of records. It becomes
  * the tail. */
-lapse_result segment_start(struct log *log, const struct log_position *after, uint64_t room,
+lapse_result segment_start(struct log *log, const struct log_position *after, uint64_t capacity,
                            struct lapse_error *error) LAPSE_MUST_USE;
 /* Opens an existing segment as the tail, positioned after the last valid record that `scan` has found. */
 lapse_result segment_resume(struct log *log, const struct segment_scan *scan, struct lapse_error *error) LAPSE_MUST_USE;

@@ -193,7 +193,7 @@ static struct blob *build_epoch_entry(const struct epoch_base *base, const struc
 }
 
 /* Appends the new configuration and the command in a new term, in which this node cannot have voted. */
-static lapse_result append(struct epoch_base *base, const struct members *alone, struct blob *command,
+static lapse_result append_epoch_entries(struct epoch_base *base, const struct members *alone, struct blob *command,
                            struct lapse_error *error)
 {
     const struct log_state *state = &base->state;
@@ -231,6 +231,6 @@ lapse_result epoch_begin(struct epoch_base *base, const struct new_epoch *plan, 
      * cluster or with its grants still active. */
     result = log_rename_cluster(base->log, CLUSTER_ID_UNFINISHED, error);
     if (lapse_is_ok(result))
-        result = append(base, &alone, build_epoch_entry(base, plan, served, epoch), error);
+        result = append_epoch_entries(base, &alone, build_epoch_entry(base, plan, served, epoch), error);
     return lapse_is_ok(result) ? log_rename_cluster(base->log, cluster, error) : result;
 }

@@ -387,10 +387,10 @@ static lapse_result dispatch_message(struct replica *replica, uint64_t from, con
         replica_write_refused(replica, from, message);
         break;
     case MESSAGE_READ:
-        replica_reads_asked(replica, from, message);
+        replica_reads_on_request(replica, from, message);
         break;
     case MESSAGE_READ_INDEX:
-        replica_reads_answered(replica, from, message);
+        replica_reads_on_response(replica, from, message);
         break;
     case MESSAGE_PROBE:
         if (message->envelope.term == replica->term)
@@ -564,7 +564,7 @@ void replica_get_status(const struct replica *replica, struct replica_status *st
         .time_ms = upper == 0 ? 0 : upper / 1000 + 1,
         .reached_ms = (estimate > replica->clock.floor_us ? estimate : replica->clock.floor_us) / 1000,
         .writes_waiting = replica->writes.waiting[LANE_ENDS] + replica->writes.waiting[LANE_OTHERS],
-        .reads_waiting = replica->reads.lists[READ_NEW].n + replica->reads.lists[READ_ASKED].n +
+        .reads_waiting = replica->reads.lists[READ_NEW].n + replica->reads.lists[READ_REQUESTED].n +
                          replica->reads.lists[READ_APPLYING].n,
         .disk_stalled_ms = replica->disk.stalled_us / 1000,
         .disk_hangs = replica_disk_hangs(replica),

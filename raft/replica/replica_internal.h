@@ -45,12 +45,12 @@
 struct peer {
     uint64_t id;
     uint64_t life, stamp; /* From its latest frame. */
-    int64_t heard_us;
-    int64_t unanswered_us; /* When the first frame since `heard_us` that expects a response was sent; 0: none. */
+    int64_t last_contact_us;
+    int64_t unanswered_us; /* When the first frame since `last_contact_us` that expects a response was sent; 0: none. */
     int64_t warned_us;     /* Time of the last warning about its wall clock, or INT64_MIN. */
     int64_t trips_us[2];   /* Shortest round trip in the current and the previous window, or 0. */
     int64_t window_us;     /* Start of the current window. */
-    uint64_t asked;        /* Stamp of the outstanding frame that measures a round trip, or 0. */
+    uint64_t rtt_stamp;        /* Stamp of the outstanding frame that measures a round trip, or 0. */
     int64_t full_us;       /* Time at which it last reported a full disk, or 0. */
     /* The last acknowledgement sent to it. The term is 0 if there is none or after a rejection. */
     uint64_t acked, acked_term;
@@ -96,11 +96,11 @@ struct writes {
 /* The stages of a read.
  *
  *         READ frame sent, or round started          index known          applied
- *   NEW -----------------------------------> ASKED -----------> APPLYING ----------> FINISHED --> (done)
+ *   NEW -------------------------------> REQUESTED -----------> APPLYING ----------> FINISHED --> (done)
  *    ^                                         |
  *    '-----------------------------------------'  the leader changes
  */
-enum read_stage { READ_NEW, READ_ASKED, READ_APPLYING, READ_FINISHED, READ_STAGES };
+enum read_stage { READ_NEW, READ_REQUESTED, READ_APPLYING, READ_FINISHED, READ_STAGES };
 
 struct read_list {
     struct replica_read *first, *last;
@@ -117,7 +117,7 @@ struct reads {
     struct read_list lists[READ_STAGES];
     int64_t due_us;
     uint64_t next_round;
-    int64_t asked_us; /* Time at which the latest READ frame was sent. */
+    int64_t requested_us; /* Time at which the latest READ frame was sent. */
     /* The leader runs one round at a time. Reads that arrive during it wait for the next. */
     bool round_running;
     uint64_t round;
@@ -388,8 +388,8 @@ int64_t replica_writes_due_us(const struct replica *replica);
 
 /* --- replica_read.c --- */
 void replica_reads_leader_changed(struct replica *replica);
-void replica_reads_asked(struct replica *replica, uint64_t from, const struct message *message);
-void replica_reads_answered(struct replica *replica, uint64_t from, const struct message *message);
+void replica_reads_on_request(struct replica *replica, uint64_t from, const struct message *message);
+void replica_reads_on_response(struct replica *replica, uint64_t from, const struct message *message);
 void replica_reads_flush(struct replica *replica);
 void replica_reads_expire(struct replica *replica);
 void replica_reads_stop(struct replica *replica);

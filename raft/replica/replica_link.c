@@ -24,7 +24,7 @@ static struct peer *get_or_add_peer(struct replica *replica, uint64_t id)
     for (uint32_t i = 0; i < replica->n_peers; i++) {
         if (replica->peers[i].id == id)
             return &replica->peers[i];
-        if (replica->peers[i].heard_us < oldest->heard_us)
+        if (replica->peers[i].last_contact_us < oldest->last_contact_us)
             oldest = &replica->peers[i];
     }
     struct peer *peer = replica->n_peers < PEERS_MAX ? &replica->peers[replica->n_peers++] : oldest;
@@ -75,8 +75,8 @@ void replica_send(struct replica *replica, uint64_t to, struct message *message)
      * leader as silent. */
     if (peer->unanswered_us == 0 && (leads || to == consensus_leader(replica->core)))
         peer->unanswered_us = replica->now.boot_us;
-    if (peer->asked == 0 && is_answered_at_once(message))
-        peer->asked = message->envelope.stamp;
+    if (peer->rtt_stamp == 0 && is_answered_at_once(message))
+        peer->rtt_stamp = message->envelope.stamp;
     struct buf frame;
     buf_init(&frame, LIMIT_PEER_FRAME);
     lapse_result result = frame_encode(message, &frame);
@@ -114,11 +114,11 @@ static void check_wall_clock(struct replica *replica, struct peer *peer, int64_t
  * waited for a disk. */
 static void report_round_trip(struct replica *replica, struct peer *peer, int64_t echo_us, int64_t trip_us)
 {
-    if (peer->asked == 0 || (uint64_t)echo_us < peer->asked)
+    if (peer->rtt_stamp == 0 || (uint64_t)echo_us < peer->rtt_stamp)
         return;
-    if ((uint64_t)echo_us == peer->asked && replica->observer.on_round_trip != NULL)
+    if ((uint64_t)echo_us == peer->rtt_stamp && replica->observer.on_round_trip != NULL)
         replica->observer.on_round_trip(replica->arg, trip_us);
-    peer->asked = 0;
+    peer->rtt_stamp = 0;
 }
 
 static void record_round_trip(struct replica *replica, struct peer *peer, const struct message *message)
@@ -144,7 +144,7 @@ void replica_observe(struct replica *replica, uint64_t from, const struct messag
     const struct message_envelope *envelope = &message->envelope;
     struct peer *peer = get_or_add_peer(replica, from);
     uint64_t term = consensus_term(replica->core);
-    peer->heard_us = replica->now.boot_us;
+    peer->last_contact_us = replica->now.boot_us;
     peer->unanswered_us = 0;
     if (envelope->leading && envelope->term >= term) {
         replica->silent.members = envelope->silent_members;
@@ -232,8 +232,8 @@ void replica_pump(struct replica *replica, uint64_t to)
     uint64_t index, upto;
     if (replica->loading || !sender_waits_for(&replica->sender, to, &index, &upto))
         return; /* If another follower's entries are being loaded, the next heartbeat retries. */
-    int64_t heard_us = get_or_add_peer(replica, to)->heard_us;
-    if (heard_us == 0 || replica->now.boot_us - heard_us > ROUND_TRIP_US_MAX)
+    int64_t last_contact_us = get_or_add_peer(replica, to)->last_contact_us;
+    if (last_contact_us == 0 || replica->now.boot_us - last_contact_us > ROUND_TRIP_US_MAX)
         return; /* The follower is down, so the same entries would be loaded repeatedly. */
     struct storage_job *job = replica_job(STORAGE_LOAD);
     job->index = index;

@@ -54,7 +54,7 @@ void replica_shortage_received(struct replica *replica, uint64_t from, const str
 
 /* Returns the most severe shortage among the voters, or NULL. Non-voters are ignored, so that an undersized new member
  * cannot block the cluster. */
-static const struct shortage *worst(const struct replica *replica)
+static const struct shortage *find_worst_shortage(const struct replica *replica)
 {
     const struct shortage *worst = NULL;
     for (uint32_t i = 0; i < ARRAY_LEN(replica->shortages); i++) {
@@ -71,14 +71,14 @@ static const struct shortage *worst(const struct replica *replica)
 
 uint64_t replica_short_of_memory(const struct replica *replica)
 {
-    const struct shortage *shortage_entry = worst(replica);
+    const struct shortage *shortage_entry = find_worst_shortage(replica);
     return shortage_entry == NULL ? 0 : shortage_entry->node;
 }
 
 lapse_result replica_memory_admits(const struct replica *replica, const struct command *command,
                                    struct lapse_error *error)
 {
-    const struct shortage *shortage_entry = worst(replica);
+    const struct shortage *shortage_entry = find_worst_shortage(replica);
     if (shortage_entry == NULL)
         return lapse_ok();
     unsigned long long node = shortage_entry->node, mib = shortage_entry->bytes_max >> 20;

@@ -57,12 +57,12 @@ static void update_fitness(struct replica *replica)
         struct peer *peer = &replica->peers[i];
         const struct replica_member *member = members_find(consensus_members(replica->core), peer->id);
         bool is_fit = !is_new && member != NULL && member->role == REPLICA_VOTER && peer->life == peer->fit_life &&
-                      now_us - peer->heard_us < SILENCE_US &&
+                      now_us - peer->last_contact_us < SILENCE_US &&
                       consensus_match(replica->core, peer->id) >= prefer->commit &&
                       !replica_space_was_full(replica, peer);
         peer->fit_checks = is_fit ? peer->fit_checks + (peer->fit_checks < FIT_CHECKS) : 0;
         peer->fit_life = peer->life;
-        if (peer->id == prefer->giver && (peer->life != prefer->giver_life || now_us - peer->heard_us > SETTLED_US))
+        if (peer->id == prefer->giver && (peer->life != prefer->giver_life || now_us - peer->last_contact_us > SETTLED_US))
             prefer->giver = 0;
     }
     prefer->checked_us = now_us;
@@ -78,7 +78,7 @@ uint64_t replica_prefer_successor(const struct replica *replica)
         const struct peer *peer = &replica->peers[i];
         uint32_t rank = preference_rank(&preference, peer->id);
         /* The node may have failed since the last check. */
-        bool is_responsive = replica->now.boot_us - peer->heard_us < 1000ll * replica->options.election_timeout_ms;
+        bool is_responsive = replica->now.boot_us - peer->last_contact_us < 1000ll * replica->options.election_timeout_ms;
         if (rank < best && peer->fit_checks == FIT_CHECKS && is_responsive)
             best = rank;
     }

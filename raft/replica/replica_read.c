@@ -61,7 +61,7 @@ void replica_read(struct replica *replica, struct replica_read *read, int64_t ti
     read->result = lapse_ok();
     if (replica->stopped)
         read->result = lapse_failed(LAPSE_UNAVAILABLE);
-    else if (reads->lists[READ_NEW].n + reads->lists[READ_ASKED].n + reads->lists[READ_APPLYING].n >=
+    else if (reads->lists[READ_NEW].n + reads->lists[READ_REQUESTED].n + reads->lists[READ_APPLYING].n >=
              replica->options.waiting_max)
         read->result = lapse_failed(LAPSE_RESOURCE_EXHAUSTED);
     link_last(reads, read, lapse_is_ok(read->result) ? READ_NEW : READ_FINISHED);
@@ -151,7 +151,7 @@ static void begin_round(struct replica *replica)
     reads->n_remote[1] = 0;
     while (reads->lists[READ_NEW].first != NULL) {
         reads->lists[READ_NEW].first->round = reads->round;
-        move_read(reads, reads->lists[READ_NEW].first, READ_ASKED);
+        move_read(reads, reads->lists[READ_NEW].first, READ_REQUESTED);
     }
     probe_voters(replica);
 }
@@ -183,7 +183,7 @@ static void end_round(struct replica *replica)
     int64_t time_us = cluster_clock_now(&replica->clock, replica->now.boot_us);
     uint64_t end = tail_last(consensus_tail(replica->core));
     reads->round_running = false;
-    for (struct replica_read *read = reads->lists[READ_ASKED].first; read != NULL; read = next) {
+    for (struct replica_read *read = reads->lists[READ_REQUESTED].first; read != NULL; read = next) {
         next = read->next;
         set_read_index(replica, read, reads->round_index, end, time_us, replica->now.boot_us);
     }
@@ -199,7 +199,7 @@ static void run_rounds(struct replica *replica)
         if (reads->round_running) {
             reads->n_remote[0] = respond_to_followers(replica, reads->remote[0], reads->n_remote[0], reads->round_stamp,
                                                       reads->round_index);
-            bool own_wait = reads->lists[READ_ASKED].n > 0 &&
+            bool own_wait = reads->lists[READ_REQUESTED].n > 0 &&
                             evidence_since(&replica->evidence, replica->options.node_id) < reads->round_stamp;
             if (own_wait || reads->n_remote[0] > 0)
                 break;
@@ -213,7 +213,7 @@ static void run_rounds(struct replica *replica)
         probe_voters(replica);
 }
 
-void replica_reads_asked(struct replica *replica, uint64_t from, const struct message *message)
+void replica_reads_on_request(struct replica *replica, uint64_t from, const struct message *message)
 {
     struct reads *reads = &replica->reads;
     if (replica->state != REPLICA_LEADER || message->envelope.term != replica->term)
@@ -232,7 +232,7 @@ void replica_reads_asked(struct replica *replica, uint64_t from, const struct me
 
 /* --- The follower's requests -------------------------------------------------------------------------------------- */
 
-void replica_reads_answered(struct replica *replica, uint64_t from, const struct message *message)
+void replica_reads_on_response(struct replica *replica, uint64_t from, const struct message *message)
 {
     struct reads *reads = &replica->reads;
     struct replica_read *next;
@@ -240,7 +240,7 @@ void replica_reads_answered(struct replica *replica, uint64_t from, const struct
     if (replica->leader != from || message->envelope.time_us == 0 || echo_us == 0)
         return;
     /* A response covers all reads of its own and of earlier requests. */
-    for (struct replica_read *read = reads->lists[READ_ASKED].first; read != NULL; read = next) {
+    for (struct replica_read *read = reads->lists[READ_REQUESTED].first; read != NULL; read = next) {
         next = read->next;
         if (read->round <= message->read_index.sequence && message->read_index.sequence <= reads->next_round)
             set_read_index(replica, read, message->read_index.index, message->read_index.end, message->envelope.time_us,
@@ -255,8 +255,8 @@ void replica_reads_leader_changed(struct replica *replica)
     struct reads *reads = &replica->reads;
     reads->round_running = false;
     reads->n_remote[0] = reads->n_remote[1] = 0;
-    while (reads->lists[READ_ASKED].first != NULL)
-        move_read(reads, reads->lists[READ_ASKED].first, READ_NEW);
+    while (reads->lists[READ_REQUESTED].first != NULL)
+        move_read(reads, reads->lists[READ_REQUESTED].first, READ_NEW);
     /* The old leader's uncommitted entries may never be committed, so request the end of the log from the new
      * leader. */
     struct replica_read *next;
@@ -274,14 +274,14 @@ void replica_reads_flush(struct replica *replica)
         return;
     }
     struct reads *reads = &replica->reads;
-    bool again = reads->lists[READ_ASKED].n > 0 && replica->now.boot_us - reads->asked_us >= READ_RETRY_US;
+    bool again = reads->lists[READ_REQUESTED].n > 0 && replica->now.boot_us - reads->requested_us >= READ_RETRY_US;
     if (replica->leader != 0 && (reads->lists[READ_NEW].n > 0 || again)) {
         struct message request = {.type = MESSAGE_READ, .read.sequence = ++reads->next_round};
         while (reads->lists[READ_NEW].first != NULL) {
             reads->lists[READ_NEW].first->round = request.read.sequence;
-            move_read(reads, reads->lists[READ_NEW].first, READ_ASKED);
+            move_read(reads, reads->lists[READ_NEW].first, READ_REQUESTED);
         }
-        reads->asked_us = replica->now.boot_us;
+        reads->requested_us = replica->now.boot_us;
         replica_send(replica, replica->leader, &request);
     }
 }
@@ -305,7 +305,7 @@ void replica_reads_expire(struct replica *replica)
         return;
     replica->reads.due_us = INT64_MAX;
     expire_list(replica, READ_NEW);
-    expire_list(replica, READ_ASKED);
+    expire_list(replica, READ_REQUESTED);
     expire_list(replica, READ_APPLYING);
 }
 
@@ -320,7 +320,7 @@ int64_t replica_reads_due_us(const struct replica *replica)
     int64_t again = INT64_MAX;
     if (leads && reads->round_running)
         again = reads->probed_us + PROBE_RETRY_US;
-    else if (!leads && replica->leader != 0 && reads->lists[READ_ASKED].n > 0)
-        again = reads->asked_us + READ_RETRY_US;
+    else if (!leads && replica->leader != 0 && reads->lists[READ_REQUESTED].n > 0)
+        again = reads->requested_us + READ_RETRY_US;
     return again < due ? again : due;
 }

@@ -62,8 +62,8 @@ static enum space_state get_space_state(const struct replica *replica, uint64_t 
     if (peer.full_us != 0 && replica->now.boot_us - peer.full_us < REPORT_VALID_US)
         return IS_FULL;
     /* Only the leader receives frames from all members, and only since it was elected. */
-    int64_t heard_us = peer.heard_us > replica->leading_since_us ? peer.heard_us : replica->leading_since_us;
-    return replica->state == REPLICA_LEADER && replica->now.boot_us - heard_us >= SILENCE_US ? IS_SILENT : HAS_SPACE;
+    int64_t last_contact_us = peer.last_contact_us > replica->leading_since_us ? peer.last_contact_us : replica->leading_since_us;
+    return replica->state == REPLICA_LEADER && replica->now.boot_us - last_contact_us >= SILENCE_US ? IS_SILENT : HAS_SPACE;
 }
 
 /* Returns true if new access must be refused. It runs for every write, so it only counts. */
@@ -126,7 +126,7 @@ static uint64_t find_successor(const struct replica *replica)
         const struct peer peer = peer_of(replica, members->list[i].id);
         uint64_t match = consensus_match(replica->core, peer.id);
         bool is_responsive =
-            peer.id != replica->options.node_id && replica->now.boot_us - peer.heard_us < REPORT_VALID_US;
+            peer.id != replica->options.node_id && replica->now.boot_us - peer.last_contact_us < REPORT_VALID_US;
         if (members->list[i].role != REPLICA_VOTER || !is_responsive || replica_space_was_full(replica, &peer) ||
             match <= most)
             continue;

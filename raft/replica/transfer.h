@@ -46,7 +46,7 @@ struct transfer_receive {
     uint64_t size;
     uint64_t offset;    /* Offset of the next chunk. */
     uint64_t unwritten; /* Bytes that wait for the disk, including those of earlier transfers. */
-    int64_t heard_us;
+    int64_t last_contact_us;
     struct store *store; /* The restored store. */
 };
 

@@ -26,7 +26,7 @@ void replica_receiving_free(struct replica *replica)
 void replica_receiving_tick(struct replica *replica)
 {
     const struct transfer_receive *receive = &replica->receiving;
-    if (receive->state == RECEIVE_RECEIVING && replica->now.boot_us - receive->heard_us >= SILENCE_US)
+    if (receive->state == RECEIVE_RECEIVING && replica->now.boot_us - receive->last_contact_us >= SILENCE_US)
         reset_transfer(replica);
 }
 
@@ -82,7 +82,7 @@ static void write_chunk(struct replica *replica, const struct message_chunk *chu
     job->meta = replica_meta_copy(&receive->meta);
     receive->offset += chunk->data.len;
     receive->unwritten += chunk->data.len;
-    receive->heard_us = replica->now.boot_us;
+    receive->last_contact_us = replica->now.boot_us;
     replica->io.storage(replica->arg, job);
 }
 

@@ -35,7 +35,7 @@ static struct clock_voice *get_or_add_source(struct cluster_clock *clock, uint64
     for (uint32_t i = 0; i < clock->n_voices; i++) {
         if (clock->voices[i].id == id)
             return &clock->voices[i];
-        if (clock->voices[i].heard_us < oldest->heard_us)
+        if (clock->voices[i].last_contact_us < oldest->last_contact_us)
             oldest = &clock->voices[i];
     }
     struct clock_voice *source = clock->n_voices < LIMIT_PEERS ? &clock->voices[clock->n_voices++] : oldest;
@@ -132,7 +132,7 @@ int64_t cluster_clock_observe(struct cluster_clock *clock, const struct clock_sa
                               int64_t wall_us)
 {
     struct clock_voice *source = get_or_add_source(clock, sample->from);
-    source->heard_us = boot_us;
+    source->last_contact_us = boot_us;
     source->lower = sample->time_us > 0 ? sample->time_us - boot_us : CLOCK_NONE;
     source->upper = sample->upper_us > 0 && sample->echo_us > 0 ? sample->upper_us - sample->echo_us : CLOCK_NONE;
     source->era = sample->era;
@@ -232,7 +232,7 @@ static uint64_t common_bounds(const struct cluster_clock *clock, const struct cl
     *upper = min_known(clock->current.upper, clock->previous.upper);
     for (uint32_t i = 0; i < voters->n; i++) {
         const struct clock_voice *source = find_source(clock, voters->ids[i]);
-        if (source == NULL || source->lower == CLOCK_NONE || boot_us - source->heard_us > ESTIMATE_AGE_US_MAX ||
+        if (source == NULL || source->lower == CLOCK_NONE || boot_us - source->last_contact_us > ESTIMATE_AGE_US_MAX ||
             source->era < era)
             continue;
         if (source->era > era)

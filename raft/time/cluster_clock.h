@@ -77,7 +77,7 @@ struct clock_bounds {
 
 struct clock_voice {
     uint64_t id;
-    int64_t heard_us;
+    int64_t last_contact_us;
     int64_t lower;     /* Offset according to the node's own estimate, or CLOCK_NONE. */
     int64_t upper;     /* Offset according to the node's upper bound, or CLOCK_NONE. */
     uint64_t era;      /* Era of that estimate. */

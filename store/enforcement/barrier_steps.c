@@ -137,7 +137,7 @@ static void fill_track(struct store *store, uint32_t track, uint32_t n)
     struct track_item *place = slabs_edit(&barriers->tracks, track);
     place->block = receipt_block_new(barriers, n);
     place->counts[0] = n;
-    place->untold = n == 0 ? NULL : mem_alloc(n * sizeof place->untold[0]);
+    place->unemitted = n == 0 ? NULL : mem_alloc(n * sizeof place->unemitted[0]);
     for (uint32_t i = 0; i < n; i++) {
         struct point_item *point = points_at(&store->points, barriers->matched[i]);
         struct receipt_entry *entry = &place->block->entries[i];
@@ -319,8 +319,8 @@ static void update_barrier(struct apply *apply, uint32_t item)
     struct barriers *barriers = &store->barriers;
     uint32_t track = barrier_at(barriers, item)->track;
     struct track_item *place = track == 0 ? NULL : slabs_edit(&barriers->tracks, track);
-    const bool has_points = place != NULL && place->untold != NULL, done = !has_points || place->counts[0] == 0;
-    uint32_t n = has_points ? track_untold(place) : 0;
+    const bool has_points = place != NULL && place->unemitted != NULL, done = !has_points || place->counts[0] == 0;
+    uint32_t n = has_points ? track_count_unemitted(place) : 0;
     if (has_points && done)
         mark_completed(apply, item,
                        store->revision + (n + LIMIT_RECEIPTS_PER_COMMAND - 1) / LIMIT_RECEIPTS_PER_COMMAND + 1);
@@ -329,17 +329,17 @@ static void update_barrier(struct apply *apply, uint32_t item)
         place->emitted = done ? 0 : place->emitted + n;
         barrier_read(barriers, item, store->strings.chunks, &barrier);
         /* Sort the receipts, because a restored store does not have their order of arrival. */
-        qsort(place->untold, n, sizeof place->untold[0], compare_receipt_entries);
+        qsort(place->unemitted, n, sizeof place->unemitted[0], compare_receipt_entries);
         for (uint32_t i = 0; i < n; i++)
-            place->block->entries[place->untold[i]].emitted =
+            place->block->entries[place->unemitted[i]].emitted =
                 true; /* The block was just written, so no view reads it. */
         for (uint32_t i = 0; i < n; i += LIMIT_RECEIPTS_PER_COMMAND)
-            emit_receipts(apply, &barrier, place->block, place->untold + i,
+            emit_receipts(apply, &barrier, place->block, place->unemitted + i,
                           n - i < LIMIT_RECEIPTS_PER_COMMAND ? n - i : LIMIT_RECEIPTS_PER_COMMAND);
     }
     if (has_points && done) {
-        free(place->untold);
-        place->untold = NULL;
+        free(place->unemitted);
+        place->unemitted = NULL;
     }
     if (done && !barrier_at(barriers, item)->untracked)
         complete_barrier(apply, item);

@@ -48,12 +48,12 @@ bool point_owner_is_before(uint64_t value, const void *key)
 
 static void set_listed(struct order *list, const struct object *owner, bool is_in)
 {
-    uint32_t place = order_lower_bound(list, point_owner_is_before, owner);
-    bool was_in = place < list->n && point_owner_of(order_at(list, place)) == owner;
+    uint32_t position = order_lower_bound(list, point_owner_is_before, owner);
+    bool was_in = position < list->n && point_owner_of(order_at(list, position)) == owner;
     if (is_in && !was_in)
-        order_insert(list, place, (uintptr_t)owner);
+        order_insert(list, position, (uintptr_t)owner);
     else if (was_in && !is_in)
-        order_remove(list, place);
+        order_remove(list, position);
 }
 
 void point_owner_index_add(struct store *store, const struct object *owner)

@@ -45,13 +45,13 @@ uint32_t order_lower_bound(const struct order *order, bool (*is_before)(uint64_t
     return chunk->first + low;
 }
 
-/* Returns the last chunk that begins at or before `place`. */
-static uint32_t chunk_of(const struct order *order, uint32_t place)
+/* Returns the last chunk that begins at or before `position`. */
+static uint32_t chunk_of(const struct order *order, uint32_t position)
 {
     uint32_t low = 0, high = order->n_chunks;
     while (high - low > 1) {
         uint32_t middle = low + (high - low) / 2;
-        if (order->chunks[middle].first <= place)
+        if (order->chunks[middle].first <= position)
             low = middle;
         else
             high = middle;
@@ -59,11 +59,11 @@ static uint32_t chunk_of(const struct order *order, uint32_t place)
     return low;
 }
 
-uint64_t order_at(const struct order *order, uint32_t place)
+uint64_t order_at(const struct order *order, uint32_t position)
 {
-    CHECK(place < order->n);
-    const struct order_chunk *chunk = &order->chunks[chunk_of(order, place)];
-    return chunk->values[place - chunk->first];
+    CHECK(position < order->n);
+    const struct order_chunk *chunk = &order->chunks[chunk_of(order, position)];
+    return chunk->values[position - chunk->first];
 }
 
 static void add_chunk(struct order *order, uint32_t i, uint32_t first)
@@ -73,21 +73,21 @@ static void add_chunk(struct order *order, uint32_t i, uint32_t first)
     order->chunks[i] = (struct order_chunk){.first = first, .values = mem_alloc(CHUNK_VALUES * sizeof(uint64_t))};
 }
 
-void order_insert(struct order *order, uint32_t place, uint64_t value)
+void order_insert(struct order *order, uint32_t position, uint64_t value)
 {
-    CHECK(place <= order->n);
+    CHECK(position <= order->n);
     if (order->n_chunks == 0)
         add_chunk(order, 0, 0);
-    uint32_t i = chunk_of(order, place);
+    uint32_t i = chunk_of(order, position);
     if (order->chunks[i].n == CHUNK_VALUES) {
         const uint32_t half = CHUNK_VALUES / 2;
         add_chunk(order, i + 1, order->chunks[i].first + half);
         memcpy(order->chunks[i + 1].values, order->chunks[i].values + half, half * sizeof value);
         order->chunks[i].n = order->chunks[i + 1].n = half;
-        i = chunk_of(order, place);
+        i = chunk_of(order, position);
     }
     struct order_chunk *chunk = &order->chunks[i];
-    uint32_t at = place - chunk->first;
+    uint32_t at = position - chunk->first;
     memmove(chunk->values + at + 1, chunk->values + at, (chunk->n++ - at) * sizeof value);
     chunk->values[at] = value;
     while (++i < order->n_chunks)
@@ -95,12 +95,12 @@ void order_insert(struct order *order, uint32_t place, uint64_t value)
     order->n++;
 }
 
-void order_remove(struct order *order, uint32_t place)
+void order_remove(struct order *order, uint32_t position)
 {
-    CHECK(place < order->n);
-    uint32_t i = chunk_of(order, place);
+    CHECK(position < order->n);
+    uint32_t i = chunk_of(order, position);
     struct order_chunk *chunk = &order->chunks[i];
-    uint32_t at = place - chunk->first;
+    uint32_t at = position - chunk->first;
     memmove(chunk->values + at, chunk->values + at + 1, (--chunk->n - at) * sizeof chunk->values[0]);
     for (uint32_t later = i + 1; later < order->n_chunks; later++)
         order->chunks[later].first--;

@@ -27,7 +27,7 @@ struct survey {
     int64_t now_ms;
     struct served *served; /* Sorted by resource. */
     uint32_t n_served;
-    uint32_t judged, looked; /* Number of previews so far, and of the grants that they examined. */
+    uint32_t judged, n_examined; /* Number of previews so far, and of the grants that they examined. */
     struct lapse_error refusal;
 };
 
@@ -61,7 +61,7 @@ static struct survey survey_begin(const struct store *store, const struct store_
 
 static bool has_budget(const struct survey *survey)
 {
-    return survey->judged < LIMIT_OFFERS_JUDGED && survey->looked < LIMIT_POLICY_GRANT_SCAN;
+    return survey->judged < LIMIT_OFFERS_JUDGED && survey->n_examined < LIMIT_POLICY_GRANT_SCAN;
 }
 
 /* Returns true if the caller has this access or may request it, either now or once a quota allows it. */
@@ -70,7 +70,7 @@ static bool may_request(struct survey *survey, struct slice resource, struct sli
 {
     survey->judged++;
     CHECK(lapse_is_ok(store_preview(survey->store, &survey->previewer, resource, action, survey->now_ms, access_preview,
-                                    &survey->looked, &survey->refusal))); /* A preview fails only for a presenter. */
+                                    &survey->n_examined, &survey->refusal))); /* A preview fails only for a presenter. */
     return access_preview->availability > AVAILABILITY_PARTIAL || survey->refusal.code == LAPSE_RESOURCE_EXHAUSTED;
 }
 

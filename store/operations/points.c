@@ -116,19 +116,19 @@ static uint32_t next_sessions(const struct store *store, const struct point_item
     return n;
 }
 
-bool store_session_list(const struct store *store, struct session_cursor *place, uint32_t scan_max,
+bool store_session_list(const struct store *store, struct session_cursor *cursor, uint32_t scan_max,
                         store_session_cb visit, void *arg)
 {
     uint32_t items[SESSIONS_AT_ONCE], n;
     struct session session;
-    for (uint32_t i = points_since(&store->points, place->point); i < store->points.n; i += n < SESSIONS_AT_ONCE) {
+    for (uint32_t i = points_since(&store->points, cursor->point); i < store->points.n; i += n < SESSIONS_AT_ONCE) {
         const struct point_item *point = points_at(&store->points, points_listed(&store->points, POINTS_BY_AGE, i));
-        if (u48_get(point->revision) != place->point)
-            *place = (struct session_cursor){.point = u48_get(point->revision)};
-        n = next_sessions(store, point, &place->session, items);
+        if (u48_get(point->revision) != cursor->point)
+            *cursor = (struct session_cursor){.point = u48_get(point->revision)};
+        n = next_sessions(store, point, &cursor->session, items);
         for (uint32_t k = 0; k < n; k++) {
             session_read(&store->sessions, &store->points, items[k], store->strings.chunks, &session);
-            place->session = session.id;
+            cursor->session = session.id;
             if (!visit(arg, &session) || --scan_max == 0)
                 return true;
         }

@@ -280,7 +280,7 @@ static uint32_t build_preview(struct apply *apply, const struct grant_query *sho
         path[resource.len - 1] = '?';
     const struct grant_query whole = {
         .subject = command->principal, .resource = slice_of(path, resource.len), .key = command->login};
-    const uint32_t looked = find_holdings(apply, shown, &found);
+    const uint32_t n_examined = find_holdings(apply, shown, &found);
     const uint32_t own = found.has != 0 ? found.has : found.waits;
     const bool is_locked = locks_deny(apply->store, &whole, apply->now_ms);
     *access_preview = (struct access_preview){.availability = AVAILABILITY_REFUSED};
@@ -293,20 +293,20 @@ static uint32_t build_preview(struct apply *apply, const struct grant_query *sho
                                     .max_uses = grant.max_uses};
         if (own != found.has)
             copy_steps(&grant, access_preview);
-        return looked;
+        return n_examined;
     }
     if (found.stopped != 0)
         access_preview->grant_id = store_record(apply->store, found.stopped)->id;
     apply->stopped_slot = command->request.terms.requested_via.len > 0 ? found.stopped : 0;
     if (lapse_is_ok(preview_request(apply, access_preview)))
-        return looked;
+        return n_examined;
     if (is_locked || found.part != 0)
         access_preview->availability = is_locked ? AVAILABILITY_REFUSED : AVAILABILITY_PARTIAL;
-    return looked;
+    return n_examined;
 }
 
 lapse_result store_preview(const struct store *store, const struct store_previewer *previewer, struct slice resource,
-                           struct slice action, int64_t now_ms, struct access_preview *access_preview, uint32_t *looked,
+                           struct slice action, int64_t now_ms, struct access_preview *access_preview, uint32_t *n_examined,
                            struct lapse_error *error)
 {
     const bool has_presenter = previewer->presenter.subject.len > 0;
@@ -333,7 +333,7 @@ lapse_result store_preview(const struct store *store, const struct store_preview
                           .any_login = previewer->any_login};
     lapse_result result = has_presenter ? switch_to_presenter(&apply, &command) : lapse_ok();
     if (lapse_is_ok(result))
-        *looked += build_preview(&apply, &previewer->presenter, access_preview);
+        *n_examined += build_preview(&apply, &previewer->presenter, access_preview);
     *error = outcome.error;
     if (lapse_is_ok(result) && access_preview->availability <= AVAILABILITY_PARTIAL)
         access_preview->refusal = slice_str(error->message);

@@ -260,7 +260,7 @@ struct wanted {
     const struct grant *terms;
     int64_t now_ms;
     const struct object *best;
-    uint32_t looked;
+    uint32_t n_examined;
 };
 
 /* Returns true if this principal was the last to store or certify the eligibility. */
@@ -284,7 +284,7 @@ static void consider_eligibility(void *arg, const struct object *object, const s
 {
     struct wanted *wanted = arg;
     const struct grant *terms = wanted->terms;
-    wanted->looked++;
+    wanted->n_examined++;
     if (wanted->best != NULL && slice_compare(wanted->best->name, object->name) <= 0)
         return;
     if (eligibility_covers(eligibility, terms->resource, terms->actions, terms->n_actions) &&
@@ -294,14 +294,14 @@ static void consider_eligibility(void *arg, const struct object *object, const s
 }
 
 struct slice eligibility_find(const struct store *store, const struct principal *requester, const struct grant *terms,
-                              int64_t now_ms, uint32_t *looked)
+                              int64_t now_ms, uint32_t *n_examined)
 {
     struct wanted wanted = {store, requester->name, terms, now_ms, NULL, 0};
     eligibility_each_of(store, requester->name, consider_eligibility, &wanted);
     for (uint32_t i = 0; i < requester->groups.n - requester->groups.past; i++)
         eligibility_each_of(store, requester->groups.names[i], consider_eligibility, &wanted);
-    if (looked != NULL)
-        *looked += wanted.looked;
+    if (n_examined != NULL)
+        *n_examined += wanted.n_examined;
     return wanted.best == NULL ? (struct slice){0} : wanted.best->name;
 }
 

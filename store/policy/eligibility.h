@@ -16,7 +16,7 @@ lapse_result eligibility_apply(struct apply *apply) LAPSE_MUST_USE;
 /* Returns the name of an eligibility that allows the request, or an empty slice. Adds the number of examined
  * eligibilities to `*looked`, unless that is NULL. */
 struct slice eligibility_find(const struct store *store, const struct principal *requester, const struct grant *terms,
-                              int64_t now_ms, uint32_t *looked);
+                              int64_t now_ms, uint32_t *n_examined);
 /* Records that a successful request has used the eligibility. */
 void eligibility_used(struct apply *apply, struct slice name);
 /* Removes all eligibilities of the principal, and returns their number. */

@@ -161,7 +161,7 @@ static void insert_track(struct store *store, uint32_t item, const struct disk_b
     barriers->n_entries += weight;
     if (barrier->done_revision != 0)
         return; /* restore_points_link() adds it to the list of completed barriers. */
-    entry->untold = barrier->points == 0 ? NULL : mem_alloc(barrier->points * sizeof entry->untold[0]);
+    entry->unemitted = barrier->points == 0 ? NULL : mem_alloc(barrier->points * sizeof entry->unemitted[0]);
     barriers->n_open_entries += weight;
     barriers_append(barriers, &barriers->open, item);
 }

@@ -31,7 +31,7 @@ void barriers_free(struct barriers *barriers)
 {
     for (uint32_t track = 1; track < barriers->tracks.n_items; track++) {
         free(track_at(barriers, track)->block);
-        free(track_at(barriers, track)->untold);
+        free(track_at(barriers, track)->unemitted);
     }
     barriers_drain(barriers, UINT32_MAX);
     slabs_free(&barriers->items);
@@ -123,7 +123,7 @@ struct receipt_entry *receipt_find(const struct receipt_block *block, uint64_t r
     return (struct receipt_entry *)&block->entries[low];
 }
 
-uint32_t track_untold(const struct track_item *track)
+uint32_t track_count_unemitted(const struct track_item *track)
 {
     uint32_t n = 0;
     for (size_t level = 1; level < ARRAY_LEN(track->counts); level++)
@@ -131,15 +131,15 @@ uint32_t track_untold(const struct track_item *track)
     return n - track->emitted;
 }
 
-void track_count(struct track_item *track, uint64_t barrier, uint32_t place, uint8_t *const *chunks,
+void track_count(struct track_item *track, uint64_t barrier, uint32_t position, uint8_t *const *chunks,
                  struct store_digest *sum)
 {
-    const struct receipt_entry *entry = &track->block->entries[place];
+    const struct receipt_entry *entry = &track->block->entries[position];
     const struct store_digest digest = receipt_digest(barrier, entry, chunks);
     if (entry->emitted)
         track->emitted++;
-    else if (track->untold != NULL)
-        track->untold[track_untold(track)] = place;
+    else if (track->unemitted != NULL)
+        track->unemitted[track_count_unemitted(track)] = position;
     track->counts[entry->level]++;
     track->not_ended += entry->not_ended;
     digest_add(&track->receipts_sum, digest);

@@ -49,7 +49,7 @@ struct track_item {
     uint64_t members;                      /* Represents the set of points in scope in the digest. */
     struct receipt_block *block;           /* NULL if no point is in scope, or if the points are not known yet. */
     /* Derived data. */
-    uint32_t *untold; /* While the barrier is open: the positions of the receipts that have not been emitted. */
+    uint32_t *unemitted; /* While the barrier is open: the positions of the receipts that have not been emitted. */
     struct store_digest receipts_sum; /* Sum of the receipts' digests, so that they are removed in one step. */
 };
 
@@ -112,10 +112,10 @@ struct receipt_block *receipt_block_new(const struct barriers *barriers, uint32_
 /* Returns the entry of the point that registered at `revision`, or NULL if the point is not in scope. */
 struct receipt_entry *receipt_find(const struct receipt_block *block, uint64_t revision);
 /* Returns the number of an open barrier's receipts that have not been emitted. */
-uint32_t track_untold(const struct track_item *track);
+uint32_t track_count_unemitted(const struct track_item *track);
 /* Counts an entry that has just received its receipt, and adds the receipt to `sum`. The caller updates the track's
  * `counts[0]`. */
-void track_count(struct track_item *track, uint64_t barrier, uint32_t place, uint8_t *const *chunks,
+void track_count(struct track_item *track, uint64_t barrier, uint32_t position, uint8_t *const *chunks,
                  struct store_digest *sum);
 /* Returns one point's contribution to `members`. */
 uint64_t receipt_member(uint64_t revision);

@@ -112,43 +112,43 @@ static bool is_due_before(const struct held_object *a, const struct held_object 
     return slice_compare(a->object.name, b->object.name) > 0;
 }
 
-static void heap_set(struct object_table *table, uint32_t place, struct held_object *held)
+static void heap_set(struct object_table *table, uint32_t position, struct held_object *held)
 {
-    table->heap[place] = held;
-    held->place = place;
+    table->heap[position] = held;
+    held->position = position;
 }
 
-static void heap_up(struct object_table *table, uint32_t place, struct held_object *held)
+static void heap_up(struct object_table *table, uint32_t position, struct held_object *held)
 {
-    for (; place > 1 && is_due_before(held, table->heap[place / 2]); place /= 2)
-        heap_set(table, place, table->heap[place / 2]);
-    heap_set(table, place, held);
+    for (; position > 1 && is_due_before(held, table->heap[position / 2]); position /= 2)
+        heap_set(table, position, table->heap[position / 2]);
+    heap_set(table, position, held);
 }
 
-static void heap_down(struct object_table *table, uint32_t place, struct held_object *held)
+static void heap_down(struct object_table *table, uint32_t position, struct held_object *held)
 {
-    for (uint32_t child = 2 * place; child <= table->n_heap; child = 2 * place) {
+    for (uint32_t child = 2 * position; child <= table->n_heap; child = 2 * position) {
         if (child < table->n_heap && is_due_before(table->heap[child + 1], table->heap[child]))
             child++;
         if (!is_due_before(table->heap[child], held))
             break;
-        heap_set(table, place, table->heap[child]);
-        place = child;
+        heap_set(table, position, table->heap[child]);
+        position = child;
     }
-    heap_set(table, place, held);
+    heap_set(table, position, held);
 }
 
 static void heap_remove(struct object_table *table, struct held_object *held)
 {
-    uint32_t place = held->place;
+    uint32_t position = held->position;
     struct held_object *last = table->heap[table->n_heap--];
-    held->place = 0;
+    held->position = 0;
     if (last == held)
         return;
-    if (place > 1 && is_due_before(last, table->heap[place / 2]))
-        heap_up(table, place, last);
+    if (position > 1 && is_due_before(last, table->heap[position / 2]))
+        heap_up(table, position, last);
     else
-        heap_down(table, place, last);
+        heap_down(table, position, last);
 }
 
 const struct object *object_next_due(const struct object_table *table)
@@ -188,7 +188,7 @@ static struct held_object *copy_object(const struct object *object)
     held->object.name = slice_of(held->bytes, object->name.len);
     held->object.value = slice_of(value, object->value.len);
     held->refs = 1;
-    held->place = 0;
+    held->position = 0;
     return held;
 }
 
@@ -213,7 +213,7 @@ static void unlink_object(struct object_table *table, struct store_digest *sum, 
     journal_change(table->journal, held, true);
     digest_sub(sum, digest_of_object(held));
     table->held_bytes -= held_size(&held->object);
-    if (held->place != 0)
+    if (held->position != 0)
         heap_remove(table, held);
     release_object(held);
 }

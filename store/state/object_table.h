@@ -9,7 +9,7 @@
 struct held_object {
     struct object object;
     uint32_t refs;  /* References from the table and from a view. Only the store's thread accesses it. */
-    uint32_t place; /* Position in the heap, or 0 if the object is not in it. */
+    uint32_t position; /* Position in the heap, or 0 if the object is not in it. */
     uint8_t bytes[];
 };
 

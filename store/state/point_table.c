@@ -95,48 +95,48 @@ static bool is_before(uint64_t value, const void *arg)
     return own.principal != key->principal ? own.principal < key->principal : own.revision < key->revision;
 }
 
-static uint32_t place_of(struct key key)
+static uint32_t find_position(struct key key)
 {
     return order_lower_bound(&key.points->orders[key.order], is_before, &key);
 }
 
-uint32_t points_listed(const struct points *points, enum point_order order, uint32_t place)
+uint32_t points_listed(const struct points *points, enum point_order order, uint32_t position)
 {
-    return place < points->orders[order].n ? (uint32_t)order_at(&points->orders[order], place) : 0;
+    return position < points->orders[order].n ? (uint32_t)order_at(&points->orders[order], position) : 0;
 }
 
 uint32_t points_upper_bound(const struct points *points, uint8_t *const *chunks, struct slice id, uint64_t revision)
 {
-    return place_of((struct key){points, chunks, POINTS_BY_ID, .text = id, .revision = revision + 1});
+    return find_position((struct key){points, chunks, POINTS_BY_ID, .text = id, .revision = revision + 1});
 }
 
-uint32_t points_with_id(const struct points *points, uint8_t *const *chunks, struct slice id, uint32_t place)
+uint32_t points_with_id(const struct points *points, uint8_t *const *chunks, struct slice id, uint32_t position)
 {
-    uint32_t item = points_listed(points, POINTS_BY_ID, place);
+    uint32_t item = points_listed(points, POINTS_BY_ID, position);
     return item != 0 && slice_equal(string_at(chunks, points_at(points, item)->id), id) ? item : 0;
 }
 
 uint32_t points_since(const struct points *points, uint64_t revision)
 {
-    return place_of((struct key){points, .order = POINTS_BY_AGE, .revision = revision});
+    return find_position((struct key){points, .order = POINTS_BY_AGE, .revision = revision});
 }
 
 uint32_t points_of_principal(const struct points *points, string_id principal, uint32_t *first)
 {
     const enum point_order order = POINTS_BY_PRINCIPAL;
-    *first = place_of((struct key){points, .order = order, .principal = principal});
-    return place_of((struct key){points, .order = order, .principal = principal, .revision = UINT64_MAX}) - *first;
+    *first = find_position((struct key){points, .order = order, .principal = principal});
+    return find_position((struct key){points, .order = order, .principal = principal, .revision = UINT64_MAX}) - *first;
 }
 
 static void set_value(struct points *points, uint8_t *const *chunks, enum point_order order, uint64_t value, bool is_in)
 {
-    uint32_t place = place_of(key_of(&(struct key){points, chunks, order}, value));
+    uint32_t position = find_position(key_of(&(struct key){points, chunks, order}, value));
     if (is_in) {
-        order_insert(&points->orders[order], place, value);
+        order_insert(&points->orders[order], position, value);
         return;
     }
-    CHECK(points_listed(points, order, place) == (uint32_t)value);
-    order_remove(&points->orders[order], place);
+    CHECK(points_listed(points, order, position) == (uint32_t)value);
+    order_remove(&points->orders[order], position);
 }
 
 /* Adds the item to the lists of registered instances, or removes it from them. */
@@ -175,7 +175,7 @@ static void add_found(const struct points *points, uint32_t first, uint32_t end,
 static uint32_t pattern_position(const struct points *points, uint8_t *const *chunks, struct slice text,
                                  uint64_t revision)
 {
-    return place_of((struct key){points, chunks, POINTS_BY_PATTERN, .text = text, .revision = revision});
+    return find_position((struct key){points, chunks, POINTS_BY_PATTERN, .text = text, .revision = revision});
 }
 
 /* Finds the points with a pattern that overlaps the resource. For a/b/c, these patterns are the subtree of all
@@ -247,10 +247,10 @@ bool points_visit_overlapping(const struct points *points, uint8_t *const *chunk
 uint32_t points_insert(struct points *points, uint8_t *const *chunks, const struct point_item *point)
 {
     uint32_t item = slabs_acquire(&points->items);
-    struct point_item *place = slabs_edit(&points->items, item);
-    *place = *point;
-    table_insert(&points->table, item, hash_instance(points, &place->instance));
-    if (place->state == POINT_DEREGISTERED)
+    struct point_item *stored = slabs_edit(&points->items, item);
+    *stored = *point;
+    table_insert(&points->table, item, hash_instance(points, &stored->instance));
+    if (stored->state == POINT_DEREGISTERED)
         points->n_deregistered++;
     else
         set_listed(points, chunks, item, true);

@@ -86,12 +86,12 @@ static inline bool point_is_registered(const struct point_item *point)
 /* Returns the instance's item, even if it is OVER, or 0. */
 uint32_t points_find(const struct points *points, const struct random_id *instance);
 /* Returns the item at this position of a list, or 0 past the end. */
-uint32_t points_listed(const struct points *points, enum point_order order, uint32_t place);
+uint32_t points_listed(const struct points *points, enum point_order order, uint32_t position);
 /* Returns the position in POINTS_BY_ID of the first instance after (id, revision). Revision 0 finds the first instance
  * with that ID. */
 uint32_t points_upper_bound(const struct points *points, uint8_t *const *chunks, struct slice id, uint64_t revision);
 /* Returns the item at this position of POINTS_BY_ID if it has that ID, or 0. */
-uint32_t points_with_id(const struct points *points, uint8_t *const *chunks, struct slice id, uint32_t place);
+uint32_t points_with_id(const struct points *points, uint8_t *const *chunks, struct slice id, uint32_t position);
 /* Returns the position in POINTS_BY_AGE of the first instance that registered at this revision or later. */
 uint32_t points_since(const struct points *points, uint64_t revision);
 /* Returns how many instances a principal has, and sets `first` to their position in POINTS_BY_PRINCIPAL. */

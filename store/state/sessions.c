@@ -59,18 +59,18 @@ uint32_t sessions_insert(struct sessions *sessions, struct points *points, const
 {
     struct point_item *point = points_at(points, session->point);
     uint32_t item = slabs_acquire(&sessions->items);
-    struct session_item *place = slabs_edit(&sessions->items, item);
-    *place = *session;
-    place->next = place->previous = 0;
-    place->registered = point->revision;
-    place->following = point->first_session;
-    if (place->following != 0)
-        session_at(sessions, place->following)->previous = item;
+    struct session_item *stored = slabs_edit(&sessions->items, item);
+    *stored = *session;
+    stored->next = stored->previous = 0;
+    stored->registered = point->revision;
+    stored->following = point->first_session;
+    if (stored->following != 0)
+        session_at(sessions, stored->following)->previous = item;
     point->first_session = item;
     point->sessions++;
     digest_add(&point->sessions_sum, digest);
     sessions->n++;
-    table_insert(&sessions->table, item, hash_id(sessions, &place->id));
+    table_insert(&sessions->table, item, hash_id(sessions, &stored->id));
     return item;
 }
 
@@ -82,14 +82,14 @@ static void free_item(struct sessions *sessions, uint32_t item)
 
 void sessions_erase(struct sessions *sessions, struct points *points, uint32_t item, struct store_digest digest)
 {
-    const struct session_item *place = session_at(sessions, item);
-    struct point_item *point = points_at(points, place->point);
-    if (place->previous == 0)
-        point->first_session = place->following;
+    const struct session_item *stored = session_at(sessions, item);
+    struct point_item *point = points_at(points, stored->point);
+    if (stored->previous == 0)
+        point->first_session = stored->following;
     else
-        session_at(sessions, place->previous)->following = place->following;
-    if (place->following != 0)
-        session_at(sessions, place->following)->previous = place->previous;
+        session_at(sessions, stored->previous)->following = stored->following;
+    if (stored->following != 0)
+        session_at(sessions, stored->following)->previous = stored->previous;
     CHECK(point->sessions > 0 && sessions->n > 0);
     point->sessions--;
     digest_sub(&point->sessions_sum, digest);
@@ -125,15 +125,15 @@ string_id sessions_reap(struct sessions *sessions)
 void session_read(const struct sessions *sessions, const struct points *points, uint32_t item, uint8_t *const *chunks,
                   struct session *session)
 {
-    const struct session_item *place = session_at(sessions, item);
-    const struct point_item *point = points_at(points, place->point);
+    const struct session_item *stored = session_at(sessions, item);
+    const struct point_item *point = points_at(points, stored->point);
     *session = (struct session){
-        .id = place->id,
+        .id = stored->id,
         .instance = point->instance,
         .point = string_at(chunks, point->id),
-        .grant = place->grant,
-        .description = string_at(chunks, place->description),
-        .started_ms = (int64_t)u48_get(place->started_ms),
+        .grant = stored->grant,
+        .description = string_at(chunks, stored->description),
+        .started_ms = (int64_t)u48_get(stored->started_ms),
     };
 }
 

@@ -57,23 +57,23 @@ static bool is_due_before(const struct store *store, const struct timer *a, cons
     return id_before(store_record(store, slot_of(a))->id, store_record(store, slot_of(b))->id);
 }
 
-static void put_timer(struct store *store, enum heap_kind kind, uint32_t place, struct timer timer)
+static void put_timer(struct store *store, enum heap_kind kind, uint32_t position, struct timer timer)
 {
-    store->heaps[kind].timers[place] = timer;
-    links_at(store, slot_of(&timer))->timer = (place + 1) | (kind == HEAP_ENDED ? ENDED_BIT : 0);
+    store->heaps[kind].timers[position] = timer;
+    links_at(store, slot_of(&timer))->timer = (position + 1) | (kind == HEAP_ENDED ? ENDED_BIT : 0);
 }
 
-static void sift_up(struct store *store, enum heap_kind kind, uint32_t place, struct timer timer)
+static void sift_up(struct store *store, enum heap_kind kind, uint32_t position, struct timer timer)
 {
     struct timer *timers = store->heaps[kind].timers;
-    while (place > 0) {
-        uint32_t above = (place - 1) / CHILDREN;
+    while (position > 0) {
+        uint32_t above = (position - 1) / CHILDREN;
         if (!is_due_before(store, &timer, &timers[above]))
             break;
-        put_timer(store, kind, place, timers[above]);
-        place = above;
+        put_timer(store, kind, position, timers[above]);
+        position = above;
     }
-    put_timer(store, kind, place, timer);
+    put_timer(store, kind, position, timer);
 }
 
 /* Ties are broken by IDs, which are scattered in memory, so this prefetches the IDs of all children at once. */
@@ -85,11 +85,11 @@ static void prefetch_ids(const struct store *store, const struct timer *timers, 
         __builtin_prefetch(store_record(store, slot_of(&timers[child])));
 }
 
-static void sift_down(struct store *store, enum heap_kind kind, uint32_t place, struct timer timer)
+static void sift_down(struct store *store, enum heap_kind kind, uint32_t position, struct timer timer)
 {
     struct heap *heap = &store->heaps[kind];
     for (;;) {
-        uint32_t first = place * CHILDREN + 1, best = first;
+        uint32_t first = position * CHILDREN + 1, best = first;
         uint32_t end = first + CHILDREN < heap->n ? first + CHILDREN : heap->n;
         if (first >= heap->n)
             break;
@@ -99,20 +99,20 @@ static void sift_down(struct store *store, enum heap_kind kind, uint32_t place, 
                 best = child;
         if (!is_due_before(store, &heap->timers[best], &timer))
             break;
-        put_timer(store, kind, place, heap->timers[best]);
-        place = best;
+        put_timer(store, kind, position, heap->timers[best]);
+        position = best;
     }
-    put_timer(store, kind, place, timer);
+    put_timer(store, kind, position, timer);
 }
 
-/* Replaces the outdated timer at `place` with `timer`, and restores the heap order. */
-static void reposition_timer(struct store *store, enum heap_kind kind, uint32_t place, struct timer timer)
+/* Replaces the outdated timer at `position` with `timer`, and restores the heap order. */
+static void reposition_timer(struct store *store, enum heap_kind kind, uint32_t position, struct timer timer)
 {
     struct timer *timers = store->heaps[kind].timers;
-    if (place > 0 && is_due_before(store, &timer, &timers[(place - 1) / CHILDREN]))
-        sift_up(store, kind, place, timer);
+    if (position > 0 && is_due_before(store, &timer, &timers[(position - 1) / CHILDREN]))
+        sift_up(store, kind, position, timer);
     else
-        sift_down(store, kind, place, timer);
+        sift_down(store, kind, position, timer);
 }
 
 void timers_disarm(struct store *store, uint32_t slot)
@@ -122,11 +122,11 @@ void timers_disarm(struct store *store, uint32_t slot)
         return;
     enum heap_kind kind = (mark & ENDED_BIT) != 0 ? HEAP_ENDED : HEAP_LIVE;
     struct heap *heap = &store->heaps[kind];
-    uint32_t place = (mark & ~ENDED_BIT) - 1;
+    uint32_t position = (mark & ~ENDED_BIT) - 1;
     links_at(store, slot)->timer = 0;
     struct timer last = heap->timers[--heap->n];
-    if (place < heap->n)
-        reposition_timer(store, kind, place, last);
+    if (position < heap->n)
+        reposition_timer(store, kind, position, last);
 }
 
 /* Determines the timer that the grant's state requires. Returns false if it requires none. */
@@ -210,8 +210,8 @@ uint32_t timers_due(const struct store *store, int64_t now_ms, enum heap_kind *k
 void timers_prefetch(const struct store *store)
 {
     const struct heap *heap = &store->heaps[HEAP_LIVE];
-    for (uint32_t place = 1; place <= CHILDREN && place < heap->n; place++)
-        slot_prefetch(store, slot_of(&heap->timers[place]));
+    for (uint32_t position = 1; position <= CHILDREN && position < heap->n; position++)
+        slot_prefetch(store, slot_of(&heap->timers[position]));
 }
 
 uint32_t timers_oldest_ended(const struct store *store)

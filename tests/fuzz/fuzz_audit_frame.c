@@ -40,8 +40,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (frame.kind == AUDIT_RECORDS)
         CHECK(count_records(&frame) == (frame.records.first == 0 ? 0 : frame.records.last - frame.records.first + 1));
     check_round_trip(&frame);
-    if (frame.kind == AUDIT_HEAD_TOLD &&
-        lapse_is_ok(audit_head_read(frame.head_told.signed_head, slice_str("test"), &claim, NULL)))
+    if (frame.kind == AUDIT_HEAD_ANNOUNCEMENT &&
+        lapse_is_ok(audit_head_read(frame.head_announcement.signed_head, slice_str("test"), &claim, NULL)))
         (void)audit_claim_is_signed(&claim, slice_str("test"));
     return 0;
 }

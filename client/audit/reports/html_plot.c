@@ -36,7 +36,7 @@ void plot_text(FILE *out, double x, double y, const char *anchor, const char *te
     fputs("</text>\n", out);
 }
 
-static int64_t greatest(const struct plot_bar *bars, size_t n)
+static int64_t find_max_value(const struct plot_bar *bars, size_t n)
 {
     int64_t greatest = 1;
     for (size_t i = 0; i < n; i++)
@@ -56,7 +56,7 @@ void plot_bars(FILE *out, const char *title, const struct plot_bar *bars, size_t
 {
     double even = n == 0 ? WIDTH : WIDTH / (double)n, step = even < BAR_MAX ? even : BAR_MAX,
            bar_area = HEIGHT - FOOT - HEAD;
-    double scale = bar_area / (double)greatest(bars, n);
+    double scale = bar_area / (double)find_max_value(bars, n);
     size_t every = (size_t)((double)(longest_label(bars, n) * 7 + 8) / step) + 1;
     char number[32];
     plot_begin(out, title, HEIGHT);
@@ -76,7 +76,7 @@ void plot_bars(FILE *out, const char *title, const struct plot_bar *bars, size_t
 
 /* --- Spans -------------------------------------------------------------------------------------------------------- */
 
-static void span(FILE *out, const struct plot_span *span, double y, int64_t from_ms, double scale)
+static void draw_span(FILE *out, const struct plot_span *span, double y, int64_t from_ms, double scale)
 {
     double x = LABEL + (double)(span->from_ms - from_ms) * scale, width = (double)(span->to_ms - span->from_ms) * scale;
     char duration[AUDIT_CLOCK_SIZE];
@@ -107,7 +107,7 @@ void plot_spans(FILE *out, const char *title, const struct plot_span *spans, siz
     double scale = (WIDTH - LABEL) / (double)(to_ms > from_ms ? to_ms - from_ms : 1), height = ROW * (double)n + FOOT;
     plot_begin(out, title, height);
     for (size_t i = 0; i < n; i++)
-        span(out, &spans[i], ROW * (double)i, from_ms, scale);
+        draw_span(out, &spans[i], ROW * (double)i, from_ms, scale);
     fprintf(out, "<line x1=\"%.0f\" x2=\"%.0f\" y1=\"%.1f\" y2=\"%.1f\"/>\n", LABEL, WIDTH, ROW * (double)n,
             ROW * (double)n);
     plot_text(out, LABEL, height - 7, "start", audit_clock(from_ms, clock));

@@ -34,7 +34,7 @@ static void free_if_closed(struct relay_connection *connection)
     if (connection->client != NULL || connection->proxy != NULL)
         return;
     TAILQ_REMOVE(&connection->shared->connections, connection, entry);
-    buf_free(&connection->said);
+    buf_free(&connection->client_input);
     buf_free(&connection->beginning);
     free(connection);
 }
@@ -91,9 +91,9 @@ static void on_proxy_open(struct stream *proxy, const struct stream_peer *peer)
     struct relay_connection *connection = connection_of(proxy);
     (void)peer;
     connection->state = RELAY_OPEN;
-    /* `said` holds the bytes that followed the startup packet. */
+    /* `client_input` holds the bytes that followed the startup packet. */
     if (connection->client == NULL || !lapse_is_ok(stream_write(proxy, buf_slice(&connection->beginning))) ||
-        !lapse_is_ok(stream_write(proxy, buf_slice(&connection->said)))) {
+        !lapse_is_ok(stream_write(proxy, buf_slice(&connection->client_input)))) {
         relay_connection_close(connection);
         return;
     }
@@ -115,14 +115,14 @@ static void on_proxy_data(struct stream *proxy, struct slice bytes)
     /* A proxy that has not received the new grant yet rejects the connection. Its first message is then an error of the
      * class "invalid authorization". */
     static const char code[] = "C28000";
-    if (!connection->heard && bytes.len > 0 && bytes.data[0] == 'E' &&
+    if (!connection->proxy_responded && bytes.len > 0 && bytes.data[0] == 'E' &&
         memmem(bytes.data, bytes.len, code, sizeof code) != NULL &&
         uv_now(connection->shared->loop) - connection->started_ms < BEHIND_MS) {
         connection->state = RELAY_BEHIND;
         stream_close(proxy, NULL);
         return;
     }
-    connection->heard = true;
+    connection->proxy_responded = true;
     connection->shared->first = connection->at;
     forward_bytes(proxy, connection->client, bytes);
 }
@@ -137,7 +137,7 @@ static void on_proxy_close(struct stream *proxy, const struct lapse_error *why)
     } else if (connection->state == RELAY_BEHIND) {
         (void)uv_timer_start(&connection->shared->again, on_retry, RETRY_INTERVAL_MS,
                              0); /* Fails while the relay stops. */
-    } else if (connection->heard || why->code == LAPSE_OK) {
+    } else if (connection->proxy_responded || why->code == LAPSE_OK) {
         stream_close(connection->client, NULL);
     } else if (!connection->is_cancel && ++connection->tried < connection->shared->options->n_proxies) {
         connection->at = (connection->at + 1) % connection->shared->options->n_proxies;
@@ -263,12 +263,12 @@ static void read_openings(struct relay_connection *connection)
     struct lapse_error error = {.message = "the startup message is too long"};
     lapse_result result = lapse_ok();
     size_t used = 1;
-    while (lapse_is_ok(result) && connection->state == RELAY_OPENING && connection->said.len > 0 && used > 0) {
-        result = pg_opening_read(buf_slice(&connection->said), &opening, &used, &error);
+    while (lapse_is_ok(result) && connection->state == RELAY_OPENING && connection->client_input.len > 0 && used > 0) {
+        result = pg_opening_read(buf_slice(&connection->client_input), &opening, &used, &error);
         if (lapse_is_ok(result) && used > 0)
             result = handle_opening(connection, &opening);
         if (lapse_is_ok(result) && used > 0)
-            buf_consume(&connection->said, used);
+            buf_consume(&connection->client_input, used);
     }
     if (!lapse_is_ok(result))
         reject_client(connection, "08P01", error.message);
@@ -289,18 +289,18 @@ static void on_client_data(struct stream *client, struct slice bytes)
         forward_bytes(client, connection->proxy, bytes);
         return;
     }
-    if (!lapse_is_ok(buf_append(&connection->said, bytes.data, bytes.len))) {
+    if (!lapse_is_ok(buf_append(&connection->client_input, bytes.data, bytes.len))) {
         reject_client(connection, "08P01", "the startup message is too long");
     } else if (connection->state == RELAY_OPENING) {
         read_openings(connection);
     } else if (connection->state == RELAY_PASSWORD) {
-        struct slice said = buf_slice(&connection->said);
-        uint32_t len = said.len < PG_HEADER_BYTES ? 0 : pg_number(said.data + 1);
-        if (said.len >= PG_HEADER_BYTES && !(len >= 4 && len < PG_OPENING_MAX && said.len < 1 + len)) {
-            bool right = said.data[0] == 'p' && said.len == 1 + len &&
-                         is_password(connection, slice_of(said.data + PG_HEADER_BYTES, said.len - PG_HEADER_BYTES));
-            OPENSSL_cleanse(connection->said.data, connection->said.len);
-            buf_clear(&connection->said);
+        struct slice client_input = buf_slice(&connection->client_input);
+        uint32_t len = client_input.len < PG_HEADER_BYTES ? 0 : pg_number(client_input.data + 1);
+        if (client_input.len >= PG_HEADER_BYTES && !(len >= 4 && len < PG_OPENING_MAX && client_input.len < 1 + len)) {
+            bool right = client_input.data[0] == 'p' && client_input.len == 1 + len &&
+                         is_password(connection, slice_of(client_input.data + PG_HEADER_BYTES, client_input.len - PG_HEADER_BYTES));
+            OPENSSL_cleanse(connection->client_input.data, connection->client_input.len);
+            buf_clear(&connection->client_input);
             if (right)
                 dial_first(connection);
             else
@@ -339,7 +339,7 @@ void relay_connection_new(struct relay_shared *shared, struct stream *client)
     connection->at = shared->first;
     connection->client = client;
     connection->started_ms = uv_now(shared->loop);
-    buf_init(&connection->said, 2 * PG_OPENING_MAX);
+    buf_init(&connection->client_input, 2 * PG_OPENING_MAX);
     buf_init(&connection->beginning, PG_OPENING_MAX);
     stream_set_handler(client, handler, connection);
     TAILQ_INSERT_TAIL(&shared->connections, connection, entry);

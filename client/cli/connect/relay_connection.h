@@ -31,10 +31,10 @@ struct relay_connection {
     struct stream *client, *proxy; /* NULL if closed or not yet connected. */
     enum relay_state state;
     bool is_cancel;
-    bool heard;           /* The proxy has sent data, so it has accepted the connection. */
+    bool proxy_responded;           /* The proxy has sent data, so it has accepted the connection. */
     size_t at, tried;     /* Index of the current proxy; number of proxies that have failed. */
     uint64_t started_ms;  /* uv_now at accept, and later at the first attempt to reach a proxy. */
-    struct buf said;      /* Bytes from the client that have not been parsed yet. */
+    struct buf client_input;      /* Bytes from the client that have not been parsed yet. */
     struct buf beginning; /* The first message to send to the proxy. */
     char refusal[LIMIT_RESOURCE + LIMIT_ACTION + 256]; /* Error for a client that names another user, or "". */
 };

@@ -25,7 +25,7 @@
 
 /* Identifies the new login. It is passed to the `announce` callback before the user authenticates. */
 struct login_announced {
-    const char *endpoints, *authorities; /* The cluster's endpoints, and its CA certificates in PEM. */
+    const char *endpoints, *ca_certificates; /* The cluster's endpoints, and its CA certificates in PEM. */
     const uint8_t *key;                  /* SHA-256 of the new public key, 32 bytes. */
 };
 typedef lapse_result (*login_announce)(void *arg, const struct login_announced *announced, struct lapse_error *error);

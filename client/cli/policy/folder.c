@@ -122,14 +122,14 @@ static struct slice *value_of(struct change_item *item)
     return item->kind == ITEM_POLICY ? &item->policy : item->kind == ITEM_ISSUER ? &item->issuer : &item->eligibility;
 }
 
-lapse_result folder_add(struct folder *folder, const struct change_item *item, const char *place,
+lapse_result folder_add(struct folder *folder, const struct change_item *item, const char *source_location,
                         struct lapse_error *error)
 {
     struct folder_entry entry = {*item, item->kind == ITEM_ROLES ? item->name : (struct slice){0},
-                                 item->roles.expires_ms, place};
+                                 item->roles.expires_ms, source_location};
     struct buf bare;
     buf_init(&bare, LIMIT_MESSAGE_OUT);
-    lapse_result result = encode_bare(&entry, place == NULL, &bare, error);
+    lapse_result result = encode_bare(&entry, source_location == NULL, &bare, error);
     if (lapse_is_ok(result)) {
         *value_of(&entry.item) = copy_slice(folder, buf_slice(&bare));
         entry.item.name = copy_slice(folder, item->name);
@@ -176,9 +176,9 @@ static lapse_result add_at(struct folder *folder, const struct yaml_tree *tree, 
 {
     struct lapse_error why;
     const size_t size = strlen(yaml_file(tree)) + sizeof ":4294967295";
-    char *place = arena_alloc(&folder->arena, size);
-    (void)snprintf(place, size, "%s:%u", yaml_file(tree), at->line);
-    return lapse_is_ok(folder_add(folder, item, place, &why)) ? lapse_ok()
+    char *source_location = arena_alloc(&folder->arena, size);
+    (void)snprintf(source_location, size, "%s:%u", yaml_file(tree), at->line);
+    return lapse_is_ok(folder_add(folder, item, source_location, &why)) ? lapse_ok()
                                                               : yaml_fail(tree, at, error, "%s", why.message);
 }
 
@@ -407,16 +407,16 @@ lapse_result folder_name(struct folder *folder, struct slice own, struct lapse_e
     }
     for (uint32_t i = 0; i < folder->n && lapse_is_ok(result); i++)
         if (!lapse_is_ok(name_entry(folder, &folder->entries[i], buf_slice(&domains), &why)))
-            result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%.100s: %s", folder->entries[i].place, why.message);
+            result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%.100s: %s", folder->entries[i].source_location, why.message);
     buf_free(&domains);
     folder_sort(folder);
     for (uint32_t i = 1; i < folder->n && lapse_is_ok(result); i++) {
         const struct folder_entry *entry = &folder->entries[i];
         if (compare_entries(entry - 1, entry) == 0)
             result = lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                                "%.100s: %s %.*s: also defined at %.100s; remove one of the two", entry->place,
+                                "%.100s: %s %.*s: also defined at %.100s; remove one of the two", entry->source_location,
                                 item_kind_label(entry->item.kind), (int)entry->item.name.len,
-                                (const char *)entry->item.name.data, entry[-1].place);
+                                (const char *)entry->item.name.data, entry[-1].source_location);
     }
     return result;
 }

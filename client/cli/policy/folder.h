@@ -17,7 +17,7 @@ struct folder_entry {
     struct change_item item;
     struct slice member; /* Set for roles and eligibility only, as is `until_ms` (0: no expiry is specified). */
     int64_t until_ms;
-    const char *place; /* "FILE:LINE"; NULL if the entry is from a cluster. */
+    const char *source_location; /* "FILE:LINE"; NULL if the entry is from a cluster. */
 };
 
 /* A set of entries. A zeroed struct is empty. */
@@ -37,9 +37,9 @@ lapse_result folder_read(struct folder *folder, const char *path, struct lapse_e
  * INVALID_ARGUMENT for an invalid or duplicate name. */
 lapse_result folder_name(struct folder *folder, struct slice own, struct lapse_error *error) LAPSE_MUST_USE;
 
-/* Adds a copy of an item from a file or a cluster. `place` may be NULL. Returns INVALID_ARGUMENT if its value is
+/* Adds a copy of an item from a file or a cluster. `source_location` may be NULL. Returns INVALID_ARGUMENT if its value is
  * malformed. */
-lapse_result folder_add(struct folder *folder, const struct change_item *item, const char *place,
+lapse_result folder_add(struct folder *folder, const struct change_item *item, const char *source_location,
                         struct lapse_error *error) LAPSE_MUST_USE;
 /* Returns the roles in `bits` (enum role) and the scope, both in canonical order. `n_scope` is at most
  * LIMIT_SCOPE_PATTERNS. The folder owns the returned scope. */

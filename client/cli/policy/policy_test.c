@@ -87,43 +87,43 @@ static lapse_result person_check(struct slice name, const struct policy_patterns
     return principal_validate(name, field, error);
 }
 
-static lapse_result workload_check(const struct policy_case *asked, struct lapse_error *error)
+static lapse_result workload_check(const struct policy_case *test_request, struct lapse_error *error)
 {
-    const struct slice responsible = asked->responsible.len > 0 ? asked->responsible : asked->login_responsible;
-    if (asked->responsible.len > 0 && asked->login_responsible.len > 0)
+    const struct slice responsible = test_request->responsible.len > 0 ? test_request->responsible : test_request->login_responsible;
+    if (test_request->responsible.len > 0 && test_request->login_responsible.len > 0)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "the login and the request cannot both name a responsible person; omit one of them");
-    if (asked->claims.n > LIMIT_KEPT_CLAIMS)
+    if (test_request->claims.n > LIMIT_KEPT_CLAIMS)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "more than %d claims", LIMIT_KEPT_CLAIMS);
-    lapse_result result = kept_claims_validate(asked->claims.items, asked->claims.n, error);
+    lapse_result result = kept_claims_validate(test_request->claims.items, test_request->claims.n, error);
     if (lapse_is_ok(result) && responsible.len > 0)
         result = person_validate(responsible, "responsible", error);
     return result;
 }
 
 /* Validates the request as a cluster does before it evaluates policies. */
-static lapse_result case_check(const struct policy_case *asked, struct lapse_error *error)
+static lapse_result case_check(const struct policy_case *test_request, struct lapse_error *error)
 {
     uint8_t thumbprint[32];
-    lapse_result result = person_check(asked->requester, &asked->groups, "requester", error);
-    if (lapse_is_ok(result) && asked->subject.len > 0)
-        result = person_check(asked->subject, &asked->subject_groups, "subject", error);
+    lapse_result result = person_check(test_request->requester, &test_request->groups, "requester", error);
+    if (lapse_is_ok(result) && test_request->subject.len > 0)
+        result = person_check(test_request->subject, &test_request->subject_groups, "subject", error);
     if (lapse_is_ok(result))
-        result = resource_validate(asked->resource, true, error);
-    if (lapse_is_ok(result) && (asked->actions.n == 0 || asked->actions.n > LIMIT_ACTIONS))
+        result = resource_validate(test_request->resource, true, error);
+    if (lapse_is_ok(result) && (test_request->actions.n == 0 || test_request->actions.n > LIMIT_ACTIONS))
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a request must have 1 to %u actions", LIMIT_ACTIONS);
-    for (uint32_t i = 0; i < asked->actions.n && lapse_is_ok(result); i++)
-        result = action_validate(asked->actions.items[i], error);
-    if (lapse_is_ok(result) && asked->networks.n > LIMIT_NETWORKS)
+    for (uint32_t i = 0; i < test_request->actions.n && lapse_is_ok(result); i++)
+        result = action_validate(test_request->actions.items[i], error);
+    if (lapse_is_ok(result) && test_request->networks.n > LIMIT_NETWORKS)
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "more than %u networks", LIMIT_NETWORKS);
-    for (uint32_t i = 0; i < asked->networks.n && lapse_is_ok(result); i++)
-        result = network_validate(asked->networks.items[i], error);
-    if (lapse_is_ok(result) && asked->certificate.len > 0 &&
-        !value_parse_hex((const char *)asked->certificate.data, thumbprint, sizeof thumbprint))
+    for (uint32_t i = 0; i < test_request->networks.n && lapse_is_ok(result); i++)
+        result = network_validate(test_request->networks.items[i], error);
+    if (lapse_is_ok(result) && test_request->certificate.len > 0 &&
+        !value_parse_hex((const char *)test_request->certificate.data, thumbprint, sizeof thumbprint))
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "certificate_sha256 must be 64 hex digits");
     if (lapse_is_ok(result))
-        result = workload_check(asked, error);
-    if (lapse_is_ok(result) && asked->duration_ms == 0)
+        result = workload_check(test_request, error);
+    if (lapse_is_ok(result) && test_request->duration_ms == 0)
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the request needs a duration");
     return result;
 }
@@ -209,23 +209,23 @@ void policy_tests_free(struct policy_tests *tests)
 
 /* ---- Deciding */
 
-lapse_result policy_case_name(struct policy_case *asked, struct slice own, struct arena *arena,
+lapse_result policy_case_name(struct policy_case *test_request, struct slice own, struct arena *arena,
                               struct lapse_error *error)
 {
-    lapse_result result = name_canonical(&asked->requester, "requester", own, arena, error);
+    lapse_result result = name_canonical(&test_request->requester, "requester", own, arena, error);
     if (lapse_is_ok(result))
-        result = name_canonical(&asked->subject, "subject", own, arena, error);
+        result = name_canonical(&test_request->subject, "subject", own, arena, error);
     if (lapse_is_ok(result))
-        result = name_canonical(&asked->responsible, "responsible", own, arena, error);
+        result = name_canonical(&test_request->responsible, "responsible", own, arena, error);
     if (lapse_is_ok(result))
-        result = name_canonical(&asked->login_responsible, "responsible", own, arena, error);
-    for (uint32_t i = 0; i < asked->responsible_groups.n && lapse_is_ok(result); i++)
-        result = name_canonical(&asked->responsible_groups.items[i], "responsible_groups", own, arena, error);
-    for (uint32_t i = 0; i < asked->groups.n && lapse_is_ok(result); i++)
-        result = name_canonical(&asked->groups.items[i], "groups", own, arena, error);
-    for (uint32_t i = 0; i < asked->subject_groups.n && lapse_is_ok(result); i++)
-        result = name_canonical(&asked->subject_groups.items[i], "subject_groups", own, arena, error);
-    return lapse_is_ok(result) ? name_canonical(&asked->spiffe_id, "binding.spiffe_id", own, arena, error) : result;
+        result = name_canonical(&test_request->login_responsible, "responsible", own, arena, error);
+    for (uint32_t i = 0; i < test_request->responsible_groups.n && lapse_is_ok(result); i++)
+        result = name_canonical(&test_request->responsible_groups.items[i], "responsible_groups", own, arena, error);
+    for (uint32_t i = 0; i < test_request->groups.n && lapse_is_ok(result); i++)
+        result = name_canonical(&test_request->groups.items[i], "groups", own, arena, error);
+    for (uint32_t i = 0; i < test_request->subject_groups.n && lapse_is_ok(result); i++)
+        result = name_canonical(&test_request->subject_groups.items[i], "subject_groups", own, arena, error);
+    return lapse_is_ok(result) ? name_canonical(&test_request->spiffe_id, "binding.spiffe_id", own, arena, error) : result;
 }
 
 static int by_text(const void *a, const void *b)
@@ -234,33 +234,33 @@ static int by_text(const void *a, const void *b)
 }
 
 /* Converts the request as the store does: sorts actions, fills in the subject. */
-static void fill_grant(const struct policy_case *asked, uint8_t thumbprint[32], struct grant *terms)
+static void fill_grant(const struct policy_case *test_request, uint8_t thumbprint[32], struct grant *terms)
 {
-    *terms = (struct grant){.subject = asked->subject.len > 0 ? asked->subject : asked->requester,
-                            .requester = asked->requester,
-                            .resource = asked->resource,
-                            .justification = asked->justification,
-                            .ticket = asked->ticket,
-                            .policy = asked->policy,
-                            .duration_ms = asked->duration_ms,
-                            .max_uses = asked->max_uses,
-                            .break_glass = asked->break_glass,
-                            .binding.spiffe_id = asked->spiffe_id};
-    for (; terms->n_claims < asked->claims.n; terms->n_claims++)
-        terms->claims[terms->n_claims] = asked->claims.items[terms->n_claims];
-    terms->responsible = asked->responsible;
-    policy_propose_responsible(terms, asked->requester, (struct slice){0}, asked->login_responsible);
-    if (asked->extends_ms > 0) {
+    *terms = (struct grant){.subject = test_request->subject.len > 0 ? test_request->subject : test_request->requester,
+                            .requester = test_request->requester,
+                            .resource = test_request->resource,
+                            .justification = test_request->justification,
+                            .ticket = test_request->ticket,
+                            .policy = test_request->policy,
+                            .duration_ms = test_request->duration_ms,
+                            .max_uses = test_request->max_uses,
+                            .break_glass = test_request->break_glass,
+                            .binding.spiffe_id = test_request->spiffe_id};
+    for (; terms->n_claims < test_request->claims.n; terms->n_claims++)
+        terms->claims[terms->n_claims] = test_request->claims.items[terms->n_claims];
+    terms->responsible = test_request->responsible;
+    policy_propose_responsible(terms, test_request->requester, (struct slice){0}, test_request->login_responsible);
+    if (test_request->extends_ms > 0) {
         terms->access_started_ms = NOW_MS;
-        terms->deadline_ms = NOW_MS + asked->extends_ms + asked->duration_ms;
+        terms->deadline_ms = NOW_MS + test_request->extends_ms + test_request->duration_ms;
     }
-    for (; terms->n_actions < asked->actions.n; terms->n_actions++)
-        terms->actions[terms->n_actions] = asked->actions.items[terms->n_actions];
+    for (; terms->n_actions < test_request->actions.n; terms->n_actions++)
+        terms->actions[terms->n_actions] = test_request->actions.items[terms->n_actions];
     qsort(terms->actions, terms->n_actions, sizeof terms->actions[0], by_text);
-    for (; terms->binding.n_networks < asked->networks.n; terms->binding.n_networks++)
-        terms->binding.networks[terms->binding.n_networks] = asked->networks.items[terms->binding.n_networks];
-    if (asked->certificate.len > 0) {
-        CHECK(value_parse_hex((const char *)asked->certificate.data, thumbprint, 32));
+    for (; terms->binding.n_networks < test_request->networks.n; terms->binding.n_networks++)
+        terms->binding.networks[terms->binding.n_networks] = test_request->networks.items[terms->binding.n_networks];
+    if (test_request->certificate.len > 0) {
+        CHECK(value_parse_hex((const char *)test_request->certificate.data, thumbprint, 32));
         terms->binding.certificate_sha256 = slice_of(thumbprint, 32);
     }
 }
@@ -274,12 +274,12 @@ static bool look_up_eligibility(void *arg, const struct policy_request *request)
 static void look_up_usage(void *arg, const struct policy_request *request, const struct policy *policy,
                           const struct policy_rule *rule, struct policy_usage *used)
 {
-    const struct policy_case *asked = arg;
+    const struct policy_case *test_request = arg;
     (void)request, (void)policy, (void)rule;
-    *used = (struct policy_usage){.concurrent = asked->concurrent,
-                                  .requests = asked->requests,
-                                  .resources = asked->resources > 0 ? asked->resources : 1,
-                                  .since_end_ms = asked->since_end_ms};
+    *used = (struct policy_usage){.concurrent = test_request->concurrent,
+                                  .requests = test_request->requests,
+                                  .resources = test_request->resources > 0 ? test_request->resources : 1,
+                                  .since_end_ms = test_request->since_end_ms};
 }
 
 static struct login login_of(const struct policy_patterns *groups)
@@ -290,29 +290,29 @@ static struct login login_of(const struct policy_patterns *groups)
     return login;
 }
 
-static lapse_result decide_case(struct policy_case *asked, const struct policy *const *policies, uint32_t n,
+static lapse_result decide_case(struct policy_case *test_request, const struct policy *const *policies, uint32_t n,
                                 struct policy_decision *decision, struct lapse_error *error)
 {
     uint8_t thumbprint[32];
     struct grant terms;
-    fill_grant(asked, thumbprint, &terms);
-    bool is_own = slice_equal(terms.subject, asked->requester);
-    bool logged_in = asked->groups.n > 0 || asked->login_by.len > 0 || asked->login_age_ms >= 0 || asked->claims.n > 0;
-    struct login requester = login_of(&asked->groups), subject = login_of(&asked->subject_groups);
-    requester.authenticated_by = asked->login_by;
-    requester.authenticated_ms -= asked->login_age_ms > 0 ? asked->login_age_ms : 0;
+    fill_grant(test_request, thumbprint, &terms);
+    bool is_own = slice_equal(terms.subject, test_request->requester);
+    bool logged_in = test_request->groups.n > 0 || test_request->login_by.len > 0 || test_request->login_age_ms >= 0 || test_request->claims.n > 0;
+    struct login requester = login_of(&test_request->groups), subject = login_of(&test_request->subject_groups);
+    requester.authenticated_by = test_request->login_by;
+    requester.authenticated_ms -= test_request->login_age_ms > 0 ? test_request->login_age_ms : 0;
     struct policy_request request = {
-        .requester = asked->requester,
+        .requester = test_request->requester,
         .terms = &terms,
         .now_ms = NOW_MS,
-        .passes_on = asked->passes_on,
+        .passes_on = test_request->passes_on,
         .login = logged_in ? &requester : NULL,
         .groups = login_groups(&requester),
         .subject_groups = login_groups(is_own ? &requester : &subject),
-        .responsible_groups = {.names = asked->responsible_groups.items, .n = asked->responsible_groups.n}};
+        .responsible_groups = {.names = test_request->responsible_groups.items, .n = test_request->responsible_groups.n}};
     if (terms.responsible_by == RESPONSIBLE_BY_REQUESTER)
         request.responsible_groups = request.groups;
-    struct policy_lookups lookups = {asked, look_up_eligibility, look_up_usage};
+    struct policy_lookups lookups = {test_request, look_up_eligibility, look_up_usage};
     return policy_decide(policies, n, &request, &lookups, decision, error);
 }
 
@@ -363,9 +363,9 @@ static void verdict_put(const struct policy_test *test, struct policy_outcome *o
 void policy_test_run(const struct policy_test *test, const struct policy *const *policies, uint32_t n,
                      struct policy_outcome *outcome)
 {
-    struct policy_case asked = test->request;
+    struct policy_case test_request = test->request;
     *outcome = (struct policy_outcome){.got = POLICY_DENY};
-    if (lapse_is_ok(decide_case(&asked, policies, n, &outcome->decision, &outcome->refusal)))
+    if (lapse_is_ok(decide_case(&test_request, policies, n, &outcome->decision, &outcome->refusal)))
         outcome->got = outcome->decision.needs_manual_approval ? POLICY_HOLD
                        : outcome->decision.rule->automatic     ? POLICY_AUTOMATIC
                                                                : POLICY_APPROVAL;

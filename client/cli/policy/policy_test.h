@@ -65,7 +65,7 @@ struct policy_outcome {
 };
 
 /* Canonicalizes the names in a request. */
-lapse_result policy_case_name(struct policy_case *asked, struct slice own, struct arena *arena,
+lapse_result policy_case_name(struct policy_case *test_request, struct slice own, struct arena *arena,
                               struct lapse_error *error) LAPSE_MUST_USE;
 /* Runs one test. `policies` must be valid and sorted by (priority, name). */
 void policy_test_run(const struct policy_test *test, const struct policy *const *policies, uint32_t n,

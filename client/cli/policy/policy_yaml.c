@@ -128,29 +128,29 @@ static lapse_result parse_rules(struct policy_file *file, struct lapse_error *er
 }
 
 /* Returns the most specific node in the file for an error of policy_validate. */
-static const struct yaml_at *find_location(const struct yaml_at *root, const struct policy_position *place)
+static const struct yaml_at *find_location(const struct yaml_at *root, const struct policy_position *position)
 {
     const struct yaml_at *map = root, *found = NULL;
-    if (place->rule >= 0) {
+    if (position->rule >= 0) {
         map = yaml_member(root, "rules")->first;
-        for (int i = 0; i < place->rule && map->next != NULL; i++)
+        for (int i = 0; i < position->rule && map->next != NULL; i++)
             map = map->next;
     }
-    if (place->member != NULL)
-        found = yaml_field_location(map, place->rule >= 0 ? policy_rule_keys : policy_keys, place->member, place->item);
+    if (position->member != NULL)
+        found = yaml_field_location(map, position->rule >= 0 ? policy_rule_keys : policy_keys, position->member, position->item);
     return found != NULL ? found : map;
 }
 
 /* Reports an error with the member's key in the file, such as "max_duration" for "max_duration_ms". */
-static lapse_result fail_with_key(const struct policy_file *file, const struct policy_position *place,
+static lapse_result fail_with_key(const struct policy_file *file, const struct policy_position *position,
                                   const char *message, struct lapse_error *error)
 {
-    const struct yaml_at *at = find_location(yaml_root(file->tree), place);
+    const struct yaml_at *at = find_location(yaml_root(file->tree), position);
     char path[64], wanted[64];
-    snprintf(wanted, sizeof wanted, ": %s: ", place->member == NULL ? "" : place->member);
+    snprintf(wanted, sizeof wanted, ": %s: ", position->member == NULL ? "" : position->member);
     const char *found = strstr(message, wanted);
     if (found == NULL ||
-        !yaml_path(place->rule >= 0 ? policy_rule_keys : policy_keys, place->member, path, sizeof path))
+        !yaml_path(position->rule >= 0 ? policy_rule_keys : policy_keys, position->member, path, sizeof path))
         return yaml_fail(file->tree, at, error, "%s", message);
     return yaml_fail(file->tree, at, error, "%.*s: %s: %s", (int)(found - message), message, path,
                      found + strlen(wanted));
@@ -174,12 +174,12 @@ static lapse_result canonicalize_group(void *arg, struct slice *name, const char
 
 static lapse_result validate_file(struct policy_file *file, struct lapse_error *error)
 {
-    struct policy_position place = {-1, NULL, -1};
+    struct policy_position position = {-1, NULL, -1};
     struct lapse_error found;
     lapse_result result = policy_each_name(&file->policy, canonicalize_group, file->tree, error);
     if (lapse_is_ok(result))
-        result = policy_validate(&file->policy, &place, &found);
-    return lapse_is_ok(result) ? result : fail_with_key(file, &place, found.message, error);
+        result = policy_validate(&file->policy, &position, &found);
+    return lapse_is_ok(result) ? result : fail_with_key(file, &position, found.message, error);
 }
 
 static lapse_result tree_to_policy(struct yaml_tree *tree, struct policy_file *file, struct lapse_error *error)

@@ -10,7 +10,7 @@
 /* --- Scalars ------------------------------------------------------------------------------------------------------ */
 
 /* Returns `text` for use in a message, or "..." if it is too long or has control characters. */
-static const char *shown(struct slice text, char out[SHOWN_MAX + 1])
+static const char *format_for_message(struct slice text, char out[SHOWN_MAX + 1])
 {
     if (!slice_is_text(text, false) || text.len > SHOWN_MAX)
         return "...";
@@ -31,7 +31,7 @@ static lapse_result kind_check(const struct yaml_tree *tree, const struct yaml_a
     if (at->kind == YAML_IS_STRING && at->plain && at->text.len == 0)
         return no_value(tree, at, error);
     return yaml_fail(tree, at, error, "%s%s%s must be %s, not %s", at->key == NULL ? "" : "\"",
-                     at->key == NULL ? "this" : shown(at->key->text, key), at->key == NULL ? "" : "\"",
+                     at->key == NULL ? "this" : format_for_message(at->key->text, key), at->key == NULL ? "" : "\"",
                      yaml_kind_name(kind), yaml_kind_name(at->kind));
 }
 
@@ -67,7 +67,7 @@ static lapse_result parse_flag(const struct yaml_tree *tree, const struct yaml_a
     if (!lapse_is_ok(result))
         return result;
     if (!at->plain || (!is_word(at, "true") && !is_word(at, "false")))
-        return yaml_fail(tree, at, error, "\"%s\" is neither true nor false", shown(at->text, text));
+        return yaml_fail(tree, at, error, "\"%s\" is neither true nor false", format_for_message(at->text, text));
     *value = is_word(at, "true");
     return lapse_ok();
 }
@@ -86,7 +86,7 @@ static lapse_result parse_number(const struct yaml_tree *tree, const struct yaml
         number = number * 10 + (uint64_t)(at->text.data[i] - '0');
     }
     if (!valid || number > UINT32_MAX)
-        return yaml_fail(tree, at, error, "\"%s\" is not a whole number from 0 to 4294967295", shown(at->text, text));
+        return yaml_fail(tree, at, error, "\"%s\" is not a whole number from 0 to 4294967295", format_for_message(at->text, text));
     *value = (uint32_t)number;
     return lapse_ok();
 }
@@ -99,14 +99,14 @@ static lapse_result parse_duration(const struct yaml_tree *tree, const struct ya
     if (!lapse_is_ok(result))
         return result;
     if (!time_parse_duration(scalar_cstr(at), value))
-        return yaml_fail(tree, at, error, "\"%s\" is not a duration like 30s, 15m, 8h or 1h30m", shown(at->text, text));
+        return yaml_fail(tree, at, error, "\"%s\" is not a duration like 30s, 15m, 8h or 1h30m", format_for_message(at->text, text));
     return lapse_ok();
 }
 
 /* ---- Choices */
 
 static lapse_result parse_choice(const struct yaml_tree *tree, const struct yaml_at *at, const char *choices,
-                                 int *place, struct lapse_error *error)
+                                 int *choice_index, struct lapse_error *error)
 {
     char word[SHOWN_MAX + 1], text[SHOWN_MAX + 1];
     lapse_result result = text_check(tree, at, error);
@@ -118,24 +118,24 @@ static lapse_result parse_choice(const struct yaml_tree *tree, const struct yaml
         snprintf(word, sizeof word, "%.*s", (int)len, next);
         next += len + (next[len] == ' ');
         if (is_word(at, word)) {
-            *place = i;
+            *choice_index = i;
             return lapse_ok();
         }
     }
-    return yaml_fail(tree, at, error, "\"%s\" is not one of: %s", shown(at->text, text), choices);
+    return yaml_fail(tree, at, error, "\"%s\" is not one of: %s", format_for_message(at->text, text), choices);
 }
 
 static lapse_result parse_flags(const struct yaml_tree *tree, const struct yaml_at *list, const char *choices,
                                 bool *flags, struct lapse_error *error)
 {
-    int place;
+    int choice_index;
     lapse_result result = kind_check(tree, list, YAML_IS_LIST, error);
     for (const struct yaml_at *at = list->first; at != NULL && lapse_is_ok(result); at = at->next) {
-        result = parse_choice(tree, at, choices, &place, error);
-        if (lapse_is_ok(result) && flags[place])
+        result = parse_choice(tree, at, choices, &choice_index, error);
+        if (lapse_is_ok(result) && flags[choice_index])
             result = yaml_fail(tree, at, error, "\"%s\" is listed twice", scalar_cstr(at));
         if (lapse_is_ok(result))
-            flags[place] = true;
+            flags[choice_index] = true;
     }
     return result;
 }
@@ -184,7 +184,7 @@ static lapse_result parse_value(struct yaml_tree *tree, const struct yaml_at *at
                                 void *object, struct lapse_error *error)
 {
     void *value = (char *)object + key->offset;
-    int place = 0;
+    int choice_index = 0;
     lapse_result result = lapse_ok();
     switch (key->type) {
     case YAML_STRING:
@@ -203,8 +203,8 @@ static lapse_result parse_value(struct yaml_tree *tree, const struct yaml_at *at
     case YAML_CHOICE:
         return parse_choice(tree, at, key->choices, value, error);
     case YAML_CHOICE_FLAG:
-        result = parse_choice(tree, at, key->choices, &place, error);
-        *(bool *)value = place == 1;
+        result = parse_choice(tree, at, key->choices, &choice_index, error);
+        *(bool *)value = choice_index == 1;
         return result;
     case YAML_FLAGS:
         return parse_flags(tree, at, key->choices, value, error);
@@ -233,8 +233,8 @@ static lapse_result unknown_key(const struct yaml_tree *tree, const struct yaml_
     }
     const char *best = suggest_name(&suggestion);
     if (best != NULL)
-        return yaml_fail(tree, key, error, "unknown key \"%s\"; did you mean \"%s\"?", shown(key->text, text), best);
-    return yaml_fail(tree, key, error, "unknown key \"%s\"; valid keys: %s", shown(key->text, text), known);
+        return yaml_fail(tree, key, error, "unknown key \"%s\"; did you mean \"%s\"?", format_for_message(key->text, text), best);
+    return yaml_fail(tree, key, error, "unknown key \"%s\"; valid keys: %s", format_for_message(key->text, text), known);
 }
 
 lapse_result yaml_decode(struct yaml_tree *tree, const struct yaml_at *map, const struct yaml_key *keys, void *object,

@@ -76,9 +76,9 @@ static lapse_result put_duration(int64_t ms, struct buf *out)
     return result;
 }
 
-static lapse_result put_choice(const char *choices, int place, struct buf *out)
+static lapse_result put_choice(const char *choices, int choice_index, struct buf *out)
 {
-    for (; place > 0; place--) {
+    for (; choice_index > 0; choice_index--) {
         choices += strcspn(choices, " ");
         CHECK(*choices == ' ');
         choices++;

@@ -61,7 +61,7 @@ bool guard_canonicalize_query(const struct guard_view *view, const struct lapse_
                                            &canonical->spiffe_id, NULL));
 }
 
-static void permit(const struct guard_view *view, const struct guard_entry *entry, int64_t now_us, int64_t time_ms,
+static void permit_access(const struct guard_view *view, const struct guard_entry *entry, int64_t now_us, int64_t time_ms,
                    struct lapse_guard_decision *decision)
 {
     decision->permit = true;
@@ -82,7 +82,7 @@ static void apply_match(const struct guard_view *view, const struct guard_match 
     else if (entry->max_uses > 0)
         decision->verdict = "USE_REQUIRED";
     else
-        permit(view, entry, now_us, time_ms, decision);
+        permit_access(view, entry, now_us, time_ms, decision);
 }
 
 bool guard_is_locked(const struct guard_view *view, const struct grant_query *query)
@@ -139,7 +139,7 @@ static const struct guard_entry *decide_identity(const struct guard_view *view, 
     memcpy(decision->grant, entry->id, sizeof decision->grant);
     decision->verdict = grant_verdict_name(verdict);
     if (verdict == GRANT_ALLOWS)
-        permit(view, entry, now_us, time_ms, decision);
+        permit_access(view, entry, now_us, time_ms, decision);
     return entry;
 }
 
@@ -208,7 +208,7 @@ const struct guard_entry *guard_decide_under(const struct guard_view *view, cons
     memcpy(decision->grant, entry->id, sizeof decision->grant);
     decision->verdict = grant_verdict_name(verdict);
     if (verdict == GRANT_ALLOWS || verdict == GRANT_USED_UP) /* grant_allows tests the uses last. */
-        permit(view, entry, now_us, time_ms, decision);
+        permit_access(view, entry, now_us, time_ms, decision);
     return entry;
 }
 

@@ -123,7 +123,7 @@ struct guard_stream {
     bool full;        /* Only urgent messages are sent until the stream is writable again. */
     bool has_batch;   /* A batch of uses was sent on this stream and awaits its result. */
     /* `lease_renewed_us` is the time of the admission, or of the latest ping that renewed the lease. */
-    int64_t opened_us, heard_us, lease_renewed_us;
+    int64_t opened_us, last_contact_us, lease_renewed_us;
     int64_t renewal_deadline_us; /* Deadline for the first lease renewal after a move to another node; otherwise 0. */
     int64_t pinged_us, ping_due_us;
     int64_t event_us; /* Arrival time of the latest event. */

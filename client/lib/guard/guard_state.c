@@ -70,8 +70,8 @@ void guard_state_pong(struct guard_state *state, uint64_t sequence, uint32_t ttl
         const int64_t until_us = state->pings[slot].sent_us + (int64_t)ttl_ms * 1000;
         if (until_us > state->valid_until_us)
             state->valid_until_us = until_us;
-        if (state->pings[slot].sent_us > state->heard_us)
-            state->heard_us = state->pings[slot].sent_us;
+        if (state->pings[slot].sent_us > state->last_contact_us)
+            state->last_contact_us = state->pings[slot].sent_us;
     }
 }
 
@@ -187,9 +187,9 @@ int64_t guard_state_time_ms(const struct guard_state *state, int64_t now_us)
 
 int64_t guard_state_staleness_ms(const struct guard_state *state, int64_t now_us)
 {
-    if (state->heard_us == 0)
+    if (state->last_contact_us == 0)
         return -1;
-    return now_us > state->heard_us ? (now_us - state->heard_us) / 1000 : 0;
+    return now_us > state->last_contact_us ? (now_us - state->last_contact_us) / 1000 : 0;
 }
 
 int64_t guard_state_valid_for_ms(const struct guard_state *state, int64_t now_us)

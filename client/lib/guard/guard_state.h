@@ -49,7 +49,7 @@ struct guard_state {
     uint64_t received, enforced; /* The revisions that may be acknowledged, on this and later streams. */
     struct guard_known known;    /* Kept across instances. */
     int64_t valid_until_us;      /* Expiry of the lease (exclusive); 0 if there is no lease. */
-    int64_t heard_us;            /* Send time of the latest ping that renewed the lease; 0 if there was none. */
+    int64_t last_contact_us;            /* Send time of the latest ping that renewed the lease; 0 if there was none. */
     int64_t time_us, time_at_us; /* At `time_at_us`, cluster time was at most `time_us`; 0 if unknown. */
     uint64_t next_ping;
     struct {
@@ -100,7 +100,7 @@ enum guard_phase guard_state_phase(const struct guard_state *state, int64_t now_
 /* Returns an upper bound of cluster time at `now_us`, rounded up to milliseconds. Returns INT64_MAX if cluster time is
  * unknown, so that every deadline counts as passed. */
 int64_t guard_state_time_ms(const struct guard_state *state, int64_t now_us);
-int64_t guard_state_staleness_ms(const struct guard_state *state, int64_t now_us); /* Since `heard_us`, or -1. */
+int64_t guard_state_staleness_ms(const struct guard_state *state, int64_t now_us); /* Since `last_contact_us`, or -1. */
 int64_t guard_state_valid_for_ms(const struct guard_state *state, int64_t now_us); /* 0 unless DECIDING. */
 
 #endif

@@ -169,7 +169,7 @@ static void handle_event(struct lapse_guard *guard, const struct guard_message *
     const struct lapse_event *event = &message->event;
     bool follows = guard_state_event(&guard->state, message->epoch, event->revision);
     store_hash(guard, message, event->revision);
-    guard->stream.event_us = guard->stream.heard_us;
+    guard->stream.event_us = guard->stream.last_contact_us;
     if (guard->stream.unconfirmed_us == 0)
         guard->stream.unconfirmed_us = guard_now_us(guard);
     if (!follows)
@@ -276,8 +276,8 @@ static void handle_pong(struct lapse_guard *guard, const struct guard_message *m
     stream->reconnect_window_ms = pong->reconnect_window_ms;
     link_set_standby(guard->client->link, pong->standby_window_ms, guard->instance);
     if (pong->ttl_ms > 0) {
-        if (stream->lease_renewed_us < guard->state.heard_us)
-            stream->lease_renewed_us = guard->state.heard_us;
+        if (stream->lease_renewed_us < guard->state.last_contact_us)
+            stream->lease_renewed_us = guard->state.last_contact_us;
         stream->renewal_deadline_us = stream->late_us = 0;
     } else {
         /* All points of a node get such a pong when the node is busiest, so points with a long remaining lease retry
@@ -392,7 +392,7 @@ static void on_message(struct grpc_request *request, struct slice bytes)
     struct lapse_error error;
     if (guard->closing || guard->stream.fault.code != LAPSE_OK)
         return;
-    guard->stream.heard_us = guard_now_us(guard);
+    guard->stream.last_contact_us = guard_now_us(guard);
     if (lapse_is_ok(codec_decode(&schema_guard_message, bytes, &message, &error))) {
         handle_message(guard, &message);
         codec_release(&schema_guard_message, &message);
@@ -522,7 +522,7 @@ static void open_stream(struct pending *pending)
         client_wait_again(guard->client, pending);
         return;
     }
-    stream->opened_us = stream->heard_us = guard_now_us(guard);
+    stream->opened_us = stream->last_contact_us = guard_now_us(guard);
     pthread_mutex_lock(&guard->lock);
     CHECK(slice_to_cstr(slice_str(link_connection_endpoint(stream->connection)), guard->endpoint,
                         sizeof guard->endpoint));
@@ -581,7 +581,7 @@ static int64_t compute_timeout(const struct lapse_guard *guard, const char **why
     }
     if (!guard->state.complete || guard->state.resyncing) {
         *why = "timeout waiting for the rest of the snapshot";
-        return stream->heard_us + lease_us(guard);
+        return stream->last_contact_us + lease_us(guard);
     }
     *why = "timeout waiting for a lease renewal";
     int64_t at_us = stream->lease_renewed_us + guard_renewal_timeout_us(&guard->timeouts, lease_us(guard));

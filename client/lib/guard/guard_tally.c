@@ -144,13 +144,13 @@ void guard_tally_release(struct guard_tally *tally, struct guard_entry *entry)
     pthread_mutex_unlock(&tally->lock);
 }
 
-/* Runs after a grace period, so the checks that were in progress at `asked_ms` have been counted. */
+/* Runs after a grace period, so the checks that were in progress at `requested_ms` have been counted. */
 static void run_collection(struct guard_garbage *garbage)
 {
     struct guard_tally *tally = CONTAINER_OF(garbage, struct guard_tally, collection);
     collect_all(tally);
     pthread_mutex_lock(&tally->lock);
-    tally->collected_ms = tally->asked_ms;
+    tally->collected_ms = tally->requested_ms;
     pthread_mutex_unlock(&tally->lock);
     atomic_store(&tally->is_collecting, false);
 }
@@ -159,7 +159,7 @@ void guard_tally_collect(struct guard_tally *tally, struct guard_reaper *reaper,
 {
     bool was_collecting = atomic_exchange(&tally->is_collecting, true);
     CHECK(!was_collecting);
-    tally->asked_ms = time_ms;
+    tally->requested_ms = time_ms;
     guard_reaper_defer(reaper, &tally->collection, run_collection);
 }
 

@@ -31,7 +31,7 @@ struct guard_tally {
     uint64_t taken[LIMIT_GUARD_BUSY_GRANTS / 64]; /* One bit for each column of `cells`. */
     uint32_t n_taken;
     struct guard_garbage collection;
-    int64_t asked_ms; /* Cluster time at which `collection` was requested. */
+    int64_t requested_ms; /* Cluster time at which `collection` was requested. */
     _Atomic(bool) is_collecting;
 
     pthread_mutex_t lock; /* Protects the remaining members. */

@@ -34,7 +34,7 @@ struct wanted {
     char requester[LIMIT_PRINCIPAL + 1]; /* As in struct grant_query. */
 };
 
-static void permit(const struct guard_view *view, int64_t deadline_ms, int64_t now_us,
+static void permit_use(const struct guard_view *view, int64_t deadline_ms, int64_t now_us,
                    struct lapse_guard_decision *decision)
 {
     int64_t left_ms = deadline_ms - guard_state_time_ms(&view->state, now_us);
@@ -55,7 +55,7 @@ static bool decide_locally(struct lapse_guard *guard, const struct lapse_guard_q
     const struct guard_entry *entry = guard_decide(view, query, now_us, &question, decision);
     bool counted = entry != NULL && !decision->permit && strcmp(decision->verdict, "USE_REQUIRED") == 0;
     if (counted && share_take(entry)) {
-        permit(view, entry->deadline_ms, now_us, decision);
+        permit_use(view, entry->deadline_ms, now_us, decision);
         guard_tally_count(guard->tally, entry, guard_state_time_ms(&view->state, now_us));
         counted = false;
     }
@@ -93,7 +93,7 @@ static void decide_after(struct lapse_guard *guard, const struct guard_use *use,
     else if (guard_state_time_ms(&view->state, now_us) >= wanted->deadline_ms)
         decision->verdict = grant_verdict_name(GRANT_PAST_DEADLINE);
     else
-        permit(view, wanted->deadline_ms, now_us, decision);
+        permit_use(view, wanted->deadline_ms, now_us, decision);
     int64_t time_ms = guard_state_time_ms(&view->state, now_us);
     guard_read_end();
     if (decision->permit)

@@ -218,13 +218,13 @@ static struct issuer *copy_issuer(const struct issuer *issuer)
 bool oidc_submit(struct oidc *oidc, const struct issuer *issuer, struct oidc_request *ask)
 {
     ask->issuer = copy_issuer(issuer);
-    ask->asked_ms = clock_boot_ms();
+    ask->requested_ms = clock_boot_ms();
     CHECK(pthread_mutex_lock(&oidc->lock) == 0);
     struct desk **slot = find_desk(oidc, issuer->name);
     if (slot != NULL && *slot == NULL)
         *slot = desk_open(oidc, issuer->name);
     if (slot != NULL)
-        (*slot)->used_ms = ask->asked_ms;
+        (*slot)->used_ms = ask->requested_ms;
     bool taken = slot != NULL && enqueue_request(*slot, ask);
     if (taken && (*slot)->n_clerks < LIMIT_OIDC_THREADS && count_pending(*slot) > (*slot)->n_clerks)
         start_worker(oidc, *slot);

@@ -82,7 +82,7 @@ struct oidc_request {
     /* Private. */
     struct issuer *issuer;
     struct arena arena; /* Holds the response's strings. */
-    int64_t asked_ms;
+    int64_t requested_ms;
     struct fair_entry turn; /* This and the following members belong to oidc_line.c. */
     TAILQ_ENTRY(oidc_request) in_progress;
     struct oidc_request *behind; /* Waiting renewals of the same login. */

@@ -129,12 +129,12 @@ static bool has_share(void *arg, const struct fair_entry *first)
 {
     const struct share *share = arg;
     const struct oidc_request *ask = CONTAINER_OF(first, struct oidc_request, turn);
-    return share->waiting->asked_by_owner[ask->owner % OIDC_SHARES] < share->left;
+    return share->waiting->in_progress_by_owner[ask->owner % OIDC_SHARES] < share->left;
 }
 
 static struct oidc_request *take_from(struct oidc_line *line, struct oidc_waiting *waiting)
 {
-    uint32_t left = LIMIT_OIDC_THREADS - line->renewals.n_asked - line->others.n_asked;
+    uint32_t left = LIMIT_OIDC_THREADS - line->renewals.n_in_progress - line->others.n_in_progress;
     uint32_t kept = waiting == &line->others ? LIMIT_OIDC_THREADS_KEPT : 0;
     struct share share = {waiting, left > kept ? left - kept : 0};
     struct fair_entry *turn = fair_queue_take_if(&waiting->queue, has_share, &share);
@@ -144,8 +144,8 @@ static struct oidc_request *take_from(struct oidc_line *line, struct oidc_waitin
 static void count_request(struct oidc_line *line, const struct oidc_request *ask, int more)
 {
     struct oidc_waiting *waiting = waiting_of(line, ask);
-    waiting->n_asked += (uint32_t)more;
-    waiting->asked_by_owner[ask->owner % OIDC_SHARES] += (uint32_t)more;
+    waiting->n_in_progress += (uint32_t)more;
+    waiting->in_progress_by_owner[ask->owner % OIDC_SHARES] += (uint32_t)more;
 }
 
 struct oidc_request *oidc_line_take(struct oidc_line *line, int64_t now_ms)

@@ -18,7 +18,7 @@
 struct oidc_waiting {
     struct fair_queue queue;
     uint32_t n, by_owner[OIDC_SHARES]; /* Includes the requests in progress. */
-    uint32_t n_asked, asked_by_owner[OIDC_SHARES];
+    uint32_t n_in_progress, in_progress_by_owner[OIDC_SHARES];
 };
 
 struct oidc_exchanged {

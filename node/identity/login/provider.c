@@ -214,9 +214,9 @@ static bool renew_keys(struct turn *turn)
 static bool may_refetch_keys(const struct turn *turn)
 {
     lock_provider(turn->provider);
-    int64_t asked_ms = turn->provider->keys_ms;
+    int64_t requested_ms = turn->provider->keys_ms;
     unlock_provider(turn->provider);
-    return turn->ask->op != OIDC_TOKEN || clock_boot_ms() - asked_ms >= KEYS_AGAIN_MS;
+    return turn->ask->op != OIDC_TOKEN || clock_boot_ms() - requested_ms >= KEYS_AGAIN_MS;
 }
 
 bool provider_know_keys(struct turn *turn)
@@ -243,7 +243,7 @@ lapse_result provider_verify(struct turn *turn, struct slice token, enum token_n
     struct lapse_error error;
     struct token_terms terms = {.issuer = ask->issuer->url,
                                 .client_id = ask->issuer->client_id,
-                                .now_ms = ask->now_ms + clock_boot_ms() - ask->asked_ms,
+                                .now_ms = ask->now_ms + clock_boot_ms() - ask->requested_ms,
                                 .person = issuer_names_people(ask->issuer),
                                 .nonce = nonce};
     memcpy(terms.key, ask->key, sizeof terms.key);

@@ -400,7 +400,7 @@ static void try_provider(const struct provider *known, struct http_client *clien
 {
     struct provider fresh;
     struct turn turn = {
-        .provider = &fresh, .client = client, .ask = ask, .deadline_ms = ask->asked_ms + known->options->timeout_ms};
+        .provider = &fresh, .client = client, .ask = ask, .deadline_ms = ask->requested_ms + known->options->timeout_ms};
     provider_init(&fresh, known->options, known->trust_domain);
     provider_enter(&turn);
     finish_turn(&turn, try_all(&turn));
@@ -416,7 +416,7 @@ void provider_answer(struct provider *provider, struct http_client *client, stru
     struct turn turn = {.provider = provider,
                         .client = client,
                         .ask = ask,
-                        .deadline_ms = ask->asked_ms + provider->options->timeout_ms};
+                        .deadline_ms = ask->requested_ms + provider->options->timeout_ms};
     provider_enter(&turn);
     lapse_result result = check_kind(&turn);
     if (lapse_is_ok(result) && ask->op == OIDC_TOKEN)

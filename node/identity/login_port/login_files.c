@@ -50,7 +50,7 @@ lapse_result login_files_read(const struct config *config, struct login_files *f
                             "; create one with \"lapse pki login-signer %" PRIu64 "\"",
                             signing.certificate, config->node_id, config->node_id);
     if (lapse_is_ok(result))
-        result = read_ca_certificates(shown.authorities, &files->authorities, error);
+        result = read_ca_certificates(shown.authorities, &files->ca_certificates, error);
     if (lapse_is_ok(result))
         result = https_certificate_read(&shown, &files->shown, error);
     return result;
@@ -59,6 +59,6 @@ lapse_result login_files_read(const struct config *config, struct login_files *f
 void login_files_free(struct login_files *files)
 {
     login_signer_free(files->signer);
-    buf_free(&files->authorities);
+    buf_free(&files->ca_certificates);
     https_certificate_free(&files->shown);
 }

@@ -10,7 +10,7 @@
 
 struct login_files {
     struct login_signer *signer;
-    struct buf authorities;         /* PEM */
+    struct buf ca_certificates;       /* PEM */
     struct https_certificate shown; /* Owned here until the server takes it over. */
 };
 

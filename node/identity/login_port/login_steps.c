@@ -133,13 +133,13 @@ static struct login login_of(struct login_visit *visit, struct slice subject)
 {
     const struct issuer_identity *identity = &visit->ask.identity;
     bool person = issuer_names_people(visit->issuer);
-    int64_t asked_ms = visit->issuer->login_ms;
+    int64_t requested_ms = visit->issuer->login_ms;
     struct login login = {.key = slice_of(visit->key, sizeof visit->key),
                           .subject = subject,
                           .issuer = visit->issuer->name,
                           .issuer_subject = slice_str(identity->id[0] != '\0' ? identity->id : identity->sub),
                           .sub = slice_str(identity->id[0] != '\0' ? identity->sub : ""),
-                          .until_ms = -(asked_ms > 0 ? asked_ms
+                          .until_ms = -(requested_ms > 0 ? requested_ms
                                         : person     ? 12 * HOUR_MS
                                                      : HOUR_MS),
                           .authenticated_ms = identity->auth_time_ms,
@@ -385,7 +385,7 @@ static lapse_result describe_cluster(struct login_visit *visit)
     CHECK(pthread_mutex_lock(&port->lock) == 0);
     lapse_result result = PROTO_ENCODE(
         &visit->answer, describe_login_response, .endpoints = slice_str(port->config->login_endpoints),
-        .ca_certificates = buf_slice(&port->files.authorities), .login_addresses = visit->call->scan.login_addresses,
+        .ca_certificates = buf_slice(&port->files.ca_certificates), .login_addresses = visit->call->scan.login_addresses,
         .trust_domain = slice_str(port->trust_domain));
     CHECK(pthread_mutex_unlock(&port->lock) == 0);
     return result;

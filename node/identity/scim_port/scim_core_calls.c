@@ -14,7 +14,7 @@
 
 struct question {
     struct scim_visit *visit;
-    scim_read_store_cb look;
+    scim_read_store_cb read_store;
     void *arg;
     const struct command *command; /* NULL for a read. */
     sem_t answered;
@@ -33,7 +33,7 @@ static void read_as_client(struct core_call *call, const struct store *store)
     struct scim_client client;
     if (object != NULL && lapse_is_ok(scim_client_decode(object->value, true, &client, NULL)) &&
         scim_client_has_token(&client, slice_of(question->visit->token, SHA256_BYTES), call->time_ms))
-        question->look(store, &client, question->arg);
+        question->read_store(store, &client, question->arg);
     else
         (void)lapse_fail(&call->error, LAPSE_UNAUTHENTICATED, "this token is no longer valid");
 }
@@ -46,7 +46,7 @@ static bool submit_once(struct question *question, struct lapse_error *error)
         core_call_new(question->command == NULL ? CORE_READ_STORE : CORE_SYSTEM_WRITE, "", CALL_MS);
     call->owner = question;
     call->answered = on_answered;
-    call->look = read_as_client;
+    call->read_store = read_as_client;
     CHECK(question->command == NULL || lapse_is_ok(command_encode(question->command, &call->command)));
     CHECK(pthread_mutex_lock(&port->lock) == 0);
     bool closed = port->closed, taken = !closed && core_submit(port->core, call);
@@ -85,9 +85,9 @@ static bool submit_with_retries(struct question *question)
     return error.code == LAPSE_OK || scim_fail(&visit->error, 503, NULL, "%s", error.message);
 }
 
-bool scim_read_store(struct scim_visit *visit, scim_read_store_cb look, void *arg)
+bool scim_read_store(struct scim_visit *visit, scim_read_store_cb read_store, void *arg)
 {
-    return submit_with_retries(&(struct question){.visit = visit, .look = look, .arg = arg});
+    return submit_with_retries(&(struct question){.visit = visit, .read_store = read_store, .arg = arg});
 }
 
 /* Sets a request key, so that the command takes effect only once, however often it is retried. */

@@ -51,11 +51,11 @@ static void continue_walk(const struct store *store, const struct scim_client *c
             return;
         CHECK(slice_to_cstr(object->name, walk->last, sizeof walk->last));
         walk->last_len = object->name.len;
-        const struct scim_resource_path place = {client->name, walk->type, scim_id_of(object->name)};
+        const struct scim_resource_path resource_path = {client->name, walk->type, scim_id_of(object->name)};
         if (walk->kind == OBJECT_SCIM_KEY)
-            object = store_object(store, OBJECT_SCIM_RESOURCE, scim_resource_name(&place, name_buffer));
+            object = store_object(store, OBJECT_SCIM_RESOURCE, scim_resource_name(&resource_path, name_buffer));
         if (walk->kind == OBJECT_SCIM_MEMBER)
-            CHECK(lapse_is_ok(buf_append(walk->out, place.id.data, place.id.len)));
+            CHECK(lapse_is_ok(buf_append(walk->out, resource_path.id.data, resource_path.id.len)));
         else if (object != NULL)
             wire_put_bytes(&writer, 1, object->value);
     }
@@ -210,16 +210,16 @@ static bool parse_number(struct scim_visit *visit, const char *text, int64_t lea
 static void narrow_walk(const struct scim_visit *visit, const struct scim_filter *filter, struct walk *walk,
                         char name_buffer[SCIM_NAME_SIZE])
 {
-    struct scim_resource_path place = {slice_str(visit->client_name), visit->type};
+    struct scim_resource_path resource_path = {slice_str(visit->client_name), visit->type};
     const struct slice id = slice_str(scim_filter_requires(filter, "id"));
     const struct slice name = slice_str(scim_filter_requires(filter, scim_name_attribute(visit->type)));
     const struct slice key = name.len > 0 ? name : slice_str(scim_filter_requires(filter, "externalId"));
     if (scim_id_is_valid(id)) {
-        place.id = id;
-        walk->start = scim_resource_name(&place, name_buffer);
+        resource_path.id = id;
+        walk->start = scim_resource_name(&resource_path, name_buffer);
     } else if (key.len > 0 && key.len <= LIMIT_SCIM_NAME) {
         walk->kind = OBJECT_SCIM_KEY;
-        walk->start = scim_key_name(&place, name.len > 0 ? SCIM_BY_NAME : SCIM_BY_EXTERNAL_ID, key, name_buffer);
+        walk->start = scim_key_name(&resource_path, name.len > 0 ? SCIM_BY_NAME : SCIM_BY_EXTERNAL_ID, key, name_buffer);
     }
 }
 

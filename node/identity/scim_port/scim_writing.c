@@ -175,14 +175,14 @@ static json_t *create_resource(struct scim_visit *visit, const json_t *body)
     char id[SCIM_ID_LEN + 1], buffer[SCIM_NAME_SIZE];
     random_bytes(drawn, sizeof drawn);
     slice_to_hex(slice_of(drawn, sizeof drawn), id);
-    const struct scim_resource_path place = {slice_str(visit->client_name), visit->type, slice_str(id)};
+    const struct scim_resource_path resource_path = {slice_str(visit->client_name), visit->type, slice_str(id)};
     /* The read checks the token. */
     if (!scim_read_store(visit, read_nothing, NULL) ||
-        !change_resource(visit, body, &(struct scim_resource){.name = scim_resource_name(&place, buffer)}))
+        !change_resource(visit, body, &(struct scim_resource){.name = scim_resource_name(&resource_path, buffer)}))
         return NULL;
     visit->status = 201;
     (void)snprintf(visit->location, sizeof visit->location, "%s/%s/%s", visit->base, scim_type_name(visit->type), id);
-    return scim_get(visit, place.id);
+    return scim_get(visit, resource_path.id);
 }
 
 static json_t *update_resource(struct scim_visit *visit, const json_t *body)

@@ -404,7 +404,7 @@ void fixture_end(void)
     fixture_run();
     expect(channel_closed && server_closed);
     expect(TAILQ_EMPTY(&f.edge.scheduler.points.subscriptions), "no feed is left");
-    expect(f.edge.reports.asked == 0 && fair_queue_is_empty(&f.edge.reports.line), "nor a report");
+    expect(f.edge.reports.n_submitted == 0 && fair_queue_is_empty(&f.edge.reports.line), "nor a report");
     expect_eq(f.n_opened, f.n_closed, "every stream of the leases is closed, once");
     expect_eq(metric_get(METRIC_POINT_STREAMS), 0);
     admission_leave(f.edge.admission, server.entry);

@@ -13,11 +13,11 @@ static const struct admission_limits limits = {.connections_max = 800,
                                                .writes_per_second = 10};
 
 /* Makes up to `n` connections as `principal`, and returns how many were admitted. */
-static uint32_t fill_slots(struct admission *admission, const char *principal, enum place kind, uint32_t n)
+static uint32_t fill_slots(struct admission *admission, const char *principal, enum slot_kind kind, uint32_t n)
 {
     struct lapse_error error;
     for (uint32_t i = 0; i < n; i++) {
-        enum place place = SLOT_NONE;
+        enum slot_kind place = SLOT_NONE;
         struct admission_entry *entry = admission_enter(admission, principal);
         if (!lapse_is_ok(admission_take_slot(admission, entry, &place, kind, &error))) {
             expect_eq(place, SLOT_NONE);
@@ -32,7 +32,7 @@ Test(admission, G8_bounded_connections_per_principal)
 {
     struct admission *admission = admission_new(&limits);
     struct lapse_error error;
-    enum place place = SLOT_OTHER;
+    enum slot_kind place = SLOT_OTHER;
     expect_eq(fill_slots(admission, "a", SLOT_OTHER, 1000), 334, "two thirds of the quota for its kind");
     struct admission_entry *entry = admission_enter(admission, "a");
     expect(lapse_is_ok(admission_take_slot(admission, entry, &place, SLOT_NONE, &error)));
@@ -73,7 +73,7 @@ Test(admission, a_principal_with_a_new_role_moves_to_its_slots_if_any_are_free)
     const struct admission_limits few = {.connections_max = 8, .connections_per_principal = 8};
     struct admission *admission = admission_new(&few);
     struct lapse_error error;
-    enum place first = SLOT_NONE, second = SLOT_NONE;
+    enum slot_kind first = SLOT_NONE, second = SLOT_NONE;
     struct admission_entry *a = admission_enter(admission, "a"), *b = admission_enter(admission, "b");
     expect_eq(fill_slots(admission, "c", SLOT_OTHER, 3) + fill_slots(admission, "d", SLOT_OTHER, 1), 4);
     expect(lapse_is_ok(admission_take_slot(admission, a, &first, SLOT_OTHER, &error)));

@@ -140,7 +140,7 @@ Test(point_reports, G8_bounded_reports_of_all_streams_share_the_core_and_each_ha
     other.kind.registration.instance.bytes[0] = 9;
     be_served();
     f.holds_writes = true;
-    f.edge.reports.asked = LIMIT_EDGE_POINT_WRITES - 2; /* As if other streams held the slots. */
+    f.edge.reports.n_submitted = LIMIT_EDGE_POINT_WRITES - 2; /* As if other streams held the slots. */
     for (unsigned i = 1; i <= 5; i++)
         send_session(true, i);
     expect_eq(f.n_asked, 2);
@@ -152,18 +152,18 @@ Test(point_reports, G8_bounded_reports_of_all_streams_share_the_core_and_each_ha
     expect_eq(f.n_asked, 2);
     expect_eq(f.written[f.n_written - 2].type, COMMAND_REPORT_SESSION_START, "the earliest report goes first");
     expect_eq(f.written[f.n_written - 1].type, COMMAND_REGISTER_POINT, "and not all that he has before the next one");
-    f.edge.reports.asked = 2;
+    f.edge.reports.n_submitted = 2;
 }
 
 Test(point_reports, a_returning_point_does_not_wait_for_reports_of_others)
 {
-    f.edge.reports.asked = LIMIT_EDGE_POINT_WRITES; /* As if other streams held the slots. */
+    f.edge.reports.n_submitted = LIMIT_EDGE_POINT_WRITES; /* As if other streams held the slots. */
     f.registered = true;
     be_served();
-    expect_eq(f.edge.reports.asked, LIMIT_EDGE_POINT_WRITES);
+    expect_eq(f.edge.reports.n_submitted, LIMIT_EDGE_POINT_WRITES);
     send_session(true, 1);
     expect_eq(f.n_written, 1, "its own reports wait as all do");
-    f.edge.reports.asked = 0;
+    f.edge.reports.n_submitted = 0;
 }
 
 Test(point_reports, a_pong_reports_the_reconnect_window_of_the_node)
@@ -322,11 +322,11 @@ Test(point_reports, an_exposure_report_overtakes_other_reports_and_gets_its_resu
 Test(point_reports, G8_bounded_a_flood_of_exposure_reports_waits_for_its_turn)
 {
     be_served();
-    f.edge.reports.asked = LIMIT_EDGE_POINT_WRITES; /* Other streams occupy all slots. */
+    f.edge.reports.n_submitted = LIMIT_EDGE_POINT_WRITES; /* Other streams occupy all slots. */
     for (unsigned i = 0; i <= LIMIT_POINT_URGENT_REPORTS; i++)
         send_exposures(2 + i);
     expect_eq(f.n_written, 1 + LIMIT_POINT_URGENT_REPORTS);
-    f.edge.reports.asked = 0;
+    f.edge.reports.n_submitted = 0;
 }
 
 Test(point_reports, a_stream_has_one_exposure_report_at_a_time)
