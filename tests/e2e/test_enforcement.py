@@ -298,7 +298,7 @@ class Enforcement(unittest.TestCase):
     def test_malformed_registrations_are_refused(self):
         invalid, range_ = grpc.StatusCode.INVALID_ARGUMENT, grpc.StatusCode.OUT_OF_RANGE
         self.assert_ended(self.point(lease_ms=999), range_, "lease")
-        self.assert_ended(self.point(id="edge one"), invalid, "id")
+        self.assert_ended(self.point(id="edge one"), invalid, "point ID")
         self.assert_ended(self.point(id="e" * 65), invalid)
         self.assert_ended(self.point(instance=b"short"), invalid, "instance")
         self.assert_ended(self.point(scope=[]), invalid, "scope")

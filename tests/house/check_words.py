@@ -2,7 +2,7 @@
 """Usage: check_words.py [PATH...]
 
 Checks that documents, comments, messages and identifiers use standard technical terms instead of retired words.
-Without arguments, it checks every tracked file outside PENDING. With arguments, it checks those files and directories."""
+Without arguments, it checks every tracked file. With arguments, it checks those files and directories."""
 
 import pathlib
 import re
@@ -34,10 +34,16 @@ RETIRED = {
     r"a text(?! (file|editor|format|string|form))|texts": "string",
 }
 # Correct uses: for each file, the phrases in which a match is accepted. A phrase that no longer occurs is an error.
-ALLOWED: dict[str, list[str]] = {}
-# Files and directories that have not been rewritten yet. Entries may only be removed.
-PENDING = ["CHANGELOG.md", "CONTRIBUTING.md", "README.md", "SECURITY.md", "bench", "client", "debian", "dist", "docs", "node", "proto",
-           "scripts", "store", "tests"]
+ALLOWED = {
+    # The former names in the list of renames.
+    "CHANGELOG.md": ["`#/doors`", "`DOOR_TESTED`", "`DoorReport.door`", "`Event.door`", "`Refusal.stranger`",
+                     "`[door NAME]`", "`door`", "`doors`", "`scim_strangers_total`", "Doors ("],
+    # SQL column definitions.
+    "tests/e2e/databases/test_connect.py": ["(a text)"],
+    "tests/e2e/databases/test_proxy_attacks.py": ["(a text)"],
+}
+# These files list retired words.
+WORD_LISTS = ["tests/house/check_names.py", "tests/house/check_words.py"]
 PATTERNS = {re.compile(rf"\b(?:{words})(?!\w)", re.I): replacement for words, replacement in RETIRED.items()}
 
 
@@ -62,14 +68,14 @@ def find_matches(name):
 
 def list_files(*pathspecs):
     listing = subprocess.run(["git", "ls-files", "-z", "--", *pathspecs], cwd=ROOT, stdout=subprocess.PIPE, text=True, check=True)
-    return [name for name in listing.stdout.split("\0") if name and ROOT / name != pathlib.Path(__file__).resolve()]
+    return [name for name in listing.stdout.split("\0") if name and name not in WORD_LISTS]
 
 
 def main():
     if not (ROOT / ".git").exists():
         print(f"skipped: {ROOT} is not a git checkout")
         sys.exit(77)
-    names = list_files(*sys.argv[1:] or [f":!{path}" for path in PENDING])
+    names = list_files(*sys.argv[1:])
     errors = [error for name in names for error in find_matches(name)]
     if not names:
         errors.append("no tracked file matches; specify paths relative to the repository's root")
