@@ -124,8 +124,8 @@ class Calls(unittest.TestCase):
         large = self.cluster.dir / "large.json"
         large.write_text('{"grant_id": "' + "x" * 600_000 + '"}')
         for path, args, status, word in (
-            (get, [], 405, "takes POST"),
-            ("/lapse.v1.Grants/RevokeAndFollow", [], 405, "takes POST"),
+            (get, [], 405, "accepts only POST"),
+            ("/lapse.v1.Grants/RevokeAndFollow", [], 405, "accepts only POST"),
             (get, ["-d", "{}"], 415, "application/json"),
             (get, [*sends_json, "-d", "{"], 400, "invalid JSON"),
             (get, [*sends_json, "-d", '{"grant": 1}'], 400, 'no field "grant"'),

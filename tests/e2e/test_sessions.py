@@ -114,7 +114,7 @@ class Sessions(unittest.TestCase):
             probe.kill()
             probe.start().wait_deciding()  # The new instance replaces the killed one.
         self.assertEqual([call.result().returncode for call in calls], list(ends.values()), [call.result().stderr for call in calls])
-        self.assertIn("NOT ENDED: dies-sessions is gone", calls[1].result().stderr)
+        self.assertIn("NOT ENDED: dies-sessions is no longer registered", calls[1].result().stderr)
         for probe in probes:
             probe.quit()
 

@@ -6,6 +6,7 @@ import base64
 import contextlib
 import json
 import pathlib
+import re
 import shutil
 import signal
 import subprocess
@@ -519,7 +520,7 @@ role.write = orders_write
             ("read", "dev1", as_reader + "CREATE FUNCTION dev1.f() RETURNS INT SECURITY DEFINER RETURN 1", "function dev1.f() still runs with the privileges of orders_read", "DROP FUNCTION dev1.f"),
             ("write", "dev1", "SET ROLE orders_write; GRANT SELECT (id) ON ledger TO dev1", "REVOKE ALL ON public.ledger FROM dev1", "DROP TABLE ledger"),
             ("write", "dev1", "CREATE FUNCTION dev1.t() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NEW; END'; CREATE TRIGGER t BEFORE INSERT ON notes FOR EACH ROW EXECUTE FUNCTION dev1.t()",
-             "the trigger t of public.notes runs dev1.t(), which is dev1's", "DROP TABLE notes"),
+             "the trigger t of public.notes runs dev1.t(), which is owned by dev1", "DROP TABLE notes"),
             ("write", "postgres", "GRANT orders_read TO orders_write WITH ADMIN OPTION; SET ROLE orders_write; GRANT orders_read TO dev1",
              "a user acting as orders_write has granted orders_read to dev1", "REVOKE orders_read FROM dev1; REVOKE ADMIN OPTION FOR orders_read FROM orders_write"),
             ("read", "postgres", "CREATE ROLE lead; GRANT orders_read TO lead; GRANT lead TO dev1", "dev1 already has the role orders_read", "DROP ROLE lead"),
@@ -555,7 +556,7 @@ role.write = orders_write
 
     def test_grant_for_a_missing_account_is_logged_and_has_no_effect(self):
         self.cluster.request_active(subject=principal("dev2"), actions=["read"], duration_ms=60_000)
-        eventually("the log reports the missing account", lambda: "has no account dev2" in self.provisioner.log())
+        eventually("the log reports the missing account", lambda: re.search("no account dev2|account dev2 .* does not exist", self.provisioner.log()))
 
     def test_check_reports_missing_server_setup(self):
         others = ("orders: grants are ignored for these accounts, which have other privileges and may belong to applications: app. For a personal account, add "

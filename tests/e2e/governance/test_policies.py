@@ -116,7 +116,7 @@ class Policies(unittest.TestCase):
             "requesters: [user:dev*]": ("requestors: [user:dev*]", "4:5", "did you mean \"requesters\"?"),
             "actions: [connect, read]": ("actions: [connect, Read it]", "6:24", "action"),
             "max_duration: 1h": ("max_duration: 1 hour", "7:19", "not a duration"),
-            "approval: {automatic: true}": ("approval: {automatic: true, self: true}", "8:39", "contradicts"),
+            "approval: {automatic: true}": ("approval: {automatic: true, self: true}", "8:39", "cannot be combined"),
             "policy: databases": ("policy: databases\npolicy: twice", "2:1", "duplicate key"),
             "    max_duration": ("\tmax_duration", "7:1", "indent with spaces"),
         }

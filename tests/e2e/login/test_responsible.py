@@ -142,7 +142,7 @@ class Responsible(unittest.TestCase):
         self.cluster.said("operator", "policy", "test", files[3], files[0], files[2])
         files[3].write_text(json.dumps({"sub": "s", "repository_owner": "shop", "run_id": "7", "ref": "refs/heads/main", "actor": "dev1"}))
         self.assertEqual(self.cluster.said("operator", "issuer", "test", files[1], files[3]).split(),
-                         [AGENTS + "7", "keeps", "ref=refs/heads/main", "responsible:", "user:dev1"])
+                         [AGENTS + "7", "stored", "claim:", "ref=refs/heads/main", "responsible:", "user:dev1"])
 
         old, new = (self.ask(self.agent(name, image=name), "query") for name in ("old", "new"))
         for task in old, new:
