@@ -179,7 +179,12 @@ class Command(unittest.TestCase):
             gateway, _ = self.start()
             self.say("tools/call", name="stubborn", arguments={})
             eventually("the call runs or is rejected", lambda: self.server.events("began") or select.select([gateway.stdout], [], [], 0)[0])
-            return self.server.events("began") and gateway
+            if self.server.events("began"):
+                return gateway
+            # The grant expired before the call. The idle server of this attempt must not outlive it.
+            gateway.kill()
+            eventually("the server of the rejected call has exited", lambda: not self.alive())
+            return None
         eventually("a call runs", start_short_call).send_signal(signal.SIGSTOP)
         eventually("the supervisor has terminated the server at the deadline", lambda: not self.alive())
 
