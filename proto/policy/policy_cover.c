@@ -2,6 +2,8 @@
  *
  * The analysis is conservative. Every rule that it reports is shadowed, but it may miss rules that are shadowed in more
  * subtle ways. */
+#include "proto/policy/admin_roles.h"
+#include "proto/policy/limits.h"
 #include "proto/policy/policy_internal.h"
 
 /* Returns true if `outer` matches all principals that `inner` matches. */
@@ -36,10 +38,13 @@ static bool covers_request(const struct policy_rule *outer, const struct policy_
             (inner->actions.n > 0 && covers_all(&outer->actions, &inner->actions, slice_equal)));
 }
 
-/* Returns true if `deny` covers all subjects of `rule`. A rule without subjects applies to the requester itself. */
+/* Returns true if `deny` covers all subjects of `rule`. Without subjects, an allow rule applies to the requester
+ * itself, and a deny rule applies to every subject. */
 static bool denies_subjects(const struct policy_rule *deny, const struct policy_rule *rule)
 {
-    const struct policy_patterns *subjects = rule->subjects.n > 0 ? &rule->subjects : &rule->requesters;
+    const struct policy_patterns all = {&(struct slice){(const uint8_t *)"*", 1}, 1};
+    const struct policy_patterns *implied = rule->deny ? &all : &rule->requesters;
+    const struct policy_patterns *subjects = rule->subjects.n > 0 ? &rule->subjects : implied;
     return deny->subjects.n == 0 || (covers_all(&deny->subjects, subjects, principal_pattern_covers) &&
                                      covers_all(&deny->subjects, &rule->delegates, principal_pattern_covers));
 }
@@ -64,7 +69,28 @@ static int64_t longest_ms(const struct policy_rule *rule)
     return rule->max_duration_ms > 0 ? rule->max_duration_ms : LIMIT_DURATION_MS_MAX;
 }
 
-/* Returns true if every request that meets the requirements of `inner` also meets those of `outer`. */
+/* Returns true if `outer` limits a role to the default duration, whereas `inner` allows that role for longer. */
+static bool shortens_role(const struct policy_rule *outer, const struct policy_rule *inner)
+{
+    if (outer->max_duration_ms > 0 || inner->max_duration_ms <= LIMIT_ROLE_GRANT_MS_DEFAULT)
+        return false;
+    for (uint32_t i = 0; i < inner->resources.n; i++)
+        if (admin_role_of_resource(inner->resources.items[i]) != 0 &&
+            covers_all(&outer->resources, &(struct policy_patterns){&inner->resources.items[i], 1}, slice_equal))
+            return true;
+    return false;
+}
+
+static bool login_no_stricter(const struct policy_rule *outer, const struct policy_rule *inner)
+{
+    return (outer->login_within_ms == 0 ||
+            (inner->login_within_ms > 0 && inner->login_within_ms <= outer->login_within_ms)) &&
+           (outer->login_by.n == 0 ||
+            (inner->login_by.n > 0 && covers_all(&outer->login_by, &inner->login_by, slice_equal)));
+}
+
+/* Returns true if every request that meets the requirements of `inner` also meets those of `outer`. It must compare
+ * each requirement that require_all() in policy_decide.c checks. */
 static bool is_no_stricter(const struct policy_rule *outer, const struct policy_rule *inner)
 {
     /* A rule that lists responsible people accepts requests that name one, whereas a rule without such a list does
@@ -72,9 +98,9 @@ static bool is_no_stricter(const struct policy_rule *outer, const struct policy_
     return outer->responsible.n + inner->responsible.n == 0 &&
            (outer->claims.n == 0 || (covers_all(&outer->claims, &inner->claims, slice_equal) &&
                                      covers_all(&inner->claims, &outer->claims, slice_equal))) &&
-           longest_ms(outer) >= longest_ms(inner) && outer->eligibility <= inner->eligibility &&
-           outer->no_wildcards <= inner->no_wildcards && outer->fallback <= inner->fallback &&
-           text_no_stricter(&outer->justification, &inner->justification) &&
+           longest_ms(outer) >= longest_ms(inner) && !shortens_role(outer, inner) && login_no_stricter(outer, inner) &&
+           outer->eligibility <= inner->eligibility && outer->no_wildcards <= inner->no_wildcards &&
+           outer->fallback <= inner->fallback && text_no_stricter(&outer->justification, &inner->justification) &&
            text_no_stricter(&outer->ticket, &inner->ticket) && outer->bind_spiffe_id <= inner->bind_spiffe_id &&
            outer->bind_certificate <= inner->bind_certificate && outer->bind_network <= inner->bind_network &&
            (outer->max_uses == 0 || (inner->max_uses > 0 && inner->max_uses <= outer->max_uses));
