@@ -56,6 +56,14 @@ static size_t find_char(struct slice text, char wanted)
     return at == NULL ? text.len : (size_t)(at - text.data);
 }
 
+/* Removes the trailing dots of a complete domain. "corp.example." and "corp.example" are the same DNS name. */
+static struct name trim_dots(struct name domain)
+{
+    while (!domain.open && domain.text.len > 0 && domain.text.data[domain.text.len - 1] == '.')
+        domain.text.len--;
+    return domain;
+}
+
 /* Returns true if `domain` is a local domain or, with `open`, a prefix of one. */
 static bool is_local_domain(struct slice own, struct name domain)
 {
@@ -67,16 +75,18 @@ static bool is_local_domain(struct slice own, struct name domain)
     return false;
 }
 
-/* Strips a local domain from `name`, which is the part after "user:". */
+/* Strips a local or empty domain from `name`, which is the part after "user:". Any other domain loses only its trailing
+ * dots. */
 static enum name_kind strip_domain(struct name *name, struct slice own)
 {
     size_t at = find_char(name->text, '@');
     if (at == name->text.len)
         return PERSON;
-    struct name domain = {skip_bytes(name->text, at + 1), name->open};
+    const struct name domain = trim_dots((struct name){skip_bytes(name->text, at + 1), name->open});
     if (find_char(domain.text, '@') < domain.text.len)
         return TWO_DOMAINS;
-    if (!is_local_domain(own, domain))
+    name->text.len = at + 1 + domain.text.len;
+    if (!is_local_domain(own, domain) && (domain.open || domain.text.len > 0))
         return PERSON;
     name->text.len = at;
     return name->open ? MIXED : PERSON;
@@ -87,7 +97,7 @@ static enum name_kind strip_path(struct name *name, struct slice own)
     struct slice user_path = slice_str(USER_PATH), rest = skip_bytes(name->text, strlen(SCHEME));
     size_t slash = find_char(rest, '/');
     struct slice path = skip_bytes(rest, slash);
-    if (!is_local_domain(own, (struct name){slice_of(rest.data, slash), name->open && path.len == 0}))
+    if (!is_local_domain(own, trim_dots((struct name){slice_of(rest.data, slash), name->open && path.len == 0})))
         return NO_PERSON;
     if (!slice_starts_with(path, user_path))
         return name->open && slice_starts_with(user_path, path) ? MIXED : NO_PERSON;
@@ -184,7 +194,7 @@ static bool is_canonical(struct slice text, const struct name *name)
     return is_unchanged;
 }
 
-static lapse_result write_person(struct name name, const char *field, char buf[LIMIT_PRINCIPAL],
+static lapse_result write_person(struct name name, struct slice own, const char *field, char buf[LIMIT_PRINCIPAL],
                                  struct slice *canonical, struct lapse_error *error)
 {
     size_t start = strlen(USER), len = 0;
@@ -196,6 +206,10 @@ static lapse_result write_person(struct name name, const char *field, char buf[L
             error, LAPSE_INVALID_ARGUMENT,
             "%s is longer than %d bytes or cannot be normalized; a name must consist of assigned Unicode characters",
             field, LIMIT_PRINCIPAL);
+    /* Folding can turn the domain into a local one. For example, the Kelvin sign becomes "k". */
+    struct name folded = {slice_of(buf + start, len), name.open};
+    if (!name.open && strip_domain(&folded, own) == PERSON && folded.text.len > 0)
+        len = folded.text.len;
     if (name.open)
         buf[start + len++] = '*';
     *canonical = slice_of(buf, start + len);
@@ -212,7 +226,7 @@ static lapse_result canonicalize_name(struct slice text, struct slice own, const
     enum name_kind name_kind = split_name(&name, own);
     if (name_kind == NO_PERSON || (name_kind == PERSON && text.len <= LIMIT_PRINCIPAL && is_canonical(text, &name)))
         return lapse_ok();
-    return name_kind == PERSON ? write_person(name, field, buf, canonical, error)
+    return name_kind == PERSON ? write_person(name, own, field, buf, canonical, error)
                                : refuse_name(name_kind, field, text, error);
 }
 

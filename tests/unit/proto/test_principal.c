@@ -42,11 +42,17 @@ Test(principal, a_person_has_one_name_however_it_is_written)
                                        "user:dev1@corp.example",
                                        "user:dev1@Corp.Example",
                                        "user:dev1@dev.lapse",
+                                       "user:dev1@dev.lapse.",
+                                       "spiffe://dev.lapse./user/dev1",
                                        "spiffe://corp.example/user/dev1",
                                        "spiffe://dev.lapse/user/Dev1",
                                        "SPIFFE://Dev.Lapse/user/dev1"};
     for (size_t i = 0; i < ARRAY_LEN(same); i++)
         expect_canonical(same[i], "user:dev1");
+    becomes("user:dev1@Partner.example..", "user:dev1@partner.example");
+    char made[LIMIT_PRINCIPAL + 1];
+    expect(lapse_is_ok(make("user:dev1@wor\u212A.example", "work.example", made, NULL))); /* The Kelvin sign. */
+    expect_str_eq(made, "user:dev1");
 }
 
 Test(principal, composed_and_decomposed_letters_are_one_name)
