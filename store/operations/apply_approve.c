@@ -14,6 +14,7 @@
 #include "store/lookup/grant_state.h"
 #include "store/lookup/groups.h"
 #include "store/lookup/permissions.h"
+#include "store/lookup/policy_index.h"
 #include "store/lookup/rules.h"
 #include "store/operations/decision.h"
 #include "store/operations/waiting.h"
@@ -78,6 +79,25 @@ static lapse_result check_turn(struct apply *apply, const struct grant *grant)
         turn.step + 1, grant->n_steps, turn.missing, plural, SHOWN(waits_for), SHOWN(caller));
 }
 
+/* Rejects an approval by the policy's author if it would be the only one, unless the author is a standing operator. The
+ * cluster cannot tell which workloads a person controls, so a temporary operator could otherwise write a rule for their
+ * own workload and approve its request. The starter policy, which predates cluster time, has no real author. */
+static lapse_result check_author(struct apply *apply, const struct grant *grant)
+{
+    const struct store *store = apply->store;
+    const struct command *command = apply->command;
+    const struct policy *policy = policies_find(store, grant->policy);
+    const bool needs_several = grant->n_steps > 1 || (grant->n_steps == 1 && grant->steps[0].count > 1);
+    if (policy == NULL || policy->applied_ms <= 1 || needs_several ||
+        !accounts_same(store, policy->applied_by, command->principal) ||
+        (store_standing_roles(store, command->principal, command->login, apply->now_ms) & ROLE_OPERATOR) != 0)
+        return lapse_ok();
+    return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
+                      "%.*s applied policy %.*s and is not a standing operator, so another person must approve "
+                      "requests under it; ask another approver",
+                      SHOWN(command->principal), SHOWN(policy->name));
+}
+
 /* Rejects the extension of a revoked grant. REVOKE cancels such a request itself, but a bulk revocation affects only
  * matching grants and may leave it pending. */
 static lapse_result check_extended(struct apply *apply, uint32_t slot)
@@ -130,6 +150,8 @@ lapse_result apply_approve(struct apply *apply)
         result = basis_permit(apply, &grant);
     if (lapse_is_ok(result))
         result = check_turn(apply, &grant);
+    if (lapse_is_ok(result))
+        result = check_author(apply, &grant);
     if (lapse_is_ok(result))
         result = tasks_permit_approval(apply, &grant);
     if (lapse_is_ok(result))
