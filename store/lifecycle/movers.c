@@ -25,6 +25,7 @@
  * order of slots, this order is the same on every node. */
 #include "store/lifecycle/movers.h"
 
+#include "proto/policy/hold_name.h"
 #include "store/changes/events.h"
 #include "store/enforcement/barrier_steps.h"
 #include "store/grants/families.h"
@@ -175,7 +176,7 @@ static void pass_to_subject(const struct store *store, const struct grant *grant
         return;
     passed = *loss;
     passed.person = grant->subject;
-    basis_name_cause(&passed, "by:", loss->person);
+    hold_name_format(passed.cause, "by:", loss->person);
     const struct slice cause = slice_str(passed.cause);
     if (has_object(store, ADMITTED, slice_str(loss->cause), loss->person) || holds_people(store, cause, NULL) > 0 ||
         has_object(store, CONFIRMED, cause, (struct slice){0}) || has_object(store, SPARED, passed.person, cause))

@@ -11,8 +11,8 @@
 
 #include <stdio.h>
 
-#include "proto/grant/hash.h"
 #include "proto/model.h"
+#include "proto/policy/hold_name.h"
 #include "store/lookup/accounts_index.h"
 #include "store/lookup/eligibility_index.h"
 #include "store/lookup/groups.h"
@@ -157,15 +157,6 @@ lapse_result basis_fill(struct apply *apply, const struct policy_rule *rule, con
 
 /* --- Re-evaluation ------------------------------------------------------------------------------------------------ */
 
-void basis_name_cause(struct basis_loss *loss, const char *kind, struct slice name)
-{
-    if (strlen(kind) + name.len <= LIMIT_HOLD_NAME)
-        (void)snprintf(loss->cause, sizeof loss->cause, "%s%.*s", kind, WHOLE(name));
-    else
-        (void)snprintf(loss->cause, sizeof loss->cause, "%s%016llx", kind,
-                       (unsigned long long)hash_chain_text(0, name));
-}
-
 /* A mistyped claim removes all groups from all people. That counts as one cause, regardless of the groups. */
 static void lose_group(struct basis_loss *loss, const struct principal *principal, struct slice group)
 {
@@ -174,7 +165,7 @@ static void lose_group(struct basis_loss *loss, const struct principal *principa
     if (principal->groups.n == 0)
         strcpy(loss->cause, "no-groups");
     else
-        basis_name_cause(loss, GROUP_PREFIX, slice_of(group.data + prefix, group.len - prefix));
+        hold_name_format(loss->cause, GROUP_PREFIX, slice_of(group.data + prefix, group.len - prefix));
     (void)snprintf(loss->reason, sizeof loss->reason, "%.*s is no longer in %.*s", WHOLE(principal->name),
                    WHOLE(group));
 }
@@ -280,8 +271,8 @@ bool basis_is_lost(const struct store *store, const struct grant *grant, int64_t
         (exempt || !intact ? policy_still_allows(replaced, grant) : policy_keeps(&replaced, 1, &request, NULL, false)))
         return false;
     loss->part = BASIS_POLICY;
-    loss->person = grant->subject;
-    basis_name_cause(loss, "policy:", grant->policy);
+    loss->person = grant->requester;
+    hold_name_format(loss->cause, "policy:", grant->policy);
     (void)snprintf(loss->reason, sizeof loss->reason, "a newer version of its policy %.*s does not allow it",
                    WHOLE(grant->policy));
     return true;

@@ -11,7 +11,7 @@ enum basis_part { BASIS_ROLE, BASIS_RULE, BASIS_POLICY };
 /* The reason why a grant has lost its basis. */
 struct basis_loss {
     enum basis_part part;
-    struct slice person; /* The affected person (for a policy change, the subject). Points into the grant. */
+    struct slice person; /* The affected person (for a policy change, the requester). Points into the grant. */
     char cause[LIMIT_HOLD_NAME + 1]; /* Equal for all people affected by one change; the name of their hold. */
     char reason[LIMIT_REASON];
 };
@@ -24,8 +24,6 @@ struct basis_cost {
  * PERMISSION_DENIED if the request needs a group that the caller has left since logging in. */
 lapse_result basis_fill(struct apply *apply, const struct policy_rule *rule, const struct policy_request *request,
                         struct grant *terms) LAPSE_MUST_USE;
-/* Sets the cause to `kind` and `name`. A name that is too long for a hold is replaced with its hash. */
-void basis_name_cause(struct basis_loss *loss, const char *kind, struct slice name);
 /* Returns true, and fills `loss`, if nothing allows this live grant any longer. Checks only the parts from `from`
  * on, and adds the work to `cost`. */
 bool basis_is_lost(const struct store *store, const struct grant *grant, int64_t now_ms, enum basis_part from,
