@@ -4,7 +4,7 @@
  *   a user becomes inactive, or is deleted    the account whose ID is its externalId is disabled
  *   an inactive user gets another externalId  that account is disabled too
  *   an inactive user becomes active           the account is enabled, if the externalId is unchanged
- *   an active user is created                 no effect, even if the account is disabled
+ *   an active user is created                 no effect; rejected if the account is disabled
  *   a member leaves a group                   the account and its logins lose the group
  *   a group is renamed                        no effect; a member that leaves later also loses its former names
  *   a member joins a group                    no effect; groups are added only by a login
@@ -14,8 +14,10 @@
 #include "store/changes/events.h"
 #include "store/grants/mover_queue.h"
 #include "store/identity/accounts.h"
+#include "store/identity/leaver_records.h"
 #include "store/lifecycle/leavers.h"
 #include "store/lifecycle/limits.h"
+#include "store/lookup/leaver_lookup.h"
 #include "store/lookup/scim_lookup.h"
 
 /* Number of a group's most recent former names that are remembered. */
@@ -103,22 +105,28 @@ static void remember_name(struct store *store, const struct scim_resource_path *
     objects_write(store, &(struct object){OBJECT_SCIM_KEY, former_key(group, name_buf), slice_of(names, len)});
 }
 
+/* Returns the number of the SCIM client's inactive users that have this externalId. */
+static uint32_t count_inactive(const struct store *store, struct slice client, struct slice external_id)
+{
+    struct scim_resource user;
+    char name_buf[SCIM_NAME_SIZE];
+    struct scim_resource_path path = {.scim_client = client, .type = SCIM_USERS};
+    const struct slice start = scim_key_name(&path, SCIM_BY_EXTERNAL_ID, external_id, name_buf);
+    uint32_t first = store_object_from(store, OBJECT_SCIM_KEY, start), inactive = 0;
+    for (uint32_t n = store_objects_count(store, OBJECT_SCIM_KEY, start); n > 0; n--) {
+        path.id = scim_id_of(store_object_at(store, OBJECT_SCIM_KEY, first + n - 1)->name);
+        inactive += find_resource(store, &path, &user) && user.inactive;
+    }
+    return inactive;
+}
+
 /* Returns true if any SCIM client of the issuer has an inactive user with this externalId. */
 static bool is_inactive_anywhere(const struct store *store, struct slice issuer, struct slice external_id)
 {
     struct scim_client client;
-    struct scim_resource user;
-    char name_buf[SCIM_NAME_SIZE];
-    for (uint32_t at = 0; scim_clients_next(store, issuer, &at, &client);) {
-        struct scim_resource_path path = {.scim_client = client.name, .type = SCIM_USERS};
-        const struct slice start = scim_key_name(&path, SCIM_BY_EXTERNAL_ID, external_id, name_buf);
-        uint32_t first = store_object_from(store, OBJECT_SCIM_KEY, start);
-        for (uint32_t n = store_objects_count(store, OBJECT_SCIM_KEY, start); n > 0; n--) {
-            path.id = scim_id_of(store_object_at(store, OBJECT_SCIM_KEY, first + n - 1)->name);
-            if (find_resource(store, &path, &user) && user.inactive)
-                return true;
-        }
-    }
+    for (uint32_t at = 0; scim_clients_next(store, issuer, &at, &client);)
+        if (count_inactive(store, client.name, external_id) > 0)
+            return true;
     return false;
 }
 
@@ -176,6 +184,22 @@ static lapse_result check_put(struct apply *apply, const struct change *change, 
     return check_share(apply, change, OBJECT_SCIM_RESOURCE, 1);
 }
 
+/* Rejects a change that declares a user active although the account would stay disabled. A successful response would
+ * make the provider report that the user has access. Another SCIM client's inactive user is no obstacle, because the
+ * account is enabled when that client follows. */
+static lapse_result check_activation(struct apply *apply, const struct change *change, struct slice external_id,
+                                     bool enables)
+{
+    const struct object *leaver = leavers_find(apply->store, change->client.issuer, external_id);
+    if (leaver == NULL || leavers_read(leaver).state == LEAVER_RETURNING ||
+        (enables && count_inactive(apply->store, change->client.name, external_id) == 1))
+        return lapse_ok();
+    return lapse_fail(apply_error(apply), LAPSE_ALREADY_EXISTS,
+                      "the account with this externalId was disabled through another or a deleted SCIM user; an "
+                      "operator must run `lapse scim enable %.*s %.*s`, and then retry the request",
+                      SHOWN(change->client.issuer), SHOWN(external_id));
+}
+
 static struct object encode_resource(struct store *store, const struct scim_resource *resource)
 {
     struct wire_writer writer = wire_writer(&store->scratch);
@@ -201,7 +225,10 @@ static lapse_result put_resource(struct apply *apply, const struct change *chang
     bool disables = now->inactive && (!was->inactive || moved);
     bool disables_former = now->inactive && !was->inactive && moved;
     bool enables = was->inactive && !now->inactive && !moved;
+    bool activates = change->path.type == SCIM_USERS && !now->inactive && (was->inactive || moved);
     lapse_result result = check_put(apply, change, now);
+    if (lapse_is_ok(result) && activates && now->external_id.len > 0)
+        result = check_activation(apply, change, now->external_id, enables);
     if (lapse_is_ok(result) && disables)
         result = leavers_check_capacity(apply, &change->client, now->external_id);
     if (lapse_is_ok(result) && disables_former)

@@ -224,9 +224,9 @@ class Scim(unittest.TestCase):
         eventually("there are receipts", lambda: self.cluster.lapse("operator", *receipts, code=None).returncode == 0)
         self.assertEqual(entra.send("DELETE", f"/Users/{users[0]}").status, 204)
         self.assertEqual(entra.send("GET", f"/Users/{users[0]}").status, 404)
-        entra.create("clerk1")
-        self.assertIn("disabled in Lapse", self.cluster.lapse("operator", *check, code=5).stdout)
+        self.assertEqual(entra.send("POST", "/Users", entra.user("clerk1")).status, 409)
         self.operator(*enable)
+        entra.create("clerk1")
         self.operator(*check)
 
         here = self.cluster.nodes[0]

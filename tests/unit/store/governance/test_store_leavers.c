@@ -80,6 +80,14 @@ static void put_scim_user(struct store *store, unsigned number, const char *exte
         store, put_command(store, (struct scim_resource){name, scim_id_of(name), slice_str(external_id), !active}), T0);
 }
 
+/* Expects that the SCIM user `number` cannot become active, because the account stays disabled. */
+static void expect_activation_refused(struct store *store, unsigned number, const char *external_id)
+{
+    const struct slice name = name_of("Users", number);
+    expect_refused(store, put(store, (struct scim_resource){name, scim_id_of(name), slice_str(external_id)}),
+                   LAPSE_ALREADY_EXISTS, "lapse scim enable");
+}
+
 static void delete_user(struct store *store, unsigned number)
 {
     fixture_must(
@@ -346,15 +354,14 @@ Test(store_leavers, a_leaver_is_not_enabled_by_accident)
     struct store *store = store_with_dev1();
     put_scim_user(store, 1, "another id", false);
     expect_eq(leaver_of(store, DEV1).state, LEAVER_DISABLED, "the id changed in the message that disabled them");
-    put_scim_user(store, 1, DEV1, true);
+    expect_activation_refused(store, 1, DEV1);
     expect_eq(leaver_of(store, DEV1).state, LEAVER_DISABLED, "the state changed in the command that enabled a user");
     delete_user(store, 1);
-    put_scim_user(store, 2, DEV1, true);
-    put_scim_user(store, 2, DEV1, true);
+    expect_activation_refused(store, 2, DEV1);
     expect_eq(leaver_of(store, DEV1).state, LEAVER_DISABLED, "created again");
     put_scim_user(store, 2, DEV1, false);
     put_scim_user(store, 3, DEV1, false);
-    put_scim_user(store, 3, DEV1, true);
+    expect_activation_refused(store, 3, DEV1);
     expect_eq(leaver_of(store, DEV1).state, LEAVER_DISABLED, "another user with this id is inactive");
     fixture_must(store, by_operator(COMMAND_REMOVE_SCIM_CLIENT, "hr"), T0);
     fixture_must(store, by_operator(COMMAND_REMOVE_ACCOUNT, "corp " DEV1), T0);
