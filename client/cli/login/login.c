@@ -49,9 +49,10 @@ struct login_attempt {
     struct arena strings;
     int lock; /* Locks the directory during a workload's login; 0: not locked. */
     EVP_PKEY *key;
-    bool has_old_key;  /* The token has been presented with this key before, or may have been. */
-    bool is_key_kept;  /* The key is in key.pem, not in key.new.pem. */
-    const char *usual; /* Issuer of the previous login, or NULL if unknown. */
+    bool is_issuer_implied; /* The cluster selects the issuer by the token. `issuer` is the fallback, or NULL. */
+    bool has_old_key;       /* The token has been presented with this key before, or may have been. */
+    bool is_key_kept;       /* The key is in key.pem, not in key.new.pem. */
+    const char *usual;      /* Issuer of the previous login, or NULL if unknown. */
     /* Parameters of the redirect in a browser login. */
     const char *redirect_uri;
     char state[SECRET_SIZE], verifier[SECRET_SIZE];
@@ -195,7 +196,7 @@ void login_close(struct login_attempt *attempt)
 }
 
 /* Chooses the requested issuer, or else the only issuer for people or for workloads. If there are several, chooses that
- * of the previous login. */
+ * of the previous login. For a workload, the cluster then selects the issuer by the token, so none needs to be chosen. */
 static lapse_result choose_issuer(struct login_attempt *attempt, struct lapse_error *error)
 {
     const char *wanted = attempt->options.issuer;
@@ -214,9 +215,10 @@ static lapse_result choose_issuer(struct login_attempt *attempt, struct lapse_er
             len += (size_t)snprintf(names + len, sizeof names - len, "%s%s", n > 0 ? ", " : "", name);
         n++;
     }
-    if (usual != NULL)
+    if (n > 1)
         attempt->issuer = usual;
-    if (n == 1 || usual != NULL)
+    attempt->is_issuer_implied = n > 1 && attempt->options.token != NULL;
+    if (n == 1 || usual != NULL || attempt->is_issuer_implied)
         return lapse_ok();
     if (n > 1)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
@@ -371,8 +373,14 @@ static lapse_result log_in_with_token(struct login_attempt *attempt, struct laps
     for (;;) {
         json_t *request = build_login_request(attempt);
         CHECK(json_object_set_new(request, "token", json_string(attempt->options.token)) == 0);
+        if (attempt->is_issuer_implied)
+            CHECK(json_object_del(request, "issuer") == 0);
         lapse_result result = login_call(&attempt->port, &(struct login_request){.method = "LogIn", .body = request},
                                          &attempt->answer, error);
+        if (result.code == LAPSE_INVALID_ARGUMENT && attempt->is_issuer_implied && attempt->issuer != NULL) {
+            attempt->is_issuer_implied = false; /* The token matches several issuers. */
+            continue;
+        }
         if (result.code != LAPSE_PERMISSION_DENIED && result.code != LAPSE_ALREADY_EXISTS)
             return result;
         if (attempt->has_old_key)

@@ -197,18 +197,18 @@ static lapse_result check_header(const json_t *header, int *algorithm, struct la
     return lapse_ok();
 }
 
-/* Reads the header separately, so that the caller gets a specific error. libcjose rejects unsupported tokens while it
- * parses them. */
-static json_t *read_header(struct slice token)
+/* Decodes the part before the first dot. The header is read this way so that the caller gets a specific error, because
+ * libcjose rejects unsupported tokens while it parses them. */
+static json_t *read_first_part(struct slice token)
 {
     const uint8_t *dot = memchr(token.data, '.', token.len);
     uint8_t *text = NULL;
     size_t len = 0;
     if (dot == NULL || !cjose_base64url_decode((const char *)token.data, (size_t)(dot - token.data), &text, &len, NULL))
         return NULL;
-    json_t *header = json_loadb((const char *)text, len, JSON_REJECT_DUPLICATES, NULL);
+    json_t *part = json_loadb((const char *)text, len, JSON_REJECT_DUPLICATES, NULL);
     free(text);
-    return header;
+    return part;
 }
 
 static lapse_result verify_signature(struct slice token, const struct token_keys *keys, int algorithm, json_t **claims,
@@ -244,19 +244,37 @@ static bool is_for(const json_t *audience, const char *client_id)
     return false;
 }
 
+json_t *token_read_unverified(struct slice token)
+{
+    if (token.len == 0 || !is_well_formed(token))
+        return NULL;
+    const uint8_t *claims = (const uint8_t *)memchr(token.data, '.', token.len) + 1;
+    return read_first_part(slice_of(claims, token.len - (size_t)(claims - token.data)));
+}
+
+enum token_match token_match_issuer(const json_t *claims, struct slice url, struct slice client_id)
+{
+    const json_t *issuer = json_object_get(claims, "iss");
+    char audience[LIMIT_CLIENT_ID + 1];
+    if (!json_is_string(issuer) || !slice_equal(slice_str(json_string_value(issuer)), url))
+        return TOKEN_MATCHES_NOTHING;
+    return slice_to_cstr(client_id, audience, sizeof audience) && is_for(json_object_get(claims, "aud"), audience)
+               ? TOKEN_MATCHES_AUDIENCE
+               : TOKEN_MATCHES_ISSUER;
+}
+
 static lapse_result check_parties(const json_t *claims, const struct token_terms *terms, struct lapse_error *error)
 {
-    const json_t *issuer = json_object_get(claims, "iss"), *audience = json_object_get(claims, "aud");
-    const json_t *party = json_object_get(claims, "azp");
-    char client_id[LIMIT_CLIENT_ID + 1];
-    if (!json_is_string(issuer) || !slice_equal(slice_str(json_string_value(issuer)), terms->issuer))
+    const json_t *audience = json_object_get(claims, "aud"), *party = json_object_get(claims, "azp");
+    const enum token_match match = token_match_issuer(claims, terms->issuer, terms->client_id);
+    if (match == TOKEN_MATCHES_NOTHING)
         return REFUSE(error, "the token was not issued by %.*s (iss); log in with the issuer of the token",
                       (int)terms->issuer.len, (const char *)terms->issuer.data);
-    if (!slice_to_cstr(terms->client_id, client_id, sizeof client_id) || !is_for(audience, client_id))
+    if (match != TOKEN_MATCHES_AUDIENCE)
         return REFUSE(error, "the token is for a different audience (aud); request a token for %.*s from the issuer",
                       (int)terms->client_id.len, (const char *)terms->client_id.data);
     if (terms->person && (party != NULL || json_array_size(audience) > 1) &&
-        (!json_is_string(party) || strcmp(json_string_value(party), client_id) != 0))
+        (!json_is_string(party) || !slice_equal(slice_str(json_string_value(party)), terms->client_id)))
         return REFUSE(error, "the token was issued to a different client (azp); log in with `lapse login`");
     return lapse_ok();
 }
@@ -313,7 +331,7 @@ lapse_result token_verify(struct slice token, const struct token_keys *keys, con
     if (!is_well_formed(token))
         return REFUSE(error,
                       "not a signed token (JWT): expected three parts in canonical base64url, separated by dots");
-    header = read_header(token);
+    header = read_first_part(token);
     lapse_result result = json_is_object(header)
                               ? check_header(header, &algorithm, error)
                               : REFUSE(error, "not a signed token (JWT): its header is not a JSON object");

@@ -43,6 +43,14 @@ struct token_terms {
 lapse_result token_verify(struct slice token, const struct token_keys *keys, const struct token_terms *terms,
                           json_t **claims, struct lapse_error *error) LAPSE_MUST_USE;
 
+/* How well a token's unverified claims match an issuer's settings. */
+enum token_match { TOKEN_MATCHES_NOTHING, TOKEN_MATCHES_ISSUER, TOKEN_MATCHES_AUDIENCE };
+/* Returns the token's claims without verifying them, or NULL if it is malformed. Use them only to select the issuer
+ * that verifies the token. The caller owns the result. */
+json_t *token_read_unverified(struct slice token);
+/* Compares `iss` and, if that matches, `aud`. */
+enum token_match token_match_issuer(const json_t *claims, struct slice url, struct slice client_id);
+
 /* Time after its expiry for which a token is still accepted. */
 #define TOKEN_LEEWAY_MS 60000
 

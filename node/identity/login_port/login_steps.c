@@ -73,6 +73,40 @@ static lapse_result find_issuer(struct login_visit *visit, struct slice name)
                       (int)name.len, (const char *)name.data);
 }
 
+/* Selects the workload issuer whose URL is the token's `iss`. If several have that URL, the audience decides. */
+static lapse_result find_issuer_of_token(struct login_visit *visit, struct slice token)
+{
+    lapse_result result = core_answered(visit);
+    if (!lapse_is_ok(result))
+        return result;
+    json_t *claims = token_read_unverified(token);
+    enum token_match best = TOKEN_MATCHES_NOTHING;
+    bool is_ambiguous = false;
+    struct wire_reader reader = wire_reader(buf_slice(&visit->call->response));
+    for (struct issuer *issuer; (issuer = next_issuer(&reader)) != NULL; issuer_free(issuer)) {
+        const enum token_match match = issuer_names_people(issuer)
+                                           ? TOKEN_MATCHES_NOTHING
+                                           : token_match_issuer(claims, issuer->url, issuer->client_id);
+        if (match >= best)
+            is_ambiguous = match == best && match == TOKEN_MATCHES_AUDIENCE;
+        if (match > best) {
+            struct issuer *previous = visit->issuer;
+            visit->issuer = issuer;
+            issuer = previous;
+            best = match;
+        }
+    }
+    json_decref(claims);
+    if (is_ambiguous)
+        return lapse_fail(&visit->error, LAPSE_INVALID_ARGUMENT,
+                          "several issuers have the token's URL and audience; select one with --issuer NAME");
+    if (best == TOKEN_MATCHES_NOTHING)
+        return lapse_fail(&visit->error, LAPSE_UNAUTHENTICATED,
+                          "the token is malformed, or no workload issuer of this cluster has its URL (iss); an "
+                          "operator can add one with `lapse issuer apply`");
+    return result;
+}
+
 /* --- Certificate -------------------------------------------------------------------------------------------------- */
 
 static lapse_result sign_certificate(struct login_visit *visit, const struct login *login, struct buf *chain)
@@ -202,7 +236,9 @@ static lapse_result on_identified(struct login_visit *visit)
 static lapse_result request_identity(struct login_visit *visit)
 {
     const lapse_v1_LogInRequest *request = visit->request;
-    lapse_result result = find_issuer(visit, slice_str(request->issuer));
+    lapse_result result = request->issuer[0] == '\0' && request->token[0] != '\0'
+                              ? find_issuer_of_token(visit, slice_str(request->token))
+                              : find_issuer(visit, slice_str(request->issuer));
     if (!lapse_is_ok(result))
         return result;
     visit->ask.op = request->token[0] != '\0' ? OIDC_TOKEN : request->device_code[0] != '\0' ? OIDC_DEVICE : OIDC_CODE;
