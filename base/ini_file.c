@@ -11,6 +11,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/bom.h"
 #include "base/bytes.h"
 #include "base/check.h"
 #include "base/limits.h"
@@ -117,7 +118,7 @@ lapse_result ini_read(const char *file, ini_setting_cb setting, void *arg, struc
     buf_init(&text, LIMIT_CONFIG_FILE + 1);
     lapse_result result = read_text(file, &text, error);
     if (lapse_is_ok(result)) {
-        reader.rest = buf_slice(&text);
+        reader.rest = bom_skip(buf_slice(&text));
 #ifdef LAPSE_INIH_TUNABLE
         ini_max_line = LIMIT_CONFIG_LINE;
 #endif

@@ -5,6 +5,7 @@
 
 #include <jansson.h>
 
+#include "base/bom.h"
 #include "base/check.h"
 #include "client/cli/command.h"
 #include "client/cli/issuers.h"
@@ -146,9 +147,11 @@ static int cmd_issuer_test(struct cli *cli)
     struct issuer_file file = {0};
     struct lapse_error error;
     struct issuer_identity *identity = mem_calloc(1, sizeof *identity);
-    json_error_t fault;
     lapse_result result = issuer_yaml_read(cli->operands[0], &file, &error);
-    json_t *token = lapse_is_ok(result) ? json_load_file(cli->operands[1], 0, &fault) : NULL;
+    FILE *claims_file = lapse_is_ok(result) ? bom_open(cli->operands[1]) : NULL;
+    json_t *token = claims_file != NULL ? json_loadf(claims_file, 0, NULL) : NULL;
+    if (claims_file != NULL)
+        (void)fclose(claims_file);
     if (lapse_is_ok(result) && !json_is_object(token))
         result = lapse_fail(&error, LAPSE_INVALID_ARGUMENT, "%s is not a JSON object of claims", cli->operands[1]);
     if (lapse_is_ok(result)) {

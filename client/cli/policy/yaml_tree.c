@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <yaml.h>
 
+#include "base/bom.h"
 #include "base/check.h"
 #include "client/limits.h"
 #include "client/cli/policy/limits.h"
@@ -310,12 +311,13 @@ static lapse_result document_read(struct reader *reader)
 
 lapse_result yaml_parse(struct slice bytes, const char *file, struct yaml_tree **tree, struct lapse_error *error)
 {
-    struct reader reader = {.tree = mem_calloc(1, sizeof *reader.tree), .bytes = bytes, .error = error};
+    struct reader reader = {.tree = mem_calloc(1, sizeof *reader.tree), .bytes = bom_skip(bytes), .error = error};
     lapse_result result;
     reader.tree->file = mem_strdup(file);
     CHECK(yaml_parser_initialize(&reader.parser));
     yaml_parser_set_encoding(&reader.parser, YAML_UTF8_ENCODING);
-    yaml_parser_set_input_string(&reader.parser, bytes.data == NULL ? (const uint8_t *)"" : bytes.data, bytes.len);
+    yaml_parser_set_input_string(&reader.parser, bytes.data == NULL ? (const uint8_t *)"" : reader.bytes.data,
+                                 reader.bytes.len);
     if (bytes.len > LIMIT_YAML_FILE)
         result = yaml_fail(reader.tree, NULL, error, "the file is longer than %u bytes", LIMIT_YAML_FILE);
     else

@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "base/bom.h"
 #include "base/check.h"
 #include "base/clock.h"
 #include "node/identity/login/limits.h"
@@ -174,7 +175,10 @@ static lapse_result load_keys(struct turn *turn, json_t **set)
 {
     const char *file = turn->provider->options->keys_file;
     if (file[0] != '\0') {
-        *set = json_load_file(file, 0, NULL);
+        FILE *stream = bom_open(file);
+        *set = stream != NULL ? json_loadf(stream, 0, NULL) : NULL;
+        if (stream != NULL)
+            (void)fclose(stream);
         return *set != NULL ? lapse_ok() : fail_unreachable(turn, "its keys-file cannot be read or is not valid JSON");
     }
     lapse_result result = provider_know(turn);
