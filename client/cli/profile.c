@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -217,15 +218,16 @@ static lapse_result write_file(const struct profiles *profiles, const char *path
 
 lapse_result profiles_save(struct profiles *profiles, struct lapse_error *error)
 {
-    char path[FILE_PATH_SIZE], fresh[FILE_PATH_SIZE];
+    char name[FILE_PATH_SIZE], target[PATH_MAX], fresh[PATH_MAX + sizeof ".XXXXXX"];
     CHECK(profiles->lock > 0);
-    (void)snprintf(fresh, sizeof fresh, "%s/config.XXXXXX", profiles->directory);
+    /* If the file is a symbolic link, replace its target. */
+    const char *path = realpath(path_of(profiles, name), target) != NULL ? target : name;
+    (void)snprintf(fresh, sizeof fresh, "%s.XXXXXX", path);
     int fd = mkostemp(fresh, O_CLOEXEC); /* Only the owner can read the file. */
     if (fd < 0)
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "cannot create a file in %s: %s", profiles->directory,
-                          strerror(errno));
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "cannot replace %s: %s", path, strerror(errno));
     lapse_result result = write_file(profiles, fresh, fd, error);
-    if (lapse_is_ok(result) && rename(fresh, path_of(profiles, path)) != 0)
+    if (lapse_is_ok(result) && rename(fresh, path) != 0)
         result = lapse_fail(error, LAPSE_FAILED_PRECONDITION, "cannot replace %s: %s", path, strerror(errno));
     if (lapse_is_ok(result))
         (void)fsync(profiles->lock);

@@ -1,6 +1,8 @@
 /* Implements pki_revoke. The certificate revocation list (CRL) is stored with the CA certificate in DIR/ca.pem. Every
  * host that trusts the CA therefore has the CRL, and only one file must be distributed. The login CA's CRL, which
  * revokes login signers, is stored in the same file. */
+#include <limits.h>
+#include <stdlib.h>
 #include <stdio.h>
 #include <string.h>
 #include <time.h>
@@ -124,12 +126,15 @@ static bool write_ca_file(BIO *bio, const struct pki_authority *authority, X509_
     return done;
 }
 
-/* Replaces the CA file atomically, because a partial file would contain no trust anchor. */
+/* Replaces the CA file atomically, because a partial file would contain no trust anchor. If it is a symbolic link, its
+ * target is replaced, because that is the file that other readers use. */
 static lapse_result replace_ca_file(const char *path, const struct pki_authority *authority, X509_CRL *list,
                                     STACK_OF(X509_INFO) * all, struct lapse_error *error)
 {
-    char temporary[PKI_PATH_SIZE + 4];
+    char target[PATH_MAX], temporary[PATH_MAX + 4];
     lapse_result result;
+    if (realpath(path, target) != NULL)
+        path = target;
     BIO *bio = BIO_new(BIO_s_mem());
     (void)snprintf(temporary, sizeof temporary, "%s.new", path);
     (void)unlink(temporary);
