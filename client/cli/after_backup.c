@@ -10,6 +10,8 @@
 #include "client/cli/output.h"
 #include "client/cli/flags.h"
 #include "client/cli/lists.h"
+#include "client/cli/policies.h"
+#include "client/cli/policy/policy_diff.h"
 #include "client/rpc.h"
 #include "proto/grant/lock.h"
 #include "proto/policy/change_set.h"
@@ -39,6 +41,7 @@ enum known {
     LOST_ROLES,
     SHORTENED,
     BULK_REVOCATIONS, /* Bulk revocations that had not completed in the export. */
+    POLICIES,         /* The latest event of each policy, as encoded bytes. */
     BY_HAND,          /* Descriptions of the changes that an operator must repeat. */
     REMOVED,          /* The first of several sets, one for each entry of `removals`. */
     KNOWN = REMOVED + ARRAY_LEN(removals)
@@ -48,6 +51,7 @@ struct since {
     const struct lapse_cluster_status *status;
     char caller[LIMIT_PRINCIPAL + 1];
     bool other_history;   /* The export has a different hash at the backup's revision. */
+    size_t n_rejected;    /* Number of changes that the cluster refused to repeat. */
     json_t *known[KNOWN]; /* Each is a set of names. */
 };
 
@@ -117,9 +121,7 @@ static void note_object(struct since *since, const char *type, const json_t *eve
         json_object_del(since->known[REMOVED + i], name);
         note_by_hand(since, word, name);
     }
-    if (strncmp(type, "EVENT_POLICY_", 13) == 0)
-        note_by_hand(since, word, audit_text(event, "policy.name"));
-    else if (strcmp(type, "EVENT_ACCOUNT_BOUND") == 0)
+    if (strcmp(type, "EVENT_ACCOUNT_BOUND") == 0)
         note_by_hand(since, word, audit_text(event, "account.name"));
     else if (strcmp(type, "EVENT_SCIM_CLIENT_CHANGED") == 0)
         note_by_hand(since, word, audit_text(event, "scim_client.name"));
@@ -159,6 +161,9 @@ static void on_record(void *arg, const struct lapse_audit_record *record, const 
             note_by_hand(since, audit_word(event, "type"), name);
     } else if (strcmp(type, "EVENT_ROLES_CHANGED") == 0)
         note_roles(since, event);
+    else if (strncmp(type, "EVENT_POLICY_", 13) == 0)
+        json_object_set_new(since->known[POLICIES], audit_text(event, "policy.name"),
+                            json_stringn_nocheck((const char *)record->event.data, record->event.len));
     else if (ends_grant(type, event))
         json_object_set_new(since->known[GRANTS], audit_text(event, "grant.id"), json_true());
     else
@@ -185,9 +190,10 @@ static lapse_result check_export(const struct since *since, const struct audit_v
 
 /* Reports a rejected change and continues; for example, the cluster keeps its last operator. An object that does not
  * exist needs no removal. */
-static lapse_result tolerate_rejection(lapse_result result, const struct lapse_error *error)
+static lapse_result tolerate_rejection(struct since *since, lapse_result result, const struct lapse_error *error)
 {
     if (result.code == LAPSE_FAILED_PRECONDITION) {
+        since->n_rejected++;
         fputs("lapse: change not reapplied: ", stderr);
         output_text(stderr, error->message);
         fputc('\n', stderr);
@@ -250,9 +256,9 @@ static lapse_result compare_member(struct cli *cli, struct since *since, const s
     const struct lapse_set_roles_args args = {.binding = intersect_roles(now, then, role_names)};
     bool fewer = args.binding.n_roles < now->n_roles, own = strcmp(now->member, since->caller) == 0;
     if (acts)
-        return fewer && !own
-                   ? tolerate_rejection(lapse_set_roles(cli->client, &args, cli->timeout_ms, &change, error), error)
-                   : lapse_ok();
+        return fewer && !own ? tolerate_rejection(
+                                   since, lapse_set_roles(cli->client, &args, cli->timeout_ms, &change, error), error)
+                             : lapse_ok();
     if (fewer && !own)
         json_object_set_new(since->known[LOST_ROLES], now->member, json_true());
     if ((fewer && own) || !is_as_then(&args.binding, then))
@@ -318,7 +324,7 @@ static lapse_result compare_expiry(void *arg, const void *item, int64_t now_ms, 
         args.expires_ms = -1;
         result = lapse_set_role_expiry(cli->client, &args, cli->timeout_ms, &change, error);
     }
-    return tolerate_rejection(release_change(result, &change), error);
+    return tolerate_rejection(since, release_change(result, &change), error);
 }
 
 static lapse_result compare_expiries(struct cli *cli, struct since *since, bool acts, struct lapse_error *error)
@@ -328,6 +334,31 @@ static lapse_result compare_expiries(struct cli *cli, struct since *since, bool 
         return lapse_ok();
     return cli_list_each(cli, &cli_role_expiries, &all, compare_expiry, &(struct role_expiry_walk){cli, since, acts},
                          error);
+}
+
+/* --- Policies ----------------------------------------------------------------------------------------------------- */
+
+/* Leaves a policy to the operator unless the cluster already has it as in its latest event. Policies are not applied
+ * automatically, because one version can both deny and allow access. */
+static lapse_result compare_policy(struct cli *cli, struct since *since, const char *name, const json_t *bytes,
+                                   struct lapse_error *error)
+{
+    struct lapse_event event;
+    struct policy *now = NULL, *then = NULL;
+    lapse_result result =
+        codec_decode(&schema_event, slice_of(json_string_value(bytes), json_string_length(bytes)), &event, error);
+    if (!lapse_is_ok(result))
+        return result;
+    if (event.type == LAPSE_EVENT_POLICY_APPLIED)
+        result = policy_from_message(&event.policy, &then, error);
+    if (lapse_is_ok(result))
+        result = policy_fetch(cli, name, &now, error);
+    if (lapse_is_ok(result) && (now == NULL || then == NULL ? now != then : !policy_same(now, then)))
+        note_by_hand(since, then == NULL ? "POLICY_REMOVED" : "POLICY_APPLIED", name);
+    policy_free(now);
+    policy_free(then);
+    codec_release(&schema_event, &event);
+    return result;
 }
 
 /* --- Logouts ------------------------------------------------------------------------------------------------------ */
@@ -367,7 +398,8 @@ static lapse_result set_lock(struct cli *cli, const struct lapse_lock *what, str
 }
 
 /* Locks the subject until `until_ms`. Keeps an existing lock, because it may last longer. */
-static lapse_result lock_out(struct cli *cli, const char *subject, int64_t until_ms, struct lapse_error *error)
+static lapse_result lock_out(struct cli *cli, struct since *since, const char *subject, int64_t until_ms,
+                             struct lapse_error *error)
 {
     char name[LIMIT_OBJECT_NAME + 1];
     struct lapse_lock_list list;
@@ -383,7 +415,7 @@ static lapse_result lock_out(struct cli *cli, const char *subject, int64_t until
         return result;
     bool locked = list.n_locks > 0 && strcmp(list.locks[0].name, name) == 0;
     lapse_lock_list_free(&list);
-    return locked ? result : tolerate_rejection(set_lock(cli, &until, error), error);
+    return locked ? result : tolerate_rejection(since, set_lock(cli, &until, error), error);
 }
 
 /* --- Repeating revocations and removals --------------------------------------------------------------------------- */
@@ -405,13 +437,13 @@ static lapse_result lock_again(struct cli *cli, const json_t *was, struct lapse_
                : set_lock(cli, &again, error);
 }
 
-static lapse_result remove_again(struct cli *cli, const struct removal *removal, const char *name,
+static lapse_result remove_again(struct cli *cli, struct since *since, const struct removal *removal, const char *name,
                                  struct lapse_error *error)
 {
     struct lapse_change change;
     const struct lapse_remove_args args = {.name = name, .reason = "removed after the backup"};
     return tolerate_rejection(
-        release_change(removal->call(cli->client, &args, cli->timeout_ms, &change, error), &change), error);
+        since, release_change(removal->call(cli->client, &args, cli->timeout_ms, &change, error), &change), error);
 }
 
 /* Revokes or cancels a grant. An unknown or ended grant needs no revocation. */
@@ -440,9 +472,9 @@ static lapse_result repeat_removals(struct cli *cli, struct since *since, struct
     json_t *value;
     lapse_result result = lapse_ok();
     EACH(result, since->known[LOCKS], name, value, lock_again(cli, value, error));
-    EACH(result, since->known[LOGOUTS], name, value, lock_out(cli, name, json_integer_value(value), error));
+    EACH(result, since->known[LOGOUTS], name, value, lock_out(cli, since, name, json_integer_value(value), error));
     for (size_t i = 0; i < ARRAY_LEN(removals); i++)
-        EACH(result, since->known[REMOVED + i], name, value, remove_again(cli, &removals[i], name, error));
+        EACH(result, since->known[REMOVED + i], name, value, remove_again(cli, since, &removals[i], name, error));
     if (since->status->live_grants > 0)
         EACH(result, since->known[GRANTS], name, value, revoke_again(cli, name, error));
     if (lapse_is_ok(result))
@@ -468,6 +500,7 @@ static lapse_result compare_with_cluster(struct cli *cli, struct since *since, s
         note_by_hand(since, "REVOKE_MATCHING", json_string_value(value));
     }
     lapse_result result = cli_own_name(cli, since->caller, error);
+    EACH(result, since->known[POLICIES], name, value, compare_policy(cli, since, name, value, error));
     if (lapse_is_ok(result) && json_object_size(since->known[LOGOUTS]) > 0)
         result = find_certificate_expiries(cli, since, error);
     if (lapse_is_ok(result))
@@ -499,6 +532,18 @@ static void print_report(FILE *out, const struct since *since, const struct audi
     print_names(out, "other changes, which you must reapply manually:", since->known[BY_HAND]);
 }
 
+/* Fails if a change since the backup is still missing, because it may have restricted access. */
+static lapse_result check_complete(const struct since *since, struct lapse_error *error)
+{
+    const size_t n = json_object_size(since->known[BY_HAND]) + since->n_rejected;
+    if (n == 0)
+        return lapse_ok();
+    return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                      "the cluster was not opened, because %zu of the changes listed above could not be reapplied "
+                      "automatically; reapply or review each one, and then add --accept-missing-changes",
+                      n);
+}
+
 int after_backup_repeat(struct cli *cli, const struct lapse_cluster_status *status, bool acts)
 {
     struct lapse_error error;
@@ -518,6 +563,8 @@ int after_backup_repeat(struct cli *cli, const struct lapse_cluster_status *stat
         print_report(stderr, &since, &proof.verdict);
     if (lapse_is_ok(result) && acts)
         result = repeat_removals(cli, &since, &error);
+    if (lapse_is_ok(result) && acts && !cli_given(cli, "accept-missing-changes"))
+        result = check_complete(&since, &error);
     record_flags_free(&source);
     for (size_t i = 0; i < KNOWN; i++)
         json_decref(since.known[i]);

@@ -10,7 +10,8 @@
 #include "client/cli/cli.h"
 
 /* Reports the changes, using the flags --export and --keys, and applies them if `acts` is set. Prints any error and
- * returns an exit code. It is safe to retry after a failure. */
+ * returns an exit code. With `acts`, it fails if changes remain for the operator, unless --accept-missing-changes is
+ * given. It is safe to retry after a failure. */
 int after_backup_repeat(struct cli *cli, const struct lapse_cluster_status *status, bool acts);
 
 #endif

@@ -29,6 +29,7 @@ enum cli_exit {
     CLI_NO_MATCH = 6,    /* The command matches no subject or object; see known_name.h. */
     CLI_NOT_ENDED = 7,   /* New access is denied, but sessions may still be open at some enforcement points. */
     CLI_DIFFERS = 8,     /* `lapse diff --exit-code` found differences. */
+    CLI_INCOMPLETE = 9,  /* A part of the command was not carried out; standard error says which. */
     CLI_USAGE = 64
 };
 

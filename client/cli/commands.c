@@ -156,6 +156,7 @@ const struct cli_exit_description cli_exit_descriptions[] = {
     {CLI_NO_MATCH, "the command had no effect: a name is unknown, or nothing matched"},
     {CLI_NOT_ENDED, "new access is denied, but existing sessions may be open at an enforcement point that is absent, can only request cancellation, or only checks access"},
     {CLI_DIFFERS, "lapse diff --exit-code: the cluster differs from the files"},
+    {CLI_INCOMPLETE, "only a part of the command was carried out, for example because a revocation awaits confirmation; the message says what remains"},
     {CLI_USAGE, "invalid usage"},
     {0, NULL}};
 /* clang-format on */

@@ -20,7 +20,7 @@ subdir('plan')
 cli_sources = [
   files(
   'access.c', 'after_backup.c', 'cluster.c', 'commands.c', 'completion.c', 'ended_calls.c', 'exposures.c', 'flags.c', 'help.c', 'id_suffix.c', 'lists.c', 'man.c', 'offers.c',
-  'known_name.c', 'outcome.c', 'output.c', 'policies.c',
+  'known_name.c', 'outcome.c', 'output.c', 'policies.c', 'policy_change.c',
   'run.c'),
   files(
   'commands/cmd_scim.c',
@@ -38,7 +38,7 @@ cli_sources = [
   files('../audit/records/audit_export.c', '../audit/records/audit_source.c', '../audit/records/record_search.c', '../audit/records/record_source.c', '../audit/records/review_analysis.c', '../audit/records/signed_records.c',
     '../audit/records/use_source.c'),
   files(
-  'policy/issuer_yaml.c', 'policy/policy_diff.c', 'policy/policy_test.c', 'policy/policy_yaml.c', 'policy/yaml_put.c', 'policy/yaml_decode.c',
+  'policy/issuer_yaml.c', 'policy/policy_diff.c', 'policy/policy_losses.c', 'policy/policy_test.c', 'policy/policy_yaml.c', 'policy/yaml_put.c', 'policy/yaml_decode.c',
   'policy/yaml_tree.c', 'policy/folder.c')]
 cli_deps = [arguments_dep, audit_dep, client_dep, jansson_dep, login_dep, postgres_dep, program_dep, yaml_dep]
 cli_lib = static_library('lapse-cli', cli_sources, implicit_include_directories: false, dependencies: cli_deps)

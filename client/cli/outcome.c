@@ -28,7 +28,9 @@ int outcome_exit_code(const struct lapse_barrier *barrier, int pending)
 
 int outcome_worst(int code, int other)
 {
-    return code == CLI_OK || (code == CLI_NOT_ENDED && other != CLI_OK) ? other : code;
+    if (other == CLI_OK || (other == CLI_INCOMPLETE && code != CLI_OK))
+        return code;
+    return code == CLI_OK || code == CLI_INCOMPLETE || code == CLI_NOT_ENDED ? other : code;
 }
 
 /* --- Waiting --- */

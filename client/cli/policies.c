@@ -9,9 +9,7 @@
 #include "proto/grant/principal.h"
 #include "proto/policy/names.h"
 
-/* Converts a message to a policy through its canonical encoding. Free it with policy_free. */
-static lapse_result policy_from_message(const struct lapse_policy *message, struct policy **policy,
-                                        struct lapse_error *error)
+lapse_result policy_from_message(const struct lapse_policy *message, struct policy **policy, struct lapse_error *error)
 {
     struct buf bytes;
     buf_init(&bytes, LIMIT_MESSAGE_OUT);

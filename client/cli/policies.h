@@ -10,6 +10,10 @@
 lapse_result policy_to_message(const struct policy *policy, struct lapse_policy *message,
                                struct lapse_error *error) LAPSE_MUST_USE;
 
+/* Converts a message to a policy through its canonical encoding. Free it with policy_free. */
+lapse_result policy_from_message(const struct lapse_policy *message, struct policy **policy,
+                                 struct lapse_error *error) LAPSE_MUST_USE;
+
 /* Fetches the applied policy with this name. Sets `*policy` to NULL if there is none. */
 lapse_result policy_fetch(struct cli *cli, const char *name, struct policy **policy,
                           struct lapse_error *error) LAPSE_MUST_USE;

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/bom.h"
 #include "base/check.h"
 #include "base/limits.h"
 #include "client/cli/command.h"
@@ -105,19 +106,20 @@ struct moving {
 /* Reads a line OLD-ID,NEW-ID for each account. */
 static lapse_result read_ids(const char *path, json_t **ids, struct lapse_error *error)
 {
-    char line[2 * LIMIT_PRINCIPAL + 3];
+    char line[sizeof BOM + 2 * LIMIT_PRINCIPAL + 3];
     FILE *file = fopen(path, "re");
     if (file == NULL)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "cannot read %s", path);
     lapse_result result = lapse_ok();
     *ids = json_object();
     for (int n = 1; lapse_is_ok(result) && fgets(line, sizeof line, file) != NULL; n++) {
+        const char *old_id = (const char *)bom_skip(slice_str(line)).data;
         char *comma = strchr(line, ',');
         line[strcspn(line, "\r\n")] = '\0';
         if (comma != NULL)
             *comma++ = '\0';
-        if (comma == NULL || *line == '\0' || *comma == '\0' ||
-            json_object_set_new(*ids, line, json_string(comma)) != 0)
+        if (comma == NULL || *old_id == '\0' || *comma == '\0' ||
+            json_object_set_new(*ids, old_id, json_string(comma)) != 0)
             result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s, line %d: expected OLD-ID,NEW-ID", path, n);
     }
     (void)fclose(file);
@@ -176,7 +178,7 @@ static int cmd_account_move(struct cli *cli)
     else
         fprintf(cli->out, "%" PRIu32 " account%s of %s moved to %s\n", moving.moved, moving.moved == 1 ? "" : "s",
                 cli->operands[0], moving.to);
-    return CLI_OK;
+    return moving.left > 0 ? CLI_INCOMPLETE : CLI_OK;
 }
 
 /* --- Flags and help ----------------------------------------------------------------------------------------------- */

@@ -17,6 +17,7 @@
 #include "client/cli/outcome.h"
 #include "client/cli/output.h"
 #include "client/cli/policies.h"
+#include "client/cli/policy_change.h"
 #include "client/limits.h"
 #include "client/cli/policy/policy_diff.h"
 #include "client/audit/records/record_source.h"
@@ -246,6 +247,29 @@ static lapse_result show_change(struct cli *cli, const struct change *change, js
     return result;
 }
 
+/* Finds the requests that the changed and removed policies no longer allow. Leaves `*losses` NULL if no policy changes. */
+static lapse_result find_losses(struct cli *cli, const struct changes *changes, json_t **losses,
+                                struct lapse_error *error)
+{
+    struct policy_change *changed = mem_calloc(changes->n_sent + 1, sizeof *changed);
+    struct policy **decoded = mem_calloc(changes->n_sent + 1, sizeof *decoded);
+    uint32_t n = 0;
+    for (uint32_t i = 0; i < changes->n_sent; i++) {
+        const struct change_item *item = &changes->all[i].item;
+        if (item->kind != ITEM_POLICY)
+            continue;
+        CHECK(item->policy.len == 0 || lapse_is_ok(policy_decode(item->policy, &decoded[n], NULL)));
+        changed[n] = (struct policy_change){item->name, decoded[n]};
+        n++;
+    }
+    const lapse_result result = n == 0 ? lapse_ok() : policy_change_find_losses(cli, changed, n, losses, error);
+    while (n > 0)
+        policy_free(decoded[--n]);
+    free(decoded);
+    free(changed);
+    return result;
+}
+
 /* --- The checks that the individual commands perform before they send --------------------------------------------- */
 
 /* Returns whether another entry in the files gives a role to a principal that the member of `asked` matches. */
@@ -365,6 +389,25 @@ static int await_barriers(struct cli *cli, uint64_t revision)
     return code;
 }
 
+/* Waits for the revocations that the cluster performs in the background. Unchanged policies are included, so that a
+ * retry does not succeed while a hold is open. Returns an exit code. */
+static int await_policies(struct cli *cli, const struct changes *changes)
+{
+    int code = CLI_OK;
+    for (uint32_t i = 0; i < changes->folder.n; i++) {
+        const struct folder_entry *entry = &changes->folder.entries[i];
+        struct policy *policy;
+        if (entry->item.kind != ITEM_POLICY)
+            continue;
+        const struct folder_entry *was = folder_find(&changes->cluster, ITEM_POLICY, entry->item.name);
+        const bool is_changed = was == NULL || !slice_equal(was->item.policy, entry->item.policy);
+        CHECK(lapse_is_ok(policy_decode(entry->item.policy, &policy, NULL)));
+        code = outcome_worst(code, policy_change_await(cli, policy, is_changed));
+        policy_free(policy);
+    }
+    return code;
+}
+
 static int send_changes(struct cli *cli, const struct changes *changes, uint64_t *revision)
 {
     const struct lapse_apply_changes_args args = {
@@ -389,7 +432,7 @@ static int send_changes(struct cli *cli, const struct changes *changes, uint64_t
                     n == 1 ? "change is" : "changes are", *revision);
         for (const struct change *change = changes->all + from; change < changes->all + from + n; change++) {
             has_policy = has_policy || change->item.policy.len > 0;
-            may_revoke = may_revoke || (change->was != NULL && change->item.kind >= ITEM_POLICY);
+            may_revoke = may_revoke || (change->was != NULL && change->item.kind > ITEM_POLICY);
         }
         if (has_policy)
             outcome = outcome_worst(outcome, await_barriers(cli, *revision));
@@ -399,7 +442,7 @@ static int send_changes(struct cli *cli, const struct changes *changes, uint64_t
         fputs("If this revokes the access of many users, the revocation is held until an operator confirms it; see "
               "`lapse lifecycle show`.\n",
               stderr);
-    return outcome;
+    return outcome_worst(outcome, await_policies(cli, changes));
 }
 
 /* --- Shared by diff and apply ------------------------------------------------------------------------------------- */
@@ -435,17 +478,21 @@ static int cmd_diff_or_apply(struct cli *cli)
     struct changes changes = {0};
     struct lapse_error error;
     uint64_t revision = 0;
-    json_t *list = cli_output(cli) == CLI_JSON ? json_array() : NULL;
+    json_t *list = cli_output(cli) == CLI_JSON ? json_array() : NULL, *losses = NULL;
     lapse_result result = changes_find(cli, cli_given(cli, "prune"), &changes, &error);
     for (uint32_t i = 0; i < changes.n && lapse_is_ok(result) && cli_output(cli) != CLI_ID; i++)
         result = show_change(cli, &changes.all[i], list, &error);
+    if (lapse_is_ok(result))
+        result = find_losses(cli, &changes, &losses, &error);
+    policy_change_print_losses(cli, cli->out, losses);
     fflush(cli->out);
-    int code = !lapse_is_ok(result)  ? cli_fail(&error)
-               : changes.n_sent == 0 ? CLI_OK
-                                     : check_and_send(cli, &changes, &revision);
+    int code = !lapse_is_ok(result) ? cli_fail(&error)
+               : changes.n_sent > 0 ? check_and_send(cli, &changes, &revision)
+               : applies            ? await_policies(cli, &changes)
+                                    : CLI_OK;
     if (lapse_is_ok(result) && list != NULL)
-        output_json_line(cli->out, json_pack("{s:s, s:O, s:I}", "id", changes.id, "changes", list, "revision",
-                                             (json_int_t)revision));
+        output_json_line(cli->out, json_pack("{s:s, s:O, s:O*, s:I}", "id", changes.id, "changes", list, "losses",
+                                             losses, "revision", (json_int_t)revision));
     else if (code == CLI_OK && cli_output(cli) == CLI_ID)
         fprintf(cli->out, "%s\n", changes.id);
     else if (code == CLI_OK && changes.n_sent == 0)
@@ -455,6 +502,7 @@ static int cmd_diff_or_apply(struct cli *cli)
                 changes.n_sent, changes.id);
     if (code == CLI_OK && !applies && changes.n_sent > 0 && cli_given(cli, "exit-code"))
         code = CLI_DIFFERS;
+    json_decref(losses);
     json_decref(list);
     changes_free(&changes);
     return code;
@@ -496,6 +544,6 @@ EXAMPLES(apply_examples) = {
     {"apply the files from a pipeline", "lapse apply access --reason \"merge request 42\" --source access@1f3c9a2", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_apply = {
     "apply", "DIR|FILE...", 1, CLI_OPERANDS_MAX, "apply roles, eligibility, policies, issuers and domains from files",
-    "The changes are applied atomically, and each is validated like its individual command. The command fails with exit code 5 if the same entries were changed concurrently. Running it again changes nothing. Entries that are not in any file are kept, unless you add --prune. Use `lapse export` to create the initial files. If a policy revokes grants, the command waits for the revocation and has the exit codes of `lapse revoke`. Requires the operator role.",
+    "The changes are applied atomically, and each is validated like its individual command. The command fails with exit code 5 if the same entries were changed concurrently. Running it again changes nothing. Entries that are not in any file are kept, unless you add --prune. Use `lapse export` to create the initial files. If a policy revokes grants, the command waits for the revocation and has the exit codes of `lapse revoke`. It exits with code 9 while that revocation awaits confirmation. Requires the operator role.",
     apply_flags, apply_examples, cmd_diff_or_apply, true};
 /* clang-format on */

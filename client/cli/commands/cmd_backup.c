@@ -127,8 +127,25 @@ static bool has_name(int fd, const char *path)
            opened.st_ino == named.st_ino;
 }
 
+/* Fails for a pipe, device or symbolic link. Renaming a file to its name would replace it instead of writing to it. */
+static lapse_result check_regular(const char *path, struct lapse_error *error)
+{
+    struct stat there;
+    if (lstat(path, &there) != 0 || S_ISREG(there.st_mode))
+        return lapse_ok();
+    return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                      "cannot write the backup to %s, because it is %s; specify a regular file, or \"-\" for standard "
+                      "output",
+                      path, S_ISLNK(there.st_mode) ? "a symbolic link" : "not a regular file");
+}
+
 static lapse_result open_partial(struct backup *backup, struct lapse_error *error)
 {
+    lapse_result result = backup->to_directory ? lapse_ok() : check_regular(backup->path, error);
+    if (lapse_is_ok(result))
+        result = check_regular(backup->partial, error);
+    if (!lapse_is_ok(result))
+        return result;
     if (!backup->replaces && access(backup->path, F_OK) == 0)
         return lapse_fail(error, LAPSE_ALREADY_EXISTS, "%s already exists; specify another file, or add --force",
                           backup->path);
@@ -191,18 +208,24 @@ static int is_backup(const struct dirent *entry)
     return end != NULL && *end == '\0';
 }
 
-static void remove_oldest(const char *folder, int64_t keep)
+/* Prints any error and returns an exit code. */
+static int remove_oldest(const char *folder, int64_t keep)
 {
     struct dirent **names = NULL;
-    int n = scandir(folder, &names, is_backup, alphasort);
+    int n = scandir(folder, &names, is_backup, alphasort), code = n < 0 ? CLI_INCOMPLETE : CLI_OK;
+    if (n < 0)
+        fprintf(stderr, "lapse: cannot list the old backups in %s: %s\n", folder, strerror(errno));
     for (int i = 0; i < n; i++) {
         char path[PATH_MAX];
         if (i < n - keep && snprintf(path, sizeof path, "%s/%s", folder, names[i]->d_name) < (int)sizeof path &&
-            unlink(path) != 0)
+            unlink(path) != 0) {
             fprintf(stderr, "lapse: cannot remove %s: %s\n", path, strerror(errno));
+            code = CLI_INCOMPLETE;
+        }
         free(names[i]);
     }
     free(names);
+    return code;
 }
 
 /* ---- The command */
@@ -273,17 +296,15 @@ static int cmd_backup(struct cli *cli)
     if (!backup.to_stdout)
         confirm_backup(cli, &backup);
     print_backup(cli, &backup);
-    if (cli_given(cli, "keep"))
-        remove_oldest(cli->operands[0], cli_number(cli, "keep"));
-    return CLI_OK;
+    return cli_given(cli, "keep") ? remove_oldest(cli->operands[0], cli_number(cli, "keep")) : CLI_OK;
 }
 
 /* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
 /* clang-format off */
 static const struct cli_flag backup_flags[] = {
-    {.name = "force", .kind = CLI_SWITCH, .help = "overwrite an existing file"},
-    {.name = "keep", .value = "N", .kind = CLI_NUMBER, .help = "with a directory, remove all but the newest N backups after this one is written"}, END};
+    {.name = "force", .kind = CLI_SWITCH, .help = "overwrite an existing regular file; a pipe, device or symbolic link is never replaced"},
+    {.name = "keep", .value = "N", .kind = CLI_NUMBER, .help = "with a directory, remove all but the newest N backups after this one is written; exit with code 9 if that fails"}, END};
 EXAMPLES(backup_examples) = {
     {"take a backup before a risky change", "lapse cluster backup before-the-move.backup --force", OPERATOR, NULL, 0},
     {"take a nightly backup, and keep the newest 14", "lapse cluster backup /var/lib/lapse-backup --keep 14", OPERATOR, NULL, -1}, NO_EXAMPLES};

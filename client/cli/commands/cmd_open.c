@@ -44,7 +44,8 @@ static lapse_result check_preconditions(const struct cli *cli, const struct laps
             "--recovery-key FILE, or use --unsigned and restart each point without its saved state");
     if (!cli_given(cli, "old-nodes-stopped"))
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                          "nothing was changed: check `lapse list`, `lapse locks` and `lapse cluster roles list`, make "
+                          "nothing was changed: check `lapse list`, `lapse locks`, `lapse policy list` and `lapse "
+                          "cluster roles list`, make "
                           "sure that no node of the old cluster can start, then add --old-nodes-stopped");
     return lapse_ok();
 }
@@ -113,6 +114,7 @@ static const struct cli_flag open_flags[] = {
     {.name = "old-nodes-stopped", .kind = CLI_SWITCH, .help = "confirm that no node of the old cluster is running or can start again"},
     {.name = "recovery-key", .value = "FILE", .kind = CLI_FILE, .help = "the private recovery key, so that enforcement points accept the restored cluster automatically"},
     {.name = "export", .value = "FILE,...", .kind = CLI_LIST, .help = "audit exports that are newer than the backup; the revocations, removals and locks in them are reapplied"},
+    {.name = "accept-missing-changes", .kind = CLI_SWITCH, .help = "open the cluster although the exports contain changes that cannot be reapplied automatically, such as a new deny rule"},
     KEYS_FLAG, PASSPHRASE_FLAG,
     {.name = "unsigned", .kind = CLI_SWITCH, .help = "open without the recovery key, if it is lost; enforcement points of the old cluster deny all access until they are restarted without their saved state"},
     REQUEST_ID_FLAG, END};

@@ -10,6 +10,7 @@
 #include "client/cli/known_name.h"
 #include "client/cli/outcome.h"
 #include "client/cli/policies.h"
+#include "client/cli/policy_change.h"
 #include "client/cli/policy_example.h"
 #include "client/cli/policy/policy_diff.h"
 #include "client/lib/text/value.h"
@@ -87,18 +88,18 @@ static lapse_result apply_one(struct cli *cli, const struct policy *policy, int 
     /* If another version is expected, send the policy anyway, so that the cluster rejects it. */
     if (cli_given(cli, "dry-run") || (what == APPLY_SAME && (expected == 0 || expected == version))) {
         print_result(cli, name, cli_given(cli, "dry-run") ? would[what] : did[what], version);
+        if (!cli_given(cli, "dry-run"))
+            *code = outcome_worst(*code, policy_change_await(cli, policy, false));
         return lapse_ok();
     }
     result = send_policy(cli, policy, &change, error);
+    if (!lapse_is_ok(result))
+        return result;
     /* If the version revokes grants, the response has the revision of that revocation, which is the next one. */
-    if (lapse_is_ok(result))
-        print_result(cli, name, did[what], change.revision - (change.barrier.id != 0));
-    if (lapse_is_ok(result) && what == APPLY_CHANGED && policy->revoke_disallowed && cli_output(cli) == CLI_TABLE)
-        fputs("If this revokes the access of many users, the revocation is held until an operator confirms it; see "
-              "`lapse lifecycle show`.\n",
-              stderr);
-    if (lapse_is_ok(result) && change.barrier.id != 0)
+    print_result(cli, name, did[what], change.revision - (change.barrier.id != 0));
+    if (change.barrier.id != 0)
         *code = outcome_worst(*code, outcome_of_barrier(cli, change.barrier.id));
+    *code = outcome_worst(*code, policy_change_await(cli, policy, true));
     lapse_change_free(&change);
     return result;
 }
@@ -113,12 +114,18 @@ static int cmd_policy_apply(struct cli *cli)
     if (!lapse_is_ok(policy_files_read(cli, 0, &files, &error)))
         return cli_fail(&error);
     int code = CLI_OK;
+    json_t *losses = NULL;
     lapse_result result = policy_files_canonicalize(cli, &files, &error);
+    if (lapse_is_ok(result))
+        result = policy_files_find_losses(cli, &files, &losses, &error);
     for (uint32_t i = 0; i < files.n && lapse_is_ok(result); i++) {
         if (cli_given(cli, "source"))
             files.files[i].policy.source = slice_str(cli_text(cli, "source"));
         result = apply_one(cli, &files.files[i].policy, &code, &error);
     }
+    if (lapse_is_ok(result))
+        policy_change_print_losses(cli, stderr, losses);
+    json_decref(losses);
     policy_files_free(&files);
     return lapse_is_ok(result) ? code : cli_fail(&error);
 }
@@ -283,14 +290,20 @@ static int cmd_policy_remove(struct cli *cli)
     struct lapse_remove_args args = {cli_text(cli, "request-id"), cli->operands[0], cli_text(cli, "reason")};
     struct lapse_change change;
     struct lapse_error error;
+    json_t *losses = NULL;
     lapse_result result = cli_given(cli, "last") ? lapse_ok() : check_last(cli, &error);
     if (lapse_is_ok(result))
+        result =
+            policy_change_find_losses(cli, &(struct policy_change){slice_str(args.name), NULL}, 1, &losses, &error);
+    if (lapse_is_ok(result))
         result = lapse_remove_policy(cli->client, &args, cli->timeout_ms, &change, &error);
-    if (!lapse_is_ok(result))
-        return known_name_fail(cli, &cli_policies, &error);
-    print_result(cli, cli->operands[0], "removed", 0);
-    lapse_change_free(&change);
-    return CLI_OK;
+    if (lapse_is_ok(result)) {
+        print_result(cli, cli->operands[0], "removed", 0);
+        policy_change_print_losses(cli, stderr, losses);
+        lapse_change_free(&change);
+    }
+    json_decref(losses);
+    return lapse_is_ok(result) ? CLI_OK : known_name_fail(cli, &cli_policies, &error);
 }
 
 static int cmd_policy_example(struct cli *cli)

@@ -7,6 +7,7 @@
 #include "base/check.h"
 #include "client/cli/output.h"
 #include "client/cli/policies.h"
+#include "client/cli/policy_change.h"
 #include "client/cli/policy/policy_diff.h"
 #include "client/cli/policy/policy_test.h"
 #include "client/audit/records/record_source.h"
@@ -133,6 +134,7 @@ struct comparison {
     uint64_t grants, affected;
     struct output_table *table;
     json_t *list;
+    json_t *losses; /* The requests that all files together no longer allow. */
 };
 
 static void affected_add(struct comparison *comparison, const struct lapse_grant *grant, enum policy_effect effect)
@@ -160,10 +162,11 @@ static void compare_grant(void *arg, const struct lapse_grant *grant)
 
 static void comparison_json(struct comparison *comparison, const char *name)
 {
-    json_t *line = json_pack(
-        "{s:s, s:I, s:b, s:s%, s:I, s:O}", "policy", name, "version", (json_int_t)comparison->version, "changed",
-        comparison->lines.len > 0, "diff", comparison->lines.len > 0 ? (const char *)comparison->lines.data : "",
-        comparison->lines.len, "grants", (json_int_t)comparison->grants, "affected", comparison->list);
+    json_t *line =
+        json_pack("{s:s, s:I, s:b, s:s%, s:I, s:O, s:O}", "policy", name, "version", (json_int_t)comparison->version,
+                  "changed", comparison->lines.len > 0, "diff",
+                  comparison->lines.len > 0 ? (const char *)comparison->lines.data : "", comparison->lines.len,
+                  "grants", (json_int_t)comparison->grants, "affected", comparison->list, "losses", comparison->losses);
     output_json_line(comparison->cli->out, line);
 }
 
@@ -204,11 +207,12 @@ static lapse_result comparison_create(struct comparison *comparison, const char 
                                 comparison, NULL, error);
 }
 
-static lapse_result diff_one(struct cli *cli, const struct policy *after, bool first, struct lapse_error *error)
+static lapse_result diff_one(struct cli *cli, const struct policy *after, bool first, json_t *losses,
+                             struct lapse_error *error)
 {
     static const char *const titles[] = {"GRANT", "STATE", "SUBJECT", "RESOURCE", "WHAT HAPPENS"};
     struct comparison comparison = {
-        .cli = cli, .after = after, .table = output_table_new(5, titles), .list = json_array()};
+        .cli = cli, .after = after, .table = output_table_new(5, titles), .list = json_array(), .losses = losses};
     char name[LIMIT_POLICY + 1];
     buf_init(&comparison.lines, DIFF_MAX);
     lapse_result result = comparison_create(&comparison, policy_name(after, name), error);
@@ -236,8 +240,14 @@ static int cmd_policy_diff(struct cli *cli)
     bool any = list.n_policies > 0;
     if (lapse_is_ok(result))
         lapse_policy_list_free(&list);
+    json_t *losses = NULL;
+    if (lapse_is_ok(result))
+        result = policy_files_find_losses(cli, &files, &losses, &error);
     for (uint32_t i = 0; i < files.n && lapse_is_ok(result); i++)
-        result = diff_one(cli, &files.files[i].policy, !any && i == 0, &error);
+        result = diff_one(cli, &files.files[i].policy, !any && i == 0, losses, &error);
+    if (lapse_is_ok(result))
+        policy_change_print_losses(cli, cli->out, losses);
+    json_decref(losses);
     policy_files_free(&files);
     return lapse_is_ok(result) ? CLI_OK : cli_fail(&error);
 }
@@ -258,5 +268,5 @@ EXAMPLES(policy_diff_examples) = {
     {"review a policy before applying it", "lapse policy diff production.yaml", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_policy_diff = {
     "policy diff", "FILE...", 1, CLI_OPERANDS_MAX, "show what applying policies would change, and which live grants it affects",
-    "Compares the files with the current policies, and checks each live grant and pending request against the files. The check ignores limits and eligibility.", NULL, policy_diff_examples, cmd_policy_diff, true};
+    "Compares the files with the current policies, and checks each live grant and pending request against the files. It also lists the requesters who lose the right to request access. Both checks ignore limits and eligibility.", NULL, policy_diff_examples, cmd_policy_diff, true};
 /* clang-format on */

@@ -148,7 +148,9 @@ class NoMatch(unittest.TestCase):
                         "    resources: ['db/*']\n    approval: {steps: [{approvers: ['oncall@%s', 'user:lead-*']}]}\n" % DOMAIN)
         output = self.lapse("policy", "apply", file).stderr
         self.assertEqual(output, "databases: requesters: no principal with a role is named user:dve1\n"
-                               "databases: approvers: no principal with a role is named user:lead-*\n")
+                               "databases: approvers: no principal with a role is named user:lead-*\n"
+                               "These requesters lose the right to request access, except where a more specific rule allows it:\n"
+                               "  any principal: any action on * (was allowed by built-in/rule)\n")
         self.assertIn("Did you mean databases?", self.lapse("policy", "show", "database", code=NOT_FOUND).stderr)
         self.assertIn("Did you mean databases?", self.lapse("policy", "remove", "database", code=NOT_FOUND).stderr)
         self.assertIn("Did you mean databases?", self.lapse("revoke", "--policy", "database", *WHY, code=NO_MATCH).stderr)

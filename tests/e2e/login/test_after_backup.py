@@ -84,7 +84,7 @@ class AfterBackup(unittest.TestCase):
         export.write_text(lapse_output("auditor", "audit", "export"))
 
         self.restore(kept)
-        reported = cluster.lapse("operator", "cluster", "open", "--old-nodes-stopped", "--export", export).stderr
+        reported = cluster.lapse("operator", "cluster", "open", "--old-nodes-stopped", "--export", export, "--accept-missing-changes").stderr
         locks = {line.split()[0]: line for line in lapse_output("operator", "locks").splitlines()[1:]}
         self.assertEqual(set(locks), {"point:edge1", "resource:web/*", "resource:api/*", "subject:user:dev6", "subject:user:dev7", "subject:user:dev9"})
         self.assertIn("until it is lifted", locks["subject:user:dev6"])

@@ -214,7 +214,7 @@ class Access(Pages):
         operator.go("revoke/held")
         operator.sees("No changes are on hold")
         policy.write_text(text % "dv")
-        cluster.said("operator", "policy", "apply", policy)
+        cluster.said("operator", "policy", "apply", policy, code=9)
         operator.sees("policy:held", "would affect 2 users", "dev2", "db/prod/orders")
         operator.press("Revoke their access")
         operator.sees("Access has ended everywhere in", "edge-1")
