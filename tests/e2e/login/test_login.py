@@ -395,7 +395,7 @@ rules:
         self.assertIn("lapse account move", refused.stderr)
         ids = self.cluster.dir / "ids.csv"
         ids.write_text("sub-dev77,sub-jane.doe\n")
-        self.assertIn("1 account of oldcorp moved to newcorp", self.cluster.said("operator", "account", "move", "oldcorp", "newcorp", "--ids", ids))
+        self.assertIn("1 account of oldcorp moved to newcorp", self.cluster.lapse("operator", "account", "move", "oldcorp", "newcorp", "--ids", ids, code=9).stdout)
         new.people["jane.doe"] = {"preferred_username": "jane.doe", "groups": []}
         new.person = "jane.doe"
         self.assertIn("You are user:dev77", dev.log_in("--issuer", "newcorp"))
