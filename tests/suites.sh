@@ -25,6 +25,7 @@ suite fault      default 'build npm'   'Attacks, partitions and failing disks ag
 suite chaos      default 'build npm'   'Random faults against a real cluster for LAPSE_CHAOS_SECONDS'
 suite house      default 'build'       'Formatting, includes, links, documents and the test runner'
 suite peers      --all   'bench build' 'The benchmark against NATS'
+suite proxies    --all   'root build'  'Conformance of the current Caddy and Traefik on PATH' tests/e2e/test_conformance_current.py
 suite threads    --all   'build'       'Real nodes under ThreadSanitizer' tests/e2e/test_threads.sh
 suite monitoring --all   'build'       'Alerts and dashboard queries in a real Prometheus' tests/e2e/test_monitoring.py
 suite console    --all   'build npm'   'The console in Chromium' tests/e2e/pages/run.sh

@@ -64,7 +64,7 @@ static lapse_result agent_config(const struct web *web, struct lapse_error *erro
         buf_printf(&text,
                    "[cluster]\nendpoints = %s\ncertificate = %s\nkey = %s\nca-file = %s\n"
                    "[point]\nid = bench-agent\nscope = " CLUSTER_RESOURCES
-                   "*\n[http]\nlisten = 127.0.0.1:%u\n[log]\nlevel = warn\n"
+                   "*\n[http]\nlisten = 127.0.0.1:%u\nproxy = nginx\n[log]\nlevel = warn\n"
                    "[connections]\nports = %u\n" DOWNLOADS_MAP "[map all]\nsubject = %s\nresource = %s\naction = %s\n",
                    user.endpoints, user.certificate, user.key, user.ca_file, web->ports[PORT_AGENT],
                    web->ports[PORT_CHECKED], subject, resource, CLUSTER_ACTION);

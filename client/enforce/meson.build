@@ -16,7 +16,7 @@ enforce_common_dep = declare_dependency(dependencies: enforce_common_deps, link_
 agent_deps = [enforce_common_dep, authzen_dep, seccomp_dep]
 agent_lib = static_library('lapse-agent',
   files('agent/agent.c'),
-  files('agent/config/callers.c', 'agent/config/config.c'),
+  files('agent/config/callers.c', 'agent/config/config.c', 'agent/config/proxy.c'),
   files(
     'agent/map/certificate.c', 'agent/map/connection.c', 'agent/map/map.c', 'agent/map/map_config.c', 'agent/map/request.c',
     'agent/map/request_attributes.c', 'agent/map/target.c', 'agent/map/template.c'),

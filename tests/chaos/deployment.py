@@ -122,8 +122,7 @@ class Deployment:
                 "127.0.0.1:8080": f"127.0.0.1:{self.web_port}",
                 "127.0.0.1:8081": f"127.0.0.1:{application.port}",
                 "/etc/nginx/users": str(self.web_users),
-                "location / {": "location / { proxy_http_version 1.1; proxy_read_timeout 1h;"
-                                "proxy_set_header Upgrade $http_upgrade; proxy_set_header Connection $http_connection;",
+                "location / {": "location / { proxy_read_timeout 1h;",
             })
             nginx = f"{name}-nginx"
             Process(nginx, self.dir, "nginx", "-p", self.dir, "-e", self.dir / f"{nginx}.log", "-c", write_nginx(self.dir, site, nginx)).start()
@@ -142,6 +141,7 @@ lease-ms = {self.lease_ms}
 state-directory = {self.dir / f"{name}-state"}
 [http]
 listen = 127.0.0.1:{self.agent_port}
+proxy = nginx
 [connections]
 ports = {self.web_port}
 [map all]

@@ -122,6 +122,7 @@ id = web1
 scope = web/*
 [http]
 listen = 127.0.0.1:{self.agent_port}
+proxy = nginx
 [map all]
 subject = user:${{header:X-Forwarded-User}}
 resource = web/${{path}}

@@ -92,6 +92,13 @@ scope = web/*
 lease-ms = {lease_ms}
 [http]
 listen = 127.0.0.1:{cls.http_port}
+proxy = custom
+uri-header = X-Original-URI
+method-header = X-Original-Method
+host-header = X-Original-Host
+address-header = X-Real-IP
+certificate-header = X-Client-Certificate
+trusted-headers = X-Forwarded-User
 [ext_authz]
 listen = 127.0.0.1:{cls.authz_port}
 [metrics]

@@ -161,6 +161,7 @@ scope = web/*
 state-directory = {cls.dir / name}
 [http]
 listen = 127.0.0.1:{port or cls.agent_port}
+proxy = haproxy
 [connections]
 ports = {cls.nginx_port}, {cls.haproxy_port}
 [map all]
@@ -179,11 +180,8 @@ action = read
             "/etc/nginx/users": str(cls.dir / "users"),
         })
         site = site.replace("    location / {\n", """    location / {
-        proxy_http_version 1.1;
         proxy_request_buffering off;
         client_max_body_size 0;
-        proxy_set_header Upgrade $http_upgrade;
-        proxy_set_header Connection $http_connection;
 """)
         (cls.dir / "users").write_text("dev1:{PLAIN}pw\ndev2:{PLAIN}pw\n")
         (cls.dir / "users").chmod(0o644)

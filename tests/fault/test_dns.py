@@ -74,8 +74,8 @@ class Members(unittest.TestCase):
         http_port, metrics_port = free_ports(2)
         config = self.cluster.dir / "agent.conf"
         config.write_text(f"[cluster]\nendpoints = {self.cluster.endpoints}\ncertificate = {certificate}\nkey = {key}\nca-file = {ca}\n"
-                          f"[point]\nid = web1\nscope = web/*\nstate-directory = {self.cluster.dir}/agent\n[http]\nlisten = 127.0.0.1:{http_port}\n"
-                          f"[metrics]\nlisten = 127.0.0.1:{metrics_port}\n[map all]\nsubject = user:${{header:X-User}}\nresource = web/all\naction = read\n")
+                          f"[point]\nid = web1\nscope = web/*\nstate-directory = {self.cluster.dir}/agent\n[http]\nlisten = 127.0.0.1:{http_port}\nproxy = nginx\n"
+                          f"[metrics]\nlisten = 127.0.0.1:{metrics_port}\n[map all]\nsubject = user:${{header:X-Forwarded-User}}\nresource = web/all\naction = read\n")
         agent = Process("agent", self.cluster.dir, LAPSE, "agent", "--config", config)
         self.addCleanup(agent.stop, signal.SIGKILL)
         return agent, lambda: fetch(metrics_port, "/readyz")[0] == 200

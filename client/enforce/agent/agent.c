@@ -61,14 +61,14 @@ static void on_terminate_session(void *point, struct lapse_guard_session *sessio
 static void start_scan(struct agent *agent)
 {
     const bool is_open = agent->connections != NULL || agent->programs != NULL || agent->local != NULL;
-    if (!is_open || !atomic_exchange(&agent->is_scan_requested, false))
+    if (!is_open || connections_has_leftovers(agent->connections) || !atomic_exchange(&agent->is_scan_requested, false))
         return;
     if (agent->programs != NULL) {
         programs_scan(agent->programs);
     } else if (agent->local != NULL) {
         agent_local_scan(agent->local);
     } else {
-        /* connections_open has closed every connection on the ports. No other instance at this location has admitted one
+        /* Every earlier connection on the ports is closed. No other instance at this location has admitted one
          * since, because this process has held `directory_lock` throughout. */
         lapse_guard_scan_complete(agent->point.guard);
     }
@@ -87,6 +87,8 @@ static lapse_result reload_config(struct point *point, struct buf *changed, stru
     struct agent *agent = CONTAINER_OF(point, struct agent, point);
     struct agent_config *fresh = mem_calloc(1, sizeof *fresh);
     lapse_result result = agent_config_load(agent->file, fresh, error);
+    if (lapse_is_ok(result))
+        result = agent_config_check_reload(agent->file, agent->config, fresh, error);
     if (lapse_is_ok(result))
         result = point_config_check(&fresh->point, error);
     if (lapse_is_ok(result)) {
@@ -115,6 +117,7 @@ static void on_tick(struct point *point)
 {
     struct agent *agent = CONTAINER_OF(point, struct agent, point);
     programs_tick(agent->programs);
+    start_scan(agent);
     agent->closer_died = agent->connections != NULL && !connections_can_close(agent->connections);
     if (agent->closer_died || (point->is_fenced && agent->local == NULL && agent->programs == NULL))
         uv_stop(&point->loop);
@@ -318,6 +321,9 @@ lapse_result agent_run(const char *file, struct agent_config *config, bool accep
     if (ports->n > 0 && !lapse_is_ok(closer_start(ports, &agent.closer, error)))
         log_warn("the agent cannot close client connections when a grant is revoked or expires",
                  LOG_STR("reason", error->message));
+    if (ports->n > 0 && config->proxy.headers.uri[0] != '\0' && config->proxy.headers.connection[0] == '\0')
+        log_warn("connections.ports is set without http.connection-header, so the agent cannot close the proxy's "
+                 "connections");
     lapse_result result = closer_drop_capability(error);
     if (lapse_is_ok(result))
         result = start_point(&agent, accept_new_history, error);

@@ -38,6 +38,9 @@
 /* Maximum number of grants in use on one HTTP/2 connection at a time. A browser needs a few. Further requests count as
  * requests without a known connection. */
 #define LIMIT_AGENT_TIES 256u
+/* Maximum number of subflows of a Multipath TCP connection that one attempt closes. The next attempt closes the
+ * rest. */
+#define LIMIT_AGENT_SUBFLOWS 16u
 /* Maximum number of programs on one machine that report their connections to the agent. */
 #define LIMIT_AGENT_PROGRAMS 64u
 /* Maximum number of connections that one program reports. They are sessions of one enforcement point, so this is a

@@ -30,6 +30,7 @@ lease-ms = 30000
 state-directory = {state}
 [http]
 listen = 127.0.0.1:{port}
+proxy = nginx
 [metrics]
 listen = 127.0.0.1:{metrics}
 [map api]

@@ -36,6 +36,7 @@ scope = {id}/*
 lease-ms = 5000
 [http]
 listen = 127.0.0.1:{port}
+proxy = nginx
 [local]
 listen = unix:{dir}/{id}.sock
 state = {dir}/{id}.sessions

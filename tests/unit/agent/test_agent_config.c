@@ -16,6 +16,7 @@ static void teardown(void)
 TestSuite(agent_config, .init = make_file, .fini = teardown);
 
 #define HEAD CLUSTER "[point]\nid = web1\nscope = web/*\n[http]\nlisten = 127.0.0.1:0\n"
+#define MAPS HEAD "proxy = nginx\n"
 
 static lapse_result load_config(const char *text, struct lapse_error *error)
 {
@@ -31,7 +32,7 @@ Test(agent_config, a_minimal_configuration_gets_defaults)
     expect_eq(config.point.lease_ms, LIMIT_LEASE_MS_DEFAULT);
     expect_eq(config.use_share, 1);
     expect_eq(config.n_scope, 1);
-    expect_str_eq(config.uri_header, "X-Original-URI");
+    expect_str_eq(config.proxy.headers.uri, "");
     expect_str_eq(config.point.metrics, "");
     expect_eq(config.maps.n, 0);
 }
@@ -204,24 +205,24 @@ Test(agent_config, missing_required_settings_are_reported)
 Test(agent_config, maps_are_kept_in_their_order_and_checked)
 {
     struct lapse_error error;
-    expect(lapse_is_ok(load_config(HEAD "[map b]\nsubject = a\nresource = b\naction = c\n"
+    expect(lapse_is_ok(load_config(MAPS "[map b]\nsubject = a\nresource = b\naction = c\n"
                                         "[map a]\nsubject = a\nresource = b\naction.GET = c\n",
                                    &error)),
            "%s", error.message);
     expect_eq(config.maps.n, 2);
     expect_str_eq(config.maps.maps[0]->name, "b");
-    assert_refused(HEAD "[map b]\nsubject = a\nresource = b\n", ":12: map b: action is missing");
-    assert_refused(HEAD "[map b]\nsubject = a\naction = b\n", "map b: resource is missing");
-    assert_refused(HEAD "[map b]\nsubject = a\nresource = b\naction = c\naction.GET = d\n", "remove one of them");
-    assert_refused(HEAD "[map b]\nsubject = ${nobody}\n", ":12: map b: subject: unknown variable ${nobody}");
-    assert_refused(HEAD "[map b]\nmatch.path = reports\n", ":12: map b: match.path:");
-    assert_refused(HEAD "[map b]\nmatch.path = /reports*\n", "match.path");
-    assert_refused(HEAD "[map b]\naction.get = read\n", "upper-case");
-    assert_refused(HEAD "[map b]\naction.GET = Read\n", "lower-case");
-    assert_refused(HEAD "[map b]\nreason = x\n", "accepted: match.path, match.host");
-    assert_refused(HEAD "[map b]\npublic = maybe\n", "yes or no");
-    assert_refused(HEAD "[map b]\npublic = yes\nresource = b\n", "a public map allows every request");
-    assert_refused(HEAD "[map b]\nmatch.host = Example.org\n", "lower-case");
+    assert_refused(MAPS "[map b]\nsubject = a\nresource = b\n", ":13: map b: action is missing");
+    assert_refused(MAPS "[map b]\nsubject = a\naction = b\n", "map b: resource is missing");
+    assert_refused(MAPS "[map b]\nsubject = a\nresource = b\naction = c\naction.GET = d\n", "remove one of them");
+    assert_refused(MAPS "[map b]\nsubject = ${nobody}\n", ":13: map b: subject: unknown variable ${nobody}");
+    assert_refused(MAPS "[map b]\nmatch.path = reports\n", ":13: map b: match.path:");
+    assert_refused(MAPS "[map b]\nmatch.path = /reports*\n", "match.path");
+    assert_refused(MAPS "[map b]\naction.get = read\n", "upper-case");
+    assert_refused(MAPS "[map b]\naction.GET = Read\n", "lower-case");
+    assert_refused(MAPS "[map b]\nreason = x\n", "accepted: match.path, match.host");
+    assert_refused(MAPS "[map b]\npublic = maybe\n", "yes or no");
+    assert_refused(MAPS "[map b]\npublic = yes\nresource = b\n", "a public map allows every request");
+    assert_refused(MAPS "[map b]\nmatch.host = Example.org\n", "lower-case");
     assert_refused(HEAD "[map abcdefghijklmnopqrstuvwxyzabcdefghijklmnopqrstuvwxyz]\nsubject = x\n",
                    ":11: the line is too long");
 }

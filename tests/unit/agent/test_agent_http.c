@@ -52,11 +52,8 @@ static void setup(void)
     struct lapse_error error;
     log_setup(LOG_ERROR, LOG_TEXT, STDERR_FILENO);
     fake_guard_init(&guard);
-    (void)snprintf(config.uri_header, sizeof config.uri_header, "X-Original-URI");
-    (void)snprintf(config.method_header, sizeof config.method_header, "X-Original-Method");
-    (void)snprintf(config.host_header, sizeof config.host_header, "X-Original-Host");
-    (void)snprintf(config.address_header, sizeof config.address_header, "X-Real-IP");
-    (void)snprintf(config.certificate_header, sizeof config.certificate_header, "X-Client-Certificate");
+    config.proxy.kind = AGENT_PROXY_HAPROXY;
+    agent_proxy_apply_profile(&config.proxy);
     set_setting("subject", "user:${header:X-Forwarded-User}");
     set_setting("resource", "web/${path}");
     set_setting("action", "${method}");

@@ -10,6 +10,8 @@
 #include "proto/grant/identifiers.h"
 
 #define SYSTEM_ACCOUNTS "system"
+#define HEADER_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_"
+#define PROXY_NAMES "nginx, haproxy, caddy, traefik, envoy or custom"
 
 /* ---- Values */
 
@@ -22,12 +24,31 @@ static lapse_result set_local_address(const struct setting *setting, const char 
                                                        : setting_refuse(setting, value, error);
 }
 
+static lapse_result set_proxy(const struct setting *setting, const char *value, void *config, struct lapse_error *error)
+{
+    enum agent_proxy_kind *kind = setting_member(setting, config);
+    if (*value == '\0') {
+        *kind = AGENT_PROXY_NONE;
+        return lapse_ok();
+    }
+    lapse_result result = setting_word(setting, value, config, error);
+    if (lapse_is_ok(result))
+        *kind += AGENT_PROXY_NGINX;
+    return result;
+}
+
 static lapse_result set_header(const struct setting *setting, const char *value, void *config,
                                struct lapse_error *error)
 {
-    static const char accepted[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_";
-    return strspn(value, accepted) == strlen(value) ? setting_text(setting, value, config, error)
-                                                    : setting_refuse(setting, value, error);
+    return strspn(value, HEADER_CHARACTERS) == strlen(value) ? setting_text(setting, value, config, error)
+                                                             : setting_refuse(setting, value, error);
+}
+
+static lapse_result set_headers(const struct setting *setting, const char *value, void *config,
+                                struct lapse_error *error)
+{
+    return strspn(value, HEADER_CHARACTERS ", ") == strlen(value) ? setting_text(setting, value, config, error)
+                                                                  : setting_refuse(setting, value, error);
 }
 
 static lapse_result set_hosts(const struct setting *setting, const char *value, void *config, struct lapse_error *error)
@@ -109,7 +130,7 @@ static const struct setting rows[] = {
         .fallback = "",                                                                                                \
         .accepted =                                                                                                    \
             "127.0.0.1:PORT, [::1]:PORT or unix:/PATH (local addresses only, because callers are not authenticated)"
-#define HEADER(name, standard) set_header, MEMBER(name), .fallback = standard, .accepted = "an HTTP header name"
+#define HEADER(name) set_header, MEMBER(proxy.headers.name), .fallback = "", .accepted = "an HTTP header name"
     {"cluster", "endpoints"},
     {"cluster", "discover-endpoints"},
     {"cluster", "certificate"},
@@ -131,18 +152,20 @@ static const struct setting rows[] = {
      .help = "Number of uses that the agent reserves at a time from a grant with a use limit"},
     {"point", "state-directory"},
     {"http", "listen", LOCAL(http), .example = "unix:/run/lapse-agent/http.sock",
-     .help = "Listen address for access checks from nginx, HAProxy and other programs"},
-    {"http", "uri-header", HEADER(uri_header, "X-Original-URI"),
-     .help = "Header in which the proxy passes the original request URI"},
-    {"http", "method-header", HEADER(method_header, "X-Original-Method"),
-     .help = "Header in which the proxy passes the original HTTP method"},
-    {"http", "host-header", HEADER(host_header, "X-Original-Host"),
-     .help = "Header in which the proxy passes the original host name"},
-    {"http", "address-header", HEADER(address_header, "X-Real-IP"),
-     .help = "Header in which the proxy passes the client's IP address"},
-    {"http", "certificate-header", HEADER(certificate_header, "X-Client-Certificate"),
+     .help = "Listen address for access checks from a reverse proxy or other programs"},
+    {"http", "proxy", set_proxy, MEMBER(proxy.kind), .fallback = "", .words = agent_proxy_names,
+     .accepted = PROXY_NAMES, .example = "nginx",
+     .help = "The reverse proxy, which determines the headers that are trusted: " PROXY_NAMES},
+    {"http", "trusted-headers", set_headers, MEMBER(proxy.trusted), .fallback = "", .live = true,
+     .accepted = "a comma-separated list of HTTP header names",
+     .help = "Further headers that maps may use. The proxy must always overwrite these and the following headers"},
+    {"http", "uri-header", HEADER(uri), .help = "Header in which the proxy passes the original request URI"},
+    {"http", "method-header", HEADER(method), .help = "Header in which the proxy passes the original HTTP method"},
+    {"http", "host-header", HEADER(host), .help = "Header in which the proxy passes the original host name"},
+    {"http", "address-header", HEADER(address), .help = "Header in which the proxy passes the client's IP address"},
+    {"http", "certificate-header", HEADER(certificate),
      .help = "Header in which the proxy passes the client certificate, as percent-encoded PEM"},
-    {"http", "connection-header", HEADER(connection_header, "X-Client-Connection"),
+    {"http", "connection-header", HEADER(connection),
      .help = "Header that identifies the client's TCP connection: CLIENT-ADDRESS PORT PROXY-ADDRESS PORT PROTOCOL"},
     {"http", "hosts", set_hosts, MEMBER(hosts), .fallback = "", .example = "#agent.example.org",
      .help = "Comma-separated host names that are accepted in the Host header, in addition to localhost"},
@@ -150,7 +173,7 @@ static const struct setting rows[] = {
      .help = "Comma-separated user IDs that may send checks to the TCP port; \"system\" means all IDs below 1000"},
     {"connections", "ports", set_ports, MEMBER(ports), .fallback = "", .example = "#443",
      .help = "Comma-separated ports of the proxy on which client connections are closed on revocation or expiry"},
-    {"ext_authz", "listen", LOCAL(ext_authz), .example = "unix:/run/lapse-agent/ext_authz.sock",
+    {"ext_authz", "listen", LOCAL(ext_authz), .example = "#unix:/run/lapse-agent/ext_authz.sock",
      .help = "Listen address for Envoy's ext_authz gRPC checks"},
     {"ext_authz", "uids", set_uids, MEMBER(ext_authz_callers), .fallback = SYSTEM_ACCOUNTS,
      .help = "User IDs that may send checks to the ext_authz TCP port, in the format of http.uids"},
@@ -220,14 +243,51 @@ static lapse_result check_termination(const char *file, const struct agent_confi
     return lapse_ok();
 }
 
+/* An agent without maps denies every request of a proxy, so it needs no profile. */
+static lapse_result check_proxy(const char *file, const struct agent_config *config, struct lapse_error *error)
+{
+    const struct agent_proxy *proxy = &config->proxy;
+    if (proxy->kind == AGENT_PROXY_NONE && config->maps.n == 0)
+        return lapse_ok();
+    if (proxy->kind == AGENT_PROXY_NONE)
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                          "%s: http.proxy is required with maps, because it determines which headers the agent can "
+                          "trust; set it to " PROXY_NAMES,
+                          file);
+    if (config->ext_authz[0] != '\0' && proxy->kind != AGENT_PROXY_ENVOY && proxy->kind != AGENT_PROXY_CUSTOM)
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                          "%s: ext_authz.listen requires http.proxy = envoy or custom; remove it, or run a second "
+                          "agent for Envoy",
+                          file);
+    if (proxy->kind == AGENT_PROXY_ENVOY && config->ext_authz[0] == '\0')
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s: http.proxy = envoy requires ext_authz.listen", file);
+    if (proxy->kind == AGENT_PROXY_CUSTOM && (proxy->headers.uri[0] == '\0' || proxy->headers.method[0] == '\0'))
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                          "%s: http.proxy = custom requires http.uri-header and http.method-header", file);
+    return lapse_ok();
+}
+
+static lapse_result check_maps(const char *file, const struct agent_maps *maps, const struct agent_proxy *proxy,
+                               struct lapse_error *error)
+{
+    struct lapse_error inner;
+    for (uint32_t i = 0; i < maps->n; i++) {
+        const struct agent_map *map = maps->maps[i];
+        if (!lapse_is_ok(agent_map_check(map, &inner)) || !lapse_is_ok(agent_proxy_check_map(proxy, map, &inner)))
+            return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s:%u: map %s: %s", file, map->line, map->name,
+                              inner.message);
+    }
+    return lapse_ok();
+}
+
 /* Checks that the settings are consistent with each other. */
 static lapse_result check_agent(const char *file, const struct agent_config *config, struct lapse_error *error)
 {
-    struct lapse_error inner;
-    for (uint32_t i = 0; i < config->maps.n; i++)
-        if (!lapse_is_ok(agent_map_check(config->maps.maps[i], &inner)))
-            return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s:%u: map %s: %s", file, config->maps.maps[i]->line,
-                              config->maps.maps[i]->name, inner.message);
+    lapse_result result = check_proxy(file, config, error);
+    if (lapse_is_ok(result))
+        result = check_maps(file, &config->maps, &config->proxy, error);
+    if (!lapse_is_ok(result))
+        return result;
     if (config->http[0] == '\0' && config->ext_authz[0] == '\0' && config->local[0] == '\0')
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
                           "%s: no listener is configured; set http.listen, ext_authz.listen or local.listen", file);
@@ -248,6 +308,7 @@ lapse_result agent_config_load(const char *file, struct agent_config *config, st
         {settings(), loaded}, {agent_map_settings, loaded, .prefix = "map ", .get = get_map, .last_counts = true}};
     settings_set_defaults(settings(), loaded);
     lapse_result result = settings_read(file, parts, ARRAY_LEN(parts), error);
+    agent_proxy_apply_profile(&loaded->proxy);
     if (lapse_is_ok(result))
         result = point_config_finish(file, &loaded->point, error);
     if (lapse_is_ok(result))
@@ -266,6 +327,17 @@ lapse_result agent_config_load(const char *file, struct agent_config *config, st
 void agent_config_free(struct agent_config *config)
 {
     agent_maps_free(&config->maps);
+}
+
+lapse_result agent_config_check_reload(const char *file, const struct agent_config *config,
+                                       const struct agent_config *fresh, struct lapse_error *error)
+{
+    struct agent_proxy running = config->proxy;
+    if (fresh->proxy.kind != running.kind)
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                          "%s: http.proxy has changed, and the maps depend on it; restart the agent", file);
+    memcpy(running.trusted, fresh->proxy.trusted, sizeof running.trusted);
+    return check_maps(file, &fresh->maps, &running, error);
 }
 
 void agent_config_apply_live(struct agent_config *config, const struct agent_config *fresh, struct buf *changed,

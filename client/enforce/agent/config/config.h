@@ -6,8 +6,8 @@
 #define LAPSE_CLIENT_ENFORCE_AGENT_CONFIG_CONFIG_H
 
 #include "client/enforce/agent/config/callers.h"
+#include "client/enforce/agent/config/proxy.h"
 #include "client/enforce/agent/connections/closer.h"
-#include "client/enforce/agent/map/map.h"
 #include "client/enforce/common/config.h"
 #include "proto/api/local_http.h"
 
@@ -25,9 +25,8 @@ struct agent_config {
     /* [local] The socket ("unix:/PATH", or "" for none), the directory for session records, and the allowed users. */
     char local[AGENT_PATH_SIZE], local_state[AGENT_PATH_SIZE];
     struct agent_callers local_callers;
-    /* [http] Names of the headers in which the proxy describes the original request. */
-    char uri_header[64], method_header[64], host_header[64], address_header[64], certificate_header[64];
-    char connection_header[64];
+    /* [http] */
+    struct agent_proxy proxy;
     char hosts[LOCAL_HTTP_HOSTS_SIZE]; /* Names accepted in the Host header in addition to loopback names. */
     /* [connections] Ports on which the agent closes connections that lose access. May be empty. */
     struct closer_ports ports;
@@ -45,6 +44,10 @@ static inline bool agent_config_has_programs(const struct agent_config *config)
 lapse_result agent_config_load(const char *file, struct agent_config *config, struct lapse_error *error) LAPSE_MUST_USE;
 void agent_config_free(struct agent_config *config); /* accepts a zeroed struct */
 
+/* Checks that the maps of `fresh` are safe behind the proxy of the running `config`, which a reload does not change.
+ * Fails like agent_config_load. */
+lapse_result agent_config_check_reload(const char *file, const struct agent_config *config,
+                                       const struct agent_config *fresh, struct lapse_error *error) LAPSE_MUST_USE;
 /* Like settings_take_live. Leaves the maps unchanged. */
 void agent_config_apply_live(struct agent_config *config, const struct agent_config *fresh, struct buf *changed,
                              struct buf *held);

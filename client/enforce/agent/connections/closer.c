@@ -94,22 +94,34 @@ bool closer_has_port(const struct closer_ports *ports, uint16_t port)
     return false;
 }
 
+/* Closes the TCP socket with this cookie. Returns 0 if it is gone, or an errno. */
+static int close_socket(struct sockets *sockets, const struct order *order)
+{
+    struct agent_connection connection = order->connection;
+    struct socket_found found;
+    connection.mptcp_token = 0;
+    if (sockets_is_gone(sockets, &connection, order->cookie))
+        return 0;
+    if (sockets_lookup(sockets, &connection, &found) != SOCKET_OPEN)
+        return EBUSY;
+    int failed = sockets_destroy(sockets, &connection, order->cookie);
+    if (failed != 0 && failed != ENOENT)
+        return failed;
+    return sockets_is_gone(sockets, &connection, order->cookie) ? 0 : EBUSY;
+}
+
 /* Closes a connection. Returns 0 if it is gone, or an errno. The request is not trusted, because the agent may be
  * compromised. */
 static int execute_order(struct sockets *sockets, const struct closer_ports *ports, const struct order *order)
 {
     const struct agent_connection *connection = &order->connection;
-    struct socket_found found;
     if (!closer_has_port(ports, connection->server_port))
         return EACCES;
-    if (sockets_is_gone(sockets, connection, order->cookie))
-        return 0;
-    if (sockets_lookup(sockets, connection, &found) != SOCKET_OPEN)
-        return EBUSY;
-    int failed = sockets_destroy(sockets, connection, order->cookie);
-    if (failed != 0 && failed != ENOENT)
+    int failed = close_socket(sockets, order);
+    if (failed != 0 || connection->mptcp_token == 0)
         return failed;
-    return sockets_is_gone(sockets, connection, order->cookie) ? 0 : EBUSY;
+    failed = sockets_destroy_subflows(sockets, connection);
+    return failed != 0 || sockets_is_gone(sockets, connection, order->cookie) ? failed : EINPROGRESS;
 }
 
 /* Runs the helper. Only the agent holds the other end of the socket, so the helper exits when the agent does. */
@@ -120,6 +132,8 @@ static _Noreturn void run_helper(int fd, const struct closer_ports *ports)
     (void)signal(SIGTERM, SIG_IGN); /* systemd signals all processes, but the agent still has connections to close. */
     (void)signal(SIGINT, SIG_IGN);
     int status = !sockets_open(&sockets) ? errno : try_closing(&sockets);
+    if (status == 0 && !sockets_can_list_multipath(&sockets))
+        status = ENOPKG;
     if (status == 0 && !confine_process())
         status = ENOSYS;
     bool is_sent = write(fd, &status, sizeof status) == (ssize_t)sizeof status && status == 0;
@@ -150,6 +164,11 @@ static const char *describe_fault(int fault)
         return "the capability CAP_NET_ADMIN is missing";
     case EOPNOTSUPP:
         return "the kernel was built without CONFIG_INET_DIAG_DESTROY";
+    case ENOPKG:
+        return "the kernel cannot list Multipath TCP connections; load the module mptcp_diag, or set the sysctl "
+               "net.mptcp.enabled to 0";
+    case EINPROGRESS:
+        return "it uses Multipath TCP, and the client can add subflows until the kernel drops the connection";
     case EACCES:
         return "its port is not in connections.ports";
     case EBUSY:

@@ -53,6 +53,13 @@ struct connection {
     LIST_HEAD(, tie) ties;
 };
 
+/* A copy of the connection's identity, because requests start and finish while it is being closed. */
+struct target {
+    struct agent_connection where;
+    uint64_t cookie;
+    char grant[27];
+};
+
 struct connections {
     struct lapse_guard *guard;
     struct closer *closer;
@@ -68,6 +75,9 @@ struct connections {
     int64_t retry_ms; /* when `retrying` is appended to `ending` */
     bool stopping;
     pthread_t thread;
+    /* Multipath TCP connections of a previous agent that are not gone yet. Only `thread` changes them. */
+    struct target *leftovers;
+    _Atomic(size_t) n_leftovers;
 };
 
 /* ---- Ties */
@@ -214,12 +224,17 @@ static struct connection *find_connection(struct connections *connections, const
     case SOCKET_GONE:
         return NULL;
     case SOCKET_OPEN:
-        *others_over = told->in_turn && found.unconfirmed == 0;
         break;
     default:
         return get_unknown(connections, grant);
     }
-    struct connection *connection = get_connection(connections, told, found.cookie);
+    struct agent_connection where = *told;
+    const bool is_new = *find_slot(connections, where.family, found.cookie) == NULL;
+    if (is_new && sockets_find_multipath(&connections->sockets, &found, &where.mptcp_token) != 0)
+        return get_unknown(connections, grant);
+    struct connection *connection = get_connection(connections, &where, found.cookie);
+    /* With Multipath TCP, an earlier response may still be queued on another subflow. */
+    *others_over = told->in_turn && found.unconfirmed == 0 && connection->where.mptcp_token == 0;
     return connection->n_ties < LIMIT_AGENT_TIES || *others_over ? connection : get_unknown(connections, grant);
 }
 
@@ -320,12 +335,14 @@ void connections_on_end_session(struct lapse_guard_session *session, const struc
     pthread_mutex_unlock(&connections->ending_lock);
 }
 
-static bool wait_for_ending(struct connections *connections)
+/* Waits until there is work, and sets `is_retry` if a retry is due. Returns false if the thread must exit. */
+static bool wait_for_ending(struct connections *connections, bool *is_retry)
 {
+    *is_retry = false;
     pthread_mutex_lock(&connections->ending_lock);
-    while (TAILQ_EMPTY(&connections->ending) && !connections->stopping) {
+    while (TAILQ_EMPTY(&connections->ending) && !connections->stopping && !*is_retry) {
         const int64_t left_ms = connections->retry_ms - clock_boot_ms();
-        if (TAILQ_EMPTY(&connections->retrying)) {
+        if (TAILQ_EMPTY(&connections->retrying) && connections->n_leftovers == 0) {
             pthread_cond_wait(&connections->wake, &connections->ending_lock);
         } else if (left_ms > 0) {
             const struct timespec until = clock_moment_after((uint32_t)left_ms);
@@ -333,6 +350,8 @@ static bool wait_for_ending(struct connections *connections)
         } else {
             while (!TAILQ_EMPTY(&connections->retrying))
                 tie_enqueue(TAILQ_FIRST(&connections->retrying), &connections->ending);
+            connections->retry_ms = clock_boot_ms() + RETRY_MS;
+            *is_retry = true;
         }
     }
     bool stopping = connections->stopping;
@@ -359,13 +378,6 @@ static bool must_close(struct tie *tie)
     return false;
 }
 
-/* A copy of the connection's identity, because requests start and finish while it is being closed. */
-struct target {
-    struct agent_connection where;
-    uint64_t cookie;
-    char grant[27];
-};
-
 static void close_target(struct connections *connections, const struct target *target)
 {
     struct lapse_error error;
@@ -384,12 +396,27 @@ static void close_target(struct connections *connections, const struct target *t
     pthread_mutex_unlock(&connections->lock);
 }
 
+static void close_leftovers(struct connections *connections)
+{
+    struct lapse_error error;
+    size_t n = 0;
+    for (size_t i = 0; i < connections->n_leftovers; i++) {
+        const struct target target = connections->leftovers[i];
+        if (!lapse_is_ok(closer_close_connection(connections->closer, &target.where, target.cookie, &error)))
+            connections->leftovers[n++] = target;
+    }
+    connections->n_leftovers = n;
+}
+
 static void *run_closing_thread(void *arg)
 {
     struct connections *connections = arg;
     struct target target;
+    bool is_retry;
     thread_set_name("connections");
-    while (wait_for_ending(connections)) {
+    while (wait_for_ending(connections, &is_retry)) {
+        if (is_retry)
+            close_leftovers(connections);
         pthread_mutex_lock(&connections->lock);
         /* The queue may be empty if the request has completed in the meantime. */
         pthread_mutex_lock(&connections->ending_lock);
@@ -434,11 +461,17 @@ static lapse_result close_left_behind(struct connections *connections, const str
     int failed = sockets_each(&connections->sockets, on_left_behind, &left);
     if (failed != 0)
         result = lapse_fail(error, LAPSE_UNAVAILABLE, "cannot list open connections: %s", strerror(failed));
-    for (size_t i = 0; i < left.n && lapse_is_ok(result); i++)
-        result = closer_close_connection(connections->closer, &left.targets[i].where, left.targets[i].cookie, error);
+    /* A Multipath TCP connection can linger for a minute, which must not delay the start. */
+    connections->leftovers = left.targets;
+    for (size_t i = 0; i < left.n && lapse_is_ok(result); i++) {
+        const struct target target = left.targets[i];
+        if (target.where.mptcp_token != 0)
+            connections->leftovers[connections->n_leftovers++] = target;
+        else
+            result = closer_close_connection(connections->closer, &target.where, target.cookie, error);
+    }
     if (left.n > 0 && lapse_is_ok(result))
         log_info("closed client connections that were opened before the agent started", LOG_U64("connections", left.n));
-    free(left.targets);
     return result;
 }
 
@@ -456,8 +489,8 @@ lapse_result connections_open(struct closer *closer, const struct closer_ports *
     TAILQ_INIT(&connections->ending);
     TAILQ_INIT(&connections->retrying);
     CHECK(sockets_open(&connections->sockets));
-    CHECK(pthread_create(&connections->thread, NULL, run_closing_thread, connections) == 0);
     lapse_result result = close_left_behind(connections, ports, error);
+    CHECK(pthread_create(&connections->thread, NULL, run_closing_thread, connections) == 0);
     if (lapse_is_ok(result)) {
         *out = connections;
         return result;
@@ -465,6 +498,11 @@ lapse_result connections_open(struct closer *closer, const struct closer_ports *
     connections_stop(connections);
     connections_free(connections);
     return result;
+}
+
+bool connections_has_leftovers(const struct connections *connections)
+{
+    return connections != NULL && connections->n_leftovers > 0;
 }
 
 bool connections_can_close(const struct connections *connections)
@@ -507,6 +545,7 @@ void connections_free(struct connections *connections)
             }
             free(connection);
         }
+    free(connections->leftovers);
     sockets_close(&connections->sockets);
     closer_stop(connections->closer);
     CHECK(pthread_cond_destroy(&connections->wake) == 0);

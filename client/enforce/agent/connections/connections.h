@@ -11,6 +11,9 @@
  * another network namespace). Its session is abandoned when it loses access. A connection that cannot be closed is an
  * exposure until a retry succeeds.
  *
+ * A Multipath TCP connection outlives its subflows (sockets.h). It is therefore an exposure until the kernel drops it,
+ * and each retry closes the subflows that the client has added.
+ *
  * Ties are indexed by the kernel's socket cookie, so a later connection from the same port is never mistaken for an
  * earlier one. Ties of closed connections are removed as new connections arrive. Thread-safe. */
 #ifndef LAPSE_CLIENT_ENFORCE_AGENT_CONNECTIONS_CONNECTIONS_H
@@ -27,6 +30,8 @@ struct connections;
 lapse_result connections_open(struct closer *closer, const struct closer_ports *ports, const char *directory,
                               struct lapse_guard *guard, struct connections **connections,
                               struct lapse_error *error) LAPSE_MUST_USE;
+/* Returns true while a Multipath TCP connection from before connections_open still exists. Accepts NULL. */
+bool connections_has_leftovers(const struct connections *connections);
 /* Returns false if the closer has died, so that connections can no longer be closed. */
 bool connections_can_close(const struct connections *connections);
 /* Closes all open connections, because nothing would supervise them afterwards. Admission must have stopped. Accepts

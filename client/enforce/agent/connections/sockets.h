@@ -3,7 +3,11 @@
  *
  * If a connection does not exist, the kernel returns the listener on its local address instead. This distinguishes a
  * closed connection from one that was never in this network namespace. After opening, only write(2) and read(2) are
- * used, so this works in a confined process. Not thread-safe. */
+ * used, so this works in a confined process. Not thread-safe.
+ *
+ * A Multipath TCP connection is one socket of the proxy with any number of TCP subflows. It keeps the addresses of its
+ * first subflow even after that is closed. The kernel can destroy only subflows, and the peer can add new ones until the
+ * connection itself is gone, so only the absence of the connection proves that it is closed. */
 #ifndef LAPSE_CLIENT_ENFORCE_AGENT_CONNECTIONS_SOCKETS_H
 #define LAPSE_CLIENT_ENFORCE_AGENT_CONNECTIONS_SOCKETS_H
 
@@ -22,6 +26,7 @@ enum socket_presence {
 };
 
 struct socket_found {
+    struct agent_connection addresses; /* As the socket stores them. A dual-stack socket maps IPv4 into IPv6. */
     uint64_t cookie;
     uint32_t unconfirmed; /* Bytes that the peer has not acknowledged, including unsent bytes. */
 };
@@ -32,13 +37,22 @@ void sockets_close(struct sockets *sockets); /* Accepts a closed handle. */
 /* Looks up a connection. Fills `found` if the result is SOCKET_OPEN. */
 enum socket_presence sockets_lookup(struct sockets *sockets, const struct agent_connection *connection,
                                     struct socket_found *found);
-/* Returns true only if a connection that once existed is certainly gone. */
+/* Finds the Multipath TCP connection that has the addresses of `found`, and sets `token` to its token, or to 0 if there
+ * is none. Returns 0 or an errno: EEXIST if there are several. The kernel scans all Multipath TCP connections. */
+int sockets_find_multipath(struct sockets *sockets, const struct socket_found *found, uint32_t *token);
+/* Returns false if the kernel accepts Multipath TCP connections but cannot list them. Creates a socket. */
+bool sockets_can_list_multipath(struct sockets *sockets);
+/* Returns true only if a connection that once existed is certainly gone, including its Multipath TCP connection. */
 bool sockets_is_gone(struct sockets *sockets, const struct agent_connection *connection, uint64_t cookie);
 /* Destroys a socket, which requires CAP_NET_ADMIN. Both ends get an error, and queued data is discarded. Returns 0 or
  * an errno: ENOENT if no socket has this cookie, EPERM, or EOPNOTSUPP if the kernel was built without
  * INET_DIAG_DESTROY. */
 int sockets_destroy(struct sockets *sockets, const struct agent_connection *connection, uint64_t cookie);
-/* Calls `each` for every connection that is established or still closing. Returns 0 or an errno. */
+/* Destroys up to LIMIT_AGENT_SUBFLOWS subflows of the Multipath TCP connection, if it still exists with these ports.
+ * Returns 0 or an errno, like sockets_destroy. */
+int sockets_destroy_subflows(struct sockets *sockets, const struct agent_connection *connection);
+/* Calls `each` for every TCP connection that is established or still closing, and then for every Multipath TCP
+ * connection. Returns 0 or an errno. */
 int sockets_each(struct sockets *sockets,
                  void (*each)(void *arg, const struct agent_connection *connection, uint64_t cookie), void *arg);
 

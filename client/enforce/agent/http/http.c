@@ -133,17 +133,10 @@ static enum MHD_Result serve_auth(struct agent_http *http, struct MHD_Connection
     enum MHD_Result refused = MHD_NO;
     if (!is_caller_allowed(http, connection, true, &refused))
         return refused;
-    const struct agent_config *config = http->options.config;
     request.n_headers = 0;
     request.fault = NULL;
     (void)MHD_get_connection_values_n(connection, MHD_HEADER_KIND, add_header, &request);
-    request.target = agent_request_proxy_header(&request, config->uri_header);
-    request.method = agent_request_proxy_header(&request, config->method_header);
-    request.host = agent_request_proxy_header(&request, config->host_header);
-    request.address = agent_request_proxy_header(&request, config->address_header);
-    request.certificate = agent_request_proxy_header(&request, config->certificate_header);
-    request.principal = slice_of(NULL, 0);
-    agent_connection_split(agent_request_proxy_header(&request, config->connection_header), &request.connection);
+    agent_proxy_read_request(&http->options.config->proxy, &request);
     agent_decide(http->options.decider, &request, &question, &decided);
     if (!decided.waits)
         return http_answer_auth(connection, &decided);

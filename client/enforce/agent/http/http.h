@@ -1,6 +1,6 @@
 /* The agent's HTTP/1.1 listener, which runs on one libmicrohttpd thread:
  *
- *   any /auth        nginx's auth_request, HAProxy: headers describe the original request; 200, 401 or 403
+ *   any /auth        a reverse proxy, whose headers (proxy.h) describe the original request; 200, 401 or 403
  *   POST /v1/check   a check request and its response, in JSON
  *   POST /access/v1/evaluation   the same in the format of the OpenID Authorization API (AuthZEN)
  *   /v1/connections  for programs that hold connections: program_events.h

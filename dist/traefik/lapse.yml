@@ -1,0 +1,67 @@
+# Example: Traefik 3.7 or later in front of an application. The Lapse agent on this machine checks every request.
+# This configuration fails closed. If the agent is unreachable or does not permit a request, Traefik rejects it.
+#
+# The agent needs these settings:
+#
+#   [http]
+#   listen = 127.0.0.1:7480
+#   proxy = traefik
+#   trusted-headers = X-Forwarded-User
+#
+# Traefik cannot identify the client's connection, so the agent cannot close open streams. A revocation denies new
+# requests, and reports NOT ENDED.
+
+http:
+  routers:
+    application:
+      # Traefik does not send the Upgrade header to the agent, so every router must reject tunnels itself. Requests
+      # inside a tunnel would not be checked. The expression matches every value except "websocket".
+      rule: >-
+        PathPrefix(`/`) && !Method(`CONNECT`) && !HeaderRegexp(`Upgrade`,
+        `(?i)^(.{0,8}|.{10,}|([^w]|.[^e]|.{2}[^b]|.{3}[^s]|.{4}[^o]|.{5}[^c]|.{6}[^k]|.{7}[^e]|.{8}[^t]).*)$`)
+      middlewares: [lapse-clean, passwords, lapse]
+      service: application
+
+  middlewares:
+    # Removes client headers that could make the application use a different user, host, path or method than the agent
+    # checked. Add any other header that your application trusts, such as X-Remote-User. Many applications convert an
+    # underscore to a dash, so the template lists every spelling of each name.
+    lapse-clean:
+      headers:
+        customRequestHeaders:
+          {{- $removed := list "X-Forwarded-User" "X-Lapse-Subject" "X-Lapse-Grant" "X-Client-Certificate" "Forwarded"
+                "X-Original-URL" "X-Rewrite-URL" "X-HTTP-Method" "X-HTTP-Method-Override" "X-Method-Override" }}
+          {{- $setByTraefik := list "X-Forwarded-Host" "X-Forwarded-For" "X-Real-IP" }}
+          {{- range concat $removed $setByTraefik }}
+            {{- $words := splitList "-" . }}
+            {{- $spellings := list (first $words) }}
+            {{- range $word := rest $words }}
+              {{- $longer := list }}
+              {{- range $spellings }}{{ $longer = concat $longer (list (print . "-" $word) (print . "_" $word)) }}{{ end }}
+              {{- $spellings = $longer }}
+            {{- end }}
+            {{- range $spellings }}{{ if not (has . $setByTraefik) }}
+          {{ . }}: ""
+            {{- end }}{{ end }}
+          {{- end }}
+
+    passwords:
+      basicAuth:
+        usersFile: /etc/traefik/users
+        headerField: X-Forwarded-User
+
+    lapse:
+      forwardAuth:
+        address: http://127.0.0.1:7480/auth
+        # With true, Traefik would pass on X-Forwarded-Uri and X-Forwarded-Method instead of overwriting them.
+        trustForwardHeader: false
+        # Send no other client header to the agent. Add Authorization if a map accepts bearer tokens.
+        authRequestHeaders: [X-Forwarded-User]
+        authResponseHeaders: [X-Lapse-Grant, X-Lapse-Subject]
+        maxResponseBodySize: 4096
+
+  services:
+    application:
+      loadBalancer:
+        servers:
+          - url: http://127.0.0.1:8081
