@@ -17,7 +17,7 @@ lapse_result cluster_reserve(struct system *system, uint32_t n, struct lapse_err
     struct cluster *cluster = cluster_of(system);
     uint32_t chunks = (n + CLUSTER_ITEMS_CHUNK - 1) / CLUSTER_ITEMS_CHUNK;
     if (chunks > CLUSTER_CHUNKS_MAX)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "too many items: the limit is %u",
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "too many grants: the limit is %u",
                           CLUSTER_CHUNKS_MAX * CLUSTER_ITEMS_CHUNK);
     for (uint32_t i = 0; i < chunks; i++)
         if (cluster->ids[i] == NULL)

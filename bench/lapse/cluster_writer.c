@@ -198,7 +198,7 @@ static void check_enforced(struct write *write, struct slice answer)
 static void on_ended(void *arg, struct slice answer, const struct lapse_error *error)
 {
     static const struct lapse_error late = {LAPSE_INTERNAL,
-                                            "an item expired before it could be revoked: reduce --writes"};
+                                            "a grant expired before it could be revoked: reduce --writes"};
     struct write *write = arg;
     if (error != NULL && error->code == LAPSE_FAILED_PRECONDITION && !write->writer->cluster->is_ours)
         write_done(write, &late);

@@ -104,7 +104,7 @@ static void write_warnings(FILE *out, const struct page *page)
         if (run->partial != NULL)
             snprintf(text, sizeof text, "The run failed, so its figures are partial: %s", run->partial);
         else
-            snprintf(text, sizeof text, "%.0f revocations did not reach every stage, so its figures are too low.",
+            snprintf(text, sizeof text, "%.0f revocations did not reach every stage, so the run's figures are too low.",
                      incomplete);
         if (run->partial != NULL || incomplete > 0)
             write_warning(out, label, text);
@@ -187,8 +187,8 @@ static void write_stages(FILE *out, const struct page *page)
             write_stage_table(out, page, "_incident", "The slowest revocation of each incident:");
     } else {
         write_stage_table(out, page, "",
-                          "This is the revocation that starts at the moment of the fault. With fewer than 100 samples, "
-                          "p99 equals the maximum.");
+                          "These figures describe the revocation that starts at the moment of the fault. With fewer "
+                          "than 100 samples, p99 equals the maximum.");
         write_stage_table(out, page, "_after", "All revocations that started while the node was down:");
     }
     html_section_end(out);
@@ -272,8 +272,9 @@ static void write_counts(FILE *out, const struct page *page)
                                   is_running ? "incidents" : "points at the failed node"};
     char label[PAGE_LABEL_SIZE], strings[ARRAY_LEN(names)][NUMBER_SIZE];
     html_section(out, "Correctness and availability");
-    html_paragraph(out, "The counts \"permits after enforced\" and \"incomplete revocations\" must be zero. An "
-                        "enforcement point whose lease has expired denies all access until it reconnects.");
+    html_paragraph(out,
+                   "The counts \"permits after enforced\" and \"incomplete revocations\" must be zero in a correct "
+                   "run. An enforcement point whose lease has expired denies all access until it reconnects.");
     html_table(out, ARRAY_LEN(titles), titles);
     for (size_t i = 0; i < page->n_runs; i++) {
         const char *cells[ARRAY_LEN(titles)] = {label};

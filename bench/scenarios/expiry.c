@@ -223,7 +223,8 @@ static void note_burst(struct expiry *x, uint32_t n_others)
     report_value(report, "burst_took", "from the first deadline to the last event", "s",
                  (double)(end_ns - x->window_ns) / 1e9);
     if (x->created_late > 0)
-        report_note(report, "%u items were created too late, so their deadlines fell after the measured window",
+        report_note(report,
+                    "%u grants or keys were created too late, so their deadlines fell after the measured window",
                     x->created_late);
 }
 
@@ -287,7 +288,9 @@ static lapse_result validate_settings(struct bench *bench, struct lapse_error *e
         settings->items = settings->brief ? 100 : ITEMS;
     }
     if (settings->items == 0 && settings->rate > 0)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--rate applies to the burst of deadlines: add --items");
+        return lapse_fail(
+            error, LAPSE_INVALID_ARGUMENT,
+            "--rate applies only to a burst of expiring grants or keys: set the size of the burst with --items");
     settings->rate = settings->rate > 0 ? settings->rate : RATE;
     if (settings->rate > 10000)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--rate must be at most 10000 for expiry");

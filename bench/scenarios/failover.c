@@ -273,8 +273,8 @@ static lapse_result run_failover(struct bench *bench, struct lapse_error *error)
     double late = report_value_of(bench->report, "permits_after_enforced");
     if (lapse_is_ok(result) && late > 0)
         return lapse_fail(error, LAPSE_INTERNAL,
-                          "%.0f revocations were reported as enforced before their last permit, which violates "
-                          "guarantee G5: please report this",
+                          "%.0f revocations were reported as enforced although access was still allowed afterwards, "
+                          "which violates guarantee G5: please report this",
                           late);
     return result;
 }
@@ -347,7 +347,7 @@ static lapse_result validate_settings(struct bench *bench, struct lapse_error *e
 
 const struct scenario scenario_failover = {
     .name = "failover",
-    .summary = "a node is killed, frozen or partitioned: time until commit, last subscriber, last permit, enforced",
+    .summary = "kills, freezes or partitions a node, and times each stage of a revocation from commit to enforcement",
     .flags = "--rounds --rate --duration --fault --victim --until --points --lease --plots",
     .endpoint_flags = "--rate --duration --until --points --lease --metrics --plots",
     .needs = NEEDS_FAIL_OVER | NEEDS_THREE_NODES,

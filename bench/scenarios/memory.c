@@ -59,7 +59,7 @@ static lapse_result run_memory(struct bench *bench, struct lapse_error *error)
 
 const struct scenario scenario_memory = {
     .name = "memory",
-    .summary = "resident memory of a member, in total and per item",
+    .summary = "resident memory of a node, in total and per grant or key",
     .flags = "--items",
     .needs = 0,
     .check = validate_settings,

@@ -221,7 +221,7 @@ static lapse_result run_overrun(struct bench *bench, struct lapse_error *error)
 
 const struct scenario scenario_overrun = {
     .name = "overrun",
-    .summary = "how long an item outlives its deadline if the leader is killed just before the deadline",
+    .summary = "how long a grant or key outlives its deadline if the leader is killed just before the deadline",
     .flags = "--items --rounds --plots",
     .needs = NEEDS_EXPIRY | NEEDS_FAIL_OVER | NEEDS_WATCH | NEEDS_THREE_NODES,
     .check = validate_settings,

@@ -143,7 +143,7 @@ static lapse_result lose_node(struct bench *bench, struct lapse_points *points, 
     } while (lapse_is_ok(result) && (served < n || lapse_points_read_counts(points).deciding < n));
     if (!lapse_is_ok(result))
         return result;
-    report_value(bench->report, "moved_after", "time until all of those points had moved to another node", "s",
+    report_value(bench->report, "moved_after", "time until the failed node's points had reconnected", "s",
                  (double)(bench_now_ns() - began_ns) / 1e9);
     report_value(bench->report, "move_cpu", "CPU time of the other nodes per moved point", "us",
                  (double)(cpu_us - began_cpu_us) / (moving > 0 ? moving : 1));

@@ -92,7 +92,7 @@ static lapse_result run_restart(struct bench *bench, struct lapse_error *error)
 
 const struct scenario scenario_restart = {
     .name = "restart",
-    .summary = "time until a killed member with many items serves again and has caught up",
+    .summary = "time until a killed node with many grants or keys serves again and has caught up",
     .flags = "--items --rounds --writes --plots",
     .needs = NEEDS_FAIL_OVER | NEEDS_THREE_NODES,
     .check = validate_settings,

@@ -42,10 +42,10 @@ static lapse_result guards_open(struct revocations *r, struct lapse_error *error
     lapse_result result = guarded_open(bench->system, &options, &r->guarded, error);
     for (uint32_t node = 1; node <= bench->system->n_nodes && lapse_is_ok(result); node++)
         if (guarded_points_at(r->guarded, node) == 0)
-            report_note(
-                bench->report,
-                "no enforcement point started at endpoint %u: that node is unavailable, or another one is nearer",
-                node);
+            report_note(bench->report,
+                        "no enforcement point started at endpoint %u: that node is unavailable, or another node has a "
+                        "lower latency",
+                        node);
     return result;
 }
 

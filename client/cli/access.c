@@ -150,9 +150,9 @@ bool access_holds(struct access *access)
         bool refused = error.code == LAPSE_PERMISSION_DENIED;
         bool holds = !refused && clock_boot_us() < access->until_us;
         if (!holds)
-            print_access_ended(access,
-                               refused ? error.message : "its deadline has passed, and the cluster is not responding",
-                               &(struct lapse_grant){0});
+            print_access_ended(
+                access, refused ? error.message : "the grant's deadline has passed, and the cluster is not responding",
+                &(struct lapse_grant){0});
         return holds;
     }
     bool allowed = decision.allowed;

@@ -122,7 +122,8 @@ static void check_voters(struct checkup *checkup)
                        serving < voters ? "Restart or replace the other nodes: docs/operations/replace-node.md"
                                         : "For production use three nodes: docs/operations/install.md",
                        "%zu of %zu are available: %s", serving, voters,
-                       serving > voters / 2 ? "if one fails, all access is denied" : "there is no quorum");
+                       serving > voters / 2 ? "if one of these nodes fails, all access is denied"
+                                            : "there is no quorum");
     if (status->epoch_start.epoch != 0 && status->epoch_start.opened_ms == 0)
         checkup_report(checkup, CHECKUP_FAILED, "When the old nodes are stopped, run: lapse cluster open",
                        "the cluster was restored, and serves only operators");

@@ -86,7 +86,7 @@ void checkup_login_port(struct checkup *checkup, const char *address)
     const char *closed = closed_endpoint(checkup, endpoints);
     if (closed != NULL)
         checkup_report(checkup, CHECKUP_FAILED, "Start that node, or correct login.endpoints in lapsed.conf.",
-                       "directs users to %s, which is closed", closed);
+                       "directs users to %s, but that port is closed", closed);
     else if (json_array_size(json_object_get(answer, "issuers")) == 0)
         checkup_report(checkup, CHECKUP_WARNING, "Configure single sign-on: docs/guides/single-sign-on.md",
                        "responds, but users cannot log in because there is no issuer");

@@ -54,9 +54,9 @@ static void add_remedy(struct output_table *table, const struct lapse_exposure *
     (void)snprintf(selector, sizeof selector, "%" PRIu64, exposure->id);
     /* An absent point's exposure also covers other users' grants, which an attestation by ID resolves too. */
     if (exposure->kind == LAPSE_EXPOSURE_ABSENT && exposure->widened) {
-        check = "verify that no user has a session or role from it";
+        check = "verify that no user has a session or role from this point";
     } else if (exposure->kind == LAPSE_EXPOSURE_ABSENT) {
-        check = "verify that a subject has no session or role from it";
+        check = "verify that a subject has no session or role from this point";
         (void)snprintf(selector, sizeof selector, "--point %s --subject PRINCIPAL", exposure->point);
     }
     if (exposure->attest_ms != 0) {

@@ -6,7 +6,7 @@
 const struct cli_flag cli_global_flags[] = {
     CLUSTER_FLAGS,
     {.name = "profile", .value = "NAME", .kind = CLI_TEXT, .environment = "LAPSE_PROFILE",
-     .help = "the profile that supplies the four settings above (default: the current profile)"},
+     .help = "the profile that supplies the endpoints, certificate, key and CA file (default: the current profile)"},
     {.name = "timeout", .value = "DURATION", .kind = CLI_DURATION, .environment = "LAPSE_TIMEOUT", .fallback = "10s", .max = LIMIT_CALL_MS,
      .help = "the timeout of a call, including retries at other nodes; at most 1h"},
     {.name = "stale", .kind = CLI_SWITCH,

@@ -164,7 +164,7 @@ static void print_policy(FILE *out, const struct lapse_grant *grant)
     output_line(out, "policy", text);
     output_line(out, "held",
                 grant->needs_manual_approval && *grant->manual_approval_reason == '\0'
-                    ? "a limit of its rule is exceeded, so an approver must decide"
+                    ? "a limit of its rule is exceeded, so an approver must decide the request"
                     : grant->manual_approval_reason);
     output_line(out, "approved by",
                 grant->automatic && grant->state != LAPSE_STATE_PENDING ? "the rule, automatically" : "");
@@ -226,7 +226,8 @@ static void print_basis(FILE *out, const struct lapse_basis *basis)
     output_line(out, "basis", *basis->subject_group == '\0' ? "" : text);
     snprintf(text, sizeof text, "eligibility %s", basis->eligibility);
     output_line(out, "basis", *basis->eligibility == '\0' ? "" : text);
-    output_line(out, "basis", basis->outlives ? "its rule keeps the grant active even if these are lost" : "");
+    output_line(out, "basis",
+                basis->outlives ? "the policy rule keeps the grant active even if this basis is lost" : "");
 }
 
 static void print_parameters(FILE *out, const struct lapse_grant *grant)

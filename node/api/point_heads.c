@@ -100,7 +100,7 @@ bool point_verify_history(struct point_stream *stream)
                          "this node belongs to a cluster that was replaced by a restore, and this enforcement point "
                          "has seen a later epoch. Connect to the restored cluster, and stop this node");
     else if (known->epoch == core_request->epoch && known->revision > core_request->revision)
-        refuse_history(stream, "the cluster does not have it");
+        refuse_history(stream, "the cluster does not have that revision");
     else if (is_contradicted(stream))
         refuse_history(stream, "the cluster's record of it differs");
     else

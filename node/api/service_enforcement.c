@@ -269,17 +269,17 @@ static const struct {
     enum lapse_code code;
     const char *message;
 } endings[] = {
-    [LEASE_END_EXPIRED] =
-        {LAPSE_ABORTED,
-         "the lease of this instance expired before it confirmed a revocation; register as a new instance"},
+    [LEASE_END_EXPIRED] = {LAPSE_ABORTED, "the lease of this enforcement point instance expired before it confirmed a "
+                                          "revocation; register as a new instance"},
     [LEASE_END_FENCED] =
         {LAPSE_FAILED_PRECONDITION,
          "a newer instance has registered with this point ID: to run both, give each its own point.id"},
-    [LEASE_END_UNKNOWN] = {LAPSE_ABORTED, "this instance is no longer registered, or was registered with different "
-                                          "parameters: register as a new instance"},
+    [LEASE_END_UNKNOWN] = {LAPSE_ABORTED, "this enforcement point instance is no longer registered, or was registered "
+                                          "with different parameters: register as a new instance"},
     [LEASE_END_LOCKED] = {LAPSE_FAILED_PRECONDITION,
                           "an operator has locked this enforcement point: see `lapse locks`"},
-    [LEASE_END_REPLACED] = {LAPSE_ABORTED, "a newer stream of this instance has replaced this stream"},
+    [LEASE_END_REPLACED] = {LAPSE_ABORTED,
+                            "a newer stream of the same enforcement point instance has replaced this stream"},
 };
 
 static void end_instance(void *owner, enum lease_end why)

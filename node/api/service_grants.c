@@ -20,8 +20,9 @@ static lapse_result prepare_request(const struct unary_request *request, struct 
     if (lapse_is_ok(result) && message->presenter.subject[0] != '\0') {
         const lapse_v1_Presenter *presenter = &message->presenter;
         if (command.request.terms.subject.len > 0)
-            result = lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                                "subject must be omitted, because the grant is issued to the presenter");
+            result = lapse_fail(
+                error, LAPSE_INVALID_ARGUMENT,
+                "subject must be omitted if presenter is set, because the grant is issued to presenter.subject");
         command.request.terms.subject = slice_str(presenter->subject);
         command.request.terms.requested_via = slice_str(call->principal);
     }

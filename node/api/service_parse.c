@@ -144,7 +144,8 @@ lapse_result parse_page_token(const char *token, uint64_t *cursor, struct lapse_
 lapse_result parse_page_size(uint32_t requested_size, uint32_t *page, struct lapse_error *error)
 {
     if (requested_size > LIMIT_PAGE)
-        return lapse_fail(error, LAPSE_OUT_OF_RANGE, "page_size %u exceeds the limit of %u", requested_size, LIMIT_PAGE);
+        return lapse_fail(error, LAPSE_OUT_OF_RANGE, "page_size %u exceeds the limit of %u", requested_size,
+                          LIMIT_PAGE);
     *page = requested_size == 0 ? 100 : requested_size;
     return lapse_ok();
 }
@@ -273,7 +274,8 @@ lapse_result parse_preview(struct core_call *call, lapse_v1_PreviewRequest *mess
         (login % SHA256_BYTES != 0 || token % SHA256_BYTES != 0 || (seen->subject[0] == '\0' && login + token > 0)))
         result = lapse_fail(
             error, LAPSE_INVALID_ARGUMENT,
-            "invalid presenter: each hash must be %d bytes long or empty, and a hash requires a subject", SHA256_BYTES);
+            "invalid presenter field: each hash must be %d bytes long or empty, and a hash requires a subject",
+            SHA256_BYTES);
     /* Encode each item as its resource and its action, each followed by a space. Neither can contain a space. */
     struct buf items;
     buf_init(&items, LIMIT_PREVIEW_ITEMS * (LIMIT_PATH + LIMIT_ACTION + 2));

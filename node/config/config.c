@@ -121,8 +121,8 @@ const struct setting settings[] = {
      .help = "PEM file with the private key of scim.certificate, not readable by other users"},
 
     {"audit", "reserve-bytes", .fallback = "16MiB", SIZE(0, 64 * GIB, audit_reserve_bytes),
-     .help = "Disk space that the audit database reserves for a full disk; the disk counts as full once the reserve is "
-             "used"},
+     .help = "Disk space that the audit database sets aside, so that it can still write when the disk fills up; the "
+             "disk counts as full once this reserve is used"},
     {"audit", "keep-days", .fallback = "0", NUMBER(0, 36500, audit_keep_days), .live = true,
      .help = "Days to retain audit records on this node; 0 retains all. Records are deleted in batches of 65536, so "
              "archive them first"},

@@ -494,7 +494,8 @@ static void refuse_without_quorum(struct core_call *call)
     const char *why = "no leader yet: an election requires more than half of the nodes to be running and connected. "
                       "Start the missing nodes, or retry";
     if (call->core->n_rejecting_nodes > 0)
-        why = "the other nodes reject this node because it was removed or its version is too old: use another node";
+        why = "at least one other node rejects this node because this node was removed or its version is too old: use "
+              "another node";
     else if (core_is_disk_stalled(call->core))
         why = "this node's disk is stalled: use another node";
     else if (has_leader(call))

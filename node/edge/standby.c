@@ -171,9 +171,10 @@ static lapse_result validate_request(const struct edge *edge, const lapse_v1_Sta
 {
     if (request->primary_node == 0)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "primary_node is missing: set it to the ID of the node in use");
+                          "primary_node is missing: set it to the ID of the node that the client currently uses");
     if (request->instance.size != 0 && request->instance.size != sizeof(struct random_id))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "instance has %u bytes, and must have 16 or none",
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "the instance ID has %u bytes, but must have 16 bytes or be empty",
                           (unsigned)request->instance.size);
     if (edge->config->standby_connections == 0)
         return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
@@ -199,7 +200,8 @@ static void on_request(struct grpc_call *call, struct slice bytes)
     }
     /* Otherwise one connection could use up the node's limit. */
     if (connection->has_standby) {
-        grpc_call_finish(call, LAPSE_ALREADY_EXISTS, "this connection is already on standby; cancel that call first");
+        grpc_call_finish(call, LAPSE_ALREADY_EXISTS,
+                         "this connection is already on standby; cancel its Standby call first");
         return;
     }
     struct standby *standby = mem_calloc(1, sizeof *standby);

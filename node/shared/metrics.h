@@ -72,8 +72,7 @@
       "Number of pings from enforcement points that did not result in a lease renewal")                                \
     X(METRIC_BARRIERS_OPEN, gauge, "lapse_barriers_open",                                                              \
       "Number of revocations that at least one enforcement point has not confirmed")                                   \
-    X(METRIC_HOLDS, gauge, "lapse_holds",                                                                              \
-      "Number of changes that affect many users and await an operator's confirmation")                                 \
+    X(METRIC_HOLDS, gauge, "lapse_holds", "Number of mass revocations that await an operator's confirmation")          \
     X(METRIC_TASKS, gauge, "lapse_tasks", "Number of active and recently ended tasks of AI agents")                    \
     X(METRIC_BARRIER_OLDEST_MS, gauge_ms, "lapse_barrier_oldest_seconds",                                              \
       "Age of the oldest unconfirmed revocation, in cluster time")                                                     \
@@ -109,11 +108,11 @@
     X(METRIC_POINT_INVALID_CURSORS, counter, "lapse_point_invalid_cursors_total",                                      \
       "Number of times that an enforcement point presented a revision that does not exist")                            \
     X(METRIC_POINT_INVALID_ACKS, counter, "lapse_point_invalid_acks_total",                                            \
-      "Number of acknowledgements of revisions that were never sent")                                                  \
+      "Number of times that an enforcement point acknowledged a revision that this node never sent to it")             \
     X(METRIC_POINT_REPORTS_REFUSED, counter, "lapse_point_reports_refused_total",                                      \
       "Number of session reports from enforcement points that could not be recorded")                                  \
     X(METRIC_WEBHOOKS, gauge, "lapse_webhooks",                                                                        \
-      "Number of this node's webhooks that have a delivery position in the cluster")                                   \
+      "Number of this node's webhooks for which the cluster stores the last delivered revision")                       \
     X(METRIC_WEBHOOK_DELIVERED, counter, "lapse_webhook_delivered_total",                                              \
       "Number of events that this node delivered to webhooks")                                                         \
     X(METRIC_WEBHOOK_FAILED, counter, "lapse_webhook_failed_total", "Number of failed webhook delivery attempts")      \
@@ -131,10 +130,12 @@
     X(METRIC_AUDIT_DISPUTES, counter, "lapse_audit_disputes_total",                                                    \
       "Number of signed audit heads from other nodes that contradict this node's records")                             \
     X(METRIC_AUDIT_FULL, gauge, "lapse_audit_full", "1 while the disk of the audit database is full")                  \
-    X(METRIC_CORE_MAIL, gauge, "lapse_core_queue_length", "Number of messages queued for the core loop")               \
-    X(METRIC_EDGE_MAIL, gauge, "lapse_edge_queue_length", "Number of messages queued for the edge loops")              \
+    X(METRIC_CORE_MAIL, gauge, "lapse_core_queue_length",                                                              \
+      "Number of messages queued for the core thread, which runs Raft and the store")                                  \
+    X(METRIC_EDGE_MAIL, gauge, "lapse_edge_queue_length",                                                              \
+      "Number of messages queued for the threads that serve client connections")                                       \
     X(METRIC_LARGE_RESPONSES, gauge, "lapse_large_responses_queued",                                                   \
-      "Number of list and snapshot requests queued on the core loop")                                                  \
+      "Number of list and snapshot requests queued on the core thread, which runs Raft and the store")                 \
     X(METRIC_AUDIT_QUEUE, gauge, "lapse_audit_queue_bytes", "Size of the records queued for the audit database")       \
     X(METRIC_PEERS_UP, gauge, "lapse_peers_up", "Number of peers to which this node has an outgoing connection")       \
     X(METRIC_CERTIFICATE_LEFT_S, gauge, "lapse_certificate_remaining_seconds",                                         \
@@ -148,7 +149,7 @@
     X(METRIC_LAST_BACKUP_S, gauge, "lapse_last_backup_timestamp_seconds",                                              \
       "Unix time of the newest confirmed backup; 0 if this node has no record of a backup")                            \
     X(METRIC_CLOCK_FAULTS, counter, "lapse_clock_faults_total",                                                        \
-      "Number of times that wall clocks differed by more than the limit")                                              \
+      "Number of times that the wall clocks of two nodes differed by more than the limit")                             \
     X(METRIC_TIME_UNVERIFIED, gauge, "lapse_cluster_time_unverified",                                                  \
       "1 while all access is denied because all machines restarted with wrong clocks")                                 \
     X(METRIC_TIME_AHEAD_MS, gauge_ms, "lapse_cluster_time_ahead_seconds",                                              \
@@ -161,11 +162,12 @@
       "1 while a stalled disk prevents this node from being ready or leading")                                         \
     X(METRIC_LOW_ON_SPACE, gauge, "lapse_disk_low", "1 while this node's free disk space is below its reserve")        \
     X(METRIC_DISKS_FULL, gauge, "lapse_disks_full", "1 while most nodes' disks are full and new grants are refused")   \
-    X(METRIC_MEMORY_MAX, gauge, "lapse_memory_max_bytes", "Memory that this node may use under its tightest limit")    \
+    X(METRIC_MEMORY_MAX, gauge, "lapse_memory_max_bytes",                                                              \
+      "Memory that this node may use under the lowest of its configured, cgroup and machine limits")                   \
     X(METRIC_MEMORY_USED, gauge, "lapse_memory_used_bytes",                                                            \
       "Memory in use, as counted against lapse_memory_max_bytes")                                                      \
     X(METRIC_MEMORY_PRESSURE, gauge, "lapse_memory_pressure",                                                          \
-      "1 while low memory blocks new grants for principals that hold many, 2 while it blocks all")                     \
+      "1 while low memory blocks new grants for principals that hold many grants, 2 while it blocks all new grants")   \
     X(METRIC_READY, gauge, "lapse_ready", "1 while this node can serve linearizable calls")
 
 #define METRIC_ENUM(id, type, name, help) id,
@@ -185,7 +187,7 @@ enum metric { METRICS(METRIC_ENUM) METRIC_COUNT };
     X(HISTOGRAM_EXPIRY_LATENESS, "lapse_expiry_lateness_seconds", 1000,                                                \
       "Time from a grant's deadline to its expiry event, in cluster time; checks deny from the deadline")              \
     X(HISTOGRAM_CORE_LOOP, "lapse_core_loop_seconds", 10,                                                              \
-      "Duration of an iteration of the core loop, excluding idle time")
+      "Duration of an iteration of the event loop that runs Raft and the store, excluding idle time")
 
 #define HISTOGRAM_ENUM(id, name, from_us, help) id,
 enum histogram_id { HISTOGRAMS(HISTOGRAM_ENUM) HISTOGRAM_COUNT };

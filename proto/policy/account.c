@@ -25,8 +25,9 @@ static lapse_result validate_certificate(const struct account *account, struct l
 {
     lapse_result result = person_validate(account->id, "id", error);
     if (lapse_is_ok(result) && slice_equal(account->id, account->person))
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                            "id is the same as person; specify the additional name that the certificate contains");
+        result =
+            lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                       "the fields id and person are equal; specify the additional name that the certificate contains");
     return result;
 }
 

@@ -496,7 +496,7 @@ lapse_result consensus_transfer(struct consensus *core, int64_t now_ms, uint64_t
     int rv = consensus_step(core, now_ms, &event, &update);
     if (rv == RAFT_NOTFOUND || rv == RAFT_BADID)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                          "cannot transfer leadership: there is no other voter that qualifies");
+                          "cannot transfer leadership: there is no other voter that can become the leader");
     return rv == 0 ? lapse_ok() : consensus_fail_internal(core, "a leadership transfer", rv, error);
 }
 

@@ -18,11 +18,12 @@ lapse_result consensus_check_state(const struct log_state *state, struct lapse_e
     }
     bool first_is_change = state->has_snapshot || state->n_entries == 0 || state->entries[0].type == RAFT_CHANGE;
     if (!connected || !first_is_change || term > state->term)
-        return lapse_fail(error, LAPSE_DATA_LOSS,
-                          "the term, snapshot and log are inconsistent (term %llu, snapshot %llu, first entry %llu, %u "
-                          "entries); this node must not vote with this data, so let it rejoin empty",
-                          (unsigned long long)state->term, (unsigned long long)covered,
-                          (unsigned long long)state->first_index, state->n_entries);
+        return lapse_fail(
+            error, LAPSE_DATA_LOSS,
+            "the term, snapshot and log are inconsistent (term %llu, snapshot %llu, first entry %llu, %u entries); "
+            "this node must not vote with this data, so let it rejoin with an empty data directory",
+            (unsigned long long)state->term, (unsigned long long)covered, (unsigned long long)state->first_index,
+            state->n_entries);
     return lapse_ok();
 }
 
@@ -68,11 +69,12 @@ lapse_result consensus_check_append(const struct message *message, uint64_t from
         possible = entry_is_possible(&entry, term, leader_term);
         term = entry.term;
     }
-    return possible ? lapse_ok()
-                    : lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                                 "node %llu sent entries after index %llu that no leader of term %llu could have",
-                                 (unsigned long long)from, (unsigned long long)message->append.index,
-                                 (unsigned long long)leader_term);
+    return possible
+               ? lapse_ok()
+               : lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                            "node %llu sent log entries after index %llu that a valid leader of term %llu cannot have",
+                            (unsigned long long)from, (unsigned long long)message->append.index,
+                            (unsigned long long)leader_term);
 }
 
 bool consensus_term_is_possible(int64_t wall_ms, const struct message *message)

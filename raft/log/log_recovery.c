@@ -126,7 +126,7 @@ static lapse_result read_identity(struct recovery *recovery, struct lapse_error 
     if (is_intact)
         result = log_reject_preview(frame.body, "the data directory", error);
     if (lapse_is_ok(result) && !(is_intact && identity_decode(frame.body, &recovery->state.identity)))
-        result = log_corrupt(error, NAME_IDENTITY, 0, "it is damaged or has a newer format");
+        result = log_corrupt(error, NAME_IDENTITY, 0, "the file is damaged or has a newer format");
     free(bytes);
     return result;
 }
@@ -191,7 +191,7 @@ static lapse_result read_snapshot(struct recovery *recovery, struct lapse_error 
         return lapse_fail(error, result.code, "%s", fault.message);
     state->has_snapshot = true;
     if (state->snapshot.index != newest.index || state->snapshot.term != newest.term)
-        return log_corrupt(error, name, 0, "its index or term does not match its name");
+        return log_corrupt(error, name, 0, "the file's index or term does not match its name");
     recovery->install_finish = recovery->watermark.intent == INTENT_INSTALL &&
                                recovery->watermark.intent_index == newest.index &&
                                recovery->watermark.intent_term == newest.term;
@@ -218,11 +218,11 @@ static lapse_result check_first_segment(const struct recovery *recovery, const c
 {
     uint64_t next = recovery->state.has_snapshot ? recovery->state.snapshot.index + 1 : 1;
     if (scan->header.first > next)
-        return log_corrupt(error, name, 0, "the entries %" PRIu64 " to %" PRIu64 " before it are missing", next,
-                           scan->header.first - 1);
+        return log_corrupt(error, name, 0, "the entries %" PRIu64 " to %" PRIu64 " before this log segment are missing",
+                           next, scan->header.first - 1);
     if (recovery->state.has_snapshot && scan->header.first == next &&
         scan->header.previous_term != recovery->state.snapshot.term)
-        return log_corrupt(error, name, 0, "it does not continue the snapshot");
+        return log_corrupt(error, name, 0, "this log segment does not continue the snapshot");
     return lapse_ok();
 }
 
@@ -238,7 +238,7 @@ static lapse_result check_continuity(const char *name, const struct segment_scan
                            before->at.index + 1, next->header.first - 1);
     if (next->header.first != before->at.index + 1 || next->previous != before->at.chain ||
         next->header.previous_term != before->at.term)
-        return log_corrupt(error, next_name, 0, "it does not continue the segment before it");
+        return log_corrupt(error, next_name, 0, "this log segment does not continue the segment before it");
     return lapse_ok();
 }
 
@@ -252,7 +252,8 @@ static lapse_result scan_file(struct recovery *recovery, uint64_t first, const c
     if (!scan->header_ok)
         return log_corrupt(error, name, 0, "the segment's header is damaged");
     if (scan->header.first != first)
-        return log_corrupt(error, name, 0, "according to its header, it starts at entry %" PRIu64, scan->header.first);
+        return log_corrupt(error, name, 0, "according to its header, this log segment starts at entry %" PRIu64,
+                           scan->header.first);
     if (scan->fault != NULL)
         return log_corrupt(error, name, scan->end, "entry %" PRIu64 ": %s", scan->at.index + 1, scan->fault);
     return result;
@@ -353,7 +354,7 @@ static lapse_result read_log(struct recovery *recovery, struct lapse_error *erro
         result = check_term_at(recovery, state->snapshot.index, state->snapshot.term, "snapshot", error);
     /* A node persists a term before it accepts entries of that term. */
     if (lapse_is_ok(result) && recovery->tail.at.term > state->term)
-        result = log_corrupt(error, "vote-0", 0, "its term is older than the log's");
+        result = log_corrupt(error, "vote-0", 0, "the saved Raft term is older than the term of the last log entry");
     return result;
 }
 

@@ -146,10 +146,10 @@ void replica_members_tick(struct replica *replica)
         break;
     case CONSENSUS_CATCH_UP_NONE:
     case CONSENSUS_CATCH_UP_ABORTED:
-        (void)lapse_fail(
-            &error, LAPSE_ABORTED,
-            "node %llu did not catch up in time and remains a spare; check that it is running, and promote it again",
-            (unsigned long long)replica->promoting);
+        (void)lapse_fail(&error, LAPSE_ABORTED,
+                         "node %llu did not catch up in time and remains a spare (a non-voting member); check that it "
+                         "is running, and promote it again",
+                         (unsigned long long)replica->promoting);
         replica->promoting = 0;
         replica_warn(replica, &error);
         break;

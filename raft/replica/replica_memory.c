@@ -89,8 +89,9 @@ lapse_result replica_memory_admits(const struct replica *replica, const struct c
                           node, mib);
     if (command->type != COMMAND_REQUEST || !store_holds_much(replica->store, command->principal))
         return lapse_ok();
-    return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
-                      "node %llu is running low on memory (it may use %llu MiB), and the grants that %.*s has "
-                      "requested use much of it; end those that are not needed, which frees their memory an hour later",
-                      node, mib, (int)command->principal.len, (const char *)command->principal.data);
+    return lapse_fail(
+        error, LAPSE_RESOURCE_EXHAUSTED,
+        "node %llu is running low on memory (it may use %llu MiB), and the grants that %.*s has requested use much of "
+        "it; end the grants that are not needed, which frees their memory an hour later",
+        node, mib, (int)command->principal.len, (const char *)command->principal.data);
 }

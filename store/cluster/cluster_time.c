@@ -50,7 +50,7 @@ lapse_result cluster_time_validate(const struct command *command, struct lapse_e
                           "the time is out of range; specify it in milliseconds since the Unix epoch");
     if (command->set_time.grants > TIME_GRANTS_REVOKE)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "grants has an unknown value; specify whether to keep or revoke the grants");
+                          "the grants field has an unknown value; specify whether to keep or revoke the grants");
     return lapse_ok();
 }
 

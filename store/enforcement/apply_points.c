@@ -95,8 +95,8 @@ static lapse_result check_known(struct apply *apply, uint32_t item)
                           "with a new instance ID");
     if (!is_same_registration(apply->store, point, apply->command))
         return lapse_fail(apply_error(apply), LAPSE_ALREADY_EXISTS,
-                          "this instance is already registered with different parameters; register with a new instance "
-                          "ID to change them");
+                          "this enforcement point instance is already registered with different parameters; register "
+                          "with a new instance ID to change them");
     return report_unchanged(apply, u48_get(point->revision));
 }
 
@@ -516,7 +516,7 @@ lapse_result apply_session_end(struct apply *apply)
         return end_forgotten_session(apply, point);
     if (item == 0 || !is_own_session(store, item, point))
         return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND,
-                          "session not found: this instance has no open session with that ID");
+                          "session not found: this enforcement point instance has no open session with that ID");
     if (!apply_acts(apply, result))
         return result;
     apply->outcome->grant = session_at(&store->sessions, item)->grant;

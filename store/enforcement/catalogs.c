@@ -28,12 +28,11 @@ static lapse_result check_capacity(struct apply *apply, const struct object **fo
     if (own < LIMIT_CATALOGS_PER_PRINCIPAL && store->objects.kinds[OBJECT_CATALOG].n < LIMIT_CATALOGS)
         return lapse_ok();
     *former = oldest;
-    return oldest != NULL
-               ? lapse_ok()
-               : lapse_fail(
-                     apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
-                     "cannot store the catalog: the limit is %u catalogs in the cluster and %u for one principal",
-                     LIMIT_CATALOGS, LIMIT_CATALOGS_PER_PRINCIPAL);
+    return oldest != NULL ? lapse_ok()
+                          : lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
+                                       "cannot store the catalog (the enforcement point's list of resources): the "
+                                       "limit is %u catalogs in the cluster and %u for one principal",
+                                       LIMIT_CATALOGS, LIMIT_CATALOGS_PER_PRINCIPAL);
 }
 
 lapse_result catalogs_validate(const struct command *command, struct lapse_error *error)

@@ -35,7 +35,8 @@ static lapse_result check_point(struct apply *apply, const struct point_item *po
     struct grant_use use;
     if (point->use.complete != 0)
         return lapse_fail(apply_error(apply), LAPSE_ABORTED,
-                          "this instance has already sent its last batch; register a new instance");
+                          "this enforcement point instance has already sent its last batch of usage records; register "
+                          "a new instance");
     for (struct slice uses = batch->uses; grant_use_next(&uses, &use);) {
         uint32_t slot = slot_of(store, &use);
         if (slot != 0 && !scope_overlaps(store_string(store, point->scope),
@@ -119,7 +120,7 @@ static lapse_result apply_node_batch(struct apply *apply, struct use_batch *batc
         is_known = slot_of(apply->store, &use) != 0;
     if (!is_known)
         return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND,
-                          "the cluster no longer stores any of these grants; discard the batch");
+                          "the cluster no longer stores any of these grants; discard the batch of usage records");
     if (apply_acts(apply, lapse_ok()))
         record_all(apply, batch, apply->command->record_use.node);
     return lapse_ok();

@@ -15,7 +15,9 @@ static const struct hold_module *const modules[] = {
 lapse_result holds_validate(const struct command *command, struct lapse_error *error)
 {
     if (command_get_name(command).len == 0)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "name is missing; `lapse lifecycle show` lists the holds");
+        return lapse_fail(
+            error, LAPSE_INVALID_ARGUMENT,
+            "name is missing; `lapse lifecycle show` lists the holds (revocations that await confirmation)");
     return printable_validate(command_get_name(command), LIMIT_HOLD_NAME, "name", error);
 }
 
@@ -26,13 +28,14 @@ lapse_result holds_apply(struct apply *apply)
     struct hold hold;
     bool confirms = command->type == COMMAND_CONFIRM_HOLD;
     if (!holds_find(store, command_get_name(command), &hold))
-        return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND,
-                          "hold %.*s not found; it may already be resolved. See `lapse lifecycle show`",
-                          SHOWN(command_get_name(command)));
+        return lapse_fail(
+            apply_error(apply), LAPSE_NOT_FOUND,
+            "hold %.*s not found; the held revocation may already be resolved. See `lapse lifecycle show`",
+            SHOWN(command_get_name(command)));
     if (confirms && command->confirm_hold.max_people > 0 && hold.people > command->confirm_hold.max_people)
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                          "this hold now lists %u users, not %u; review them again (lapse lifecycle show)", hold.people,
-                          command->confirm_hold.max_people);
+                          "this held revocation now lists %u users, not %u; review them again (lapse lifecycle show)",
+                          hold.people, command->confirm_hold.max_people);
     const struct hold_module *module = modules[hold.kind];
     lapse_result result = module->check == NULL ? lapse_ok() : module->check(apply, &hold);
     if (!apply_acts(apply, result))

@@ -339,7 +339,7 @@ static lapse_result check_hold(struct apply *apply, const struct hold *hold)
     if (apply->command->type == COMMAND_CONFIRM_HOLD && leavers_confirmed(apply->store, 0) >= LIMIT_MOVERS_CONFIRMED)
         return lapse_fail(
             apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
-            "%u confirmed holds of leavers are being processed, which is the limit; try again in a moment",
+            "%u confirmed mass revocations of leavers are being processed, which is the limit; try again in a moment",
             LIMIT_MOVERS_CONFIRMED);
     return hold->name.len > strlen(HOLD_PREFIX)
                ? lapse_ok()

@@ -453,9 +453,10 @@ static lapse_result check_hold(struct apply *apply, const struct hold *hold)
 {
     const struct store *store = apply->store;
     if (apply->command->type == COMMAND_CONFIRM_HOLD && movers_confirmed(store, 0) >= LIMIT_MOVERS_CONFIRMED)
-        return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
-                          "%u confirmed holds are being processed, which is the limit; try again in a moment",
-                          LIMIT_MOVERS_CONFIRMED);
+        return lapse_fail(
+            apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
+            "%u confirmed mass revocations are being processed, which is the limit; try again in a moment",
+            LIMIT_MOVERS_CONFIRMED);
     if (apply->command->type == COMMAND_DISMISS_HOLD &&
         holds_range(store, OBJECT_MOVER, SPARED, NULL) + holds_people(store, hold->name, NULL) > LIMIT_MOVERS_SPARED)
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,

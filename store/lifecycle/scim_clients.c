@@ -94,10 +94,11 @@ lapse_result scim_clients_apply(struct apply *apply)
         return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND, "SCIM client %.*s not found; see `lapse scim list`",
                           SHOWN(requested.name));
     if (removes && leavers_are_held(apply->store, requested.name))
-        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                          "leavers of SCIM client %.*s are held; confirm or dismiss the hold first (lapse lifecycle "
-                          "show). To block the client immediately, rotate its token with --now",
-                          SHOWN(requested.name));
+        return lapse_fail(
+            apply_error(apply), LAPSE_FAILED_PRECONDITION,
+            "leavers of SCIM client %.*s are held for an operator's confirmation; confirm or dismiss the hold first "
+            "(lapse lifecycle show). To block the client immediately, rotate its token with --now",
+            SHOWN(requested.name));
     if (!removes)
         result = check_token(apply, requested.token_sha256);
     if (!apply_acts(apply, result))

@@ -23,12 +23,13 @@ lapse_result points_find_reporter(struct apply *apply, uint32_t *point)
     const struct random_id instance = command_get_instance(apply->command);
     *point = points_find(&store->points, &instance);
     if (!points_is_registered(store, *point))
-        return lapse_fail(apply_error(apply), LAPSE_ABORTED,
-                          "this instance is not registered; register a new instance and send the report again");
-    if (!slice_equal(store_string(store, points_at(&store->points, *point)->principal), apply->command->principal))
         return lapse_fail(
-            apply_error(apply), LAPSE_PERMISSION_DENIED,
-            "another principal registered this instance, and only that principal may report its sessions");
+            apply_error(apply), LAPSE_ABORTED,
+            "this enforcement point instance is not registered; register a new instance and send the report again");
+    if (!slice_equal(store_string(store, points_at(&store->points, *point)->principal), apply->command->principal))
+        return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
+                          "another principal registered this enforcement point instance, and only that principal may "
+                          "report its sessions");
     return lapse_ok();
 }
 

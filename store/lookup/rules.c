@@ -6,12 +6,14 @@
 #define OTHER_APPROVER                                                                                                 \
     "this requires the approver role, and approvers cannot decide requests for themselves or their AI agents; ask "    \
     "another approver"
-#define REQUESTER_OR_OPERATOR "only its requester, its responsible person or an operator may do this; ask one of them"
+#define REQUESTER_OR_OPERATOR                                                                                          \
+    "only the grant's requester, its responsible person or an operator may do this; ask one of them"
 #define REQUESTER_OR_SUBJECT "only its requester or subject may complete a grant or task"
 #define ENFORCERS                                                                                                      \
     "only enforcement points whose scope covers the resource may do this; ask an operator to assign the enforcer role"
 #define REVOKERS                                                                                                       \
-    "only an operator, one of its approvers, its requester or its responsible person may do this; ask one of them"
+    "only an operator, one of the grant's approvers, its requester or its responsible person may do this; ask one of " \
+    "them"
 #define OPERATORS "only an operator may do this; ask a user with the operator role"
 #define POINTS "only enforcement points may register and report sessions; ask an operator to assign the enforcer role"
 #define REVIEWERS "only an approver may close a review, and not for their own grant; ask another approver"

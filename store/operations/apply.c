@@ -89,7 +89,7 @@ static lapse_result apply_use(struct apply *apply)
                           max - uses, max);
     if (count == 0 && (max == 0 || uses < max))
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                          "the grant is not used up; a count of 0 is valid only for a grant that has no uses left");
+                          "the grant is not used up; a use count of 0 is valid only for a grant that has no uses left");
     if (count > 0)
         result = tasks_spend(apply, &terms, count);
     if (!apply_acts(apply, result))

@@ -64,9 +64,10 @@ static lapse_result check_turn(struct apply *apply, const struct grant *grant)
     struct slice waits_for = turn.approvers.len > 0 ? turn.approvers : any;
     const char *plural = turn.missing == 1 ? "" : "s";
     if (has_approved(apply->store, grant, caller))
-        return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
-                          "%.*s has approved it already and counts only once; it needs %u more approval%s from %.*s",
-                          SHOWN(caller), turn.missing, plural, SHOWN(waits_for));
+        return lapse_fail(
+            apply_error(apply), LAPSE_PERMISSION_DENIED,
+            "%.*s has approved it already and counts only once; the request needs %u more approval%s from %.*s",
+            SHOWN(caller), turn.missing, plural, SHOWN(waits_for));
     if (principal_is_in_any(turn.approvers, &approver))
         return lapse_ok();
     if (comes_later(grant, &turn, &approver))

@@ -43,8 +43,8 @@ static lapse_result validate_through(const struct command *command, struct lapse
                           "presenter: subject is required, and each hash must be empty or have %d bytes", SHA256_BYTES);
     if (!grant_id_is_zero(terms->parent) || !grant_id_is_zero(terms->extends) || terms->break_glass)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "an enforcement point may request only a plain grant for a presenter; omit parent, extends "
-                          "and break_glass");
+                          "an enforcement point may request only a plain grant on behalf of its client (presenter); "
+                          "omit parent, extends and break_glass");
     return lapse_ok();
 }
 
@@ -135,7 +135,7 @@ static lapse_result validate_register(const struct command_register_point *regis
         result = lapse_fail(error, LAPSE_OUT_OF_RANGE, "grace must be at most %u ms", LIMIT_GRACE_MS_MAX);
     if (lapse_is_ok(result) && registration->ends > TERMINATION_CANCEL_ONLY)
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                            "ends has a TerminationMode value that this node does not support");
+                            "the ends field has a TerminationMode value that this node does not support");
     if (lapse_is_ok(result))
         result = point_address_validate(registration->address, error);
     if (lapse_is_ok(result))

@@ -32,8 +32,8 @@ static lapse_result check_enforcer(struct apply *apply)
         !resource_covers(slice_str(PRESENTER_RESOURCES), resource) ||
         !roles_guard_all(&store->roles, command->principal, resource))
         return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
-                          "only an enforcer of this resource may request a grant for a presenter, and only under %s; "
-                          "omit the presenter",
+                          "only an enforcer of this resource may request a grant on behalf of a client (presenter), "
+                          "and only under %s; omit the presenter",
                           PRESENTER_RESOURCES);
     return lapse_ok();
 }
@@ -48,14 +48,14 @@ static lapse_result switch_to_presenter(struct apply *apply, struct command *as)
     as->principal = as->request.terms.subject;
     as->login = as->request.presented_login;
     if (!store_login_is_live(store, as->principal, as->login))
-        return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED, "the presenter's login has ended; log in again");
+        return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED, "the subject's login has ended; log in again");
     if (as->request.presented_token.len == 0)
         return lapse_ok();
     const uint32_t slot = tokens_find(store, as->request.presented_token);
     if (slot == 0 || state_at(store, slot, apply->now_ms) != GRANT_ACTIVE ||
         !slice_equal(store_string(store, store_record(store, slot)->subject), as->principal))
         return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
-                          "the token does not belong to an active grant of the presenter; present a valid token");
+                          "the token does not belong to an active grant of the subject; present a valid token");
     apply->token_slot = slot;
     return locks_permit(apply, store_string(store, store_record(store, slot)->requester), (struct slice){0});
 }
@@ -187,10 +187,10 @@ static lapse_result request_as_presenter(struct apply *apply)
 {
     struct holdings found;
     if (find_holdings(apply, NULL, &found) > LIMIT_POLICY_GRANT_SCAN)
-        return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
-                          "the presenter has had more than %u grants within an hour; request one grant for the whole "
-                          "resource subtree",
-                          LIMIT_POLICY_GRANT_SCAN);
+        return lapse_fail(
+            apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
+            "the subject has had more than %u grants within an hour; request one grant for the whole resource subtree",
+            LIMIT_POLICY_GRANT_SCAN);
     const uint32_t same = found.has != 0 ? found.has : found.waits;
     apply->stopped_slot = found.stopped;
     if (same == 0)
@@ -306,8 +306,8 @@ static uint32_t build_preview(struct apply *apply, const struct grant_query *sho
 }
 
 lapse_result store_preview(const struct store *store, const struct store_previewer *previewer, struct slice resource,
-                           struct slice action, int64_t now_ms, struct access_preview *access_preview, uint32_t *n_examined,
-                           struct lapse_error *error)
+                           struct slice action, int64_t now_ms, struct access_preview *access_preview,
+                           uint32_t *n_examined, struct lapse_error *error)
 {
     const bool has_presenter = previewer->presenter.subject.len > 0;
     struct command command = {

@@ -333,8 +333,9 @@ lapse_result tasks_cut_deadline(struct apply *apply, const struct grant *terms, 
     if (!grant_id_is_zero(terms->extends))
         (void)store_get(apply->store, terms->extends, &extended);
     if (last_ms <= max_i64(start_ms, extended.deadline_ms))
-        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                          "the task expires before this grant would add any time; request an earlier start, or stop");
+        return lapse_fail(
+            apply_error(apply), LAPSE_FAILED_PRECONDITION,
+            "the task expires before the requested access would begin; request an earlier start, or stop");
     *deadline_ms = min_i64(*deadline_ms, last_ms);
     return lapse_ok();
 }

@@ -198,8 +198,8 @@ lapse_result tasks_check_capacity(struct apply *apply, const struct task *task, 
     char name[NAME_SIZE];
     if (store_objects_count(store, OBJECT_TASK_CARRIED, join_names(member, none, name)) >= LIMIT_TASKS_CARRIED)
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
-                          "%.*s has reached the limit of %u tasks, including ended tasks that are in their pause; give "
-                          "each AI agent a name of its own, or set a shorter pause",
+                          "%.*s has reached the limit of %u tasks, including ended tasks whose pause (the waiting time "
+                          "after a task) has not elapsed; give each AI agent a name of its own, or set a shorter pause",
                           SHOWN(member), LIMIT_TASKS_CARRIED);
     const bool has_many =
         store_objects_count(store, OBJECT_TASK_CARRIED, requested_name(task->requester, none, name)) >= LIMIT_TASKS_FEW;

@@ -87,7 +87,7 @@ static void describe_proof(const struct audit_source *source, struct audit_proof
     if (!proof->with_keys)
         snprintf(proof->text, sizeof proof->text,
                  "records %" PRIu64 " to %" PRIu64
-                 " form one chain; no keys were given, so their origin is not verified",
+                 " form one chain; no keys were given, so the records' origin is not verified",
                  v->first, v->last);
     else if (v->signed_to < v->last)
         snprintf(proof->text, sizeof proof->text,

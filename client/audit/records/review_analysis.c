@@ -101,7 +101,7 @@ static void check_dormancy(struct analysis *a, const struct lapse_eligibility *e
     if (about.number < a->limits->dormant_ms)
         return;
     if (e->uses == 0)
-        add_finding(a, about, "never used since it was set %s ago", format_span(about.number, text));
+        add_finding(a, about, "never used since the eligibility was set %s ago", format_span(about.number, text));
     else
         add_finding(a, about, "not used for %s; earlier uses: %" PRIu64, format_span(about.number, text), e->uses);
 }
@@ -112,7 +112,7 @@ static void check_expiry(struct analysis *a, const struct lapse_eligibility *e, 
     about.kind = REVIEW_ENDS_SOON;
     about.number = e->expires_ms - a->facts->now_ms;
     if (about.number <= a->limits->expires_ms)
-        add_finding(a, about, "expires in %s; certify it if it is still needed",
+        add_finding(a, about, "expires in %s; certify the eligibility if it is still needed",
                     format_span(about.number > 0 ? about.number : 1, text));
 }
 
@@ -196,9 +196,9 @@ static void check_long_grants(struct analysis *a, struct group group)
         longest_ms = group.spans[i].length_ms > longest_ms ? group.spans[i].length_ms : longest_ms;
     }
     if (n > 0)
-        add_finding(a, about_group(REVIEW_LONG, group, longest_ms), "%zu grant%s for more than %s, the longest for %s",
-                    n, audit_plural((int64_t)n), format_span(a->limits->long_ms, limit_text),
-                    format_span(longest_ms, longest_text));
+        add_finding(a, about_group(REVIEW_LONG, group, longest_ms),
+                    "%zu grant%s lasted more than %s; the longest lasted %s", n, audit_plural((int64_t)n),
+                    format_span(a->limits->long_ms, limit_text), format_span(longest_ms, longest_text));
 }
 
 static void check_tickets(struct analysis *a, struct group group)

@@ -129,7 +129,8 @@ static void add_approval_entry(struct evidence *evidence, const struct lapse_aud
         return;
     }
     if (*audit_text(event, "actor") == '\0') {
-        snprintf(title, sizeof title, "%s logged in for the first time, and the rules allow it with their groups",
+        snprintf(title, sizeof title,
+                 "%s logged in for the first time, and the rules allow the request for that user's groups",
                  audit_text(event, "grant.subject"));
         add_entry(evidence, record, event, "decision", title, "");
         return;
@@ -398,8 +399,10 @@ void evidence_set_open_exposures(struct evidence *evidence, const struct lapse_e
             if (audit_member(exposure, "resolution") != NULL)
                 continue;
             json_object_set_new(exposure, "resolution", json_string("RESOLUTION_UNKNOWN"));
-            json_object_set_new(exposure, "resolution_reason",
-                                json_string("these records do not show whether by evidence or by attestation"));
+            json_object_set_new(
+                exposure, "resolution_reason",
+                json_string(
+                    "these records do not show whether the exposure was resolved by evidence or by attestation"));
         }
     for (size_t i = 0; i < n; i++) {
         exposure = message_json(&schema_exposure, &exposures[i]);

@@ -145,7 +145,8 @@ static json_t *probe_summary(const json_t *probe)
     }
     /* Allow one extra grant, for the round that was in progress when the last report was written. */
     if (audit_number(probe, "unreported_grants") > 1)
-        fprintf(out, "; %" PRId64 " MORE than it has reported: check whether its certificate is compromised",
+        fprintf(out,
+                "; it had %" PRId64 " MORE grants than it has reported: check whether its certificate is compromised",
                 audit_number(probe, "unreported_grants"));
     return finish_string(out, &text);
 }

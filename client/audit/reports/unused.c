@@ -323,7 +323,7 @@ static enum verdict classify_eligibility(const struct unused *unused, const stru
                                  : e->requests == 0                          ? NEVER_REQUESTED
                                                                              : NEVER_USED;
     if (verdict == NEVER_REQUESTED)
-        snprintf(detail, size, "never requested since it was set at %s", audit_clock(e->it.put_ms, clock));
+        snprintf(detail, size, "never requested since the eligibility was set at %s", audit_clock(e->it.put_ms, clock));
     else if (verdict == USED)
         snprintf(detail, size, "grants that were used: %" PRIu64 " of %" PRIu64, e->verdicts[USED], e->grants);
     else if (verdict == NEVER_USED)

@@ -196,6 +196,6 @@ int64_t use_gaps_known_until(struct use_gaps *gaps, const struct use_span *span,
     if (waits_for_point)
         snprintf(why, USE_WHY_SIZE, "%s has not reported since %s", gaps->slowest->id, audit_clock(until_ms, clock));
     else
-        snprintf(why, USE_WHY_SIZE, "its latest use may not be recorded yet");
+        snprintf(why, USE_WHY_SIZE, "the grant's latest use may not be recorded yet");
     return 0;
 }

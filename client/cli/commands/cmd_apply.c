@@ -184,7 +184,7 @@ static lapse_result put_policy_diff(struct cli *cli, const struct change *change
     if (lapse_is_ok(result))
         result = record_source_grants(cli->client, cli->timeout_ms, &filter, note_grant, &affected, NULL, error);
     else
-        result = lapse_fail(error, LAPSE_INTERNAL, "the differences of policy %s are too long", name);
+        result = lapse_fail(error, LAPSE_INTERNAL, "the differences of policy %s are too long to display", name);
     if (lapse_is_ok(result) && affected.n > GRANTS_SHOWN)
         result = buf_printf(out, "! and %" PRIu32 " more\n", affected.n - GRANTS_SHOWN);
     policy_free(before);

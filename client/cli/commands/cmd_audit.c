@@ -395,7 +395,7 @@ static void print_verdict(FILE *out, const struct audit_verdict *v)
                 audit_clock(v->signed_ms, clock));
     if (v->signed_to < v->last)
         fprintf(out,
-                "NOT SIGNED: records %" PRIu64 " to %" PRIu64 ": the creator of this file could have written them\n",
+                "NOT SIGNED: records %" PRIu64 " to %" PRIu64 ": the creator of this file could have forged them\n",
                 v->signed_to < v->first ? v->first : v->signed_to + 1, v->last);
     if (v->first > 1)
         fprintf(out, "the first record is %" PRIu64 "; earlier records are not in this file\n", v->first);
@@ -421,7 +421,7 @@ static void print_statements(FILE *out, const struct audit_statements_verdict *v
     if (v->elsewhere > 0)
         fprintf(out,
                 "sessions without a line in these files: %" PRIu64
-                ". Their lines belong to another database or an older file, or were removed\n",
+                ". The statements of those sessions belong to another database or an older file, or were removed\n",
                 v->elsewhere);
 }
 

@@ -54,7 +54,7 @@ static int cmd_break_glass_close(struct cli *cli)
 
 /* clang-format off */
 static const struct cli_flag break_glass_list_flags[] = {
-    {.name = "overdue", .kind = CLI_SWITCH, .help = "only overdue reviews, which block new requests of the grant's requester and subject"}, END};
+    {.name = "overdue", .kind = CLI_SWITCH, .help = "only overdue reviews, which block new requests by the break-glass grant's requester and subject"}, END};
 EXAMPLES(break_glass_list_examples) = {
     {"list all open reviews", "lapse break-glass list", ONCALL, "REVIEW", 0},
     {"list the overdue reviews, which block new requests", "lapse break-glass list --overdue", ONCALL, NULL, 0}, NO_EXAMPLES};

@@ -49,7 +49,7 @@ static int cmd_campaign_show(struct cli *cli)
 
 /* clang-format off */
 static const struct cli_flag campaign_show_flags[] = {
-    {.name = "since", .value = "DURATION", .kind = CLI_DURATION, .fallback = "366d", .help = "analyse the grants of this period, which ends now"},
+    {.name = "since", .value = "DURATION", .kind = CLI_DURATION, .fallback = "366d", .help = "analyse the use of grants in this period before now"},
     DOCUMENT_FLAG, END};
 EXAMPLES(campaign_show_examples) = {
     {"show the eligibility that is not certified yet, unused entries first", "lapse campaign show 2026-q1", OPERATOR, NULL, 0}, NO_EXAMPLES};

@@ -253,8 +253,8 @@ static const struct cli_flag request_flags[] = {
     ATTRIBUTE_FLAGS
     {.name = "responsible", .value = "PRINCIPAL", .kind = CLI_TEXT, .help = "the user who is responsible for a workload's grant, if the policy lets you name one"},
     {.name = "label", .value = "KEY=VALUE", .kind = CLI_LIST, .help = "a label; may be repeated"},
-    {.name = "parent", .value = GRANT_ID, .kind = CLI_TEXT, .help = "the grant that this one is derived from"},
-    {.name = "task-id", .value = "TASK-ID", .kind = CLI_TEXT, .help = "add the grant to this task of yours (default: the parent grant's task, or your oldest task)"},
+    {.name = "parent", .value = GRANT_ID, .kind = CLI_TEXT, .help = "the parent grant, from which the requested grant is derived"},
+    {.name = "task-id", .value = "TASK-ID", .kind = CLI_TEXT, .help = "add the grant to this AI agent task of yours (default: the parent grant's task, or your oldest task)"},
     {.name = "bind-spiffe-id", .value = "SPIFFE-ID", .kind = CLI_TEXT, .help = "allow only a client with this SPIFFE ID to use the grant; set automatically if a policy requires the subject's own ID"},
     {.name = "bind-certificate-sha256", .value = "HEX", .kind = CLI_TEXT, .help = "allow only a client with this certificate to use the grant"},
     {.name = "bind-network", .value = "CIDR", .kind = CLI_LIST, .help = "allow the grant to be used only from this network; may be repeated"},
@@ -317,7 +317,7 @@ const struct cli_command command_drop = {
     drop_flags, drop_examples, cmd_drop, true};
 
 static const struct cli_flag use_flags[] = {
-    {.name = "count", .value = "N", .kind = CLI_NUMBER, .fallback = "1", .help = "the number of uses to report"},
+    {.name = "count", .value = "N", .kind = CLI_NUMBER, .fallback = "1", .help = "the number of uses of the grant to report"},
     REQUEST_ID_FLAG, END};
 EXAMPLES(use_examples) = {
     {"report that a proxy has allowed one access", "lapse use $GRANT", PROXY, "ACTIVE", 0}, NO_EXAMPLES};

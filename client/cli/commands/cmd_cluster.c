@@ -640,8 +640,8 @@ const struct cli_command command_cluster_roles_list = {
 #define ROLES "requester approver operator auditor enforcer prober"
 #define EXPIRY_FLAGS \
     {.name = "owner", .value = "PRINCIPAL", .kind = CLI_TEXT, .help = "the user who is responsible for the approver, operator and auditor roles (default: the current owner, or you)"}, \
-    {.name = "expires", .value = "TIME", .kind = CLI_TIME, .help = "the time at which these roles expire, at most 366 days from now"}, \
-    {.name = "duration", .value = "DURATION", .kind = CLI_DURATION, .help = "the time until these roles expire, for example 90d; an alternative to --expires"}, \
+    {.name = "expires", .value = "TIME", .kind = CLI_TIME, .help = "the time at which the approver, operator and auditor roles expire, at most 366 days from now"}, \
+    {.name = "duration", .value = "DURATION", .kind = CLI_DURATION, .help = "the time until the approver, operator and auditor roles expire, for example 90d; an alternative to --expires"}, \
     REASON_FLAG
 static const struct cli_flag roles_set_flags[] = {
     {.name = "remove", .kind = CLI_SWITCH, .help = "remove all roles"},
@@ -652,7 +652,7 @@ EXAMPLES(roles_set_examples) = {
     {"allow a proxy to enforce access to one subtree", "lapse cluster roles set spiffe://dev.lapse/proxy/edge1 enforcer --scope 'web/*'", OPERATOR, NULL, 0},
     {"add an auditor for the yearly audit", "lapse cluster roles set user:audit1 auditor --owner user:oncall --duration 60d --yes", OPERATOR, NULL, 0},
     {"add a team of approvers by prefix, before any of them has logged in", "lapse cluster roles set 'user:lead-*' approver --yes", OPERATOR, NULL, 0},
-    {"remove the roles of that team", "lapse cluster roles set 'user:lead-*' --remove", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {"remove the roles of a team that was added by prefix", "lapse cluster roles set 'user:lead-*' --remove", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_cluster_roles_set = {
     "cluster roles set", "MEMBER [ROLE...]", 1, 7, "set all roles of a principal",
     "MEMBER is a principal, or a prefix of principals that ends in an asterisk. The principal does not have to exist yet, but a prefix that matches no principal requires --yes. Users of single sign-on must log in once before they can get any role other than requester. The roles are: " ROLES ". The approver, operator and auditor roles expire after 365 days, unless you specify another expiry. Setting them again without an expiry keeps the current one (lapse cluster roles list --standing). If a user loses the requester role, the user's grants are revoked shortly afterwards, unless the revocation is held for confirmation (lapse lifecycle show). Requires the operator role. A temporary operator can assign and remove only the requester role.", roles_set_flags, roles_set_examples, cmd_roles_set, true};
@@ -665,14 +665,14 @@ const struct cli_command command_cluster_roles_certify = {
     "Sets a new expiry for the role binding, by default in 365 days, and counts as its certification in open campaigns. You cannot certify your own roles. Requires the standing operator role.", roles_certify_flags, roles_certify_examples, cmd_roles_certify, true};
 
 EXAMPLES(register_certificate_examples) = {
-    {"run once with each of the two offline certificates", "lapse cluster register-certificate", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {"run once with each of the two emergency operator certificates that are kept offline", "lapse cluster register-certificate", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_cluster_register_certificate = {
     "cluster register-certificate", "", 0, 0, "register the certificate that you keep offline",
     "Two operators should keep certificates in a safe place, in case single sign-on fails. Run this command once with your offline certificate (--cert and --key). The command tests the certificate, and `lapse cluster status` then shows when it expires. The cluster stores neither the certificate nor its key. Requires the operator role, bound to your name.",
     request_id_flags, register_certificate_examples, cmd_register_certificate, true};
 
 static const struct cli_flag set_time_flags[] = {
-    {.name = "keep-grants", .kind = CLI_SWITCH, .help = "if cluster time is ahead, keep the active grants; they last longer, by at most the time difference"},
+    {.name = "keep-grants", .kind = CLI_SWITCH, .help = "if cluster time is ahead, keep the active grants; they then last longer, by at most the clock error"},
     {.name = "revoke-grants", .kind = CLI_SWITCH, .help = "if cluster time is ahead, revoke the active grants"},
     REQUEST_ID_FLAG, END};
 EXAMPLES(set_time_examples) = {
@@ -688,10 +688,10 @@ const struct cli_command command_cluster_transfer = {
     "cluster transfer", "[NODE-ID]", 0, 1, "transfer leadership to another node", "Without NODE-ID, leadership goes to a preferred voter, or else to any voter that is up to date. After a transfer, `lapse cluster prefer` is suspended for ten minutes, or until the old leader is stopped. Requires the operator role.", NULL, transfer_examples, cmd_transfer, true};
 
 static const struct cli_flag prefer_flags[] = {
-    {.name = "clear", .kind = CLI_SWITCH, .help = "clear the preference; the current leader remains the leader"},
+    {.name = "clear", .kind = CLI_SWITCH, .help = "clear the list of preferred leaders; the current leader remains the leader"},
     REQUEST_ID_FLAG, END};
 EXAMPLES(prefer_examples) = {
-    {"prefer node 1, because most users are close to it", "lapse cluster prefer 1", OPERATOR, NULL, 0},
+    {"prefer node 1 as the leader, because most users are close to it", "lapse cluster prefer 1", OPERATOR, NULL, 0},
     {"clear the preference", "lapse cluster prefer --clear", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_cluster_prefer = {
     "cluster prefer", "[NODE-ID...]", 0, LIMIT_PEERS, "set the preferred leaders",

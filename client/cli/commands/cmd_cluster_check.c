@@ -58,9 +58,10 @@ static void check_planned_logins(struct checkup *checkup, const char *directory)
         }
         checkup_set_target(checkup, "login", "node %" PRIu64, login.node_id);
         if (!was_tried)
-            checkup_report(checkup, CHECKUP_FAILED,
-                           "Install or start the node with the plan's run.sh, and add it to your endpoints.",
-                           "not checked: the plan contains this node, but it responds at none of your endpoints");
+            checkup_report(
+                checkup, CHECKUP_FAILED,
+                "Install or start the node with the plan's run.sh, and add it to your endpoints.",
+                "not checked: the deployment plan contains this node, but it responds at none of your endpoints");
     }
     free(parts);
 }
@@ -142,7 +143,7 @@ static int cmd_cluster_check(struct cli *cli)
 
 /* clang-format off */
 static const struct cli_flag check_flags[] = {
-    {.name = "login", .value = "HOST:PORT,...", .kind = CLI_LIST, .help = "login ports to check, in addition to those of the plan in DIR"},
+    {.name = "login", .value = "HOST:PORT,...", .kind = CLI_LIST, .help = "login ports to check, in addition to those of the deployment plan in DIR"},
     {.name = "scrape", .value = "FILE", .kind = CLI_FILE, .help = "scrape the targets of the lapse-* jobs in this prometheus.yml (default: the file in DIR)"},
     {.name = "strict", .kind = CLI_SWITCH, .help = "also exit with code 1 if there is a warning"}, END};
 EXAMPLES(check_examples) = {

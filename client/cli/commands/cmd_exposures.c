@@ -261,7 +261,7 @@ static int cmd_exposures_resolve(struct cli *cli)
 /* clang-format off */
 #define SELECTOR_FLAGS \
     {.name = "grant", .value = GRANT_ID, .kind = CLI_TEXT, .help = "only this grant with its extensions and descendants, or this task"}, \
-    {.name = "subject", .value = "PRINCIPAL", .kind = CLI_TEXT, .help = "only the access that offboarding this user or workload would revoke"}, \
+    {.name = "subject", .value = "PRINCIPAL", .kind = CLI_TEXT, .help = "only exposures of the access that offboarding this user or workload would revoke"}, \
     {.name = "resource", .value = "RESOURCE", .kind = CLI_TEXT, .help = "only this resource; a path that ends in /* selects everything below it"}, \
     {.name = "point", .value = "POINT-ID", .kind = CLI_TEXT, .help = "only this enforcement point; may be combined with one other selector"}
 

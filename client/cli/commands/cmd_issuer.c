@@ -169,7 +169,7 @@ static int cmd_issuer_test(struct cli *cli)
 
 /* clang-format off */
 static const struct cli_flag issuer_apply_flags[] = {
-    {.name = "expect-version", .value = "N", .kind = CLI_NUMBER, .help = "fail unless this is the current version"},
+    {.name = "expect-version", .value = "N", .kind = CLI_NUMBER, .help = "fail unless the issuer currently has this version"},
     {.name = "yes", .kind = CLI_SWITCH, .help = "skip the test of the identity provider, and apply the issuer even if a node cannot use it"}, REQUEST_ID_FLAG, END};
 EXAMPLES(issuer_apply_examples) = {
     {"configure the company's single sign-on", "lapse issuer apply corp.yaml", OPERATOR, NULL, 0}, NO_EXAMPLES};

@@ -196,10 +196,10 @@ const struct cli_command command_pki_login_authority = {
 
 static const struct cli_flag pki_login_signer_flags[] = {
     {.name = "dir", .value = "DIR", .kind = CLI_DIRECTORY, .fallback = "pki", .help = "the login CA's directory, which also receives the new files"},
-    {.name = "days", .value = "N", .kind = CLI_NUMBER, .fallback = "365", .help = "the validity of the signer, in days"},
+    {.name = "days", .value = "N", .kind = CLI_NUMBER, .fallback = "365", .help = "the validity of the login signer's certificate, in days"},
     REQUEST_FLAG, PASSPHRASE_FLAG, END};
 EXAMPLES(pki_login_signer_examples) = {
-    {"create the signer for node 1", "lapse pki login-signer 1", "", NULL, 0}, NO_EXAMPLES};
+    {"create the key with which node 1 signs login certificates", "lapse pki login-signer 1", "", NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_pki_login_signer = {
     "pki login-signer", "NODE", 1, 1, "create a node's key for signing login certificates",
     "NODE is the node's id. Each node has its own signer, which becomes invalid when the node is removed from the cluster.",

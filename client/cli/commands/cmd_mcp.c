@@ -15,7 +15,7 @@ static const struct cli_flag mcp_flags[] = {
     {.name = "ca", .value = "FILE", .kind = CLI_FILE, .help = "without --config: the CA certificates to trust, PEM (default: LAPSE_CA_FILE)"},
     {.name = "check-config", .kind = CLI_SWITCH, .help = "validate the configuration, then exit"},
     {.name = "example", .kind = CLI_SWITCH, .help = "print an example configuration, then exit"},
-    {.name = "accept-new-history", .kind = CLI_SWITCH, .help = "accept that the cluster's history has changed, and set the saved state aside; investigate the cause first"},
+    {.name = "accept-new-history", .kind = CLI_SWITCH, .help = "accept that the cluster's history differs from the one that this point saved, and rename the saved state file; investigate the cause first"},
     END};
 EXAMPLES(mcp_examples) = {
     {"write an example configuration to a file", "lapse mcp --example >mcp.conf", "", NULL, 0},

@@ -116,7 +116,7 @@ static const struct cli_flag open_flags[] = {
     {.name = "export", .value = "FILE,...", .kind = CLI_LIST, .help = "audit exports that are newer than the backup; the revocations, removals and locks in them are reapplied"},
     {.name = "accept-missing-changes", .kind = CLI_SWITCH, .help = "open the cluster although the exports contain changes that cannot be reapplied automatically, such as a new deny rule"},
     KEYS_FLAG, PASSPHRASE_FLAG,
-    {.name = "unsigned", .kind = CLI_SWITCH, .help = "open without the recovery key, if it is lost; enforcement points of the old cluster deny all access until they are restarted without their saved state"},
+    {.name = "unsigned", .kind = CLI_SWITCH, .help = "open the restored cluster without the recovery key, if the key is lost; enforcement points of the old cluster deny all access until they are restarted without their saved state"},
     REQUEST_ID_FLAG, END};
 EXAMPLES(open_examples) = {
     {"show the restored state, without changing anything", "lapse cluster open", OPERATOR, NULL, -1},

@@ -201,12 +201,12 @@ static int cmd_plan(struct cli *cli)
 
 /* clang-format off */
 static const struct cli_flag plan_flags[] = {
-    {.name = "out", .value = "DIR", .kind = CLI_DIRECTORY, .required = true, .help = "the plan's directory; keep it for the lifetime of the cluster"},
+    {.name = "out", .value = "DIR", .kind = CLI_DIRECTORY, .required = true, .help = "the directory for the deployment plan (the generated installation files); keep it for the lifetime of the cluster"},
     {.name = "database", .value = "HOST/NAME", .kind = CLI_LIST, .help = "put a proxy in front of this PostgreSQL database, on its machine; may be repeated"},
     {.name = "backup", .value = "HOST", .kind = CLI_TEXT, .help = "the machine that takes a nightly backup; its certificate gets the operator role"},
     {.name = "packages", .value = "DIR", .kind = CLI_DIRECTORY, .help = "copy the packages in this directory to the machines (default: the machines' own apt sources)"},
-    {.name = "add", .kind = CLI_SWITCH, .help = "add the hosts to the plan, as new nodes"},
-    {.name = "replace", .value = "OLD-HOST", .kind = CLI_TEXT, .help = "remove the node on this host, revoke its certificates, and add a node on HOST, which may be the same"},
+    {.name = "add", .kind = CLI_SWITCH, .help = "add the hosts to the deployment plan, as new nodes"},
+    {.name = "replace", .value = "OLD-HOST", .kind = CLI_TEXT, .help = "remove the node on this host, revoke its certificates, and add a node on HOST, which may be the same host"},
     {.name = "external-ca", .value = "FILE", .kind = CLI_FILE, .help = "the certificate of your company's CA (PEM); run.sh then stops until that CA has signed the certificate requests"},
     {.name = "name", .value = "NAME", .kind = CLI_TEXT, .help = "the cluster's name (default: the directory's name)"},
     {.name = "domain", .value = "DOMAIN", .kind = CLI_TEXT, .help = "the SPIFFE trust domain (default: the first host's domain)"},

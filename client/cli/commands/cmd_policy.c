@@ -327,7 +327,7 @@ static const struct cli_flag policy_example_flags[] = {
     END};
 EXAMPLES(policy_example_examples) = {
     {"write an example policy to a file", "lapse policy example >production.yaml", "", NULL, 0},
-    {"write the tests of that policy to a file", "lapse policy example --tests >production-tests.yaml", "", NULL, 0},
+    {"write the tests of the example policy to a file", "lapse policy example --tests >production-tests.yaml", "", NULL, 0},
     {"write the starter policy, for a cluster that has no policy yet", "lapse policy example --starter >starter.yaml", "", NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_policy_example = {
     "policy example", "", 0, 0, "print an example policy, or its tests", NULL, policy_example_flags, policy_example_examples, cmd_policy_example, false};

@@ -232,7 +232,7 @@ const struct cli_command command_list = {
     {.name = "address", .value = "IP", .kind = CLI_TEXT, .help = "the IP address of that client"}
 static const struct cli_flag check_flags[] = {
     PRESENTED_FLAGS,
-    {.name = "token-file", .value = "FILE", .kind = CLI_FILE, .help = "a file with that client's bearer token, or - for standard input; only the token's grant is checked"},
+    {.name = "token-file", .value = "FILE", .kind = CLI_FILE, .help = "a file with the checked client's bearer token, or - for standard input; only the token's grant is checked"},
     END};
 EXAMPLES(check_examples) = {
     {"check whether dev2 may read a database now", "lapse check user:dev2 db/prod/orders read", PROXY, NULL, CLI_DENIED},

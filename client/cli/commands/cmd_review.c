@@ -260,12 +260,12 @@ static int cmd_review(struct cli *cli)
 
 /* clang-format off */
 static const struct cli_flag review_flags[] = {
-    {.name = "since", .value = "DURATION", .kind = CLI_DURATION, .fallback = "30d", .help = "the period to analyse, which ends now"},
-    {.name = "dormant", .value = "DURATION", .kind = CLI_DURATION, .fallback = "30d", .help = "eligibility that was unused for this long is dormant"},
+    {.name = "since", .value = "DURATION", .kind = CLI_DURATION, .fallback = "30d", .help = "the period to analyse, counted back from now"},
+    {.name = "dormant", .value = "DURATION", .kind = CLI_DURATION, .fallback = "30d", .help = "report eligibility as dormant if it was unused for this duration"},
     {.name = "expires-within", .value = "DURATION", .kind = CLI_DURATION, .fallback = "14d", .help = "list eligibility that expires within this time"},
     {.name = "longer-than", .value = "DURATION", .kind = CLI_DURATION, .fallback = "12h", .help = "list grants longer than this"},
-    {.name = "renewal-gap", .value = "DURATION", .kind = CLI_DURATION, .fallback = "10m", .help = "a grant renews another one for the same access if it begins within this time of the other's end"},
-    {.name = "min-renewals", .value = "N", .kind = CLI_NUMBER, .fallback = "3", .help = "list series of at least this many renewals"},
+    {.name = "renewal-gap", .value = "DURATION", .kind = CLI_DURATION, .fallback = "10m", .help = "count a grant as a renewal if it begins within this time after an earlier grant for the same access ends"},
+    {.name = "min-renewals", .value = "N", .kind = CLI_NUMBER, .fallback = "3", .help = "list access that was renewed at least this many times in a row"},
     {.name = "standing-percent", .value = "PERCENT", .kind = CLI_NUMBER, .fallback = "50", .help = "report access that was held for more than this share of the period as effectively permanent"},
     END};
 EXAMPLES(review_examples) = {

@@ -46,7 +46,7 @@ static int cmd_run(struct cli *cli)
 /* clang-format off */
 static const struct cli_flag run_flags[] = {
     {.name = "resource", .value = "RESOURCE", .kind = CLI_TEXT, .required = true, .help = "the resource that the program needs, for example db/prod/orders"},
-    {.name = "action", .value = "ACTION,...", .kind = CLI_LIST, .required = true, .help = "the actions that it needs, for example write"},
+    {.name = "action", .value = "ACTION,...", .kind = CLI_LIST, .required = true, .help = "the actions that the program needs, for example write"},
     {.name = "duration", .value = "DURATION", .kind = CLI_DURATION, .required = true, .help = "the maximum time that the program may run"},
     {.name = "reason", .value = "TEXT", .kind = CLI_TEXT, .required = true, .help = "why you need the access"},
     ACCESS_FLAGS, YES_FLAG, END};

@@ -219,8 +219,8 @@ static lapse_result check_account(void *arg, const void *item, int64_t now_ms, s
                       ? json_string("cannot be disabled: the SCIM client has no user with this externalId")
                       : json_sprintf("cannot be disabled: the SCIM user with that name has externalId \"%s\"", other);
     else if (json_is_false(active) && (state == 0 || state == LAPSE_LEAVER_RETURNING))
-        finding = json_string(
-            "inactive at the SCIM client, but still has access: an operator enabled the account or dismissed the hold");
+        finding = json_string("inactive at the SCIM client, but still has access: an operator enabled the account or "
+                              "dismissed the held revocation");
     else if (json_is_true(active) && (state == LAPSE_LEAVER_DISABLED || state == LAPSE_LEAVER_RETIRED))
         finding =
             json_string("active at the SCIM client, but disabled in Lapse; if that is wrong, use `lapse scim enable`");
@@ -337,7 +337,7 @@ const struct cli_command command_scim_check = {
 EXAMPLES(scim_leavers_examples) = {{"list the disabled accounts", "lapse scim leavers", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_scim_leavers = {
     "scim leavers", "", 0, 0, "list the accounts that SCIM clients have disabled",
-    "At the time in ROLES EXPIRE, the user loses all roles and eligibility, and the state changes to retired. An account without a PERSON has never logged in, and cannot log in. Requires the operator or auditor role.",
+    "At the time in ROLES EXPIRE, the disabled user loses all roles and eligibility, and the state changes to retired. An account without a PERSON has never logged in, and cannot log in. Requires the operator or auditor role.",
     NULL, scim_leavers_examples, cmd_scim_leavers, true, .reads = true};
 
 EXAMPLES(scim_enable_examples) = {

@@ -373,7 +373,7 @@ static const struct cli_flag watch_flags[] = {
 EXAMPLES(watch_examples) = {
     {"print only the current grants",
      "lapse watch --snapshot --resource 'db/prod/*' --limit 0", PROXY, NULL, 0},
-    {"resume at the position where a program stopped, with JSON output", "lapse watch --from 1/1 --limit 1 --output json", PROXY, "ACTIVE", 0}, NO_EXAMPLES};
+    {"resume at the position where an earlier watch stopped, with JSON output", "lapse watch --from 1/1 --limit 1 --output json", PROXY, "ACTIVE", 0}, NO_EXAMPLES};
 const struct cli_command command_watch = {
     "watch", "", 0, 0, "print events as they happen", "The command reconnects automatically and misses no event. If the cluster cannot resume where the watch stopped, the command prints \"resync\" and then all grants and locks in scope again.\n\nThe command switches to another node, and reports this on standard error, when its node has no quorum or lags by more than 2 s, does not respond to a ping within 4 s, or sends no message for 15 s.\n\n--resource selects every grant and lock that overlaps the resource. Locks on subjects and logins are in every scope. Only enforcers, approvers, operators and auditors receive locks.\n\nWith --snapshot, --limit 0 exits after the snapshot.",
     watch_flags, watch_examples, cmd_watch, true};

@@ -312,7 +312,7 @@ static int print_explanation(struct cli *cli, const struct inquiry *inquiry)
             fprintf(stderr, "Node %" PRIu64 " was not queried, so its refusals are missing from this output: %s.\n",
                     node->id,
                     strcmp(node->link, "unreachable") == 0 ? "it is unreachable"
-                                                           : "it is not in --endpoints, or it did not respond");
+                                                           : "the node is not in --endpoints, or it did not respond");
     }
     return n > 0 ? CLI_OK : CLI_NO_MATCH;
 }

@@ -169,7 +169,7 @@ lapse_result plan_replace_node(struct plan *plan, const char *dir, const char *o
                           there->id);
     if (nodes->n < 3)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "the remaining nodes have no quorum without this node; see docs/operations/restore.md");
+                          "the remaining nodes would have no quorum without this node; see docs/operations/restore.md");
     lapse_result result = append_machine(&plan->removed, leaves, PLAN_MACHINES_MAX, error);
     if (!lapse_is_ok(result))
         return result;

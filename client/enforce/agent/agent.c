@@ -128,11 +128,13 @@ static void write_metrics(void *point, struct exposition *page)
     const struct agent *agent = CONTAINER_OF(point, struct agent, point);
     struct programs_status programs;
     programs_get_status(agent->programs, &programs);
-    exposition_number(page, "lapse_agent_programs", "gauge",
-                      "Programs that terminate their own connections and have an open event stream",
-                      programs.connected);
+    exposition_number(
+        page, "lapse_agent_programs", "gauge",
+        "Programs that close their own client connections on revocation, and are connected to the agent's event stream",
+        programs.connected);
     exposition_number(page, "lapse_agent_programs_disconnected", "gauge",
-                      "Registered programs without an open event stream; their connections count as open",
+                      "Registered programs that are disconnected from the agent's event stream; their client "
+                      "connections count as open",
                       programs.silent);
     exposition_number(page, "lapse_agent_connections_unconfirmed", "gauge",
                       "Connections that a program must terminate and has not yet confirmed as closed",

@@ -101,8 +101,8 @@ const struct setting point_settings[] = {
      .help = "Longest time for which this machine and its clocks may be paused, as in a live migration or VM snapshot"},
     {"point", "max-work-ms", set_max_work, MEMBER(max_work_ms), .fallback = "0", .max = LIMIT_MAX_WORK_MS_MAX,
      .accepted = "0, or a number from 1000 to 2592000000",
-     .help = "Longest time that work can outlive this point; after it, unverified work is recorded as finished (0: the "
-             "default)"},
+     .help = "Longest time that sessions or tool calls can continue after this point loses control of them; the "
+             "cluster then attests their exposure (0: the default)"},
     {"point", "terminate-when-stale", setting_word, MEMBER(end_when_stale), .fallback = "default", .words = stale_words,
      .help = "Whether existing sessions are terminated when the lease expires: yes, no or default"},
     {"point", "max-stale-ms", setting_number, MEMBER(max_stale_ms), .fallback = "0", .max = LIMIT_MAX_STALE_MS,
@@ -112,7 +112,7 @@ const struct setting point_settings[] = {
      .help = "Maximum number of grants in the in-memory cache"},
     {"point", "state-directory", setting_text, MEMBER(state_directory), .fallback = "",
      .example = "/var/lib/lapse-agent",
-     .help = "Directory that stores the last known cluster history and membership across restarts"},
+     .help = "Directory that stores the cluster's last known revision, audit log head and members across restarts"},
     {"metrics", "listen", set_address, MEMBER(metrics), .fallback = "",
      .accepted = "ADDRESS:PORT, [IPV6-ADDRESS]:PORT or unix:/PATH", .example = "127.0.0.1:7482",
      .help = "Listen address for /metrics (Prometheus), /healthz and /readyz"},

@@ -111,7 +111,7 @@ static const char *verify_record(int fd)
         for (size_t i = 0; i < ARRAY_LEN(record.supervisors); i++)
             if (record.supervisors[i] > 1)
                 (void)kill(record.supervisors[i], SIGCONT);
-        return "its supervisor process is still running";
+        return "the MCP server's supervisor process is still running";
     }
     if (len == 0 || (len == (ssize_t)sizeof record && is_environment_gone(&record)))
         return NULL;

@@ -530,7 +530,7 @@ static lapse_result copy_termination_options(struct guard_settings *settings, co
     if (always && settings->terminate_timeout_ms > LIMIT_POINT_END_MS)
         return lapse_fail(
             error, LAPSE_INVALID_ARGUMENT,
-            "terminate_timeout_ms must be at most %u, because revocations wait that long if this point is unresponsive",
+            "terminate_timeout_ms must be at most %u, because it delays revocations if this point is unresponsive",
             LIMIT_POINT_END_MS);
     return lapse_ok();
 }

@@ -255,7 +255,7 @@ static void handle_progress(struct lapse_guard *guard, const struct guard_messag
     if (!guard->state.complete || guard->state.resyncing)
         return;
     if (!guard_state_progress(&guard->state, message->epoch, revision))
-        guard_stream_cancel(guard, "the node sent a progress mark for an older revision or another epoch");
+        guard_stream_cancel(guard, "the node sent a progress notification for an older revision or another epoch");
     store_hash(guard, message, revision);
 }
 

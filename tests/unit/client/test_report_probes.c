@@ -232,9 +232,9 @@ Test(report_probes, reports_a_probe_with_more_grants_than_rounds)
     fixture.now_ms += HOUR_MS;
     submit_report("user:probe", two);
     json_t *document = document_until(INT64_MAX);
-    expect_finding(
-        document, "probes", 0,
-        "user:probe had 5 short grants, 0 ms in total, to test db/prod/orders: read; 3 MORE than it has reported: "
-        "check whether its certificate is compromised");
+    expect_finding(document, "probes", 0,
+                   "user:probe had 5 short grants, 0 ms in total, to test db/prod/orders: read; it had 3 MORE grants "
+                   "than it has reported: "
+                   "check whether its certificate is compromised");
     json_decref(document);
 }

@@ -170,7 +170,7 @@ static const char *describe_fault(int fault)
     case EINPROGRESS:
         return "it uses Multipath TCP, and the client can add subflows until the kernel drops the connection";
     case EACCES:
-        return "its port is not in connections.ports";
+        return "the connection's port is not in connections.ports";
     case EBUSY:
         return "the kernel did not close the socket";
     case ENOSYS:

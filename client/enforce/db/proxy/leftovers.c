@@ -56,7 +56,7 @@ static bool is_left_as_another(struct pg_server *pg_server, const char *const wh
         return true;
     if (owner[0] == '\0')
         return false;
-    (void)lapse_fail(error, LAPSE_UNAVAILABLE, "the session's role can switch to the role that owns it");
+    (void)lapse_fail(error, LAPSE_UNAVAILABLE, "the session's role can switch to the role that owns the transaction");
     name_transactions(pg_server, owner, error);
     return true;
 }

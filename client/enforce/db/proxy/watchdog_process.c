@@ -307,7 +307,8 @@ static void terminate_on(struct state *state, int at)
  * gone. Otherwise they count as open. */
 static void handle_unreachable(struct state *state)
 {
-    static const char replaced[] = "its server is unreachable, and the address now points to a different server";
+    static const char replaced[] =
+        "the session's server is unreachable, and the address now points to a different server";
     bool elsewhere = state->pg_servers.items[state->pg_servers.current].connection != NULL;
     for (uint32_t i = 0; i < state->n; i++) {
         struct backend *backend = &state->backends[i];
