@@ -69,7 +69,7 @@ struct visitor *visitors_enter(struct visitors *visitors, int socket)
     return visitor;
 }
 
-void visitors_heard(struct visitors *visitors, struct visitor *visitor)
+void visitors_record_activity(struct visitors *visitors, struct visitor *visitor)
 {
     if (visitor->pool == NULL)
         return;

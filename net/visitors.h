@@ -4,7 +4,7 @@
  * connections cannot lock out other clients.
  *
  *   visitors_enter --> waiting (evictable) --visitors_work--> working (never evicted)
- *                         ^-------------visitors_heard------------'
+ *                         ^-------------visitors_record_activity------------'
  *
  * All functions run on the server's thread. */
 #ifndef LAPSE_NET_VISITORS_H
@@ -41,8 +41,8 @@ void visitors_init(struct visitors *visitors, uint32_t max, uint32_t max_working
  * to the server as a close by the client. */
 struct visitor *visitors_enter(struct visitors *visitors, int socket);
 /* Records activity on the connection, which moves it to the end of the eviction order. */
-void visitors_heard(struct visitors *visitors, struct visitor *visitor);
-/* Protects a connection from eviction while a slow response is being prepared, until visitors_heard or visitors_leave.
+void visitors_record_activity(struct visitors *visitors, struct visitor *visitor);
+/* Protects a connection from eviction while a slow response is being prepared, until visitors_record_activity or visitors_leave.
  * Returns false if the connection has been evicted, or if too many responses are in progress in total or for its
  * network. */
 bool visitors_work(struct visitors *visitors, struct visitor *visitor) LAPSE_MUST_USE;

@@ -7,7 +7,7 @@ struct tls_files certificates_files(const struct config *config)
 {
     return (struct tls_files){.certificate = config->certificate,
                               .key = config->key,
-                              .authorities = config->authorities,
+                              .ca_file = config->ca_file,
                               .deny_list = config->deny_list[0] == '\0' ? NULL : config->deny_list};
 }
 

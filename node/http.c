@@ -110,7 +110,7 @@ static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, 
     struct http_server *server = arg;
     (void)version, (void)upload, (void)upload_size;
     if (*state == NULL)
-        visitors_heard(&server->http.visitors, http1_visitor(connection));
+        visitors_record_activity(&server->http.visitors, http1_visitor(connection));
     if (*state == NULL && !http1_announces_body(connection)) {
         *state = &seen;
         return MHD_YES;

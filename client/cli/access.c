@@ -94,7 +94,7 @@ static lapse_result find_identity(struct access *access, struct lapse_error *err
     struct tls_identity *identity;
     const struct cli *cli = access->cli;
     const struct tls_files files = {
-        .certificate = cli_text(cli, "cert"), .key = cli_text(cli, "key"), .authorities = cli_text(cli, "ca")};
+        .certificate = cli_text(cli, "cert"), .key = cli_text(cli, "key"), .ca_file = cli_text(cli, "ca")};
     lapse_result result = tls_identity_load(&files, &identity, error);
     if (!lapse_is_ok(result))
         return result;

@@ -143,7 +143,7 @@ static lapse_result complete_login(const struct session_task *task, struct perso
                                    struct lapse_error *error)
 {
     const struct session *session = task->session;
-    char certificate[LOGIN_PATH_SIZE], key[LOGIN_PATH_SIZE], authorities[LOGIN_PATH_SIZE], members[LOGIN_PATH_SIZE];
+    char certificate[LOGIN_PATH_SIZE], key[LOGIN_PATH_SIZE], ca_file[LOGIN_PATH_SIZE], members[LOGIN_PATH_SIZE];
     lapse_result result = login_finish(session->attempt, task->code, done, error);
     if (!lapse_is_ok(result))
         return result;
@@ -151,7 +151,7 @@ static lapse_result complete_login(const struct session_task *task, struct perso
         .endpoints = done->endpoints,
         .certificate = login_file(session->directory, "certificate.pem", certificate),
         .key = login_file(session->directory, "key.pem", key),
-        .authorities = login_file(session->directory, "authorities.pem", authorities),
+        .ca_file = login_file(session->directory, "authorities.pem", ca_file),
         .membership_file = login_file(session->directory, LOGIN_MEMBERS_FILE, members),
         .kind = CONSOLE_SESSION};
     return person_new(&credentials, &task->exchange->console->feeds, person, error);

@@ -68,7 +68,7 @@ static void start_main_loop(struct main_loop *main_loop, struct console *console
     const struct console_credentials *credentials = &console->options->credentials;
     /* A shared console has no certificate of its own. */
     const struct tls_files files = {
-        .certificate = credentials->certificate, .key = credentials->key, .authorities = credentials->authorities};
+        .certificate = credentials->certificate, .key = credentials->key, .ca_file = credentials->ca_file};
     *main_loop = (struct main_loop){.console = console};
     CHECK(uv_loop_init(&main_loop->loop) == 0);
     for (size_t i = 0; i < ARRAY_LEN(termination_signals); i++) {

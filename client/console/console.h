@@ -22,7 +22,7 @@ enum console_kind {
 };
 
 struct console_credentials {
-    const char *endpoints, *certificate, *key, *authorities;
+    const char *endpoints, *certificate, *key, *ca_file;
     const char *profile; /* May be NULL. */
     enum console_kind kind;
     bool fixed_endpoints;        /* As in lapse_client_options. */

@@ -182,7 +182,7 @@ static struct document *document_new(struct exchange *exchange, const char *comm
     const char *const flags[][2] = {{"--endpoints", exchange->person->credentials.endpoints},
                                     {"--cert", exchange->person->credentials.certificate},
                                     {"--key", exchange->person->credentials.key},
-                                    {"--ca", exchange->person->credentials.authorities}};
+                                    {"--ca", exchange->person->credentials.ca_file}};
     for (size_t i = 0; i < ARRAY_LEN(flags); i++) {
         add_argument(document, flags[i][0]);
         add_argument(document, flags[i][1]);

@@ -64,7 +64,7 @@ static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, 
     struct exchange *exchange = *state;
     (void)version;
     if (exchange == NULL) {
-        visitors_heard(&http->server.visitors, http1_visitor(connection));
+        visitors_record_activity(&http->server.visitors, http1_visitor(connection));
         exchange = *state = mem_calloc(1, sizeof *exchange);
         exchange->console = http->console;
         exchange->connection = connection;
@@ -96,7 +96,7 @@ static void on_completed(void *arg, struct MHD_Connection *connection, void **st
     struct console_http *http = arg;
     struct exchange *exchange = *state;
     (void)code;
-    visitors_heard(&http->server.visitors, http1_visitor(connection));
+    visitors_record_activity(&http->server.visitors, http1_visitor(connection));
     if (exchange == NULL)
         return;
     if (exchange->response != NULL)

@@ -51,7 +51,7 @@ static int cmd_console(struct cli *cli)
         .credentials = {.endpoints = cli_text(cli, "endpoints"),
                         .certificate = cli_text(cli, "cert"),
                         .key = cli_text(cli, "key"),
-                        .authorities = cli_text(cli, "ca"),
+                        .ca_file = cli_text(cli, "ca"),
                         .profile = cli->profile,
                         .fixed_endpoints = cli->has_fixed_endpoints,
                         .membership_file =

@@ -72,7 +72,7 @@ static lapse_result add_node_client(struct nodes *nodes, const char *endpoints, 
     const struct lapse_client_options options = {.endpoints = endpoints,
                                                  .certificate = nodes->credentials->certificate,
                                                  .key = nodes->credentials->key,
-                                                 .ca_file = nodes->credentials->authorities,
+                                                 .ca_file = nodes->credentials->ca_file,
                                                  .stale = true,
                                                  .fixed_endpoints = true};
     lapse_result result = lapse_client_new(&options, client, error);

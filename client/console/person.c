@@ -26,7 +26,7 @@ lapse_result person_new(const struct console_credentials *credentials, struct fe
     const struct lapse_client_options options = {.endpoints = credentials->endpoints,
                                                  .certificate = credentials->certificate,
                                                  .key = credentials->key,
-                                                 .ca_file = credentials->authorities,
+                                                 .ca_file = credentials->ca_file,
                                                  .fixed_endpoints = credentials->fixed_endpoints,
                                                  .membership_file = credentials->membership_file};
     struct person *person = mem_calloc(1, sizeof *person);
@@ -36,7 +36,7 @@ lapse_result person_new(const struct console_credentials *credentials, struct fe
     person->credentials.endpoints = copy_string(credentials->endpoints);
     person->credentials.certificate = copy_string(credentials->certificate);
     person->credentials.key = copy_string(credentials->key);
-    person->credentials.authorities = copy_string(credentials->authorities);
+    person->credentials.ca_file = copy_string(credentials->ca_file);
     person->credentials.profile = copy_string(credentials->profile);
     person->credentials.membership_file = NULL;
     lapse_result result = lapse_client_new(&options, &person->client, error);
@@ -65,7 +65,7 @@ void person_unref(struct person *person)
         free_string(person->credentials.endpoints);
         free_string(person->credentials.certificate);
         free_string(person->credentials.key);
-        free_string(person->credentials.authorities);
+        free_string(person->credentials.ca_file);
         free_string(person->credentials.profile);
         free(person);
     }

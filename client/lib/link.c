@@ -129,7 +129,7 @@ void link_free(struct link *link)
         return;
     free(link->certificate);
     free(link->key);
-    free(link->authorities);
+    free(link->ca_file);
     free(link->server);
     free(link->membership_file);
     for (uint32_t i = 0; i < link->n_endpoints; i++)
@@ -142,7 +142,7 @@ void link_free(struct link *link)
 lapse_result link_check_files(const struct link *link, struct lapse_error *error)
 {
     struct tls_identity *identity = NULL;
-    struct tls_files files = {link->certificate, link->key, link->authorities, NULL};
+    struct tls_files files = {link->certificate, link->key, link->ca_file, NULL};
     lapse_result result = tls_identity_load(&files, &identity, error);
     tls_identity_unref(identity);
     return result;
@@ -150,7 +150,7 @@ lapse_result link_check_files(const struct link *link, struct lapse_error *error
 
 static lapse_result identity_load(struct link *link, struct lapse_error *error)
 {
-    struct tls_files files = {link->certificate, link->key, link->authorities, NULL};
+    struct tls_files files = {link->certificate, link->key, link->ca_file, NULL};
     return tls_identity_renew(&files, &link->identity, error);
 }
 
@@ -162,7 +162,7 @@ static lapse_result copy_settings(struct link *link, const struct lapse_client_o
                           "a certificate, its key and a CA certificate are required, as PEM files");
     link->certificate = mem_strdup(options->certificate);
     link->key = mem_strdup(options->key);
-    link->authorities = mem_strdup(options->ca_file);
+    link->ca_file = mem_strdup(options->ca_file);
     link->server = options->server == NULL ? NULL : mem_strdup(options->server);
     link->stale = options->stale;
     link->has_fixed_endpoints = options->fixed_endpoints;

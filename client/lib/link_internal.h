@@ -87,7 +87,7 @@ struct link {
     struct link_poll poll;
     uv_timer_t refresh;
 
-    char *certificate, *key, *authorities, *server;
+    char *certificate, *key, *ca_file, *server;
     struct tls_identity *identity;
     bool stale;
     struct endpoint *only; /* With `stale`, the first endpoint that responded. The link uses no other. */

@@ -126,7 +126,7 @@ static struct slice principal_of(struct slice uri, const char *domain, uint8_t b
     return slice_of(buffer, start + name.len);
 }
 
-bool login_uri_is_made(struct slice uri, const char *domain)
+bool login_uri_is_canonical(struct slice uri, const char *domain)
 {
     uint8_t buffer[LIMIT_PRINCIPAL];
     char expected[LIMIT_PRINCIPAL + 1];
@@ -137,5 +137,5 @@ bool login_uri_is_made(struct slice uri, const char *domain)
 
 bool login_uri_is_person(struct slice uri)
 {
-    return starts_with(uri, PERSON_URI) && login_uri_is_made(uri, ANY_DOMAIN);
+    return starts_with(uri, PERSON_URI) && login_uri_is_canonical(uri, ANY_DOMAIN);
 }

@@ -16,8 +16,8 @@
 lapse_result login_uri_make(struct slice principal, const char *domain, char uri[LIMIT_PRINCIPAL + 1],
                             struct lapse_error *error) LAPSE_MUST_USE;
 /* Returns true if login_uri_make produces exactly this URI for some principal. No other spelling is accepted. */
-bool login_uri_is_made(struct slice uri, const char *domain);
-/* Like login_uri_is_made, but only for the form lapse:user:NAME, which does not depend on the domain. */
+bool login_uri_is_canonical(struct slice uri, const char *domain);
+/* Like login_uri_is_canonical, but only for the form lapse:user:NAME, which does not depend on the domain. */
 bool login_uri_is_person(struct slice uri);
 
 #endif

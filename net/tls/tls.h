@@ -24,7 +24,7 @@ struct tls_identity;
 struct tls_files {
     const char *certificate; /* PEM chain that begins with the leaf. */
     const char *key;         /* Unencrypted PEM key. pem_file_read checks its permissions. */
-    const char *authorities; /* PEM file with CA certificates and, optionally, revocation lists (CRLs). */
+    const char *ca_file;     /* PEM file with CA certificates and, optionally, revocation lists (CRLs). */
     /* Optional file of rejected peers. Each line has a principal, or the lower-case hexadecimal SHA-256 thumbprint of a
      * leaf or CA certificate. Comments begin with #. */
     const char *deny_list;

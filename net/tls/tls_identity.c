@@ -345,7 +345,7 @@ lapse_result tls_identity_load(const struct tls_files *files, struct tls_identit
     if (lapse_is_ok(result))
         result = load_key(loaded->context, files, error);
     if (lapse_is_ok(result))
-        result = load_authorities(loaded, files->authorities, error);
+        result = load_authorities(loaded, files->ca_file, error);
     if (lapse_is_ok(result))
         result = load_deny_list(loaded, files->deny_list, error);
     if (lapse_is_ok(result))
@@ -377,7 +377,7 @@ static bool is_current(const struct tls_identity *identity, const void *digests)
 lapse_result tls_identity_renew(const struct tls_files *files, struct tls_identity **identity,
                                 struct lapse_error *error)
 {
-    const char *const paths[] = {files->certificate, files->key, files->authorities, files->deny_list};
+    const char *const paths[] = {files->certificate, files->key, files->ca_file, files->deny_list};
     uint8_t digests[ARRAY_LEN(paths)][32] = {{0}};
     _Static_assert(sizeof digests == sizeof(*identity)->files_sha256, "each file needs a digest");
     lapse_result result = lapse_ok();

@@ -176,7 +176,7 @@ static lapse_result check_login(const STACK_OF(X509) * chain, bool server, const
         return lapse_fail(
             error, LAPSE_UNAUTHENTICATED,
             "%s: a login certificate must be signed by a node's signer, which must be signed by the login CA", source);
-    if (!login_uri_is_made(slice_str(peer->principal), domain))
+    if (!login_uri_is_canonical(slice_str(peer->principal), domain))
         return lapse_fail(
             error, LAPSE_UNAUTHENTICATED,
             "%s: a login CA cannot certify %s: it may certify only people and workloads, named in canonical form",

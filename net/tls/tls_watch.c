@@ -57,7 +57,7 @@ static uv_fs_poll_t *start_polling(struct tls_watch *watch, const char *path)
  * stat continues, and an assertion in fs-poll.c fails. */
 void tls_watch_set_files(struct tls_watch *watch, const struct tls_files *files)
 {
-    const char *const paths[] = {files->certificate, files->key, files->authorities, files->deny_list};
+    const char *const paths[] = {files->certificate, files->key, files->ca_file, files->deny_list};
     _Static_assert(ARRAY_LEN(paths) == ARRAY_LEN(watch->files), "each file needs a handle");
     stop_polling(watch);
     for (size_t i = 0; i < ARRAY_LEN(paths); i++)

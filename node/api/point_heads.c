@@ -155,7 +155,7 @@ void point_check_head(struct point_stream *stream)
      * that was already registered, it is the original one, which may be old. */
     uint64_t epoch = 0, oldest = 0, newest = 0;
     ring_bounds(core_ring(stream->subscription.edge->core), &epoch, &oldest, &newest);
-    job->upto = newest;
+    job->up_to = newest;
     job->epoch = stream->subscription.core_request->epoch;
     job->deadline_us = clock_boot_us() + CHECK_TOTAL_MS * 1000LL;
     job->reply_to = &stream->subscription.edge->mailbox;

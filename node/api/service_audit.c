@@ -33,9 +33,9 @@
 
 struct audit_call {
     struct edge *edge;
-    struct grpc_call *grpc;  /* NULL once the stream is closed. */
+    struct grpc_call *grpc;         /* NULL once the stream is closed. */
     struct core_call *core_request; /* Reused for every call to the core. */
-    struct audit_job job;    /* Reused for every request to the audit. */
+    struct audit_job job;           /* Reused for every request to the audit. */
     bool at_core, at_audit;
     bool opened;    /* The job was submitted at least once. */
     bool has_piece; /* `job` holds a piece that waits for the core's recheck. */
@@ -210,7 +210,7 @@ static void begin_job(struct audit_call *call)
         return;
     }
     call->opened = true;
-    call->job.upto = call->core_request->revision;
+    call->job.up_to = call->core_request->revision;
     if (call->from_now)
         call->job.cursor = call->core_request->revision + 1;
     submit_to_audit(call);
@@ -270,7 +270,8 @@ static lapse_result parse_audit_filter(struct audit_call *call, const lapse_v1_A
             return result;
         memcpy(filter->grant, &grant, sizeof filter->grant);
     }
-    lapse_result result = principal_canonicalize(call->filter.subject, call->core_request->own, "filter.subject", error);
+    lapse_result result =
+        principal_canonicalize(call->filter.subject, call->core_request->own, "filter.subject", error);
     if (lapse_is_ok(result))
         result = principal_canonicalize(call->filter.actor, call->core_request->own, "filter.actor", error);
     if (!lapse_is_ok(result))

@@ -69,7 +69,8 @@ void audit_set_keep(struct audit *audit, int64_t keep_ms, uint64_t keep_bytes);
 
 /* Adds the event at `log_position`, which must directly follow the previous one. Its bytes are in `holder`, which is retained
  * until they are written. audit_flush passes it to the writer. */
-void audit_event(struct audit *audit, const struct audit_position *log_position, struct blob *holder, struct slice event);
+void audit_event(struct audit *audit, const struct audit_position *log_position, struct blob *holder,
+                 struct slice event);
 /* Passes the added events to the writer. Never blocks. Returns false if it passed nothing, so call it again soon. */
 bool audit_flush(struct audit *audit);
 /* Reports that a snapshot has replaced the store. The skipped revisions become a gap. */
@@ -161,7 +162,7 @@ struct audit_job {
     bool in_force; /* QUERY: also return the ACTIVATED event of each grant that was active at filter.from_ms. */
     /* QUERY, EVIDENCE: a caller that may read only the records of its own grants. Empty means no restriction. */
     struct slice viewer;
-    uint64_t upto;              /* The job waits until the database has reached this revision. */
+    uint64_t up_to;             /* The job waits until the database has reached this revision. */
     int64_t deadline_us;        /* Boot time after which the job fails with UNAVAILABLE. */
     struct audit_claim claim;   /* CHECK. `upto` is the revision applied after the claimant's registration. */
     struct audit_position seen; /* CHECK: an unsigned position that the claimant has seen. Revision 0 means none. */

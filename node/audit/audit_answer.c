@@ -40,8 +40,8 @@ static lapse_result find_hash(struct audit_db *db, const struct audit_gaps *trac
 }
 
 /* Reads the part of the range that is in the segment of its last record. Returns false if none of it is available. */
-static bool read_piece(struct audit_db *db, const struct audit_gaps *tracker, const struct audit_frame_range *requested_range,
-                       struct piece *piece)
+static bool read_piece(struct audit_db *db, const struct audit_gaps *tracker,
+                       const struct audit_frame_range *requested_range, struct piece *piece)
 {
     struct lapse_error error;
     struct audit_record record;
@@ -70,12 +70,13 @@ static bool read_piece(struct audit_db *db, const struct audit_gaps *tracker, co
            lapse_is_ok(find_hash(db, tracker, piece->first - 1, &piece->head, &error));
 }
 
-static void encode_piece(const struct piece *piece, const struct audit_frame_range *requested_range, bool found, uint64_t oldest,
-                         struct buf *out)
+static void encode_piece(const struct piece *piece, const struct audit_frame_range *requested_range, bool found,
+                         uint64_t oldest, struct buf *out)
 {
     static const struct chain_head none;
     struct slice hash = slice_of(found ? piece->head.hash : none.hash, sizeof none.hash);
-    struct audit_frame answer = {.kind = AUDIT_RECORDS, .records = {.sequence = requested_range->sequence, .hash = hash}};
+    struct audit_frame answer = {.kind = AUDIT_RECORDS,
+                                 .records = {.sequence = requested_range->sequence, .hash = hash}};
     if (found) {
         answer.records.first = piece->first;
         answer.records.last = requested_range->last;
@@ -202,7 +203,7 @@ static lapse_result judge_position(struct audit_db *db, const struct audit_gaps 
 {
     struct chain_head ours;
     struct lapse_error error;
-    if (claim->epoch != job->epoch || claim->revision > job->upto) {
+    if (claim->epoch != job->epoch || claim->revision > job->up_to) {
         job->verdict = claim->epoch < job->epoch ? AUDIT_UNKNOWN : AUDIT_ROLLBACK;
         return lapse_ok();
     }
@@ -239,7 +240,7 @@ static lapse_result check_claim(struct audit *audit, struct audit_db *db, const 
         log_error("an enforcement point has an audit head that this cluster signed but no longer has: audit records "
                   "were lost or modified",
                   LOG_U64("signer", job->claim.node_id), LOG_U64("revision", job->claim.revision),
-                  LOG_U64("epoch", job->claim.epoch), LOG_U64("registration", job->upto));
+                  LOG_U64("epoch", job->claim.epoch), LOG_U64("registration", job->up_to));
     }
     return result;
 }

@@ -35,12 +35,12 @@ static bool is_runnable(const struct audit *audit, const struct audit_job *job, 
     if (should_abort(audit, job, now_us))
         return true;
     if (job->op == AUDIT_HEAD)
-        return audit_gaps_complete_revision(tracker) > 0 && tracker->newest >= job->upto && audit->head != NULL;
+        return audit_gaps_complete_revision(tracker) > 0 && tracker->newest >= job->up_to && audit->head != NULL;
     if (job->op == AUDIT_TAIL) {
         bool is_idle = job->idle_us != 0 && now_us > job->idle_us;
-        return (tracker->newest >= job->cursor || is_new_head(audit, job) || is_idle) && tracker->newest >= job->upto;
+        return (tracker->newest >= job->cursor || is_new_head(audit, job) || is_idle) && tracker->newest >= job->up_to;
     }
-    return tracker->newest >= job->upto && tracker->newest > 0;
+    return tracker->newest >= job->up_to && tracker->newest > 0;
 }
 
 static struct audit_job *take_job(struct audit *audit, int64_t now_us)

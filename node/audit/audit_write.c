@@ -337,7 +337,7 @@ static bool is_awaited(const struct audit *audit)
     if (atomic_load(&audit->durable_wanted) > atomic_load(&audit->durable))
         return true;
     for (const struct audit_job *job = audit->jobs; job != NULL; job = job->next)
-        if (job->upto > audit->published.newest)
+        if (job->up_to > audit->published.newest)
             return true;
     return false;
 }

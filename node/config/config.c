@@ -51,7 +51,7 @@ const struct setting settings[] = {
      .help = "PEM file with this node's certificate chain, leaf first; the SPIFFE ID must end in /lapse/node/ID"},
     {"tls", "key", .fallback = "", PATH(key), .live = true,
      .help = "PEM file with this node's private key, readable only by its owner"},
-    {"tls", "ca-file", .fallback = "", PATH(authorities), .live = true,
+    {"tls", "ca-file", .fallback = "", PATH(ca_file), .live = true,
      .help = "PEM file with the CA certificates that verify nodes and clients"},
     {"tls", "deny-list", .fallback = "", PATH(deny_list), .live = true,
      .help =

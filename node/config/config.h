@@ -28,7 +28,7 @@ struct config {
     /* [tls] PEM files. deny_list may be empty. */
     char certificate[CONFIG_PATH_SIZE];
     char key[CONFIG_PATH_SIZE];
-    char authorities[CONFIG_PATH_SIZE];
+    char ca_file[CONFIG_PATH_SIZE];
     char deny_list[CONFIG_PATH_SIZE];
     /* [raft] */
     uint32_t election_timeout_ms; /* 150 */

@@ -39,7 +39,7 @@ static lapse_result check_files(const struct config *config, struct lapse_error 
     if (lapse_is_ok(result))
         result = check_key(config->key, error);
     if (lapse_is_ok(result))
-        result = check_file("tls.ca-file", config->authorities, error);
+        result = check_file("tls.ca-file", config->ca_file, error);
     if (lapse_is_ok(result) && config->deny_list[0] != '\0')
         result = check_file("tls.deny-list", config->deny_list, error);
     return result;

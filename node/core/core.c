@@ -329,7 +329,7 @@ static void on_members_reported(void *arg, uint64_t by, uint64_t index, struct s
     struct core *core = arg;
     struct members members;
     if (!lapse_is_ok(members_decode(configuration, &members, NULL)) ||
-        !replica_told_members(core->replica, by, index, &members))
+        !replica_record_reported_members(core->replica, by, index, &members))
         return;
     disconnect_nonmembers(core);
     for (uint32_t i = 0; i < members.n; i++)

@@ -77,7 +77,7 @@ void core_certificates_check(struct core *core)
     check_login_certificates(core);
     if (core->config.scim.host[0] != '\0' && core->config.scim_certificate[0] != '\0')
         expiry_warn_if_near(EXPIRY_OWN, core->config.scim_certificate, core->scim_shown);
-    expiry_warn_if_near(EXPIRY_CA, core->config.authorities, ca);
+    expiry_warn_if_near(EXPIRY_CA, core->config.ca_file, ca);
     check_peer_certificates(core);
     metric_set(METRIC_CLIENTS_LEFT_S, expiry_clients_left_s());
 }

@@ -55,7 +55,7 @@ void core_directory_housekeep(struct core *core)
     struct side_file *latest = &core->directory.latest;
     if (is_due(core->directory.has_unsent, &core->directory.sent_ms, SEND_INTERVAL_MS)) {
         core->directory.has_unsent = false;
-        peers_tell_position(core->peers);
+        peers_send_position(core->peers);
     }
     if (side_file_is_free(latest) && is_due(core->directory.has_unsaved, &core->directory.saved_ms, SAVE_MS)) {
         core->directory.has_unsaved = false;

@@ -320,6 +320,6 @@ void core_lease_set_gauges(struct core *core)
     metric_set(METRIC_BARRIER_OLDEST_MS, oldest_barrier_ms(core));
     metric_set(METRIC_RECEIPTS_ENFORCED, (int64_t)leader.receipts_enforced);
     metric_set(METRIC_RECEIPTS_FAILED, (int64_t)leader.receipts_failed);
-    metric_set(METRIC_RECEIPTS_LEASE_EXPIRED, (int64_t)leader.receipts_lapsed);
+    metric_set(METRIC_RECEIPTS_LEASE_EXPIRED, (int64_t)leader.receipts_lease_expired);
     metric_set(METRIC_RECEIPTS_LEFT, (int64_t)leader.receipts_left);
 }

@@ -182,7 +182,7 @@ static void on_housekeeping(uv_timer_t *timer)
         log_warn("this machine and its clock were paused", LOG_I64("ms", new_pause_ms));
     bool closely = core->housekeeping_rounds++ % SPACE_ROUNDS == 0;
     if (closely) {
-        log_look_at_space(core->log);
+        log_check_free_space(core->log);
         core_certificates_check(core);
     }
     bool low = log_is_low_on_space(core->log) || core_audit_is_full(core);

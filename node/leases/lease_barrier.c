@@ -225,22 +225,22 @@ static void add_receipt(struct lease_leader *leader, struct lease_barrier *barri
     leader->barrier_complete |= ++barrier->ready >= barrier->needed;
 }
 
-void lease_settle(struct lease_leader *leader, struct lease_point *point, uint64_t upto, enum receipt_level level,
+void lease_settle(struct lease_leader *leader, struct lease_point *point, uint64_t up_to, enum receipt_level level,
                   int64_t now_us)
 {
     /* The barriers of revisions that are not applied yet are unknown. */
-    if (upto > leader->seen_revision)
-        upto = leader->seen_revision;
-    if (upto <= point->settled)
+    if (up_to > leader->seen_revision)
+        up_to = leader->seen_revision;
+    if (up_to <= point->settled)
         return;
     for (uint32_t i = first_above(leader, point->settled); i < leader->n_barriers; i++) {
         struct lease_barrier *barrier = &leader->barriers[i];
-        if (barrier->revision > upto)
+        if (barrier->revision > up_to)
             break;
         if (is_waiting_for(leader, barrier, point))
             add_receipt(leader, barrier, point, level, now_us);
     }
-    point->settled = upto;
+    point->settled = up_to;
 }
 
 bool lease_settle_confirmed(struct lease_leader *leader, struct lease_point *point, int64_t now_us)

@@ -448,7 +448,7 @@ void lease_leader_get_status(const struct lease_leader *leader, int64_t now_us, 
     *status = (struct lease_leader_status){.points = leader->points.n,
                                            .receipts_enforced = leader->decided_levels[RECEIPT_ENFORCED],
                                            .receipts_failed = leader->decided_levels[RECEIPT_FAILED],
-                                           .receipts_lapsed = leader->decided_levels[RECEIPT_LEASE_EXPIRED],
+                                           .receipts_lease_expired = leader->decided_levels[RECEIPT_LEASE_EXPIRED],
                                            .receipts_left = leader->decided_levels[RECEIPT_LEFT]};
     if (!leader->leading)
         return;

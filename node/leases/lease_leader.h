@@ -72,7 +72,7 @@ struct lease_leader_status {
     uint32_t barriers_open;
     int64_t oldest_barrier_ms; /* Age of the oldest open barrier. */
     uint32_t points;
-    uint64_t receipts_enforced, receipts_failed, receipts_lapsed, receipts_left; /* Proposed by this process. */
+    uint64_t receipts_enforced, receipts_failed, receipts_lease_expired, receipts_left; /* Proposed by this process. */
 };
 void lease_leader_get_status(const struct lease_leader *leader, int64_t now_us, struct lease_leader_status *status);
 

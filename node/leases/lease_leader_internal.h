@@ -124,7 +124,7 @@ struct lease_barrier {
     uint64_t revision;
     int64_t opened_us;
     uint32_t needed, ready; /* Receipts missing when the barrier was first seen, and receipts created since. */
-    uint32_t scan_position;         /* Position up to which its points were scanned. */
+    uint32_t scan_position; /* Position up to which its points were scanned. */
     bool scanned;           /* The scan is complete. */
 };
 
@@ -239,7 +239,7 @@ void lease_barriers_scan(struct lease_leader *leader, int64_t now_us);
 /* Finds the points that barriers wait for, and drops completed barriers. */
 void lease_barriers_tick(struct lease_leader *leader, int64_t now_us);
 /* Creates receipts for all barriers up to revision `upto` that wait for the point. */
-void lease_settle(struct lease_leader *leader, struct lease_point *point, uint64_t upto, enum receipt_level level,
+void lease_settle(struct lease_leader *leader, struct lease_point *point, uint64_t up_to, enum receipt_level level,
                   int64_t now_us);
 /* Creates the receipts for the revisions that the point has confirmed. Returns false if too many are queued, so retry
  * later. */

@@ -419,7 +419,7 @@ lapse_result consensus_persisted(struct consensus *core, int64_t now_ms, uint64_
         if (tail_term(&core->tail, index + i) != entries[i].term)
             break;
         persisted = index + i;
-        tail_place(&core->tail, index + i, &entries[i]);
+        tail_record_offset(&core->tail, index + i, &entries[i]);
     }
     /* Ignore entries that have since been replaced, or that a snapshot being installed supersedes. */
     if (consensus_installing(core) || persisted <= core->raft.last_stored)
@@ -431,10 +431,10 @@ lapse_result consensus_persisted(struct consensus *core, int64_t now_ms, uint64_
     return consensus_run(core, now_ms, &event, &update, "persisted entries", error);
 }
 
-void consensus_unload(struct consensus *core, uint64_t upto, uint64_t keep_bytes)
+void consensus_unload(struct consensus *core, uint64_t up_to, uint64_t keep_bytes)
 {
-    CHECK(upto <= core->commit);
-    tail_unload(&core->tail, upto, keep_bytes);
+    CHECK(up_to <= core->commit);
+    tail_unload(&core->tail, up_to, keep_bytes);
 }
 
 void consensus_reload(struct consensus *core, uint64_t index, const struct log_entry *entries, uint32_t n)

@@ -29,7 +29,7 @@ struct consensus_effects {
     void (*persist)(void *arg, uint64_t index);
     /* Send the entries after `index`, whose term is `index_term`, up to `upto` to node `to`. If `upto` equals `index`,
      * send a heartbeat. */
-    void (*replicate)(void *arg, uint64_t to, uint64_t index, uint64_t index_term, uint64_t upto);
+    void (*replicate)(void *arg, uint64_t to, uint64_t index, uint64_t index_term, uint64_t up_to);
     /* Node `to` needs a snapshot. This effect is repeated until it has one. */
     void (*snapshot)(void *arg, uint64_t to);
     /* Send any other message. The callback fills in the envelope. */
@@ -75,7 +75,7 @@ bool consensus_leader_gone(struct consensus *core, int64_t now_ms, uint64_t id);
 lapse_result consensus_reconsider_pre_vote(struct consensus *core, int64_t now_ms,
                                            struct lapse_error *error) LAPSE_MUST_USE;
 /* Records that a frame has arrived from node `from`. */
-void consensus_heard(struct consensus *core, int64_t now_ms, uint64_t from);
+void consensus_record_contact(struct consensus *core, int64_t now_ms, uint64_t from);
 /* Returns the leader's ID if it has been silent for too long, in which case the caller calls consensus_leader_gone.
  * Otherwise it returns 0. `vote_requested` means that another node has requested a vote and thus also suspects the leader, which
  * halves the timeout. */
@@ -102,7 +102,7 @@ lapse_result consensus_persisted(struct consensus *core, int64_t now_ms, uint64_
                                  const struct log_entry *entries, uint32_t n, struct lapse_error *error) LAPSE_MUST_USE;
 
 /* Wrappers of tail_unload and tail_reload. Only applied entries may be unloaded. */
-void consensus_unload(struct consensus *core, uint64_t upto, uint64_t keep_bytes);
+void consensus_unload(struct consensus *core, uint64_t up_to, uint64_t keep_bytes);
 void consensus_reload(struct consensus *core, uint64_t index, const struct log_entry *entries, uint32_t n);
 
 /* Appends entries as the leader (see consensus_can_submit) and sets their term. It takes over their references even on

@@ -56,7 +56,7 @@ static void record_silence(struct consensus *core, int64_t now_ms)
         silence->longest_ms[0] = silence->ms;
 }
 
-void consensus_heard(struct consensus *core, int64_t now_ms, uint64_t from)
+void consensus_record_contact(struct consensus *core, int64_t now_ms, uint64_t from)
 {
     if (core->silence.leader != from)
         return;

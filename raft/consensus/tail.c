@@ -122,7 +122,7 @@ void tail_reset(struct tail *tail, uint64_t index, uint64_t term)
     *tail = (struct tail){.first = index + 1, .snapshot_index = index, .snapshot_term = term};
 }
 
-void tail_place(struct tail *tail, uint64_t index, const struct log_entry *written)
+void tail_record_offset(struct tail *tail, uint64_t index, const struct log_entry *written)
 {
     struct tail_slot *slot = slot_at(tail, index);
     if (slot != NULL && slot->entry.data == written->data)
@@ -137,14 +137,14 @@ static void unload_slot(struct tail_slot *slot)
     slot->entry.data = NULL;
 }
 
-void tail_unload(struct tail *tail, uint64_t upto, uint64_t keep_bytes)
+void tail_unload(struct tail *tail, uint64_t up_to, uint64_t keep_bytes)
 {
     for (; tail->reloaded < tail->reloaded_end && tail->reloaded <= tail->unloaded; tail->reloaded++)
         unload_slot(slot_at(tail, tail->reloaded));
     tail->reloaded_end = 0;
-    for (uint64_t index = tail->unloaded < tail->first ? tail->first : tail->unloaded + 1; index <= upto; index++) {
+    for (uint64_t index = tail->unloaded < tail->first ? tail->first : tail->unloaded + 1; index <= up_to; index++) {
         struct tail_slot *slot = slot_at(tail, index);
-        if (slot == NULL || slot->entry.offset == 0 || tail_bytes(tail, index, upto) <= keep_bytes)
+        if (slot == NULL || slot->entry.offset == 0 || tail_bytes(tail, index, up_to) <= keep_bytes)
             return;
         unload_slot(slot);
         tail->unloaded = index;

@@ -55,10 +55,10 @@ void tail_reset(struct tail *tail, uint64_t index, uint64_t term);
 
 /* Records the disk offset of `written` at `index`. It is ignored unless the tail still holds the same payload blob,
  * because a replacement entry is stored elsewhere. */
-void tail_place(struct tail *tail, uint64_t index, const struct log_entry *written);
+void tail_record_offset(struct tail *tail, uint64_t index, const struct log_entry *written);
 /* Frees the payloads of durable commands up to `upto`, except for the last `keep_bytes`, and of all reloaded entries.
  * The entries up to `upto` must be committed. */
-void tail_unload(struct tail *tail, uint64_t upto, uint64_t keep_bytes);
+void tail_unload(struct tail *tail, uint64_t up_to, uint64_t keep_bytes);
 bool tail_is_unloaded(const struct tail *tail, uint64_t index);
 /* Restores the payloads of unloaded entries, with new references, until the next tail_unload. It must not be called
  * again before that. */

@@ -82,7 +82,7 @@ bool log_is_low_on_space(const struct log *log);
 uint64_t log_free_bytes(const struct log *log);
 /* Checks the free space now, because other writers can change it while the log is idle. Any thread may call this
  * function. */
-void log_look_at_space(struct log *log);
+void log_check_free_space(struct log *log);
 
 /* Returns FAILED_PRECONDITION if the directory was written by a release from 0.1 to 0.4. Reads only the identity, and
  * leaves all other faults to log_open. Call it before any other file of the directory is read or written. */

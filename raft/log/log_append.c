@@ -25,10 +25,10 @@ void log_sample_space(struct log *log)
 {
     log->syncs = 0;
     log_reserve_refill(log);
-    log_look_at_space(log);
+    log_check_free_space(log);
 }
 
-void log_look_at_space(struct log *log)
+void log_check_free_space(struct log *log)
 {
     uint64_t bytes;
     if (log->reserve_bytes == 0 || !lapse_is_ok(log->disk->ops->free_bytes(log->disk, &bytes, NULL)))

@@ -156,14 +156,14 @@ static lapse_result execute_install(struct log *log, const struct storage_job *j
 static lapse_result execute_load(struct log *log, struct storage_job *job, struct lapse_error *error)
 {
     char name[LOG_NAME_SIZE];
-    uint64_t upto = job->upto;
+    uint64_t up_to = job->up_to;
     size_t i = log->n_segments;
     for (; i > 0 && log->segments[i - 1] > job->index; i--)
-        upto = log->segments[i - 1] <= upto ? log->segments[i - 1] - 1 : upto;
+        up_to = log->segments[i - 1] <= up_to ? log->segments[i - 1] - 1 : up_to;
     if (i == 0)
         return lapse_ok();
-    CHECK(upto >= job->index && upto - job->index < UINT32_MAX);
-    uint32_t n = (uint32_t)(upto - job->index + 1);
+    CHECK(up_to >= job->index && up_to - job->index < UINT32_MAX);
+    uint32_t n = (uint32_t)(up_to - job->index + 1);
     job->entries = mem_calloc(n, sizeof *job->entries);
     segment_name(log->segments[i - 1], name);
     return segment_read(log->disk, name, job->offset, job->index, n, job->entries, &job->n_entries, error);

@@ -61,7 +61,7 @@ struct storage_job {
     uint64_t voted_for;
     /* For APPEND, the job owns one blob reference per entry, and the entries' offsets are set. For LOAD, `offset`
      * locates the entry `index`, and `entries` is the output. */
-    uint64_t index, upto;
+    uint64_t index, up_to;
     struct log_entry *entries;
     uint32_t n_entries;
     /* For snapshot and backup jobs. */

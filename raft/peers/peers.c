@@ -510,7 +510,7 @@ void peers_set_position(struct peers *peers, struct log_position position)
     peers->position = position;
 }
 
-void peers_tell_position(struct peers *peers)
+void peers_send_position(struct peers *peers)
 {
     struct link *link;
     LIST_FOREACH (link, &peers->links, entry)

@@ -98,7 +98,7 @@ void peers_send(struct peers *peers, uint64_t to, struct slice frame);
  * position. */
 void peers_set_position(struct peers *peers, struct log_position position);
 /* Sends the position to all nodes that have a link to this node. */
-void peers_tell_position(struct peers *peers);
+void peers_send_position(struct peers *peers);
 /* Returns the number of frames to `id` that were dropped since peers_set, or 0 for an unknown peer. */
 uint64_t peers_dropped(const struct peers *peers, uint64_t id);
 /* Sets the cluster ID of a joining node, and closes the links to nodes of other clusters. */

@@ -433,7 +433,7 @@ lapse_result replica_receive(struct replica *replica, uint64_t from, struct slic
     if (!lapse_is_ok(result))
         return result;
     replica_observe(replica, from, &message);
-    consensus_heard(replica->core, replica_now_ms(replica), from);
+    consensus_record_contact(replica->core, replica_now_ms(replica), from);
     return dispatch_message(replica, from, &message, error);
 }
 

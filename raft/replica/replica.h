@@ -268,7 +268,8 @@ bool replica_is_welcome(const struct replica *replica, uint64_t id);
 struct slice replica_configuration(const struct replica *replica, uint64_t *index);
 /* Records the configuration that node `by` reports. Returns true if that node is trusted and its configuration is newer
  * than the local one, in which case frames from its members are also accepted. */
-bool replica_told_members(struct replica *replica, uint64_t by, uint64_t index, const struct members *members);
+bool replica_record_reported_members(struct replica *replica, uint64_t by, uint64_t index,
+                                     const struct members *members);
 /* Accepts frames from the nodes that the operator has listed in node.join. */
 void replica_join(struct replica *replica, const struct members *members);
 

@@ -53,7 +53,7 @@ bool replica_clock_is_plausible(const struct replica *replica, int64_t time_ms)
 bool replica_knows_time(const struct replica *replica)
 {
     return replica->clock.offset != CLOCK_NONE &&
-           (!replica->clock.in_doubt || store_cluster_time(replica->store)->unverified);
+           (!replica->clock.is_unverified || store_cluster_time(replica->store)->unverified);
 }
 
 static void propose_time_command(struct replica *replica, const struct command *command)
@@ -133,16 +133,16 @@ void replica_clock_check(struct replica *replica)
     if (replica->term_entry == 0 || replica->applied < replica->term_entry || replica->batch.setting_time ||
         !consensus_can_submit(replica->core))
         return;
-    bool in_doubt = store_cluster_time(replica->store)->unverified;
-    if (replica_knows_time(replica) && !in_doubt)
+    bool is_unverified = store_cluster_time(replica->store)->unverified;
+    if (replica_knows_time(replica) && !is_unverified)
         return;
     struct clock_voters voters = voters_of(replica, ids);
-    if (in_doubt) {
+    if (is_unverified) {
         cluster_clock_continue_unverified(&replica->clock, &voters, replica->now.boot_us);
         try_verify_time(replica, &voters);
     } else if (cluster_clock_establish(&replica->clock, &voters, replica->now.boot_us,
                                        replica->options.election_timeout_ms * 1000ll) &&
-               replica->clock.in_doubt) {
+               replica->clock.is_unverified) {
         propose_time_command(replica, &(struct command){.type = COMMAND_MARK_TIME_UNVERIFIED});
     }
 }
@@ -151,8 +151,8 @@ void replica_clock_check(struct replica *replica)
 void replica_clock_set(struct replica *replica, bool by_us)
 {
     replica->batch.setting_time = false;
-    if (replica->clock.in_doubt && replica->clock.leading && !store_cluster_time(replica->store)->unverified)
-        cluster_clock_end_doubt(&replica->clock, by_us ? replica->batch.right_offset : CLOCK_NONE);
+    if (replica->clock.is_unverified && replica->clock.leading && !store_cluster_time(replica->store)->unverified)
+        cluster_clock_mark_verified(&replica->clock, by_us ? replica->batch.right_offset : CLOCK_NONE);
 }
 
 int64_t replica_clock_due_us(const struct replica *replica)

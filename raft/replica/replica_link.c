@@ -68,7 +68,8 @@ void replica_send(struct replica *replica, uint64_t to, struct message *message)
         .time_era = cluster_clock_era(&replica->clock),
         .wall_ms = replica_wall_ms(replica),
         /* Send an unverified time without an upper bound, so that no node adopts it as known. */
-        .upper_us = replica->clock.in_doubt ? 0 : cluster_clock_upper_estimate(&replica->clock, replica->now.boot_us),
+        .upper_us =
+            replica->clock.is_unverified ? 0 : cluster_clock_upper_estimate(&replica->clock, replica->now.boot_us),
         .silent_members = leads && replica->silent.term == consensus_term(replica->core) ? replica->silent.members : 0,
     };
     /* A follower expects the leader's next heartbeat. If it is elected instead, it can immediately report the old
@@ -229,15 +230,15 @@ void replica_pump(struct replica *replica, uint64_t to)
     while (sender_next(&replica->sender, consensus_tail(replica->core), to, consensus_match(replica->core, to),
                        consensus_commit(replica->core), replica->now.boot_us, &piece))
         send_piece(replica, to, &piece);
-    uint64_t index, upto;
-    if (replica->loading || !sender_waits_for(&replica->sender, to, &index, &upto))
+    uint64_t index, up_to;
+    if (replica->loading || !sender_waits_for(&replica->sender, to, &index, &up_to))
         return; /* If another follower's entries are being loaded, the next heartbeat retries. */
     int64_t last_contact_us = get_or_add_peer(replica, to)->last_contact_us;
     if (last_contact_us == 0 || replica->now.boot_us - last_contact_us > ROUND_TRIP_US_MAX)
         return; /* The follower is down, so the same entries would be loaded repeatedly. */
     struct storage_job *job = replica_job(STORAGE_LOAD);
     job->index = index;
-    job->upto = upto;
+    job->up_to = up_to;
     job->offset = tail_at(consensus_tail(replica->core), index)->offset;
     job->tag = to;
     replica->loading = true;
@@ -268,13 +269,13 @@ void replica_announce_commit(struct replica *replica)
 
 /* --- Effects of consensus ----------------------------------------------------------------------------------------- */
 
-static void on_replicate(void *arg, uint64_t to, uint64_t index, uint64_t index_term, uint64_t upto)
+static void on_replicate(void *arg, uint64_t to, uint64_t index, uint64_t index_term, uint64_t up_to)
 {
     struct replica *replica = arg;
     uint64_t term = consensus_term(replica->core);
     if (replica->sender.term != term)
         sender_reset(&replica->sender, term);
-    sender_hint(&replica->sender, to, index, index_term, upto, consensus_match(replica->core, to),
+    sender_hint(&replica->sender, to, index, index_term, up_to, consensus_match(replica->core, to),
                 replica->now.boot_us);
     replica_pump(replica, to);
 }

@@ -168,7 +168,7 @@ static uint32_t respond_to_followers(struct replica *replica, struct remote_read
     for (uint32_t i = 0; i < n; i++) {
         struct message response = {.type = MESSAGE_READ_INDEX,
                                    .read_index = {.sequence = remote[i].sequence, .index = index, .end = end}};
-        if (evidence_since_asked(&replica->evidence, replica->options.node_id, remote[i].from) >= stamp)
+        if (evidence_since_for_reader(&replica->evidence, replica->options.node_id, remote[i].from) >= stamp)
             replica_send(replica, remote[i].from, &response);
         else
             remote[left++] = remote[i];

@@ -61,7 +61,8 @@ static void set_naming(struct naming *naming, uint64_t by, uint64_t index, const
         naming->ids[i] = members->list[i].id;
 }
 
-bool replica_told_members(struct replica *replica, uint64_t by, uint64_t index, const struct members *members)
+bool replica_record_reported_members(struct replica *replica, uint64_t by, uint64_t index,
+                                     const struct members *members)
 {
     bool is_newer = index > replica->configuration_index && is_known(replica, by);
     struct naming *naming = is_newer ? naming_of(replica, by) : NULL;

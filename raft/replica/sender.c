@@ -40,14 +40,14 @@ static uint64_t min64(uint64_t a, uint64_t b)
     return a < b ? a : b;
 }
 
-void sender_hint(struct sender *sender, uint64_t to, uint64_t index, uint64_t index_term, uint64_t upto, uint64_t match,
-                 int64_t now_us)
+void sender_hint(struct sender *sender, uint64_t to, uint64_t index, uint64_t index_term, uint64_t up_to,
+                 uint64_t match, int64_t now_us)
 {
     struct sender_peer *peer = find_or_add_peer(sender, to);
     peer->heartbeat = true;
     peer->anchor = index;
     peer->anchor_term = index_term;
-    if (upto == index)
+    if (up_to == index)
         return;
     if (match > peer->match) {
         peer->match = match;
@@ -58,7 +58,7 @@ void sender_hint(struct sender *sender, uint64_t to, uint64_t index, uint64_t in
         peer->next = index + 1;
         peer->progress_us = now_us;
     }
-    peer->want = upto;
+    peer->want = up_to;
 }
 
 void sender_rejected(struct sender *sender, uint64_t from, uint64_t rejected, uint64_t match)
@@ -130,13 +130,13 @@ bool sender_next(struct sender *sender, const struct tail *tail, uint64_t to, ui
     return true;
 }
 
-bool sender_waits_for(struct sender *sender, uint64_t to, uint64_t *index, uint64_t *upto)
+bool sender_waits_for(struct sender *sender, uint64_t to, uint64_t *index, uint64_t *up_to)
 {
     const struct sender_peer *peer = find_peer(sender, to);
     if (peer == NULL || peer->load == 0)
         return false;
     *index = peer->next;
-    *upto = peer->load;
+    *up_to = peer->load;
     return true;
 }
 

@@ -49,8 +49,8 @@ struct sender_piece {
 /* Clears all state after a change of term or members. Only entries from later hints are sent. */
 void sender_reset(struct sender *sender, uint64_t term);
 /* Records that libraft wants node `to` to have the entries after `index`, up to `upto`. */
-void sender_hint(struct sender *sender, uint64_t to, uint64_t index, uint64_t index_term, uint64_t upto, uint64_t match,
-                 int64_t now_us);
+void sender_hint(struct sender *sender, uint64_t to, uint64_t index, uint64_t index_term, uint64_t up_to,
+                 uint64_t match, int64_t now_us);
 /* Records that node `from` has rejected the entries after `rejected`, so that all later ones must be resent. Call it
  * before passing the rejection to libraft. */
 void sender_rejected(struct sender *sender, uint64_t from, uint64_t rejected, uint64_t match);
@@ -59,7 +59,7 @@ bool sender_next(struct sender *sender, const struct tail *tail, uint64_t to, ui
                  int64_t now_us, struct sender_piece *piece);
 /* Returns true if node `to` waits for the unloaded entries `*index` to `*upto`. Call it after sender_next has returned
  * false. */
-bool sender_waits_for(struct sender *sender, uint64_t to, uint64_t *index, uint64_t *upto);
+bool sender_waits_for(struct sender *sender, uint64_t to, uint64_t *index, uint64_t *up_to);
 /* Gets an empty piece that carries the commit index. Returns false unless it would advance the commit index of node
  * `to`. */
 bool sender_announce(struct sender *sender, const struct tail *tail, uint64_t to, uint64_t match, uint64_t commit,

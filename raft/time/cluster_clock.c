@@ -82,14 +82,14 @@ static void update_ceiling(struct cluster_clock *clock, const struct clock_sampl
 
 static void observe_leader(struct cluster_clock *clock, const struct clock_sample *sample, int64_t boot_us)
 {
-    bool in_doubt = sample->upper_us == 0;
+    bool is_unverified = sample->upper_us == 0;
     if (sample->era < clock->era)
         return;
     /* Discard the old bounds, because cluster time may jump past them when a new era begins or an unverified time is
      * corrected. */
-    if (sample->era > clock->era || in_doubt != clock->in_doubt) {
+    if (sample->era > clock->era || is_unverified != clock->is_unverified) {
         clock->era = sample->era;
-        clock->in_doubt = in_doubt;
+        clock->is_unverified = is_unverified;
         clock->current = clock->previous = no_bounds;
         clock->ceiling_us = CLOCK_NONE;
     }
@@ -195,9 +195,9 @@ void cluster_clock_begin_leading(struct cluster_clock *clock, uint64_t term, int
     clock->led_term = term;
     clock->offset = CLOCK_NONE;
     clock->led_since_us = boot_us;
-    if (clock->in_doubt)
+    if (clock->is_unverified)
         clock->current.upper = clock->previous.upper = clock->ceiling_us = CLOCK_NONE;
-    clock->in_doubt = false;
+    clock->is_unverified = false;
 }
 
 void cluster_clock_end_leading(struct cluster_clock *clock, int64_t boot_us)
@@ -317,7 +317,7 @@ static bool establish_cold(struct cluster_clock *clock, const struct clock_voter
     bool is_right = cluster_clock_ask_walls(clock, voters, boot_us, &time_us) == CLOCK_WALLS_RIGHT;
     if (!is_right && clock->floor_us <= UNSTAMPED_US)
         return false;
-    clock->in_doubt = !is_right;
+    clock->is_unverified = !is_right;
     clock->offset = (is_right ? max_i64(time_us, clock->floor_us) : clock->floor_us) - boot_us;
     clock->era = clock->led_term;
     return true;
@@ -347,14 +347,14 @@ void cluster_clock_continue_unverified(struct cluster_clock *clock, const struct
     int64_t offset = running_estimate(clock, voters, boot_us, &era);
     clock->era = offset == CLOCK_NONE ? clock->led_term : era;
     clock->offset = max_i64(offset, clock->floor_us - boot_us);
-    clock->in_doubt = true;
+    clock->is_unverified = true;
 }
 
-void cluster_clock_end_doubt(struct cluster_clock *clock, int64_t offset)
+void cluster_clock_mark_verified(struct cluster_clock *clock, int64_t offset)
 {
     CHECK(clock->leading && clock->offset != CLOCK_NONE);
     clock->offset = max_i64(clock->offset, offset);
-    clock->in_doubt = false;
+    clock->is_unverified = false;
 }
 
 int64_t cluster_clock_now(const struct cluster_clock *clock, int64_t boot_us)
@@ -370,7 +370,7 @@ bool cluster_clock_memory(const struct cluster_clock *clock, int64_t boot_us, st
     if (lower == CLOCK_NONE)
         return false;
     int64_t ceiling_us = clock->leading ? compute_ceiling(boot_us + lower, boot_us) : clock->ceiling_us;
-    if (clock->in_doubt)
+    if (clock->is_unverified)
         upper = ceiling_us = CLOCK_NONE;
     *memory = (struct clock_memory){clock->era, lower, upper, ceiling_us};
     return true;

@@ -51,7 +51,7 @@
  * three voters, expire all grants. The result is never before the greatest time that was applied.
  *
  * Unverified time. If that median is implausible or too few voters report one, time continues from the greatest applied
- * time and is *unverified* (`in_doubt`), which replica_clock.c handles. Such a time is sent and stored without an upper
+ * time and is *unverified* (`is_unverified`), which replica_clock.c handles. Such a time is sent and stored without an upper
  * bound. If the time is corrected and the leader fails immediately afterwards, the other nodes still have the old time.
  * The missing bound forces the next leader to use the wall clocks again instead of continuing from it.
  *
@@ -90,9 +90,9 @@ struct cluster_clock {
     int64_t offset; /* The leader's offset, or CLOCK_NONE until it is established. */
     uint64_t led_term;
     int64_t led_since_us;
-    int64_t floor_us; /* The greatest time that was applied or stamped. */
-    bool in_doubt;    /* The time is unverified: it may be behind by an unknown amount. */
-    uint64_t era;     /* Era of the bounds or, on the leader, of its own time. */
+    int64_t floor_us;   /* The greatest time that was applied or stamped. */
+    bool is_unverified; /* The time is unverified: it may be behind by an unknown amount. */
+    uint64_t era;       /* Era of the bounds or, on the leader, of its own time. */
     struct clock_bounds current, previous;
     int64_t ceiling_us;    /* The ceiling's value at boot time 0, or CLOCK_NONE. */
     uint64_t ceiling_term; /* The term of the leader that the ceiling is from. */
@@ -174,7 +174,7 @@ bool cluster_clock_establish(struct cluster_clock *clock, const struct clock_vot
 void cluster_clock_continue_unverified(struct cluster_clock *clock, const struct clock_voters *voters, int64_t boot_us);
 /* Marks the leader's time as verified after a command that sets the time was applied. `offset` is the offset of that
  * time, or CLOCK_NONE. */
-void cluster_clock_end_doubt(struct cluster_clock *clock, int64_t offset);
+void cluster_clock_mark_verified(struct cluster_clock *clock, int64_t offset);
 
 /* Returns the leader's cluster time or a follower's lower bound of it, or 0 if it is unknown. */
 int64_t cluster_clock_now(const struct cluster_clock *clock, int64_t boot_us);

@@ -37,10 +37,10 @@ void evidence_add(struct evidence *evidence, uint64_t voter, uint64_t stamp)
 
 uint64_t evidence_since(const struct evidence *evidence, uint64_t self)
 {
-    return evidence_since_asked(evidence, self, self);
+    return evidence_since_for_reader(evidence, self, self);
 }
 
-uint64_t evidence_since_asked(const struct evidence *evidence, uint64_t self, uint64_t asker)
+uint64_t evidence_since_for_reader(const struct evidence *evidence, uint64_t self, uint64_t asker)
 {
     /* The result is the oldest stamp of the most recent majority, which is the (n/2 + 1)-th newest. */
     uint64_t sorted[LIMIT_PEERS];

@@ -32,6 +32,6 @@ void evidence_add(struct evidence *evidence, uint64_t voter, uint64_t stamp);
 uint64_t evidence_since(const struct evidence *evidence, uint64_t self);
 /* Like evidence_since, for reads that node `asker` has requested in this term. That node was in the term after the
  * reads began, so it counts like `self`. Returns UINT64_MAX if these two form a majority. */
-uint64_t evidence_since_asked(const struct evidence *evidence, uint64_t self, uint64_t asker);
+uint64_t evidence_since_for_reader(const struct evidence *evidence, uint64_t self, uint64_t asker);
 
 #endif

@@ -33,7 +33,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     else
         CHECK(domain.data == NULL && path.data == NULL && error.message[0] != '\0');
     /* A name is either a SPIFFE ID or a login's escaped name, but never both. */
-    CHECK(!login_uri_is_person(text) || (domain.data == NULL && login_uri_is_made(text, "example.org")));
+    CHECK(!login_uri_is_person(text) || (domain.data == NULL && login_uri_is_canonical(text, "example.org")));
     free(copy);
     return 0;
 }

@@ -180,7 +180,7 @@ static void name_accomplice(struct sim_node *node, uint64_t by)
     struct members members = {.n = 0};
     lapse_result result = members_add(&members, &(struct replica_member){ACCOMPLICE, "thief:1", REPLICA_VOTER}, NULL);
     CHECK(lapse_is_ok(result));
-    (void)replica_told_members(node->replica, by, UINT64_MAX - 1, &members);
+    (void)replica_record_reported_members(node->replica, by, UINT64_MAX - 1, &members);
 }
 
 /* --- Sending ------------------------------------------------------------------------------------------------------ */

@@ -32,11 +32,11 @@ lapse_result __wrap_consensus_check_terms(const struct consensus *core, int64_t 
                                                    : __real_consensus_check_terms(core, wall_ms, from, message, error);
 }
 
-uint64_t __real_evidence_since_asked(const struct evidence *evidence, uint64_t self, uint64_t asker);
-uint64_t __wrap_evidence_since_asked(const struct evidence *evidence, uint64_t self, uint64_t asker);
-uint64_t __wrap_evidence_since_asked(const struct evidence *evidence, uint64_t self, uint64_t asker)
+uint64_t __real_evidence_since_for_reader(const struct evidence *evidence, uint64_t self, uint64_t asker);
+uint64_t __wrap_evidence_since_for_reader(const struct evidence *evidence, uint64_t self, uint64_t asker);
+uint64_t __wrap_evidence_since_for_reader(const struct evidence *evidence, uint64_t self, uint64_t asker)
 {
-    return planted == BREAK_READ_VOTE ? UINT64_MAX : __real_evidence_since_asked(evidence, self, asker);
+    return planted == BREAK_READ_VOTE ? UINT64_MAX : __real_evidence_since_for_reader(evidence, self, asker);
 }
 
 /* --break unread: entries are written without being parsed first. */

@@ -137,7 +137,7 @@ static void receive_members(struct sim_node *node)
         }
         struct slice configuration = replica_configuration(peer->replica, &index);
         if (lapse_is_ok(members_decode(configuration, &members, NULL))) {
-            (void)replica_told_members(node->replica, peer->id, index, &members);
+            (void)replica_record_reported_members(node->replica, peer->id, index, &members);
         }
     }
 }

@@ -108,16 +108,15 @@ static int run_relay(struct connect *connect, const struct lapse_point_address *
     struct relay *relay;
     struct lapse_error error;
     lapse_result result = listens ? lapse_ok() : create_socket_directory(connect, &error);
-    const struct relay_options options = {.files = {.certificate = cli_text(cli, "cert"),
-                                                    .key = cli_text(cli, "key"),
-                                                    .authorities = cli_text(cli, "ca")},
-                                          .proxies = proxies,
-                                          .n_proxies = n,
-                                          .action = connect->access.actions[0],
-                                          .resource = connect->access.resource,
-                                          .directory = listens ? NULL : connect->directory,
-                                          .port = (uint16_t)cli_number(cli, "listen"),
-                                          .password = listens ? password : NULL};
+    const struct relay_options options = {
+        .files = {.certificate = cli_text(cli, "cert"), .key = cli_text(cli, "key"), .ca_file = cli_text(cli, "ca")},
+        .proxies = proxies,
+        .n_proxies = n,
+        .action = connect->access.actions[0],
+        .resource = connect->access.resource,
+        .directory = listens ? NULL : connect->directory,
+        .port = (uint16_t)cli_number(cli, "listen"),
+        .password = listens ? password : NULL};
     uint8_t bytes[PASSWORD_BYTES];
     random_bytes(bytes, sizeof bytes);
     slice_to_hex(slice_of(bytes, sizeof bytes), password);

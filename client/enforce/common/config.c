@@ -90,7 +90,7 @@ const struct setting point_settings[] = {
      .help = "Client certificate file for connections to the cluster (PEM)"},
     {"cluster", "key", setting_text, MEMBER(key), .example = "/etc/lapse/agent.key",
      .help = "Private key file of the client certificate (PEM)"},
-    {"cluster", "ca-file", setting_text, MEMBER(authorities), .example = "/etc/lapse/ca.pem",
+    {"cluster", "ca-file", setting_text, MEMBER(ca_file), .example = "/etc/lapse/ca.pem",
      .help = "File with the trusted CA certificates (PEM)"},
     {"point", "id", set_id, MEMBER(id), .example = "web-${hostname}",
      .help = "Unique ID of this enforcement point; ${hostname} expands to the machine's host name"},
@@ -193,8 +193,7 @@ lapse_result point_config_load_client(const char *file, const struct settings_pa
 
 lapse_result point_config_check(const struct point_config *config, struct lapse_error *error)
 {
-    const struct tls_files files = {
-        .certificate = config->certificate, .key = config->key, .authorities = config->authorities};
+    const struct tls_files files = {.certificate = config->certificate, .key = config->key, .ca_file = config->ca_file};
     struct tls_identity *identity = NULL;
     struct lapse_error inner;
     lapse_result result = tls_identity_load(&files, &identity, &inner);

@@ -16,7 +16,7 @@ struct point_config {
     /* [cluster] */
     char endpoints[AGENT_PATH_SIZE];
     bool discover_endpoints;
-    char certificate[AGENT_PATH_SIZE], key[AGENT_PATH_SIZE], authorities[AGENT_PATH_SIZE];
+    char certificate[AGENT_PATH_SIZE], key[AGENT_PATH_SIZE], ca_file[AGENT_PATH_SIZE];
     /* [point] */
     char id[LIMIT_POINT_ID + 1];
     uint32_t lease_ms, pause_ms;

@@ -15,8 +15,7 @@ static double certificate_left_s(const struct point_config *config)
 {
     struct tls_identity *identity = NULL;
     struct lapse_error error;
-    const struct tls_files files = {
-        .certificate = config->certificate, .key = config->key, .authorities = config->authorities};
+    const struct tls_files files = {.certificate = config->certificate, .key = config->key, .ca_file = config->ca_file};
     if (!lapse_is_ok(tls_identity_load(&files, &identity, &error)))
         return 0;
     double left_s = (double)tls_identity_validity(identity).until_s - (double)tls_time_ms() / 1000;

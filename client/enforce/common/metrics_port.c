@@ -20,7 +20,7 @@ static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, 
     unsigned status = MHD_HTTP_OK;
     (void)version, (void)upload, (void)upload_size;
     if (*state == NULL) {
-        visitors_heard(&port->http.visitors, http1_visitor(connection));
+        visitors_record_activity(&port->http.visitors, http1_visitor(connection));
         *state = port;
         if (!http1_announces_body(connection))
             return MHD_YES;

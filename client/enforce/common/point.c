@@ -66,7 +66,7 @@ struct lapse_client_options point_client_options(const struct point_config *conf
     return (struct lapse_client_options){.endpoints = config->endpoints,
                                          .certificate = config->certificate,
                                          .key = config->key,
-                                         .ca_file = config->authorities,
+                                         .ca_file = config->ca_file,
                                          .fixed_endpoints = !config->discover_endpoints,
                                          .membership_file = path_or_null(config->client_membership_file)};
 }
@@ -178,8 +178,7 @@ lapse_result point_begin(struct point *point, const struct point_options *option
 {
     static const int signals[] = {SIGTERM, SIGINT, SIGHUP};
     const struct point_config *config = options->config;
-    const struct tls_files files = {
-        .certificate = config->certificate, .key = config->key, .authorities = config->authorities};
+    const struct tls_files files = {.certificate = config->certificate, .key = config->key, .ca_file = config->ca_file};
     *point = (struct point){.config = config, .callbacks = options->callbacks};
     log_queue_start();
     CHECK(uv_loop_init(&point->loop) == 0);

@@ -61,8 +61,8 @@ static void probe_server(uv_work_t *work)
     (void)curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, refuse_body);
     (void)curl_easy_setopt(curl, CURLOPT_TIMEOUT_MS, PROBE_TIMEOUT_MS);
     (void)curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
-    if (probe->config->authorities[0] != '\0') {
-        (void)curl_easy_setopt(curl, CURLOPT_CAINFO, probe->config->authorities);
+    if (probe->config->ca_file[0] != '\0') {
+        (void)curl_easy_setopt(curl, CURLOPT_CAINFO, probe->config->ca_file);
         (void)curl_easy_setopt(curl, CURLOPT_CAPATH, NULL);
     }
     (void)curl_easy_perform(curl);

@@ -50,7 +50,7 @@ static const struct setting settings[] = {
      .help = "Name of the MCP server in resource names: mcp/NAME/TOOL"},
     {"server", "url", set_url, MEMBER(url), .fallback = "",
      .accepted = "an http or https URL without a user or password", .help = "URL of the MCP server"},
-    {"server", "ca-file", setting_text, MEMBER(authorities), .fallback = "",
+    {"server", "ca-file", setting_text, MEMBER(ca_file), .fallback = "",
      .help = "CA certificates that verify the MCP server (PEM); by default, the system's trust store"},
     {"server", "secret-file", setting_text, MEMBER(secret_file), .fallback = "", .live = true,
      .help = "File with the secret that the MCP server requires"},

@@ -11,7 +11,7 @@ struct mcp_config {
     /* [server] */
     char name[64 + 1]; /* The server's resources are below mcp/NAME. */
     char url[AGENT_PATH_SIZE];
-    char authorities[AGENT_PATH_SIZE]; /* CA file, or "" for the system's CA certificates. */
+    char ca_file[AGENT_PATH_SIZE];     /* CA file, or "" for the system's CA certificates. */
     char secret_file[AGENT_PATH_SIZE]; /* "" if the server requires no secret. */
     char secret_header[64 + 1];
     /* [agents] */

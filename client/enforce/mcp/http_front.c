@@ -653,8 +653,7 @@ void http_front_tick(struct http_front *front)
 static lapse_result load_identity(const struct point_config *config, struct tls_identity **identity,
                                   struct lapse_error *error)
 {
-    const struct tls_files files = {
-        .certificate = config->certificate, .key = config->key, .authorities = config->authorities};
+    const struct tls_files files = {.certificate = config->certificate, .key = config->key, .ca_file = config->ca_file};
     return tls_identity_load(&files, identity, error);
 }
 

@@ -298,8 +298,8 @@ static struct transfer *transfer_new(struct link *link, enum transfer_kind kind,
     SET(transfer, CURLOPT_HEADERDATA, transfer);
     SET(transfer, CURLOPT_WRITEFUNCTION, on_write);
     SET(transfer, CURLOPT_WRITEDATA, transfer);
-    if (config->authorities[0] != '\0') {
-        SET(transfer, CURLOPT_CAINFO, config->authorities);
+    if (config->ca_file[0] != '\0') {
+        SET(transfer, CURLOPT_CAINFO, config->ca_file);
         SET(transfer, CURLOPT_CAPATH, NULL);
     }
     if (message != NULL) {

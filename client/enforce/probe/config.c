@@ -63,7 +63,7 @@ static const struct setting of_target[] = {
     {NULL, "pause-ms", setting_number, MEMBER(pause_ms), MS("100", 0, 60000)},
     {NULL, "max-delay-ms", setting_number, MEMBER(late_ms), MS("3000", 0, 60000)},
     {NULL, "header", add_header, MEMBER(headers), .repeats = true},
-    {NULL, "ca-file", setting_text, MEMBER(authorities)},
+    {NULL, "ca-file", setting_text, MEMBER(ca_file)},
     {NULL, "status", setting_number, MEMBER(status), MS("200", 100, 599)},
     {NULL, "query", setting_text, MEMBER(query), .fallback = "SELECT 1"},
     {.key = NULL},

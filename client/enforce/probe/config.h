@@ -29,7 +29,7 @@ struct probe_target {
     /* http */
     char headers[LIMIT_PROBE_HEADERS][AGENT_PATH_SIZE];
     uint32_t n_headers;
-    char authorities[AGENT_PATH_SIZE];
+    char ca_file[AGENT_PATH_SIZE];
     uint32_t status;
     /* postgresql, mariadb */
     char query[AGENT_PATH_SIZE];

@@ -71,7 +71,7 @@ static struct visit *attempt_access(const struct probe_target *target, const cha
     struct visit *visit = mem_calloc(1, sizeof *visit);
     visit->target = target;
     visit->url = address;
-    http_client_open(&visit->client, target->authorities, ANSWER_MAX, false);
+    http_client_open(&visit->client, target->ca_file, ANSWER_MAX, false);
     for (uint32_t i = 0; i < target->n_headers; i++)
         visit->headers = curl_slist_append(visit->headers, target->headers[i]);
     if (target->bound) {

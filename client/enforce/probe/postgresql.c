@@ -61,8 +61,8 @@ static PGconn *start_connection(const struct probe_target *target, const char *a
     const char *const keys[] = {"fallback_application_name", "dbname", NULL};
     const char *const values[] = {"lapse probe", address, NULL};
     const char *const bound_keys[] = {"fallback_application_name", "sslcert", "sslkey", "sslrootcert", "dbname", NULL};
-    const char *const bound_values[] = {
-        "lapse probe", identity->certificate, identity->key, identity->authorities, address, NULL};
+    const char *const bound_values[] = {"lapse probe", identity->certificate, identity->key, identity->ca_file, address,
+                                        NULL};
     return target->bound ? PQconnectStartParams(bound_keys, bound_values, 1) : PQconnectStartParams(keys, values, 1);
 }
 

@@ -562,8 +562,7 @@ static void run_steps(struct round *round)
 static lapse_result connect_client(struct round *round, struct lapse_error *error)
 {
     const struct lapse_client_options options = point_client_options(&round->options->config->cluster);
-    const struct tls_files files = {
-        .certificate = options.certificate, .key = options.key, .authorities = options.ca_file};
+    const struct tls_files files = {.certificate = options.certificate, .key = options.key, .ca_file = options.ca_file};
     struct tls_identity *identity = NULL;
     lapse_result result = tls_identity_load(&files, &identity, error);
     if (!lapse_is_ok(result))
@@ -581,7 +580,7 @@ void round_run(const struct round_options *options, struct round_result *result)
         .options = options,
         .target = options->target,
         .kind = probe_driver_of(options->target->kind),
-        .identity = {cluster->certificate, cluster->key, cluster->authorities, ""},
+        .identity = {cluster->certificate, cluster->key, cluster->ca_file, ""},
         .result = result,
         .lock = PTHREAD_MUTEX_INITIALIZER,
     };

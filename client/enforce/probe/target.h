@@ -19,7 +19,7 @@ struct probe_response {
 
 /* The prober's identity, and the certificate that it presents when a target requests one. */
 struct probe_identity {
-    const char *certificate, *key, *authorities;
+    const char *certificate, *key, *ca_file;
     char principal[LIMIT_PRINCIPAL + 1]; /* From the certificate. */
 };
 

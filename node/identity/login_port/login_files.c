@@ -15,7 +15,7 @@ struct tls_files login_files_shown(const struct config *config)
 {
     return (struct tls_files){.certificate = or_else(config->login_certificate, config->certificate),
                               .key = or_else(config->login_key, config->key),
-                              .authorities = config->authorities};
+                              .ca_file = config->ca_file};
 }
 
 struct tls_files login_files_signing(const struct config *config)
@@ -50,7 +50,7 @@ lapse_result login_files_read(const struct config *config, struct login_files *f
                             "; create one with \"lapse pki login-signer %" PRIu64 "\"",
                             signing.certificate, config->node_id, config->node_id);
     if (lapse_is_ok(result))
-        result = read_ca_certificates(shown.authorities, &files->ca_certificates, error);
+        result = read_ca_certificates(shown.ca_file, &files->ca_certificates, error);
     if (lapse_is_ok(result))
         result = https_certificate_read(&shown, &files->shown, error);
     return result;

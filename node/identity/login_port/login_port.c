@@ -261,7 +261,7 @@ static enum MHD_Result accept_request(struct login_port *port, struct MHD_Connec
                                       const char *method, void **state)
 {
     const struct login_method *found = method_of(path);
-    visitors_heard(&port->https.http.visitors, http1_visitor(connection));
+    visitors_record_activity(&port->https.http.visitors, http1_visitor(connection));
     if (found == NULL)
         return send_error(connection, MHD_HTTP_NOT_FOUND, LAPSE_UNIMPLEMENTED,
                           "this is a Lapse cluster's login port: use `lapse login` with this address");
@@ -293,7 +293,7 @@ static void on_completed(void *arg, struct MHD_Connection *connection, void **st
 {
     struct login_port *port = arg;
     (void)why;
-    visitors_heard(&port->https.http.visitors, http1_visitor(connection));
+    visitors_record_activity(&port->https.http.visitors, http1_visitor(connection));
     if (*state != NULL) {
         update_suspicion(*state);
         visit_free(*state);

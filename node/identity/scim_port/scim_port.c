@@ -307,7 +307,7 @@ static void on_completed(void *arg, struct MHD_Connection *connection, void **st
     (void)why;
     if (visit == NULL)
         return;
-    visitors_heard(&port->https.http.visitors, http1_visitor(connection));
+    visitors_record_activity(&port->https.http.visitors, http1_visitor(connection));
     LIST_REMOVE(visit, entry);
     buf_wipe(&visit->body);
     free(visit->text);

@@ -66,10 +66,10 @@ static void prepare_files(struct fixture *f)
     expect_not_null(mkdtemp(f->directory));
     snprintf(f->config.certificate, AGENT_PATH_SIZE, "%s/a.pem", f->directory);
     snprintf(f->config.key, AGENT_PATH_SIZE, "%s/a.key", f->directory);
-    snprintf(f->config.authorities, AGENT_PATH_SIZE, "%s/ca.pem", f->directory);
+    snprintf(f->config.ca_file, AGENT_PATH_SIZE, "%s/ca.pem", f->directory);
     write_file(f->config.certificate, "certificate 1");
     write_file(f->config.key, "key 1");
-    write_file(f->config.authorities, "authorities");
+    write_file(f->config.ca_file, "authorities");
     snprintf(f->config.id, sizeof f->config.id, "edge-1");
     snprintf(f->config.state_directory, AGENT_PATH_SIZE, "%s/state", f->directory);
     fake_guard_init(&f->guard);

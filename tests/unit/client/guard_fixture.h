@@ -39,7 +39,7 @@ struct fixture {
     struct lapse_guard *guard;
     struct lapse_guard_options options;
     const char *scope[1];
-    char *certificate, *key, *authorities;
+    char *certificate, *key, *ca_file;
     char membership_file[256];
     struct seen seen;
 };
@@ -186,7 +186,7 @@ static inline void prepare(struct fixture *f)
         .client = {.endpoints = fake_edge_endpoints(f->edge),
                    .certificate = files.certificate,
                    .key = files.key,
-                   .ca_file = files.authorities,
+                   .ca_file = files.ca_file,
                    .backoff_max_ms = 50,
                    .fixed_endpoints = true,
                    .membership_file = f->membership_file},

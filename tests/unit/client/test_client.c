@@ -24,7 +24,7 @@ static struct lapse_client *connect_on(struct client_thread *thread, struct fake
     struct lapse_client_options options = {.endpoints = endpoints,
                                            .certificate = files.certificate,
                                            .key = files.key,
-                                           .ca_file = files.authorities,
+                                           .ca_file = files.ca_file,
                                            .backoff_max_ms = 50};
     struct lapse_client *client = NULL;
     struct lapse_error error = {0};
@@ -513,7 +513,7 @@ Test(client, more_open_calls_than_allowed_are_refused_immediately)
     struct lapse_client_options options = {.endpoints = fake_endpoints(cluster),
                                            .certificate = files.certificate,
                                            .key = files.key,
-                                           .ca_file = files.authorities,
+                                           .ca_file = files.ca_file,
                                            .calls_max = 2};
     struct lapse_client *client;
     struct outcome outcomes[3] = {0};
@@ -602,10 +602,10 @@ Test(client, invalid_options_are_rejected_with_the_next_step)
     struct lapse_client *client = NULL;
     struct lapse_error error;
     for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
-        struct lapse_client_options options = {bad[i], files.certificate, files.key, files.authorities};
+        struct lapse_client_options options = {bad[i], files.certificate, files.key, files.ca_file};
         expect_eq(lapse_client_new(&options, &client, &error).code, LAPSE_INVALID_ARGUMENT, "\"%s\"", bad[i]);
     }
-    struct lapse_client_options missing = {"[::1]:7400", "/nonexistent.pem", files.key, files.authorities};
+    struct lapse_client_options missing = {"[::1]:7400", "/nonexistent.pem", files.key, files.ca_file};
     expect(!lapse_is_ok(lapse_client_new(&missing, &client, &error)));
     expect_not_null(strstr(error.message, "/nonexistent.pem"), "%s", error.message);
     expect_null(client);

@@ -130,7 +130,7 @@ static void setup(struct fixture *f, int nodes)
     struct lapse_client_options options = {.endpoints = fake_endpoints(f->cluster),
                                            .certificate = files.certificate,
                                            .key = files.key,
-                                           .ca_file = files.authorities,
+                                           .ca_file = files.ca_file,
                                            .backoff_max_ms = 50};
     struct lapse_error error = {0};
     expect(lapse_is_ok(lapse_client_new(&options, &f->client, &error)), "%s", error.message);

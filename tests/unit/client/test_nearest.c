@@ -58,7 +58,7 @@ static struct lapse_client *client_of(const struct site *site)
     const struct lapse_client_options options = {.endpoints = site->endpoints,
                                                  .certificate = files.certificate,
                                                  .key = files.key,
-                                                 .ca_file = files.authorities,
+                                                 .ca_file = files.ca_file,
                                                  .connect_timeout_ms = 60000,
                                                  .keepalive_ms = 60000, /* Keeps connections on a busy machine. */
                                                  .backoff_min_ms = 5,

@@ -242,7 +242,7 @@ static void named(const char *principal, const char *expected)
     expect(lapse_is_ok(login_uri_make(slice_str(principal), "example.org", uri, &error)), "%s: %s", principal,
            error.message);
     expect_str_eq(uri, expected);
-    expect(login_uri_is_made(slice_str(uri), "example.org"), "%s", uri);
+    expect(login_uri_is_canonical(slice_str(uri), "example.org"), "%s", uri);
 }
 
 Test(login_certificate, each_name_has_one_uri_and_no_two_have_the_same)
@@ -279,7 +279,7 @@ Test(login_certificate, each_name_has_one_uri_and_no_two_have_the_same)
                                          "spiffe://example.org/lapse",
                                          "spiffe://example.com/ci/build"};
     for (size_t i = 0; i < ARRAY_LEN(others); i++)
-        expect_not(login_uri_is_made(slice_str(others[i]), "example.org"), "\"%s\"", others[i]);
+        expect_not(login_uri_is_canonical(slice_str(others[i]), "example.org"), "\"%s\"", others[i]);
 }
 
 Test(login_certificate, names_are_accepted_up_to_the_maximum_length)

@@ -493,7 +493,7 @@ Test(tls, unusable_files_are_refused_by_name)
     refuse_files(files, "does not belong to the certificate");
     refuse_files(fixture_files(dir, "nobody"), "nobody.pem");
     files = fixture_files(dir, "user");
-    files.authorities = fixture_path(dir, "user.key");
+    files.ca_file = fixture_path(dir, "user.key");
     refuse_files(files, "no PEM CA certificate");
     files = fixture_files(dir, "user");
     files.certificate = fixture_path(dir, "ca.pem");

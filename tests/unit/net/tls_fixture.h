@@ -58,13 +58,13 @@ static inline void fixture_issue(const char *dir, const char *principal, const c
 
 static inline struct tls_files fixture_files(const char *dir, const char *name)
 {
-    static char certificate[4][300], key[4][300], authorities[4][300];
+    static char certificate[4][300], key[4][300], ca_file[4][300];
     static unsigned next;
     unsigned i = next++ % 4;
     (void)snprintf(certificate[i], sizeof certificate[i], "%s/%s.pem", dir, name);
     (void)snprintf(key[i], sizeof key[i], "%s/%s.key", dir, name);
-    (void)snprintf(authorities[i], sizeof authorities[i], "%s/ca.pem", dir);
-    return (struct tls_files){certificate[i], key[i], authorities[i], NULL};
+    (void)snprintf(ca_file[i], sizeof ca_file[i], "%s/ca.pem", dir);
+    return (struct tls_files){certificate[i], key[i], ca_file[i], NULL};
 }
 
 /* Loads DIR/NAME.{pem,key} trusting DIR/ca.pem. */

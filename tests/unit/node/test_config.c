@@ -428,7 +428,7 @@ static void make_checked(struct config *config)
     const char *path = write_bytes("file.pem", "x", 1);
     (void)snprintf(config->certificate, sizeof config->certificate, "%s", path);
     (void)snprintf(config->key, sizeof config->key, "%s", path);
-    (void)snprintf(config->authorities, sizeof config->authorities, "%s", path);
+    (void)snprintf(config->ca_file, sizeof config->ca_file, "%s", path);
 }
 
 static void assert_check_fails(const struct config *config, const char *expected)
@@ -488,7 +488,7 @@ Test(config, files_that_are_missing_or_open_to_others_are_refused)
     config = good, config.key[0] = '\0';
     assert_check_fails(&config, "tls.key is not set");
     config = good;
-    (void)snprintf(config.authorities, sizeof config.authorities, "%s/none", directory);
+    (void)snprintf(config.ca_file, sizeof config.ca_file, "%s/none", directory);
     assert_check_fails(&config, "tls.ca-file");
     config = good;
     (void)snprintf(config.certificate, sizeof config.certificate, "%s", directory);

@@ -49,7 +49,7 @@ Test(point_heads, a_saved_head_is_verified_before_the_point_is_served)
     expect_eq(job->claim.time_ms, 5);
     expect_eq(job->claim.hash[31], 9);
     expect_eq(job->claim.signature[63], 8);
-    expect_eq(job->upto, newest(), "expected the applied revision; 90 may be an old registration");
+    expect_eq(job->up_to, newest(), "expected the applied revision; 90 may be an old registration");
     expect_eq(job->epoch, EPOCH);
     expect_eq(f.n_seen, 0);
     answer_check(AUDIT_AGREES, LAPSE_OK);

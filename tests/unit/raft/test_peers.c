@@ -225,7 +225,7 @@ Test(peers, a_node_reports_its_log_position)
     RUN_UNTIL(is_linked(1, 2) && is_linked(2, 1));
     expect(nodes[2].heard.term == 3 && nodes[2].heard.index == 40, "when a link begins");
     peers_set_position(nodes[1].peers, (struct log_position){3, 41});
-    peers_tell_position(nodes[1].peers);
+    peers_send_position(nodes[1].peers);
     RUN_UNTIL(nodes[2].heard.index == 41);
     expect_eq(nodes[2].downs, 0);
 }

@@ -237,7 +237,7 @@ Test(cluster_clock, G3_a_frame_without_an_echo_may_be_arbitrarily_old)
         if (others > 0)
             deliver_sample(&clock, 2, false, 0, 0, WALL + now_us, now_us - 1000, now_us);
         expect(establish_time(&clock, trio, 3, now_us, WALL + now_us));
-        expect_eq(clock.in_doubt, others == 0, "its wall clock makes no majority, either");
+        expect_eq(clock.is_unverified, others == 0, "its wall clock makes no majority, either");
         expect(others == 0 || cluster_clock_now(&clock, now_us) == WALL + now_us);
     }
 }
@@ -277,10 +277,10 @@ Test(cluster_clock, while_time_is_unverified_a_new_leader_continues_from_the_las
     struct clock_voters voters = {3, trio, 3, WALL + 3600 * SECOND};
     cluster_clock_continue_unverified(&clock, &voters, 6 * SECOND);
     expect_eq(cluster_clock_now(&clock, 7 * SECOND), WALL + 2 * SECOND);
-    expect(clock.in_doubt);
-    cluster_clock_end_doubt(&clock, WALL);
+    expect(clock.is_unverified);
+    cluster_clock_mark_verified(&clock, WALL);
     expect_eq(cluster_clock_now(&clock, 7 * SECOND), WALL + 7 * SECOND);
-    expect(!clock.in_doubt);
+    expect(!clock.is_unverified);
 }
 
 Test(cluster_clock, a_cold_start_takes_the_median_and_begins_an_era)
@@ -363,7 +363,7 @@ Test(cluster_clock, implausible_wall_clocks_leave_time_unverified)
         cluster_clock_applied(&clock, WALL / 1000, 5 * SECOND);
         cluster_clock_begin_leading(&clock, 9, 6 * SECOND);
         expect(establish_time(&clock, &alone, 1, 7 * SECOND, walls[i]));
-        expect(clock.in_doubt);
+        expect(clock.is_unverified);
         expect_eq(cluster_clock_stamp_ms(&clock, 7 * SECOND), WALL / 1000, "time continues from the applied time");
     }
 }

@@ -170,7 +170,7 @@ Test(replica, after_a_cold_start_the_median_of_the_wall_clocks_decides_and_never
     fixture_free(fixture);
 }
 
-static bool in_doubt(struct fixture *fixture)
+static bool is_unverified(struct fixture *fixture)
 {
     return store_cluster_time(replica_store(fixture_leader(fixture)->replica))->unverified;
 }
@@ -188,7 +188,7 @@ Test(replica, after_a_cold_start_time_is_unverified_until_the_wall_clocks_are_se
     }
     fixture_start_all(fixture);
     fixture_run(fixture, 1000);
-    expect(in_doubt(fixture));
+    expect(is_unverified(fixture));
     fixture_fill(fixture_leader(fixture), 3, 1); /* Writes still succeed. */
     expect_lt(store_time_ms(replica_store(fixture_leader(fixture)->replica)), before_ms + 60000);
     for (uint32_t i = 0; i < 3; i++) {
@@ -196,7 +196,7 @@ Test(replica, after_a_cold_start_time_is_unverified_until_the_wall_clocks_are_se
         fixture->nodes[i].wall_offset_ms = 0;
     }
     fixture_run(fixture, 1000);
-    expect(!in_doubt(fixture));
+    expect(!is_unverified(fixture));
     expect_lt(store_time_ms(replica_store(fixture_leader(fixture)->replica)), before_ms + 60000);
     fixture_free(fixture);
 }
@@ -226,7 +226,7 @@ static void reboot_with_unverified_time(struct fixture *fixture)
     fixture->now_us += 20ll * 1000000;
     fixture_start_all(fixture);
     fixture_run(fixture, 1000);
-    expect(in_doubt(fixture));
+    expect(is_unverified(fixture));
 }
 
 /* The file `clock` is not written continuously, so its contents may be outdated. */
@@ -241,7 +241,7 @@ Test(replica, G3_estimates_of_an_unverified_time_are_discarded_after_verificatio
         expect(replica_get_clock(fixture->nodes[i].replica, &clocks[i]));
     set_walls(fixture, true);
     fixture_run(fixture, 200);
-    expect(!in_doubt(fixture));
+    expect(!is_unverified(fixture));
     for (uint32_t i = 0; i < 3; i++) {
         fixture_kill(&fixture->nodes[i]);
         fixture->nodes[i].clock = &clocks[i];
@@ -262,11 +262,11 @@ Test(replica, G3_time_keeps_running_while_a_majority_acknowledges_it)
     for (uint32_t i = 0; i < 3; i++)
         fixture->nodes[i].hold_disk = true;
     fixture_run(fixture, 400);
-    expect(in_doubt(fixture));
+    expect(is_unverified(fixture));
     for (uint32_t i = 0; i < 3; i++)
         fixture->nodes[i].hold_disk = false;
     fixture_run(fixture, 10);
-    expect(!in_doubt(fixture));
+    expect(!is_unverified(fixture));
     expect_geq(time_by_leader(fixture) - fixture->now_us / 1000, behind_ms - 10);
     fixture_free(fixture);
 }

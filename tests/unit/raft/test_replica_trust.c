@@ -270,9 +270,9 @@ Test(replica, a_new_member_is_accepted_when_a_member_names_it)
         expect(lapse_is_ok(members_add(&members, &newer[i], NULL)));
     fixture_run(fixture, 50);
     expect_gt(replica_configuration(replica, &index).len, 0);
-    expect(!replica_told_members(replica, 2, index, &members), "it is as old as ours");
+    expect(!replica_record_reported_members(replica, 2, index, &members), "it is as old as ours");
     expect(!replica_is_welcome(replica, 4));
-    expect(replica_told_members(replica, 2, index + 1000, &members));
+    expect(replica_record_reported_members(replica, 2, index + 1000, &members));
     expect(replica_is_welcome(replica, 4));
     fixture_free(fixture);
 }
@@ -309,7 +309,7 @@ static struct members single_member(uint64_t id)
 static bool tells_of(struct replica *replica, uint64_t by, uint64_t id)
 {
     struct members members = single_member(id);
-    return replica_told_members(replica, by, UINT64_MAX, &members);
+    return replica_record_reported_members(replica, by, UINT64_MAX, &members);
 }
 
 Test(replica, a_non_member_cannot_declare_itself_a_member)

@@ -226,7 +226,7 @@ static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, 
     struct agent_http *http = arg;
     (void)version;
     if (*state == NULL)
-        visitors_heard(&http->http.visitors, http1_visitor(connection));
+        visitors_record_activity(&http->http.visitors, http1_visitor(connection));
     enum http_question kind = body_question(url, method);
     if (*state == NULL && kind != QUESTION_AUTH) {
         struct exchange *exchange = exchange_new(http, connection);

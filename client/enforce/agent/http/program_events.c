@@ -38,7 +38,7 @@ static ssize_t read_events(void *arg, uint64_t at, char *out, size_t size)
 {
     struct events *events = arg;
     (void)at;
-    visitors_heard(events->visitors, events->visitor);
+    visitors_record_activity(events->visitors, events->visitor);
     if (events->event == NULL && !programs_next(events->programs, &events->stream, &events->event))
         return MHD_CONTENT_READER_END_OF_STREAM;
     if (events->event == NULL)

@@ -69,7 +69,7 @@ static const struct setting of_database[] = {
     {NULL, "control-role", setting_text, MEMBER(control), .fallback = "lapse_proxy"},
     {NULL, "certificate", setting_text, MEMBER(certificate), .live = true},
     {NULL, "key", setting_text, MEMBER(key), .live = true},
-    {NULL, "ca-file", setting_text, MEMBER(authorities), .live = true},
+    {NULL, "ca-file", setting_text, MEMBER(ca_file), .live = true},
     {NULL, "password-file", setting_text, MEMBER(passwords), .live = true},
     {NULL, "statements", setting_text, MEMBER(statements)},
     {NULL, "statement-values", setting_switch, MEMBER(keeps_values), .live = true},
@@ -122,7 +122,7 @@ static const char *missing_in(const struct proxy_database *database)
         return "server: the socket's file name must be .s.PGSQL.PORT, as in unix:/run/postgresql/.s.PGSQL.5432";
     if (!proxy_database_is_local(database) && strchr(database->server, ':') == NULL)
         return "server: the port is missing; use HOST:PORT";
-    if (!proxy_database_is_local(database) && *database->authorities == '\0')
+    if (!proxy_database_is_local(database) && *database->ca_file == '\0')
         return "ca-file must be set to the CA certificate that signed the database server's certificate";
     return database->n_roles == 0 ? "role.ACTION must be set to map at least one action to a database role" : NULL;
 }

@@ -24,7 +24,7 @@ struct proxy_database {
     char server[AGENT_PATH_SIZE];   /* unix:/DIRECTORY/.s.PGSQL.PORT, or a comma-separated list of HOST:PORT. */
     char standbys[AGENT_PATH_SIZE]; /* Comma-separated addresses or names of standbys that an operator has secured. */
     char control[LIMIT_DATABASE_NAME + 1]; /* The role with which the proxy terminates sessions. */
-    char certificate[AGENT_PATH_SIZE], key[AGENT_PATH_SIZE], authorities[AGENT_PATH_SIZE], passwords[AGENT_PATH_SIZE];
+    char certificate[AGENT_PATH_SIZE], key[AGENT_PATH_SIZE], ca_file[AGENT_PATH_SIZE], passwords[AGENT_PATH_SIZE];
     char statements[AGENT_PATH_SIZE]; /* Path of the statement log, or "" for none. */
     bool keeps_values;                /* Also log the values bound to statements. */
     uint32_t n_roles;

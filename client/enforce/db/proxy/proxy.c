@@ -158,7 +158,7 @@ static lapse_result load_identity(const struct proxy_config *config, struct tls_
                                   struct lapse_error *error)
 {
     const struct tls_files files = {
-        .certificate = config->point.certificate, .key = config->point.key, .authorities = config->point.authorities};
+        .certificate = config->point.certificate, .key = config->point.key, .ca_file = config->point.ca_file};
     return tls_identity_load(&files, identity, error);
 }
 

@@ -105,7 +105,7 @@ static void add_address(struct parameters *parameters, const struct proxy_databa
     if (beside)
         return;
     add_parameter(parameters, "sslmode", "verify-full");
-    add_parameter(parameters, "sslrootcert", database->authorities);
+    add_parameter(parameters, "sslrootcert", database->ca_file);
     add_parameter(parameters, "sslcert", database->certificate);
     add_parameter(parameters, "sslkey", database->key);
     add_parameter(parameters, "tcp_user_timeout", TCP_TIMEOUT_MS);

@@ -107,12 +107,12 @@ Test(audit, a_query_flushes_the_batch_only_if_it_needs_its_records)
     struct audit_job job;
     audit_job_init(&job, AUDIT_QUERY);
     job.page = 100;
-    job.upto = 1;
+    job.up_to = 1;
     audit_node_tell(node, 50);
     audit_node_ask(node, &job);
     expect_eq(job.error.code, LAPSE_OK);
     expect_eq(audit_now(node).newest, 1);
-    job.upto = 50;
+    job.up_to = 50;
     audit_node_ask(node, &job);
     expect_eq(job.error.code, LAPSE_OK);
     AUDIT_EVENTUALLY(audit_now(node).newest == 50);
@@ -127,7 +127,7 @@ Test(audit, a_tailing_reader_does_not_flush_the_batch)
     struct audit_job job;
     audit_job_init(&job, AUDIT_TAIL);
     job.cursor = 2;
-    job.upto = 1;
+    job.up_to = 1;
     job.head_seen = audit_head_revision(node->audit);
     job.deadline_us = clock_boot_us() + NAP_US;
     audit_node_tell(node, 50);

@@ -21,13 +21,13 @@ static struct audit_claim claim_of(struct audit_node *node)
     return claim;
 }
 
-static enum audit_verdict check_head(struct audit_node *node, const struct audit_claim *claim, uint64_t upto)
+static enum audit_verdict check_head(struct audit_node *node, const struct audit_claim *claim, uint64_t up_to)
 {
     struct audit_job job;
     audit_job_init(&job, AUDIT_CHECK);
     job.claim = *claim;
     job.epoch = AUDIT_EPOCH;
-    job.upto = upto;
+    job.up_to = up_to;
     audit_node_ask(node, &job);
     expect_eq(job.error.code, LAPSE_OK, "%s", job.error.message);
     audit_job_clear(&job);

@@ -240,7 +240,7 @@ Test(audit_query, a_query_waits_for_its_minimum_revision_until_its_deadline)
 {
     struct audit_world *world = running_world_with(100);
     struct audit_job job = build_query(10);
-    job.upto = 101;
+    job.up_to = 101;
     job.deadline_us = clock_boot_us() + 50 * 1000;
     audit_node_ask(&world->nodes[0], &job);
     expect_eq(job.error.code, LAPSE_UNAVAILABLE);
@@ -331,7 +331,7 @@ Test(audit_query, evidence_has_the_bulk_revocation_that_was_in_progress_and_not_
     audit_node_tell(&world->nodes[0], chain->n);
     struct audit_job job;
     audit_job_init(&job, AUDIT_EVIDENCE);
-    job.upto = chain->n;
+    job.up_to = chain->n;
     memcpy(job.filter.grant, &grant.id, 16);
     expect_revisions(world, &job, (const uint64_t[]){id - 1, id, id + 1}, 3);
     audit_world_free(world);

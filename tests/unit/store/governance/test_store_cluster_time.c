@@ -19,7 +19,7 @@ static void expect_refusal(struct store *store, struct command command, const ch
     expect_not_null(strstr(outcome.error.message, says), "\"%s\" lacks \"%s\"", outcome.error.message, says);
 }
 
-static struct store *in_doubt(void)
+static struct store *is_unverified(void)
 {
     struct store *store = fixture_store(NULL);
     fixture_must(store, (struct command){.type = COMMAND_MARK_TIME_UNVERIFIED}, T0);
@@ -28,7 +28,7 @@ static struct store *in_doubt(void)
 
 Test(store_cluster_time, no_access_is_granted_while_time_is_unverified)
 {
-    struct store *store = in_doubt();
+    struct store *store = is_unverified();
     expect_refusal(store, fixture_request(1), "cluster time is unverified");
     expect_refusal(store, (struct command){.type = COMMAND_MARK_TIME_UNVERIFIED}, "already");
     fixture_must(store, set_time_command(T0 + 3600000, ""), T0);
@@ -68,7 +68,7 @@ Test(store_cluster_time, a_clock_slowed_by_mistake_returns_to_normal_speed)
 /* No node could read the data that would be written at such a time. */
 Test(store_cluster_time, is_never_set_so_late_that_deadlines_overflow)
 {
-    struct store *store = in_doubt();
+    struct store *store = is_unverified();
     expect_eq(fixture_apply(store, set_time_command(CLUSTER_TIME_MS_MAX + 1, "user:ops"), T0).error.code,
               LAPSE_OUT_OF_RANGE);
     expect(store_cluster_time(store)->unverified);
