@@ -207,8 +207,10 @@ const struct guard_entry *guard_decide_under(const struct guard_view *view, cons
         guard_is_locked(view, canonical) ? GRANT_LOCKED : guard_entry_allows(entry, canonical, time_ms);
     memcpy(decision->grant, entry->id, sizeof decision->grant);
     decision->verdict = grant_verdict_name(verdict);
-    if (verdict == GRANT_ALLOWS || verdict == GRANT_USED_UP) /* grant_allows tests the uses last. */
+    if (verdict == GRANT_ALLOWS || verdict == GRANT_USED_UP) { /* grant_allows tests the uses last. */
+        CHECK(slice_to_cstr(guard_entry_subject(entry), decision->subject, sizeof decision->subject));
         permit_access(view, entry, now_us, time_ms, decision);
+    }
     return entry;
 }
 
