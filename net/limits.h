@@ -12,5 +12,13 @@
 #define LIMIT_RESOLVER_ADDRESSES 8
 /* Maximum age of a cached address of a server that TLS does not authenticate. */
 #define LIMIT_RESOLVER_UNVERIFIED_MS 60000
+/* Maximum size of a PROXY protocol header of version 2, including its extensions. */
+#define LIMIT_PROXY_PROTOCOL_BYTES 4096u
+/* Timeout for a PROXY protocol header at the login port. At `lapse proxy`, the header and the TLS handshake share a
+ * timeout of the same length. */
+#define LIMIT_PROXY_PROTOCOL_MS 5000
+/* Maximum number of connections to the login port whose PROXY protocol header is incomplete. Another one closes the
+ * oldest. */
+#define LIMIT_PROXY_PROTOCOL_PENDING 128u
 
 #endif

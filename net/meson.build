@@ -2,7 +2,7 @@
 net_deps = [base_dep, uv_dep, ssl_dep, nghttp2_dep]
 net_lib = static_library('lapse-net',
   files(
-  'listen.c', 'peer_network.c', 'peer_user.c', 'resolver.c', 'round_trip.c', 'stream_pair.c', 'tcp_stream.c', 'visitors.c'),
+  'listen.c', 'peer_network.c', 'peer_user.c', 'proxy_protocol.c', 'resolver.c', 'round_trip.c', 'stream_pair.c', 'tcp_stream.c', 'visitors.c'),
   files(
   'tls/certificate.c', 'tls/login_uri.c', 'tls/pem_file.c', 'tls/spiffe.c', 'tls/tls_adopt.c', 'tls/tls_bio.c', 'tls/tls_connect.c', 'tls/tls_error.c', 'tls/tls_identity.c',
   'tls/tls_listen.c', 'tls/tls_loop.c', 'tls/tls_socket.c', 'tls/tls_stream.c',
@@ -21,7 +21,7 @@ http_client_lib = static_library('lapse-http-client', 'http_client.c',
   c_args: ['-DLAPSE_VERSION="@0@"'.format(meson.project_version())], implicit_include_directories: false, dependencies: [net_dep, curl_dep])
 http_client_dep = declare_dependency(link_with: http_client_lib, dependencies: [net_dep, curl_dep])
 # A separate library, so that liblapse does not depend on libmicrohttpd.
-http1_lib = static_library('lapse-http1', 'http1/http1_server.c', implicit_include_directories: false, dependencies: [net_dep, mhd_dep])
+http1_lib = static_library('lapse-http1', 'http1/http1_server.c', 'http1/proxy_acceptor.c', implicit_include_directories: false, dependencies: [net_dep, mhd_dep])
 http1_dep = declare_dependency(link_with: http1_lib, dependencies: [net_dep, mhd_dep])
 # A separate library, because only HTTPS servers need GnuTLS.
 https_lib = static_library('lapse-https', 'http1/https_server.c', implicit_include_directories: false, dependencies: [http1_dep, gnutls_dep])

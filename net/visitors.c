@@ -54,15 +54,11 @@ static void evict_visitor(struct visitor_pool *pool)
     remove_visitor(first);
 }
 
-struct visitor *visitors_enter(struct visitors *visitors, int socket)
+struct visitor *visitors_enter(struct visitors *visitors, int socket, const struct sockaddr *client)
 {
     struct visitor *visitor = mem_calloc(1, sizeof *visitor);
     visitor->socket = socket;
-    /* All clients of a Unix socket count as one network. */
-    struct sockaddr_storage address = {.ss_family = AF_UNSPEC};
-    socklen_t len = sizeof address;
-    (void)getpeername(socket, (struct sockaddr *)&address, &len);
-    visitor->network = peer_network((const struct sockaddr *)&address);
+    visitor->network = peer_network(client);
     if (visitors->waiting.n >= visitors->waiting.max)
         evict_visitor(&visitors->waiting);
     append_visitor(&visitors->waiting, visitor);

@@ -38,8 +38,8 @@ struct visitors {
 /* Sets the limits. `max_working` is in addition to `max`, and is 0 if the server always responds immediately. */
 void visitors_init(struct visitors *visitors, uint32_t max, uint32_t max_working);
 /* Registers a new connection. The server keeps ownership of the socket. Eviction shuts the socket down, which appears
- * to the server as a close by the client. */
-struct visitor *visitors_enter(struct visitors *visitors, int socket);
+ * to the server as a close by the client. All clients of a Unix socket count as one network. */
+struct visitor *visitors_enter(struct visitors *visitors, int socket, const struct sockaddr *client);
 /* Records activity on the connection, which moves it to the end of the eviction order. */
 void visitors_record_activity(struct visitors *visitors, struct visitor *visitor);
 /* Protects a connection from eviction while a slow response is being prepared, until visitors_record_activity or visitors_leave.

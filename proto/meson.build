@@ -65,7 +65,7 @@ command_codecs = custom_target('command codecs',
 # Grants, commands and policies with their encodings. Nodes, enforcement points and clients share this library.
 model_lib = static_library('lapse-model', model_codecs, command_codecs, grant_attributes,
   files(
-  'grant/catalog.c', 'grant/chain.c', 'grant/probe_report.c', 'grant/grant.c', 'grant/identifiers.c', 'grant/lock.c', 'grant/network.c', 'grant/principal.c', 'grant/standing.c', 'grant/terms.c', 'grant/token.c'),
+  'grant/catalog.c', 'grant/chain.c', 'grant/probe_report.c', 'grant/grant.c', 'grant/identifiers.c', 'grant/lock.c', 'grant/network.c', 'grant/network_list.c', 'grant/principal.c', 'grant/standing.c', 'grant/terms.c', 'grant/token.c'),
   files('grant/reasons.c', 'grant/use.c', 'grant/use_ledger.c'),
   files(
   'command/command.c', 'command/event.c', 'command/exposure.c', 'command/filter.c', 'command/levels.c', 'command/levels_table.c', 'command/receipts.c'),

@@ -1,10 +1,15 @@
 #include "net/http1/http1_server.h"
 
+#include <netinet/in.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "base/check.h"
 #include "base/thread.h"
+#include "net/http1/proxy_acceptor.h"
 #include "net/listen.h"
+
+static _Thread_local struct http1_server *current_server;
 
 /* Tracks connections. It also renames the thread, because libmicrohttpd sets its own name when the thread starts. */
 static void on_connection(void *arg, struct MHD_Connection *connection, void **visitor,
@@ -15,9 +20,30 @@ static void on_connection(void *arg, struct MHD_Connection *connection, void **v
         visitors_leave(&server->visitors, *visitor);
         return;
     }
+    static const struct sockaddr unnamed = {.sa_family = AF_UNSPEC};
+    const struct sockaddr *client =
+        MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CLIENT_ADDRESS)->client_addr;
+    current_server = server;
     thread_set_name(server->thread);
     *visitor = visitors_enter(&server->visitors,
-                              MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd);
+                              MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd,
+                              client != NULL ? client : &unnamed);
+    if (server->has_acceptor)
+        CHECK(sem_post(&server->adopted) == 0);
+}
+
+/* Passes a connection from the acceptor to the server's thread. libmicrohttpd's queue for such connections is
+ * unbounded, so wait until the connection has left it. The wait has a timeout, because a failure is not reported. */
+static void adopt_connection(void *arg, int socket, const struct sockaddr_storage *client)
+{
+    struct http1_server *server = arg;
+    struct timespec deadline;
+    socklen_t len = client->ss_family == AF_INET ? sizeof(struct sockaddr_in) : sizeof(struct sockaddr_in6);
+    if (MHD_add_connection(server->daemon, socket, (const struct sockaddr *)client, len) != MHD_YES)
+        return; /* libmicrohttpd has closed the socket. */
+    CHECK(clock_gettime(CLOCK_MONOTONIC, &deadline) == 0);
+    deadline.tv_sec++;
+    (void)sem_clockwait(&server->adopted, CLOCK_MONOTONIC, &deadline);
 }
 
 lapse_result http1_start(struct http1_server *server, int fd, const struct http1_options *options,
@@ -27,20 +53,40 @@ lapse_result http1_start(struct http1_server *server, int fd, const struct http1
     unsigned flags = options->flags != 0 ? options->flags : MHD_USE_EPOLL_INTERNAL_THREAD;
     unsigned port = listen_port(fd);
     server->thread = options->thread;
+    server->acceptor = NULL;
+    server->has_acceptor = options->proxy_protocol != NULL;
+    if (server->has_acceptor) {
+        CHECK(sem_init(&server->adopted, 0, 0) == 0);
+        flags |= MHD_USE_NO_LISTEN_SOCKET;
+    }
     visitors_init(&server->visitors, options->connections, options->working);
     /* The daemon takes over the socket only if it starts successfully. */
     server->daemon = MHD_start_daemon(
-        flags | MHD_ALLOW_SUSPEND_RESUME, 0, options->may_connect,
-        options->may_connect_arg != NULL ? options->may_connect_arg : options->arg, options->on_request, options->arg,
-        MHD_OPTION_LISTEN_SOCKET, fd, MHD_OPTION_NOTIFY_CONNECTION, on_connection, server, MHD_OPTION_NOTIFY_COMPLETED,
-        options->on_completed, options->arg, MHD_OPTION_CONNECTION_LIMIT,
-        options->connections + options->working + VISITORS_LEAVING, MHD_OPTION_CONNECTION_TIMEOUT, options->idle_s,
-        MHD_OPTION_CONNECTION_MEMORY_LIMIT, options->connection_bytes, MHD_OPTION_ARRAY,
-        options->more != NULL ? options->more : &none, MHD_OPTION_END);
+        flags | MHD_ALLOW_SUSPEND_RESUME, 0, options->may_connect, options->arg, options->on_request, options->arg,
+        MHD_OPTION_NOTIFY_CONNECTION, on_connection, server, MHD_OPTION_NOTIFY_COMPLETED, options->on_completed,
+        options->arg, MHD_OPTION_CONNECTION_LIMIT, options->connections + options->working + VISITORS_LEAVING,
+        MHD_OPTION_CONNECTION_TIMEOUT, options->idle_s, MHD_OPTION_CONNECTION_MEMORY_LIMIT, options->connection_bytes,
+        MHD_OPTION_ARRAY, options->more != NULL ? options->more : &none,
+        server->has_acceptor ? MHD_OPTION_END : MHD_OPTION_LISTEN_SOCKET, fd, MHD_OPTION_END);
+    if (server->daemon != NULL && server->has_acceptor)
+        server->acceptor = proxy_acceptor_start(fd, options->proxy_protocol, adopt_connection, server);
     if (server->daemon != NULL)
         return lapse_ok();
     (void)close(fd);
     return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot start the HTTP server on port %u", port);
+}
+
+void http1_stop(struct http1_server *server)
+{
+    proxy_acceptor_stop(server->acceptor);
+    MHD_stop_daemon(server->daemon);
+    if (server->has_acceptor)
+        CHECK(sem_destroy(&server->adopted) == 0);
+}
+
+struct http1_server *http1_current(void)
+{
+    return current_server;
 }
 
 struct visitor *http1_visitor(struct MHD_Connection *connection)

@@ -4,9 +4,12 @@
 #define LAPSE_NET_HTTP1_HTTP1_SERVER_H
 
 #include <microhttpd.h>
+#include <semaphore.h>
 
 #include "base/bytes.h"
 #include "net/visitors.h"
+
+struct proxy_protocol;
 
 struct http1_options {
     const char *thread; /* Name of the server's thread. */
@@ -15,24 +18,32 @@ struct http1_options {
     MHD_RequestCompletedCallback on_completed;
     MHD_AcceptPolicyCallback may_connect;
     void *arg;
-    void *may_connect_arg;         /* Argument of `may_connect`. NULL selects `arg`. */
     uint32_t connections, working; /* Concurrency limits; see visitors_init. */
     unsigned idle_s;               /* Timeout of an idle connection. */
     size_t connection_bytes;
     unsigned flags;                    /* Polling mode and MHD_USE_TLS. 0 selects epoll. */
     const struct MHD_OptionItem *more; /* Additional options, terminated by MHD_OPTION_END, or NULL. */
+    /* Enables the PROXY protocol unless it is NULL. It must outlive the server. */
+    struct proxy_protocol *proxy_protocol;
 };
 
 struct http1_server {
     struct visitors visitors;
-    struct MHD_Daemon *daemon; /* Stop it with MHD_stop_daemon. */
+    struct MHD_Daemon *daemon; /* Stop it with MHD_stop_daemon, or with http1_stop if it has an acceptor. */
     const char *thread;
+    struct proxy_acceptor *acceptor; /* NULL without the PROXY protocol. */
+    bool has_acceptor;               /* Set before any thread starts. */
+    sem_t adopted;                   /* Posted when the server's thread has taken a connection from the acceptor. */
 };
 
 /* Starts the server on the listening socket `fd`, which it takes over even on failure. `server` must not be moved
  * afterwards. Returns UNAVAILABLE on failure. */
 lapse_result http1_start(struct http1_server *server, int fd, const struct http1_options *options,
                          struct lapse_error *error) LAPSE_MUST_USE;
+/* Stops the server's threads and closes its connections. */
+void http1_stop(struct http1_server *server);
+/* Returns the server whose thread is calling, once that server has had a connection. */
+struct http1_server *http1_current(void);
 
 /* Returns the connection's entry in the server's list of clients. */
 struct visitor *http1_visitor(struct MHD_Connection *connection);

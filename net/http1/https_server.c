@@ -75,24 +75,16 @@ static void copy_credentials(gnutls_certificate_credentials_t credentials, gnutl
 
 /* --- Server ------------------------------------------------------------------------------------------------------- */
 
-/* GnuTLS passes no user data to its callback, so the server is found through its dedicated thread. */
-static _Thread_local struct https_server *this_server;
-
-static enum MHD_Result may_connect(void *arg, const struct sockaddr *address, socklen_t len)
-{
-    (void)address, (void)len;
-    this_server = arg;
-    return MHD_YES;
-}
-
 static int select_certificate(gnutls_session_t session, const struct gnutls_cert_retr_st *info, gnutls_pcert_st **chain,
                               unsigned *n, gnutls_ocsp_data_st **ocsp, unsigned *n_ocsp, gnutls_privkey_t *key,
                               unsigned *flags)
 {
+    /* GnuTLS passes no user data to its callback, so the server is found through its dedicated thread. */
+    struct https_server *server = CONTAINER_OF(http1_current(), struct https_server, http);
     (void)session, (void)info;
-    CHECK(pthread_mutex_lock(&this_server->lock) == 0);
-    copy_credentials(this_server->shown.credentials, chain, n, key);
-    CHECK(pthread_mutex_unlock(&this_server->lock) == 0);
+    CHECK(pthread_mutex_lock(&server->lock) == 0);
+    copy_credentials(server->shown.credentials, chain, n, key);
+    CHECK(pthread_mutex_unlock(&server->lock) == 0);
     *ocsp = NULL;
     *n_ocsp = 0;
     *flags = GNUTLS_CERT_RETR_DEINIT_ALL;
@@ -129,8 +121,6 @@ lapse_result https_start(struct https_server *server, int fd, const struct http1
         {MHD_OPTION_END, 0, NULL},
     };
     struct http1_options with_tls = *options;
-    with_tls.may_connect = may_connect;
-    with_tls.may_connect_arg = server;
     /* With epoll, libmicrohttpd 0.9.75 busy-loops while any client stalls in its handshake, so use poll. */
     with_tls.flags = MHD_USE_POLL_INTERNAL_THREAD | MHD_USE_TLS;
     with_tls.more = tls;
@@ -139,7 +129,7 @@ lapse_result https_start(struct https_server *server, int fd, const struct http1
 
 void https_stop(struct https_server *server)
 {
-    MHD_stop_daemon(server->http.daemon);
+    http1_stop(&server->http);
     https_certificate_free(&server->shown);
     CHECK(pthread_mutex_destroy(&server->lock) == 0);
 }

@@ -16,7 +16,7 @@
 #include "base/check.h"
 #include "base/fair_queue.h"
 #include "net/peer_network.h"
-#include "net/tls/tls.h"
+#include "net/tls/tls_proxy_protocol.h"
 
 #define TLS_ALPN_MAX 31
 /* Size of one socket read, of the plaintext of one write (8 full TLS records), and of one record. */
@@ -79,8 +79,9 @@ struct tls_stream {
     uv_shutdown_t shutdown;
     struct stream_peer peer;
     struct lapse_error why;
-    bool refused; /* Every address of the server refused the connection. */
-    bool opened;  /* The cleartext exchange before TLS is complete. */
+    bool refused;                               /* Every address of the server refused the connection. */
+    bool opened;                                /* The cleartext exchange before TLS is complete. */
+    struct proxy_protocol_reader *proxy_header; /* NULL unless a PROXY protocol header can still arrive. */
 
     /* State of a pending connection (tls_pending.c). */
     struct tls_pending_set *pending; /* NULL unless the connection is pending. */
@@ -139,6 +140,7 @@ struct tls_listener {
     struct tls_identity *identity;
     struct tls_settings settings;
     struct tls_pending_set pending;
+    struct proxy_protocol *proxy_protocol; /* NULL without the PROXY protocol. */
     tls_accept_cb accept;
     void *arg;
     uint16_t port;
@@ -214,6 +216,8 @@ void tls_pending_init(struct tls_pending_set *pending, const struct tls_settings
  * yet. */
 bool tls_pending_reserve_slot(struct tls_pending_set *pending);
 void tls_pending_add(struct tls_pending_set *pending, struct tls_stream *stream, const struct sockaddr *address);
+/* Counts a connection for the network of `address`. Does nothing unless the connection is pending. */
+void tls_pending_set_address(struct tls_stream *stream, const struct sockaddr *address);
 void tls_pending_remove(struct tls_stream *stream);
 /* Stops tracking the remaining connections, which stay open until they time out. */
 void tls_pending_close(struct tls_pending_set *pending);

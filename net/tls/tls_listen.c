@@ -34,6 +34,10 @@ static void accept_one(struct tls_listener *listener)
     int len = sizeof address;
     (void)uv_tcp_getpeername(&stream->tcp, (struct sockaddr *)&address, &len);
     tls_address_print((struct sockaddr *)&address, stream->peer.address, sizeof stream->peer.address);
+    if (listener->proxy_protocol != NULL) {
+        stream->proxy_header = mem_alloc(sizeof *stream->proxy_header);
+        proxy_protocol_begin(stream->proxy_header, listener->proxy_protocol, &address);
+    }
     if (!listener->accept(listener->arg, &stream->stream, stream->peer.address)) {
         refuse_connection(stream);
     } else if (stream->state == TLS_HANDSHAKE) { /* The owner may have closed the stream. */
@@ -188,6 +192,11 @@ void tls_listener_set_identity(struct tls_listener *listener, struct tls_identit
     struct tls_identity *old = listener->identity;
     listener->identity = tls_identity_ref(identity);
     tls_identity_unref(old);
+}
+
+void tls_listener_set_proxy_protocol(struct tls_listener *listener, struct proxy_protocol *protocol)
+{
+    listener->proxy_protocol = protocol;
 }
 
 void tls_listener_close(struct tls_listener *listener, void (*closed)(void *arg), void *arg)

@@ -88,6 +88,15 @@ void tls_pending_add(struct tls_pending_set *pending, struct tls_stream *stream,
     TAILQ_INSERT_TAIL(&pending->all, stream, pending_entry);
 }
 
+void tls_pending_set_address(struct tls_stream *stream, const struct sockaddr *address)
+{
+    if (stream->pending == NULL)
+        return;
+    stream->pending->by_network[stream->network]--;
+    stream->network = peer_network(address) % PEER_NETWORKS;
+    stream->pending->by_network[stream->network]++;
+}
+
 void tls_pending_remove(struct tls_stream *stream)
 {
     struct tls_pending_set *pending = stream->pending;

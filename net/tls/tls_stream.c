@@ -45,6 +45,7 @@ void tls_stream_handle_closed(struct tls_stream *stream)
     fair_queue_remove(&stream->loop->queue, &stream->queue_entry);
     SSL_free(stream->ssl);
     tls_dial_free(stream->dial);
+    free(stream->proxy_header);
     tls_identity_unref(stream->identity);
     buf_free(&stream->held);
     buf_free(&stream->plain);
@@ -376,6 +377,24 @@ static bool take_handshake_step(struct tls_stream *stream)
     return true;
 }
 
+/* Consumes the PROXY protocol header, if the listener expects one. Returns true once the client's own data follows. */
+static bool read_proxy_header(struct tls_stream *stream)
+{
+    struct proxy_protocol_reader *reader = stream->proxy_header;
+    if (reader == NULL || stream->input.len == 0)
+        return reader == NULL;
+    enum proxy_protocol_status status = proxy_protocol_read(reader, &stream->input);
+    if (status == PROXY_PROTOCOL_REJECTED)
+        tls_stream_abort(stream, LAPSE_UNAUTHENTICATED, "%s violated the PROXY protocol", stream->peer.address);
+    if (status != PROXY_PROTOCOL_COMPLETE)
+        return false;
+    tls_address_print((struct sockaddr *)&reader->address, stream->peer.address, sizeof stream->peer.address);
+    tls_pending_set_address(stream, (struct sockaddr *)&reader->address);
+    free(reader);
+    stream->proxy_header = NULL;
+    return true;
+}
+
 /* Runs the cleartext exchange, if there is one. Returns true once TLS may begin. */
 static bool run_cleartext_opening(struct tls_stream *stream)
 {
@@ -397,7 +416,7 @@ static bool run_cleartext_opening(struct tls_stream *stream)
 static void process_input(struct tls_stream *stream, struct slice input)
 {
     stream->input = input;
-    if (stream->state == TLS_HANDSHAKE && run_cleartext_opening(stream)) {
+    if (stream->state == TLS_HANDSHAKE && read_proxy_header(stream) && run_cleartext_opening(stream)) {
         if (take_handshake_step(stream))
             step_handshake(stream);
         else

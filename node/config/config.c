@@ -112,6 +112,9 @@ const struct setting settings[] = {
      .help = "PEM file with the private key of login.signer"},
     {"login", "endpoints", .fallback = "", PATH(login_endpoints),
      .help = "Comma-separated client addresses of the nodes, which are returned to `lapse login`"},
+    {"login", "proxy-protocol-from", .fallback = "", PATH(login_load_balancers),
+     .help = "Comma-separated addresses and networks of the load balancers that send a PROXY protocol header to "
+             "listen.login"},
     {"login", "issuers", .fallback = "", PATH(login_issuers),
      .help = "File with node-local settings for issuers: client secrets, CA certificates and keys"},
 

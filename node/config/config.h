@@ -55,8 +55,9 @@ struct config {
     char login_key[CONFIG_PATH_SIZE];
     char login_signer[CONFIG_PATH_SIZE];
     char login_signer_key[CONFIG_PATH_SIZE];
-    char login_issuers[CONFIG_PATH_SIZE];   /* Path of the file (node/identity/login/oidc_config.h), or empty. */
-    char login_endpoints[CONFIG_PATH_SIZE]; /* The nodes' addresses for clients, as "host:port,...". */
+    char login_issuers[CONFIG_PATH_SIZE];        /* Path of the file (node/identity/login/oidc_config.h), or empty. */
+    char login_endpoints[CONFIG_PATH_SIZE];      /* The nodes' addresses for clients, as "host:port,...". */
+    char login_load_balancers[CONFIG_PATH_SIZE]; /* The peers that must send a PROXY protocol header. */
     /* [scim] PEM files, as in [login]. */
     char scim_certificate[CONFIG_PATH_SIZE];
     char scim_key[CONFIG_PATH_SIZE];

@@ -4,6 +4,7 @@ fuzz_targets = {
   'snapshot': [store_dep],
   'log': [raft_room_dep, files('../sim/virtual_disk.c')],
   'spiffe': [net_dep],
+  'proxy_protocol': [net_dep],
   'policy': [store_dep],
   'peer_bytes': [raft_room_dep],
   'peer_frame': [raft_room_dep],

@@ -51,7 +51,7 @@ static lapse_result set_address(const struct setting *setting, const char *value
 static lapse_result set_readers(const struct setting *setting, const char *value, void *config,
                                 struct lapse_error *error)
 {
-    return agent_readers_parse(value, setting_member(setting, config), error);
+    return network_list_parse(value, setting_member(setting, config), error);
 }
 
 static lapse_result set_max_work(const struct setting *setting, const char *value, void *config,

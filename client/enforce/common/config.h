@@ -30,7 +30,7 @@ struct point_config {
     /* [metrics] "127.0.0.1:7482", "[::1]:7482" or "unix:/run/lapse/metrics.sock"; "" disables the port. The address
      * must be local unless `readers` lists the allowed networks. */
     char metrics[AGENT_PATH_SIZE];
-    struct agent_readers readers;
+    struct network_list readers;
     /* [log] */
     enum log_level log_level;
     enum log_format log_format;

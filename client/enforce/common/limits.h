@@ -2,8 +2,6 @@
 #ifndef LAPSE_CLIENT_ENFORCE_COMMON_LIMITS_H
 #define LAPSE_CLIENT_ENFORCE_COMMON_LIMITS_H
 
-/* Maximum number of networks from which an enforcement point's metrics may be read. */
-#define LIMIT_METRICS_READERS 16u
 /* Maximum number of checks that wait for the cluster to count a use or to reach a revision. */
 #define LIMIT_AGENT_WAITING 1024u
 /* How many denials are logged for one reason in 10 s; the others are counted. */

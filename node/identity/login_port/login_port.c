@@ -308,13 +308,37 @@ static lapse_result read_issuers(const struct config *config, struct oidc_config
     return config->login_issuers[0] == '\0' ? lapse_ok() : oidc_config_read(config->login_issuers, issuers, error);
 }
 
+static lapse_result parse_load_balancers(const struct config *config, struct network_list *list,
+                                         struct lapse_error *error)
+{
+    struct lapse_error why;
+    if (!lapse_is_ok(network_list_parse(config->login_load_balancers, list, &why)))
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "login.proxy-protocol-from: %.200s", why.message);
+    return lapse_ok();
+}
+
+static bool is_load_balancer(void *list, const char *host)
+{
+    return network_list_contains(list, host);
+}
+
+static void log_proxy_protocol_violation(void *list, const char *host, const char *why)
+{
+    (void)list;
+    log_warn("the login port rejected a connection that violates the PROXY protocol", LOG_STR("peer", host),
+             LOG_STR("error", why));
+}
+
 lapse_result login_port_check(const struct config *config, struct lapse_error *error)
 {
     struct login_files files;
     struct oidc_config issuers = {0};
+    struct network_list load_balancers;
     lapse_result result = login_files_read(config, &files, error);
     if (lapse_is_ok(result))
         result = read_issuers(config, &issuers, error);
+    if (lapse_is_ok(result))
+        result = parse_load_balancers(config, &load_balancers, error);
     login_files_free(&files);
     oidc_config_free(&issuers);
     return result;
@@ -370,8 +394,12 @@ static lapse_result listen_for_visitors(struct login_port *port, struct lapse_er
                                           .connections = LIMIT_LOGIN_CONNECTIONS,
                                           .working = LIMIT_LOGIN_VISITS,
                                           .idle_s = LIMIT_HTTP_TIMEOUT_S,
-                                          .connection_bytes = LIMIT_HTTP_CONNECTION_BYTES};
+                                          .connection_bytes = LIMIT_HTTP_CONNECTION_BYTES,
+                                          .proxy_protocol = port->load_balancers.n > 0 ? &port->proxy_protocol : NULL};
     int fd = -1;
+    port->proxy_protocol = (struct proxy_protocol){.is_load_balancer = is_load_balancer,
+                                                   .on_rejected = log_proxy_protocol_violation,
+                                                   .arg = &port->load_balancers};
     lapse_result result = listen_open_host("listen.login", config->login.host, config->login.port, &fd, error);
     if (!lapse_is_ok(result))
         return result;
@@ -394,6 +422,8 @@ lapse_result login_port_start(uv_loop_t *loop, const struct config *config, stru
     lapse_result result = renew_files(port, error);
     if (lapse_is_ok(result))
         result = read_issuers(config, &port->oidc_config, error);
+    if (lapse_is_ok(result))
+        result = parse_load_balancers(config, &port->load_balancers, error);
     if (!lapse_is_ok(result))
         return result; /* No cleanup, because the process exits (see node_start). */
     port->oidc = oidc_new(&port->oidc_config, port->trust_domain);

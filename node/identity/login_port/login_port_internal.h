@@ -5,11 +5,13 @@
 #include <pthread.h>
 
 #include "net/http1/https_server.h"
+#include "net/proxy_protocol.h"
 #include "net/tls/tls_watch.h"
 #include "node/identity/login/oidc.h"
 #include "node/identity/login_port/login_files.h"
 #include "node/identity/login_port/login_port.h"
 #include "proto/api/schema_index.h"
+#include "proto/grant/network_list.h"
 #include "proto/lapse/v1/login.pb.h"
 
 /* Size of the table of suspect networks. On a collision, the latest one is kept. */
@@ -29,6 +31,8 @@ struct login_port {
     struct local_domain_set own;     /* The HTTPS thread's copy of the core's list. */
     struct tls_watch shown, signing; /* Used on the core loop. */
     struct https_server https;
+    struct network_list load_balancers; /* Constant after the start. */
+    struct proxy_protocol proxy_protocol;
     struct login_suspect suspects[LOGIN_SUSPECTS]; /* Indexed by network number. Used on the HTTPS thread. */
     uint16_t number;
     pthread_mutex_t lock;     /* Protects the next two members. */

@@ -34,7 +34,7 @@ static struct client connect_from(uint8_t last)
     expect(bind(client.far, (struct sockaddr *)&from, sizeof from) == 0 &&
            connect(client.far, (struct sockaddr *)&here, sizeof here) == 0);
     client.near = accept(listener, NULL, NULL);
-    client.visitor = visitors_enter(&visitors, client.near);
+    client.visitor = visitors_enter(&visitors, client.near, (struct sockaddr *)&from);
     return client;
 }
 

@@ -19,10 +19,17 @@ static lapse_result set_address(const struct setting *setting, const char *value
     return setting_text(setting, value, config, error);
 }
 
+static lapse_result set_load_balancers(const struct setting *setting, const char *value, void *config,
+                                       struct lapse_error *error)
+{
+    return network_list_parse(value, setting_member(setting, config), error);
+}
+
 static const struct setting of_proxy[] = {
 #define MEMBER(name) SETTING_MEMBER(struct proxy_config, name)
     {"proxy", "listen", setting_text, MEMBER(listen), .help = "HOST:PORT, for example 0.0.0.0:6432"},
     {"proxy", "address", set_address, MEMBER(address), .fallback = "", .accepted = "postgresql://HOST:PORT"},
+    {"proxy", "proxy-protocol-from", set_load_balancers, MEMBER(load_balancers), .fallback = "", .live = true},
     {"proxy", "connections-max", setting_number, MEMBER(connections_max), .fallback = "", .min = 1,
      .max = LIMIT_PROXY_CONNECTIONS, .live = true},
     {"proxy", "person-connections-max", setting_number, MEMBER(person_connections_max), .fallback = "", .min = 1,

@@ -38,8 +38,9 @@ struct proxy_database {
 
 struct proxy_config {
     struct point_config point;
-    char listen[AGENT_PATH_SIZE];  /* HOST:PORT */
-    char address[AGENT_PATH_SIZE]; /* Advertised address, postgresql://HOST:PORT, or "" for none. */
+    char listen[AGENT_PATH_SIZE];       /* HOST:PORT */
+    char address[AGENT_PATH_SIZE];      /* Advertised address, postgresql://HOST:PORT, or "" for none. */
+    struct network_list load_balancers; /* The peers that must send a PROXY protocol header. */
     uint32_t connections_max, person_connections_max;
     struct proxy_database databases[LIMIT_PROXY_DATABASES];
     uint32_t n_databases;

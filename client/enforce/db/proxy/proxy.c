@@ -15,6 +15,7 @@
 #include "client/enforce/db/proxy/scan.h"
 #include "client/enforce/db/proxy/session.h"
 #include "client/enforce/common/limits.h"
+#include "net/tls/tls_proxy_protocol.h"
 
 /* Time that the server has to terminate a session after a revocation, before the session becomes an exposure. */
 #define SESSION_END_MS 2000u
@@ -32,6 +33,7 @@ struct proxy {
     struct session_host host;
     struct tls_identity *identity;
     struct tls_listener *listener; /* NULL after the proxy has stopped listening. */
+    struct proxy_protocol proxy_protocol;
     uv_prepare_t before_poll;
     uv_poll_t watchdogs[LIMIT_PROXY_DATABASES];
     uint32_t n_watchdogs;
@@ -162,6 +164,17 @@ static lapse_result load_identity(const struct proxy_config *config, struct tls_
     return tls_identity_load(&files, identity, error);
 }
 
+static bool is_load_balancer(void *proxy, const char *host)
+{
+    return network_list_contains(&config_of(proxy)->load_balancers, host);
+}
+
+static void log_proxy_protocol_violation(void *proxy, const char *host, const char *why)
+{
+    (void)proxy;
+    log_warn("rejected a connection that violates the PROXY protocol", LOG_STR("peer", host), LOG_STR("error", why));
+}
+
 static lapse_result listen_for_clients(struct proxy *proxy, struct lapse_error *error)
 {
     const struct proxy_config *config = config_of(proxy);
@@ -181,8 +194,12 @@ static lapse_result listen_for_clients(struct proxy *proxy, struct lapse_error *
     if (lapse_is_ok(result))
         result = tls_listen(&proxy->point.loop, host, (uint16_t)atoi(colon + 1), TLS_PORT_ALONE, proxy->identity,
                             &options, session_accept, &proxy->host, &proxy->listener, error);
-    if (lapse_is_ok(result))
-        log_info("listening for clients", LOG_STR("host", host), LOG_U64("port", tls_listener_port(proxy->listener)));
+    if (!lapse_is_ok(result))
+        return result;
+    proxy->proxy_protocol = (struct proxy_protocol){
+        .is_load_balancer = is_load_balancer, .on_rejected = log_proxy_protocol_violation, .arg = proxy};
+    tls_listener_set_proxy_protocol(proxy->listener, &proxy->proxy_protocol);
+    log_info("listening for clients", LOG_STR("host", host), LOG_U64("port", tls_listener_port(proxy->listener)));
     return result;
 }
 
