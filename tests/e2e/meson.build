@@ -60,6 +60,10 @@ foreach name : e2e_tests
   endforeach
 endforeach
 
+test('packages', python, args: [files('test_packages.py'), '-v'], suite: ['e2e', 'once'], timeout: 1800,
+  env: ['LAPSE_BUILD=' + meson.project_build_root()], depends: [lapsed, lapse_exe, liblapse])
+test('proxy protocol', python, args: [files('test_proxy_protocol.py'), '-v'], suite: 'e2e', timeout: 1800,
+  env: ['LAPSE_BUILD=' + meson.project_build_root()], depends: [lapsed, lapse_exe])
 test('store bench', store_bench, args: ['--grants', '2000'], suite: ['e2e', 'once'], timeout: 900)
 test('many points', many_points_bench, args: ['5000'], suite: ['e2e', 'once'], timeout: 900)
 test('many points, all that a cluster takes', many_points_bench, suite: ['e2e', 'once', 'long'], timeout: 3600)

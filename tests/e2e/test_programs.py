@@ -113,7 +113,7 @@ listen = 127.0.0.1:{cls.agent_port}
 
     def assert_connection_is_exposed(self):
         exposure, = self.cluster.exposures("programs")
-        self.assertRegex(exposure.session.description, r"tcp_proxy: 127\.0\.0\.1:\d+")
+        self.assertRegex(exposure.session.description, r"tcp_proxy: 127\.0\.0\.1(:| #)\d+")
 
     def wait_resolved(self):
         eventually("the agent resolves its exposures", lambda: not self.cluster.exposures("programs"))
@@ -134,7 +134,7 @@ class Programs(ProgramsCase):
     def test_an_operator_sees_a_connection_and_ends_it(self):
         grant, client = self.open_connection()
         session, = eventually("exactly one session is listed", lambda: len(ids := self.cluster.said("operator", "sessions", "--output", "id").split()) == 1 and ids)
-        self.assertIn("tcp_proxy: 127.0.0.1:", self.cluster.said("operator", "sessions"))
+        self.assertIn("tcp_proxy: 127.0.0.1", self.cluster.said("operator", "sessions"))
         self.cluster.lapse("operator", "sessions", "terminate", session, "--reason", "a restart at noon")
         self.assertFalse(self.echoes(client))
         self.assertIn("ENFORCED", self.revoke(grant))
@@ -185,7 +185,7 @@ class Python(Programs, unittest.TestCase):
 
 
 class Node(Programs, unittest.TestCase):
-    command = ["node", EXAMPLES / "tcp_proxy.mjs"]
+    command = ["node", ROOT / "client/nodejs/examples/tcp-proxy.js"]
 
 
 class Outage(ProgramsCase, unittest.TestCase):

@@ -1,0 +1,327 @@
+// Package lapse enforces Lapse grants in a Go server or proxy, through a "lapse agent" on the same host.
+//
+// Each allowed request or connection is a [Session]. When its grant expires or is revoked, the package resets the
+// session's connections and cancels its context. The revocation succeeds only after the program has closed the session.
+//
+// Use [Agent.Middleware] for HTTP handlers, [Agent.Wrap] for connections, and [Agent.Begin] for other work.
+//
+// The package fails closed. If the agent exits or is silent for 5 seconds, all sessions are terminated. New sessions
+// are denied until those sessions are closed and the agent is reachable again.
+package lapse
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"log"
+	"net"
+	"net/http"
+	"net/url"
+	"os"
+	"strings"
+	"sync"
+	"time"
+)
+
+const (
+	defaultAddress = "http://127.0.0.1:7480"
+	silenceTimeout = 5 * time.Second  // The agent sends a keepalive twice a second.
+	requestTimeout = 15 * time.Second // A check can wait for the cluster, if its grant has a use limit.
+	idleTimeout    = 5 * time.Second  // Shorter than the agent's, so that the agent never closes a pooled connection.
+	retryInterval  = 200 * time.Millisecond
+	lockPort       = 7480 // A UDP port, on which no data is exchanged.
+	poolSize       = 32
+	maxResponse    = 16 << 10
+)
+
+// ErrUnavailable is wrapped by every error that results from an unreachable or misconfigured agent.
+var ErrUnavailable = errors.New("lapse: the agent is unavailable")
+
+// Config describes a program and its agent.
+type Config struct {
+	// Program is required. It must be unique among the processes that use the agent, and must stay the same across
+	// restarts, because a restart confirms that the connections of the previous process are closed.
+	Program string
+
+	// Address is "http://HOST:PORT" or "unix:/PATH". The default is $LAPSE_AGENT, or else http://127.0.0.1:7480.
+	Address string
+
+	// ErrorLog receives problems with the agent. The default is the standard logger.
+	ErrorLog *log.Logger
+}
+
+// An Agent is a program's connection to "lapse agent". It is safe for concurrent use.
+type Agent struct {
+	config Config
+	url    string
+	lock   io.Closer
+	// Each kind of request has its own pool, so that a confirmation never waits behind a slow check.
+	streams, checks, confirmations *http.Transport
+
+	stopping context.Context
+	stop     context.CancelFunc
+	stopped  chan struct{}
+
+	mu  sync.Mutex
+	run *run // The current run, or nil while new sessions are denied.
+}
+
+// A run is one registration of the program at the agent. It lasts as long as its event stream.
+type run struct {
+	id       string
+	lost     context.Context // Done when the event stream has closed.
+	sequence uint64
+	sessions map[string]*Session // Protected by Agent.mu, as is sequence.
+	open     sync.WaitGroup      // Counts the sessions that are open or whose confirmation is in progress.
+}
+
+// Connect registers the program at the agent. It retries until it succeeds or ctx is done.
+// Afterwards, the Agent reconnects automatically until Shutdown is called.
+func Connect(ctx context.Context, config Config) (*Agent, error) {
+	a, err := newAgent(config)
+	if err != nil {
+		return nil, err
+	}
+	// Registration confirms that the previous process has no connections. To prove that, bind a loopback address that
+	// is derived from the program's name. The kernel releases it only when its process exits.
+	hash := sha256.Sum256([]byte(a.config.Address + " " + config.Program))
+	if a.lock, err = net.ListenUDP("udp4", &net.UDPAddr{IP: net.IPv4(127, hash[0]&0x7f, hash[1], hash[2]|1), Port: lockPort}); err != nil {
+		return nil, fmt.Errorf("lapse: cannot reserve the program name %q; stop the process that uses it: %w", config.Program, err)
+	}
+	a.stopping, a.stop = context.WithCancel(context.Background())
+	registered := make(chan struct{}, 1)
+	go a.maintainRegistration(registered)
+	select {
+	case <-registered:
+		return a, nil
+	case <-ctx.Done():
+		a.stop()
+		<-a.stopped
+		return nil, fmt.Errorf("%w at %s: %v", ErrUnavailable, a.config.Address, ctx.Err())
+	}
+}
+
+func newAgent(config Config) (*Agent, error) {
+	if config.Program == "" {
+		return nil, errors.New("lapse: Config.Program is required")
+	}
+	if config.Address == "" {
+		config.Address = os.Getenv("LAPSE_AGENT")
+	}
+	if config.Address == "" {
+		config.Address = defaultAddress
+	}
+	if config.ErrorLog == nil {
+		config.ErrorLog = log.Default()
+	}
+	a := &Agent{config: config, url: "http://localhost", stopped: make(chan struct{})}
+	network, address := "unix", strings.TrimPrefix(config.Address, "unix:")
+	if address == config.Address {
+		parsed, err := url.Parse(address)
+		if err != nil || parsed.Scheme != "http" || parsed.Port() == "" {
+			return nil, fmt.Errorf("lapse: invalid agent address %q; use http://HOST:PORT or unix:/PATH", address)
+		}
+		network, address, a.url = "tcp", parsed.Host, "http://"+parsed.Host
+	}
+	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, network, address)
+	}
+	a.checks = &http.Transport{DialContext: dial, MaxConnsPerHost: poolSize, MaxIdleConnsPerHost: poolSize, IdleConnTimeout: idleTimeout}
+	a.confirmations, a.streams = a.checks.Clone(), a.checks.Clone()
+	return a, nil
+}
+
+// Shutdown denies new sessions, terminates the open ones, and waits until the program has closed them or ctx is done.
+// Call it before the program exits. Otherwise, revocations of open sessions fail until the program has restarted.
+func (a *Agent) Shutdown(ctx context.Context) error {
+	a.stop()
+	select {
+	case <-a.stopped:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// maintainRegistration starts one run after another until the Agent stops.
+func (a *Agent) maintainRegistration(registered chan<- struct{}) {
+	defer close(a.stopped)
+	defer a.lock.Close()
+	defer a.checks.CloseIdleConnections()
+	defer a.confirmations.CloseIdleConnections()
+	for logged := ""; a.stopping.Err() == nil; sleep(a.stopping, retryInterval) {
+		err := a.serveRun(registered)
+		if err != nil && err.Error() != logged {
+			a.config.ErrorLog.Printf("lapse: cannot register at the agent; retrying: %v", err)
+		}
+		logged = fmt.Sprint(err)
+	}
+}
+
+// serveRun registers the program, and returns nil once the run is over and all its sessions are closed.
+// The next registration confirms those sessions, so it must not start earlier.
+func (a *Agent) serveRun(registered chan<- struct{}) error {
+	lost, disconnect := context.WithCancel(context.Background())
+	defer disconnect()
+	stream, err := a.openStream(lost, disconnect)
+	if err != nil {
+		return err
+	}
+	defer stream.close()
+	greeting, err := stream.next()
+	if err != nil {
+		return err
+	}
+	r := &run{id: greeting.Program, lost: lost, sessions: map[string]*Session{}}
+	a.mu.Lock()
+	a.run = r
+	a.mu.Unlock()
+	select {
+	case registered <- struct{}{}:
+	default:
+	}
+
+	failed := make(chan error, 1)
+	go func() {
+		failed <- a.dispatchEvents(r, stream)
+		disconnect()
+	}()
+	select {
+	case err := <-failed:
+		a.config.ErrorLog.Printf("lapse: lost the agent; denying access until all sessions are closed and the agent is back: %v", err)
+		a.terminateRun(r, "AGENT_LOST")
+	case <-a.stopping.Done():
+		a.terminateRun(r, "SHUTDOWN")
+	}
+	r.open.Wait()
+	return nil
+}
+
+// dispatchEvents terminates each session that the stream names. It returns the error that closed the stream.
+func (a *Agent) dispatchEvents(r *run, stream *eventStream) error {
+	for {
+		event, err := stream.next()
+		if err != nil {
+			return err
+		}
+		a.mu.Lock()
+		session := r.sessions[event.Connection]
+		a.mu.Unlock()
+		if session != nil {
+			go session.terminate(&TerminatedError{Reason: event.Reason, Detail: event.Detail})
+		} else {
+			go a.confirm(r, event.Connection) // The agent has allowed a check whose response was lost.
+		}
+	}
+}
+
+func (a *Agent) terminateRun(r *run, reason string) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.run = nil
+	for _, session := range r.sessions {
+		go session.terminate(&TerminatedError{Reason: reason})
+	}
+}
+
+// confirm reports that a session is closed. It retries until the agent has accepted the report or the run is over.
+func (a *Agent) confirm(r *run, name string) {
+	for ; r.lost.Err() == nil; sleep(r.lost, retryInterval) {
+		status, _, err := a.post(r, a.confirmations, "/v1/connections", map[string]string{"program": r.id, "ended": name})
+		if err == nil && status == http.StatusOK {
+			return
+		}
+	}
+}
+
+func (a *Agent) post(r *run, pool *http.Transport, path string, message any) (status int, body []byte, err error) {
+	ctx, cancel := context.WithTimeout(r.lost, requestTimeout)
+	defer cancel()
+	if body, err = json.Marshal(message); err != nil {
+		return 0, nil, err
+	}
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, a.url+path, bytes.NewReader(body))
+	if err != nil {
+		return 0, nil, err
+	}
+	request.Header.Set("Content-Type", "application/json")
+	response, err := pool.RoundTrip(request)
+	if err != nil {
+		return 0, nil, err
+	}
+	defer response.Body.Close()
+	body, err = io.ReadAll(io.LimitReader(response.Body, maxResponse))
+	return response.StatusCode, body, err
+}
+
+// An event is either the greeting, which has only Program, or a request to terminate a session.
+type event struct {
+	Program, Connection, Reason, Detail string
+}
+
+// An eventStream reads the agent's server-sent events.
+type eventStream struct {
+	body    io.Closer
+	lines   *bufio.Scanner
+	silence *time.Timer
+}
+
+// openStream opens the event stream. It calls cancel, which must cancel ctx, when the agent is silent.
+func (a *Agent) openStream(ctx context.Context, cancel func()) (*eventStream, error) {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, a.url+"/v1/connections?program="+url.QueryEscape(a.config.Program), nil)
+	if err != nil {
+		return nil, err
+	}
+	request.Close = true
+	silence := time.AfterFunc(silenceTimeout, cancel)
+	response, err := a.streams.RoundTrip(request)
+	if err != nil {
+		silence.Stop()
+		return nil, err
+	}
+	stream := &eventStream{body: response.Body, lines: bufio.NewScanner(response.Body), silence: silence}
+	if response.StatusCode != http.StatusOK {
+		defer stream.close()
+		stream.lines.Scan()
+		return nil, fmt.Errorf("status %d: %s", response.StatusCode, stream.lines.Text())
+	}
+	return stream, nil
+}
+
+func (s *eventStream) next() (event, error) {
+	var e event
+	for s.lines.Scan() {
+		s.silence.Reset(silenceTimeout)
+		if line := s.lines.Text(); strings.HasPrefix(line, "data: ") {
+			err := json.Unmarshal([]byte(strings.TrimPrefix(line, "data: ")), &e)
+			return e, err
+		}
+	}
+	switch err := s.lines.Err(); {
+	case err == nil:
+		return e, errors.New("the agent closed the event stream")
+	case errors.Is(err, context.Canceled):
+		return e, fmt.Errorf("the agent was silent for %v", silenceTimeout)
+	default:
+		return e, err
+	}
+}
+
+func (s *eventStream) close() {
+	s.silence.Stop()
+	s.body.Close()
+}
+
+func sleep(ctx context.Context, duration time.Duration) {
+	timer := time.NewTimer(duration)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+	case <-ctx.Done():
+	}
+}

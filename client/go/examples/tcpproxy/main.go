@@ -1,0 +1,61 @@
+// Tcpproxy is a TCP proxy for clients that authenticate with TLS certificates.
+//
+//	tcpproxy PORT TARGET-HOST TARGET-PORT RESOURCE CERTIFICATE KEY CA-FILE
+package main
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"io"
+	"log"
+	"net"
+	"os"
+
+	"lapse"
+)
+
+func main() {
+	if len(os.Args) != 8 {
+		log.Fatal("usage: tcpproxy PORT TARGET-HOST TARGET-PORT RESOURCE CERTIFICATE KEY CA-FILE")
+	}
+	config := &tls.Config{ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: x509.NewCertPool()}
+	config.Certificates = append(config.Certificates, must(tls.LoadX509KeyPair(os.Args[5], os.Args[6])))
+	config.ClientCAs.AppendCertsFromPEM(must(os.ReadFile(os.Args[7])))
+	listener := must(tls.Listen("tcp", "127.0.0.1:"+os.Args[1], config))
+	agent := must(lapse.Connect(context.Background(), lapse.Config{Program: "tcp_proxy"}))
+	for {
+		go func(conn net.Conn) {
+			if err := forward(agent, conn, os.Args[4], net.JoinHostPort(os.Args[2], os.Args[3])); err != nil {
+				log.Print(err)
+			}
+		}(must(listener.Accept()))
+	}
+}
+
+func forward(agent *lapse.Agent, conn net.Conn, resource, address string) error {
+	client, err := agent.Wrap(context.Background(), conn, lapse.Request{Resource: resource, Action: "connect"})
+	if err != nil {
+		return err
+	}
+	defer client.Close() // This runs last, and confirms the termination.
+	target, err := new(net.Dialer).DialContext(client.Session().Context(), "tcp", address)
+	if err != nil {
+		return err
+	}
+	defer target.Close()
+	client.Session().Attach(target)
+	go func() {
+		io.Copy(target, client)
+		target.(*net.TCPConn).CloseWrite()
+	}()
+	_, err = io.Copy(client, target)
+	return err
+}
+
+func must[T any](value T, err error) T {
+	if err != nil {
+		log.Fatal(err)
+	}
+	return value
+}

@@ -1,0 +1,122 @@
+package lapse
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"net"
+	"net/http"
+	"strings"
+	"sync/atomic"
+)
+
+const tokenPrefix = "lps_"
+
+type connKey struct{}
+
+// ConnContext must be the ConnContext of an http.Server that uses [Agent.Middleware].
+// It gives the middleware access to the client's connection.
+func ConnContext(ctx context.Context, conn net.Conn) context.Context {
+	return context.WithValue(ctx, connKey{}, conn)
+}
+
+// Middleware runs each request in a session. describe returns the resource and the action that a request requires.
+// Unless describe supplies them, the middleware adds the client's address, its verified certificate, and a Lapse token
+// from the Authorization header. It removes such a token from the request that the handler receives.
+//
+// When the session is terminated, the middleware resets the client's connection and cancels the request's context.
+// With HTTP/2, this also fails the connection's other requests. The session is closed when the handler has returned
+// and, if the handler has hijacked the connection, has closed it.
+//
+// A denied request receives status 401 or 403. The status is 503 while the agent is unavailable.
+func (a *Agent) Middleware(describe func(*http.Request) Request) func(http.Handler) http.Handler {
+	return func(next http.Handler) http.Handler {
+		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			conn, ok := r.Context().Value(connKey{}).(net.Conn)
+			if !ok {
+				a.config.ErrorLog.Print("lapse: the middleware cannot access the connection; set http.Server.ConnContext to lapse.ConnContext")
+				http.Error(w, "the server is misconfigured", http.StatusInternalServerError)
+				return
+			}
+			request, token := describe(r), bearerToken(r)
+			request.addPeer(r.RemoteAddr, r.TLS)
+			if request.Subject == "" && request.Token == "" {
+				request.Token = token
+			}
+			session, err := a.Begin(r.Context(), request)
+			if err != nil {
+				writeDenial(w, err)
+				return
+			}
+			writer := &responseWriter{ResponseWriter: w, session: session}
+			writer.users.Store(1)
+			defer writer.release()
+			session.Attach(conn)
+			r = r.WithContext(session.Context())
+			if token != "" {
+				r.Header = r.Header.Clone()
+				r.Header.Del("Authorization")
+			}
+			next.ServeHTTP(writer, r)
+		})
+	}
+}
+
+// bearerToken returns the Lapse token in the Authorization header, or "".
+func bearerToken(r *http.Request) string {
+	words := strings.Fields(r.Header.Get("Authorization"))
+	if len(words) != 2 || !strings.EqualFold(words[0], "Bearer") || !strings.HasPrefix(words[1], tokenPrefix) {
+		return ""
+	}
+	return words[1]
+}
+
+func writeDenial(w http.ResponseWriter, err error) {
+	var denied *DeniedError
+	switch {
+	case !errors.As(err, &denied):
+		http.Error(w, "access cannot be checked; retry later", http.StatusServiceUnavailable)
+	case denied.Reason == "NO_SUBJECT" || denied.Reason == "UNKNOWN_TOKEN":
+		w.Header().Set("WWW-Authenticate", `Bearer realm="lapse"`)
+		http.Error(w, "access denied: "+denied.Reason, http.StatusUnauthorized)
+	default:
+		http.Error(w, "access denied: "+denied.Reason, http.StatusForbidden)
+	}
+}
+
+// A responseWriter keeps the session open for a hijacked connection, which can outlive its handler.
+type responseWriter struct {
+	http.ResponseWriter
+	session *Session
+	users   atomic.Int32 // The handler, and the hijacked connection.
+}
+
+func (w *responseWriter) release() {
+	if w.users.Add(-1) == 0 {
+		w.session.Close()
+	}
+}
+
+func (w *responseWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
+	hijacker, ok := w.ResponseWriter.(http.Hijacker)
+	if !ok {
+		return nil, nil, http.ErrNotSupported
+	}
+	conn, buffered, err := hijacker.Hijack()
+	if err != nil {
+		return nil, nil, err
+	}
+	w.users.Add(1)
+	return &Conn{Conn: conn, session: w.session, release: w.release}, buffered, nil
+}
+
+func (w *responseWriter) Flush() {
+	if flusher, ok := w.ResponseWriter.(http.Flusher); ok {
+		flusher.Flush()
+	}
+}
+
+// Unwrap supports http.ResponseController.
+func (w *responseWriter) Unwrap() http.ResponseWriter {
+	return w.ResponseWriter
+}

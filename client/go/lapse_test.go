@@ -1,0 +1,256 @@
+package lapse_test
+
+// These tests require a cluster and an agent. tests/e2e/test_packages.py starts both and runs "go test".
+
+import (
+	"bufio"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"lapse"
+)
+
+const exitExposed = 5 // The exit code of "lapse revoke" if a session is still open.
+
+var sequence atomic.Int32
+
+// A fixture has a registered program, and an active grant of dev1 for a resource of its own.
+type fixture struct {
+	testing.TB
+	agent   *lapse.Agent
+	program string
+	request lapse.Request
+	grant   string
+}
+
+func newFixture(t testing.TB) *fixture {
+	if os.Getenv("LAPSE_TEST_PKI") == "" {
+		t.Fatal("no cluster is running; run tests/e2e/test_packages.py")
+	}
+	f := &fixture{TB: t, program: fmt.Sprint("go-", sequence.Add(1))}
+	f.request = lapse.Request{Subject: "user:dev1", Resource: "web/" + f.program, Action: "read"}
+	f.grant, _ = f.cli("dev1", "request", "--resource", f.request.Resource, "--action", "read", "--duration", "1h", "--reason", "test", "--output", "id")
+	f.expectExit(0, "approve", f.grant)
+	var err error
+	if f.agent, err = lapse.Connect(context.Background(), lapse.Config{Program: f.program}); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { f.agent.Shutdown(context.Background()) })
+	f.waitAllowed(f.request)
+	return f
+}
+
+func pkiFile(name string) string {
+	return filepath.Join(os.Getenv("LAPSE_TEST_PKI"), name)
+}
+
+func (f *fixture) cli(user string, args ...string) (output string, code int) {
+	command := exec.Command("lapse", args...)
+	command.Env = append(os.Environ(), "LAPSE_CERTIFICATE="+pkiFile(user+".pem"), "LAPSE_KEY="+pkiFile(user+".key"))
+	stdout, _ := command.Output()
+	return strings.TrimSpace(string(stdout)), command.ProcessState.ExitCode()
+}
+
+func (f *fixture) expectExit(want int, args ...string) {
+	f.Helper()
+	if output, code := f.cli("oncall", args...); code != want {
+		f.Errorf("lapse %v exited with %d, want %d: %s", args, code, want, output)
+	}
+}
+
+// eventually retries until the condition holds. The timeout of "go test" limits it.
+func eventually(condition func() bool) {
+	for !condition() {
+		time.Sleep(50 * time.Millisecond)
+	}
+}
+
+func (f *fixture) waitAllowed(request lapse.Request) {
+	eventually(func() bool {
+		session, err := f.agent.Begin(context.Background(), request)
+		return err == nil && session.Close() == nil
+	})
+}
+
+func (f *fixture) waitEnforced() {
+	eventually(func() bool {
+		_, code := f.cli("oncall", "barrier", f.grant)
+		return code == 0
+	})
+}
+
+// newServer returns a server that has not been started.
+func (f *fixture) newServer(request lapse.Request, handler http.HandlerFunc) *httptest.Server {
+	server := httptest.NewUnstartedServer(f.agent.Middleware(func(*http.Request) lapse.Request { return request })(handler))
+	server.Config.ConnContext = lapse.ConnContext
+	f.Cleanup(server.Close)
+	return server
+}
+
+func (f *fixture) get(server *httptest.Server, authorization string) *http.Response {
+	request, _ := http.NewRequest(http.MethodGet, server.URL, nil)
+	request.Header.Set("Authorization", authorization)
+	response, err := server.Client().Do(request)
+	if err != nil {
+		f.Fatal(err)
+	}
+	return response
+}
+
+func (f *fixture) expectResponse(response *http.Response, status int, body string) {
+	f.Helper()
+	defer response.Body.Close()
+	if got, _ := io.ReadAll(response.Body); response.StatusCode != status || !strings.Contains(string(got), body) {
+		f.Errorf("got %d %q, want %d %q", response.StatusCode, got, status, body)
+	}
+}
+
+func TestRevocationWaitsForHandler(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	cause, finish := make(chan error, 1), make(chan struct{})
+	server := f.newServer(f.request, func(w http.ResponseWriter, r *http.Request) {
+		w.(http.Flusher).Flush()
+		<-r.Context().Done()
+		cause <- lapse.FromContext(r.Context()).Err()
+		<-finish
+	})
+	server.EnableHTTP2 = true
+	server.StartTLS()
+	response := f.get(server, "")
+	f.expectExit(exitExposed, "revoke", f.grant, "--reason", "laptop lost")
+	var terminated *lapse.TerminatedError
+	if err := <-cause; !errors.As(err, &terminated) || terminated.Reason != "REVOKED" {
+		t.Errorf("Err() = %v, want REVOKED", err)
+	}
+	if _, err := io.ReadAll(response.Body); !errors.Is(err, syscall.ECONNRESET) {
+		t.Errorf("reading the response: %v, want a reset", err)
+	}
+	close(finish)
+	f.waitEnforced()
+}
+
+func TestHijackedConnectionOutlivesHandler(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	server := f.newServer(f.request, func(w http.ResponseWriter, r *http.Request) {
+		conn, _, _ := w.(http.Hijacker).Hijack()
+		go func() {
+			defer conn.Close()
+			io.WriteString(conn, "ready\n")
+			io.Copy(conn, conn)
+		}()
+	})
+	server.Start()
+	conn, err := net.Dial("tcp", server.Listener.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	lines := bufio.NewScanner(conn)
+	io.WriteString(conn, "GET / HTTP/1.1\r\nHost: localhost\r\n\r\n")
+	if !lines.Scan() || lines.Text() != "ready" {
+		t.Fatalf("got %q, want ready", lines.Text())
+	}
+	f.expectExit(0, "revoke", f.grant, "--reason", "laptop lost")
+	if io.WriteString(conn, "echo\n"); lines.Scan() {
+		t.Error("the connection is open after a successful revocation")
+	}
+}
+
+func TestTokenIdentifiesClient(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	request := lapse.Request{Resource: f.request.Resource, Action: "read"}
+	server := f.newServer(request, func(w http.ResponseWriter, r *http.Request) {
+		fmt.Fprintf(w, "%s [%s]", lapse.FromContext(r.Context()).Subject, r.Header.Get("Authorization"))
+	})
+	server.Start()
+	request.Token, _ = f.cli("dev1", "token", f.grant)
+	f.waitAllowed(request)
+	f.expectResponse(f.get(server, "Bearer "+request.Token), http.StatusOK, "user:dev1 []")
+	f.expectResponse(f.get(server, ""), http.StatusUnauthorized, "NO_SUBJECT")
+	f.expectResponse(f.get(server, "Bearer lps_short"), http.StatusForbidden, "BAD_REQUEST")
+	f.expectExit(0, "revoke", f.grant, "--reason", "laptop lost")
+	f.expectResponse(f.get(server, "Bearer "+request.Token), http.StatusUnauthorized, "UNKNOWN_TOKEN")
+}
+
+func TestUnverifiedCertificateIsIgnored(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	certificate, err := tls.LoadX509KeyPair(pkiFile("dev1.pem"), pkiFile("dev1.key"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	server := f.newServer(lapse.Request{Resource: f.request.Resource, Action: "read"}, func(http.ResponseWriter, *http.Request) {})
+	server.TLS = &tls.Config{ClientAuth: tls.RequireAnyClientCert}
+	server.StartTLS()
+	server.Client().Transport.(*http.Transport).TLSClientConfig.Certificates = []tls.Certificate{certificate}
+	f.expectResponse(f.get(server, ""), http.StatusUnauthorized, "NO_SUBJECT")
+}
+
+func TestMiddlewareRequiresConnContext(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	server := f.newServer(f.request, func(http.ResponseWriter, *http.Request) {})
+	server.Config.ConnContext = nil
+	server.Start()
+	f.expectResponse(f.get(server, ""), http.StatusInternalServerError, "misconfigured")
+}
+
+func TestShutdownKeepsNameUntilSessionsAreClosed(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	session, err := f.agent.Begin(context.Background(), f.request)
+	if err != nil {
+		t.Fatal(err)
+	}
+	expired, cancel := context.WithCancel(context.Background())
+	cancel()
+	if err := f.agent.Shutdown(expired); err == nil {
+		t.Error("Shutdown succeeded although a session is open")
+	}
+	<-session.Context().Done()
+	if _, err := f.agent.Begin(context.Background(), f.request); !errors.Is(err, lapse.ErrUnavailable) {
+		t.Errorf("Begin() = %v, want ErrUnavailable", err)
+	}
+	if _, err := lapse.Connect(expired, lapse.Config{Program: f.program}); err == nil || !strings.Contains(err.Error(), "cannot reserve") {
+		t.Errorf("Connect() = %v, want a conflict", err)
+	}
+	session.Close()
+	f.agent.Shutdown(context.Background())
+	f.expectExit(0, "revoke", f.grant, "--reason", "laptop lost")
+}
+
+// BenchmarkRequest measures sequential HTTP requests on one connection, without and with the middleware.
+func BenchmarkRequest(b *testing.B) {
+	f := newFixture(b)
+	handler := http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})
+	plain, protected := httptest.NewServer(handler), f.newServer(f.request, handler)
+	defer plain.Close()
+	protected.Start()
+	for _, c := range []struct {
+		name   string
+		server *httptest.Server
+	}{{"plain", plain}, {"protected", protected}} {
+		b.Run(c.name, func(b *testing.B) {
+			for i := 0; i < b.N; i++ {
+				f.expectResponse(f.get(c.server, ""), http.StatusOK, "")
+			}
+		})
+	}
+}

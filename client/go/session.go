@@ -1,0 +1,220 @@
+package lapse
+
+import (
+	"context"
+	"crypto/x509"
+	"encoding/json"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"strings"
+	"sync"
+)
+
+// A Request describes an access. The program must have authenticated everything that it states about the client.
+// The client is identified by Token if that is set, otherwise by Subject, and otherwise by Certificate.
+type Request struct {
+	Resource string `json:"resource"` // For example, "web/reports".
+	Action   string `json:"action"`   // For example, "read".
+
+	Subject     string            `json:"subject,omitempty"` // For example, "user:dev1".
+	Token       string            `json:"token,omitempty"`   // A grant's bearer token.
+	Certificate *x509.Certificate `json:"-"`                 // The client's verified certificate.
+	Address     string            `json:"address,omitempty"` // The client's IP address, for grants that are bound to a network.
+}
+
+// A DeniedError reports that the agent has denied a request.
+type DeniedError struct {
+	Reason string // For example, "NO_GRANT". lapse-agent(5) lists the reasons.
+	Detail string
+}
+
+func (e *DeniedError) Error() string {
+	return strings.TrimSuffix("lapse: access denied: "+e.Reason+": "+e.Detail, ": ")
+}
+
+// A TerminatedError reports why a session was terminated.
+type TerminatedError struct {
+	Reason string // A reason from the agent, such as "REVOKED" or "EXPIRED", or else "AGENT_LOST" or "SHUTDOWN".
+	Detail string
+}
+
+func (e *TerminatedError) Error() string {
+	return strings.TrimSuffix("lapse: session terminated: "+e.Reason+": "+e.Detail, ": ")
+}
+
+// A Session is an allowed access that is in progress. It is safe for concurrent use.
+type Session struct {
+	Subject string // The subject of the request, its token or its certificate.
+	Grant   string // The ID of the grant that allowed the session.
+
+	agent  *Agent
+	run    *run
+	name   string
+	ctx    context.Context
+	cancel context.CancelFunc
+
+	mu     sync.Mutex
+	conns  []net.Conn
+	err    error
+	closed bool
+}
+
+type sessionKey struct{}
+
+// FromContext returns the session from whose context ctx is derived, or nil.
+func FromContext(ctx context.Context) *Session {
+	session, _ := ctx.Value(sessionKey{}).(*Session)
+	return session
+}
+
+// Begin checks a request and starts a session, whose context is derived from ctx. The caller must close the session.
+// The error is a *DeniedError, or wraps ErrUnavailable.
+//
+// Canceling ctx does not interrupt the check, because the agent could then start a session that is never closed.
+func (a *Agent) Begin(ctx context.Context, request Request) (*Session, error) {
+	s := &Session{agent: a}
+	s.ctx, s.cancel = context.WithCancel(context.WithValue(ctx, sessionKey{}, s))
+	// Register the session first, because its termination can arrive before the response to the check.
+	if !a.register(s, request.Address) {
+		s.cancel()
+		return nil, ErrUnavailable
+	}
+	err := s.check(request)
+	var denied *DeniedError
+	if errors.As(err, &denied) {
+		s.release(false)
+		return nil, err
+	}
+	var terminated *TerminatedError
+	if err == nil && errors.As(s.Err(), &terminated) {
+		err = &DeniedError{Reason: terminated.Reason, Detail: terminated.Detail}
+	}
+	if err != nil {
+		s.Close()
+		return nil, err
+	}
+	return s, nil
+}
+
+// register adds a session to the current run, and returns false if there is none.
+func (a *Agent) register(s *Session, address string) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if s.run = a.run; s.run == nil {
+		return false
+	}
+	s.run.sequence++
+	s.name = strings.TrimSpace(fmt.Sprintf("%s #%d", address, s.run.sequence))
+	s.run.sessions[s.name] = s
+	s.run.open.Add(1)
+	return true
+}
+
+func (s *Session) check(request Request) error {
+	message := struct {
+		Request
+		Program     string `json:"program"`
+		Connection  string `json:"connection"`
+		Certificate string `json:"certificate,omitempty"`
+	}{Request: request, Program: s.run.id, Connection: s.name}
+	if request.Certificate != nil {
+		message.Certificate = string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: request.Certificate.Raw}))
+	}
+	status, body, err := s.agent.post(s.run, s.agent.checks, "/v1/check", message)
+	var decision struct {
+		Permit                         bool
+		Reason, Detail, Subject, Grant string
+	}
+	switch {
+	case err != nil:
+		return fmt.Errorf("%w: %v", ErrUnavailable, err)
+	case status == http.StatusBadRequest || status == http.StatusRequestEntityTooLarge:
+		return &DeniedError{Reason: "BAD_REQUEST", Detail: strings.TrimSpace(string(body))}
+	case status != http.StatusOK || json.Unmarshal(body, &decision) != nil:
+		return fmt.Errorf("%w: status %d: %s", ErrUnavailable, status, strings.TrimSpace(string(body)))
+	case !decision.Permit:
+		return &DeniedError{Reason: decision.Reason, Detail: decision.Detail}
+	}
+	s.Subject, s.Grant = decision.Subject, decision.Grant
+	return nil
+}
+
+// Context returns a context that is canceled when the session is terminated or closed.
+func (s *Session) Context() context.Context {
+	return s.ctx
+}
+
+// Err returns a *TerminatedError if the session was terminated, and otherwise nil.
+func (s *Session) Err() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.err
+}
+
+// Attach adds a connection that is reset when the session is terminated, such as a proxy's connection to its server.
+// A reset interrupts blocked reads and writes, and discards the data in the kernel's send buffer.
+// A wrapper around a TCP connection must have a NetConn method, as tls.Conn does.
+func (s *Session) Attach(conn net.Conn) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.err != nil || s.closed {
+		reset(conn)
+		return
+	}
+	s.conns = append(s.conns, conn)
+}
+
+// Close confirms that all work of the session has stopped. A revocation waits up to 3 seconds for this call, and then
+// reports an exposure. Close does not wait for the agent, and further calls have no effect. It always returns nil.
+func (s *Session) Close() error {
+	s.release(true)
+	return nil
+}
+
+func (s *Session) release(needsConfirmation bool) {
+	s.mu.Lock() // Waits for a termination in progress, so that the confirmation follows the resets.
+	defer s.mu.Unlock()
+	if s.closed {
+		return
+	}
+	s.closed, s.conns = true, nil
+	s.cancel()
+	go func() {
+		if needsConfirmation {
+			s.agent.confirm(s.run, s.name)
+		}
+		s.agent.mu.Lock()
+		defer s.agent.mu.Unlock()
+		delete(s.run.sessions, s.name)
+		s.run.open.Done()
+	}()
+}
+
+func (s *Session) terminate(err *TerminatedError) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.err != nil || s.closed {
+		return
+	}
+	s.err = err
+	// Reset first. A canceled handler could close a connection normally, and the kernel would then send its buffer.
+	for _, conn := range s.conns {
+		reset(conn)
+	}
+	s.cancel()
+}
+
+// reset closes the socket below conn. Closing a TLS connection itself would block while its peer does not read.
+func reset(conn net.Conn) {
+	if wrapper, ok := conn.(interface{ NetConn() net.Conn }); ok {
+		reset(wrapper.NetConn())
+		return
+	}
+	if tcp, ok := conn.(interface{ SetLinger(int) error }); ok {
+		tcp.SetLinger(0) // This fails only if the connection is already closed.
+	}
+	conn.Close()
+}

@@ -1,0 +1,239 @@
+// The client of the agent's session protocol. A run is one registration of the program, and lasts as long as its event stream.
+import { createHash } from "node:crypto";
+import dgram from "node:dgram";
+import { once } from "node:events";
+import http from "node:http";
+import { setTimeout as sleep } from "node:timers/promises";
+
+import { DeniedError, Session, UnavailableError, terminate } from "./session.js";
+
+const DEFAULT_ADDRESS = "http://127.0.0.1:7480";
+const SILENCE_TIMEOUT_MS = 5000; // The agent sends a keepalive twice a second.
+const REQUEST_TIMEOUT_MS = 15000; // A check can wait for the cluster, if its grant has a use limit.
+const IDLE_TIMEOUT_MS = 5000; // Shorter than the agent's, so that the agent never closes a pooled connection.
+const RETRY_INTERVAL_MS = 200;
+const POOL_SIZE = 32;
+const LOCK_PORT = 7480; // A UDP port, on which no data is exchanged.
+
+export const reportError = Symbol("reportError");
+
+export async function connect({ program, address = process.env.LAPSE_AGENT || DEFAULT_ADDRESS, signal, onError = console.error }) {
+  if (!program) throw new TypeError("the option program is required");
+  const target = parseAddress(address);
+  const lock = await reserveName(program, address);
+  let agent;
+  try {
+    await new Promise((resolve, reject) => {
+      signal?.throwIfAborted();
+      signal?.addEventListener("abort", () => reject(signal.reason), { once: true });
+      agent = new Agent({ program, target, lock, onError, onRegistered: resolve });
+    });
+  } catch (error) {
+    await (agent ?? lock).close();
+    throw error;
+  }
+  return agent;
+}
+
+function parseAddress(address) {
+  if (address.startsWith("unix:")) return { socketPath: address.slice("unix:".length) };
+  const [, host, port] = /^http:\/\/\[?([^/\]]+)\]?:(\d+)\/?$/.exec(address) ?? [];
+  if (!port) throw new TypeError(`invalid agent address "${address}"; use http://HOST:PORT or unix:/PATH`);
+  return { host, port };
+}
+
+// Registration confirms that the previous process has no connections. To prove that, bind a loopback address that is derived
+// from the program's name. The kernel releases it only when its process exits.
+async function reserveName(program, agentAddress) {
+  const hash = createHash("sha256").update(`${agentAddress} ${program}`).digest();
+  const lock = dgram.createSocket("udp4").bind({ address: `127.${hash[0] & 0x7f}.${hash[1]}.${hash[2] | 1}`, port: LOCK_PORT, exclusive: true });
+  await once(lock, "listening").catch((cause) => {
+    lock.close();
+    throw new Error(`cannot reserve the program name "${program}"; stop the process that uses it`, { cause });
+  });
+  return lock;
+}
+
+async function readBody(response) {
+  let body = "";
+  for await (const chunk of response.setEncoding("utf8")) body += chunk;
+  return body.trim();
+}
+
+async function* readEvents(response) {
+  let rest = "";
+  for await (const chunk of response.setEncoding("utf8")) {
+    const lines = (rest + chunk).split("\n");
+    rest = lines.pop();
+    yield* lines.filter((line) => line.startsWith("data: ")).map((line) => JSON.parse(line.slice("data: ".length)));
+  }
+}
+
+class Run {
+  id;
+  isLost = false;
+  sessions = new Map(); // The sessions that are open or whose confirmation is in progress, by name.
+  #target;
+  #sequence = 0;
+  #onDrained;
+  // Each kind of request has its own pool, so that a confirmation never waits behind a slow check.
+  #checks = new http.Agent({ keepAlive: true, maxSockets: POOL_SIZE, timeout: IDLE_TIMEOUT_MS });
+  #confirmations = new http.Agent({ keepAlive: true, maxSockets: POOL_SIZE, timeout: IDLE_TIMEOUT_MS });
+
+  constructor(target) {
+    this.#target = target;
+  }
+
+  async begin(access) {
+    const name = `${access.address ?? ""} #${++this.#sequence}`.trim();
+    const session = new Session(() => this.confirm(name));
+    // Register the session first, because its termination can arrive before the response to the check.
+    this.sessions.set(name, session);
+    let decision;
+    try {
+      decision = await this.#check({ ...access, program: this.id, connection: name });
+    } catch (cause) {
+      session.close();
+      throw new UnavailableError(`the check failed: ${cause.message}`, { cause });
+    }
+    if (decision.permit !== true) {
+      this.#remove(name);
+      throw new DeniedError(decision.reason, decision.detail);
+    }
+    if (session.signal.aborted) {
+      session.close();
+      throw new DeniedError(session.signal.reason.reason, session.signal.reason.detail);
+    }
+    return Object.assign(session, { subject: decision.subject, grant: decision.grant });
+  }
+
+  // Reports that a session is closed. Retries until the agent has accepted the report or the run is over.
+  async confirm(name) {
+    while (!this.isLost) {
+      const response = await this.#post(this.#confirmations, "/v1/connections", { program: this.id, ended: name }).catch(() => {});
+      if (response?.status === 200) break;
+      await sleep(RETRY_INTERVAL_MS);
+    }
+    this.#remove(name);
+  }
+
+  // Terminates all sessions, and resolves when they are closed.
+  async drain(reason) {
+    this.sessions.forEach((session) => session[terminate](reason));
+    if (this.sessions.size > 0) await new Promise((resolve) => (this.#onDrained = resolve));
+  }
+
+  disconnect() {
+    this.isLost = true;
+    this.#checks.destroy();
+    this.#confirmations.destroy();
+  }
+
+  #remove(name) {
+    this.sessions.delete(name);
+    if (this.sessions.size === 0) this.#onDrained?.();
+  }
+
+  async #check(message) {
+    const { status, body } = await this.#post(this.#checks, "/v1/check", message);
+    if (status === 400 || status === 413) return { reason: "BAD_REQUEST", detail: body };
+    if (status !== 200) throw new Error(`status ${status}: ${body}`);
+    return JSON.parse(body);
+  }
+
+  #post(agent, path, message) {
+    let timer;
+    return new Promise((resolve, reject) => {
+      const body = JSON.stringify(message);
+      const request = http.request({ ...this.#target, agent, path, method: "POST", headers: { "Content-Type": "application/json" } });
+      request.on("response", (response) => readBody(response).then((body) => resolve({ status: response.statusCode, body }), reject));
+      request.on("error", reject).end(body);
+      timer = setTimeout(() => {
+        reject(new Error(`no response within ${REQUEST_TIMEOUT_MS} ms`));
+        request.destroy();
+      }, REQUEST_TIMEOUT_MS);
+    }).finally(() => clearTimeout(timer));
+  }
+}
+
+class Agent {
+  #options;
+  #run; // The current run, or undefined while new sessions are denied.
+  #isClosing = false;
+  #onClosing;
+  #closed;
+
+  constructor(options) {
+    this.#options = options;
+    this.#closed = this.#maintainRegistration();
+  }
+
+  async begin(access) {
+    if (!this.#run || this.#isClosing) throw new UnavailableError("the program is not connected to the agent");
+    return this.#run.begin(access);
+  }
+
+  close() {
+    this.#isClosing = true;
+    this.#onClosing?.();
+    return this.#closed;
+  }
+
+  [reportError](error) {
+    this.#options.onError(error);
+  }
+
+  async #maintainRegistration() {
+    for (let reported; !this.#isClosing; ) {
+      const error = await this.#serveRun().catch((error) => error);
+      if (error && error.message !== reported) this[reportError](new UnavailableError(`cannot register at the agent; retrying: ${error.message}`));
+      reported = error?.message;
+      if (!this.#isClosing) await sleep(RETRY_INTERVAL_MS);
+    }
+    await once(this.#options.lock.close(), "close");
+  }
+
+  // Registers the program, and resolves once the run is over and all its sessions are closed.
+  // The next registration confirms those sessions, so it must not start earlier.
+  async #serveRun() {
+    const { program, target } = this.#options;
+    const run = new Run(target);
+    const request = http.get({ ...target, agent: false, timeout: SILENCE_TIMEOUT_MS, path: `/v1/connections?program=${encodeURIComponent(program)}` });
+    const error = await new Promise((resolve) => {
+      const fail = (error) => {
+        run.disconnect();
+        resolve(error);
+      };
+      this.#onClosing = resolve;
+      request.on("error", fail).on("timeout", () => fail(new Error(`the agent was silent for ${SILENCE_TIMEOUT_MS} ms`)));
+      request.on("response", (response) => this.#dispatchEvents(run, response).catch(fail));
+    });
+    this.#run = undefined;
+    const drained = run.drain(error ? "AGENT_LOST" : "SHUTDOWN");
+    if (error && run.id) {
+      this[reportError](new UnavailableError(`lost the agent; denying access until all sessions are closed and the agent is back: ${error.message}`));
+    }
+    await drained;
+    request.destroy();
+    run.disconnect();
+    if (error && !run.id) throw error;
+  }
+
+  // Terminates each session that the stream names. Rejects with the error that closed the stream.
+  async #dispatchEvents(run, response) {
+    if (response.statusCode !== 200) throw new Error(`status ${response.statusCode}: ${await readBody(response)}`);
+    for await (const { program, connection, reason, detail } of readEvents(response)) {
+      if (run.isLost) break;
+      if (program) {
+        run.id = program;
+        this.#run = run;
+        this.#options.onRegistered();
+      } else if (run.sessions.has(connection)) {
+        run.sessions.get(connection)[terminate](reason, detail);
+      } else {
+        run.confirm(connection); // The agent has allowed a check whose response was lost.
+      }
+    }
+    throw new Error("the agent closed the event stream");
+  }
+}

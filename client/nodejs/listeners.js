@@ -1,0 +1,97 @@
+// Listeners for the servers of node:http, node:https, node:net and node:tls that run a handler in a session.
+import { STATUS_CODES } from "node:http";
+
+import { reportError } from "./agent.js";
+import { DeniedError, UnavailableError } from "./session.js";
+
+export function protectRequests(agent, access, handler) {
+  return (request, response) =>
+    serve(agent, request.socket, {
+      response,
+      describe: () => describeRequest(access, request),
+      handle: (session) => handler(request, response, session),
+      deny: ({ status, headers, body }) => response.writeHead(status, headers).end(body),
+    });
+}
+
+export function protectUpgrades(agent, access, handler) {
+  return (request, socket, head) =>
+    serve(agent, socket.on("error", ignore), {
+      describe: () => describeRequest(access, request),
+      handle: (session) => handler(request, socket, head, session),
+      deny: ({ status, headers, body }) => {
+        const lines = Object.entries({ ...headers, Connection: "close" }).map(([name, value]) => `${name}: ${value}\r\n`);
+        socket.end(`HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n${lines.join("")}\r\n${body}`, () => socket.destroy());
+      },
+    });
+}
+
+export function protectConnections(agent, access, handler) {
+  return (socket) =>
+    serve(agent, socket.on("error", ignore), {
+      describe: () => describeClient(access, socket, socket),
+      handle: (session) => handler(socket, session),
+      deny: () => socket.destroy(),
+    });
+}
+
+// A socket's error also closes it. Without a listener, the error would terminate the process.
+function ignore() {}
+
+async function describeClient(access, client, socket) {
+  const address = socket.remoteAddress;
+  // An unauthorized socket can have a certificate that no trusted CA has signed.
+  const certificate = socket.authorized ? socket.getPeerX509Certificate()?.toString() : undefined;
+  return { address, certificate, ...(typeof access === "function" ? await access(client) : access) };
+}
+
+async function describeRequest(access, request) {
+  if (request.httpVersionMajor !== 1) throw new Error("node:http2 is not supported, because its sockets cannot be reset");
+  const described = await describeClient(access, request, request.socket);
+  const [, token] = /^Bearer +(lps_\S*)$/i.exec(request.headers.authorization ?? "") ?? [];
+  if (token) delete request.headers.authorization;
+  return described.subject || described.token ? described : { ...described, token };
+}
+
+function denialOf(error) {
+  const headers = { "Content-Type": "text/plain; charset=utf-8" };
+  if (error instanceof UnavailableError) return { status: 503, headers, body: "access cannot be checked; retry later\n" };
+  if (!(error instanceof DeniedError)) return { status: 500, headers, body: "internal error\n" };
+  const body = `access denied: ${error.reason}\n`;
+  if (error.reason !== "NO_SUBJECT" && error.reason !== "UNKNOWN_TOKEN") return { status: 403, headers, body };
+  return { status: 401, headers: { ...headers, "WWW-Authenticate": 'Bearer realm="lapse"' }, body };
+}
+
+// Resolves when the response or the socket has closed. A pipelined response emits no event if its socket closes first.
+function waitClosed(socket, response) {
+  return new Promise((resolve) => {
+    const onClose = () => {
+      socket.off("close", onClose);
+      resolve();
+    };
+    socket.on("close", onClose);
+    response?.on("close", onClose);
+  });
+}
+
+async function serve(agent, socket, { response, describe, handle, deny }) {
+  let session;
+  try {
+    session = await agent.begin(await describe());
+  } catch (error) {
+    const denial = denialOf(error);
+    if (denial.status === 500) agent[reportError](error);
+    return deny(denial);
+  }
+  if (!session.attach(socket).destroyed) {
+    const closed = waitClosed(socket, response);
+    try {
+      await handle(session);
+    } catch (error) {
+      if (!socket.destroyed) agent[reportError](error);
+      socket.destroy();
+    }
+    await closed;
+  }
+  session.close();
+}

@@ -1,0 +1,24 @@
+// Measures sequential HTTP requests on one connection, without and with protectRequests.
+import assert from "node:assert/strict";
+import http from "node:http";
+
+import { protectRequests } from "@lapse/session";
+
+import { get, withFixture } from "./fixture.js";
+
+const REQUESTS = 3000;
+
+await withFixture(async ({ agent, access, listen }) => {
+  const plain = (request, response) => response.end();
+  const options = { agent: new http.Agent({ keepAlive: true }) };
+  for (const [name, listener] of Object.entries({ plain, protected: protectRequests(agent, access, plain) })) {
+    const port = await listen(http.createServer(listener));
+    const measure = async () => {
+      const start = performance.now();
+      for (let i = 0; i < REQUESTS; i++) assert.equal(await get(port, options), "200 ");
+      return (performance.now() - start) / REQUESTS;
+    };
+    await measure(); // The first round warms up the compiler.
+    console.log(`${name}: ${Math.round((await measure()) * 1000)} µs per request`);
+  }
+});

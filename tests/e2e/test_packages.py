@@ -1,0 +1,196 @@
+#!/usr/bin/python3
+"""Tests the Go and Node.js packages, and the other examples of docs/guides/integrate-a-proxy.md, against a real cluster and agent.
+
+test_packages.py --benchmark prints the latency that the packages add to a request."""
+
+import contextlib
+import fcntl
+import signal
+import socket
+import socketserver
+import struct
+import sys
+import termios
+import threading
+import unittest
+
+import documents
+import harness
+from harness import BUILD, LAPSE, ROOT, Cluster, eventually, free_ports, run
+from proxies import Process
+import test_programs
+
+GO, NODEJS, EXAMPLES = ROOT / "client/go", ROOT / "client/nodejs", ROOT / "docs/examples"
+GUIDE = "docs/guides/integrate-a-proxy.md"
+
+
+def build_go_example(name):
+    """Returns the path of the executable."""
+    path = BUILD / "tests" / f"go-{name}"
+    run("go", "build", "-buildvcs=false", "-o", path, f"./examples/{name}", cwd=GO)
+    return path
+
+
+class EndlessResponse(socketserver.BaseRequestHandler):
+    def handle(self):
+        with contextlib.suppress(OSError):
+            self.request.recv(4096)
+            self.request.sendall(b"HTTP/1.0 200 OK\r\n\r\n")
+            while True:
+                self.request.sendall(b"order 4711\n" * 1000)
+
+
+class SlowClient:
+    """A client that stops reading, so that data accumulates in the server's send buffer."""
+
+    def __init__(self, port, request):
+        self.socket = socket.create_connection(("127.0.0.1", port), harness.WAIT_TIMEOUT_S)
+        self.socket.sendall(request.encode())
+
+    def is_receiving_orders(self):
+        with contextlib.suppress(ConnectionResetError), self.socket.makefile("rb") as lines:
+            return b"order 4711\n" in lines
+        return False
+
+    def count_delivered(self):
+        """Returns the number of unread bytes that have arrived at the socket."""
+        return struct.unpack("i", fcntl.ioctl(self.socket, termios.FIONREAD, bytes(4)))[0]
+
+    def count_unsent(self):
+        """Returns the number of bytes in the send buffer of the server's socket."""
+        ports = f"sport = :{self.socket.getpeername()[1]} and dport = :{self.socket.getsockname()[1]}"
+        return int(run("ss", "-Htn", ports).stdout.split()[2])
+
+    def read_to_end(self, limit):
+        """Reads until the connection closes or more than `limit` bytes have arrived. Returns their number."""
+        total = 0
+        with contextlib.suppress(ConnectionResetError):
+            while total <= limit and (data := self.socket.recv(65536)):
+                total += len(data)
+        return total
+
+
+class AgentCase(test_programs.ProgramsCase, unittest.TestCase):
+    """A cluster and an agent on a Unix socket. The tests of test_programs.py use a TCP port."""
+
+    point_settings = "lease-ms = 60000\nscope = web/*"
+
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = cls.enterClassContext(Cluster(settings=harness.LONG_LEASES))
+        cls.agent_port, = free_ports(1)
+        config, address = cls.write_agent_config(), f"unix:{cls.cluster.dir}/agent.sock"
+        config.write_text(config.read_text().replace(f"listen = 127.0.0.1:{cls.agent_port}", f"listen = {address}"))
+        cls.agent = Process("agent", cls.cluster.dir, LAPSE, "agent", "--config", config).start()
+        cls.addClassCleanup(cls.agent.stop)
+        cls.environment = cls.cluster.environment("proxy1") | {"LAPSE_AGENT": address, "LAPSE_TEST_PKI": str(cls.cluster.pki.dir)}
+
+    @classmethod
+    def run_in(cls, directory, *command):
+        return run(*command, cwd=directory, env=cls.environment, timeout=2 * harness.WAIT_TIMEOUT_S).stdout
+
+
+class Packages(AgentCase):
+    def start(self, *command):
+        settings = [f"{name}={value}" for name, value in self.environment.items() if name.startswith("LAPSE_")]
+        program = Process(self.id(), self.cluster.dir, "env", *settings, *command).start()
+        self.addCleanup(program.stop, signal.SIGKILL)
+        return program
+
+    def start_http_proxy(self, *command):
+        """Returns the proxy's port."""
+        target = socketserver.ThreadingTCPServer(("127.0.0.1", 0), EndlessResponse)
+        target.daemon_threads = True
+        threading.Thread(target=target.serve_forever, daemon=True).start()
+        self.addCleanup(target.server_close)
+        self.addCleanup(target.shutdown)
+        port, = free_ports(1)
+        self.start(*command, f"127.0.0.1:{port}", f"127.0.0.1:{target.server_address[1]}")
+        return port
+
+    def try_client(self, port, request):
+        with contextlib.suppress(ConnectionRefusedError):
+            client = SlowClient(port, request)
+            self.addCleanup(client.socket.close)
+            return client if client.is_receiving_orders() else None
+        return None
+
+    def assert_nothing_arrives_after_revocation(self, port, resource="web/reports", template="GET / HTTP/1.0\r\nAuthorization: Bearer {}\r\n\r\n"):
+        for kills_leader in False, True:
+            with self.subTest(kills_leader=kills_leader):
+                grant = self.cluster.request_active(resource=resource, actions=["read"])
+                request = template.format(self.cluster.said("dev1", "token", grant.id).strip())
+                client = eventually("the client receives data", lambda: self.try_client(port, request))
+                eventually("the server has unsent data", lambda: client.count_unsent() > 100_000)
+                if kills_leader:
+                    leader = self.cluster.leader()
+                    leader.kill()
+                    self.addCleanup(lambda: eventually("the node has restarted", leader.is_ready))
+                    self.addCleanup(leader.start)
+                self.assertIn("ENFORCED", self.revoke(grant))
+                delivered = client.count_delivered()
+                self.assertLessEqual(client.read_to_end(delivered), delivered, "G5: data arrived after a successful revocation")
+                self.assertIsNone(self.try_client(port, request))
+
+    def test_G5_go_middleware_sends_nothing_after_a_revocation(self):
+        self.assert_nothing_arrives_after_revocation(self.start_http_proxy(build_go_example("httpproxy")))
+
+    def test_G5_nodejs_listener_sends_nothing_after_a_revocation(self):
+        self.assert_nothing_arrives_after_revocation(self.start_http_proxy("node", NODEJS / "examples/http-proxy.js"))
+
+    def test_G5_guard_example_sends_nothing_after_a_revocation(self):
+        executable, library, (port,) = self.cluster.dir / "guard_server", BUILD / "client", free_ports(1)
+        run("cc", "-Wall", "-Wextra", "-Werror", EXAMPLES / "guard_server.c", f"-I{ROOT}/client/lib/include", f"-I{ROOT}", f"-I{library}",
+            f"-L{library}", f"-Wl,-rpath,{library}", "-llapse", "-lcrypto", "-pthread", "-o", executable)
+        self.start(executable, port)
+        self.assert_nothing_arrives_after_revocation(port, "web/feed", "{}\n")
+
+    def test_watch_example_follows_grants_and_locks(self):
+        program = self.start(f"PYTHONPATH={harness.generated()}", sys.executable, EXAMPLES / "watch_access.py", "user:dev1", "web/wiki/home", "read")
+
+        def wait_for(decision):
+            eventually(f"the example prints {decision}", lambda: [word for word in program.log().splitlines() if word in ("allow", "deny")][-1:] == [decision])
+
+        wait_for("deny")
+        grant = self.cluster.request_active(resource="web/wiki/*", actions=["read"])
+        wait_for("allow")
+        self.cluster.lapse("operator", "lock", "subject", "user:dev1", "--reason", "laptop lost")
+        wait_for("deny")
+        self.cluster.lapse("operator", "unlock", "subject:user:dev1", "--reason", "laptop found")
+        wait_for("allow")
+        self.revoke(grant)
+        wait_for("deny")
+
+    def test_go_package(self):
+        self.assertEqual(self.run_in(GO, "gofmt", "-l", "."), "")
+        self.run_in(GO, "go", "test", "-count=1", "-parallel=8", f"-timeout={harness.WAIT_TIMEOUT_S}s", ".")
+
+    def test_nodejs_package(self):
+        self.run_in(NODEJS, "node", "--test", "test/session.test.js")
+
+    def test_guide_quotes_the_examples(self):
+        for language, example in ("go", GO / "examples/httpproxy/main.go"), ("js", NODEJS / "examples/http-proxy.js"):
+            quoted, = documents.blocks(GUIDE, language)
+            self.assertIn(" ".join(quoted.split()), " ".join(example.read_text().split()))
+
+
+class GoConnections(test_programs.Programs, unittest.TestCase):
+    """Runs the tests of the session protocol with Agent.Wrap. test_programs.py runs them with the Node.js package."""
+
+    @classmethod
+    def setUpClass(cls):
+        cls.command = [build_go_example("tcpproxy")]
+        super().setUpClass()
+
+
+def benchmark():
+    AgentCase.setUpClass()
+    try:
+        print(AgentCase.run_in(GO, "go", "test", "-run=^$", "-bench=.", "-benchtime=5000x", "-count=3", "."))
+        print(AgentCase.run_in(NODEJS, "node", "test/benchmark.js"))
+    finally:
+        AgentCase.doClassCleanups()
+
+
+if __name__ == "__main__":
+    benchmark() if sys.argv[1:] == ["--benchmark"] else unittest.main(verbosity=2)
