@@ -31,6 +31,10 @@ def setUpModule():
     cluster = unittest.enterModuleContext(LoginCluster(settings={"login-proxy-protocol-from": f"192.0.2.0/24, {LOAD_BALANCER}"}))
 
 
+def tearDownModule():
+    assert cluster.nodes[0].kill(signal.SIGTERM) == 0, "the node did not stop cleanly"
+
+
 def start_haproxy(test, target_port):
     """Returns the port of each route to `target_port`."""
     ports = dict(zip(ROUTES, free_ports(len(ROUTES))))
@@ -85,6 +89,14 @@ class DatabaseProxy(unittest.TestCase):
             with self.subTest(route):
                 self.assertFalse(self.admits(route, address))
         eventually("the proxy logs the violation", lambda: "is listed as a load balancer, but sent no header" in self.proxy.log())
+
+    def test_the_list_is_reloaded(self):
+        path = cluster.dir / "proxy.conf"
+        original = path.read_text()
+        for text, is_listed in (original.replace(LOAD_BALANCER, UNLISTED), True), (original, False):
+            path.write_text(text)
+            self.proxy.send(signal.SIGHUP)
+            eventually("the proxy applies the list", lambda: self.admits("unlisted v2", CLIENT) == is_listed)
 
     def test_G8_an_incomplete_header_times_out_at_both_ports(self):
         with connect_as_load_balancer(self.proxy.port, b"PROXY TCP4") as proxy, connect_as_load_balancer(cluster.login_ports[0], b"PROXY TCP4") as login:
