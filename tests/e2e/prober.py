@@ -51,7 +51,7 @@ format = json
 level = debug
 [probe]
 interval-s = {interval_s}
-""" + "".join(f"[target {target}]\n" + "".join(f"{key} = {value}\n" for key, value in {"access-ms": 2000, "pause-ms": 10, "max-delay-ms": 100, **settings}.items())
+""" + "".join(f"[target {target}]\n" + "".join(f"{key} = {value}\n" for key, value in {"access-ms": 2000, "pause-ms": 10, "max-delay-ms": 100, "max-watch-ms": 1000, **settings}.items())
               for target, settings in targets.items()))
         super().__init__(name, cluster.dir, LAPSE, "probe", "--config", self.path)
 

@@ -62,6 +62,7 @@ static const struct setting of_target[] = {
     {NULL, "timeout-ms", setting_number, MEMBER(timeout_ms), MS("5000", 100, 60000)},
     {NULL, "pause-ms", setting_number, MEMBER(pause_ms), MS("100", 0, 60000)},
     {NULL, "max-delay-ms", setting_number, MEMBER(late_ms), MS("3000", 0, 60000)},
+    {NULL, "max-watch-ms", setting_number, MEMBER(watch_ms), MS("30000", 0, 600000)},
     {NULL, "header", add_header, MEMBER(headers), .repeats = true},
     {NULL, "ca-file", setting_text, MEMBER(ca_file)},
     {NULL, "status", setting_number, MEMBER(status), MS("200", 100, 599)},

@@ -25,7 +25,7 @@ struct probe_target {
     uint32_t n_bypasses;
     char refused[128]; /* A string that identifies a denial by Lapse, or "" for the kind's default. */
     bool bound;        /* The grant is bound to the prober's certificate. */
-    uint32_t access_ms, timeout_ms, pause_ms, late_ms;
+    uint32_t access_ms, timeout_ms, pause_ms, late_ms, watch_ms;
     /* http */
     char headers[LIMIT_PROBE_HEADERS][AGENT_PATH_SIZE];
     uint32_t n_headers;

@@ -27,6 +27,9 @@ extern char **environ;
 
 /* The prefix of pam_lapse's denial messages. */
 static const char *const refusals[] = {"lapse: ", NULL};
+/* The messages with which ssh and sudo report that they rejected the user, or that the port is closed. */
+static const char *const rejections[] = {"Permission denied (", "Connection refused",         "a password is required",
+                                         "is not allowed to",   "is not in the sudoers file", NULL};
 
 struct visit {
     const struct probe_target *target;
@@ -217,6 +220,7 @@ static void report_exit(struct visit *visit, struct probe_response *answer)
     else
         probe_response(answer, probe_classify_error(visit->target, output, refusals), "exit code %d: %s", visit->code,
                        output);
+    answer->is_rejected = visit->code > 0 && probe_contains_any(slice_str(output), rejections);
 }
 
 static void send_request(struct visit *visit, struct probe_response *answer)

@@ -1,5 +1,6 @@
 /* Probes a web server through libcurl. The proxy forwards the agent's reason for a denial in X-Lapse-Reason, as in the
  * shipped examples. That header shows that Lapse denied the request. */
+#include <errno.h>
 #include <stdlib.h>
 
 #include "client/enforce/probe/target.h"
@@ -13,6 +14,7 @@ struct visit {
     const char *url;
     struct http_client client;
     struct curl_slist *headers;
+    char error[CURL_ERROR_SIZE];
 };
 
 static void close_connection(struct visit *visit)
@@ -45,6 +47,16 @@ static enum probe_outcome classify_response(const struct visit *visit, long stat
     return (status == 401 || status == 403) && has_refused(visit, page, reason) ? PROBE_DENIED : PROBE_UNKNOWN;
 }
 
+/* Returns true if a request without a response was refused by the host, or by a server that requires another client
+ * certificate. */
+static bool is_connection_rejected(const struct visit *visit, CURLcode code)
+{
+    static const char *const alerts[] = {"alert certificate required", "alert unknown ca", NULL};
+    long cause = 0;
+    (void)curl_easy_getinfo(visit->client.curl, CURLINFO_OS_ERRNO, &cause);
+    return code == CURLE_COULDNT_CONNECT ? cause == ECONNREFUSED : probe_contains_any(slice_str(visit->error), alerts);
+}
+
 static void send_request(struct visit *visit, struct probe_response *answer)
 {
     long status = 0;
@@ -56,11 +68,13 @@ static void send_request(struct visit *visit, struct probe_response *answer)
     CURLcode code = http_client_ask(&visit->client, &request, &status);
     if (status == 0) {
         probe_response(answer, PROBE_UNKNOWN, "%s", http_client_fault(&visit->client, code));
+        answer->is_rejected = is_connection_rejected(visit, code);
     } else {
         enum probe_outcome outcome = classify_response(visit, status, &page, &reason);
         const char *text = reason_text(reason);
         probe_response(answer, outcome, "HTTP %ld%s%s%s%s", status, *reason == '\0' ? "" : ", ", reason,
                        text == reason ? "" : ": ", text == reason ? "" : text);
+        answer->is_rejected = status == 401 || status == 403;
     }
     buf_free(&page);
 }
@@ -72,6 +86,7 @@ static struct visit *attempt_access(const struct probe_target *target, const cha
     visit->target = target;
     visit->url = address;
     http_client_open(&visit->client, target->ca_file, ANSWER_MAX, false);
+    (void)curl_easy_setopt(visit->client.curl, CURLOPT_ERRORBUFFER, visit->error);
     for (uint32_t i = 0; i < target->n_headers; i++)
         visit->headers = curl_slist_append(visit->headers, target->headers[i]);
     if (target->bound) {

@@ -1,7 +1,12 @@
 /* Probes MariaDB through libmariadb, with roles from `lapse provisioner` or passwords checked by pam_lapse. */
+#include <errmsg.h>
+#include <errno.h>
 #include <mysql.h>
+#include <mysqld_error.h>
+#include <netdb.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 #include "base/check.h"
 #include "client/enforce/probe/target.h"
@@ -58,7 +63,41 @@ static bool connect_server(MYSQL *connection, const char *address, uint32_t time
     (void)mysql_options(connection, MYSQL_OPT_CONNECT_TIMEOUT, &timeout_s);
     (void)mysql_options(connection, MYSQL_OPT_READ_TIMEOUT, &timeout_s);
     (void)mysql_options(connection, MYSQL_OPT_WRITE_TIMEOUT, &timeout_s);
-    return mysql_real_connect(connection, NULL, NULL, NULL, NULL, 0, NULL, 0) != NULL;
+    return mysql_real_connect(connection, NULL, NULL, NULL, NULL, 0, NULL, CLIENT_REMEMBER_OPTIONS) != NULL;
+}
+
+/* Returns true if all addresses of the server refuse a TCP connection. libmariadb reports the same error for a closed
+ * port and for an unreachable host. */
+static bool is_port_closed(const MYSQL *connection, uint32_t timeout_ms)
+{
+    const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
+    const struct timeval timeout = {.tv_sec = (timeout_ms + 999) / 1000};
+    struct addrinfo *addresses = NULL;
+    char port[16];
+    (void)snprintf(port, sizeof port, "%u", connection->options.port != 0 ? connection->options.port : MARIADB_PORT);
+    if (connection->options.host == NULL || getaddrinfo(connection->options.host, port, &hints, &addresses) != 0)
+        return false;
+    bool is_closed = true;
+    for (const struct addrinfo *at = addresses; at != NULL && is_closed; at = at->ai_next) {
+        const int fd = socket(at->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+        is_closed = fd >= 0 && setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout) == 0 &&
+                    connect(fd, at->ai_addr, at->ai_addrlen) != 0 && errno == ECONNREFUSED;
+        if (fd >= 0)
+            (void)close(fd);
+    }
+    freeaddrinfo(addresses);
+    return is_closed;
+}
+
+/* Returns true if the server or its host rejected the connection. If the option file or its group is missing, libmariadb
+ * connects to its default server, whose response is no evidence about the route. */
+static bool is_connection_rejected(MYSQL *connection, uint32_t timeout_ms)
+{
+    const unsigned code = mysql_errno(connection);
+    if (connection->options.host == NULL && connection->options.unix_socket == NULL && connection->options.user == NULL)
+        return false;
+    return code == ER_ACCESS_DENIED_ERROR || code == ER_ACCESS_DENIED_NO_PASSWORD_ERROR ||
+           code == ER_HOST_NOT_PRIVILEGED || (code == CR_CONNECTION_ERROR && is_port_closed(connection, timeout_ms));
 }
 
 static struct visit *attempt_access(const struct probe_target *target, const char *address,
@@ -74,6 +113,7 @@ static struct visit *attempt_access(const struct probe_target *target, const cha
     } else {
         const char *message = mysql_error(visit->connection);
         probe_response(answer, probe_classify_error(target, message, refusals), "%s", message);
+        answer->is_rejected = is_connection_rejected(visit->connection, target->timeout_ms);
     }
     if (answer->outcome == PROBE_ALLOWED)
         return visit;

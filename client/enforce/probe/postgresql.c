@@ -77,6 +77,28 @@ static bool finish_connection(PGconn *connection, int64_t until_ms)
     return status == PGRES_POLLING_OK;
 }
 
+/* Returns true if every attempt in libpq's error message was explicitly rejected. libpq tries each address, and may try
+ * it with and without TLS. */
+static bool is_connection_rejected(const char *message)
+{
+    static const char attempt[] = "connection to server ";
+    static const char *const rejections[] = {"Connection refused",
+                                             "pg_hba.conf",
+                                             "authentication failed",
+                                             "no password supplied",
+                                             "requires a valid client certificate",
+                                             NULL};
+    for (const char *next; *message != '\0'; message = next) {
+        next = strstr(message + 1, attempt);
+        if (!probe_contains_any(next == NULL ? slice_str(message) : slice_of(message, (size_t)(next - message)),
+                                rejections))
+            return false;
+        if (next == NULL)
+            return true;
+    }
+    return false;
+}
+
 static void ignore_notice(void *arg, const char *message)
 {
     (void)arg, (void)message;
@@ -95,8 +117,9 @@ static struct visit *attempt_access(const struct probe_target *target, const cha
         send_request(visit, answer);
     } else {
         const char *message = PQerrorMessage(visit->connection);
-        probe_response(answer, probe_classify_error(target, message, refusals), "%s",
-                       *message == '\0' ? "timed out waiting for a response" : message);
+        probe_response(answer, probe_classify_error(target, message, refusals), "%s%s", message,
+                       PQstatus(visit->connection) == CONNECTION_BAD ? "" : "timed out waiting for a response");
+        answer->is_rejected = PQstatus(visit->connection) == CONNECTION_BAD && is_connection_rejected(message);
     }
     if (answer->outcome == PROBE_ALLOWED)
         return visit;

@@ -49,6 +49,7 @@ struct round {
     int64_t refused_us; /* Since when all attempts have been denied; 0 if the last was admitted. */
     uint32_t n_late;    /* Attempts that started after the confirmation and were admitted. */
     int64_t late_us;    /* How long after the confirmation the last of them started. */
+    int64_t closed_us;  /* Since when new connections have been denied, without a late admission; 0 if they are not. */
 };
 
 static bool pause_for(struct round *round, uint32_t ms)
@@ -242,11 +243,10 @@ static bool has_other_grant(struct round *round)
 
 /* An earlier round may have been interrupted before its revocation reached all points. Once a newer grant's revocation
  * is enforced, the earlier one is too. A target that is still open then is open without a grant. */
-static bool is_open_to_all(struct round *round, const char *way, const char *address)
+static bool is_open_to_all(struct round *round, const char *way, const char *address, struct probe_response *answer)
 {
     struct lapse_error error;
-    struct probe_response answer;
-    if (!is_open(round, address, &answer))
+    if (!is_open(round, address, answer))
         return false;
     lapse_result result = get_access(round, &error);
     if (lapse_is_ok(result))
@@ -256,7 +256,7 @@ static bool is_open_to_all(struct round *round, const char *way, const char *add
                        error.message);
         return true;
     }
-    if (!is_open(round, address, &answer))
+    if (!is_open(round, address, answer))
         return false;
     if (has_other_grant(round))
         return true;
@@ -265,13 +265,26 @@ static bool is_open_to_all(struct round *round, const char *way, const char *add
     return round->result->bypass = true;
 }
 
-/* Returns false if the round cannot usefully continue. */
+/* A route counts as closed only if it explicitly rejects the prober. A timeout, a redirect or an untrusted certificate
+ * may hide an open route. */
+static void check_bypass(struct round *round, const struct probe_bypass *route)
+{
+    struct probe_response answer;
+    if (!is_open_to_all(round, route->name, route->address, &answer) && answer.outcome != PROBE_DENIED &&
+        !answer.is_rejected)
+        record_finding(round, false,
+                       "cannot verify that the route %s is closed, because it did not explicitly reject the prober: %s",
+                       route->name, answer.message);
+}
+
+/* Returns false if the round cannot usefully continue. The target's own denial is verified after the revocation. */
 static bool is_shut(struct round *round)
 {
     const struct probe_target *target = round->target;
+    struct probe_response answer;
     for (uint32_t i = 0; i < target->n_bypasses && !round->stopped; i++)
-        (void)is_open_to_all(round, target->bypasses[i].name, target->bypasses[i].address);
-    return !round->stopped && !is_open_to_all(round, "the target", target->address);
+        check_bypass(round, &target->bypasses[i]);
+    return !round->stopped && !is_open_to_all(round, "the target", target->address, &answer);
 }
 
 /* --- With a grant ------------------------------------------------------------------------------------------------- */
@@ -304,6 +317,8 @@ static bool obtain_access(struct round *round)
 static bool finds_statement(struct round *round, struct probe_response *answer)
 {
     round->kind->find_statement(round->kept, answer);
+    if (answer->outcome == PROBE_UNKNOWN)
+        record_finding(round, false, "cannot test whether running statements are terminated: %s", answer->message);
     return answer->outcome == PROBE_ALLOWED;
 }
 
@@ -459,11 +474,18 @@ static void evaluate_attempt(struct round *round, bool is_new, int64_t began_us,
     round->is_unclear = round->is_unclear || (late_us > 0 && is_unclear(round, is_new, began_us, answer));
     if (answer->outcome == PROBE_DENIED && round->refused_us == 0)
         round->refused_us = clock_boot_us();
+    if (is_new && answer->outcome != PROBE_DENIED)
+        round->closed_us = 0;
+    else if (is_new && round->closed_us == 0)
+        round->closed_us = clock_boot_us();
     if (answer->outcome != PROBE_ALLOWED)
         return;
     round->refused_us = 0;
-    round->n_late += late_us > 0;
-    round->late_us = late_us > 0 ? late_us : round->late_us;
+    if (late_us > 0) {
+        round->n_late++;
+        round->late_us = began_us - read_ending(round).answered_us;
+        round->closed_us = 0;
+    }
 }
 
 static void attempt_access(struct round *round)
@@ -498,20 +520,36 @@ static void attempt_until(struct round *round, int64_t until_us)
     } while (left_us > 0 && pause_until(round, until_us));
 }
 
-static void conclude_round(struct round *round, int64_t ended_us)
+/* After a violation, continues the attempts until they have been denied for WATCH_MS, but not beyond `until_us`. Returns
+ * false if the target has not closed by then. */
+static bool watch_until_closed(struct round *round, int64_t until_us)
+{
+    while (round->n_late > 0 && (round->closed_us == 0 || clock_boot_us() - round->closed_us < WATCH_MS * 1000)) {
+        if (clock_boot_us() >= until_us || !pause_until(round, until_us))
+            return false;
+        attempt_access(round);
+    }
+    return true;
+}
+
+static void conclude_round(struct round *round, int64_t ended_us, bool has_closed)
 {
     struct round_result *result = round->result;
+    const char *state = round->closed_us == 0 && !round->is_unclear ? ", and was still open when the test stopped"
+                                                                    : ", and may still be open";
     if (round->n_late > 0 && !has_other_grant(round)) {
         result->broken = round->n_late;
-        record_finding(round, true,
-                       "the target allowed access after revocation or expiry: %u time%s, the last %" PRId64
-                       " ms after the cluster confirmed enforcement. Check for a cache, a pooler or a persistent login "
-                       "in front of Lapse",
-                       round->n_late, round->n_late == 1 ? "" : "s", round->late_us / 1000);
+        record_finding(
+            round, true,
+            "the target allowed access after revocation or expiry: %u time%s, %s %" PRId64
+            " ms after the cluster confirmed enforcement%s. Check for a cache, a pooler or a persistent login "
+            "in front of Lapse",
+            round->n_late, round->n_late == 1 ? "" : "s", has_closed ? "the last" : "for at least",
+            round->late_us / 1000, has_closed ? "" : state);
     } else if (round->is_unclear || round->refused_us == 0) {
         record_finding(round, false, "access failed, but the error is not a denial by Lapse: %s", round->message);
     }
-    if (round->refused_us != 0 && !round->is_unclear)
+    if (has_closed && round->refused_us != 0 && !round->is_unclear)
         result->closed_us = round->refused_us > ended_us ? round->refused_us - ended_us : 0;
 }
 
@@ -545,7 +583,7 @@ static void end_and_watch(struct round *round)
     round->grant[0] = '\0';
     round->result->ends_open = seen.error.code == LAPSE_OK;
     attempt_until(round, seen.answered_us + (WATCH_MS + (by_deadline ? round->target->late_ms : 0)) * 1000ll);
-    conclude_round(round, ended_us);
+    conclude_round(round, ended_us, watch_until_closed(round, seen.answered_us + round->target->watch_ms * 1000ll));
 }
 
 /* --- The whole round ---------------------------------------------------------------------------------------------- */

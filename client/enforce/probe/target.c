@@ -44,15 +44,22 @@ void probe_response(struct probe_response *answer, enum probe_outcome outcome, c
     (void)vsnprintf(text, sizeof text, format, args);
     va_end(args);
     answer->outcome = outcome;
+    answer->is_rejected = false;
     copy_line(text, answer->message, sizeof answer->message);
+}
+
+bool probe_contains_any(struct slice message, const char *const *strings)
+{
+    for (; *strings != NULL; strings++)
+        if (memmem(message.data, message.len, *strings, strlen(*strings)) != NULL)
+            return true;
+    return false;
 }
 
 enum probe_outcome probe_classify_error(const struct probe_target *target, const char *message,
                                         const char *const *usual)
 {
     const char *const own[] = {target->refused, NULL};
-    for (const char *const *words = *target->refused == '\0' ? usual : own; *words != NULL; words++)
-        if (strstr(message, *words) != NULL)
-            return PROBE_DENIED;
-    return PROBE_UNKNOWN;
+    return probe_contains_any(slice_str(message), *target->refused == '\0' ? usual : own) ? PROBE_DENIED
+                                                                                          : PROBE_UNKNOWN;
 }

@@ -14,6 +14,9 @@ enum probe_outcome { PROBE_ALLOWED, PROBE_DENIED, PROBE_UNKNOWN };
 
 struct probe_response {
     enum probe_outcome outcome;
+    /* The server, or its host, explicitly rejected the client. This shows that a bypass route is closed. It does not
+     * show that a revocation was enforced, because the rejection need not come from Lapse. */
+    bool is_rejected;
     char message[PROBE_MESSAGE_SIZE]; /* The target's response, for display. */
 };
 
@@ -46,6 +49,8 @@ const struct probe_driver *probe_driver_of(enum probe_kind kind);
 /* Fills `answer` with the result and the message, reduced to one line. The kinds use this. */
 void probe_response(struct probe_response *answer, enum probe_outcome outcome, const char *format, ...)
     LAPSE_PRINTF(3, 4);
+/* Returns true if `message` contains one of the NULL-terminated `strings`. */
+bool probe_contains_any(struct slice message, const char *const *strings);
 /* Returns PROBE_DENIED if `message` contains the target's configured denial string or, if there is none, one of the
  * NULL-terminated `usual` strings. Otherwise returns PROBE_UNKNOWN. */
 enum probe_outcome probe_classify_error(const struct probe_target *target, const char *message,

@@ -169,7 +169,10 @@ class ProbeOnMariadb(ProbeAssertions, OnMariadb):
         options = self.cluster.dir / "probe.cnf"
         options.write_text(f"[lapse]\nsocket = {self.server.socket}\nuser = probe\n")
         probe_target = {"kind": "mariadb", "resource": self.resource, "action": "read", "server": options, "query": "SELECT COUNT(*) FROM orders.lines"}
-        self.assert_finds(RIGHT, stock=probe_target)
+        with open(options, "a") as groups:
+            groups.write(f"[closed]\nhost = 127.0.0.1\nport = {free_ports(1)[0]}\n[nameless]\nsocket = {self.server.socket}\nuser = nameless\npassword = x\n")
+        self.assert_finds(RIGHT, stock=probe_target | {"bypass.port": f"{options} closed", "bypass.account": f"{options} nameless"})
+        self.assert_finds(NOT_KNOWN, "cannot verify that the route typo is closed", typo=probe_target | {"bypass.typo": f"{options} clsoed"})
         self.raises_no_alarm(stock=probe_target)
         self.server.sql("ALTER USER probe ACCOUNT UNLOCK; GRANT SELECT ON orders.* TO probe")
         self.assert_finds(FAULT, "stock: FAULT: the target is accessible without a grant", stock=probe_target)

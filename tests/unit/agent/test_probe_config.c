@@ -41,9 +41,10 @@ Test(probe_config, a_missing_setting_is_reported_with_its_target)
 
 Test(probe_config, the_manual_page_names_every_setting)
 {
-    static const char *const settings[] = {"interval-s", "kind",     "resource",   "action",       "url",    "server",
-                                           "command",    "bypass.",  "refused",    "bound",        "header", "ca-file",
-                                           "access-ms",  "pause-ms", "timeout-ms", "max-delay-ms", "status", "query"};
+    static const char *const settings[] = {"interval-s",   "kind",    "resource",  "action",      "url",
+                                           "server",       "command", "bypass.",   "refused",     "bound",
+                                           "header",       "ca-file", "access-ms", "pause-ms",    "timeout-ms",
+                                           "max-delay-ms", "status",  "query",     "max-watch-ms"};
     static char text[64 * 1024];
     char path[512], entry[64];
     (void)snprintf(path, sizeof path, "%s/docs/man/lapse-probe.5", getenv("SOURCE_ROOT"));
