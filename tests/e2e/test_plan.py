@@ -62,7 +62,7 @@ class Plan(unittest.TestCase):
         self.plan("--domain", "example.net", refused="cannot be changed")
         self.plan("--replace", "a.org", "b.org", refused="no node on a.org")
         self.plan("--replace", *HOSTS[:2], refused="already runs node 2")
-        self.plan("--database", "db.org/a,db.org/b", refused="a-db/proxy.conf")
+        self.plan("--database", "db1.org/a,db2.org/a", refused="already has a database a")
         self.assertEqual(self.files(), before)
         (self.dir / "plan.conf").unlink()
         self.plan(*HOSTS, refused="has files, but no plan.conf")
@@ -244,7 +244,7 @@ class Machine(unittest.TestCase):
         roots.write_text("root's\n")
         for path in hba.parent, hba:
             shutil.chown(path, "nobody")
-        script = f"set -euo pipefail; sql() {{ echo {hba}; }}; {prepend}; prepend hba_file ours"
+        script = f"set -euo pipefail; database=orders; sql() {{ echo {hba}; }}; {prepend}; prepend hba_file ours"
         run("bash", "-c", script)
         self.assertEqual((hba.read_text(), hba.owner()), ("ours\ntheirs\n", "nobody"))
         hba.with_suffix(".conf.new").symlink_to(roots)

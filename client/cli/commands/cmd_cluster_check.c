@@ -68,7 +68,9 @@ static void check_planned_logins(struct checkup *checkup, const char *directory)
 
 static bool is_on(const char *address, const char *host)
 {
-    return strncmp(address, host, strlen(host)) == 0 && address[strlen(host)] == ':';
+    char name[LINK_ENDPOINT_SIZE];
+    uint16_t port;
+    return lapse_is_ok(link_endpoint_parse(slice_str(address), name, &port, NULL)) && strcmp(name, host) == 0;
 }
 
 /* Checks that the cluster matches the plan. The endpoints come from the profile, which may belong to another cluster,

@@ -55,7 +55,7 @@ static lapse_result init_plan(const struct cli *cli, struct plan *plan, struct l
     (void)snprintf(plan->metrics_from, sizeof plan->metrics_from, PRIVATE_NETWORKS);
 
     const char *host = plan->nodes.at[0].host, *dot = strchr(host, '.');
-    if (domain == NULL && (dot == NULL || host[strspn(host, "0123456789.")] == '\0'))
+    if (domain == NULL && (dot == NULL || strchr(host, ':') != NULL || host[strspn(host, "0123456789.")] == '\0'))
         return lapse_fail(
             error, LAPSE_INVALID_ARGUMENT,
             "the host name %s has no domain; specify one for the certificates, as in --domain example.org", host);
@@ -155,8 +155,8 @@ static void print_plan(FILE *out, const char *dir, const struct plan *plan)
         fprintf(out, "  node%u/  a node on %s\n", node->id, node->host);
     for (const struct plan_machine *one = plan->databases.at; one < ARRAY_END(plan->databases.at, plan->databases.n);
          one++)
-        fprintf(out, "  %s-db/  a proxy on %s, for db/%s/%s; roles.sql defines the users' privileges\n", one->database,
-                one->host, plan->name, one->database);
+        fprintf(out, "  %s-db/  a proxy on %s, for db/%s/%s; roles*.sql defines the users' privileges\n",
+                plan_find_proxy(plan, one)->database, one->host, plan->name, one->database);
     if (*plan->backup != '\0')
         fprintf(out, "  backup/  a nightly backup on %s\n", plan->backup);
     fprintf(out, "  prometheus.yml, lapse-alerts.yml  for your Prometheus\n\n");
@@ -202,7 +202,7 @@ static int cmd_plan(struct cli *cli)
 /* clang-format off */
 static const struct cli_flag plan_flags[] = {
     {.name = "out", .value = "DIR", .kind = CLI_DIRECTORY, .required = true, .help = "the directory for the deployment plan (the generated installation files); keep it for the lifetime of the cluster"},
-    {.name = "database", .value = "HOST/NAME", .kind = CLI_LIST, .help = "put a proxy in front of this PostgreSQL database, on its machine; may be repeated"},
+    {.name = "database", .value = "HOST[:PORT]/NAME", .kind = CLI_LIST, .help = "put a proxy in front of this PostgreSQL database, on its machine; PORT is the server's port (default: 5432); may be repeated"},
     {.name = "backup", .value = "HOST", .kind = CLI_TEXT, .help = "the machine that takes a nightly backup; its certificate gets the operator role"},
     {.name = "packages", .value = "DIR", .kind = CLI_DIRECTORY, .help = "copy the packages in this directory to the machines (default: the machines' own apt sources)"},
     {.name = "add", .kind = CLI_SWITCH, .help = "add the hosts to the deployment plan, as new nodes"},
@@ -217,9 +217,10 @@ EXAMPLES(plan_examples) = {
     {"replace a lost machine", "lapse cluster plan --out test a.example.org b.example.org c.example.org && lapse cluster plan --out test --replace b.example.org d.example.org", "", NULL, 0},
     NO_EXAMPLES};
 const struct cli_command command_cluster_plan = {
-    "cluster plan", "[HOST...]", 0, LIMIT_PEERS, "write the files that install a cluster",
+    "cluster plan", "[HOST[:PORT]...]", 0, LIMIT_PEERS, "write the files that install a cluster",
     "The command changes no machine. Each HOST becomes a node; use the names by which your ssh, the other nodes and "
-    "the clients reach the hosts. DIR receives one directory per machine, with its configuration and a short "
+    "the clients reach the hosts. A node listens on PORT (default: 7400) and the next three ports. An IPv6 address with a port needs brackets, as in [2001:db8::1]:7500. "
+    "DIR receives one directory per machine, with its configuration and a short "
     "install.sh. The script run.sh in DIR copies them to the machines with your ssh. Ansible and cloud-init can use "
     "the same files.\n\n"
     "Each machine generates its own keys, and only signing requests leave the machine. The CA stays in DIR/pki, "

@@ -1,5 +1,5 @@
 plan_template_files = files('../../../dist/monitoring/lapse-alerts.yml',
-  'templates/backup.env', 'templates/backup.sh', 'templates/common.sh', 'templates/lapsed.conf', 'templates/node.sh', 'templates/plan.conf',
+  'templates/backup.env', 'templates/backup.sh', 'templates/common.sh', 'templates/database.conf', 'templates/lapsed.conf', 'templates/node.sh', 'templates/plan.conf',
   'templates/prometheus.yml', 'templates/proxy.conf', 'templates/proxy.sh', 'templates/roles.sql', 'templates/run.sh')
 plan_sources = [files('plan.c', 'plan_write.c'),
   custom_target('plan templates', input: ['embed_templates.py', plan_template_files], output: 'plan_templates.h',

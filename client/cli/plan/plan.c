@@ -1,5 +1,6 @@
 #include "client/cli/plan/plan.h"
 
+#include <arpa/inet.h>
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -7,8 +8,11 @@
 
 #include "base/limits.h"
 #include "base/settings.h"
+#include "client/lib/link.h"
+#include "client/limits.h"
 
 #define LETTERS "abcdefghijklmnopqrstuvwxyz"
+#define CAPITALS "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
 #define DIGITS "0123456789"
 #define NODE_ID_MAX 1000000
 
@@ -16,13 +20,14 @@
 struct form {
     const char *first, *others, *accepted;
 };
-static const struct form host_form = {LETTERS DIGITS, ".-", "a host name in lower case, or an IPv4 address"};
+static const struct form host_form = {LETTERS DIGITS, ".-", "a host name in lower case, or an IP address"};
 static const struct form domain_form = {LETTERS DIGITS, ".-", "a domain in lower case, such as example.org"};
 static const struct form name_form = {LETTERS DIGITS, "-", "a name of a-z, 0-9 and '-'"};
-static const struct form database_form = {LETTERS, DIGITS "_", "a database name of a-z, 0-9 and '_'"};
+static const struct form database_form = {LETTERS CAPITALS DIGITS "_", ".-",
+                                          "a database name of A-Z, a-z, 0-9, '_', '.' and '-'"};
 static const struct form networks_form = {DIGITS "abcdef:", "./,",
                                           "addresses or networks, such as 192.0.2.10,10.0.0.0/8"};
-static const struct form path_form = {"/", LETTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZ" DIGITS " ._+-@~",
+static const struct form path_form = {"/", LETTERS CAPITALS DIGITS " ._+-@~",
                                       "an absolute path of letters, digits, spaces and ._+-@~"};
 
 static lapse_result parse_value(const struct form *form, struct slice value, char *out, size_t size,
@@ -35,6 +40,43 @@ static lapse_result parse_value(const struct form *form, struct slice value, cha
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "\"%.*s\" is invalid; use %s, at most %zu characters",
                           (int)value.len, (const char *)value.data, form->accepted, size - 1);
     return lapse_ok();
+}
+
+/* Parses a host name or an IP address. An IPv6 address may be enclosed in brackets, and is stored in canonical form. */
+static lapse_result parse_host(struct slice text, char host[PLAN_HOST_SIZE], struct lapse_error *error)
+{
+    char literal[INET6_ADDRSTRLEN];
+    struct in6_addr address;
+    const bool has_brackets = text.len > 2 && text.data[0] == '[' && text.data[text.len - 1] == ']';
+    if (slice_to_cstr(has_brackets ? slice_of(text.data + 1, text.len - 2) : text, literal, sizeof literal) &&
+        inet_pton(AF_INET6, literal, &address) == 1 && inet_ntop(AF_INET6, &address, host, PLAN_HOST_SIZE) != NULL)
+        return lapse_ok();
+    return parse_value(&host_form, text, host, PLAN_HOST_SIZE, error);
+}
+
+/* Parses HOST[:PORT]. Without a port, machine->port keeps its value. An IPv6 address with a port needs brackets. */
+static lapse_result parse_address(struct slice text, struct plan_machine *machine, struct lapse_error *error)
+{
+    char host[LINK_ENDPOINT_SIZE];
+    const uint8_t *colon = memrchr(text.data, ':', text.len);
+    if (colon == NULL || colon == text.data || (colon[-1] != ']' && memchr(text.data, ':', text.len) != colon))
+        return parse_host(text, machine->host, error);
+    if (!lapse_is_ok(link_endpoint_parse(text, host, &machine->port, NULL)))
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "\"%.*s\" is invalid; use HOST or HOST:PORT, with a port from 1 to 65535", (int)text.len,
+                          (const char *)text.data);
+    return parse_host(slice_str(host), machine->host, error);
+}
+
+static lapse_result parse_node(const char *address, struct plan_machine *node, struct lapse_error *error)
+{
+    node->port = PLAN_NODE_PORT;
+    lapse_result result = parse_address(slice_str(address), node, error);
+    if (lapse_is_ok(result) && node->port > UINT16_MAX - 3)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "\"%s\" is invalid; a node also uses the next three ports, so use a port up to %u", address,
+                          UINT16_MAX - 3);
+    return result;
 }
 
 static const struct plan_machine *find_host(const struct plan_machines *list, const char *host)
@@ -64,33 +106,44 @@ static lapse_result add_numbered(struct plan_machines *list, const char *item, s
     if (*end != '=' || id == 0 || id > NODE_ID_MAX)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "\"%s\" is invalid; use NUMBER=HOST", item);
     node.id = (uint32_t)id;
-    lapse_result result = parse_value(&host_form, slice_str(end + 1), node.host, sizeof node.host, error);
+    lapse_result result = parse_node(end + 1, &node, error);
     return lapse_is_ok(result) ? append_machine(list, &node, PLAN_MACHINES_MAX, error) : result;
 }
 
-/* Adds a database given as "db1.example.org/orders". */
+/* Adds a database given as "db1.example.org/orders" or "db1.example.org:5433/orders". */
 static lapse_result add_database(struct plan_machines *list, const char *item, struct lapse_error *error)
 {
-    struct plan_machine new = {0};
+    struct plan_machine new = {.port = PLAN_DATABASE_PORT};
+    uint32_t n_on_host = 0;
     const char *slash = strchr(item, '/');
     if (slash == NULL)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "\"%s\" is invalid; use HOST/DATABASE", item);
-    lapse_result result =
-        parse_value(&host_form, slice_of(item, (size_t)(slash - item)), new.host, sizeof new.host, error);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "\"%s\" is invalid; use HOST[:PORT]/DATABASE", item);
+    lapse_result result = parse_address(slice_of(item, (size_t)(slash - item)), &new, error);
     if (lapse_is_ok(result))
         result = parse_value(&database_form, slice_str(slash + 1), new.database, sizeof new.database, error);
     for (uint32_t i = 0; i < list->n && lapse_is_ok(result); i++) {
         const struct plan_machine *there = &list->at[i];
         bool same_host = strcmp(there->host, new.host) == 0, same_name = strcmp(there->database, new.database) == 0;
-        if (same_host && same_name)
+        if (same_host && same_name && there->port == new.port)
             return lapse_ok();
-        if (same_host || same_name)
+        if (same_name)
             return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                              "the plan already contains %s/%s, and supports only one proxy per host and per database "
-                              "name; add %s to %s-db/proxy.conf manually",
-                              there->host, there->database, item, there->database);
+                              "cannot add %s: the plan already has a database %s (host %s, port %u), and both would be "
+                              "the same resource. Configure the second database manually; see lapse-proxy(5)",
+                              item, there->database, there->host, there->port);
+        n_on_host += same_host;
     }
+    if (n_on_host == LIMIT_PROXY_DATABASES)
+        return lapse_fail(
+            error, LAPSE_INVALID_ARGUMENT,
+            "cannot add %s: a proxy serves at most %u databases. Configure a second proxy manually; see lapse-proxy(5)",
+            item, LIMIT_PROXY_DATABASES);
     return lapse_is_ok(result) ? append_machine(list, &new, PLAN_MACHINES_MAX, error) : result;
+}
+
+const struct plan_machine *plan_find_proxy(const struct plan *plan, const struct plan_machine *database)
+{
+    return find_host(&plan->databases, database->host);
 }
 
 lapse_result plan_set(struct plan *plan, const char *key, const char *value, struct lapse_error *error)
@@ -120,6 +173,8 @@ lapse_result plan_set(struct plan *plan, const char *key, const char *value, str
     if (i == n)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "unknown setting \"%s\"; remove it", key);
     void *member = (char *)plan + keys[i].offset;
+    if (keys[i].form == &host_form)
+        return parse_host(slice_str(value), member, error);
     if (keys[i].form != NULL)
         return parse_value(keys[i].form, slice_str(value), member, keys[i].size, error);
 
@@ -144,9 +199,15 @@ static uint32_t last_id(const struct plan *plan)
 lapse_result plan_add_node(struct plan *plan, const char *host, struct lapse_error *error)
 {
     struct plan_machine node = {.id = last_id(plan) + 1};
-    lapse_result result = parse_value(&host_form, slice_str(host), node.host, sizeof node.host, error);
-    if (!lapse_is_ok(result) || find_host(&plan->nodes, host) != NULL)
+    lapse_result result = parse_node(host, &node, error);
+    const struct plan_machine *there = find_host(&plan->nodes, node.host);
+    if (!lapse_is_ok(result) || (there != NULL && there->port == node.port))
         return result;
+    if (there != NULL)
+        return lapse_fail(
+            error, LAPSE_INVALID_ARGUMENT,
+            "cannot add %s: the host already has node %u on port %u, and each node requires its own machine", host,
+            there->id, there->port);
     return append_machine(&plan->nodes, &node, LIMIT_PEERS, error);
 }
 
@@ -155,8 +216,14 @@ lapse_result plan_replace_node(struct plan *plan, const char *dir, const char *o
 {
     char mark[PATH_MAX];
     struct plan_machines *nodes = &plan->nodes;
-    const struct plan_machine *leaves = find_host(nodes, old), *there = find_host(nodes, host);
-    if (there != NULL && find_host(&plan->removed, old) != NULL) {
+    struct plan_machine from = {0}, to = {0};
+    lapse_result result = parse_node(old, &from, error);
+    if (lapse_is_ok(result))
+        result = parse_node(host, &to, error);
+    if (!lapse_is_ok(result))
+        return result;
+    const struct plan_machine *leaves = find_host(nodes, from.host), *there = find_host(nodes, to.host);
+    if (there != NULL && there->port == to.port && find_host(&plan->removed, from.host) != NULL) {
         (void)snprintf(mark, sizeof mark, "%s/node%u/initialised", dir, there->id);
         if (leaves == NULL || (leaves == there && access(mark, F_OK) != 0))
             return lapse_ok();
@@ -170,7 +237,7 @@ lapse_result plan_replace_node(struct plan *plan, const char *dir, const char *o
     if (nodes->n < 3)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "the remaining nodes would have no quorum without this node; see docs/operations/restore.md");
-    lapse_result result = append_machine(&plan->removed, leaves, PLAN_MACHINES_MAX, error);
+    result = append_machine(&plan->removed, leaves, PLAN_MACHINES_MAX, error);
     if (!lapse_is_ok(result))
         return result;
     size_t at = (size_t)(leaves - nodes->at);

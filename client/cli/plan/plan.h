@@ -14,16 +14,21 @@
 #include "base/bytes.h"
 
 #define PLAN_HOST_SIZE 128
-/* Short enough that a name with "_write" or "-db" fits a PostgreSQL role name and a certificate's common name. */
 #define PLAN_NAME_SIZE 41
+/* Short enough that a name with "_write" or "-db" fits a PostgreSQL role name and a certificate's common name. */
+#define PLAN_DATABASE_SIZE 58
+/* The default ports. A node also uses the next three ports, for peers, HTTP and logins. */
+#define PLAN_NODE_PORT 7400
+#define PLAN_DATABASE_PORT 5432
 /* Maximum number of databases, and of removed nodes. */
 #define PLAN_MACHINES_MAX 64u
 
 struct plan_machines {
     struct plan_machine {
-        uint32_t id; /* Set for nodes only. */
-        char host[PLAN_HOST_SIZE];
-        char database[PLAN_NAME_SIZE];
+        uint32_t id;               /* Set for nodes only. */
+        char host[PLAN_HOST_SIZE]; /* An IPv6 address has no brackets. */
+        uint16_t port;             /* A node's client port, or the port of a database server. */
+        char database[PLAN_DATABASE_SIZE];
     } at[PLAN_MACHINES_MAX];
     uint32_t n;
 };
@@ -38,8 +43,8 @@ struct plan {
 /* Sets a string, or appends items to a list; a database that is already listed is ignored. Returns INVALID_ARGUMENT
  * with a description of the accepted values. */
 lapse_result plan_set(struct plan *plan, const char *key, const char *value, struct lapse_error *error) LAPSE_MUST_USE;
-/* Adds a node with an ID that has never been used, unless the host already has a node. Returns INVALID_ARGUMENT for an
- * invalid host or a full plan. */
+/* Adds a node at HOST[:PORT] with an ID that has never been used, unless that node exists. Returns INVALID_ARGUMENT for
+ * an invalid address, a host with a node on another port, or a full plan. */
 lapse_result plan_add_node(struct plan *plan, const char *host, struct lapse_error *error) LAPSE_MUST_USE;
 /* Moves the node on `old` to the removed nodes, and adds a node on `host`, which may be the same machine. Does nothing
  * if that was already done and, according to `dir`, the new node has no data yet. Returns INVALID_ARGUMENT on
@@ -47,12 +52,16 @@ lapse_result plan_add_node(struct plan *plan, const char *host, struct lapse_err
 lapse_result plan_replace_node(struct plan *plan, const char *dir, const char *old, const char *host,
                                struct lapse_error *error) LAPSE_MUST_USE;
 
+/* Returns the first database on the same host as `database`. One proxy serves all databases of a host, and is named
+ * after the first. */
+const struct plan_machine *plan_find_proxy(const struct plan *plan, const struct plan_machine *database);
+
 /* Reads DIR/plan.conf into a zeroed plan. Returns NOT_FOUND if the file is missing, or FAILED_PRECONDITION with the
  * invalid line. */
 lapse_result plan_read(const char *dir, struct plan *plan, struct lapse_error *error) LAPSE_MUST_USE;
 
 /* Writes the plan's files into `dir`, each atomically, starting with plan.conf. Scripts are overwritten. In an existing
- * configuration file, only the lines that name nodes change. Returns UNAVAILABLE with the reason on failure. */
+ * configuration file, only the lines that name nodes change, and new databases are appended. Returns UNAVAILABLE with the reason on failure. */
 lapse_result plan_write(const char *dir, const struct plan *plan, struct lapse_error *error) LAPSE_MUST_USE;
 
 #endif

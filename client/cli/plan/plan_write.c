@@ -1,7 +1,7 @@
 /* Writes a plan's files from templates/, replacing each @WORD@ with a value.
  *
  * Scripts are regenerated each time. A configuration file belongs to the operator once it exists, so only the lines
- * that name nodes are updated. */
+ * that name nodes are updated, and new databases are appended. */
 #include "client/cli/plan/plan.h"
 
 #include <errno.h>
@@ -18,25 +18,76 @@ struct writer {
     const char *dir;
     const struct plan *plan;
     const struct plan_machine *machine; /* The machine whose files are being written. */
-    char part[PLAN_NAME_SIZE + 8];      /* The directory of these files. */
+    char part[PLAN_DATABASE_SIZE + 8];  /* The directory of these files. */
     lapse_result result;                /* Nothing more is written after a failure. */
     struct lapse_error *error;
 };
 
-enum list_form { WITH_ID = 1, BUT_SELF = 2, QUOTED = 4 };
+#define PROXY_METRICS_PORT 7483
+#define ROLES_NAME_SIZE (PLAN_DATABASE_SIZE + sizeof "roles-.sql")
 
-static void put_list(FILE *out, const struct writer *writer, const struct plan_machines *list, const char *port,
+/* The port that follows a host. The first four are offsets from a node's client port. */
+enum port_form { PORT_CLIENT, PORT_PEER, PORT_HTTP, PORT_LOGIN, PORT_METRICS, PORT_UNLESS_DEFAULT, PORT_NONE };
+enum list_form { WITH_ID = 1, BUT_SELF = 2, QUOTED = 4, WITH_DATABASE = 8, ONLY_PROXIES = 16 };
+
+static bool is_ipv6(const struct plan_machine *machine)
+{
+    return strchr(machine->host, ':') != NULL;
+}
+
+static void put_address(FILE *out, const struct plan_machine *machine, enum port_form port)
+{
+    fprintf(out, is_ipv6(machine) ? "[%s]" : "%s", machine->host);
+    if (port <= PORT_LOGIN)
+        fprintf(out, ":%u", machine->port + port);
+    else if (port == PORT_METRICS)
+        fprintf(out, ":%u", PROXY_METRICS_PORT);
+    else if (port == PORT_UNLESS_DEFAULT && machine->port != (machine->id != 0 ? PLAN_NODE_PORT : PLAN_DATABASE_PORT))
+        fprintf(out, ":%u", machine->port);
+}
+
+static void put_list(FILE *out, const struct writer *writer, const struct plan_machines *list, enum port_form port,
                      int form)
 {
     const char *comma = "", *quote = form & QUOTED ? "\"" : "";
     for (const struct plan_machine *one = list->at; one < ARRAY_END(list->at, list->n); one++) {
-        if ((form & BUT_SELF) && one == writer->machine)
+        if (((form & BUT_SELF) && one == writer->machine) ||
+            ((form & ONLY_PROXIES) && one != plan_find_proxy(writer->plan, one)))
             continue;
         fprintf(out, "%s%s", comma, quote);
         if (form & WITH_ID)
             fprintf(out, "%u=", one->id);
-        fprintf(out, "%s%s%s%s", one->host, port == NULL ? "/" : port, port == NULL ? one->database : "", quote);
+        put_address(out, one, port);
+        if (form & WITH_DATABASE)
+            fprintf(out, "/%s", one->database);
+        fputs(quote, out);
         comma = form & QUOTED ? ", " : ",";
+    }
+}
+
+/* Returns the database after `previous` on the same host, or NULL. */
+static const struct plan_machine *next_on_host(const struct plan *plan, const struct plan_machine *previous)
+{
+    for (const struct plan_machine *one = previous + 1; one < ARRAY_END(plan->databases.at, plan->databases.n); one++)
+        if (strcmp(one->host, previous->host) == 0)
+            return one;
+    return NULL;
+}
+
+static void format_roles_name(const struct plan *plan, const struct plan_machine *database, char name[ROLES_NAME_SIZE])
+{
+    const bool is_first_on_host = database == plan_find_proxy(plan, database);
+    (void)snprintf(name, ROLES_NAME_SIZE, "roles%s%s.sql", is_first_on_host ? "" : "-",
+                   is_first_on_host ? "" : database->database);
+}
+
+/* Writes the databases of the current proxy as shell words of the form NAME:PORT:FILE. */
+static void put_proxy_databases(FILE *out, const struct writer *writer)
+{
+    char roles[ROLES_NAME_SIZE];
+    for (const struct plan_machine *one = writer->machine; one != NULL; one = next_on_host(writer->plan, one)) {
+        format_roles_name(writer->plan, one, roles);
+        fprintf(out, "%s%s:%u:%s", one == writer->machine ? "" : " ", one->database, one->port, roles);
     }
 }
 
@@ -54,11 +105,17 @@ static bool put_value(FILE *out, const struct writer *writer, struct slice word)
     const struct plan *plan = writer->plan;
     const struct plan_machine *machine = writer->machine;
     static const struct plan_machines none;
-    char id[16];
+    const struct plan_machine any = {.host = "0.0.0.0", .port = machine->port},
+                              any6 = {.host = "::", .port = machine->port};
+    const struct plan_machine *listen = is_ipv6(machine) ? &any6 : &any;
+    char id[16], port[8];
     (void)snprintf(id, sizeof id, "%u", machine->id);
+    (void)snprintf(port, sizeof port, "%u", machine->port);
     const struct {
-        const char *word, *text; /* For a list, `text` follows each host; if it is NULL, the host's database does. */
+        const char *word, *text; /* One of `text`, `machine` and `list` is set. */
+        const struct plan_machine *machine;
         const struct plan_machines *list;
+        enum port_form port;
         int form;
     } values[] = {
         {"NAME", plan->name},
@@ -70,24 +127,38 @@ static bool put_value(FILE *out, const struct writer *writer, struct slice word)
         {"METRICS_FROM", plan->metrics_from},
         {"ID", id},
         {"HOST", machine->host},
+        {"PORT", port},
         {"DATABASE", machine->database},
-        {"FIRST", "", &plan->first, WITH_ID},
-        {"NODES", "", &plan->nodes, WITH_ID},
-        {"REMOVED", "", &plan->removed, WITH_ID},
-        {"DATABASES", NULL, &plan->databases},
-        {"MEMBERS", ":7401", &plan->first, WITH_ID},
-        {"JOIN", ":7401", is_first(plan, machine->id) ? &none : &plan->nodes, WITH_ID | BUT_SELF},
-        {"ENDPOINTS", ":7400", &plan->nodes},
-        {"NODE_TARGETS", ":7402", &plan->nodes, QUOTED},
-        {"POINT_TARGETS", ":7483", &plan->databases, QUOTED},
+        {"ADDRESS", .machine = machine, .port = PORT_UNLESS_DEFAULT},
+        {"URL_HOST", .machine = machine, .port = PORT_NONE},
+        {"LISTEN", .machine = listen, .port = PORT_NONE},
+        {"LISTEN_CLIENT", .machine = listen, .port = PORT_CLIENT},
+        {"LISTEN_PEER", .machine = listen, .port = PORT_PEER},
+        {"LISTEN_HTTP", .machine = listen, .port = PORT_HTTP},
+        {"LISTEN_LOGIN", .machine = listen, .port = PORT_LOGIN},
+        {"FIRST", .list = &plan->first, PORT_UNLESS_DEFAULT, WITH_ID},
+        {"NODES", .list = &plan->nodes, PORT_UNLESS_DEFAULT, WITH_ID},
+        {"REMOVED", .list = &plan->removed, PORT_UNLESS_DEFAULT, WITH_ID},
+        {"DATABASES", .list = &plan->databases, PORT_UNLESS_DEFAULT, WITH_DATABASE},
+        {"MEMBERS", .list = &plan->first, PORT_PEER, WITH_ID},
+        {"JOIN", .list = is_first(plan, machine->id) ? &none : &plan->nodes, PORT_PEER, WITH_ID | BUT_SELF},
+        {"ENDPOINTS", .list = &plan->nodes, PORT_CLIENT},
+        {"NODE_TARGETS", .list = &plan->nodes, PORT_HTTP, QUOTED},
+        {"POINT_TARGETS", .list = &plan->databases, PORT_METRICS, QUOTED | ONLY_PROXIES},
     };
+    if (slice_equal(word, slice_str("PROXY_DATABASES"))) {
+        put_proxy_databases(out, writer);
+        return true;
+    }
     for (size_t i = 0; i < sizeof values / sizeof *values; i++) {
         if (!slice_equal(word, slice_str(values[i].word)))
             continue;
-        if (values[i].list == NULL)
-            fputs(values[i].text, out);
+        if (values[i].list != NULL)
+            put_list(out, writer, values[i].list, values[i].port, values[i].form);
+        else if (values[i].machine != NULL)
+            put_address(out, values[i].machine, values[i].port);
         else
-            put_list(out, writer, values[i].list, values[i].text, values[i].form);
+            fputs(values[i].text, out);
         return true;
     }
     return false;
@@ -104,12 +175,22 @@ static void put_template(FILE *out, const struct writer *writer, const char *at)
     }
 }
 
-/* Copies a configuration file, with current values in the lines that name nodes. */
-static void put_updated(FILE *out, const struct writer *writer, FILE *old)
+/* Copies a configuration file, with current values in the lines that name nodes. `is_model` means that the file is the
+ * first node's. Its listen addresses are then replaced if the new node has another port or address family. */
+static void put_updated(FILE *out, const struct writer *writer, FILE *old, bool is_model)
 {
-    static const char *const lines[] = {"endpoints = @ENDPOINTS@\n", "LAPSE_ENDPOINTS=@ENDPOINTS@\n", "join = @JOIN@\n",
-                                        "id = @ID@\n"};
+    static const char *const lines[] = {"endpoints = @ENDPOINTS@\n",
+                                        "LAPSE_ENDPOINTS=@ENDPOINTS@\n",
+                                        "join = @JOIN@\n",
+                                        "id = @ID@\n",
+                                        "client = @LISTEN_CLIENT@\n",
+                                        "peer = @LISTEN_PEER@\n",
+                                        "http = @LISTEN_HTTP@\n",
+                                        "login = @LISTEN_LOGIN@\n"};
+    const struct plan_machine *model = &writer->plan->nodes.at[0];
     size_t size = 0, n = writer->machine->id == 0 ? 2 : 4; /* A proxy's `id` is not a node ID, and is kept. */
+    if (is_model && (model->port != writer->machine->port || is_ipv6(model) != is_ipv6(writer->machine)))
+        n = ARRAY_LEN(lines);
     char *line = NULL;
     while (getline(&line, &size, old) >= 0) {
         size_t i = 0;
@@ -130,6 +211,13 @@ static void record_write_error(struct writer *writer, const char *path)
 
 enum file_kind { GENERATED, SCRIPT, OPERATOR_OWNED };
 
+static void save_file(struct writer *writer, const char *path, struct slice text, enum file_kind kind)
+{
+    writer->result = replace_file(path, text, writer->error);
+    if (lapse_is_ok(writer->result) && chmod(path, kind == SCRIPT ? 0755 : 0644) != 0)
+        record_write_error(writer, path);
+}
+
 /* Writes one file. If it does not exist and the file `model` does, `model` is used instead of the template. `model` may
  * be NULL. */
 static void write_file(struct writer *writer, const char *name, const char *template, enum file_kind kind,
@@ -145,21 +233,54 @@ static void write_file(struct writer *writer, const char *name, const char *temp
         record_write_error(writer, path);
         return;
     }
-    if (old == NULL && model != NULL)
+    const bool is_model = old == NULL && model != NULL;
+    if (is_model)
         old = fopen(model, "re");
     FILE *out = open_memstream(&text, &len);
     CHECK(out != NULL);
     if (old == NULL) {
         put_template(out, writer, template);
     } else {
-        put_updated(out, writer, old);
+        put_updated(out, writer, old, is_model);
         (void)fclose(old);
     }
     CHECK(fclose(out) == 0);
-    writer->result = replace_file(path, slice_of(text, len), writer->error);
-    if (lapse_is_ok(writer->result) && chmod(path, kind == SCRIPT ? 0755 : 0644) != 0)
-        record_write_error(writer, path);
+    save_file(writer, path, slice_of(text, len), kind);
     free(text);
+}
+
+/* Adds the current database to proxy.conf, and writes its roles. A database is new until its roles exist, so a section
+ * that the operator has removed or renamed is not added again. */
+static void write_database(struct writer *writer)
+{
+    char roles[ROLES_NAME_SIZE], path[PATH_MAX], header[PLAN_DATABASE_SIZE + 16], *text = NULL, *line = NULL;
+    size_t len = 0, size = 0;
+    bool has_section = false;
+    format_roles_name(writer->plan, writer->machine, roles);
+    (void)snprintf(path, sizeof path, "%s/%s/%s", writer->dir, writer->part, roles);
+    if (!lapse_is_ok(writer->result) || access(path, F_OK) == 0)
+        return;
+    (void)snprintf(path, sizeof path, "%s/%s/proxy.conf", writer->dir, writer->part);
+    (void)snprintf(header, sizeof header, "[database %s]", writer->machine->database);
+    FILE *old = fopen(path, "re");
+    if (old == NULL) {
+        record_write_error(writer, path);
+        return;
+    }
+    FILE *out = open_memstream(&text, &len);
+    CHECK(out != NULL);
+    while (getline(&line, &size, old) >= 0) {
+        has_section = has_section || strncmp(line, header, strlen(header)) == 0;
+        fputs(line, out);
+    }
+    if (!has_section)
+        put_template(out, writer, template_database_conf);
+    CHECK(fclose(out) == 0);
+    (void)fclose(old);
+    save_file(writer, path, slice_of(text, len), OPERATOR_OWNED);
+    free(line);
+    free(text);
+    write_file(writer, roles, template_roles_sql, OPERATOR_OWNED, NULL);
 }
 
 /* Creates the directory writer->part, and writes the files that every machine needs. */
@@ -209,11 +330,14 @@ lapse_result plan_write(const char *dir, const struct plan *plan, struct lapse_e
         write_file(&writer, "names", "@HOST@\n", OPERATOR_OWNED, NULL);
     }
     for (uint32_t i = 0; i < plan->databases.n; i++) {
+        if (plan_find_proxy(plan, &plan->databases.at[i]) != &plan->databases.at[i])
+            continue;
         (void)snprintf(writer.part, sizeof writer.part, "%s-db", plan->databases.at[i].database);
         begin_part(&writer, &plan->databases.at[i], template_proxy_sh);
         write_file(&writer, "proxy.conf", template_proxy_conf, OPERATOR_OWNED, NULL);
-        write_file(&writer, "roles.sql", template_roles_sql, OPERATOR_OWNED, NULL);
         write_file(&writer, "names", "@HOST@\n", OPERATOR_OWNED, NULL);
+        for (; writer.machine != NULL; writer.machine = next_on_host(plan, writer.machine))
+            write_database(&writer);
     }
     if (*plan->backup != '\0') {
         (void)snprintf(writer.part, sizeof writer.part, "backup");
@@ -222,6 +346,7 @@ lapse_result plan_write(const char *dir, const struct plan *plan, struct lapse_e
     }
     /* Write run.sh last, so that an interrupted first run leaves nothing to execute. */
     (void)snprintf(writer.part, sizeof writer.part, ".");
+    writer.machine = &backup;
     write_file(&writer, "run.sh", template_run_sh, SCRIPT, NULL);
     return writer.result;
 }

@@ -50,7 +50,7 @@ request() {
   fi
   if [ -n "$names" ] && [ -e names ]; then
     for host in $(<names); do
-      if [[ $host =~ ^[0-9.]+$ ]]; then names+=,IP:$host; else names+=,DNS:$host; fi
+      if [[ $host =~ ^[0-9.]+$|: ]]; then names+=,IP:$host; else names+=,DNS:$host; fi
     done
   fi
   openssl req -new -key "$state/$1.key" -subj "/O=Lapse/CN=$part" -out "$state/$1.csr" \

@@ -15,6 +15,7 @@ set -euo pipefail
 cd "$(dirname "$0")"
 part=node@ID@ id=@ID@ token=@TOKEN@
 identity=spiffe://@DOMAIN@/lapse/node/@ID@
+# shellcheck disable=SC2102,SC2125 # Brackets enclose an IPv6 address.
 members=@MEMBERS@
 . ./common.sh
 
@@ -35,7 +36,7 @@ was_initialised() { [ -e initialised ] || [ -e "$state/started" ]; }
 refuse_lost_data() {
   has_data "$data" || has_data "$data_now" || ! was_initialised ||
     die "$data is empty, but this node had data. It has lost its Raft votes, and must not rejoin with the same node id." \
-      "Mount its disk, or replace it with a new node: lapse cluster plan --out DIR --replace @HOST@ @HOST@"
+      "Mount its disk, or replace it with a new node: lapse cluster plan --out DIR --replace @HOST@ @ADDRESS@"
 }
 
 step_files() {

@@ -26,18 +26,30 @@ declare name domain token authority packages first nodes removed databases backu
 . ./plan.conf
 
 # A part is a subdirectory that installs one node, proxy or backup job. Each certificate is stored as pki/NAME.pem and as PART/FILE.pem.
-declare -A host package role file_of part_of principal=([operator]=user/operator)
+declare -A host peer proxy_on package role file_of part_of principal=([operator]=user/operator)
 parts=() node_ids=() certificates=()
 add_certificate() { certificates+=("$1") && part_of[$1]=$2 file_of[$1]=$3 principal[$1]=${4:-}; }
+# split_address HOST[:PORT]: sets url_host, machine (which has no brackets around an IPv6 address) and port (which may be empty).
+split_address() {
+  [[ $1 =~ ^(\[(.*)\]|[^:]*):?(.*)$ ]]
+  url_host=${BASH_REMATCH[1]} machine=${BASH_REMATCH[2]:-${BASH_REMATCH[1]}} port=${BASH_REMATCH[3]}
+}
 for node in ${nodes//,/ }; do
   id=${node%%=*} part=node${node%%=*}
-  parts+=("$part") node_ids+=("$id") host[$part]=${node#*=} package[$part]=lapse-server endpoints+=,${node#*=}:7400
+  split_address "${node#*=}"
+  parts+=("$part") node_ids+=("$id") host[$part]=$machine package[$part]=lapse-server
+  endpoints+=,$url_host:${port:-7400} peer[$part]=$url_host:$((${port:-7400} + 1))
   add_certificate "$part" "$part" node "lapse/node/$id"
   add_certificate "login-signer-$id" "$part" login-signer
 done
 for database in ${databases//,/ }; do
+  split_address "${database%/*}"
+  if [ -n "${proxy_on[$machine]:-}" ]; then # One proxy serves all databases of a machine.
+    role[${proxy_on[$machine]}]+=,db/$name/${database#*/}
+    continue
+  fi
   part=${database#*/}-db
-  parts+=("$part") host[$part]=${database%/*} package[$part]=lapse-agent role[$part]="enforcer --scope db/$name/${database#*/}"
+  parts+=("$part") proxy_on[$machine]=$part host[$part]=$machine package[$part]=lapse-agent role[$part]="enforcer --scope db/$name/${database#*/}"
   add_certificate "$part" "$part" proxy "proxy/$part"
 done
 if [ -n "$backup" ]; then
@@ -173,7 +185,7 @@ initialise() {
 
 wait_for_voters() {
   lapse cluster status --voters ${#node_ids[@]} --timeout "${LAPSE_TIMEOUT:-5m}" >/dev/null ||
-    die "the cluster does not have the ${#node_ids[@]} voters of the plan. Check that all nodes can reach each other on port 7401"
+    die "the cluster does not have the ${#node_ids[@]} voters of the plan. Check that all nodes can reach each other on their peer port (7401 by default)"
 }
 
 step_nodes() {
@@ -185,7 +197,7 @@ step_nodes() {
     [ ! -e "node$id/initialised" ] || { announce "node$id: starting" && on "node$id" start; }
   done
   status=$(lapse cluster status --timeout "${LAPSE_TIMEOUT:-1m}") ||
-    die "no node is available; see the error above. Check that port 7400 is open from this machine, and port 7401 between the nodes"
+    die "no node is available; see the error above. Check that the client port (7400 by default) is open from this machine, and the next port between the nodes"
   for node in ${removed//,/ }; do
     ! grep -q "^${node%%=*} " <<<"$status" || lapse cluster remove-node "${node%%=*}"
   done
@@ -195,7 +207,7 @@ step_nodes() {
     awk '$1 == "cluster" { print $2 }' <<<"$status" >"node$id/cluster-id"
     initialise "node$id"
     on "node$id" start
-    lapse cluster add-node "$id" "${host[node$id]}:7401"
+    lapse cluster add-node "$id" "${peer[node$id]}"
     lapse cluster status --voters $(($(lapse cluster status | grep -cE "^[0-9]+ "))) --timeout "${LAPSE_TIMEOUT:-5m}" >/dev/null
   done
   wait_for_voters
@@ -207,14 +219,14 @@ step_nodes() {
   grep -qx "$name" <<<"$(lapse profile list --output id)" || { lapse profile add "$name" >/dev/null && lapse profile use "$name"; }
 }
 
-# Each role is assigned only once, so that a role that an operator has removed is not restored.
+# Each role is assigned only once, so that a role that an operator has removed is not restored. A new database extends the scope.
 step_others() {
   local part
   for part in "${parts[@]:${#node_ids[@]}}"; do
     announce "$part: starting"
     # shellcheck disable=SC2086 # a role, and its flags
-    [ -e "$part/has-role" ] || lapse cluster roles set "spiffe://$domain/${principal[$part]}" ${role[$part]} --yes
-    touch "$part/has-role"
+    grep -qsxF "${role[$part]}" "$part/has-role" || lapse cluster roles set "spiffe://$domain/${principal[$part]}" ${role[$part]} --yes
+    echo "${role[$part]}" >"$part/has-role"
     on "$part" start
   done
 }
