@@ -60,7 +60,7 @@ void tls_stream_attach_ssl(struct tls_stream *stream, bool server)
     if (server) {
         SSL_set_accept_state(stream->ssl);
         if (stream->settings.foreign_clients)
-            /* A certificate is optional, but is verified if it is present. */
+            /* A certificate is optional, and an unrelated one is ignored (tls_verify_certificate). */
             SSL_set_verify(stream->ssl, SSL_VERIFY_PEER, NULL);
     } else {
         uint8_t wire[TLS_ALPN_MAX + 1];

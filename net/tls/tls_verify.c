@@ -82,7 +82,7 @@ lapse_result tls_leaf_principal(X509 *leaf, const X509 *signer, const char *sour
     return lapse_is_ok(result) ? domain_of(principal, signer, source, domain, error) : result;
 }
 
-static lapse_result explain_chain(int code, const char *source, struct lapse_error *error)
+static bool is_untrusted_issuer(int code)
 {
     switch (code) {
     case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT:
@@ -91,8 +91,18 @@ static lapse_result explain_chain(int code, const char *source, struct lapse_err
     case X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT:
     case X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN:
     case X509_V_ERR_CERT_SIGNATURE_FAILURE:
+        return true;
+    default:
+        return false;
+    }
+}
+
+static lapse_result explain_chain(int code, const char *source, struct lapse_error *error)
+{
+    if (is_untrusted_issuer(code))
         return lapse_fail(error, LAPSE_UNAUTHENTICATED,
                           "%s: the certificate is signed by an untrusted CA; compare ca.pem on both sides", source);
+    switch (code) {
     case X509_V_ERR_CERT_HAS_EXPIRED:
         return lapse_fail(error, LAPSE_UNAUTHENTICATED,
                           "%s: the certificate or its CA has expired; issue a new one for that host", source);
@@ -322,13 +332,33 @@ static lapse_result verify_peer(X509_STORE_CTX *store, const struct tls_identity
     return result;
 }
 
+/* Returns true if a certificate that failed verification was not issued for this cluster. An expired or revoked
+ * certificate of this cluster is not unrelated, so that its owner receives the specific TLS alert. */
+static bool is_unrelated(X509_STORE_CTX *store, const struct tls_identity *identity)
+{
+    char principal[LIMIT_PRINCIPAL + 1], domain[LIMIT_PRINCIPAL + 1];
+    const X509 *signer = sk_X509_value(X509_STORE_CTX_get0_chain(store), 1);
+    return is_untrusted_issuer(X509_STORE_CTX_get_error(store)) ||
+           !lapse_is_ok(tls_leaf_principal(X509_STORE_CTX_get0_cert(store), signer, "", principal, domain, NULL)) ||
+           strcmp(domain, identity->domain) != 0;
+}
+
 /* OpenSSL's verification callback, which returns 1 to accept the peer. The store's error determines the alert that the
  * peer receives. */
 int tls_verify_certificate(X509_STORE_CTX *store, void *identity)
 {
     SSL *ssl = X509_STORE_CTX_get_ex_data(store, SSL_get_ex_data_X509_STORE_CTX_idx());
-    if (lapse_is_ok(verify_peer(store, identity, SSL_get_app_data(ssl))))
+    struct tls_stream *stream = SSL_get_app_data(ssl);
+    if (lapse_is_ok(verify_peer(store, identity, stream)))
         return 1;
+    /* Clients such as psql send a default certificate to every server. Treat them as clients without a certificate. */
+    if (SSL_is_server(ssl) && stream->settings.foreign_clients && is_unrelated(store, identity)) {
+        stream->peer.principal[0] = '\0';
+        stream->why = (struct lapse_error){.code = LAPSE_OK};
+        X509_STORE_CTX_set_error(store, X509_V_OK);
+        ERR_clear_error();
+        return 1;
+    }
     if (X509_STORE_CTX_get_error(store) == X509_V_OK)
         X509_STORE_CTX_set_error(store, X509_V_ERR_APPLICATION_VERIFICATION);
     return 0;

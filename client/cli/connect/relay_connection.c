@@ -205,7 +205,7 @@ static lapse_result begin_session(struct relay_connection *connection, struct sl
             user = parameters[n].value;
         else if (strcmp(parameters[n].name, "database") == 0)
             database = parameters[n].value;
-        else
+        else if (!pg_parameter_is_extension(&parameters[n]))
             n++;
     /* A client that names no user sends the local account's name, as libpq does. A wrong name is rejected only after
      * the password has been checked, because other users share this machine. */
@@ -221,6 +221,18 @@ static lapse_result begin_session(struct relay_connection *connection, struct sl
         parameters[n++] = (struct pg_parameter){PG_ONLY_RESOURCE, options->resource};
     lapse_result result = pg_write_startup(&connection->beginning, parameters, n);
     free(parameters);
+    return result;
+}
+
+/* The relay negotiates the protocol version itself, because it may request a password before it contacts a proxy. */
+static lapse_result negotiate_protocol(struct relay_connection *connection, const struct pg_opening *startup)
+{
+    struct buf out;
+    buf_init(&out, PG_HEADER_BYTES + PG_OPENING_MAX);
+    lapse_result result = pg_write_negotiation(&out, startup);
+    if (lapse_is_ok(result) && out.len > 0)
+        result = stream_write(connection->client, buf_slice(&out));
+    buf_free(&out);
     return result;
 }
 
@@ -249,6 +261,8 @@ static lapse_result handle_opening(struct relay_connection *connection, const st
         break;
     default:
         result = begin_session(connection, opening->parameters);
+        if (lapse_is_ok(result))
+            result = negotiate_protocol(connection, opening);
         if (lapse_is_ok(result) && connection->shared->options->password != NULL)
             return request_password(connection);
     }

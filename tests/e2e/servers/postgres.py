@@ -13,6 +13,7 @@ import contextlib
 import os
 import pathlib
 import pwd
+import re
 import shutil
 import signal
 import subprocess
@@ -31,9 +32,15 @@ SETTINGS = {
 
 
 def programs():
-    """Returns the program directory of the newest installed server, or None if no server is installed."""
+    """Returns $LAPSE_POSTGRES_BIN, or else the directory of Debian's newest server, or None if there is no server."""
+    if "LAPSE_POSTGRES_BIN" in os.environ:
+        return pathlib.Path(os.environ["LAPSE_POSTGRES_BIN"])
     found = sorted(pathlib.Path("/usr/lib/postgresql").glob("*/bin/initdb"), key=lambda path: int(path.parts[-3]))
     return found[-1].parent if found else None
+
+
+def major_version():
+    return int(re.search(r"\d+", harness.run(programs() / "postgres", "--version").stdout)[0])
 
 
 # Debian's psql is a Perl wrapper that searches for the real program, which takes twice as long as a short query.
@@ -136,7 +143,7 @@ class Postgres:
             raise
 
     def _make_data(self):
-        copy_fresh(f"postgres-{self.programs.parent.name}", unprivileged(), lambda directory: self._run(
+        copy_fresh(f"postgres-{major_version()}", unprivileged(), lambda directory: self._run(
             "initdb", "--no-sync", "--auth=trust", "--encoding=UTF8", "--locale=C", "--username", SUPERUSER, "--pgdata", directory), self.data)
 
     def _run(self, program, *args):

@@ -89,6 +89,11 @@ bool pg_parameter_next(struct slice *parameters, struct pg_parameter *parameter)
     return true;
 }
 
+bool pg_parameter_is_extension(const struct pg_parameter *parameter)
+{
+    return slice_starts_with(slice_str(parameter->name), slice_str("_pq_."));
+}
+
 /* ---- Writing */
 
 static void put_number(uint8_t *at, uint32_t number)
@@ -152,6 +157,25 @@ lapse_result pg_write(struct buf *out, char type, struct slice body)
     put_bytes(out, head, sizeof head);
     put_bytes(out, body.data, body.len);
     return result;
+}
+
+lapse_result pg_write_negotiation(struct buf *out, const struct pg_opening *startup)
+{
+    uint8_t body[PG_OPENING_MAX]; /* The names are shorter than the packet that contained them. */
+    size_t len = 8;
+    uint32_t n = 0;
+    struct pg_parameter parameter;
+    CHECK(startup->parameters.len <= sizeof body - len);
+    for (struct slice rest = startup->parameters; pg_parameter_next(&rest, &parameter);) {
+        if (!pg_parameter_is_extension(&parameter))
+            continue;
+        memcpy(body + len, parameter.name, strlen(parameter.name) + 1);
+        len += strlen(parameter.name) + 1;
+        n++;
+    }
+    put_number(body, VERSION_3 << 16); /* Clients expect the major version too. */
+    put_number(body + 4, n);
+    return startup->minor == 0 && n == 0 ? lapse_ok() : pg_write(out, 'v', slice_of(body, len));
 }
 
 lapse_result pg_write_number(struct buf *out, char type, uint32_t number)

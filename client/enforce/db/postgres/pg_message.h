@@ -36,10 +36,16 @@ struct pg_parameter {
 /* Reads the next startup parameter and advances `*parameters`. Returns false at the end. */
 bool pg_parameter_next(struct slice *parameters, struct pg_parameter *parameter);
 
+/* Returns true if the parameter requests a protocol extension, which is neither a setting nor passed on. */
+bool pg_parameter_is_extension(const struct pg_parameter *parameter);
+
 /* The following functions append to `out`. If it cannot grow enough, they return RESOURCE_EXHAUSTED and append
  * nothing. */
 lapse_result pg_write_startup(struct buf *out, const struct pg_parameter *parameters, size_t n) LAPSE_MUST_USE;
 lapse_result pg_write_cancel(struct buf *out, uint32_t pid, uint32_t secret) LAPSE_MUST_USE;
+/* Appends NegotiateProtocolVersion if the startup packet requests a version after 3.0 or a protocol extension. The
+ * message offers 3.0 and names all extensions as unsupported. It must precede the first authentication message. */
+lapse_result pg_write_negotiation(struct buf *out, const struct pg_opening *startup) LAPSE_MUST_USE;
 /* Appends a message of this type. */
 lapse_result pg_write(struct buf *out, char type, struct slice body) LAPSE_MUST_USE;
 /* Appends a message whose body is one number. AuthenticationOk, for example, is 'R' with 0. */

@@ -682,6 +682,9 @@ static const char check_login[] =
     "configuration', rolname, "
     "rolname) FROM pg_roles WHERE rolname = current_user AND NOT rolcreaterole AND NOT rolsuper";
 
+/* From PostgreSQL 16, the creator of a role is a member that can administer the role but cannot use it. Only a superuser
+ * could revoke that membership, so it is reported as standing access and not as a fault. Also from that version, REVOKE
+ * removes only the membership from one grantor. */
 static const char check_role[] =
     "SELECT format('the role %I does not exist: CREATE ROLE %I; GRANT %I TO %I WITH ADMIN OPTION', $1::text, $1::text, "
     "$1::text, current_user) "
@@ -690,11 +693,12 @@ static const char check_role[] =
     "r.rolname, "
     "r.rolname, u.rolname) FROM pg_roles r, pg_roles u WHERE r.rolname = $1 AND u.rolname = current_user "
     "AND NOT pg_has_role(u.oid, r.oid, 'MEMBER WITH ADMIN OPTION') UNION ALL "
-    "SELECT format('%I has the role %I permanently, granted by %I: REVOKE %I FROM %I', a.rolname, r.rolname, "
-    "g.rolname, "
-    "r.rolname, a.rolname) FROM pg_auth_members m JOIN pg_roles r ON r.oid = m.roleid JOIN pg_roles a ON a.oid = "
-    "m.member JOIN pg_roles g ON g.oid = m.grantor "
-    "WHERE r.rolname = $1 AND a.rolcanlogin AND a.rolname <> current_user AND g.rolname <> current_user";
+    "SELECT format('%I has the role %I permanently, granted by %I: REVOKE %I FROM %I%s', a.rolname, r.rolname, "
+    "g.rolname, r.rolname, a.rolname, CASE WHEN j ? 'set_option' THEN format(' GRANTED BY %I', g.rolname) END) "
+    "FROM pg_auth_members m JOIN pg_roles r ON r.oid = m.roleid JOIN pg_roles a ON a.oid = m.member "
+    "JOIN pg_roles g ON g.oid = m.grantor, to_jsonb(m) j "
+    "WHERE r.rolname = $1 AND a.rolcanlogin AND a.rolname <> current_user AND g.rolname <> current_user "
+    "AND coalesce((j->>'set_option')::bool OR (j->>'inherit_option')::bool, true)";
 
 static lapse_result report_rows(struct server *server, const char *sql, const char *role, server_fault_cb each,
                                 void *arg, struct lapse_error *error)

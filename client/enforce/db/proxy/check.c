@@ -13,6 +13,7 @@
 
 /* Number of connections opened to detect a load balancer in front of several servers. */
 #define CONNECTIONS 6
+#define FINDING_SIZE 4096 /* Enough for 20 qualified table names. */
 
 struct checking {
     const struct proxy_database *database;
@@ -26,7 +27,7 @@ struct checking {
 static void report_fault(struct checking *checking, const char *format, ...) LAPSE_PRINTF(2, 3);
 static void report_fault(struct checking *checking, const char *format, ...)
 {
-    char text[3 * LAPSE_ERROR_MESSAGE_SIZE];
+    char text[FINDING_SIZE];
     va_list args;
     va_start(args, format);
     (void)vsnprintf(text, sizeof text, format, args);
@@ -41,8 +42,11 @@ static void report_fault(struct checking *checking, const char *format, ...)
 static const char *const of_role[] = {
     "select 'the role ' || $1 || ' does not exist: CREATE ROLE ' || quote_ident($1) || ' LOGIN'"
     " where not exists (select from pg_roles where rolname = $1) and $2 <> ''",
-    "select 'the role ' || $1 || ' has administrative privileges: ALTER ROLE ' || quote_ident($1) ||"
-    " ' NOSUPERUSER NOCREATEROLE NOCREATEDB NOREPLICATION NOBYPASSRLS'"
+    /* Name only the attributes that are set, because only a superuser may specify NOSUPERUSER. */
+    "select concat('the role ', $1::text, ' has administrative privileges: ALTER ROLE ', quote_ident($1),"
+    " case when rolsuper then ' NOSUPERUSER' end, case when rolcreaterole then ' NOCREATEROLE' end,"
+    " case when rolcreatedb then ' NOCREATEDB' end, case when rolreplication then ' NOREPLICATION' end,"
+    " case when rolbypassrls then ' NOBYPASSRLS' end)"
     " from pg_roles where rolname = $1 and $2 <> '' and (rolsuper or rolcreaterole or rolcreatedb or rolreplication or"
     " rolbypassrls)",
     "select 'the role ' || $1 || ' is a member of ' || m.roleid::regrole || ', and can switch to that role: REVOKE ' ||"
@@ -85,6 +89,25 @@ static const char *const of_what_stays[] = {
     " and c.relkind in ('r', 'p', 'v', 'f') and c.relowner <> r.oid and c.relnamespace::regnamespace::text !~ '^pg_'"
     " and has_table_privilege(r.oid, c.oid, 'TRIGGER') having count(*) > 0",
 };
+/* A role may be restricted to some tables on purpose. The newest tables come first, because a migration that did not
+ * grant privileges is the usual cause. A partition is read through its parent. */
+static const char *const of_tables[] = {
+    "select format('the role %s cannot read %s table%s: %s%s. Unless this is intended, GRANT USAGE on the schema and"
+    " SELECT on the table, and use ALTER DEFAULT PRIVILEGES for future tables', $1::text, count(*),"
+    " case when count(*) > 1 then 's' end,"
+    " array_to_string((array_agg(format('%I.%I', n.nspname, c.relname) order by c.oid desc))[1:20], ', '),"
+    " case when count(*) > 20 then ' and others' end)"
+    " from pg_roles r, pg_class c join pg_namespace n on n.oid = c.relnamespace where r.rolname = $1 and $2 <> ''"
+    " and c.relkind in ('r', 'p', 'v', 'm', 'f') and not c.relispartition and n.nspname !~ '^(pg_|information_schema$)'"
+    " and not exists (select from pg_depend where classid = 'pg_class'::regclass and objid = c.oid and deptype = 'e')"
+    " and not (has_schema_privilege(r.oid, n.oid, 'USAGE') and has_any_column_privilege(r.oid, c.oid, 'SELECT'))"
+    " having count(*) > 0",
+};
+static const char *const of_log[] = {
+    "select 'the lines of the server''s log cannot be attributed to sessions, because users can change their"
+    " application_name: add %c to log_line_prefix' where current_setting('log_line_prefix') !~ '%-?[0-9]*[cp]'"
+    " and current_setting('log_destination') !~ 'csvlog|jsonlog' and $1 <> '' and $2 <> ''",
+};
 static const char *const of_control[] = {
     "select $1 || ' cannot terminate sessions: GRANT pg_signal_backend TO ' || quote_ident($1)"
     " where not pg_has_role($1, 'pg_signal_backend', 'member') and $2 <> ''",
@@ -95,7 +118,7 @@ static const char *const of_control[] = {
 static void run_checks(struct checking *checking, PGconn *server, const char *const *queries, size_t n,
                        const char *role)
 {
-    char answer[LAPSE_ERROR_MESSAGE_SIZE];
+    char answer[FINDING_SIZE];
     struct lapse_error error;
     const char *const parameters[] = {role, checking->database->control};
     for (size_t i = 0; i < n; i++) {
@@ -104,6 +127,15 @@ static void run_checks(struct checking *checking, PGconn *server, const char *co
         else if (answer[0] != '\0')
             report_fault(checking, "%s", answer);
     }
+}
+
+/* Like run_checks, for findings that do not count as faults. */
+static void run_advisory_checks(struct checking *checking, PGconn *server, const char *const *queries, size_t n,
+                                const char *role)
+{
+    const uint32_t n_faults = checking->n;
+    run_checks(checking, server, queries, n, role);
+    checking->n = n_faults;
 }
 
 /* Checks that the proxy does not log in by a method that users could also use. */
@@ -260,16 +292,15 @@ static void check_database(struct checking *checking)
         each_server(checking, add_known_address);
         each_server(checking, find_standbys);
         find_prepared(checking, server);
+        run_advisory_checks(checking, server, of_log, ARRAY_LEN(of_log), database->control);
     }
     for (uint32_t i = 0; i < database->n_roles; i++) {
         run_checks(checking, server, of_role, ARRAY_LEN(of_role), database->roles[i].name);
         if (checking->is_passive)
             continue;
         check_login(checking, database->roles[i].name);
-        /* Report these findings without counting them as faults. */
-        uint32_t n = checking->n;
-        run_checks(checking, server, of_what_stays, ARRAY_LEN(of_what_stays), database->roles[i].name);
-        checking->n = n;
+        run_advisory_checks(checking, server, of_what_stays, ARRAY_LEN(of_what_stays), database->roles[i].name);
+        run_advisory_checks(checking, server, of_tables, ARRAY_LEN(of_tables), database->roles[i].name);
     }
     PQfinish(server);
 }

@@ -51,15 +51,15 @@ void session_end_for(struct session *session, const char *why)
     session_end_backend(session);
 }
 
-/* The audit record has the form "backend=4711 session=... statements=12 sha256=...". */
+/* The audit record has the form "backend=4711 log-id=695f0c2e.1267 session=... statements=12 sha256=...". */
 void session_end_access(struct session *session, const char *failure)
 {
     char record[513]; /* The guard's limit for a record. */
     const char *standbys;
-    int len = snprintf(record, sizeof record, "backend=%d ", session->backend);
+    int len = snprintf(record, sizeof record, "backend=%d log-id=%s ", session->backend, session->on_server.log_id);
     if (watchdog_is_ready(session->upstream->watchdog, &standbys) && *standbys != '\0')
         len += snprintf(record + len, sizeof record - (size_t)len, "standbys-not-looked-at=(%.150s) ", standbys);
-    if (session->accepts_passwords)
+    if (session->on_server.accepts_passwords)
         len += snprintf(record + len, sizeof record - (size_t)len, "passwords-valid-for=%s ", session->role->name);
     if (session->lines != NULL) {
         uint64_t unseen = pg_trace_unseen(session->trace);

@@ -14,6 +14,7 @@
 #include "client/enforce/db/postgres/pg_trace.h"
 #include "client/enforce/db/proxy/server.h"
 #include "client/enforce/db/proxy/session.h"
+#include "client/enforce/db/proxy/shared_role.h"
 #include "proto/grant/grant.h"
 
 /* Maximum total size of the settings that a client may request at startup. */
@@ -60,8 +61,7 @@ struct session {
     char application[31];                                /* The client's application_name, or "". */
     char user[LIMIT_DATABASE_NAME + 1];                  /* The client's user parameter, which may name an action. */
     uint8_t token_sha256[SHA256_BYTES];
-    bool has_token, asked_minor;
-    uint16_t minor;
+    bool has_token;
 
     /* Its access. */
     struct lapse_guard_session *access; /* NULL before it begins and after it is closed. */
@@ -79,7 +79,7 @@ struct session {
     struct lapse_guard_decision decision;
     int64_t deciding_us; /* Time spent on the decision. */
     PGconn *connection;
-    bool accepts_passwords; /* The server accepts passwords for its role. */
+    struct shared_role_session on_server;
     struct lapse_error fault;
     bool failed; /* `fault` is set. */
 

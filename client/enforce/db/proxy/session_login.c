@@ -8,7 +8,6 @@
 #include "base/random.h"
 #include "client/limits.h"
 #include "client/enforce/db/proxy/session_internal.h"
-#include "client/enforce/db/proxy/shared_role.h"
 #include "proto/grant/reasons.h"
 
 #define USE_TIMEOUT_MS 5000u
@@ -70,9 +69,9 @@ static lapse_result log_in(struct session *session)
                                        .application = application,
                                        .startup_settings = session->startup_settings,
                                        .for_people = true};
-    lapse_result result = shared_role_log_in(session->database, &login, &session->connection,
-                                             &session->accepts_passwords, &session->fault);
-    if (!lapse_is_ok(result) || !session->accepts_passwords)
+    lapse_result result =
+        shared_role_log_in(session->database, &login, &session->connection, &session->on_server, &session->fault);
+    if (!lapse_is_ok(result) || !session->on_server.accepts_passwords)
         return result;
     write_query(session, session->role->action, &query);
     result = open_roles_add(session->upstream->open_roles, session->host->point->guard, &query, session->decision.grant,
@@ -105,13 +104,17 @@ static void run_login(struct worker_job *job)
 
 static void deny_session(struct session *session)
 {
-    char message[LIMIT_RESOURCE + 200], hint[REASON_MESSAGE_SIZE];
+    /* The proxy does not request a password from a client with a certificate. */
+    static const char token_advice[] = "\nTo use a token instead of your certificate, connect with sslcert=none.";
+    char message[LIMIT_RESOURCE + 200], hint[REASON_MESSAGE_SIZE + sizeof token_advice];
     const char *verdict = session->decision.verdict;
     (void)snprintf(message, sizeof message, "no access to %s: %s (%s)", session->database->resource,
                    reason_text(verdict), verdict);
     (void)reason_advice(
         verdict, &(struct reason_case){session->database->resource, session->role->action, session->decision.grant},
         hint);
+    if (session->peer.principal[0] != '\0' && strcmp(verdict, "NO_GRANT") == 0)
+        (void)strcat(hint, token_advice);
     if (counters_count(&session->host->point->counters, verdict, session->deciding_us, clock_boot_us()))
         log_info("denied", LOG_STR("subject", session->peer.principal),
                  LOG_STR("resource", session->database->resource), LOG_STR("action", session->role->action),

@@ -176,7 +176,8 @@ static void begin_lines(struct session *session)
                                             .application = *session->application == '\0' ? NULL : session->application,
                                             .database = session->database->name,
                                             .role = session->role->name,
-                                            .backend = session->backend};
+                                            .backend = session->backend,
+                                            .log_id = session->on_server.log_id};
     session->lines = statement_lines_new(session->upstream->log, &author);
     session->trace = pg_trace_new(on_statement, session);
     if (session->database->keeps_values)
@@ -234,7 +235,8 @@ void session_serve(struct session *session)
     session->state = SESSION_OPEN;
     log_info("session started", LOG_STR("grant", session->grant), LOG_STR("subject", session->subject),
              LOG_STR("session", session->id), LOG_STR("role", session->role->name),
-             LOG_U64("backend", session->backend), LOG_STR("address", session->peer.address));
+             LOG_U64("backend", session->backend), LOG_STR("log_id", session->on_server.log_id),
+             LOG_STR("address", session->peer.address));
     send_welcome(session);
     if (PQsslInUse(session->connection))
         session->connection = NULL; /* The stream owns it. */

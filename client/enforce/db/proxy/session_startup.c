@@ -103,8 +103,6 @@ static bool parse_parameter(struct session *session, const struct pg_parameter *
         copy_value(target->resource, sizeof target->resource, value);
     } else if (strcmp(name, "application_name") == 0) {
         copy_value(session->application, sizeof session->application, value);
-    } else if (strncmp(name, "_pq_.", 5) == 0) {
-        session->asked_minor = true; /* The response will report that no protocol extension is supported. */
     } else if (strcmp(name, "options") == 0) {
         return parse_options(session, value);
     } else if (strcmp(name, "replication") != 0) {
@@ -169,18 +167,14 @@ static void on_startup(struct session *session, const struct pg_opening *opening
     struct target target = {.database = ""};
     struct pg_parameter parameter;
     struct slice rest = opening->parameters;
-    session->minor = opening->minor;
     while (pg_parameter_next(&rest, &parameter))
-        if (!parse_parameter(session, &parameter, &target))
+        if (!pg_parameter_is_extension(&parameter) && !parse_parameter(session, &parameter, &target))
             return;
     if (!find_target(session, &target))
         return;
-    /* Inform a client with a newer minor version that the proxy supports only 3.0. */
     struct buf out;
-    const uint8_t body[8] = {0, 0, 0, 0, 0, 0, 0, 0}; /* The newest minor version, and the number of unknown options. */
-    buf_init(&out, 64);
-    if (session->minor > 0 || session->asked_minor)
-        CHECK(lapse_is_ok(pg_write(&out, 'v', slice_of(body, sizeof body))));
+    buf_init(&out, PG_HEADER_BYTES + PG_OPENING_MAX);
+    CHECK(lapse_is_ok(pg_write_negotiation(&out, opening)));
     if (out.len > 0)
         session_send(session->client, &out);
     buf_free(&out);

@@ -1,6 +1,7 @@
 #include "client/enforce/db/proxy/shared_role.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "base/check.h"
 #include "base/log.h"
@@ -14,8 +15,8 @@
 
 #define IS " operator(pg_catalog.=) "
 
-/* Fetches, in one round trip, the settings that this session inherited from its role and whether the role's password
- * has expired. All names are qualified, because search_path may lead to a user's operators. The isolation level is set,
+/* Fetches, in one round trip, the settings that this session inherited from its role, whether the role's password
+ * has expired, and the backend's start time. All names are qualified, because search_path may lead to a user's operators. The isolation level is set,
  * because the inherited one may wait for other transactions. A superuser-only setting was made by a superuser, and is
  * kept. PL/pgSQL's settings are not listed until it has been loaded.
  *
@@ -31,7 +32,9 @@ static const char inspect_session[] =
     " pg_catalog.max(case when name" IS "'client_connection_check_interval' and source" IS "'default'"
     "  then pg_catalog.set_config(name, '1s', false) end),"
     " (select rolvaliduntil operator(pg_catalog.<) pg_catalog.now() from pg_catalog.pg_roles"
-    "  where rolname" IS "current_user)"
+    "  where rolname" IS "current_user),"
+    " (select pg_catalog.floor(extract(epoch from backend_start))"
+    "  from pg_catalog.pg_stat_get_activity(pg_catalog.pg_backend_pid()))"
     " from pg_catalog.pg_settings";
 
 /* Lists the settings that a session of the role $1 may have changed for that role. Each comes with the value that
@@ -52,10 +55,10 @@ static const char terminate_lock_holders[] =
     " where l.relation = 'pg_db_role_setting'::regclass and l.mode = 'RowExclusiveLock' and a.usename = current_user"
     " and a.xact_start < now() - interval '2.9s'; end$$";
 
-/* Runs one or more statements without parameters. `names` and `accepts_passwords` receive the result of
+/* Runs one or more statements without parameters. `names` and `session` receive the result of
  * `inspect_session`. */
-static lapse_result run_statements(PGconn *connection, const char *sql, char names[NAMES_SIZE], bool *accepts_passwords,
-                                   struct lapse_error *error)
+static lapse_result run_statements(PGconn *connection, const char *sql, char names[NAMES_SIZE],
+                                   struct shared_role_session *session, struct lapse_error *error)
 {
     char said[LAPSE_ERROR_MESSAGE_SIZE];
     PGresult *answer = PQexec(connection, sql);
@@ -63,7 +66,9 @@ static lapse_result run_statements(PGconn *connection, const char *sql, char nam
          good = has_rows || PQresultStatus(answer) == PGRES_COMMAND_OK;
     if (has_rows) {
         (void)snprintf(names, NAMES_SIZE, "%s", PQgetvalue(answer, 0, 0));
-        *accepts_passwords = *PQgetvalue(answer, 0, 2) != 't';
+        session->accepts_passwords = *PQgetvalue(answer, 0, 2) != 't';
+        (void)snprintf(session->log_id, sizeof session->log_id, "%llx.%x", strtoull(PQgetvalue(answer, 0, 3), NULL, 10),
+                       (unsigned)PQbackendPID(connection));
     }
     PQclear(answer);
     if (good)
@@ -75,13 +80,13 @@ static lapse_result run_statements(PGconn *connection, const char *sql, char nam
 /* Logs in once, and writes the settings that the session inherited from its role to `names`. Sets `*connection` only if
  * there are none. */
 static lapse_result try_login(const struct proxy_database *database, const struct server_login *login,
-                              char names[NAMES_SIZE], PGconn **connection, bool *accepts_passwords,
+                              char names[NAMES_SIZE], PGconn **connection, struct shared_role_session *session,
                               struct lapse_error *error)
 {
     PGconn *made = NULL;
     lapse_result result = server_connect(database, login, &made, error);
     if (lapse_is_ok(result))
-        result = run_statements(made, inspect_session, names, accepts_passwords, error);
+        result = run_statements(made, inspect_session, names, session, error);
     if (lapse_is_ok(result) && *names == '\0')
         *connection = made;
     else
@@ -155,15 +160,15 @@ static bool reset_settings(const struct proxy_database *database, const char *ro
 }
 
 lapse_result shared_role_log_in(const struct proxy_database *database, const struct server_login *login,
-                                PGconn **connection, bool *accepts_passwords, struct lapse_error *error)
+                                PGconn **connection, struct shared_role_session *session, struct lapse_error *error)
 {
     char names[NAMES_SIZE] = "";
-    lapse_result result = try_login(database, login, names, connection, accepts_passwords, error);
+    lapse_result result = try_login(database, login, names, connection, session, error);
     for (int i = 1; i < ATTEMPTS && (!lapse_is_ok(result) || *names != '\0'); i++) {
         if (!reset_settings(database, login->role))
             break;
         *names = '\0';
-        result = try_login(database, login, names, connection, accepts_passwords, error);
+        result = try_login(database, login, names, connection, session, error);
     }
     if (lapse_is_ok(result) && *names != '\0')
         return lapse_fail(

@@ -11,9 +11,15 @@
 
 #include "client/enforce/db/proxy/server.h"
 
-/* Like server_connect, for a user's session. Sets `*accepts_passwords` if the role accepts passwords, so that a previous
- * user may have set one and could bypass the proxy. */
+/* Facts about a session that the server reports before the user can run a statement. */
+struct shared_role_session {
+    bool accepts_passwords; /* A previous user may have set a password for the role, and could bypass the proxy. */
+    char log_id[32]; /* The session's ID in the server's log (%c in log_line_prefix), which a user cannot change. */
+};
+
+/* Like server_connect, for a user's session. */
 lapse_result shared_role_log_in(const struct proxy_database *database, const struct server_login *login,
-                                PGconn **connection, bool *accepts_passwords, struct lapse_error *error) LAPSE_MUST_USE;
+                                PGconn **connection, struct shared_role_session *session,
+                                struct lapse_error *error) LAPSE_MUST_USE;
 
 #endif

@@ -221,9 +221,9 @@ static json_t *values_of(struct slice bound)
 /* Returns the members that are common to all of a session's lines, without braces. */
 static char *write_head(const struct statement_author *author)
 {
-    json_t *head =
-        json_pack("{s:s,s:s,s:s*,s:s,s:s,s:i}", "session", author->session, "subject", author->subject, "requester",
-                  author->requester, "database", author->database, "role", author->role, "backend", author->backend);
+    json_t *head = json_pack("{s:s,s:s,s:s*,s:s,s:s,s:i,s:s*}", "session", author->session, "subject", author->subject,
+                             "requester", author->requester, "database", author->database, "role", author->role,
+                             "backend", author->backend, "log_id", author->log_id);
     CHECK(head != NULL);
     if (author->application != NULL)
         (void)json_object_set_new(head, "application", text_of(slice_str(author->application)));

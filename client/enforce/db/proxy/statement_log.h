@@ -1,7 +1,8 @@
 /* Logs which user ran which statement. Each database has one file, with one line of JSON per statement.
  *
  *   {"time":"...","session":"5f0c...","subject":"...","database":"orders","role":"orders_read","backend":4711,
- *    "application":"psql","grant":"01J...","statement":"select $1","us":180,"result":"SELECT 1","missing":["values"]}
+ *    "log_id":"695f0c2e.1267","application":"psql","grant":"01J...","statement":"select $1","us":180,
+ *    "result":"SELECT 1","missing":["values"]}
  *
  * The session's final audit record contains a digest of its lines, so that changing or removing them is detectable. It
  * also counts what the lines omit. A failed write terminates the session, because a user who fills the disk must not
@@ -34,6 +35,7 @@ struct statement_author {
     const char *requester;   /* Another principal that may be acting as the subject, or NULL. */
     const char *application; /* The client's application_name, or NULL. */
     int backend;             /* The backend's PID. */
+    const char *log_id;      /* The session's ID in the server's log, or NULL. */
 };
 struct statement_lines *statement_lines_new(struct statement_log *log, const struct statement_author *author);
 /* Logs a statement. Returns false if the write failed. */
