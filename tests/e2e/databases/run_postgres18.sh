@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Usage: tests/e2e/databases/run_postgres18.sh [NAME...]
+# Usage: tests/e2e/databases/run_postgres18.sh [NAME[.CLASS]...]
 #
-# Runs the database tests with the server and psql of PostgreSQL 18, or only the files test_NAME.py. Debian 12 does not have that
+# Runs the database tests with the server and psql of PostgreSQL 18, or only those in test_NAME.py. Debian 12 does not have that
 # version, so put the directory with its programs first in PATH. conda-forge has them in the package postgresql. When the tests
 # run as root, the user nobody must be able to read that directory. Requires the programs that scripts/build has built.
 set -euo pipefail
@@ -20,9 +20,11 @@ LAPSE_POSTGRES_BIN=$(dirname "$(realpath "$(command -v postgres)")")
 export LAPSE_POSTGRES_BIN LAPSE_BUILD=$build
 
 # The tutorial's test is omitted, because it follows the instructions for Debian's packages.
-[ $# -gt 0 ] || set -- postgres_setups connect proxy proxy_attacks proxy_proof proxy_outage provisioner standing probe_databases
+[ $# -gt 0 ] || set -- postgres_setups connect proxy proxy_attacks proxy_proof proxy_outage provisioner standing.OnPostgresql \
+  probe_databases.BehindTheProxy
 failed=()
 for name in "$@"; do
-  /usr/bin/python3 "$root/tests/e2e/databases/test_$name.py" || failed+=("$name")
+  IFS=. read -r file class <<<"$name"
+  /usr/bin/python3 "$root/tests/e2e/databases/test_$file.py" ${class:+"$class"} || failed+=("$name")
 done
 [ ${#failed[@]} -eq 0 ] || die "these tests failed on PostgreSQL 18: ${failed[*]}"

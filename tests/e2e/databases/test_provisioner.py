@@ -20,7 +20,7 @@ import psycopg2.extras
 
 import documents
 from harness import LONG_LEASES, Cluster, eventually, principal
-from postgres import TRUST, Postgres, Standby, private_directory, programs, unprivileged
+from postgres import TRUST, Postgres, Standby, major_version, private_directory, programs, unprivileged
 from provisioner import Provisioner
 
 CONFLICT, ABSENT = 5, 7  # exit codes
@@ -220,6 +220,9 @@ role.write = orders_write
     @starts_own_provisioner
     def test_dedicated_account_cannot_log_in_without_a_grant(self):
         self.server.sql("ALTER ROLE lapse_provisioner CREATEROLE; ALTER ROLE dev1 NOLOGIN")
+        if major_version() >= 16:
+            self.server.sql("GRANT dev1 TO lapse_provisioner WITH ADMIN TRUE, INHERIT FALSE, SET FALSE")
+            self.addCleanup(self.server.sql, "REVOKE dev1 FROM lapse_provisioner")
         self.provisioner = self.start_provisioner("logins", "login = yes")
         state = lambda: self.server.sql("SELECT rolcanlogin, rolvaliduntil < now() + interval '11 minutes' FROM pg_roles WHERE rolname = 'dev1'")
         first = self.grant(duration_ms=3_600_000)
@@ -522,7 +525,7 @@ role.write = orders_write
             ("write", "dev1", "CREATE FUNCTION dev1.t() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NEW; END'; CREATE TRIGGER t BEFORE INSERT ON notes FOR EACH ROW EXECUTE FUNCTION dev1.t()",
              "the trigger t of public.notes runs dev1.t(), which is owned by dev1", "DROP TABLE notes"),
             ("write", "postgres", "GRANT orders_read TO orders_write WITH ADMIN OPTION; SET ROLE orders_write; GRANT orders_read TO dev1",
-             "a user acting as orders_write has granted orders_read to dev1", "REVOKE orders_read FROM dev1; REVOKE ADMIN OPTION FOR orders_read FROM orders_write"),
+             "a user acting as orders_write has granted orders_read to dev1", "REVOKE orders_read FROM dev1 GRANTED BY orders_write; REVOKE ADMIN OPTION FOR orders_read FROM orders_write"),
             ("read", "postgres", "CREATE ROLE lead; GRANT orders_read TO lead; GRANT lead TO dev1", "dev1 already has the role orders_read", "DROP ROLE lead"),
             ("read", "postgres", "ALTER ROLE dev1 RENAME TO dev9", "dev1 may have been renamed to dev9", "ALTER ROLE dev9 RENAME TO dev1; REVOKE orders_read FROM dev1"),
         ]:

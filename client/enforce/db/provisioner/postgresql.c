@@ -529,8 +529,9 @@ static const char left_behind[] =
     "r.oid AND p.prosecdef AND NOT pg_is_other_temp_schema(p.pronamespace) UNION ALL SELECT "
     "pg_describe_object('pg_class'::regclass, c.oid, 0) FROM pg_class c WHERE c.relowner = r.oid AND c.relhasrules AND "
     "c.relpersistence <> 't') d(what) WHERE r.rolname = ANY ($1::text[]) UNION ALL "
-    "SELECT format('a user acting as %I has granted %I to %I: REVOKE %I FROM %I', r.rolname, g.rolname, a.rolname, "
-    "g.rolname, a.rolname) FROM pg_auth_members m JOIN pg_roles r ON r.oid = m.grantor JOIN pg_roles g ON g.oid = "
+    "SELECT format('a user acting as %I has granted %I to %I: REVOKE %I FROM %I GRANTED BY %I', r.rolname, g.rolname, "
+    "a.rolname, g.rolname, a.rolname, r.rolname) FROM pg_auth_members m JOIN pg_roles r ON r.oid = m.grantor JOIN "
+    "pg_roles g ON g.oid = "
     "m.roleid JOIN pg_roles a ON a.oid = m.member WHERE r.rolname = ANY ($1::text[])";
 
 /* A user who works as a table's owner can grant rights on it, and those remain. A grant to PUBLIC counts while the
@@ -684,7 +685,7 @@ static const char check_login[] =
 
 /* From PostgreSQL 16, the creator of a role is a member that can administer the role but cannot use it. Only a superuser
  * could revoke that membership, so it is reported as standing access and not as a fault. Also from that version, REVOKE
- * removes only the membership from one grantor. */
+ * removes only the membership from one grantor, which for a superuser is the bootstrap superuser (OID 10). */
 static const char check_role[] =
     "SELECT format('the role %I does not exist: CREATE ROLE %I; GRANT %I TO %I WITH ADMIN OPTION', $1::text, $1::text, "
     "$1::text, current_user) "
@@ -694,7 +695,8 @@ static const char check_role[] =
     "r.rolname, u.rolname) FROM pg_roles r, pg_roles u WHERE r.rolname = $1 AND u.rolname = current_user "
     "AND NOT pg_has_role(u.oid, r.oid, 'MEMBER WITH ADMIN OPTION') UNION ALL "
     "SELECT format('%I has the role %I permanently, granted by %I: REVOKE %I FROM %I%s', a.rolname, r.rolname, "
-    "g.rolname, r.rolname, a.rolname, CASE WHEN j ? 'set_option' THEN format(' GRANTED BY %I', g.rolname) END) "
+    "g.rolname, r.rolname, a.rolname, CASE WHEN j ? 'set_option' AND g.oid <> 10 THEN format(' GRANTED BY %I', "
+    "g.rolname) END) "
     "FROM pg_auth_members m JOIN pg_roles r ON r.oid = m.roleid JOIN pg_roles a ON a.oid = m.member "
     "JOIN pg_roles g ON g.oid = m.grantor, to_jsonb(m) j "
     "WHERE r.rolname = $1 AND a.rolcanlogin AND a.rolname <> current_user AND g.rolname <> current_user "
