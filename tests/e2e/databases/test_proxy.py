@@ -419,9 +419,9 @@ class ProxyTest(ProxyCase):
         """Covers COPY in both directions, a dump, prepared and pipelined statements, and results that far exceed the proxy's memory limit."""
         self.grant("read", "write")
         session = self.session("write")
-        self.assertEqual(session.ask("create temp table t (id int); copy t from program 'true'"), "ERROR:  must be superuser or have privileges of the "
-                         "pg_execute_server_program role to COPY to or from an external program\nHINT:  Anyone can COPY to stdout or from stdin. "
-                         "psql's \\copy command also works for anyone.")
+        denial = self.server.psql("orders_write", "create temp table t (id int); copy t from program 'true'").stderr
+        self.assertIn("pg_execute_server_program", denial)
+        self.assertEqual(session.ask("create temp table t (id int); copy t from program 'true'"), denial.strip())
         rows = self.cluster.dir / "rows"
         rows.write_text("".join(f"{n}\n" for n in range(50_000)))
         self.assertEqual(session.ask(f"\\copy t from '{rows}'\nselect count(*), sum(id) from t"), "50000|1249975000")

@@ -168,7 +168,8 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
     def test_access_through_lapse_roles_or_expected_accounts_is_found(self):
         self.provisioner()
         self.sql("""CREATE ROLE eve; CREATE ROLE "PUBLIC"; CREATE ROLE "e\x1b[2J\u202e<b>" CREATEROLE; GRANT SELECT ON orders TO "PUBLIC";
-                    GRANT pg_read_all_data TO eve GRANTED BY lapse_provisioner; GRANT lapse_provisioner TO dev1; GRANT DELETE ON orders TO lapse_provisioner;
+                    GRANT pg_read_all_data TO eve; UPDATE pg_auth_members SET grantor = 'lapse_provisioner'::regrole WHERE member = 'eve'::regrole;
+                    GRANT lapse_provisioner TO dev1; GRANT DELETE ON orders TO lapse_provisioner;
                     ALTER ROLE orders_write LOGIN; ALTER ROLE app BYPASSRLS""")
         self.wait_for_findings({"membership eve is a member of pg_read_all_data", "privilege lapse_provisioner DELETE on table public.orders", "superuser app has BYPASSRLS",
                     'privilege "PUBLIC" SELECT on table public.orders', "superuser e<U+001B>[2J<U+202E><b> has CREATEROLE", "login dev1 may log in",
