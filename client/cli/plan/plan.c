@@ -8,7 +8,6 @@
 
 #include "base/limits.h"
 #include "base/settings.h"
-#include "client/lib/link.h"
 #include "client/limits.h"
 
 #define LETTERS "abcdefghijklmnopqrstuvwxyz"
@@ -57,15 +56,20 @@ static lapse_result parse_host(struct slice text, char host[PLAN_HOST_SIZE], str
 /* Parses HOST[:PORT]. Without a port, machine->port keeps its value. An IPv6 address with a port needs brackets. */
 static lapse_result parse_address(struct slice text, struct plan_machine *machine, struct lapse_error *error)
 {
-    char host[LINK_ENDPOINT_SIZE];
+    char digits[sizeof "65535"];
     const uint8_t *colon = memrchr(text.data, ':', text.len);
     if (colon == NULL || colon == text.data || (colon[-1] != ']' && memchr(text.data, ':', text.len) != colon))
         return parse_host(text, machine->host, error);
-    if (!lapse_is_ok(link_endpoint_parse(text, host, &machine->port, NULL)))
+    const size_t len = (size_t)(colon - text.data);
+    const bool is_number = slice_to_cstr(slice_of(colon + 1, text.len - len - 1), digits, sizeof digits) &&
+                           digits[strspn(digits, DIGITS)] == '\0';
+    const unsigned long port = is_number ? strtoul(digits, NULL, 10) : 0;
+    if (port == 0 || port > UINT16_MAX)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "\"%.*s\" is invalid; use HOST or HOST:PORT, with a port from 1 to 65535", (int)text.len,
                           (const char *)text.data);
-    return parse_host(slice_str(host), machine->host, error);
+    machine->port = (uint16_t)port;
+    return parse_host(slice_of(text.data, len), machine->host, error);
 }
 
 static lapse_result parse_node(const char *address, struct plan_machine *node, struct lapse_error *error)

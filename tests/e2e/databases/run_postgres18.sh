@@ -11,7 +11,7 @@ case ${1:-} in
 --help | -h) usage; exit 0 ;;
 esac
 build=${LAPSE_BUILD:-$root/build}
-[ -x "$build/client/lapse" ] && [ -x "$build/node/lapsed" ] || die "$build has no Lapse; build it: scripts/build"
+[[ -x $build/client/lapse && -x $build/node/lapsed ]] || die "$build has no Lapse; build it: scripts/build"
 if [[ $(postgres --version 2>/dev/null) != *" 18"[.a-z]* ]]; then
   echo "skipped: the programs of PostgreSQL 18 are not in PATH"
   exit 77
