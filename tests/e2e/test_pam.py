@@ -949,6 +949,7 @@ UseDNS no
     def test_another_sudo_service_that_bypasses_lapse_is_found_by_a_prober(self):
         other = pathlib.Path("/etc/pam.d/sudo-i")
         self.addCleanup(other.unlink, missing_ok=True)
+        other.write_text(other.with_name("lapse-test-sudo").read_text())
         sudo = {"kind": "sudo", "resource": "host/web1", "action": "sudo", "bypass.login-shell": "-i"}
         as_user = {"user": USER, "group": "nogroup", "extra_groups": [], "cwd": "/"}
         code, output = self.probed(USER, sudo, **as_user)
