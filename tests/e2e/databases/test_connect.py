@@ -304,7 +304,8 @@ class Connect(unittest.TestCase):
         self.addCleanup(self.cluster.grants, "dev1", "Complete", grant_id=grant)
         self.assertIn(f"grant {grant} is not used: it is bound", self.start(asks=False, resource="db/prod/bound").communicate()[1])
 
-    def test_point_cannot_inject_a_flag_into_a_command_line(self):
+    def test_a_point_cannot_inject_a_flag_into_a_command_line(self):
+        """Runs first, in alphabetical order, because later tests add db/real to the catalog."""
         with Point(self.cluster, "stolen", scope=["web/*"]):
             entries = [{"resource": name, "actions": ["read"]} for name in ("--endpoints=evil:7400", "=ls", "web/shop", "~root")]
             self.cluster.call("proxy1", "Enforcement", "SetCatalog", catalog={"point": "stolen", "entries": entries, "connectable": True})
