@@ -195,14 +195,17 @@ lapse_result terms_validate(const struct grant *terms, struct lapse_error *error
 lapse_result terms_validate_extension(const struct grant *terms, struct lapse_error *error)
 {
     const struct grant_binding *binding = &terms->binding;
-    bool has_inherited_fields = terms->subject.len > 0 || terms->resource.len > 0 || terms->n_actions > 0 ||
-                                terms->n_labels > 0 || binding->spiffe_id.len > 0 ||
+    const bool has_presenter = terms->requested_via.len > 0; /* The presenter is stored as the subject. */
+    bool has_inherited_fields = (terms->subject.len > 0 && !has_presenter) || terms->resource.len > 0 ||
+                                terms->n_actions > 0 || terms->n_labels > 0 || binding->spiffe_id.len > 0 ||
                                 binding->certificate_sha256.len > 0 || binding->n_networks > 0;
     if (has_inherited_fields || !grant_id_is_zero(terms->parent) || terms->not_before_ms != 0 || terms->max_uses > 0 ||
         terms->break_glass)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "an extension inherits the parameters of its grant and starts immediately; omit subject, "
                           "resource, actions, binding, labels, parent, not_before, max_uses and break_glass");
-    lapse_result result = validate_strings(terms, error);
+    lapse_result result = has_presenter ? principal_validate(terms->subject, "subject", error) : lapse_ok();
+    if (lapse_is_ok(result))
+        result = validate_strings(terms, error);
     return lapse_is_ok(result) ? validate_numbers(terms, error) : result;
 }

@@ -41,10 +41,14 @@ static lapse_result validate_through(const struct command *command, struct lapse
         (token != 0 && token != SHA256_BYTES))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "presenter: subject is required, and each hash must be empty or have %d bytes", SHA256_BYTES);
-    if (!grant_id_is_zero(terms->parent) || !grant_id_is_zero(terms->extends) || terms->break_glass)
+    if (!grant_id_is_zero(terms->parent) || terms->break_glass)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "an enforcement point may request only a plain grant on behalf of its client (presenter); "
-                          "omit parent, extends and break_glass");
+                          "an enforcement point may request only a plain grant or an extension on behalf of its client "
+                          "(presenter); omit "
+                          "parent and break_glass");
+    if (!grant_id_is_zero(terms->extends) && terms->duration_ms == 0)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "an extension on behalf of a client needs a duration; specify one");
     return lapse_ok();
 }
 

@@ -2,6 +2,7 @@
  *
  *   point guards the resource? --> login and token live? --> presenter becomes the principal --> find its grants
  *     REQUEST   an equivalent grant is undecided or live: that is the outcome; otherwise apply_request()
+ *     extension only if a trial shows that it needs no approver; then apply_request()
  *     preview   GRANTED or PENDING; otherwise request_check(), which changes nothing
  *
  * All requests are therefore decided by the same code, regardless of their sender. */
@@ -23,11 +24,10 @@
 
 /* --- The presenter ------------------------------------------------------------------------------------------------ */
 
-static lapse_result check_enforcer(struct apply *apply)
+static lapse_result check_enforcer(struct apply *apply, struct slice resource)
 {
     const struct store *store = apply->store;
     const struct command *command = apply->command;
-    const struct slice resource = command->request.terms.resource;
     if ((store_standing_roles(store, command->principal, command->login, apply->now_ms) & ROLE_ENFORCER) == 0 ||
         !resource_covers(slice_str(PRESENTER_RESOURCES), resource) ||
         !roles_guard_all(&store->roles, command->principal, resource))
@@ -42,7 +42,7 @@ static lapse_result check_enforcer(struct apply *apply)
 static lapse_result switch_to_presenter(struct apply *apply, struct command *as)
 {
     const struct store *store = apply->store;
-    lapse_result result = check_enforcer(apply);
+    lapse_result result = check_enforcer(apply, as->request.terms.resource);
     if (!lapse_is_ok(result))
         return result;
     as->principal = as->request.terms.subject;
@@ -202,20 +202,75 @@ static lapse_result request_as_presenter(struct apply *apply)
     return lapse_ok();
 }
 
+/* Checks that the command extends a grant that an enforcement point has requested for this presenter and task. */
+static lapse_result check_extended(struct apply *apply, const struct grant *old)
+{
+    if (old->requested_via.len > 0 && slice_equal(old->subject, apply->command->principal) && counts_here(apply, old))
+        return lapse_ok();
+    return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
+                      "an enforcement point may extend only a grant that an enforcement point has requested for the "
+                      "same presenter and task; ask the grant's requester to extend it");
+}
+
+/* Extends `old` if no approver is needed, at most to the rule's maximum duration. `as` is the current command.
+ *
+ * A trial with the shortest possible extension finds the rule. The trial changes nothing, so a rejected extension leaves
+ * neither a pending request nor a refusal in the task. The presenter did not ask for it, and must not be penalized. */
+static lapse_result extend_as_presenter(struct apply *apply, struct command *as, const struct grant *old)
+{
+    struct holdings found;
+    struct task_request task;
+    (void)find_holdings(apply, NULL, &found);
+    apply->stopped_slot = found.stopped;
+    struct apply trial = *apply;
+    struct grant terms = as->request.terms;
+    trial.is_dry_run = true;
+    terms.duration_ms = 1;
+    lapse_result result = request_check(&trial, &terms, 0, &task);
+    if (!lapse_is_ok(result))
+        return result;
+    if (grant_approvals_needed(&terms) > 0)
+        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
+                          "the extension needs an approver, so an enforcement point cannot request it; request it with "
+                          "`lapse extend`");
+    if (trial.rule != NULL && trial.rule->max_duration_ms > 0)
+        as->request.terms.duration_ms = min_i64(
+            as->request.terms.duration_ms, terms.access_started_ms + trial.rule->max_duration_ms - old->deadline_ms);
+    return apply_request(apply);
+}
+
+/* Reads the grant that `as` extends, and copies its resource and actions to `as`. If the grant does not exist, the
+ * resource is one that no enforcement point may request, so the error does not reveal whether it exists. */
+static void read_extended(const struct store *store, struct command *as, struct grant *old)
+{
+    struct grant *terms = &as->request.terms;
+    if (!store_get(store, terms->extends, old))
+        *old = (struct grant){.resource = slice_str("*")};
+    terms->resource = old->resource;
+    terms->n_actions = old->n_actions;
+    memcpy(terms->actions, old->actions, old->n_actions * sizeof old->actions[0]);
+}
+
 lapse_result presenters_request(struct apply *apply)
 {
     const struct command *original = apply->command;
     if (original->request.terms.requested_via.len == 0)
         return apply_request(apply);
     struct command as = *original;
+    struct grant old;
+    const bool extends = !grant_id_is_zero(as.request.terms.extends);
+    if (extends)
+        read_extended(apply->store, &as, &old);
     lapse_result result = switch_to_presenter(apply, &as);
     apply->command = &as;
     if (lapse_is_ok(result))
         result = logins_permit(apply);
     if (lapse_is_ok(result))
         result = check_token(apply);
+    if (lapse_is_ok(result) && extends)
+        result = check_extended(apply, &old);
     if (lapse_is_ok(result))
-        result = request_as_presenter(apply);
+        result = extends ? extend_as_presenter(apply, &as, &old) : request_as_presenter(apply);
     apply->command = original; /* The request key of the original command is remembered. */
     return result;
 }

@@ -43,30 +43,50 @@ static bool acts_as_agent(const struct apply *apply)
     return !principal_is_person(apply->command->principal) || apply->command->request.terms.requested_via.len > 0;
 }
 
+/* Returns false if the request comes through an enforcement point that guards none of the task's grants. If the root
+ * has been removed, the task's scope takes its place. */
+static bool is_in_scope(const struct apply *apply, const struct task *task)
+{
+    const struct store *store = apply->store;
+    const struct slice point = apply->command->request.terms.requested_via;
+    uint32_t slots[LIMIT_TASK_GRANTS + 1];
+    if (point.len == 0)
+        return true;
+    slots[0] = slot_find(store, task->id);
+    if (slots[0] == 0)
+        return roles_guard_some(&store->roles, point, task->scope);
+    const uint32_t n = 1 + task_grants_live(store, task->id, slots + 1);
+    for (uint32_t i = 0; i < n; i++)
+        if (roles_guard_some(&store->roles, point, store_string(store, store_record(store, slots[i])->resource)))
+            return true;
+    return false;
+}
+
 /* Selects among the tasks that the caller carries. An active task takes precedence over a paused one. The caller's own
- * task takes precedence over a task in which it is a helper, because other principals choose those. Ties go to the
- * oldest active task, or to the last paused one. */
+ * task takes precedence over a task in which it is a helper, because other principals choose those. Next, a task in
+ * the enforcement point's scope is preferred. Ties go to the oldest active task, or to the last paused one. */
 static void find_carried(struct apply *apply, struct task_request *request)
 {
     const struct slice caller = apply->command->principal;
     const bool is_agent = acts_as_agent(apply);
     struct task task;
-    int best = 0;
+    int best = -1;
     for (uint32_t at = 0; tasks_next_carried(apply->store, caller, &at, &task);) {
         bool active = tasks_state_at(apply->store, &task, apply->now_ms) == TASK_ACTIVE;
         const bool is_own = slice_equal(task.agent, caller);
-        const int rank = 2 * active + is_own;
+        const bool is_reachable = is_in_scope(apply, &task);
+        const int rank = 4 * active + 2 * is_own + is_reachable;
         if (active ? rank <= best : (rank < best || apply->now_ms >= tasks_paused_until(&task)))
             continue;
         best = rank;
         request->task = task;
         request->relation = !active ? TASK_PAUSED : is_agent ? TASK_WITHIN : TASK_PERHAPS;
-        if (active && is_own)
+        if (active && is_own && is_reachable)
             return;
     }
 }
 
-lapse_result task_request_find(struct apply *apply, struct grant *terms, struct task_request *request)
+static lapse_result find_task(struct apply *apply, struct grant *terms, struct task_request *request)
 {
     const struct slice caller = apply->command->principal;
     const struct grant_id named = terms->task_id, above = task_above(apply, terms);
@@ -89,6 +109,17 @@ lapse_result task_request_find(struct apply *apply, struct grant *terms, struct 
     }
     request->relation = TASK_WITHIN;
     return tasks_find_active(apply, terms->task_id, &request->task);
+}
+
+lapse_result task_request_find(struct apply *apply, struct grant *terms, struct task_request *request)
+{
+    lapse_result result = find_task(apply, terms, request);
+    /* The request cannot be decided outside the task instead, because that would evade the budget. */
+    if (lapse_is_ok(result) && request->relation == TASK_WITHIN && !is_in_scope(apply, &request->task))
+        return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
+                          "the presenter's task has no grant in the scope of this enforcement point; request a grant "
+                          "for this server in the task with `lapse request`");
+    return result;
 }
 
 void task_request_refused(struct apply *apply, const struct grant *terms, struct task_request *request)

@@ -19,7 +19,8 @@ struct task_request {
 };
 
 /* Finds the request's task before policies are evaluated, and sets terms->task_id if the task is certain. Rejects
- * the request if the task is no longer active or does not involve the caller. */
+ * the request if the task is no longer active, does not involve the caller, or is outside the scope of the enforcement
+ * point that sent the request. */
 lapse_result task_request_find(struct apply *apply, struct grant *terms, struct task_request *request) LAPSE_MUST_USE;
 /* Records the error in apply_error() as a refusal in the request's task. */
 void task_request_refused(struct apply *apply, const struct grant *terms, struct task_request *request);
