@@ -209,6 +209,27 @@ void lapse_guard_session_get_status(struct lapse_guard_session *session, struct 
     pthread_mutex_unlock(&guard->lock);
 }
 
+bool lapse_guard_session_move(struct lapse_guard_session *session, const char *grant)
+{
+    struct lapse_guard *guard = session->guard;
+    struct session_grant target;
+    if (guard_is_forked(guard) || !lapse_is_ok(grant_id_parse(slice_str(grant), &target.id)))
+        return false;
+    pthread_mutex_lock(&guard->lock);
+    const int64_t now_ms = guard_session_time(guard).ms, until_ms = atomic_load(&session->until_ms);
+    const struct guard_entry *entry = guard_cache_get(guard->cache, target.id);
+    const bool moves = entry != NULL && now_ms < until_ms && entry->deadline_ms > until_ms && entry->max_uses == 0 &&
+                       session->query.token_sha256.len == 0 &&
+                       guard_entry_allows(entry, &session->query, now_ms) == GRANT_ALLOWS;
+    if (moves) {
+        target.deadline_ms = entry->deadline_ms;
+        guard_sessions_move(&guard->sessions, session, &target, true, now_ms);
+    }
+    pthread_mutex_unlock(&guard->lock);
+    guard_wake(guard);
+    return moves;
+}
+
 void lapse_guard_session_close(struct lapse_guard_session *session, const struct lapse_guard_session_result *end)
 {
     struct lapse_guard *guard = session->guard;

@@ -206,28 +206,35 @@ void guard_sessions_fail(struct guard_sessions *sessions, struct lapse_guard_ses
 
 /* --- Moving ------------------------------------------------------------------------------------------------------- */
 
-static bool move_session(struct guard_sessions *sessions, struct lapse_guard_session *session,
-                         const struct session_end *end, int64_t time_ms)
+void guard_sessions_move(struct guard_sessions *sessions, struct lapse_guard_session *session,
+                         const struct session_grant *grant, bool is_tied, int64_t time_ms)
 {
     struct session_group *left = session->group;
-    struct session_grant grant;
-    if (!end->moves || session->pinned || session->phase != SESSION_OPEN || atomic_load(&session->until_ms) == 0 ||
-        !sessions->options.find(sessions->options.arg, &session->query, time_ms, &grant))
-        return false;
-    CHECK(grant_id_compare(grant.id, left->grant) != 0);
-    if (end->revision == 0)
+    CHECK(grant_id_compare(grant->id, left->grant) != 0);
+    if (is_tied)
         session_tie_add(session, left);
     decrement_open(sessions, left);
     TAILQ_REMOVE(&left->sessions, session, in_group);
     if (session->warn_ms == INT64_MAX)
-        session->warn_ms = next_warning_ms(sessions, grant.deadline_ms, time_ms);
-    session_group_enter(sessions, &grant, session);
+        session->warn_ms = next_warning_ms(sessions, grant->deadline_ms, time_ms);
+    session_group_enter(sessions, grant, session);
     session->started_ms = time_ms;
     if (sessions->options.moved != NULL)
-        sessions->options.moved(sessions->options.arg, grant.id, time_ms);
-    atomic_store(&session->until_ms, grant.deadline_ms);
+        sessions->options.moved(sessions->options.arg, grant->id, time_ms);
+    atomic_store(&session->until_ms, grant->deadline_ms);
     session_report_begin(sessions, session);
     queue_callback(sessions, session, SESSION_CALL_MOVE);
+}
+
+/* Moves a session whose grant has expired or was completed. Returns false if it must be terminated instead. */
+static bool move_session(struct guard_sessions *sessions, struct lapse_guard_session *session,
+                         const struct session_end *end, int64_t time_ms)
+{
+    struct session_grant grant;
+    if (!end->moves || session->pinned || session->phase != SESSION_OPEN || atomic_load(&session->until_ms) == 0 ||
+        !sessions->options.find(sessions->options.arg, &session->query, time_ms, &grant))
+        return false;
+    guard_sessions_move(sessions, session, &grant, end->revision == 0, time_ms);
     return true;
 }
 

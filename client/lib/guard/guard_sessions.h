@@ -79,7 +79,7 @@ struct lapse_guard_session {
     struct lapse_guard *guard;
     void *data;
     uint8_t id[SESSION_ID_SIZE];
-    bool pinned;               /* The session never moves to another grant. */
+    bool pinned;               /* The session never moves by itself. */
     bool unrecorded;           /* The session is not reported to the cluster. */
     _Atomic(int64_t) until_ms; /* The grant's deadline; 0 if the session must be terminated. Read without the lock. */
     struct grant_query query;  /* The query that admitted the session. It points into `strings`. */
@@ -171,6 +171,10 @@ struct session_terms {
 /* Starts a session. Returns NULL if too many sessions are open, or too many reports are pending. */
 struct lapse_guard_session *guard_sessions_begin(struct guard_sessions *sessions, const struct session_grant *grant,
                                                  const struct session_terms *terms, int64_t time_ms);
+/* Moves an open session to a grant that allows its query. With `is_tied`, the final event of its current grant can still
+ * terminate it. */
+void guard_sessions_move(struct guard_sessions *sessions, struct lapse_guard_session *session,
+                         const struct session_grant *grant, bool is_tied, int64_t time_ms);
 /* Starts the termination of one session. `reason` is static. */
 void guard_sessions_end_one(struct guard_sessions *sessions, struct lapse_guard_session *session, const char *reason,
                             const struct session_time *now);

@@ -306,7 +306,7 @@ struct lapse_guard_session_options {
     const char *grant;
     const char *description; /* For the audit log, for example "sshd pts/3"; one line of at most 256 bytes. */
     void *data;              /* Owned by the application; see lapse_guard_session_data. */
-    bool pinned;             /* If true, the session never moves to another grant. */
+    bool pinned;             /* If true, the session moves only by lapse_guard_session_move. */
     bool unrecorded;         /* If true, the session is not reported to the cluster. Use it for many short sessions. */
     /* A scan has found this work, which an earlier process admitted under `grant`. While the guard is DECIDING, the session
      * starts even if the decision is a denial, and on_terminate_session follows at once. A failed termination then becomes
@@ -341,6 +341,11 @@ struct lapse_guard_session_status {
 
 /* Fills `status`, which owns no memory. Takes a lock. */
 void lapse_guard_session_get_status(struct lapse_guard_session *session, struct lapse_guard_session_status *status);
+
+/* Moves an open session to `grant` immediately, even if it is pinned. Use it to continue under an extension. The grant must
+ * be in the guard's cache (see lapse_guard_wait_revision), allow the session's query, have a later deadline, and have no
+ * `max_uses`. Revoking the previous grant still terminates the session. Returns false if the session was not moved. */
+bool lapse_guard_session_move(struct lapse_guard_session *session, const char *grant);
 
 /* How a session was closed. Strings that exceed their limit are truncated. */
 struct lapse_guard_session_result {
