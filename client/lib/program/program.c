@@ -2,11 +2,14 @@
 
 #include <dirent.h>
 #include <errno.h>
+#include <grp.h>
 #include <limits.h>
+#include <linux/capability.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/prctl.h>
+#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -72,7 +75,22 @@ static void write_stderr(const char *text)
     (void)!write(STDERR_FILENO, text, strlen(text));
 }
 
+/* Changing the user keeps the capabilities of a process that is not root, so they are cleared explicitly. */
+static bool switch_user(const struct program_user *user)
+{
+    struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
+    const struct __user_cap_data_struct none[_LINUX_CAPABILITY_U32S_3] = {{0}};
+    return setgroups((size_t)user->n_groups, user->groups) == 0 && setresgid(user->gid, user->gid, user->gid) == 0 &&
+           setresuid(user->uid, user->uid, user->uid) == 0 && syscall(SYS_capset, &header, none) == 0;
+}
+
 lapse_result program_start(char *const *argv, const char *const *variables, pid_t *pid, struct lapse_error *error)
+{
+    return program_start_as(NULL, argv, variables, pid, error);
+}
+
+lapse_result program_start_as(const struct program_user *user, char *const *argv, const char *const *variables,
+                              pid_t *pid, struct lapse_error *error)
 {
     /* Allocate before the fork, because another thread may hold the allocator's lock at that moment. */
     char **environment = program_environment(variables);
@@ -80,7 +98,11 @@ lapse_result program_start(char *const *argv, const char *const *variables, pid_
     if (child == 0) {
         /* Only async-signal-safe functions may be called between fork and exec. */
         (void)setpgid(0, front_group);
-        (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
+        if (user != NULL && !switch_user(user)) {
+            write_stderr("lapse: cannot change to the program's user\n");
+            _exit(PROGRAM_NOT_RUN);
+        }
+        (void)prctl(PR_SET_PDEATHSIG, SIGKILL); /* A change of the user would reset it. */
         if (getppid() != supervisor)
             _exit(PROGRAM_NOT_RUN);
         signal(SIGPIPE, SIG_DFL);

@@ -24,6 +24,18 @@ char **program_environment(const char *const *variables);
 lapse_result program_start(char *const *argv, const char *const *variables, pid_t *pid,
                            struct lapse_error *error) LAPSE_MUST_USE;
 
+#define PROGRAM_GROUPS_MAX 256
+
+struct program_user {
+    uid_t uid;
+    gid_t gid, groups[PROGRAM_GROUPS_MAX];
+    int n_groups;
+};
+
+/* Works like program_start, but the program runs as `user` and without capabilities, unless `user` is NULL. */
+lapse_result program_start_as(const struct program_user *user, char *const *argv, const char *const *variables,
+                              pid_t *pid, struct lapse_error *error) LAPSE_MUST_USE;
+
 /* Reaps all children that have exited; call it after SIGCHLD. Returns true if `pid` is among them, and sets
  * `*exit_code` to its exit code, or to 128 plus the signal that terminated it. */
 bool program_has_exited(pid_t pid, int *exit_code);
