@@ -11,10 +11,12 @@ test('scim', python, args: [files('scim/test_scim.py'), '-v'], suite: 'e2e', tim
   env: ['LAPSE_BUILD=' + meson.project_build_root()], depends: [lapsed, lapse_exe])
 test('scim beside another server', find_program('scim/run_peer.sh'), suite: ['e2e', 'once'], timeout: 600,
   env: ['LAPSE_BUILD=' + meson.project_build_root()], depends: [lapsed, lapse_exe])
-foreach name : ['gateway', 'access', 'calls', 'tasks', 'helpers', 'guide']
+foreach name : ['gateway', 'access', 'calls', 'tasks', 'helpers', 'everyday', 'guide']
   test('mcp ' + name, python, args: [files('mcp/test_@0@.py'.format(name)), '-v'], suite: name == 'guide' ? ['e2e', 'once'] : 'e2e', timeout: 1800,
     env: ['LAPSE_BUILD=' + meson.project_build_root()], depends: [lapsed, lapse_exe])
 endforeach
+test('mcp soak', python, args: [files('mcp/test_soak.py'), '-v'], suite: ['e2e', 'once', 'long'], timeout: 1800,
+  env: ['LAPSE_BUILD=' + meson.project_build_root()], depends: [lapsed, lapse_exe])
 subdir('grpc_echo')
 # An enforcement point that records every access that it permits.
 guard_probe = executable('guard-probe', 'guard_probe.c', dependencies: [client_dep, jansson_dep, threads_dep])

@@ -1,6 +1,8 @@
 /* Fuzzes the messages that AI agents and servers send to the MCP gateway. An AI agent's message must be rejected with
  * an error, or be forwarded as one line that parses as the same call. A stream must yield the same events, however it
  * is split into chunks. */
+#include <stdlib.h>
+
 #include "base/check.h"
 #include "base/limits.h"
 #include "client/enforce/mcp/http_text.h"
@@ -11,20 +13,29 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
+static void check_target(const struct mcp_target *target, bool is_entry)
+{
+    const struct slice resource = slice_str(target->resource);
+    CHECK(lapse_is_ok(resource_validate(resource, is_entry && resource.len <= LIMIT_RESOURCE, NULL)));
+    CHECK(resource_covers(slice_str("mcp/s/*"), resource));
+}
+
 /* Checks that the resource of any call or list entry is valid and is within this server's subtree. */
 static void try_mapping(const json_t *params)
 {
-    static const struct mcp_mappings mappings = {1, {{"query", "${table}/rows/${path:path}", "read"}}};
+    static const struct mcp_mappings mappings = {
+        2, {{"query", "${table}/rows/${path:path}", "read"}, {"move", "${from[]:path}\n${to:path}", "call"}}};
     struct mcp_target target;
-    for (enum mcp_kind kind = MCP_TOOL; kind <= MCP_RESOURCE; kind++)
-        for (int is_entry = 0; is_entry < 2; is_entry++) {
-            if (is_entry ? !mcp_target_of_entry(&mappings, "mcp/s", kind, params, &target)
-                         : !lapse_is_ok(mcp_target_of_call(&mappings, "mcp/s", kind, params, &target, NULL)))
-                continue;
-            const struct slice resource = slice_str(target.resource);
-            CHECK(lapse_is_ok(resource_validate(resource, is_entry && resource.len <= LIMIT_RESOURCE, NULL)));
-            CHECK(resource_covers(slice_str("mcp/s/*"), resource));
-        }
+    struct mcp_targets targets;
+    for (enum mcp_kind kind = MCP_TOOL; kind <= MCP_RESOURCE; kind++) {
+        if (mcp_target_of_entry(&mappings, "mcp/s", kind, params, &target))
+            check_target(&target, true);
+        const bool is_valid = lapse_is_ok(mcp_targets_of_call(&mappings, "mcp/s", kind, params, &targets, NULL));
+        CHECK(!is_valid || targets.n > 0);
+        for (uint32_t i = 0; is_valid && i < targets.n; i++)
+            check_target(&targets.items[i], false);
+        free(targets.items);
+    }
 }
 
 static void try_agent(struct slice text)

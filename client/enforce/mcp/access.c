@@ -163,6 +163,16 @@ static void pass_turn(struct mcp_ask *ask)
     make_ready(known->turn);
 }
 
+static void close_sessions(struct mcp_ask *ask, enum lapse_tool_call_outcome outcome, const char *advisory)
+{
+    const struct lapse_guard_session_result result = {
+        .tool_call_outcome = outcome, .advisory = advisory, .companion = ask->token_session};
+    mcp_renewal_set(ask, false);
+    if (ask->session != NULL)
+        lapse_guard_session_close(ask->session, &result);
+    ask->session = ask->token_session = NULL;
+}
+
 static void destroy_ask(struct mcp_ask *ask)
 {
     pass_turn(ask);
@@ -178,29 +188,46 @@ static void destroy_ask(struct mcp_ask *ask)
     free(ask);
 }
 
-/* The callback may free the ask. */
-static void answer(struct mcp_ask *ask)
+/* Reports the answer for one target of a call, if it decides the call. The callback may free the ask. */
+static void answer_call(struct mcp_ask *ask)
 {
     struct mcp_answer *answer = &ask->answer;
     const int64_t now_us = clock_boot_us();
-    pass_turn(ask);
-    ask->state = ASK_ANSWERED;
-    if (ask->listed_callback != NULL) {
-        mcp_list_finish(ask);
-        ask->listed_callback(ask->arg);
-        return;
-    }
-    answer->resource = ask->target.resource;
-    answer->text = answer->session != NULL ? "" : ask->text;
-    answer->grant = ask->grant.id[0] != '\0' ? ask->grant.id : ask->request;
+    if (strcmp(answer->verdict, "UNLESS_UNKNOWN") == 0)
+        answer->outcome = MCP_UNLESS_UNKNOWN;
+    else if (counters_count(&ask->access->point->counters, answer->verdict, now_us - ask->began_us, now_us))
+        log_info("denied", LOG_STR("reason", answer->verdict), LOG_STR("subject", ask->agent.subject),
+                 LOG_STR("resource", ask->target.resource), LOG_STR("action", ask->target.action),
+                 LOG_STR("grant", ask->grant.id[0] != '\0' ? ask->grant.id : ask->request));
     if (strcmp(answer->verdict, "DENIED") == 0)
         memcpy(ask->known->reported_denials[ask->known->n_reported_denials++ % MCP_AGENT_REPORTED_DENIALS],
                ask->request, sizeof ask->request);
-    if (counters_count(&ask->access->point->counters, answer->verdict, now_us - ask->began_us, now_us))
-        log_info("denied", LOG_STR("reason", answer->verdict), LOG_STR("subject", ask->agent.subject),
-                 LOG_STR("resource", answer->resource), LOG_STR("action", ask->target.action),
-                 LOG_STR("grant", answer->grant));
+    mcp_renewal_set(ask, ask->session != NULL);
+    for (const struct mcp_ask *each = ask->first; each != NULL && ask->session != NULL; each = each->next)
+        if (each->session == NULL)
+            return;
+    if (answer->outcome == MCP_UNLESS_UNKNOWN && ask->first->awaits_resume)
+        return;
+    ask->first->awaits_resume = answer->outcome == MCP_UNLESS_UNKNOWN;
     ask->callback(ask->arg, answer);
+}
+
+/* The callback may free the ask. */
+static void answer(struct mcp_ask *ask)
+{
+    const bool is_permitted = ask->purpose == ASK_FOR_CALL ? ask->session != NULL : ask->answer.verdict == NULL;
+    pass_turn(ask);
+    ask->state = ASK_ANSWERED;
+    ask->answer.outcome = is_permitted ? MCP_PERMITTED : MCP_NOT_PERMITTED;
+    ask->answer.text = is_permitted ? "" : ask->text;
+    if (ask->purpose == ASK_FOR_LIST) {
+        mcp_list_finish(ask);
+        ask->listed_callback(ask->arg);
+    } else if (ask->purpose == ASK_FOR_CALL) {
+        answer_call(ask);
+    } else {
+        ask->callback(ask->arg, &ask->answer);
+    }
 }
 
 static void refuse_busy(struct mcp_ask *ask)
@@ -212,11 +239,13 @@ static void refuse_busy(struct mcp_ask *ask)
 static void run_job(struct worker_job *job)
 {
     struct mcp_ask *ask = CONTAINER_OF(job, struct mcp_ask, job);
+    static void (*const jobs[])(struct mcp_ask *) = {[ASK_FOR_CALL] = mcp_cluster_find_grant,
+                                                     [ASK_FOR_LIST] = mcp_list_preview,
+                                                     [ASK_FOR_ADMISSION] = mcp_cluster_admit,
+                                                     [ASK_FOR_RENEWAL] = mcp_cluster_extend};
     /* Skip abandoned calls. No limit counts them, so they must consume neither a worker's time nor a use. */
     if (!ask->is_freed)
-        (ask->listed_callback != NULL ? mcp_list_preview
-         : ask->state == ASK_SPENDING ? mcp_cluster_spend
-                                      : mcp_cluster_find_grant)(ask);
+        (ask->state == ASK_SPENDING ? mcp_cluster_spend : jobs[ask->purpose])(ask);
     make_ready(ask);
 }
 
@@ -240,13 +269,17 @@ static void query_cluster(struct mcp_ask *ask)
     if (ask->known == NULL)
         ask->known = mcp_agent_hold(ask->access, &ask->agent);
     struct mcp_agent_state *known = ask->known;
-    ask->grant.id[0] = '\0';
+    if (ask->purpose == ASK_FOR_CALL)
+        ask->grant.id[0] = '\0';
     if (known->turn != NULL && known->turn != ask) {
         ask->state = ASK_QUEUED;
         TAILQ_INSERT_TAIL(&known->queue, ask, entry);
         return;
     }
     known->turn = ask;
+    if ((ask->purpose == ASK_FOR_CALL || ask->purpose == ASK_FOR_ADMISSION) && ask->listed == NULL &&
+        !ask->agent.has_token)
+        mcp_list_whole_server(ask);
     memcpy(ask->reported_denials, known->reported_denials, sizeof ask->reported_denials);
     hand_to_worker(ask, ASK_ASKING);
 }
@@ -259,7 +292,6 @@ static void query_cluster(struct mcp_ask *ask)
 static const char *begin_sessions(struct mcp_ask *ask)
 {
     struct lapse_guard *guard = ask->access->point->guard;
-    struct mcp_answer *answer = &ask->answer;
     const bool is_named = ask->grant.id[0] != '\0';
     char description[LIMIT_SESSION_DESCRIPTION + 1];
     (void)snprintf(description, sizeof description, "%s %.*s", ask->target.action,
@@ -283,17 +315,15 @@ static const char *begin_sessions(struct mcp_ask *ask)
     has_token_session = has_token_session && strcmp(decision.grant, ask->grant.id) != 0;
     if (has_token_session)
         call.query.token_sha256.len = 0;
-    if (!lapse_is_ok(lapse_guard_session_begin(guard, &call, &decision, &answer->session, NULL)))
+    if (!lapse_is_ok(lapse_guard_session_begin(guard, &call, &decision, &ask->session, NULL)))
         return "BUSY";
     memcpy(ask->grant.id, decision.grant, sizeof ask->grant.id);
     if (!decision.permit)
         return decision.verdict;
     const bool is_full = has_token_session && !lapse_is_ok(lapse_guard_session_begin(guard, &token_session, &decision,
-                                                                                     &answer->token_session, NULL));
+                                                                                     &ask->token_session, NULL));
     if (is_full || !decision.permit) {
-        lapse_guard_session_close(answer->session,
-                                  &(struct lapse_guard_session_result){.tool_call_outcome = LAPSE_TOOL_CALL_NOT_SENT});
-        answer->session = NULL;
+        close_sessions(ask, LAPSE_TOOL_CALL_NOT_SENT, NULL);
         return is_full ? "BUSY" : decision.verdict;
     }
     if (is_named && !ask->dry_run)
@@ -307,7 +337,7 @@ static void conclude_ask(struct mcp_ask *ask, const char *verdict)
         refuse_busy(ask);
         return;
     }
-    if (ask->answer.session != NULL)
+    if (ask->session != NULL)
         ask->answer.verdict = verdict;
     else
         mcp_ask_refuse_as_guard(ask, verdict);
@@ -317,7 +347,7 @@ static void conclude_ask(struct mcp_ask *ask, const char *verdict)
 /* Returns true if querying the cluster would not change the verdict. */
 static bool is_final(const struct mcp_ask *ask, const char *verdict)
 {
-    return ask->answer.session != NULL || is_undecided(verdict) || strcmp(verdict, "LOCKED") == 0 ||
+    return ask->session != NULL || is_undecided(verdict) || strcmp(verdict, "LOCKED") == 0 ||
            strcmp(verdict, "UNKNOWN_TOKEN") == 0 || strcmp(verdict, "BUSY") == 0;
 }
 
@@ -326,11 +356,42 @@ static bool must_spend(const struct mcp_ask *ask)
     return ask->grant.counts_uses && !ask->dry_run;
 }
 
+/* Returns true if the grant that the guard would use expires too soon to be extended during the call. The grant of a
+ * token is not tested, because the gateway cannot replace it. */
+static bool is_grant_expiring(const struct mcp_ask *ask)
+{
+    struct lapse_guard *guard = ask->access->point->guard;
+    struct lapse_guard_session_options trial = {.query =
+                                                    mcp_query_of(&ask->agent, ask->target.resource, ask->target.action),
+                                                .grant = ask->grant.id,
+                                                .pinned = true,
+                                                .unrecorded = true};
+    struct lapse_guard_decision found, decision;
+    struct lapse_guard_session *session;
+    struct lapse_guard_session_status status;
+    if (!ask->requests || ask->dry_run || (ask->agent.has_token && ask->grant.id[0] == '\0'))
+        return false;
+    trial.query.dry_run = true;
+    trial.query.token_sha256.len = 0;
+    if (!ask->agent.has_token) {
+        (void)lapse_guard_check(guard, &trial.query, &found);
+        trial.grant = found.grant;
+    }
+    if (trial.grant[0] == '\0' || !lapse_is_ok(lapse_guard_session_begin(guard, &trial, &decision, &session, NULL)) ||
+        session == NULL)
+        return false;
+    lapse_guard_session_get_status(session, &status);
+    lapse_guard_session_close(session, NULL);
+    return status.left_ms < mcp_renewal_start_ms(ask->duration_ms);
+}
+
 static void try_guard(struct mcp_ask *ask)
 {
     struct mcp_known_grant *known = ask->agent.has_token ? mcp_agent_grant(ask->known, &ask->target) : NULL;
     ask->grant = known != NULL ? *known : (struct mcp_known_grant){.id = ""};
-    const char *verdict = must_spend(ask) ? "USE_REQUIRED" : begin_sessions(ask);
+    const char *verdict = is_grant_expiring(ask) ? "PAST_DEADLINE"
+                          : must_spend(ask)      ? "USE_REQUIRED"
+                                                 : begin_sessions(ask);
     if (strcmp(verdict, "USE_REQUIRED") == 0) {
         ask->grant.counts_uses = true;
         if (must_spend(ask) && strcmp(ask->grant.id, ask->refused_use_grant) != 0) {
@@ -349,18 +410,30 @@ static void try_guard(struct mcp_ask *ask)
     query_cluster(ask);
 }
 
-/* ---- Waiting for an approver */
+/* ---- Waiting */
 
 static void on_timer(uv_timer_t *timer)
 {
     struct mcp_access *access = timer->data;
     for (struct mcp_ask *ask; (ask = TAILQ_FIRST(&access->waiting)) != NULL;) {
         TAILQ_REMOVE(&access->waiting, ask, entry);
-        const bool is_over = clock_boot_ms() >= ask->wait_until_ms;
+        const bool is_over = !ask->awaits_expiry && clock_boot_ms() >= ask->wait_until_ms;
+        ask->awaits_expiry = false;
         ask->answer.verdict = is_over ? "PENDING" : NULL;
         ask->state = ASK_NEW;
         make_ready(ask);
     }
+}
+
+/* Restarts the ask within APPROVAL_POLL_MS. */
+static void retry_later(struct mcp_ask *ask)
+{
+    struct mcp_access *access = ask->access;
+    pass_turn(ask);
+    ask->state = ASK_WAITING;
+    TAILQ_INSERT_TAIL(&access->waiting, ask, entry);
+    if (!uv_is_active((uv_handle_t *)&access->timer))
+        CHECK(uv_timer_start(&access->timer, on_timer, APPROVAL_POLL_MS, 0) == 0);
 }
 
 static void wait_for_approver(struct mcp_ask *ask)
@@ -370,7 +443,7 @@ static void wait_for_approver(struct mcp_ask *ask)
     /* The AI agent's queued calls for the same resource and action share this request. */
     for (struct mcp_ask *other = TAILQ_FIRST(queue), *next; other != NULL; other = next) {
         next = TAILQ_NEXT(other, entry);
-        if (other->listed_callback != NULL || other->dry_run || strcmp(other->target.action, ask->target.action) != 0 ||
+        if (other->purpose != ASK_FOR_CALL || other->dry_run || strcmp(other->target.action, ask->target.action) != 0 ||
             strcmp(other->target.resource, ask->target.resource) != 0)
             continue;
         memcpy(other->request, ask->request, sizeof other->request);
@@ -379,11 +452,7 @@ static void wait_for_approver(struct mcp_ask *ask)
         TAILQ_REMOVE(queue, other, entry);
         TAILQ_INSERT_TAIL(&access->waiting, other, entry);
     }
-    pass_turn(ask);
-    ask->state = ASK_WAITING;
-    TAILQ_INSERT_TAIL(&access->waiting, ask, entry);
-    if (!uv_is_active((uv_handle_t *)&access->timer))
-        CHECK(uv_timer_start(&access->timer, on_timer, APPROVAL_POLL_MS, 0) == 0);
+    retry_later(ask);
 }
 
 /* --- Results of workers ------------------------------------------------------------------------------------------- */
@@ -396,7 +465,11 @@ static void after_asking(struct mcp_ask *ask)
         wait_for_approver(ask);
         return;
     }
-    if (ask->answer.verdict != NULL || ask->listed_callback != NULL) {
+    if (ask->awaits_expiry) {
+        retry_later(ask);
+        return;
+    }
+    if (ask->answer.verdict != NULL || ask->purpose != ASK_FOR_CALL) {
         answer(ask);
         return;
     }
@@ -435,7 +508,7 @@ static void step_ask(struct mcp_ask *ask)
         after_spending(ask);
     else if (ask->answer.verdict != NULL)
         answer(ask);
-    else if (ask->listed_callback != NULL)
+    else if (ask->purpose != ASK_FOR_CALL)
         query_cluster(ask);
     else
         try_guard(ask);
@@ -457,10 +530,12 @@ static void on_wake(struct async_notify *wake)
 
 /* ---- Asks */
 
-struct mcp_ask *mcp_ask_new(struct mcp_access *access, const struct mcp_agent *agent, void *arg)
+struct mcp_ask *mcp_ask_new(struct mcp_access *access, enum mcp_ask_purpose purpose, const struct mcp_agent *agent,
+                            void *arg)
 {
     struct mcp_ask *ask = mem_calloc(1, sizeof *ask);
     ask->access = access;
+    ask->purpose = purpose;
     ask->agent = *agent;
     ask->arg = arg;
     ask->began_us = clock_boot_us();
@@ -496,34 +571,131 @@ static void extract_text(json_t *params, const char *argument, const char *meta,
     (void)json_object_del(metas, meta);
 }
 
-struct mcp_ask *mcp_access_ask(struct mcp_access *access, const struct mcp_question *question, mcp_answer_cb callback,
-                               void *arg)
+/* Creates the ask for one target of a call. It copies the AI agent's reason from `previous`, unless that is NULL. */
+static struct mcp_ask *add_target(struct mcp_access *access, const struct mcp_question *question,
+                                  struct mcp_ask *previous, mcp_answer_cb callback, void *arg)
 {
-    struct mcp_ask *ask = mcp_ask_new(access, question->agent, arg);
-    struct lapse_error error;
+    struct mcp_ask *ask = mcp_ask_new(access, ASK_FOR_CALL, question->agent, arg);
     ask->callback = callback;
     ask->data = question->data;
     ask->dry_run = question->dry_run;
-    extract_text(question->params, MCP_REASON_ARGUMENT, MCP_REASON_META, ask->reason, sizeof ask->reason);
-    extract_text(question->params, MCP_TICKET_ARGUMENT, MCP_TICKET_META, ask->ticket, sizeof ask->ticket);
-    if (!lapse_is_ok(mcp_target_of_call(&access->config.mappings, access->server, question->kind, question->params,
-                                        &ask->target, &error))) {
-        ask->target = (struct mcp_target){.resource = ""};
-        mcp_ask_refuse(ask, "BAD_VALUE", "The call is invalid: %s.", error.message);
+    ask->is_offered = question->kind == MCP_RESOURCE; /* No list contains all valid URIs. */
+    ask->first = previous == NULL ? ask : previous->first;
+    if (previous == NULL) {
+        extract_text(question->params, MCP_REASON_ARGUMENT, MCP_REASON_META, ask->reason, sizeof ask->reason);
+        extract_text(question->params, MCP_TICKET_ARGUMENT, MCP_TICKET_META, ask->ticket, sizeof ask->ticket);
+    } else {
+        memcpy(ask->reason, previous->reason, sizeof ask->reason);
+        memcpy(ask->ticket, previous->ticket, sizeof ask->ticket);
+        previous->next = ask;
     }
     return ask;
 }
 
-bool mcp_ask_may_pass(const struct mcp_ask *ask)
+struct mcp_ask *mcp_access_ask(struct mcp_access *access, const struct mcp_question *question, mcp_answer_cb callback,
+                               void *arg)
 {
-    return lapse_guard_session_is_valid(ask->answer.session) &&
-           (ask->answer.token_session == NULL || lapse_guard_session_is_valid(ask->answer.token_session));
+    struct mcp_ask *ask = add_target(access, question, NULL, callback, arg);
+    struct mcp_targets targets;
+    struct lapse_error error;
+    const bool is_valid = lapse_is_ok(mcp_targets_of_call(&access->config.mappings, access->server, question->kind,
+                                                          question->params, &targets, &error));
+    if (!is_valid)
+        mcp_ask_refuse(ask, "BAD_VALUE", "The call is invalid: %s.", error.message);
+    for (uint32_t i = 0; is_valid && i < targets.n; i++) {
+        ask = i == 0 ? ask : add_target(access, question, ask, callback, arg);
+        ask->target = targets.items[i];
+    }
+    free(targets.items);
+    return ask->first;
 }
 
-void mcp_ask_free(struct mcp_ask *ask)
+struct mcp_ask *mcp_access_admit(struct mcp_access *access, const struct mcp_agent *agent, mcp_answer_cb callback,
+                                 void *arg)
 {
-    if (ask == NULL)
+    struct mcp_ask *ask = mcp_ask_new(access, ASK_FOR_ADMISSION, agent, arg);
+    ask->callback = callback;
+    return ask;
+}
+
+void mcp_ask_resume(struct mcp_ask *first, bool is_offered)
+{
+    first->awaits_resume = false;
+    for (struct mcp_ask *ask = first; ask != NULL; ask = ask->next) {
+        if (ask->state != ASK_ANSWERED || ask->answer.outcome != MCP_UNLESS_UNKNOWN)
+            continue;
+        ask->is_offered = is_offered;
+        ask->answer.verdict = NULL;
+        if (!is_offered)
+            mcp_ask_refuse(ask, "UNKNOWN_NAME",
+                           "The server does not offer this name. Check the spelling against the server's list.");
+        ask->state = ASK_NEW;
+        ask->wait_until_ms = max_i64(ask->wait_until_ms, clock_boot_ms());
+        make_ready(ask);
+    }
+}
+
+size_t mcp_ask_size(const struct mcp_ask *ask)
+{
+    size_t size = 0;
+    for (; ask != NULL; ask = ask->next)
+        size += sizeof *ask;
+    return size;
+}
+
+bool mcp_ask_may_pass(const struct mcp_ask *ask)
+{
+    while (ask != NULL && lapse_guard_session_is_valid(ask->session) &&
+           (ask->token_session == NULL || lapse_guard_session_is_valid(ask->token_session)))
+        ask = ask->next;
+    return ask == NULL;
+}
+
+/* Replaces `earliest` with the session's status if the session loses access earlier. Accepts a NULL session. */
+static void keep_earliest(struct lapse_guard_session *session, struct lapse_guard_session_status *earliest)
+{
+    struct lapse_guard_session_status status;
+    if (session == NULL)
         return;
+    lapse_guard_session_get_status(session, &status);
+    if (status.end_reason != NULL || status.left_ms < earliest->left_ms)
+        *earliest = status;
+}
+
+struct lapse_guard_session_status mcp_ask_get_status(const struct mcp_ask *ask)
+{
+    struct lapse_guard_session_status status = {.left_ms = INT64_MAX};
+    for (; ask != NULL; ask = ask->next) {
+        keep_earliest(ask->session, &status);
+        keep_earliest(ask->token_session, &status);
+    }
+    return status;
+}
+
+void mcp_ask_set_running(struct mcp_ask *ask, bool is_running)
+{
+    for (; ask != NULL; ask = ask->next)
+        mcp_renewal_set(ask, is_running);
+}
+
+void mcp_ask_report_failure(struct mcp_ask *ask, const char *why)
+{
+    for (; ask != NULL; ask = ask->next) {
+        lapse_guard_session_failed(ask->session, why);
+        if (ask->token_session != NULL)
+            lapse_guard_session_failed(ask->token_session, why);
+    }
+}
+
+void mcp_ask_close_sessions(struct mcp_ask *ask, enum lapse_tool_call_outcome outcome, const char *advisory)
+{
+    for (; ask != NULL; ask = ask->next)
+        close_sessions(ask, outcome, advisory);
+}
+
+static void free_ask(struct mcp_ask *ask)
+{
+    close_sessions(ask, LAPSE_TOOL_CALL_NOT_SENT, NULL); /* Another target of the call may have been refused. */
     if (ask->state == ASK_QUEUED) {
         TAILQ_REMOVE(&ask->known->queue, ask, entry);
     } else if (ask->state == ASK_WAITING) {
@@ -533,6 +705,14 @@ void mcp_ask_free(struct mcp_ask *ask)
         return;
     }
     destroy_ask(ask);
+}
+
+void mcp_ask_free(struct mcp_ask *ask)
+{
+    for (struct mcp_ask *next; ask != NULL; ask = next) {
+        next = ask->next;
+        free_ask(ask);
+    }
 }
 
 /* --- Startup and shutdown ----------------------------------------------------------------------------------------- */
@@ -555,8 +735,9 @@ lapse_result mcp_access_new(struct point *point, const char *server, const struc
     (void)snprintf(access->server, sizeof access->server, "mcp/%s", server);
     access->askers = worker_pool_new(LIMIT_MCP_ACCESS_WORKERS, LIMIT_AGENT_WAITING);
     access->spenders = worker_pool_new(LIMIT_MCP_ACCESS_WORKERS, LIMIT_AGENT_WAITING);
-    CHECK(pthread_mutex_init(&access->lock, NULL) == 0 && uv_timer_init(&point->loop, &access->timer) == 0);
-    access->timer.data = access;
+    CHECK(pthread_mutex_init(&access->lock, NULL) == 0 && uv_timer_init(&point->loop, &access->timer) == 0 &&
+          uv_timer_init(&point->loop, &access->renewal_timer) == 0);
+    access->timer.data = access->renewal_timer.data = access;
     TAILQ_INIT(&access->ready);
     TAILQ_INIT(&access->waiting);
     TAILQ_INIT(&access->idle);
@@ -584,6 +765,7 @@ void mcp_access_close(struct mcp_access *access)
     on_wake(&access->wake);
     async_notify_close(&access->wake, NULL);
     uv_close((uv_handle_t *)&access->timer, NULL);
+    uv_close((uv_handle_t *)&access->renewal_timer, NULL);
 }
 
 void mcp_access_free(struct mcp_access *access)

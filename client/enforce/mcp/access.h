@@ -3,7 +3,7 @@
  *   mcp_access_ask --> mapping --> guard --allows--> (a use is spent) --> sessions begin --> permit
  *                                    '--no grant--> request one from the cluster --> wait --> as above, or a refusal
  *
- * Everything here runs on the point's loop. Each callback runs once, never on the caller's stack, and never after its
+ * Everything here runs on the point's loop. A callback runs once unless stated otherwise, never on the caller's stack, and never after its
  * ask was freed. See docs/design/ai-agents.md#requests-on-behalf-of-an-ai-agent. */
 #ifndef LAPSE_CLIENT_ENFORCE_MCP_ACCESS_H
 #define LAPSE_CLIENT_ENFORCE_MCP_ACCESS_H
@@ -79,26 +79,46 @@ struct mcp_question {
 };
 
 struct mcp_answer {
-    /* NULL if the call is denied. Otherwise the caller owns it, and closes it with lapse_guard_session_close. */
-    struct lapse_guard_session *session;
-    /* A second session that the caller owns, under the grant of the AI agent's token and with the same `data`.
-     * on_terminate_session may name either session or both, and the call must then be terminated. NULL if the call
-     * depends on only one grant. */
-    struct lapse_guard_session *token_session;
+    enum {
+        MCP_PERMITTED, /* The ask holds guard sessions, which the caller closes with mcp_ask_close_sessions. */
+        MCP_NOT_PERMITTED,
+        /* The cluster will refuse the call, which may put its task on hold. The caller checks whether the server offers
+         * the tool or prompt, and calls mcp_ask_resume. The callback then runs again. */
+        MCP_UNLESS_UNKNOWN
+    } outcome;
     /* Static: "ALLOWS", "PENDING", "NO_REASON", "DENIED", "LOCKED", ... Already counted and logged. */
     const char *verdict;
-    const char *text;     /* For a refusal: what happened and how to proceed, written for the model. */
-    const char *resource; /* "" if the call has no valid name */
-    const char *grant;    /* The ID of the grant or request, or "". */
+    const char *text; /* For a refusal: what happened and how to proceed, written for the model. */
 };
 /* `answer` lives as long as the ask. */
 typedef void (*mcp_answer_cb)(void *arg, const struct mcp_answer *answer);
 
-/* Starts the decision about a call. The callback runs within `wait_ms` plus LIMIT_MCP_ACCESS_CALL_MS. */
+/* Starts the decision about a call. The call is permitted if all of its targets are, and is refused as soon as one of
+ * them is. The decision takes at most `wait_ms` plus LIMIT_MCP_ACCESS_CALL_MS. */
 struct mcp_ask *mcp_access_ask(struct mcp_access *access, const struct mcp_question *question, mcp_answer_cb callback,
                                void *arg);
-/* Returns true if both sessions are valid. Call it only while the answer's session is open. */
+/* Continues after MCP_UNLESS_UNKNOWN. A call whose name the server does not offer is refused without a request. */
+void mcp_ask_resume(struct mcp_ask *ask, bool is_offered);
+/* Returns the memory that the ask occupies, in bytes. */
+size_t mcp_ask_size(const struct mcp_ask *ask);
+
+/* The next five functions are for a permitted call. It has a guard session for each target. If its token belongs to
+ * another grant, each has a companion under that grant. on_terminate_session may name any of them. */
+
+/* Returns true if all sessions are valid. */
 bool mcp_ask_may_pass(const struct mcp_ask *ask);
+/* Returns the status of the session that loses access first. */
+struct lapse_guard_session_status mcp_ask_get_status(const struct mcp_ask *ask);
+/* Sets whether the call is running, which it initially is. Only the grants of running calls are extended. */
+void mcp_ask_set_running(struct mcp_ask *ask, bool is_running);
+/* Calls lapse_guard_session_failed for all sessions. */
+void mcp_ask_report_failure(struct mcp_ask *ask, const char *why);
+/* Closes all sessions. `advisory` is as in lapse_guard_session_result. */
+void mcp_ask_close_sessions(struct mcp_ask *ask, enum lapse_tool_call_outcome outcome, const char *advisory);
+
+/* Decides whether the AI agent has or may request any grant on this server. A permit holds no sessions. */
+struct mcp_ask *mcp_access_admit(struct mcp_access *access, const struct mcp_agent *agent, mcp_answer_cb callback,
+                                 void *arg);
 
 /* Filters a server's list for this AI agent. `result` is the result of any of the four list methods. It is modified in
  * place, and referenced until the ask is freed. Entries that the AI agent neither has nor may request are removed.

@@ -146,7 +146,7 @@ static void select_grant(struct mcp_ask *ask, const struct lapse_grant *found)
     struct lapse_error error;
     if (strcmp(found->id, ask->refused_use_grant) ==
         0) { /* It has uses left, but spending one fails for another reason. */
-        refuse_as_cluster(ask, &ask->refused_use_error);
+        refuse_as_cluster(ask, &ask->refusal);
     } else if (!lapse_is_ok(lapse_guard_wait_revision(guard, found->activated_revision, time_left_ms(ask), &error))) {
         refuse_as_cluster(ask, &error);
     } else {
@@ -165,8 +165,57 @@ static void select_existing(struct mcp_ask *ask, const char *id)
         refuse_as_cluster(ask, &error);
         return;
     }
-    select_grant(ask, &view.grant);
+    /* A call that started now could be terminated before an extension is approved. */
+    const struct lapse_grant *grant = &view.grant;
+    ask->awaits_expiry = ask->requests && !ask->dry_run && grant->requested_via[0] != '\0' && grant->automatic &&
+                         grant->deadline_ms - view.time_ms <
+                             mcp_renewal_start_ms(min_i64(ask->duration_ms, grant->deadline_ms - grant->activated_ms));
+    if (!ask->awaits_expiry)
+        select_grant(ask, grant);
     lapse_grant_view_free(&view);
+}
+
+/* Queries whether the AI agent has or may request one of the `listed` items. */
+static lapse_result has_any_access(struct mcp_ask *ask, bool *has_access, struct lapse_error *error)
+{
+    *has_access = ask->agent.has_token; /* A token belongs to an active grant on this server. */
+    for (size_t i = 0; i < ask->n_listed && !*has_access; i++) {
+        const struct lapse_preview_item item = {ask->listed[i].resource, ask->listed[i].action};
+        struct lapse_preview preview;
+        lapse_result result = mcp_cluster_preview(ask, &item, 1, &preview, error);
+        if (!lapse_is_ok(result))
+            return result;
+        *has_access = preview.previews->availability > LAPSE_AVAILABILITY_REFUSED;
+        lapse_preview_free(&preview);
+    }
+    return lapse_ok();
+}
+
+void mcp_cluster_admit(struct mcp_ask *ask)
+{
+    struct lapse_error error;
+    bool has_access;
+    memcpy(ask->target.resource, ask->access->server, sizeof ask->access->server);
+    if (!lapse_is_ok(has_any_access(ask, &has_access, &error)))
+        refuse_as_cluster(ask, &error);
+    else if (!has_access)
+        mcp_ask_refuse(ask, "NO_GRANT", "You have no grant on %s, and may not request one. Tell your user.",
+                       ask->access->server);
+}
+
+/* Interrupts the ask if its request would be refused, and the server may not offer the call's name. Returns false if the
+ * request is to be sent. An AI agent without any access must not cause a message to the server. */
+static bool interrupt_if_unknown(struct mcp_ask *ask, const struct lapse_access_preview *access_preview)
+{
+    struct lapse_error error;
+    bool has_access;
+    if (ask->is_offered || access_preview->availability != LAPSE_AVAILABILITY_REFUSED)
+        return false;
+    if (!lapse_is_ok(has_any_access(ask, &has_access, &error)))
+        refuse_as_cluster(ask, &error);
+    else if (has_access)
+        ask->answer.verdict = "UNLESS_UNKNOWN";
+    return ask->answer.verdict != NULL;
 }
 
 static bool was_reported(const struct mcp_ask *ask, const char *id)
@@ -283,9 +332,64 @@ void mcp_cluster_find_grant(struct mcp_ask *ask)
                        "You have no grant for \"%s\" on %.256s, and the gateway does not request one automatically. "
                        "Tell your user to request it with `lapse request`.",
                        item.action, item.resource);
-    else if (!refuse_if_denied(ask, access_preview) && !refuse_if_incomplete(ask, access_preview))
+    else if (!refuse_if_denied(ask, access_preview) && !refuse_if_incomplete(ask, access_preview) &&
+             !interrupt_if_unknown(ask, access_preview))
         request(ask, access_preview);
     lapse_preview_free(&preview);
+}
+
+/* Sets `refusal` only on failure. */
+static lapse_result get_grant(struct mcp_ask *ask, const char *id, struct lapse_grant_view *view)
+{
+    struct lapse_error error;
+    lapse_result result = lapse_get(ask->access->client, &(struct lapse_get_args){id}, time_left_ms(ask), view, &error);
+    if (!lapse_is_ok(result))
+        ask->refusal = error;
+    return result;
+}
+
+/* Selects the active extension that another call or gateway has requested. Returns false if there is none. */
+static bool select_extension(struct mcp_ask *ask, const char *extension)
+{
+    struct lapse_grant_view view;
+    if (extension[0] == '\0' || !lapse_is_ok(get_grant(ask, extension, &view)))
+        return false;
+    const bool is_active = view.grant.state == LAPSE_STATE_ACTIVE;
+    if (is_active)
+        select_grant(ask, &view.grant);
+    lapse_grant_view_free(&view);
+    return is_active;
+}
+
+/* Returns false if the cluster has rejected the request, or has not responded. */
+static bool request_extension(struct mcp_ask *ask, const struct lapse_grant *old)
+{
+    const struct lapse_request_args args = {.extends = old->id,
+                                            .justification = old->justification,
+                                            .duration_ms = ask->duration_ms,
+                                            .presenter = presenter_of(&ask->agent)};
+    struct lapse_mutation created;
+    if (!lapse_is_ok(lapse_request(ask->access->client, &args, time_left_ms(ask), &created, &ask->refusal)))
+        return false;
+    select_grant(ask, &created.grant);
+    lapse_mutation_free(&created);
+    return true;
+}
+
+void mcp_cluster_extend(struct mcp_ask *ask)
+{
+    struct lapse_grant_view view;
+    bool is_done = false;
+    /* The second attempt finds an extension that another gateway has requested at the same time. */
+    for (int attempt = 0; attempt < 2 && !is_done && lapse_is_ok(get_grant(ask, ask->grant.id, &view)); attempt++) {
+        if (view.grant.requested_via[0] == '\0')
+            ask->answer.verdict = "NOT_RENEWABLE";
+        is_done = ask->answer.verdict != NULL || select_extension(ask, view.extended_by) ||
+                  (attempt == 0 && request_extension(ask, &view.grant));
+        lapse_grant_view_free(&view);
+    }
+    if (!is_done)
+        refuse_as_cluster(ask, &ask->refusal);
 }
 
 void mcp_cluster_spend(struct mcp_ask *ask)
@@ -299,7 +403,7 @@ void mcp_cluster_spend(struct mcp_ask *ask)
     } else if (error.code == LAPSE_FAILED_PRECONDITION || error.code == LAPSE_RESOURCE_EXHAUSTED ||
                error.code == LAPSE_NOT_FOUND) {
         memcpy(ask->refused_use_grant, ask->grant.id, sizeof ask->refused_use_grant);
-        ask->refused_use_error = error;
+        ask->refusal = error;
     } else {
         refuse_as_cluster(ask, &error);
     }

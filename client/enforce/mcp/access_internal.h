@@ -4,6 +4,7 @@
  *   access_agents.c   cached state of each AI agent
  *   access_cluster.c  requests to the cluster, on workers, and the messages for a model
  *   access_list.c     filtering of lists
+ *   access_renewal.c  extension of the grants of running calls
  *
  * A worker has exclusive use of its ask. `is_freed` is the only member that it reads while the loop may write it. */
 #ifndef LAPSE_CLIENT_ENFORCE_MCP_ACCESS_INTERNAL_H
@@ -24,6 +25,7 @@
 
 #define MCP_TEXT_SIZE 1536
 #define MCP_AGENT_BUCKETS 1024u
+#define MCP_LOGGED_NAMES 1024u
 /* Number of recent denials that are remembered as reported to an AI agent. */
 #define MCP_AGENT_REPORTED_DENIALS 16u
 
@@ -68,9 +70,11 @@ struct mcp_uses {
  *             v  |                   ^                             |
  *           QUEUED --its turn--> ASKING --refused-------------------'
  *             ^                      |
- *             '------ WAITING <------'  for an approver
+ *             '------ WAITING <------'  for an approver, or for a grant's deadline
  */
 enum mcp_ask_state { ASK_NEW, ASK_QUEUED, ASK_ASKING, ASK_WAITING, ASK_SPENDING, ASK_ANSWERED };
+
+enum mcp_ask_purpose { ASK_FOR_CALL, ASK_FOR_LIST, ASK_FOR_ADMISSION, ASK_FOR_RENEWAL };
 
 /* An entry of a list. */
 struct mcp_listed {
@@ -83,6 +87,7 @@ struct mcp_listed {
 
 struct mcp_ask {
     struct mcp_access *access;
+    enum mcp_ask_purpose purpose;
     enum mcp_ask_state state;
     TAILQ_ENTRY(mcp_ask) entry; /* in `ready`, `waiting`, or its agent's queue */
     _Atomic(bool) is_freed;     /* It was freed while it was NEW or on a worker. */
@@ -93,7 +98,12 @@ struct mcp_ask {
     uint32_t duration_ms;
     void *arg;
 
-    /* A call. */
+    /* One target of a call. The caller holds the first ask of the call, which is linked to the others. */
+    struct mcp_ask *first, *next;
+    bool awaits_resume; /* In the first ask: the callback has reported MCP_UNLESS_UNKNOWN. */
+    bool is_offered;    /* The server offers the call's name, or that does not matter. */
+    bool awaits_expiry; /* The worker has found only a grant that is about to expire. */
+    struct lapse_guard_session *session, *token_session;
     mcp_answer_cb callback;
     void *data;
     bool dry_run;
@@ -102,7 +112,7 @@ struct mcp_ask {
     struct mcp_known_grant grant;     /* The grant under which the call will run. */
     char request[GRANT_ID_TEXT_SIZE]; /* The request that it waits for, or the one that was denied. */
     char refused_use_grant[GRANT_ID_TEXT_SIZE];
-    struct lapse_error refused_use_error;
+    struct lapse_error refusal; /* Why the cluster refused that use, or an extension. */
     struct mcp_uses *uses;
     bool is_last_use;
     char reported_denials[MCP_AGENT_REPORTED_DENIALS]
@@ -110,8 +120,14 @@ struct mcp_ask {
     struct mcp_answer answer;                  /* `verdict` is NULL until there is an answer. */
     char text[MCP_TEXT_SIZE];
 
-    /* A list. */
-    void (*listed_callback)(void *arg); /* NULL for a call. */
+    /* The renewal of a permitted call's grant. */
+    LIST_ENTRY(mcp_ask) in_running;
+    bool is_running;         /* It is linked by `in_running`. */
+    int64_t renew_at_ms;     /* By clock_boot_ms. It is INT64_MAX if the grant cannot be extended. */
+    struct mcp_ask *renewal; /* The ask that is requesting an extension, or NULL. */
+
+    /* A list, or the items that an admission tests. */
+    void (*listed_callback)(void *arg);
     json_t *result, *entries;
     enum mcp_kind kind;
     struct mcp_listed *listed;
@@ -125,14 +141,16 @@ struct mcp_ask {
 struct mcp_access {
     struct point *point;
     struct lapse_client *client;
-    char server[LIMIT_RESOURCE + 1]; /* "mcp/SERVER" */
+    char server[LIMIT_RESOURCE + 1];         /* "mcp/SERVER" */
+    uint64_t logged_names[MCP_LOGGED_NAMES]; /* Hashes of names that were logged as omitted from a list. */
     struct mcp_access_config config;
     struct worker_pool *askers, *spenders;
     _Atomic(bool) closing;
     pthread_mutex_t lock; /* Protects `ready`. */
     struct mcp_asks ready, waiting;
     struct async_notify wake;
-    uv_timer_t timer;
+    uv_timer_t timer, renewal_timer;
+    LIST_HEAD(, mcp_ask) running;
     LIST_HEAD(, mcp_uses) uses;
     LIST_HEAD(, mcp_agent_state) agents[MCP_AGENT_BUCKETS];
     TAILQ_HEAD(, mcp_agent_state) idle;
@@ -142,7 +160,8 @@ struct mcp_access {
 /* ---- access.c */
 
 /* Creates an ask, which the caller fills. The loop processes it later. */
-struct mcp_ask *mcp_ask_new(struct mcp_access *access, const struct mcp_agent *agent, void *arg);
+struct mcp_ask *mcp_ask_new(struct mcp_access *access, enum mcp_ask_purpose purpose, const struct mcp_agent *agent,
+                            void *arg);
 /* Returns a guard query with all of the AI agent's credentials. It points into `agent`. */
 struct lapse_guard_query mcp_query_of(const struct mcp_agent *agent, const char *resource, const char *action);
 
@@ -162,8 +181,13 @@ void mcp_ask_refuse(struct mcp_ask *ask, const char *verdict, const char *format
 /* Like mcp_ask_refuse, for a verdict of the guard. */
 void mcp_ask_refuse_as_guard(struct mcp_ask *ask, const char *verdict);
 /* Runs on a worker. Sets either `grant`, which the guard then has in its cache, or an answer. The answer is "PENDING"
- * while an approver has to decide. */
+ * while an approver has to decide, and "UNLESS_UNKNOWN" for MCP_UNLESS_UNKNOWN. May set `awaits_expiry` instead. */
 void mcp_cluster_find_grant(struct mcp_ask *ask);
+/* Runs on a worker. Replaces `grant` with its extension, which the guard then has in its cache, or sets an answer. The
+ * answer is "NOT_RENEWABLE" for a grant that no gateway has requested. */
+void mcp_cluster_extend(struct mcp_ask *ask);
+/* Runs on a worker. Sets an answer unless the AI agent has or may request one of the `listed` items. */
+void mcp_cluster_admit(struct mcp_ask *ask);
 /* Runs on a worker and spends a use of `grant`. Sets `refused_use_grant` if the cluster refuses, and an answer for other
  * failures. */
 void mcp_cluster_spend(struct mcp_ask *ask);
@@ -173,9 +197,18 @@ lapse_result mcp_cluster_preview(struct mcp_ask *ask, const struct lapse_preview
 
 /* ---- access_list.c */
 
+/* Sets `listed` to the server's whole subtree, once for each action that a call can require. */
+void mcp_list_whole_server(struct mcp_ask *ask);
 /* Runs on a worker, and queries the cluster for the availability of the entries. */
 void mcp_list_preview(struct mcp_ask *ask);
 /* Filters and annotates the list according to the known availability. */
 void mcp_list_finish(struct mcp_ask *ask);
+
+/* ---- access_renewal.c */
+
+/* Starts or stops extending the grant of one ask that has a session. */
+void mcp_renewal_set(struct mcp_ask *ask, bool is_running);
+/* Returns how much time a grant of this duration must have left for a call to start under it. */
+int64_t mcp_renewal_start_ms(int64_t duration_ms);
 
 #endif

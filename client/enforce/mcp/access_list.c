@@ -1,11 +1,53 @@
 /* Filters a server's tools, prompts and resources to those that an AI agent has access to or may request.
  *
  * A list permits nothing. Each call is checked individually, whether or not its tool was listed. */
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/check.h"
 #include "client/enforce/mcp/access_internal.h"
 #include "client/enforce/mcp/limits.h"
+#include "proto/grant/hash.h"
+
+static void add_item(struct mcp_ask *ask, json_t *entry, const char *resource, const char *action)
+{
+    struct mcp_listed *listed = &ask->listed[ask->n_listed++];
+    listed->entry = entry;
+    listed->resource = mem_strdup(resource);
+    (void)snprintf(listed->action, sizeof listed->action, "%s", action);
+}
+
+void mcp_list_whole_server(struct mcp_ask *ask)
+{
+    static const char *const usual[] = {"call", "connect", "read", "get"};
+    const struct mcp_mappings *mappings = &ask->access->config.mappings;
+    char subtree[sizeof ask->access->server + sizeof "/*"];
+    (void)snprintf(subtree, sizeof subtree, "%s/*", ask->access->server);
+    ask->listed = mem_calloc(ARRAY_LEN(usual) + mappings->n, sizeof *ask->listed);
+    for (size_t i = 0; i < ARRAY_LEN(usual) + mappings->n; i++) {
+        const char *action = i < ARRAY_LEN(usual) ? usual[i] : mappings->items[i - ARRAY_LEN(usual)].action;
+        size_t same = 0;
+        while (same < ask->n_listed && strcmp(ask->listed[same].action, action) != 0)
+            same++;
+        if (same == ask->n_listed)
+            add_item(ask, NULL, subtree, action);
+    }
+}
+
+/* Logs an entry that has no valid resource name, usually once for each name. */
+static void log_omitted(struct mcp_access *access, enum mcp_kind kind, const json_t *entry)
+{
+    const json_t *value = json_object_get(entry, kind != MCP_RESOURCE ? "name" : "uriTemplate");
+    char name[MCP_NAME_MAX + 1];
+    value = value != NULL ? value : json_object_get(entry, "uri");
+    (void)snprintf(name, sizeof name, "%s", json_is_string(value) ? json_string_value(value) : "");
+    const uint64_t hash = hash_chain_text(1, slice_str(name));
+    uint64_t *logged = &access->logged_names[hash % MCP_LOGGED_NAMES];
+    if (*logged != hash)
+        log_warn("omitted an entry of the MCP server's list, because its name is invalid or ambiguous",
+                 LOG_STR("name", name));
+    *logged = hash;
+}
 
 struct mcp_ask *mcp_access_list(struct mcp_access *access, const struct mcp_agent *agent, json_t *result,
                                 void (*callback)(void *arg), void *arg)
@@ -15,7 +57,7 @@ struct mcp_ask *mcp_access_list(struct mcp_access *access, const struct mcp_agen
         enum mcp_kind kind;
     } lists[] = {
         {"tools", MCP_TOOL}, {"prompts", MCP_PROMPT}, {"resources", MCP_RESOURCE}, {"resourceTemplates", MCP_RESOURCE}};
-    struct mcp_ask *ask = mcp_ask_new(access, agent, arg);
+    struct mcp_ask *ask = mcp_ask_new(access, ASK_FOR_LIST, agent, arg);
     ask->listed_callback = callback;
     ask->result = json_incref(result);
     for (size_t i = 0; i < ARRAY_LEN(lists); i++) {
@@ -31,12 +73,9 @@ struct mcp_ask *mcp_access_list(struct mcp_access *access, const struct mcp_agen
     for (size_t i = 0; i < json_array_size(ask->entries); i++) {
         json_t *entry = json_array_get(ask->entries, i);
         if (!mcp_target_of_entry(&access->config.mappings, access->server, ask->kind, entry, &ask->target))
-            continue;
-        struct mcp_listed *listed = &ask->listed[ask->n_listed++];
-        const size_t size = strlen(ask->target.resource) + 1;
-        listed->entry = json_incref(entry);
-        listed->resource = memcpy(mem_alloc(size), ask->target.resource, size);
-        memcpy(listed->action, ask->target.action, sizeof listed->action);
+            log_omitted(access, ask->kind, entry);
+        else
+            add_item(ask, json_incref(entry), ask->target.resource, ask->target.action);
     }
     (void)json_array_clear(ask->entries);
     return ask;

@@ -21,11 +21,13 @@ struct advisory_probe {
     const char **found;
 };
 
-const char *advisory_of_user(uid_t user)
+const char *advisory_of_user(const struct mcp_config *config, uid_t user)
 {
     if (user == 0)
         return "the AI agent runs as root on the MCP server's machine";
-    return user == geteuid() ? "the AI agent and the MCP server run as the same user" : NULL;
+    if (user == config->uid)
+        return "the AI agent and the MCP server run as the same user";
+    return user == geteuid() ? "the AI agent and the gateway run as the same user" : NULL;
 }
 
 const char *advisory_of_settings(const struct mcp_config *config)

@@ -6,7 +6,7 @@
 #include "client/enforce/mcp/config.h"
 
 /* Checks a server that the gateway starts, for an AI agent that runs as `user` on this machine. */
-const char *advisory_of_user(uid_t user);
+const char *advisory_of_user(const struct mcp_config *config, uid_t user);
 /* Checks a server with a URL, based only on the settings. */
 const char *advisory_of_settings(const struct mcp_config *config);
 

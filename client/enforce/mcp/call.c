@@ -15,21 +15,18 @@ void mcp_call_set_state(struct mcp_call *call, enum call_state state)
 {
     call->state = state;
     call->since_ms = clock_boot_ms();
+    if (call->has_permit)
+        mcp_ask_set_running(call->ask, state == CALL_RUNNING);
 }
 
 bool mcp_call_may_pass(const struct mcp_call *call)
 {
-    return call->state == CALL_RUNNING && (call->access == NULL || mcp_ask_may_pass(call->ask));
+    return call->state == CALL_RUNNING && (!call->has_permit || mcp_ask_may_pass(call->ask));
 }
 
 struct lapse_guard_session_status mcp_call_get_status(const struct mcp_call *call)
 {
-    struct lapse_guard_session_status status = {.left_ms = INT64_MAX}, token_session = status;
-    if (call->access != NULL)
-        lapse_guard_session_get_status(call->access, &status);
-    if (call->token_session != NULL)
-        lapse_guard_session_get_status(call->token_session, &token_session);
-    return token_session.end_reason != NULL || token_session.left_ms < status.left_ms ? token_session : status;
+    return call->has_permit ? mcp_ask_get_status(call->ask) : (struct lapse_guard_session_status){.left_ms = INT64_MAX};
 }
 
 json_t *mcp_call_cancellation(const struct mcp_call *call)
@@ -107,12 +104,11 @@ void mcp_call_finish(struct mcp_call *call, enum lapse_tool_call_outcome verdict
 {
     struct mcp_session *session = call->session;
     CHECK(!call->awaited);
+    mcp_lookup_continue(call, NULL);
     mcp_call_release(call);
-    if (call->access != NULL) {
+    if (call->has_permit) {
         const char *advisory = call->agent.advisory != NULL ? call->agent.advisory : *session->core->options.advisory;
-        const struct lapse_guard_session_result end = {
-            .tool_call_outcome = verdict, .advisory = advisory, .companion = call->token_session};
-        lapse_guard_session_close(call->access, &end);
+        mcp_ask_close_sessions(call->ask, verdict, advisory);
         session->may_have_stale_call |= call->access_ended && verdict == LAPSE_TOOL_CALL_CANCEL_REQUESTED;
         session->core->verdicts[verdict]++;
     } else if (call->request.treatment == MCP_GUARDED) {
@@ -146,7 +142,7 @@ void mcp_call_end_access(struct mcp_call *call, const char *text)
 {
     call->access_ended = true;
     mcp_call_fail(call, text);
-    mcp_call_cancel(call, call->access != NULL);
+    mcp_call_cancel(call, call->has_permit);
 }
 
 void mcp_call_abandon(struct mcp_call *call)
@@ -183,17 +179,37 @@ static void send_request(struct mcp_call *call)
     mcp_session_send(call->session, call, request->json);
 }
 
+static void refuse_call(struct mcp_call *call, const char *text)
+{
+    mcp_call_fail(call, text);
+    mcp_call_finish(call, LAPSE_TOOL_CALL_NOT_SENT);
+}
+
 static void on_answer(void *arg, const struct mcp_answer *answer)
 {
     struct mcp_call *call = arg;
-    call->access = answer->session;
-    call->token_session = answer->token_session;
-    if (call->access == NULL) {
-        mcp_call_fail(call, answer->text);
-        mcp_call_finish(call, LAPSE_TOOL_CALL_NOT_SENT);
-    } else if (mcp_ask_may_pass(call->ask)) {
+    call->has_permit = answer->outcome == MCP_PERMITTED;
+    call->session->is_admitted |= call->has_permit;
+    if (answer->outcome == MCP_UNLESS_UNKNOWN)
+        mcp_lookup_start(call);
+    else if (!call->has_permit)
+        refuse_call(call, answer->text);
+    else if (mcp_ask_may_pass(call->ask))
         send_request(call);
-    } /* Otherwise the guard's termination callback is pending and will supply the reason. */
+    /* Otherwise the guard's termination callback is pending and will supply the reason. */
+}
+
+static void on_admission(void *arg, const struct mcp_answer *answer)
+{
+    struct mcp_call *call = arg;
+    if (answer->outcome != MCP_PERMITTED) {
+        refuse_call(call, answer->text);
+        return;
+    }
+    mcp_ask_free(call->ask);
+    call->ask = NULL;
+    call->session->is_admitted = true;
+    send_request(call);
 }
 
 static void request_access(struct mcp_call *call)
@@ -233,15 +249,57 @@ static struct mcp_call *find_repeated(struct mcp_session *session, const struct 
     return call;
 }
 
+/* Returns false if a limit allows no further request of this size, or no further call. */
+static bool has_capacity(const struct mcp_session *session, const struct mcp_message *message, bool is_new_call)
+{
+    const struct mcp_core *core = session->core;
+    return (!is_new_call ||
+            (session->share->calls < core->options.calls_per_agent && core->n_calls < LIMIT_MCP_CALLS)) &&
+           session->share->bytes + message->weight <= LIMIT_MCP_AGENT_BYTES;
+}
+
+static struct mcp_call *call_new(struct mcp_session *session, const struct mcp_agent *agent)
+{
+    struct mcp_core *core = session->core;
+    struct mcp_call *call = mem_calloc(1, sizeof *call);
+    call->session = session;
+    call->serial = ++core->serial;
+    call->agent = *agent;
+    TAILQ_INSERT_HEAD(&session->calls, call, in_session);
+    LIST_INSERT_HEAD(&core->buckets[call->serial % CALL_BUCKETS], call, in_bucket);
+    session->share->calls++;
+    core->n_calls++;
+    return call;
+}
+
+static void keep_request(struct mcp_call *call, const struct mcp_message *message)
+{
+    call->request = *message;
+    json_incref(message->json);
+    json_incref(message->headers);
+    json_incref(message->id);
+    call->session->share->bytes += message->weight;
+    call->rounds++;
+}
+
+struct mcp_call *mcp_call_send_own(struct mcp_session *session, const struct mcp_agent *agent,
+                                   const struct mcp_message *message)
+{
+    if (!has_capacity(session, message, true))
+        return NULL;
+    struct mcp_call *call = call_new(session, agent);
+    keep_request(call, message);
+    send_request(call);
+    return call;
+}
+
 static struct mcp_dispatch_result handle_request(struct mcp_session *session, const struct mcp_agent *agent,
                                                  const struct mcp_message *message, void *route)
 {
     struct mcp_core *core = session->core;
-    struct share *share = session->share;
     struct mcp_call *call = find_repeated(session, agent, message);
     bool repeats = call != NULL;
-    if ((!repeats && (share->calls >= core->options.calls_per_agent || core->n_calls >= LIMIT_MCP_CALLS)) ||
-        share->bytes + message->weight > LIMIT_MCP_AGENT_BYTES) {
+    if (!has_capacity(session, message, !repeats)) {
         core->messages_refused++;
         return (struct mcp_dispatch_result){
             .answer = failure_new(message, "The call was not made, because too many calls are in "
@@ -255,27 +313,23 @@ static struct mcp_dispatch_result handle_request(struct mcp_session *session, co
         (void)json_object_del(json_object_get(message->params, "_meta"), MCP_TICKET_META);
         drop_request(call);
     } else {
-        call = mem_calloc(1, sizeof *call);
-        call->session = session;
-        call->serial = ++core->serial;
-        call->agent = *agent;
-        TAILQ_INSERT_HEAD(&session->calls, call, in_session);
-        LIST_INSERT_HEAD(&core->buckets[call->serial % CALL_BUCKETS], call, in_bucket);
-        share->calls++;
-        core->n_calls++;
+        call = call_new(session, agent);
     }
-    call->request = *message;
-    json_incref(message->json);
-    json_incref(message->headers);
-    json_incref(message->id);
-    share->bytes += message->weight;
-    call->rounds++;
+    keep_request(call, message);
     call->route = route;
     call->awaited = true;
-    if (message->treatment == MCP_GUARDED && !repeats)
+    if (session->presence == MCP_DISCONNECTED)
+        session->presence = MCP_PRESENCE_UNKNOWN;
+    if (message->treatment == MCP_GUARDED && !repeats) {
         request_access(call);
-    else
+    } else if (core->options.server_ops->starts_processes && !session->is_admitted && !agent->has_token) {
+        mcp_call_set_state(call, CALL_ASKING);
+        call->ask = mcp_access_admit(core->options.access, agent, on_admission, call);
+    } else {
         send_request(call);
+    }
+    call->request.weight += mcp_ask_size(call->ask);
+    session->share->bytes += mcp_ask_size(call->ask);
     return (struct mcp_dispatch_result){.call = call};
 }
 

@@ -56,6 +56,11 @@ static const struct setting settings[] = {
      .help = "File with the secret that the MCP server requires"},
     {"server", "secret-header", set_name, MEMBER(secret_header), .fallback = "Authorization", .live = true,
      .accepted = "an HTTP header name", .help = "HTTP header that carries the secret"},
+    {"server", "user", setting_text, MEMBER(user), .fallback = "",
+     .help = "Operating system user that runs the MCP server's command; by default, the gateway's user"},
+    {"server", "idle-ms", setting_number, MEMBER(idle_ms), .fallback = "300000", .min = 1000,
+     .max = LIMIT_MCP_SESSION_IDLE_MS, .live = true,
+     .help = "Time after which an idle server process without a connected client is stopped"},
     {"agents", "listen", set_listen, MEMBER(listen), .fallback = "",
      .accepted = "https://ADDRESS:PORT, http://127.0.0.1:PORT or unix:/PATH", .help = "Listen address for AI agents"},
     {"agents", "origins", setting_text, MEMBER(origins), .fallback = "", .live = true,
@@ -64,6 +69,8 @@ static const struct setting settings[] = {
      .help = "Maximum number of concurrent calls per AI agent"},
     {"agents", "sessions-max", setting_number, MEMBER(sessions_max), .fallback = "128", .min = 1,
      .max = LIMIT_MCP_SESSIONS, .help = "Maximum number of sessions per AI agent"},
+    {"agents", "servers-max", setting_number, MEMBER(servers_max), .fallback = "16", .min = 1, .max = LIMIT_MCP_SERVERS,
+     .help = "Maximum number of server processes per AI agent"},
     {.key = NULL},
 #undef MEMBER
 };
@@ -110,6 +117,9 @@ lapse_result mcp_config_load(const struct mcp_source *source, struct mcp_config 
         return lapse_fail(
             error, LAPSE_INVALID_ARGUMENT,
             "specify the MCP server in exactly one way: as a URL (--to or server.url), or as a command (-- COMMAND)");
+    if (config->url[0] != '\0' && config->user[0] != '\0')
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "server.user has no effect on a server with a URL; remove the setting");
     if (config->url[0] != '\0' && config->listen[0] == '\0')
         (void)snprintf(config->listen, sizeof config->listen, "http://127.0.0.1:7490");
     if (config->point.id[0] != '\0')

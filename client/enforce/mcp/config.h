@@ -14,10 +14,13 @@ struct mcp_config {
     char ca_file[AGENT_PATH_SIZE];     /* CA file, or "" for the system's CA certificates. */
     char secret_file[AGENT_PATH_SIZE]; /* "" if the server requires no secret. */
     char secret_header[64 + 1];
+    char user[64 + 1]; /* The user of the servers that the gateway starts, or "" for the gateway's user. */
+    uid_t uid;         /* The ID of that user, which the gateway looks up at startup. */
+    uint32_t idle_ms;
     /* [agents] */
     char listen[AGENT_PATH_SIZE]; /* "https://ADDRESS:PORT", "http://LOOPBACK:PORT", "unix:/PATH"; or "" */
     char origins[AGENT_PATH_SIZE];
-    uint32_t calls_max, sessions_max;
+    uint32_t calls_max, sessions_max, servers_max;
 };
 
 /* A setting that a command-line flag supplies. */

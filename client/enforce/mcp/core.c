@@ -62,8 +62,19 @@ void mcp_session_send(struct mcp_session *session, struct mcp_call *call, const 
 void mcp_session_listen(struct mcp_session *session, bool listens)
 {
     const struct mcp_server_ops *ops = session->core->options.server_ops;
+    session->presence = listens ? MCP_CONNECTED : MCP_DISCONNECTED;
     if (session->linked && ops->listen != NULL)
         ops->listen(session->link, listens);
+}
+
+enum mcp_presence mcp_session_presence(const struct mcp_session *session)
+{
+    return session->presence;
+}
+
+const char *mcp_session_subject(const struct mcp_session *session)
+{
+    return session->share->subject;
 }
 
 const char *mcp_session_version(const struct mcp_session *session)
@@ -178,7 +189,12 @@ static void check_call(struct mcp_call *call)
 {
     struct lapse_error error;
     bool overdue = clock_boot_ms() - call->since_ms > LIMIT_MCP_CANCELLED_MS;
-    bool is_kept = call->access != NULL && call->session->core->options.server_ops->kills;
+    bool is_kept = call->has_permit && call->session->core->options.server_ops->kills;
+    if (call->lookup_for != 0 && clock_boot_ms() - call->since_ms > LIMIT_MCP_LOOKUP_MS) {
+        mcp_lookup_continue(call, NULL);
+        mcp_call_cancel(call, false);
+        return;
+    }
     if (overdue && (call->state == CALL_REPEATING || (call->state == CALL_CANCELLED && !is_kept)))
         mcp_call_finish(call,
                         call->state == CALL_REPEATING ? LAPSE_TOOL_CALL_COMPLETED : LAPSE_TOOL_CALL_CANCEL_REQUESTED);

@@ -81,6 +81,8 @@ struct mcp_server_ops {
     void (*listen)(void *link, bool listens);
     /* This back end can reliably terminate a call. The core therefore tracks a cancelled call until it loses access. */
     bool kills;
+    /* A session's first request starts a process. The core sends it only for an AI agent with some access. */
+    bool starts_processes;
 };
 
 /* What the back end knows about a call that it has stopped or lost. */
@@ -104,13 +106,22 @@ void mcp_server_gone(struct mcp_session *session, enum mcp_stop_outcome stop_out
 
 /* Returns true if the call still has access at the current time. */
 bool mcp_call_may_pass(const struct mcp_call *call);
-/* Returns the status of whichever of the call's sessions loses access first. A call that needs no grant has no
+/* Returns the status of whichever of the call's guard sessions loses access first. A call that needs no grant has no
  * deadline. */
 struct lapse_guard_session_status mcp_call_get_status(const struct mcp_call *call);
 /* Returns a notifications/cancelled message for this call. The caller frees it. */
 json_t *mcp_call_cancellation(const struct mcp_call *call);
 /* Returns the borrowed mcp_message.headers of the call's request, which may be NULL. */
 json_t *mcp_call_headers(const struct mcp_call *call);
+/* Whether a session's client is still there, judged by its stream for messages that belong to no call. */
+enum mcp_presence {
+    MCP_PRESENCE_UNKNOWN,
+    MCP_CONNECTED,
+    MCP_DISCONNECTED /* The client has closed its stream, and has sent no request since. */
+};
+enum mcp_presence mcp_session_presence(const struct mcp_session *session);
+/* Returns the subject of the session's AI agent. */
+const char *mcp_session_subject(const struct mcp_session *session);
 /* Returns the old protocol version that `initialize` negotiated, as a static string, or NULL. */
 const char *mcp_session_version(const struct mcp_session *session);
 /* Records how many bytes of this call's incomplete response the back end buffers. Returns false if that exceeds the AI

@@ -1,5 +1,6 @@
 /* Declarations shared by the files of the core. core.c handles sessions, limits and the guard's terminations. call.c
- * handles the AI agent's side of a call, and from_server.c handles the server's messages. */
+ * handles the AI agent's side of a call, and from_server.c handles the server's messages. offered.c looks up names in
+ * the server's lists. */
 #ifndef LAPSE_CLIENT_ENFORCE_MCP_CORE_INTERNAL_H
 #define LAPSE_CLIENT_ENFORCE_MCP_CORE_INTERNAL_H
 
@@ -41,8 +42,11 @@ struct mcp_call {
     bool sent;         /* The back end tracks it. */
     bool access_ended; /* A revocation may be waiting for its outcome. */
     struct mcp_ask *ask;
-    struct lapse_guard_session *access;        /* NULL if it needs no guard session or has none yet. */
-    struct lapse_guard_session *token_session; /* see mcp_answer */
+    bool has_permit; /* `ask` holds guard sessions. False if it needs none or has none yet. */
+    /* If the gateway has sent this request to look up a name (offered.c): the serial of the call that waits for the
+     * result, and the page's number. */
+    uintptr_t lookup_for;
+    uint32_t lookup_page;
     void *data;
 };
 
@@ -72,6 +76,8 @@ struct mcp_session {
     void *link;
     bool linked; /* The back end has opened `link`, and not closed it. */
     bool gone;
+    bool is_admitted; /* Its AI agent has, or may request, a grant on this server. */
+    enum mcp_presence presence;
     bool initialized; /* notifications/initialized has been sent to the server. */
     /* A call that has lost access may still be running in this session. Server messages outside any call could come
      * from it. */
@@ -111,6 +117,9 @@ void mcp_session_send(struct mcp_session *session, struct mcp_call *call, const 
 
 /* ---- call.c */
 
+/* Sends a request of the gateway itself, whose response no AI agent receives. Returns NULL if a limit is reached. */
+struct mcp_call *mcp_call_send_own(struct mcp_session *session, const struct mcp_agent *agent,
+                                   const struct mcp_message *message);
 void mcp_call_set_state(struct mcp_call *call, enum call_state state);
 /* Sends the response to the AI agent if it is still waiting. Takes ownership of `answer`. */
 void mcp_call_answer(struct mcp_call *call, json_t *answer);
@@ -124,5 +133,12 @@ void mcp_call_end_access(struct mcp_call *call, const char *text);
 void mcp_call_cancel(struct mcp_call *call, bool enforce);
 /* Reports the call's outcome to the guard, and frees the call. */
 void mcp_call_finish(struct mcp_call *call, enum lapse_tool_call_outcome verdict);
+
+/* ---- offered.c */
+
+/* Queries whether the server offers the call's tool or prompt, and then resumes the call's ask. */
+void mcp_lookup_start(struct mcp_call *call);
+/* Processes one page of the server's list. `result` is NULL if the lookup has failed. Does nothing for other calls. */
+void mcp_lookup_continue(struct mcp_call *lookup, const json_t *result);
 
 #endif

@@ -4,6 +4,7 @@
 
 #include "base/check.h"
 #include "client/enforce/mcp/core_internal.h"
+#include "client/enforce/mcp/json_exact.h"
 #include "proto/grant/reasons.h"
 #include "client/enforce/mcp/limits.h"
 
@@ -18,7 +19,7 @@ static struct mcp_call *call_by_number(struct mcp_session *session, const json_t
 {
     struct mcp_call *call;
     TAILQ_FOREACH (call, &session->calls, in_session)
-        if (call->sent && json_is_number(number) && json_number_value(number) == (double)call->number)
+        if (call->sent && json_exact_equals(number, call->number))
             break;
     return call;
 }
@@ -78,6 +79,11 @@ static void handle_response(struct mcp_call *call, json_t *answer)
         return;
     }
     mcp_call_release(call);
+    if (call->lookup_for != 0) {
+        mcp_lookup_continue(call, result);
+        mcp_call_finish(call, LAPSE_TOOL_CALL_COMPLETED);
+        return;
+    }
     restore_subscription(call, result);
     /* The result is specific to this AI agent and this moment, so it must not be cached. */
     if (json_object_get(result, "cacheScope") != NULL || json_object_get(result, "ttlMs") != NULL)
@@ -92,7 +98,7 @@ static void handle_response(struct mcp_call *call, json_t *answer)
         mcp_call_fail(call, "The MCP server uses a protocol version that the gateway does not support. Upgrade Lapse.");
     mcp_call_answer(call, json_incref(answer));
     json_t *code = json_object_get(json_object_get(answer, "error"), "code");
-    if (call->access != NULL && call->request.version != NULL &&
+    if (call->has_permit && call->request.version != NULL &&
         (string_equals(type, "input_required") || json_integer_value(code) == MCP_HEADER_MISMATCH))
         mcp_call_set_state(call, CALL_REPEATING);
     else
@@ -107,9 +113,9 @@ static struct mcp_call *likely_cause(struct mcp_session *session)
 {
     struct mcp_call *call, *found = NULL;
     TAILQ_FOREACH (call, &session->calls, in_session) {
-        if (call->access != NULL && !mcp_ask_may_pass(call->ask))
+        if (call->has_permit && !mcp_ask_may_pass(call->ask))
             return NULL;
-        if (found == NULL && call->access != NULL && call->state == CALL_RUNNING)
+        if (found == NULL && call->has_permit && call->state == CALL_RUNNING)
             found = call;
     }
     return session->may_have_stale_call ? NULL : found;
@@ -183,7 +189,7 @@ static bool forward_message(struct mcp_session *session, struct mcp_call *call, 
     } else if (call == NULL && !harmless) {
         call = likely_cause(session);
     }
-    bool guarded = call != NULL && call->access != NULL;
+    bool guarded = call != NULL && call->has_permit;
     if (session->front == NULL || (call != NULL && !mcp_call_may_pass(call)) || !(guarded || harmless) ||
         (!guarded && !lapse_is_ok(mcp_access_identify(session->core->options.access, &session->agent, &error))))
         return false;
@@ -199,7 +205,7 @@ void mcp_server_message(struct mcp_session *session, struct mcp_call *call, stru
 {
     json_t *message = mcp_message_read(text), *id = json_object_get(message, "id");
     if (json_is_object(id) ||
-        json_is_array(id)) { /* A refusal would echo the ID, and numbers can grow when they are serialized. */
+        json_is_array(id)) { /* A refusal would echo the ID, which JSON-RPC does not allow to be structured. */
         session->core->messages_dropped++;
     } else if (json_is_string(json_object_get(message, "method"))) {
         if (!forward_message(session, call, message)) {
@@ -237,10 +243,8 @@ void mcp_server_stalled(struct mcp_call *call, const char *why)
 {
     fail_unanswered(call, MCP_STOP_UNKNOWN, why);
     mcp_call_set_state(call, CALL_STOPPING);
-    if (call->access != NULL)
-        lapse_guard_session_failed(call->access, why);
-    if (call->token_session != NULL)
-        lapse_guard_session_failed(call->token_session, why);
+    if (call->has_permit)
+        mcp_ask_report_failure(call->ask, why);
 }
 
 void mcp_server_stopped(struct mcp_call *call, enum mcp_stop_outcome stop_outcome, const char *why)

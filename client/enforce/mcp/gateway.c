@@ -48,6 +48,7 @@ struct gateway {
     struct advisory_probe *probe;  /* Set for a server with a URL. */
     const char *advisory;          /* The probe's result. */
     struct server_records records; /* Records of the servers that the gateway starts. */
+    struct server_user user;       /* The user of those servers. */
     _Atomic(bool) is_scan_requested;
     uint32_t scan_attempts;
     enum { SERVING, DRAINING, STOPPING } phase;
@@ -203,9 +204,10 @@ static lapse_result reserve_instance_number(struct point_config *config, struct 
 static lapse_result start_point(struct gateway *gateway, bool accept_new_history, struct lapse_error *error)
 {
     const bool has_url = gateway->source->command == NULL;
-    lapse_result result = lapse_ok();
-    if (gateway->config->listen[0] == '\0')
-        result = stdio_front_agent(&gateway->agent, error);
+    lapse_result result = server_user_find(gateway->config->user, &gateway->user, error);
+    gateway->config->uid = gateway->user.ids.uid;
+    if (gateway->config->listen[0] == '\0' && lapse_is_ok(result))
+        result = stdio_front_agent(gateway->config, &gateway->agent, error);
     if (gateway->config->listen[0] == '\0' && lapse_is_ok(result))
         result = reserve_instance_number(&gateway->config->point, error);
     /* No scan can find the calls at a URL, or the processes of a server without a record. */
@@ -220,6 +222,9 @@ static lapse_result start_point(struct gateway *gateway, bool accept_new_history
     const char *advisory = has_url ? advisory_of_settings(gateway->config) : gateway->agent.advisory;
     if (advisory != NULL)
         log_warn("AI agents can bypass this gateway", LOG_STR("reason", advisory));
+    if (!has_url && !gateway->user.is_separate)
+        log_warn("the MCP server runs as the gateway's user, and can read the gateway's key; set server.user",
+                 LOG_U64("uid", gateway->user.ids.uid));
     char below[LIMIT_RESOURCE + 1];
     (void)snprintf(below, sizeof below, "mcp/%s/*", gateway->config->name);
     const struct point_options options = {
@@ -255,7 +260,8 @@ static lapse_result serve_agents(struct gateway *gateway, struct lapse_error *er
     if (has_url)
         gateway->probe = advisory_probe_new(&gateway->point.loop, config, &gateway->advisory);
     else
-        gateway->stdio_server = stdio_server_new(&gateway->point, gateway->source->command, &gateway->records);
+        gateway->stdio_server =
+            stdio_server_new(&gateway->point, config, gateway->source->command, &gateway->user, &gateway->records);
     gateway->core = mcp_core_new(
         &(struct mcp_core_options){.point = &gateway->point,
                                    .access = gateway->access,
@@ -288,14 +294,16 @@ lapse_result mcp_gateway_run(const struct mcp_source *source, struct mcp_config 
     log_setup(config->point.log_level, config->point.log_format, STDERR_FILENO);
     CHECK(signal(SIGPIPE, SIG_IGN) != SIG_ERR);
     (void)umask(0007);
-    if (source->command != NULL) /* The server runs as the same user, and must not modify the gateway's memory. */
+    if (source->command != NULL) /* The server may run as the same user, and must not modify the gateway's memory. */
         (void)prctl(PR_SET_DUMPABLE, 0);
     /* A call uses two connections, and the usual soft limit is 1024. */
     CHECK(getrlimit(RLIMIT_NOFILE, &files) == 0);
     (void)setrlimit(RLIMIT_NOFILE, &(struct rlimit){files.rlim_max, files.rlim_max});
     lapse_result result = start_point(&gateway, accept_new_history, error);
-    if (!lapse_is_ok(result))
+    if (!lapse_is_ok(result)) {
+        server_user_free(&gateway.user);
         return result;
+    }
     result = serve_agents(&gateway, error);
     mcp_access_close(gateway.access);
     point_end(&gateway.point);
@@ -303,5 +311,6 @@ lapse_result mcp_gateway_run(const struct mcp_source *source, struct mcp_config 
     advisory_probe_free(gateway.probe);
     mcp_core_free(gateway.core);
     mcp_access_free(gateway.access);
+    server_user_free(&gateway.user);
     return result;
 }

@@ -323,7 +323,7 @@ static lapse_result identify_agent(struct client *client, struct lapse_error *er
     if (client->is_pending && client->front->config->url[0] == '\0' &&
         peer_user_find((client->front->tls != NULL ? tls_stream_socket : tcp_stream_socket)(client->http.stream),
                        &user))
-        client->advisory = advisory_of_user(user);
+        client->advisory = advisory_of_user(client->front->config, user);
     agent->advisory = client->advisory;
     agent->has_token = authorization != NULL && strncasecmp(authorization, "Bearer ", 7) == 0;
     if (agent->has_token) {

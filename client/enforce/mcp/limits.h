@@ -17,6 +17,16 @@
 /* Maximum number of entries per list page whose availability is queried. Other entries are shown only if they have a
  * grant. */
 #define LIMIT_MCP_ACCESS_LISTED 1024u
+/* Maximum number of resources that the arguments of one tool call may name. */
+#define LIMIT_MCP_TARGETS 256u
+/* The gateway extends the grant of a running call at most this long before the deadline. */
+#define LIMIT_MCP_RENEWAL_MS 30000u
+/* If a grant that the gateway can request again has less time left, a new call waits for the next grant. */
+#define LIMIT_MCP_START_MS 1000u
+/* Timeout for each page of the list with which the gateway checks whether the server offers a forbidden tool. */
+#define LIMIT_MCP_LOOKUP_MS 10000u
+/* Maximum number of pages of that list. If there are more, the tool counts as offered. */
+#define LIMIT_MCP_LOOKUP_PAGES 64u
 /* Maximum size of a message from an AI agent. It matches the official MCP servers. */
 #define LIMIT_MCP_REQUEST_BYTES (4u * 1024 * 1024)
 /* Maximum size of a message from an MCP server, which may contain files and images. */
@@ -43,6 +53,8 @@
 /* Maximum number of servers that one gateway starts, and of gateways on standard input with one point.id. Each consists
  * of several processes. */
 #define LIMIT_MCP_SERVERS 256u
+/* Replaces server.idle-ms, if that is longer, for a server whose client has closed its stream and sent nothing since. */
+#define LIMIT_MCP_DISCONNECTED_MS 10000u
 /* Replaces LIMIT_MCP_STOP_MS while an HTTP server has not shown that it has read the call. A busy server could still
  * start the call. */
 #define LIMIT_MCP_STOP_UNREAD_MS 5000u

@@ -2,20 +2,29 @@
 
 #include <ctype.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <strings.h>
 
 #include "base/check.h"
 #include "base/text.h"
+#include "client/enforce/mcp/limits.h"
 #include "proto/grant/grant.h"
 
 #define LETTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
 #define NAME_LETTERS LETTERS "0123456789_.-"
+/* A slash in the name of a tool or prompt separates segments of its resource. */
+#define TOOL_LETTERS NAME_LETTERS ":/ "
+#define TOOL_LETTERS_SHOWN "A-Z a-z 0-9 _ . - : / and space"
 #define AS_PATH ":path"
+#define AS_ARRAY "[]"
+/* JavaScript rounds larger integers, so a server could read another number than the one that was checked. */
+#define SAFE_INTEGER_MAX 9007199254740991LL
 
-static bool is_name(struct slice text)
+/* Returns true if `text` consists of 1 to MCP_NAME_MAX characters from `letters`. */
+static bool is_name(struct slice text, const char *letters)
 {
     size_t i = 0;
-    while (i < text.len && text.data[i] != '\0' && strchr(NAME_LETTERS, text.data[i]) != NULL)
+    while (i < text.len && text.data[i] != '\0' && strchr(letters, text.data[i]) != NULL)
         i++;
     return i > 0 && i == text.len && i <= MCP_NAME_MAX;
 }
@@ -26,41 +35,61 @@ static struct slice text_of(const json_t *value)
     return slice_of(json_string_value(value), json_string_length(value));
 }
 
-/* ---- Templates: "${database}/${table}", "${file:path}" */
+/* ---- Templates: "${database}/${table}", "${file:path}", "${files[]:path}" */
 
 struct segment {
     struct slice text; /* A literal, or an argument's name. */
-    bool is_argument, is_path;
+    bool is_argument, is_path, is_array;
 };
 
-/* Consumes the first segment of a template. Returns false if none is left. */
+/* Removes `suffix` from `text`. Returns false if `text` does not end with it. */
+static bool strip_suffix(struct slice *text, const char *suffix)
+{
+    const size_t len = strlen(suffix);
+    const bool has_suffix = text->len >= len && memcmp(text->data + text->len - len, suffix, len) == 0;
+    text->len -= has_suffix ? len : 0;
+    return has_suffix;
+}
+
+/* Consumes the first segment of a template, which a newline or NUL terminates. Returns false if none is left. */
 static bool segment_next(const char **template, struct segment *segment)
 {
     const char *at = *template;
-    size_t len = strcspn(at, "/");
-    if (*at == '\0')
+    size_t len = strcspn(at, "/\n");
+    if (*at == '\0' || *at == '\n')
         return false;
     *template = at + len + (at[len] == '/');
     *segment = (struct segment){.text = slice_of(at, len)};
     if (len < 3 || strncmp(at, "${", 2) != 0 || at[len - 1] != '}')
         return true;
     segment->is_argument = true;
-    segment->is_path =
-        len >= 3 + strlen(AS_PATH) && strncmp(at + len - 1 - strlen(AS_PATH), AS_PATH, strlen(AS_PATH)) == 0;
-    segment->text = slice_of(at + 2, len - 3 - (segment->is_path ? strlen(AS_PATH) : 0));
+    segment->text = slice_of(at + 2, len - 3);
+    segment->is_path = strip_suffix(&segment->text, AS_PATH);
+    segment->is_array = strip_suffix(&segment->text, AS_ARRAY);
     return true;
 }
 
-static lapse_result set_below(const struct setting *setting, const char *value, void *config, struct lapse_error *error)
+/* Adds a template to the mapping. */
+static lapse_result add_suffix(const struct setting *setting, const char *value, void *config,
+                               struct lapse_error *error)
 {
+    struct mcp_mapping *mapping = config;
+    const size_t len = strlen(mapping->below);
     struct segment segment;
+    uint32_t n_arrays = 0;
     for (const char *rest = value; segment_next(&rest, &segment);) {
-        bool is_good = segment.is_argument ? is_name(segment.text) && (!segment.is_path || *rest == '\0')
+        bool is_good = segment.is_argument ? is_name(segment.text, NAME_LETTERS) && (!segment.is_path || *rest == '\0')
                                            : lapse_is_ok(resource_validate(segment.text, false, NULL));
-        if (!is_good)
+        n_arrays += segment.is_array;
+        if (!is_good || n_arrays > 1)
             return setting_refuse(setting, value, error);
     }
-    return setting_text(setting, value, config, error);
+    if (len + 1 + strlen(value) >= sizeof mapping->below)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the suffixes of this tool exceed %d bytes; shorten them",
+                          LIMIT_PATH);
+    if (*value != '\0')
+        (void)snprintf(mapping->below + len, sizeof mapping->below - len, "%s%s", len > 0 ? "\n" : "", value);
+    return lapse_ok();
 }
 
 static lapse_result set_action(const struct setting *setting, const char *value, void *config,
@@ -71,8 +100,10 @@ static lapse_result set_action(const struct setting *setting, const char *value,
 }
 
 static const struct setting mapping_settings[] = {
-    {NULL, "resource-suffix", set_below, SETTING_MEMBER(struct mcp_mapping, below), .fallback = "", .live = true,
-     .accepted = "slash-separated segments, each a literal word or ${ARGUMENT}; the last one may be ${ARGUMENT:path}",
+    {NULL, "resource-suffix", add_suffix, SETTING_MEMBER(struct mcp_mapping, below), .fallback = "", .live = true,
+     .repeats = true,
+     .accepted = "slash-separated segments, each a literal word or ${ARGUMENT}; the last one may be ${ARGUMENT:path}, "
+                 "and one may be an array, as in ${ARGUMENT[]}",
      .example = "${database}/${table}", .help = "Segments that are appended to the tool's name in the resource name"},
     {NULL, "action", set_action, SETTING_MEMBER(struct mcp_mapping, action), .fallback = "call", .live = true,
      .help = "Action that a call of this tool requires"},
@@ -93,10 +124,10 @@ static lapse_result mapping_get(void *config, const char *name, uint32_t line, v
     struct mcp_mappings *mappings = config;
     const struct mcp_mapping *found = mapping_find(mappings, name);
     (void)line;
-    if (!is_name(slice_str(name)) || (found != NULL && strcmp(found->tool, name) != 0))
+    if (!is_name(slice_str(name), TOOL_LETTERS) || (found != NULL && strcmp(found->tool, name) != 0))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "a tool name must consist of 1 to %d characters from A-Z a-z 0-9 _ . -, and must differ from "
-                          "other tool names in more than letter case",
+                          "a tool name must consist of 1 to %d characters from " TOOL_LETTERS_SHOWN
+                          ", and must differ from other tool names in more than letter case",
                           MCP_NAME_MAX);
     if (found == NULL && mappings->n == MCP_MAPPINGS_MAX)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "too many tool sections; the limit is %d", MCP_MAPPINGS_MAX);
@@ -156,33 +187,69 @@ static bool key_resembles(struct slice key, struct slice name)
     }
 }
 
-static lapse_result append_argument(struct mcp_target *target, json_t *arguments, const struct segment *segment,
-                                    struct lapse_error *error)
+/* Sets `*value` to the segment's argument, or to NULL if the call has none. */
+static lapse_result find_argument(json_t *arguments, const struct segment *segment, const json_t **value,
+                                  struct lapse_error *error)
 {
-    const int len = (int)segment->text.len;
-    const char *name = (const char *)segment->text.data;
-    const json_t *value = NULL;
-    char number[24];
+    *value = NULL;
     for (void *at = json_object_iter(arguments); at != NULL; at = json_object_iter_next(arguments, at)) {
         const struct slice key = slice_of(json_object_iter_key(at), json_object_iter_key_len(at));
         if (slice_equal(key, segment->text))
-            value = json_object_iter_value(at);
+            *value = json_object_iter_value(at);
         else if (key_resembles(key, segment->text))
             return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                               "another argument's name could be mistaken for \"%.*s\"; spell the names exactly as in "
                               "the tool's schema",
-                              len, name);
+                              (int)segment->text.len, (const char *)segment->text.data);
     }
+    return lapse_ok();
+}
+
+/* Appends the value of an argument, or one element of an array. */
+static lapse_result append_value(struct mcp_target *target, const json_t *value, const struct segment *segment,
+                                 struct lapse_error *error)
+{
+    const long long integer = json_integer_value(value);
     struct slice text = text_of(value);
-    if (json_is_integer(value))
-        text = slice_of(number, (size_t)snprintf(number, sizeof number, "%lld", (long long)json_integer_value(value)));
+    char number[24];
+    if (json_is_integer(value) && integer >= -SAFE_INTEGER_MAX && integer <= SAFE_INTEGER_MAX)
+        text = slice_of(number, (size_t)snprintf(number, sizeof number, "%lld", integer));
     if (segment->is_path ? text.len > 1 && append_path(target, text) : append_segment(target, text, false))
         return lapse_ok();
     return lapse_fail(
         error, LAPSE_INVALID_ARGUMENT,
-        "access depends on the argument \"%.*s\"; pass it as %s, without backslashes or control characters", len, name,
+        "access depends on the argument \"%.*s\"; pass it as %s%s, without backslashes or control characters",
+        (int)segment->text.len, (const char *)segment->text.data,
+        segment->is_array ? "a non-empty array in which each element is " : "",
         segment->is_path ? "an absolute path that has no \".\", \"..\" or \"//\""
-                         : "an integer or a single name that has no slash");
+                         : "an integer below 2^53 or a single name that has no slash");
+}
+
+/* Appends one template. If it contains an array, this uses the element `index` and sets `*n_elements`. */
+static lapse_result append_suffix(struct mcp_target *target, const char *template, json_t *arguments, size_t index,
+                                  size_t *n_elements, struct lapse_error *error)
+{
+    lapse_result result = lapse_ok();
+    struct segment segment;
+    while (lapse_is_ok(result) && segment_next(&template, &segment)) {
+        const size_t len = strlen(target->resource), left = sizeof target->resource - len;
+        const json_t *value;
+        if (!segment.is_argument) {
+            if ((size_t)snprintf(target->resource + len, left, "/%.*s", (int)segment.text.len,
+                                 (const char *)segment.text.data) >= left)
+                result = lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                                    "the arguments are too long for a resource name; use shorter values");
+            continue;
+        }
+        result = find_argument(arguments, &segment, &value, error);
+        if (segment.is_array) {
+            *n_elements = json_array_size(value);
+            value = json_array_get(value, index);
+        }
+        if (lapse_is_ok(result))
+            result = append_value(target, value, &segment, error);
+    }
+    return result;
 }
 
 /* Returns true if ".." appears as a segment. */
@@ -239,6 +306,18 @@ static bool append_uri(struct mcp_target *target, struct slice uri)
     return rest.len == 0 || (rest.data[0] == '/' ? append_path(target, rest) : append_segment(target, rest, true));
 }
 
+/* Returns true if the resource of a tool with this name could also be that of a mapped tool with its suffix. */
+static bool is_below_mapping(const struct mcp_mappings *mappings, struct slice name)
+{
+    for (const struct mcp_mapping *each = mappings->items; each < mappings->items + mappings->n; each++) {
+        const size_t len = strlen(each->tool);
+        if (each->below[0] != '\0' && name.len > len && name.data[len] == '/' &&
+            strncasecmp((const char *)name.data, each->tool, len) == 0)
+            return true;
+    }
+    return false;
+}
+
 /* Builds the target without the mapping's suffix. Sets `*mapping`, to NULL if there is none. */
 static lapse_result build_base_target(const struct mcp_mappings *mappings, const char *server, enum mcp_kind kind,
                                       struct slice name, struct mcp_target *target, const struct mcp_mapping **mapping,
@@ -251,11 +330,16 @@ static lapse_result build_base_target(const struct mcp_mappings *mappings, const
         return lapse_fail(
             error, LAPSE_INVALID_ARGUMENT,
             "the uri is missing or ambiguous; its path must not contain \".\", \"..\", \"//\", %%2F or %%25");
-    if (kind != MCP_RESOURCE && (!is_name(name) || !append_segment(target, name, false)))
+    if (kind != MCP_RESOURCE && (!is_name(name, TOOL_LETTERS) || !append_segment(target, name, true)))
         return lapse_fail(
             error, LAPSE_INVALID_ARGUMENT,
-            "a name must consist of 1 to %d characters from A-Z a-z 0-9 _ . -; use a name that the server lists",
+            "a name must consist of 1 to %d characters from " TOOL_LETTERS_SHOWN
+            ", and its parts between slashes must be valid segments of a resource; use a name that the server lists",
             MCP_NAME_MAX);
+    if (kind == MCP_TOOL && is_below_mapping(mappings, name))
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "the name is ambiguous, because another tool with its arguments has the same resource; use "
+                          "a name that the server lists");
     *mapping = kind == MCP_TOOL ? mapping_find(mappings, (const char *)name.data) : NULL;
     if (*mapping != NULL && !slice_equal(name, slice_str((*mapping)->tool)))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the tool is called %s; use exactly that spelling",
@@ -264,22 +348,37 @@ static lapse_result build_base_target(const struct mcp_mappings *mappings, const
     return lapse_ok();
 }
 
-lapse_result mcp_target_of_call(const struct mcp_mappings *mappings, const char *server, enum mcp_kind kind,
-                                const json_t *params, struct mcp_target *target, struct lapse_error *error)
+static void add_target(struct mcp_targets *targets, const struct mcp_target *target)
+{
+    for (uint32_t i = 0; i < targets->n; i++)
+        if (strcmp(targets->items[i].resource, target->resource) == 0)
+            return;
+    ARRAY_GROW(targets->items, targets->n, targets->capacity);
+    targets->items[targets->n++] = *target;
+}
+
+lapse_result mcp_targets_of_call(const struct mcp_mappings *mappings, const char *server, enum mcp_kind kind,
+                                 const json_t *params, struct mcp_targets *targets, struct lapse_error *error)
 {
     const struct mcp_mapping *mapping = NULL;
     const struct slice name = text_of(json_object_get(params, kind == MCP_RESOURCE ? "uri" : "name"));
-    lapse_result result = build_base_target(mappings, server, kind, name, target, &mapping, error);
-    struct segment segment;
-    for (const char *rest = mapping == NULL ? "" : mapping->below;
-         lapse_is_ok(result) && segment_next(&rest, &segment);) {
-        const size_t len = strlen(target->resource);
-        if (segment.is_argument)
-            result = append_argument(target, json_object_get(params, "arguments"), &segment, error);
-        else if ((size_t)snprintf(target->resource + len, sizeof target->resource - len, "/%.*s", (int)segment.text.len,
-                                  (const char *)segment.text.data) >= sizeof target->resource - len)
-            result = lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                                "the arguments are too long for a resource name; use shorter values");
+    struct mcp_target base;
+    uint32_t n_values = 0;
+    *targets = (struct mcp_targets){0};
+    lapse_result result = build_base_target(mappings, server, kind, name, &base, &mapping, error);
+    for (const char *template = mapping == NULL ? "" : mapping->below; lapse_is_ok(result) && template != NULL;) {
+        for (size_t i = 0, n_elements = 1; lapse_is_ok(result) && i < n_elements; i++) {
+            struct mcp_target target = base;
+            if (++n_values > LIMIT_MCP_TARGETS)
+                return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                                  "its arguments name more than %u resources; split it into several calls",
+                                  LIMIT_MCP_TARGETS);
+            result = append_suffix(&target, template, json_object_get(params, "arguments"), i, &n_elements, error);
+            if (lapse_is_ok(result))
+                add_target(targets, &target);
+        }
+        template = strchr(template, '\n');
+        template = template == NULL ? NULL : template + 1;
     }
     return result;
 }

@@ -1,4 +1,4 @@
-/* Maps a call to the resource and action that it requires. These functions are pure.
+/* Maps a call to the resources and action that it requires. These functions are pure.
  *
  *   tools/call      mcp/SERVER/TOOL                   call    [tool NAME] may add segments from the arguments
  *   prompts/get     mcp/SERVER/@prompts/NAME          get
@@ -21,7 +21,7 @@ enum mcp_kind { MCP_TOOL, MCP_PROMPT, MCP_RESOURCE };
 
 struct mcp_mapping {
     char tool[MCP_NAME_MAX + 1];
-    char below[LIMIT_RESOURCE + 1]; /* Template for the resource's suffix after the tool's name, or "". */
+    char below[LIMIT_PATH + 1]; /* Templates for the suffixes after the tool's name, separated by newlines, or "". */
     char action[LIMIT_ACTION + 1];
 };
 
@@ -38,12 +38,19 @@ struct mcp_target {
     char action[LIMIT_ACTION + 1];
 };
 
-/* Determines the target of a call with these `params`, on the server whose resource is `server` ("mcp/files"). On
- * INVALID_ARGUMENT, the message is written for a model, and `target` is unspecified. */
-lapse_result mcp_target_of_call(const struct mcp_mappings *mappings, const char *server, enum mcp_kind kind,
-                                const json_t *params, struct mcp_target *target,
-                                struct lapse_error *error) LAPSE_MUST_USE;
-/* Like mcp_target_of_call, for an entry of a list. If the resource depends on arguments or on the variables of a
+/* The distinct targets of one call, which needs access to all of them. */
+struct mcp_targets {
+    struct mcp_target *items;
+    uint32_t n, capacity;
+};
+
+/* Determines the targets of a call with these `params`, on the server whose resource is `server` ("mcp/files"). There
+ * are 1 to LIMIT_MCP_TARGETS of them. On INVALID_ARGUMENT, the message is written for a model. The caller frees
+ * `targets->items` in either case. */
+lapse_result mcp_targets_of_call(const struct mcp_mappings *mappings, const char *server, enum mcp_kind kind,
+                                 const json_t *params, struct mcp_targets *targets,
+                                 struct lapse_error *error) LAPSE_MUST_USE;
+/* Like mcp_targets_of_call, for an entry of a list. If the resource depends on arguments or on the variables of a
  * `uriTemplate`, the target is the subtree of all possibilities. Returns false if the entry cannot be called. */
 bool mcp_target_of_entry(const struct mcp_mappings *mappings, const char *server, enum mcp_kind kind,
                          const json_t *entry, struct mcp_target *target);

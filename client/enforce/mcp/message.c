@@ -1,11 +1,11 @@
 #include "client/enforce/mcp/message.h"
 
-#include <float.h>
 #include <stdarg.h>
 #include <stdlib.h>
 #include <strings.h>
 
 #include "base/check.h"
+#include "client/enforce/mcp/json_exact.h"
 #include "client/enforce/mcp/limits.h"
 
 #define META_VERSION "io.modelcontextprotocol/protocolVersion"
@@ -98,30 +98,9 @@ json_t *mcp_tool_error_new(json_t *id, const char *text)
     return answer;
 }
 
-static int append_output(const char *bytes, size_t len, void *out)
-{
-    return lapse_is_ok(buf_append(out, bytes, len)) ? 0 : -1;
-}
-
-/* Returns true if DBL_DIG digits preserve every real number in `value`. jansson's default of 17 turns 19.99 into
- * 19.989999999999998. */
-static bool has_short_reals(json_t *value)
-{
-    char text[32];
-    for (size_t i = 0; i < json_array_size(value); i++)
-        if (!has_short_reals(json_array_get(value, i)))
-            return false;
-    for (void *at = json_object_iter(value); at != NULL; at = json_object_iter_next(value, at))
-        if (!has_short_reals(json_object_iter_value(at)))
-            return false;
-    return !json_is_real(value) || (snprintf(text, sizeof text, "%.*g", DBL_DIG, json_real_value(value)) > 0 &&
-                                    strtod(text, NULL) == json_real_value(value));
-}
-
 lapse_result mcp_message_write(const json_t *message, struct buf *out)
 {
-    const size_t digits = has_short_reals((json_t *)(uintptr_t)message) ? DBL_DIG : DBL_DECIMAL_DIG;
-    if (json_dump_callback(message, append_output, out, JSON_COMPACT | JSON_REAL_PRECISION(digits)) == 0)
+    if (json_exact_write(message, out))
         return lapse_ok();
     return lapse_fail(NULL, LAPSE_RESOURCE_EXHAUSTED, "the message is too long");
 }
@@ -264,8 +243,7 @@ json_t *mcp_message_parse(struct slice text, struct mcp_message *message)
     struct mcp_message parsed = {.weight = estimate_weight(text)};
     if (text.len > LIMIT_MCP_REQUEST_BYTES || parsed.weight > LIMIT_MCP_AGENT_BYTES / 2)
         return mcp_error_new(NULL, MCP_INVALID_REQUEST, "the message is too long, or has too many values");
-    parsed.json = json_loadb(text.len == 0 ? "" : (const char *)text.data, text.len,
-                             JSON_REJECT_DUPLICATES | JSON_ALLOW_NUL, &fault);
+    parsed.json = json_exact_parse(text, JSON_REJECT_DUPLICATES | JSON_ALLOW_NUL, &fault);
     if (parsed.json == NULL)
         return mcp_error_new(NULL, MCP_PARSE_ERROR, "invalid JSON: %s", fault.text);
     json_t *refusal = classify_message(&parsed);
@@ -294,12 +272,9 @@ static bool is_surrogate(const char *at, bool high)
 
 json_t *mcp_message_read(struct slice text)
 {
-    json_error_t fault;
-    json_t *json = json_loadb(text.len == 0 ? "" : (const char *)text.data, text.len, JSON_ALLOW_NUL, &fault);
+    json_t *json = json_exact_parse(text, JSON_ALLOW_NUL, NULL);
     if (json == NULL) {
-        /* Other parsers accept lone surrogates, which a JavaScript server emits when it truncates inside an emoji, and
-         * integers of any size. */
-        size_t flags = json_error_code(&fault) == json_error_numeric_overflow ? JSON_DECODE_INT_AS_REAL : 0;
+        /* Other parsers accept lone surrogates, which a JavaScript server emits when it truncates inside an emoji. */
         char *copy = mem_alloc(text.len + 1);
         CHECK(slice_to_cstr(text, copy, text.len + 1));
         for (char *at = copy; (at = strchr(at, '\\')) != NULL && at[1] != '\0'; at += 2) {
@@ -308,7 +283,7 @@ json_t *mcp_message_read(struct slice text)
             else if (is_surrogate(at, true) || is_surrogate(at, false))
                 memcpy(at + 2, "fffd", 4);
         }
-        json = json_loadb(copy, text.len, JSON_ALLOW_NUL | flags, NULL);
+        json = json_exact_parse(slice_of(copy, text.len), JSON_ALLOW_NUL, NULL);
         free(copy);
     }
     if (json_is_object(json))

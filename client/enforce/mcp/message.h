@@ -2,7 +2,7 @@
  * gateway's own responses. These functions are pure.
  *
  * The gateway never forwards an AI agent's bytes. It parses them strictly and serializes the message again, so the
- * server reads exactly what was checked. */
+ * server reads exactly what was checked. Numbers keep their original characters (json_exact.h). */
 #ifndef LAPSE_CLIENT_ENFORCE_MCP_MESSAGE_H
 #define LAPSE_CLIENT_ENFORCE_MCP_MESSAGE_H
 

@@ -39,7 +39,8 @@ static int supervise_server(void *arg)
     job->page->supervisor = getpid();
     bool runs =
         lapse_is_ok(server_record_fill(SERVER_KEEPER_RECORD_FD)
-                        ? program_start(job->command, (const char *const[]){NULL}, &pid, &error)
+                        ? program_start_as(job->page->has_user ? &job->page->user : NULL, job->command,
+                                           (const char *const[]){NULL}, &pid, &error)
                         : lapse_fail(&error, LAPSE_UNAVAILABLE,
                                      "cannot write the server's record in point.state-directory: %s", strerror(errno)));
     if (!runs)
@@ -82,7 +83,7 @@ int server_keeper_main(char *const *command)
     (void)close(SERVER_KEEPER_PAGE_FD);
     (void)close_range(SERVER_KEEPER_RECORD_FD + 1, ~0u, 0);
     (void)prctl(PR_SET_NAME, SERVER_KEEPER_NAME);
-    (void)prctl(PR_SET_DUMPABLE, 0); /* The server runs as the same user, and must not write to the page. */
+    (void)prctl(PR_SET_DUMPABLE, 0); /* The server may run as the same user, and must not write to the page. */
     (void)prctl(PR_SET_PDEATHSIG, SIGTERM);
     if (getppid() != job.page->gateway)
         return EXIT_FAILURE;

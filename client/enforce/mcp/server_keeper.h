@@ -14,12 +14,16 @@
 #include <stdint.h>
 #include <sys/types.h>
 
+#include "client/lib/program/program.h"
+
 #define SERVER_KEEPER_NAME "lapse-keeper"
 #define SERVER_KEEPER_PAGE_FD 3
 #define SERVER_KEEPER_RECORD_FD 4 /* see server_records.h */
 
 struct server_keeper_page {
     pid_t gateway;
+    bool has_user; /* COMMAND runs as `user`. */
+    struct program_user user;
     _Atomic(pid_t) supervisor; /* 0 until the supervisor has started */
     /* Deadline by clock_boot_ms, or 0 if no call is in progress. The supervisor checks it twice a second. */
     _Atomic(int64_t) until_ms;

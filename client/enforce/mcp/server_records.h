@@ -8,7 +8,7 @@
  *   unlocked and filled  the supervisors were killed, or could not kill a process. The processes are dead if the host has
  *                        rebooted, or if their cgroup has been removed, as systemd does when a unit stops
  *
- * The server has the gateway's user, so it could change these files, just as it could read the gateway's key. */
+ * Without server.user, the server could change these files, just as it could read the gateway's key. */
 #ifndef LAPSE_CLIENT_ENFORCE_MCP_SERVER_RECORDS_H
 #define LAPSE_CLIENT_ENFORCE_MCP_SERVER_RECORDS_H
 

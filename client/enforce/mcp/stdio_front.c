@@ -57,7 +57,7 @@ static void on_end(void *arg, const char *why)
     front->ended(front->arg);
 }
 
-lapse_result stdio_front_agent(struct mcp_agent *agent, struct lapse_error *error)
+lapse_result stdio_front_agent(const struct mcp_config *config, struct mcp_agent *agent, struct lapse_error *error)
 {
     const char *token = getenv("LAPSE_TOKEN");
     struct stat input;
@@ -69,7 +69,7 @@ lapse_result stdio_front_agent(struct mcp_agent *agent, struct lapse_error *erro
     /* A pipe belongs to the user who created it, and only root can change that. */
     if (!peer_user_find(STDIN_FILENO, &user))
         user = fstat(STDIN_FILENO, &input) == 0 ? input.st_uid : 0;
-    agent->advisory = advisory_of_user(user);
+    agent->advisory = advisory_of_user(config, user);
     return lapse_ok();
 }
 
@@ -91,6 +91,7 @@ lapse_result stdio_front_open(uv_loop_t *loop, struct mcp_core *core, const stru
     }
     created->session = mcp_session_open(core, agent, &ops, created);
     CHECK(created->session != NULL);
+    mcp_session_listen(created->session, true);
     *front = created;
     return lapse_ok();
 }

@@ -23,6 +23,7 @@
 
 /* The core's IDs are positive, so this ID is free. */
 #define GREETING_ID 0
+#define CAPACITY_POLL_MS 20
 
 enum link_state { LINK_NONE, LINK_GREETING, LINK_RUNNING, LINK_CANCELLING, LINK_KILLING };
 
@@ -53,6 +54,7 @@ struct link {
     json_t *greeting;    /* The AI agent's `initialize`, or NULL if it has sent none. */
     json_t *initialized; /* Its notifications/initialized, or NULL. */
     int64_t due_ms;      /* CANCELLING: the end of this state; KILLING: the next attempt */
+    int64_t used_ms;     /* When its last request finished. */
     bool is_overdue;     /* KILLING: the processes did not exit in time */
     uv_timer_t timer;
     TAILQ_HEAD(, request) requests;
@@ -60,6 +62,8 @@ struct link {
 
 struct stdio_server {
     struct point *point;
+    const struct mcp_config *config;
+    const struct program_user *user; /* NULL if the servers run as the gateway's user. */
     char **arguments, **environment;
     const struct server_records *records;
     uint64_t n_started;
@@ -206,17 +210,95 @@ static bool may_write(void *arg, void *tag)
     return ((struct link *)arg)->state != LINK_KILLING && mcp_call_may_pass(request->call);
 }
 
+/* ---- Idle processes */
+
+static bool is_alive(const struct link *link)
+{
+    return link->state != LINK_NONE && link->state != LINK_KILLING;
+}
+
+static bool is_idle(const struct link *link)
+{
+    return link->state == LINK_RUNNING && TAILQ_EMPTY(&link->requests);
+}
+
+static bool belongs_to(const struct link *link, const char *subject)
+{
+    return subject == NULL || strcmp(mcp_session_subject(link->session), subject) == 0;
+}
+
+/* The session continues, and its next request starts a new process. */
+static void evict_process(struct link *link, const char *why)
+{
+    log_info("stopping an idle MCP server", LOG_STR("subject", mcp_session_subject(link->session)),
+             LOG_STR("reason", why));
+    kill_process(link, why);
+}
+
+/* Sessions whose client is connected are evicted last. */
+static bool is_evicted_before(const struct link *link, const struct link *other)
+{
+    const bool is_connected = mcp_session_presence(link->session) == MCP_CONNECTED;
+    if (is_connected != (mcp_session_presence(other->session) == MCP_CONNECTED))
+        return !is_connected;
+    return link->used_ms <= other->used_ms;
+}
+
+/* Evicts the least recently used idle process of `subject`, or of any subject if that is NULL. Returns false if none is
+ * idle. */
+static bool evict_oldest(struct stdio_server *server, const char *subject, const char *why)
+{
+    struct link *oldest = NULL;
+    for (struct link *link = LIST_FIRST(&server->links); link != NULL; link = LIST_NEXT(link, entry))
+        if (is_idle(link) && belongs_to(link, subject) && (oldest == NULL || is_evicted_before(link, oldest)))
+            oldest = link;
+    if (oldest != NULL)
+        evict_process(oldest, why);
+    return oldest != NULL;
+}
+
+/* Evicts idle processes so that the link can start one. Returns NULL if it can do so now, or when a process that is being
+ * killed has exited. Otherwise returns the reason for the AI agent. */
+static const char *free_capacity(struct link *link)
+{
+    struct stdio_server *server = link->server;
+    const char *subject = mcp_session_subject(link->session);
+    uint32_t n_own = 0, n_staying = 0;
+    for (const struct link *each = LIST_FIRST(&server->links); each != NULL; each = LIST_NEXT(each, entry)) {
+        n_own += is_alive(each) && belongs_to(each, subject);
+        n_staying += is_alive(each) || each->is_overdue;
+    }
+    if (n_own >= server->config->servers_max)
+        return evict_oldest(server, subject, "its AI agent has reached agents.servers-max")
+                   ? NULL
+                   : "this AI agent has reached its limit of server processes (agents.servers-max), and all of them "
+                     "are busy";
+    if (n_staying >= LIMIT_MCP_SERVERS && !evict_oldest(server, NULL, "the gateway has reached its limit of servers"))
+        return "the gateway has reached its limit of server processes, and all of them are busy";
+    return NULL;
+}
+
+static void evict_if_unused(struct link *link, int64_t now_ms)
+{
+    const enum mcp_presence presence = mcp_session_presence(link->session);
+    if (presence == MCP_CONNECTED)
+        link->used_ms = now_ms;
+    else if (now_ms - link->used_ms >= link->server->config->idle_ms)
+        evict_process(link, "server.idle-ms has passed");
+    else if (presence == MCP_DISCONNECTED && now_ms - link->used_ms >= LIMIT_MCP_DISCONNECTED_MS)
+        evict_process(link, "its client has disconnected");
+}
+
 /* ---- A new process */
 
-/* Returns false if a limit of the gateway or the machine is reached. */
+/* Returns false if a limit of the machine is reached. */
 static bool start_process(struct link *link)
 {
     static const struct lines_callbacks callbacks = {on_line, on_end, may_write};
     struct stdio_server *server = link->server;
     struct server_keeper_page *page = MAP_FAILED;
     int to[2] = {-1, -1}, from[2] = {-1, -1}, memory = memfd_create(SERVER_KEEPER_NAME, MFD_CLOEXEC);
-    if (server->n_processes < LIMIT_MCP_SERVERS && memory >= 0 && ftruncate(memory, sizeof *page) == 0 &&
-        pipe2(to, O_CLOEXEC) == 0 && pipe2(from, O_CLOEXEC) == 0)
+    if (memory >= 0 && ftruncate(memory, sizeof *page) == 0 && pipe2(to, O_CLOEXEC) == 0 && pipe2(from, O_CLOEXEC) == 0)
         page = mmap(NULL, sizeof *page, PROT_READ | PROT_WRITE, MAP_SHARED, memory, 0);
     const uint64_t number = ++server->n_started;
     const int record = page == MAP_FAILED ? -1 : server_records_create(server->records, number);
@@ -240,6 +322,9 @@ static bool start_process(struct link *link)
         *process = (struct process){.server = server, .link = link, .number = number, .page = page};
         page->gateway = getpid();
         page->all_dead = true;
+        page->has_user = server->user != NULL;
+        if (page->has_user)
+            page->user = *server->user;
         server->n_processes++;
         if (uv_spawn(&server->point->loop, &process->handle, &options) == 0)
             link->process = process;
@@ -260,6 +345,19 @@ static bool start_process(struct link *link)
     if (link->greeting != NULL)
         (void)lines_send(link->lines, link->greeting, NULL);
     return true;
+}
+
+/* Starts a process, unless it must wait for an evicted one to exit. Returns NULL, or the reason for a failure. */
+static const char *start_when_possible(struct link *link)
+{
+    const char *obstacle = free_capacity(link);
+    if (obstacle != NULL)
+        return obstacle;
+    if (link->server->n_processes >= LIMIT_MCP_SERVERS)
+        CHECK(uv_timer_start(&link->timer, step_link, CAPACITY_POLL_MS, 0) == 0);
+    else if (!start_process(link))
+        return "the gateway cannot start another server process";
+    return NULL;
 }
 
 /* ---- Requests */
@@ -316,8 +414,8 @@ static void step_link(uv_timer_t *timer)
     for (struct request *next, *request = TAILQ_FIRST(&link->requests); request != NULL; request = next) {
         next = TAILQ_NEXT(request, entry);
         const bool waits = request->waiting != NULL && request->unsent == NULL;
-        if (waits && link->state == LINK_NONE && !start_process(link))
-            request->unsent = "the gateway cannot start another server process";
+        if (waits && link->state == LINK_NONE)
+            request->unsent = start_when_possible(link);
         if (waits && link->state == LINK_RUNNING)
             write_request(link, request);
         if (request->unsent != NULL)
@@ -403,6 +501,7 @@ static void forget_call(void *arg, struct mcp_call *call)
     if (request->must_end)
         step_soon(link);
     TAILQ_REMOVE(&link->requests, request, entry);
+    link->used_ms = clock_boot_ms();
     json_decref(request->waiting);
     free(request);
 }
@@ -420,7 +519,8 @@ const struct mcp_server_ops stdio_server_ops = {.open = open_link,
                                                 .stop = stop_call,
                                                 .forget = forget_call,
                                                 .close = close_link,
-                                                .kills = true};
+                                                .kills = true,
+                                                .starts_processes = true};
 
 /* --- Startup and shutdown ----------------------------------------------------------------------------------------- */
 
@@ -434,19 +534,22 @@ static bool is_private(const char *variable)
     return false;
 }
 
-struct stdio_server *stdio_server_new(struct point *point, char *const *command, const struct server_records *records)
+struct stdio_server *stdio_server_new(struct point *point, const struct mcp_config *config, char *const *command,
+                                      const struct server_user *user, const struct server_records *records)
 {
     static char name[] = SERVER_KEEPER_NAME;
     struct stdio_server *server = mem_calloc(1, sizeof *server);
     size_t n = 0;
     server->point = point;
+    server->config = config;
+    server->user = user->is_separate ? &user->ids : NULL;
     server->records = records;
     while (command[n] != NULL)
         n++;
     server->arguments = mem_calloc(n + 2, sizeof *command);
     server->arguments[0] = name;
     memcpy(server->arguments + 1, command, n * sizeof *command);
-    char **kept = server->environment = program_environment((const char *const[]){NULL});
+    char **kept = server->environment = program_environment(user->variables);
     for (char **each = kept; *each != NULL; each++)
         if (!is_private(*each))
             *kept++ = *each;
@@ -456,9 +559,12 @@ struct stdio_server *stdio_server_new(struct point *point, char *const *command,
 
 void stdio_server_tick(struct stdio_server *server)
 {
-    for (struct link *link = LIST_FIRST(&server->links); link != NULL; link = LIST_NEXT(link, entry))
+    for (struct link *link = LIST_FIRST(&server->links); link != NULL; link = LIST_NEXT(link, entry)) {
         if (link->process != NULL)
             update_supervisor_deadline(link);
+        if (is_idle(link))
+            evict_if_unused(link, clock_boot_ms());
+    }
 }
 
 void stdio_server_close(struct stdio_server *server, void (*done)(void *arg), void *arg)

@@ -2,18 +2,23 @@
  *
  * Servers do not confirm cancellations, so a call that has lost access is terminated by killing all processes of its
  * server. That also terminates the session's other calls. The session continues: its next request restarts COMMAND, and
- * the gateway replays the AI agent's `initialize`. See docs/design/ai-agents.md#stopping-a-call. */
+ * the gateway replays the AI agent's `initialize`. See docs/design/ai-agents.md#stopping-a-call.
+ *
+ * An idle process is stopped in the same way, after a timeout or when another session needs its capacity. */
 #ifndef LAPSE_CLIENT_ENFORCE_MCP_STDIO_SERVER_H
 #define LAPSE_CLIENT_ENFORCE_MCP_STDIO_SERVER_H
 
+#include "client/enforce/mcp/config.h"
 #include "client/enforce/mcp/core.h"
 #include "client/enforce/mcp/server_records.h"
+#include "client/enforce/mcp/server_user.h"
 
 struct stdio_server;
 extern const struct mcp_server_ops stdio_server_ops;
 
 /* Borrows all arguments. `command` is NULL-terminated. */
-struct stdio_server *stdio_server_new(struct point *point, char *const *command, const struct server_records *records);
+struct stdio_server *stdio_server_new(struct point *point, const struct mcp_config *config, char *const *command,
+                                      const struct server_user *user, const struct server_records *records);
 /* Call it several times per lease. */
 void stdio_server_tick(struct stdio_server *server);
 /* Call it after the core has stopped. Calls `done` and frees the server as soon as all its processes have exited. */

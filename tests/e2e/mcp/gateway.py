@@ -1,5 +1,6 @@
 """Test helpers: `lapse mcp` in front of an HTTP server, and a raw client that sends requests that no official client would send."""
 
+import contextlib
 import http.client
 import itertools
 import json
@@ -40,7 +41,7 @@ class Gateway:
     def __enter__(self):
         with open(self.log_path, "a") as log:
             self.process = subprocess.Popen([LAPSE, "mcp", "--config", self.file, *self.command], stdin=subprocess.DEVNULL, stderr=log)
-        eventually("the gateway is ready", lambda: self.process.poll() is not None or ("listening for AI agents" in self.log() and self.metric("lapse_guard_ready")))
+        eventually("the gateway is ready", lambda: self.process.poll() is not None or ("listening for AI agents" in self.log() and self.is_ready()))
         assert self.process.poll() is None, self.log()
         return self
 
@@ -53,6 +54,10 @@ class Gateway:
         if kind is not None:
             print(self.log()[-3000:], file=sys.stderr)
         assert code == 0, f"the gateway exited {code}:\n{self.log()[-3000:]}"
+
+    def is_ready(self):
+        with contextlib.suppress(OSError):  # The metrics port opens after the port for AI agents.
+            return self.metric("lapse_guard_ready")
 
     def log(self):
         return self.log_path.read_text()

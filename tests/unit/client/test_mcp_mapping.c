@@ -1,12 +1,16 @@
 /* Tests the mapping from an MCP call to its resource. All spellings of a target must map to the same resource. */
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "base/check.h"
+#include "client/enforce/mcp/limits.h"
 #include "client/enforce/mcp/mapping.h"
 #include "tests/unit/unit.h"
 
-static const struct mcp_mappings mappings = {
-    2, {{"query", "${database}/tables/${table_name}", "read"}, {"open", "${path:path}", "call"}}};
+static const struct mcp_mappings mappings = {3,
+                                             {{"query", "${database}/tables/${table_name}", "read"},
+                                              {"open", "${path:path}", "call"},
+                                              {"copy", "from/${sources[]:path}\nto/${target:path}", "call"}}};
 
 /* Parses JSON in which single quotes replace double quotes. */
 static json_t *parse_json(const char *text)
@@ -21,19 +25,26 @@ static json_t *parse_json(const char *text)
 }
 
 struct example {
-    const char *json, *below; /* The resource after "mcp/s/", or NULL if it is rejected. */
+    const char *json, *below; /* The resources after "mcp/s/", separated by spaces, or NULL if it is rejected. */
 };
 
 static void expect_all(enum mcp_kind kind, bool is_entry, const struct example *examples, size_t n)
 {
     for (const struct example *example = examples; example < examples + n; example++) {
         struct mcp_target target;
+        struct mcp_targets targets = {&target, 1};
+        char found[1024] = "";
         json_t *value = parse_json(example->json);
         bool has_one = is_entry ? mcp_target_of_entry(&mappings, "mcp/s", kind, value, &target)
-                                : lapse_is_ok(mcp_target_of_call(&mappings, "mcp/s", kind, value, &target, NULL));
+                                : lapse_is_ok(mcp_targets_of_call(&mappings, "mcp/s", kind, value, &targets, NULL));
         expect_eq(has_one, example->below != NULL, "%s", example->json);
+        for (size_t i = 0, len = 0; has_one && i < targets.n; i++)
+            len += (size_t)snprintf(found + len, sizeof found - len, " %.200s",
+                                    targets.items[i].resource + strlen("mcp/s/"));
         if (has_one)
-            expect_str_eq(target.resource + strlen("mcp/s/"), example->below, "%s", target.resource);
+            expect_str_eq(found + 1, example->below, "%s", found);
+        if (!is_entry)
+            free(targets.items);
         json_decref(value);
     }
 }
@@ -44,7 +55,13 @@ Test(mcp_mapping, a_name_is_one_plain_segment_or_is_refused)
                                            {"{'name':'drop\\u005fdb'}", "drop_db"},
                                            {"{'name':'=?base64?ZHJvcF9kYg==?='}"},
                                            {"{'name':'drop%5Fdb'}"},
-                                           {"{'name':'a/drop_db'}"},
+                                           {"{'name':'github/list_issues'}", "github/list_issues"},
+                                           {"{'name':'context7:get-docs'}", "context7:get-docs"},
+                                           {"{'name':'Create Share'}", "Create%20Share"},
+                                           {"{'name':'a/../drop_db'}"},
+                                           {"{'name':'/drop_db'}"},
+                                           {"{'name':'drop_db/'}"},
+                                           {"{'name':'Open/srv/a.txt'}"},
                                            {"{'name':'drop_db '}"},
                                            {"{'name':'drop_db\\u0000x'}"},
                                            {"{'name':'..'}"},
@@ -73,6 +90,7 @@ Test(mcp_mapping, arguments_take_part_and_cannot_reach_another_resource)
         {QUERY("'table_name':'a\\u0000b'")},
         {QUERY("'table_name':['a']")},
         {QUERY("'table_name':1.5")},
+        {QUERY("'table_name':9007199254740993")},
         {QUERY("'x':1")},
         {QUERY("'table_name':'a','Database':'hr'")},
         {QUERY("'table_name':'a','tableName':'b'")},
@@ -132,8 +150,11 @@ Test(mcp_mapping, all_spellings_of_a_uri_are_one_resource)
 
 Test(mcp_mapping, a_list_entry_covers_all_of_its_expansions)
 {
-    static const struct example tools[] = {
-        {"{'name':'echo'}", "echo"}, {"{'name':'query'}", "query/*"}, {"{'name':'a b'}"}, {"[]"}};
+    static const struct example tools[] = {{"{'name':'echo'}", "echo"},
+                                           {"{'name':'query'}", "query/*"},
+                                           {"{'name':'a b'}", "a%20b"},
+                                           {"{'name':'a*'}"},
+                                           {"[]"}};
     static const struct example resources[] = {{"{'uri':'db://shop/a','name':'n'}", "@resources/db/shop/a"},
                                                {"{'uriTemplate':'db://shop/t{id}'}", "@resources/db/shop/*"},
                                                {"{'uriTemplate':'db://{name}/x'}", "@resources/db/*"},
@@ -148,8 +169,8 @@ Test(mcp_mapping, a_list_entry_covers_all_of_its_expansions)
 
 Test(mcp_mapping, an_unsupported_template_is_rejected)
 {
-    static const char *const wrong[] = {"${a",  "x${a}", "${}", "${a b}",    "${a:path}/b",
-                                        "a//b", "..",    "*",   "${a:other}"};
+    static const char *const wrong[] = {"${a", "x${a}", "${}",        "${a b}",        "${a:path}/b", "a//b",
+                                        "..",  "*",     "${a:other}", "${a[]}/${b[]}", "${[]}",       "${a:path[]}"};
     static struct mcp_mappings made;
     const struct settings_part part = mcp_mappings_part(&made);
     struct lapse_error error;
@@ -160,4 +181,29 @@ Test(mcp_mapping, an_unsupported_template_is_rejected)
         expect_not(lapse_is_ok(settings_set(part.table, NULL, "resource-suffix", wrong[i], item, &error)), "%s",
                    wrong[i]);
     expect(lapse_is_ok(settings_set(part.table, NULL, "resource-suffix", "${a}/b/${c:path}", item, &error)));
+}
+
+Test(mcp_mapping, a_call_has_a_target_for_each_suffix_and_array_element)
+{
+#define COPY(sources) "{'name':'copy','arguments':{'target':'/t','sources':" sources "}}"
+    static const struct example examples[] = {{COPY("['/a','/b','/a/']"), "copy/from/a copy/from/b copy/to/t"},
+                                              {COPY("['/a','/b/../c']")},
+                                              {COPY("['/a',['/b']]")},
+                                              {COPY("[]")},
+                                              {COPY("'/a'")},
+                                              {"{'name':'copy','arguments':{'sources':['/a']}}"}};
+    expect_all(MCP_TOOL, false, examples, ARRAY_LEN(examples));
+}
+
+Test(mcp_mapping, G8_the_number_of_targets_is_limited)
+{
+    json_t *params = parse_json(COPY("[]"));
+    for (uint32_t n = 1; n <= LIMIT_MCP_TARGETS; n++) {
+        struct mcp_targets targets;
+        json_array_append_new(json_object_get(json_object_get(params, "arguments"), "sources"), json_sprintf("/%u", n));
+        expect_eq(lapse_is_ok(mcp_targets_of_call(&mappings, "mcp/s", MCP_TOOL, params, &targets, NULL)),
+                  n < LIMIT_MCP_TARGETS);
+        free(targets.items);
+    }
+    json_decref(params);
 }

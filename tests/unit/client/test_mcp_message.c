@@ -43,6 +43,15 @@ Test(mcp_message, ambiguous_messages_are_rejected)
         int code;
     } cases[] = {
         {"", MCP_PARSE_ERROR},
+        {REQUEST("ping", "'a':01.5"), MCP_PARSE_ERROR},
+        {REQUEST("ping", "'a':1.5.5"), MCP_PARSE_ERROR},
+        {REQUEST("ping", "'a':1.e5"), MCP_PARSE_ERROR},
+        {REQUEST("ping", "'a':1.5,'a':2.5"), MCP_PARSE_ERROR},
+        {REQUEST("ping", "'a':'\xff"
+                         "1'"),
+         MCP_PARSE_ERROR},
+        {REQUEST("tools/call", "'name':1.5"), MCP_INVALID_PARAMS},
+        {"{'jsonrpc':'2.0','id':1.5,'method':'ping'}", MCP_INVALID_REQUEST},
         {REQUEST("ping", "") REQUEST("tools/call", "'name':'x'"), MCP_PARSE_ERROR},
         {REQUEST("tools/call", "'name':'x','arguments':{'a':1,'a':2}"), MCP_PARSE_ERROR},
         {REQUEST("tools/call", "'name\\u0000':'y','name':'x'"), MCP_PARSE_ERROR},
@@ -79,7 +88,7 @@ Test(mcp_message, a_server_may_send_unpaired_surrogates_and_numbers_beyond_64_bi
     expect_str_eq(json_string_value(json_object_get(message, "a")), "\U0001f600 \\ud83d \ufffd\ufffd");
     json_decref(message);
     message = mcp_message_read(slice_str("{\"a\":18446744073709551615}"));
-    expect(json_number_value(json_object_get(message, "a")) > 1.8e19);
+    expect_not_null(json_object_get(message, "a"));
     json_decref(message);
     expect(mcp_message_read(slice_str("[{}]")) == NULL);
 }
@@ -87,14 +96,16 @@ Test(mcp_message, a_server_may_send_unpaired_surrogates_and_numbers_beyond_64_bi
 /* A server that reads numbers as decimals would pay 19.989999999999998. */
 Test(mcp_message, a_number_keeps_its_digits)
 {
-    static const char *const strings[] = {"{\"a\":[19.99,{\"b\":0.1}],\"c\":7}",
-                                          "{\"a\":[0.5,{\"b\":0.30000000000000004}]}"};
-    for (size_t i = 0; i < ARRAY_LEN(strings); i++) {
+    static const char *const inputs[] = {
+        "{\"a\":[19.99,{\"b\":0.1}],\"c\":7}", "{\"a\":[0.5,{\"b\":0.30000000000000004}]}",
+        "{\"a\":1875924584784080993,\"b\":3,\"c\":18446744073709551557,\"d\":-9223372036854775809}",
+        "{\"a\":[1.10,1e400,-0,-0.0,1E+2,0.1234567890123456789012345],\"1.50\\\"\":\"\\\\\",\"b\":\" 1.50\"}"};
+    for (size_t i = 0; i < ARRAY_LEN(inputs); i++) {
         struct buf out;
-        json_t *message = mcp_message_read(slice_str(strings[i]));
-        buf_init(&out, 100);
-        expect(lapse_is_ok(mcp_message_write(message, &out)) && slice_equal(buf_slice(&out), slice_str(strings[i])),
-               "%s", strings[i]);
+        json_t *message = mcp_message_read(slice_str(inputs[i]));
+        buf_init(&out, 200);
+        expect(lapse_is_ok(mcp_message_write(message, &out)) && slice_equal(buf_slice(&out), slice_str(inputs[i])),
+               "%s", inputs[i]);
         buf_free(&out);
         json_decref(message);
     }

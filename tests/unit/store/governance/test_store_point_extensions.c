@@ -1,6 +1,6 @@
 /* Tests extensions that an enforcement point requests for a presenter, and the tasks that a point may affect. */
 #include "base/check.h"
-#include "tests/unit/store/governance/power_fixture.h"
+#include "tests/unit/store/governance/admin_roles_fixture.h"
 #include "tests/unit/store/governance/tasks_fixture.h"
 #include "tests/unit/unit.h"
 
@@ -17,7 +17,7 @@ static struct store *store_with_task(struct task_budget budget)
     rules[0].automatic = rules[2].automatic = rules[3].automatic = true;
     rules[0].max_duration_ms = 150000;
     rules[3].budget = budget;
-    struct store *store = power_store();
+    struct store *store = admin_roles_store();
     struct command gateway = give_roles(GATEWAY, ROLE_ENFORCER), other = give_roles(OTHER_GATEWAY, ROLE_ENFORCER);
     gateway.set_roles.scope = slice_str("mcp/files/*");
     other.set_roles.scope = slice_str("mcp/other/*");
