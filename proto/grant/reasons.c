@@ -59,6 +59,7 @@ static const struct reason {
     {"FOREIGN_CALLER", "the enforcement point does not accept requests from this caller", CHECK_POINT_LOG},
     /* Denials at the gateway for AI agents. */
     {"NO_REASON", "the tool call has no reason or ticket", "Call again with a reason or a ticket."},
+    {"UNKNOWN_NAME", "the MCP server does not offer this tool or prompt", "Check the spelling against the list of the server."},
     {"PENDING", "the request is still waiting for approval", "See who can approve it: lapse get GRANT-ID"},
     {"DENIED", "the request was denied", "See who denied it and why: lapse get GRANT-ID"},
     {"REFUSED", "the cluster rejected the request", EXPLAIN_DENIAL},

@@ -193,9 +193,8 @@ static void answer_call(struct mcp_ask *ask)
 {
     struct mcp_answer *answer = &ask->answer;
     const int64_t now_us = clock_boot_us();
-    if (strcmp(answer->verdict, "UNLESS_UNKNOWN") == 0)
-        answer->outcome = MCP_UNLESS_UNKNOWN;
-    else if (counters_count(&ask->access->point->counters, answer->verdict, now_us - ask->began_us, now_us))
+    if (answer->outcome != MCP_UNLESS_UNKNOWN &&
+        counters_count(&ask->access->point->counters, answer->verdict, now_us - ask->began_us, now_us))
         log_info("denied", LOG_STR("reason", answer->verdict), LOG_STR("subject", ask->agent.subject),
                  LOG_STR("resource", ask->target.resource), LOG_STR("action", ask->target.action),
                  LOG_STR("grant", ask->grant.id[0] != '\0' ? ask->grant.id : ask->request));
@@ -218,7 +217,8 @@ static void answer(struct mcp_ask *ask)
     const bool is_permitted = ask->purpose == ASK_FOR_CALL ? ask->session != NULL : ask->answer.verdict == NULL;
     pass_turn(ask);
     ask->state = ASK_ANSWERED;
-    ask->answer.outcome = is_permitted ? MCP_PERMITTED : MCP_NOT_PERMITTED;
+    if (ask->answer.outcome != MCP_UNLESS_UNKNOWN)
+        ask->answer.outcome = is_permitted ? MCP_PERMITTED : MCP_NOT_PERMITTED;
     ask->answer.text = is_permitted ? "" : ask->text;
     if (ask->purpose == ASK_FOR_LIST) {
         mcp_list_finish(ask);
@@ -625,7 +625,7 @@ void mcp_ask_resume(struct mcp_ask *first, bool is_offered)
         if (ask->state != ASK_ANSWERED || ask->answer.outcome != MCP_UNLESS_UNKNOWN)
             continue;
         ask->is_offered = is_offered;
-        ask->answer.verdict = NULL;
+        ask->answer = (struct mcp_answer){0};
         if (!is_offered)
             mcp_ask_refuse(ask, "UNKNOWN_NAME",
                            "The server does not offer this name. Check the spelling against the server's list.");

@@ -214,7 +214,7 @@ static bool interrupt_if_unknown(struct mcp_ask *ask, const struct lapse_access_
     if (!lapse_is_ok(has_any_access(ask, &has_access, &error)))
         refuse_as_cluster(ask, &error);
     else if (has_access)
-        ask->answer.verdict = "UNLESS_UNKNOWN";
+        ask->answer = (struct mcp_answer){.outcome = MCP_UNLESS_UNKNOWN, .verdict = "REFUSED"};
     return ask->answer.verdict != NULL;
 }
 
@@ -383,7 +383,7 @@ void mcp_cluster_extend(struct mcp_ask *ask)
     /* The second attempt finds an extension that another gateway has requested at the same time. */
     for (int attempt = 0; attempt < 2 && !is_done && lapse_is_ok(get_grant(ask, ask->grant.id, &view)); attempt++) {
         if (view.grant.requested_via[0] == '\0')
-            ask->answer.verdict = "NOT_RENEWABLE";
+            ask->answer.verdict = "NO_GRANT";
         is_done = ask->answer.verdict != NULL || select_extension(ask, view.extended_by) ||
                   (attempt == 0 && request_extension(ask, &view.grant));
         lapse_grant_view_free(&view);

@@ -181,10 +181,10 @@ void mcp_ask_refuse(struct mcp_ask *ask, const char *verdict, const char *format
 /* Like mcp_ask_refuse, for a verdict of the guard. */
 void mcp_ask_refuse_as_guard(struct mcp_ask *ask, const char *verdict);
 /* Runs on a worker. Sets either `grant`, which the guard then has in its cache, or an answer. The answer is "PENDING"
- * while an approver has to decide, and "UNLESS_UNKNOWN" for MCP_UNLESS_UNKNOWN. May set `awaits_expiry` instead. */
+ * while an approver has to decide. Its outcome may be MCP_UNLESS_UNKNOWN. May set `awaits_expiry` instead. */
 void mcp_cluster_find_grant(struct mcp_ask *ask);
 /* Runs on a worker. Replaces `grant` with its extension, which the guard then has in its cache, or sets an answer. The
- * answer is "NOT_RENEWABLE" for a grant that no gateway has requested. */
+ * answer is "NO_GRANT" for a grant that no gateway has requested. */
 void mcp_cluster_extend(struct mcp_ask *ask);
 /* Runs on a worker. Sets an answer unless the AI agent has or may request one of the `listed` items. */
 void mcp_cluster_admit(struct mcp_ask *ask);

@@ -39,7 +39,7 @@ static void on_renewal(void *arg, const struct mcp_answer *answer)
         ask->grant = renewal->grant;
     } else if (strcmp(verdict, "CLUSTER_TIMEOUT") != 0 && strcmp(verdict, "BUSY") != 0) {
         ask->renew_at_ms = INT64_MAX;
-        if (strcmp(verdict, "NOT_RENEWABLE") != 0)
+        if (strcmp(verdict, "NO_GRANT") != 0)
             log_warn("cannot extend the grant of a running call", LOG_STR("grant", ask->grant.id),
                      LOG_STR("subject", ask->agent.subject), LOG_STR("error", renewal->refusal.message));
     }
