@@ -19,7 +19,7 @@ static void stop(void)
 
 TestSuite(agent_proxy, .init = make_file, .fini = stop);
 
-static lapse_result load(const char *text, struct lapse_error *error)
+static lapse_result load_config(const char *text, struct lapse_error *error)
 {
     write_file(text);
     agent_config_free(&config);
@@ -29,7 +29,7 @@ static lapse_result load(const char *text, struct lapse_error *error)
 static void assert_accepted(const char *text)
 {
     struct lapse_error error;
-    expect(lapse_is_ok(load(text, &error)), "%s", error.message);
+    expect(lapse_is_ok(load_config(text, &error)), "%s", error.message);
 }
 
 /* Reads a request that has the headers of all profiles. Each header's value is its name. */

@@ -49,9 +49,10 @@ Test(principal, a_person_has_one_name_however_it_is_written)
                                        "SPIFFE://Dev.Lapse/user/dev1"};
     for (size_t i = 0; i < ARRAY_LEN(same); i++)
         expect_canonical(same[i], "user:dev1");
-    becomes("user:dev1@Partner.example..", "user:dev1@partner.example");
+    expect_canonical("user:dev1@Partner.example..", "user:dev1@partner.example");
     char made[LIMIT_PRINCIPAL + 1];
-    expect(lapse_is_ok(make("user:dev1@wor\u212A.example", "work.example", made, NULL))); /* The Kelvin sign. */
+    expect(lapse_is_ok(
+        canonicalize_name("user:dev1@wor\u212A.example", "work.example", made, NULL))); /* The Kelvin sign. */
     expect_str_eq(made, "user:dev1");
 }
 

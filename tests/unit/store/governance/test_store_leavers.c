@@ -84,7 +84,7 @@ static void put_scim_user(struct store *store, unsigned number, const char *exte
 static void expect_activation_refused(struct store *store, unsigned number, const char *external_id)
 {
     const struct slice name = name_of("Users", number);
-    expect_refused(store, put(store, (struct scim_resource){name, scim_id_of(name), slice_str(external_id)}),
+    expect_refused(store, put_command(store, (struct scim_resource){name, scim_id_of(name), slice_str(external_id)}),
                    LAPSE_ALREADY_EXISTS, "lapse scim enable");
 }
 
